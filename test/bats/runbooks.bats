@@ -22,6 +22,8 @@ setup() {
 teardown() {
     touch "$BATS_TEST_TMPDIR/load/stop" 2>/dev/null || true
     end_daemons
+    # A test that failed must not leave its partition to the next ones.
+    [[ -n ${BATS_TEST_COMPLETED-} ]] || local-cluster heal >/dev/null 2>&1 || true
 }
 
 @test "on a healthy cluster a runbook changes nothing and says that nothing is wrong" {

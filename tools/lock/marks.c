@@ -14,7 +14,7 @@
 #include "health/store.h"
 #include "lock.h"
 
-enum { LOCK_FILE_MAX = 16 * 1024, FILES_MAX = 1000 };
+enum { LOCK_FILE_MAX = 16 * 1024, FILES_MAX = 1000, LOCK_LIST_READINGS = 5 };
 
 /* ---- nodes */
 
@@ -97,8 +97,12 @@ static pid_t holder_of(const struct stat *info)
 
     if (file == NULL)
         return 0;
-    while (!found && fgets(line, sizeof line, file) != NULL)
-        found = is_line_of(line, info, &pid);
+    /* The kernel leaves lines out when other locks end while the list is being read. */
+    for (int reading = 0; reading < LOCK_LIST_READINGS && !found; reading++) {
+        rewind(file);
+        while (!found && fgets(line, sizeof line, file) != NULL)
+            found = is_line_of(line, info, &pid);
+    }
     fclose(file);
     return found && pid > 0 && pid <= INT32_MAX ? (pid_t)pid : 0;
 }
