@@ -114,7 +114,8 @@ messages() {
         cx-drain exit node-2 >"$BATS_TEST_TMPDIR/out"
         cx-drain exit node-3 >"$BATS_TEST_TMPDIR/out"
     done
-    [[ $(cx-lock list | jq -c '[.leases[] | select(.name == "drain")]') == '[]' ]]
+    # A slow node may get a release before its claim, and keep that grant until it expires. A majority must not.
+    [[ $(cx-lock list | jq -c '[.leases[] | select(.name == "drain" and .held)]') == '[]' ]]
 }
 
 @test "enter: while another holds the lease it is refused with the holder's name; --force goes past" {
