@@ -5,13 +5,17 @@
 
 load common
 
+setup_file() {
+    gcc -D_GNU_SOURCE -Wall -Wextra -Werror -o "$BATS_FILE_TMPDIR/fake-tool" "$CX_ROOT/test/fake_tool.c" -ljansson
+}
+
 setup() {
     FAKE=$BATS_TEST_TMPDIR/fake
     mkdir -p "$FAKE" "$BATS_TEST_TMPDIR/bin"
     export FAKE CX_RUNS=$BATS_TEST_TMPDIR/runs CX_CONFIG=$BATS_TEST_TMPDIR/config.yaml
     local name
     for name in cx-gossip cx-node cx-health cx-drain cx-lock cx-agents cx-queue cx-backup fake-upgrade; do
-        ln -s "$BATS_TEST_DIRNAME/procedures/fake-tool" "$BATS_TEST_TMPDIR/bin/$name"
+        ln -s "$BATS_FILE_TMPDIR/fake-tool" "$BATS_TEST_TMPDIR/bin/$name"
     done
     ln -s "$CX_BUILD/cx-config" "$BATS_TEST_TMPDIR/bin/cx-config"
     export CX_BUILD=$BATS_TEST_TMPDIR/bin CX_SHARE=$CX_ROOT/share
