@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # Services of a host: their descriptions, checks and beats, on two real nodes.
 
-load common
-load real
+load ../bats/common
+load ../bats/real
 
 setup_file() {
     make_real_certs
@@ -328,7 +328,6 @@ END
 }
 
 @test "service-down: restarts the unit where its checks fail, and waits until they pass" {
-    long_test
     stand_in_systemd
     export CX_REMOTE="$BATS_TEST_TMPDIR/remote"
     printf '#!/bin/bash\nexport CX_CONFIG=%s/$1/config.yaml\nexec "${@:3}"\n' "$BATS_TEST_TMPDIR" >"$CX_REMOTE"

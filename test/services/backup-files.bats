@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # cx-backup and cx-restore of any folders, as people use restic.
 
-load common
-load backup
+load ../bats/common
+load ../bats/backup
 
 # What is remembered of such backups belongs to the user, and not to the node.
 setup() {
