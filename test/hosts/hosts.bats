@@ -13,13 +13,7 @@ setup_file() {
     (cd "$CX_ROOT" && bash -euc "$(block "The package" 1)") >"$BATS_FILE_TMPDIR/deb.log" 2>&1 || fail "$(tail -n 20 "$BATS_FILE_TMPDIR/deb.log")"
     start_network
     disk=$MACHINES/empty
-    make_disk "$disk" systemd-sysv sudo iproute2 ca-certificates procps
-    # The machines reach no mirror: what the package depends on is downloaded before. Their disks need not survive a power cut.
-    mkdir "$disk/root/new"
-    cp "$CX_ROOT"/build/cx_*.deb "$disk/root/new"
-    in_disk "$disk" bash -c 'apt-get update -qq && apt-get install -qq -y --download-only /root/new/cx_*.deb postgresql nginx redis-server' >"$BATS_FILE_TMPDIR/apt.log" 2>&1 ||
-        fail "$(tail -n 20 "$BATS_FILE_TMPDIR/apt.log")"
-    echo force-unsafe-io >"$disk/etc/dpkg/dpkg.cfg.d/fast"
+    make_host_disk "$disk"
     for number in 1 2 3; do
         cp -a "$disk" "$MACHINES/node-$number"
         boot_machine "node-$number" "10.0.0.$number"
