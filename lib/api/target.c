@@ -1,3 +1,4 @@
+/* Which nodes a command talks to: from --node, --all or stdin to a list of addresses. */
 #include <string.h>
 
 #include "api/client.h"

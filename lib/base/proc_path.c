@@ -1,3 +1,4 @@
+/* Finds another program of cx: beside the running one, else in PATH. */
 #include <limits.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,3 +1,4 @@
+/* Makes the overview, --help and --describe from a tool's table of commands. */
 #include <string.h>
 
 #include "cli/cli_private.h"

@@ -1,3 +1,4 @@
+/* Prints results, errors and remarks: JSON for programs, tables for people. */
 #include <errno.h>
 #include <poll.h>
 #include <stdarg.h>

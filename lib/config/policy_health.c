@@ -1,4 +1,6 @@
-/* health_checks: three groups of checks, each with its interval. */
+/* Checks the policy health.yaml and turns it into JSON, for policy.c: three groups of checks,
+ * each with its interval. A mistake is recorded by cx_rule_blame() and reading goes on, so that
+ * all mistakes are reported together. */
 #include <string.h>
 
 #include "config/policy_rules.h"
@@ -37,13 +39,14 @@ static json_t *read_critical(const cx_rule_map *map, const cx_condition *check,
     return cx_condition_to_json(&critical);
 }
 
-/* A condition's text, or a map that has it under `check`. Returns what was written. */
+/* Reads one check: a condition, or a map with the condition under `check`. Appends the parsed
+ * form to `conditions`, and returns the check as the file has it. */
 static json_t *read_check(const cx_rules *rules, const cx_conf_node *node, const char *where,
                           cx_subjects subjects, json_t *conditions)
 {
-    static const char *const known[] = {"check", "critical", "interval", "timeout", NULL};
+    static const char *const known_keys[] = {"check", "critical", "interval", "timeout", NULL};
     bool is_map = node->kind == CX_CONF_MAP;
-    cx_rule_map map = cx_rule_enter(rules, is_map ? node : NULL, where, known);
+    cx_rule_map map = cx_rule_enter(rules, is_map ? node : NULL, where, known_keys);
     CX_AUTO(cx_free) char *check_where = is_map ? cx_rule_path(&map, "check") : cx_strdup(where);
     const cx_conf_node *check = is_map ? cx_rule_at(&map, "check", true) : node;
     const char *text = check != NULL ? cx_rule_text_of(rules, check, check_where) : NULL;
@@ -63,10 +66,10 @@ static json_t *read_check(const cx_rules *rules, const cx_conf_node *node, const
 
 static json_t *read_group(const cx_rule_map *health, const struct group *group)
 {
-    static const char *const known[] = {"interval", "timeout", "checks", NULL};
+    static const char *const known_keys[] = {"interval", "timeout", "checks", NULL};
     CX_AUTO(cx_free) char *where = cx_rule_path(health, group->name);
     cx_rule_map map =
-        cx_rule_enter(health->rules, cx_rule_at(health, group->name, false), where, known);
+        cx_rule_enter(health->rules, cx_rule_at(health, group->name, false), where, known_keys);
     const cx_conf_node *list = cx_rule_list(&map, "checks", false);
     json_t *out = json_object();
     json_t *checks = json_array();
@@ -89,14 +92,14 @@ static json_t *read_group(const cx_rule_map *health, const struct group *group)
 
 json_t *cx_policy_read_health(const cx_rules *rules, const cx_conf_node *node, json_t *document)
 {
-    const char *known[CX_COUNT(groups) + 1] = {0};
+    const char *known_keys[CX_COUNT(groups) + 1] = {0};
     json_t *health = json_object();
 
     (void)document;
     for (size_t i = 0; i < CX_COUNT(groups); i++)
-        known[i] = groups[i].name;
+        known_keys[i] = groups[i].name;
 
-    cx_rule_map map = cx_rule_enter(rules, node, "health_checks", known);
+    cx_rule_map map = cx_rule_enter(rules, node, "health_checks", known_keys);
 
     for (size_t i = 0; i < CX_COUNT(groups); i++)
         json_object_set_new(health, groups[i].name, read_group(&map, &groups[i]));

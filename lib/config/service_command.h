@@ -3,10 +3,14 @@
 
 #include "config/service.h"
 
-/* Fills argv and env for cx_proc_spec (both end with NULL, and belong to the caller). As root the command runs as the
- * service's `user`, with its groups and its home folder, unless as_root is set; every other user can run it only as
- * himself. It finds CX_SERVICE and CX_NODE in its environment; another user than root does not get root's credentials for
- * backups. NOT_FOUND: there is no such program, or no such user. PERMISSION: root would run a program that others may
+/* Fills argv and env for cx_proc_spec from `words`, the command as a JSON list. Both lists
+ * belong to the caller. Used for the checks, backups and restores of a service.
+ *
+ * If the caller is root, the command runs as the service's `user`, unless as_root is set. For
+ * any other caller it runs as the caller. It gets CX_SERVICE and CX_NODE; the service's user
+ * does not get root's credentials for backups.
+ *
+ * NOT_FOUND: no such program or user. PERMISSION: root would run a program that others may
  * change. */
 CX_MUST_CHECK bool cx_service_command(const json_t *service, const json_t *words,
                                       const char *node_id, bool as_root, cx_list *argv,

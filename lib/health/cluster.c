@@ -1,3 +1,4 @@
+/* The checks of the whole cluster: membership, convergence, partitions, versions. */
 #include <inttypes.h>
 #include <string.h>
 

@@ -5,13 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-/* What is known of each check; its unit stands with the policies (cx_subject_unit). `healthy` and
- * `critical` apply where the policy says nothing; one that is `usual` stands in the operators' own
- * policy, so leaving it out there turns it off. */
+/* Each check's name, and its thresholds for when the policy gives none. A check that is
+ * `only_if_listed` is off unless the policy lists it. Units come from cx_subject_unit(). */
 static const struct {
     const char *name, *healthy, *critical;
-    bool usual;
-} known[CX_CHECKS] = {
+    bool only_if_listed;
+} defaults[CX_CHECKS] = {
     [CX_CHECK_MEMBERSHIP] = {"cluster_membership", NULL, NULL, true},
     [CX_CHECK_CONVERGENCE] = {"gossip_convergence", NULL, NULL, true},
     [CX_CHECK_PARTITION] = {"partition_detection", NULL, NULL, true},
@@ -30,7 +29,7 @@ static const struct {
     [CX_CHECK_ISOLATION] = {"agent_isolation", NULL, NULL, false},
     /* Renewal begins with a third of 90 days left; the alert about 30 days makes the warning. */
     [CX_CHECK_CERT_EXPIRY] = {"cert_expiry", "> 7d", NULL, false},
-    /* A full backup a day: one was missed; two were missed. */
+    /* With a backup a day: a warning after one missed backup, critical after two. */
     [CX_CHECK_BACKUP_AGE] = {"backup_age", "< 26h", "< 50h", false},
     [CX_CHECK_CONFIGURATION] = {"configuration", NULL, NULL, false},
     [CX_CHECK_WATCHER] = {"watcher", NULL, NULL, false},
@@ -39,7 +38,7 @@ static const struct {
 
 const char *cx_check_name(cx_check_kind kind)
 {
-    return kind < CX_CHECKS ? known[kind].name : NULL;
+    return kind < CX_CHECKS ? defaults[kind].name : NULL;
 }
 
 /* ---- the policy */
@@ -52,7 +51,7 @@ static bool parse_threshold(const char *name, const char *threshold, cx_conditio
     return cx_condition_parse(text, condition, err);
 }
 
-/* A condition as the policy's document has it; a bare one leaves *condition as it is. */
+/* Reads a condition of the policy. Without a threshold, *condition keeps its default. */
 static bool read_condition(const json_t *json, cx_condition *condition, cx_err *err)
 {
     const char *threshold = cx_json_text_or_empty(json, "threshold");
@@ -65,7 +64,7 @@ static cx_check_kind kind_of(const char *name)
 {
     size_t kind = 0;
 
-    while (kind < CX_CHECKS && strcmp(known[kind].name, name) != 0)
+    while (kind < CX_CHECKS && strcmp(defaults[kind].name, name) != 0)
         kind++;
     return (cx_check_kind)kind;
 }
@@ -81,13 +80,13 @@ static bool read_checks(const json_t *groups, cx_health_policy *policy, cx_err *
             cx_check_kind kind = kind_of(cx_json_text_or_empty(condition, "name"));
 
             if (kind == CX_CHECKS)
-                continue; /* cx-config check names it; here is nothing to measure it by */
+                continue; /* an unknown check: cx-config check reports it */
 
             cx_check_rule *rule = &policy->rules[kind];
             json_t *critical = json_object_get(condition, "critical");
 
             rule->wanted = true;
-            /* A threshold of the policy's own makes the built-in line for critical void. */
+            /* If the policy sets a threshold, the default for critical no longer applies. */
             if (cx_json_text_or_empty(condition, "threshold")[0] != '\0')
                 rule->critical = (cx_condition){0};
             if (!read_condition(condition, &rule->healthy, err) ||
@@ -136,12 +135,12 @@ bool cx_health_policy_read(const json_t *health, const json_t *alerts, cx_health
     for (size_t i = 0; i < CX_CHECKS; i++) {
         cx_check_rule *rule = &policy->rules[i];
 
-        rule->wanted = !known[i].usual;
-        if (known[i].healthy != NULL &&
-            !parse_threshold(known[i].name, known[i].healthy, &rule->healthy, err))
+        rule->wanted = !defaults[i].only_if_listed;
+        if (defaults[i].healthy != NULL &&
+            !parse_threshold(defaults[i].name, defaults[i].healthy, &rule->healthy, err))
             return false;
-        if (known[i].critical != NULL &&
-            !parse_threshold(known[i].name, known[i].critical, &rule->critical, err))
+        if (defaults[i].critical != NULL &&
+            !parse_threshold(defaults[i].name, defaults[i].critical, &rule->critical, err))
             return false;
     }
     return read_checks(json_object_get(health, "health_checks"), policy, err) &&
@@ -153,16 +152,17 @@ bool cx_health_policy_read(const json_t *health, const json_t *alerts, cx_health
 
 cx_health cx_weigh(const cx_check_rule *rule, double value, double symbol_value)
 {
-    bool has_line = rule->critical.compare != CX_BARE || rule->alarm.compare != CX_BARE;
-    bool crossed =
+    bool has_critical_threshold =
+        rule->critical.compare != CX_BARE || rule->alarm.compare != CX_BARE;
+    bool is_critical =
         (rule->critical.compare != CX_BARE &&
          !cx_condition_holds(&rule->critical, value, symbol_value)) ||
         (rule->alarm.compare != CX_BARE && cx_condition_holds(&rule->alarm, value, symbol_value));
 
-    if (crossed)
+    if (is_critical)
         return CX_HEALTH_CRITICAL;
     if (!cx_condition_holds(&rule->healthy, value, symbol_value))
-        return has_line ? CX_HEALTH_WARNING : CX_HEALTH_CRITICAL;
+        return has_critical_threshold ? CX_HEALTH_WARNING : CX_HEALTH_CRITICAL;
     if (rule->warning.compare != CX_BARE && cx_condition_holds(&rule->warning, value, symbol_value))
         return CX_HEALTH_WARNING;
     return CX_HEALTH_OK;
@@ -187,7 +187,7 @@ static char *value_text(double value, const char *unit)
 }
 
 /* Counts are integers. */
-static json_t *figure_of(double value, const char *unit)
+static json_t *value_json(double value, const char *unit)
 {
     bool is_count = strcmp(unit, "percent") != 0 && strcmp(unit, "seconds") != 0;
 
@@ -199,10 +199,10 @@ void cx_judge(const cx_health_policy *policy, cx_judged subject, double value, d
 {
     const cx_check_rule *rule = &policy->rules[subject.kind];
     cx_health health = cx_weigh(rule, value, symbol_value);
-    CX_AUTO(cx_free) char *figure = value_text(value, cx_subject_unit(known[subject.kind].name));
+    CX_AUTO(cx_free) char *figure = value_text(value, cx_subject_unit(defaults[subject.kind].name));
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
 
-    cx_buffer_addf(&message, "%s is %s", known[subject.kind].name, figure);
+    cx_buffer_addf(&message, "%s is %s", defaults[subject.kind].name, figure);
     if (health == CX_HEALTH_OK)
         ;
     else if (!cx_condition_holds(&rule->healthy, value, symbol_value))
@@ -214,7 +214,7 @@ void cx_judge(const cx_health_policy *policy, cx_judged subject, double value, d
                            : rule->warning.threshold);
     if (detail != NULL && detail[0] != '\0')
         cx_buffer_addf(&message, " (%s)", detail);
-    cx_judge_as(policy, subject, figure_of(value, cx_subject_unit(known[subject.kind].name)),
+    cx_judge_as(policy, subject, value_json(value, cx_subject_unit(defaults[subject.kind].name)),
                 rule->healthy.threshold, health, (const char *)message.data, checks);
 }
 
@@ -229,15 +229,16 @@ void cx_judge_as(const cx_health_policy *policy, cx_judged subject, json_t *valu
         checks,
         json_pack("{s:s, s:o, s:s, s:o, s:s, s:o, s:s, s:o}", "scope", subject.scope, "node_id",
                   subject.node_id != NULL ? cx_json_text(subject.node_id) : json_null(), "name",
-                  known[subject.kind].name, "value", value != NULL ? value : json_null(), "unit",
-                  cx_subject_unit(known[subject.kind].name), "threshold", cx_json_text(threshold),
-                  "status", cx_health_word(health), "message", cx_json_text(message)));
+                  defaults[subject.kind].name, "value", value != NULL ? value : json_null(), "unit",
+                  cx_subject_unit(defaults[subject.kind].name), "threshold",
+                  cx_json_text(threshold), "status", cx_health_word(health), "message",
+                  cx_json_text(message)));
 }
 
 void cx_judge_unknown(const cx_health_policy *policy, cx_judged subject, const char *why,
                       json_t *checks)
 {
-    CX_AUTO(cx_free) char *message = cx_format("%s: %s", known[subject.kind].name, why);
+    CX_AUTO(cx_free) char *message = cx_format("%s: %s", defaults[subject.kind].name, why);
 
     cx_judge_as(policy, subject, NULL, policy->rules[subject.kind].healthy.threshold,
                 CX_HEALTH_UNKNOWN, message, checks);

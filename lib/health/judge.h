@@ -9,14 +9,16 @@ typedef struct cx_judged {
     cx_check_kind kind;
 } cx_judged;
 
-/* Judges a number by the kind's rule; `detail` (NULL: none) is added to the message. */
+/* Compares `value` with the policy's thresholds, and appends the result to `checks`, unless the
+ * policy turns the check off. `symbol_value` is the value of a name in a threshold, as in "<
+ * max_agents". `detail` (may be NULL) is added to the message. */
 void cx_judge(const cx_health_policy *policy, cx_judged subject, double value, double symbol_value,
               const char *detail, json_t *checks);
-/* A status that the caller has found, with its own words. value is taken over (NULL: null). */
+/* Appends a result whose status and message the caller gives. Takes `value` (NULL: null). */
 void cx_judge_as(const cx_health_policy *policy, cx_judged subject, json_t *value,
                  const char *threshold, cx_health health, const char *message, json_t *checks);
-/* Unknown: what could not be measured, and why. */
+/* Appends the result "unknown", for a value that could not be measured. */
 void cx_judge_unknown(const cx_health_policy *policy, cx_judged subject, const char *why,
                       json_t *checks);
-/* What a value is by its rule's thresholds. */
+/* The status of `value` by the rule's thresholds. */
 cx_health cx_weigh(const cx_check_rule *rule, double value, double symbol_value);

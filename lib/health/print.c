@@ -19,8 +19,8 @@ static void add_upper(cx_buffer *text, const char *word)
         cx_buffer_addf(text, "%c", toupper((unsigned char)*word));
 }
 
-/* A plugin's line ends at `|` or a newline, a label at a quote: none may come from a text. */
-static void add_text(cx_buffer *text, const char *from)
+/* Replaces the characters that have a meaning in a plugin's output: `|`, line ends and quotes. */
+static void add_nagios_text(cx_buffer *text, const char *from)
 {
     for (; *from != '\0'; from++)
         cx_buffer_addf(text, "%c", strchr("|\r\n\'", *from) != NULL ? ' ' : *from);
@@ -35,7 +35,7 @@ static void add_perfdata(cx_buffer *text, const json_t *check)
     if (!json_is_number(value))
         return;
     cx_buffer_add_text(text, " '");
-    add_text(text, node_id);
+    add_nagios_text(text, node_id);
     cx_buffer_addf(text, "%s%s'=%.10g%s", node_id[0] != '\0' ? "." : "",
                    cx_json_text_or_empty(check, "name"), json_number_value(value),
                    strcmp(unit, "percent") == 0   ? "%"
@@ -46,21 +46,21 @@ static void add_perfdata(cx_buffer *text, const json_t *check)
 void cx_health_nagios(const json_t *checks, cx_buffer *text)
 {
     const json_t *worst = NULL;
-    size_t bad = 0, i;
+    size_t not_ok = 0, i;
     json_t *check;
 
     json_array_foreach (checks, i, check) {
-        bad += status_of(check) != CX_HEALTH_OK;
+        not_ok += status_of(check) != CX_HEALTH_OK;
         if (worst == NULL || status_of(check) > status_of(worst))
             worst = check;
     }
     cx_buffer_add_text(text, "CX ");
     add_upper(text, cx_health_word(cx_health_of(checks)));
-    if (bad == 0)
+    if (not_ok == 0)
         cx_buffer_addf(text, " - %zu checks", json_array_size(checks));
     else {
-        cx_buffer_addf(text, " - %zu of %zu checks: ", bad, json_array_size(checks));
-        add_text(text, cx_json_text_or_empty(worst, "message"));
+        cx_buffer_addf(text, " - %zu of %zu checks: ", not_ok, json_array_size(checks));
+        add_nagios_text(text, cx_json_text_or_empty(worst, "message"));
     }
     cx_buffer_add_text(text, " |");
     json_array_foreach (checks, i, check)
@@ -71,9 +71,9 @@ void cx_health_nagios(const json_t *checks, cx_buffer *text)
             continue;
         add_upper(text, cx_health_word(status_of(check)));
         cx_buffer_add_text(text, " ");
-        add_text(text, cx_json_text_or_empty(check, "node_id"));
+        add_nagios_text(text, cx_json_text_or_empty(check, "node_id"));
         cx_buffer_addf(text, " %s: ", cx_json_text_or_empty(check, "name"));
-        add_text(text, cx_json_text_or_empty(check, "message"));
+        add_nagios_text(text, cx_json_text_or_empty(check, "message"));
         cx_buffer_add_text(text, "\n");
     }
 }
@@ -83,11 +83,11 @@ void cx_health_nagios_unknown(const char *why, cx_buffer *text)
     cx_buffer_add_text(text, "CX ");
     add_upper(text, cx_health_word(CX_HEALTH_UNKNOWN));
     cx_buffer_add_text(text, " - ");
-    add_text(text, why);
+    add_nagios_text(text, why);
     cx_buffer_add_text(text, "\n");
 }
 
-static void add_label(cx_buffer *text, const char *value)
+static void add_label_value(cx_buffer *text, const char *value)
 {
     for (; *value != '\0'; value++) {
         if (*value == '\n')
@@ -103,7 +103,7 @@ void cx_health_sample(cx_buffer *text, const char *metric, double value,
     cx_buffer_addf(text, "%s{", metric);
     for (const cx_health_label *label = labels; label->name != NULL; label++) {
         cx_buffer_addf(text, "%s%s=\"", label != labels ? "," : "", label->name);
-        add_label(text, label->value);
+        add_label_value(text, label->value);
         cx_buffer_add_text(text, "\"");
     }
     cx_buffer_addf(text, "} %.10g\n", value);
@@ -121,7 +121,7 @@ static void add_sample(cx_buffer *text, const char *metric, const json_t *check,
                                   {0}});
 }
 
-/* Some checks are made by more than one look; a series is printed once. */
+/* A check can be in the list twice, but Prometheus allows each series only once. */
 static json_t *drop_duplicates(const json_t *checks)
 {
     CX_AUTO(cx_json_free) json_t *seen = json_object();

@@ -1,12 +1,13 @@
-/* Checks in the words of monitoring systems. Pure: checks in, text out. */
+/* The results of checks in the formats of Nagios and Prometheus, for cx-health. Pure: checks in,
+ * text out. */
 #pragma once
 
 #include "health/check.h"
 
-/* The lines of a Nagios plugin: one that says all ("CX CRITICAL - 1 of 5: …|perfdata"), then one a
- * check that is not ok. */
+/* The output of a Nagios plugin: a summary ("CX CRITICAL - 1 of 5 checks: …|perfdata"), then a
+ * line for each check that is not ok. */
 void cx_health_nagios(const json_t *checks, cx_buffer *text);
-/* The line when nothing could be looked at: "CX UNKNOWN - why". */
+/* The summary when no check could run: "CX UNKNOWN - why". */
 void cx_health_nagios_unknown(const char *why, cx_buffer *text);
 /* Prometheus text format: cx_check_status (0 ok, 1 warning, 2 critical, 3 unknown) and, for numbers,
  * cx_check_value, each with the labels scope, node_id, name. A check that is there twice counts once. */

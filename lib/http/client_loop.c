@@ -1,3 +1,4 @@
+/* The HTTP client for daemons: many requests at once, on the event loop. */
 #include <assert.h>
 #include <string.h>
 #include <sys/queue.h>

@@ -1,3 +1,4 @@
+/* One HTTP request with libcurl, for both the blocking client and the client on the event loop. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <netinet/tcp.h>

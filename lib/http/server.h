@@ -1,7 +1,7 @@
 /* HTTP server on a libevent loop: TLS 1.3 by the caller's SSL_CTX, bounds on everything a stranger
  * can make grow: header, body, connections, time for the handshake, the header and the body.
  *
- * Built on libevent's bufferevents and base/httpwire.h. Not on its evhttp (2.1.12): that one tells
+ * Built on libevent's bufferevents and http/wire.h. Not on its evhttp (2.1.12): that one tells
  * nobody of a client that leaves before it is answered or whose handshake fails, has no bound on the
  * number of connections nor on a whole request's time, and ends the process when bytes come in a
  * state that it does not expect. The process must ignore SIGPIPE. One thread: handlers run in the loop and never block; an answer may

@@ -1,3 +1,4 @@
+/* One connection of the HTTP server: handshake, reading requests, writing answers, time limits. */
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

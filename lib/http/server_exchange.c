@@ -1,3 +1,4 @@
+/* What a handler of the HTTP server uses to read a request and to answer it. */
 #include <assert.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* A stage of work between bounded buffers: threads that take jobs from a queue that holds so many and
  * no more. Reading, cutting, sealing and storing are such stages: the slowest sets the pace, and
- * memory stays bounded. For commands; daemons have base/pool.h.
+ * memory stays bounded. For commands; daemons have loop/pool.h.
  *
  * The first failure ends the work: later jobs are dropped, put and finish tell it. */
 #pragma once

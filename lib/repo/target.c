@@ -9,23 +9,29 @@
 #include "repo/content.h"
 
 enum {
-    NAMES_MAX = 64,                 /* of one segment: each but the last is taken by a stranger */
-    NOTE_AFTER = 256 * 1024 * 1024, /* bytes that a kill -9 may cost */
-    KNOWN_MAX = 1024 * 1024 * 1024,
+    NAMES_MAX = 64,                             /* names that are tried for one segment */
+    SAVE_CACHE_AFTER_BYTES = 256 * 1024 * 1024, /* at most this is stored again after a crash */
+    CACHE_BYTES_MAX = 1024 * 1024 * 1024,
     LINE_MAX_SIZE = 16 * 1024 * 1024,
-    FORMAT = 1,
+    CACHE_FORMAT = 1,
 };
 
-/* What a slot's mark says: FOREIGN is there, but is damaged, or nobody we trust says what it is; RIGHT was
- * read back by this run. */
-enum { ABSENT, PRESENT, CLAIMED, FOREIGN, CHECKING, RIGHT };
+/* The state of a segment at one destination: the `mark` of its slot. */
+enum {
+    ABSENT,
+    PRESENT,   /* stored by an earlier run */
+    CLAIMED,   /* a thread is about to store it */
+    UNTRUSTED, /* an object has its name, but is damaged or of unknown origin */
+    CHECKING,  /* a thread is reading it back */
+    VERIFIED,  /* stored or read back by this run */
+};
 
 static void unlock_mutex(pthread_mutex_t **owner)
 {
     pthread_mutex_unlock(*owner);
 }
 
-/* ---- what is known from earlier runs */
+/* ---- the cache: a local file that lists what earlier runs have stored */
 
 static char *cache_path(const cx_repo *repo, const char *cache_dir)
 {
@@ -53,7 +59,7 @@ static void remember_manifest(cx_segments *known, const cx_manifest *manifest)
             remember_segment(known, &manifest->components[i].segments[j]);
 }
 
-static bool parse_known_line(const json_t *line, cx_segment *segment)
+static bool parse_cache_line(const json_t *line, cx_segment *segment)
 {
     const char *id = json_string_value(json_array_get(line, 0));
     const char *sha256 = json_string_value(json_array_get(line, 1));
@@ -65,13 +71,13 @@ static bool parse_known_line(const json_t *line, cx_segment *segment)
            cx_from_hex(sha256, segment->sha256, 32, &ignored);
 }
 
-/* A damaged file counts as lost. */
-static bool read_known(cx_target *target, cx_segments *known)
+/* False if the cache is missing or damaged. */
+static bool read_cache(cx_target *target, cx_segments *known)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     cx_err ignored;
 
-    if (!cx_read_file(target->cache_path, KNOWN_MAX, &text, &ignored))
+    if (!cx_read_file(target->cache_path, CACHE_BYTES_MAX, &text, &ignored))
         return false;
     for (cx_bytes rest = cx_buffer_bytes(&text); rest.size > 0;) {
         const uint8_t *end = memchr(rest.data, '\n', rest.size);
@@ -87,7 +93,7 @@ static bool read_known(cx_target *target, cx_segments *known)
         if (json_is_object(line)) {
             json_array_foreach (json_object_get(line, "backups"), at, id)
                 cx_list_add(&target->backups, json_string_value(id));
-        } else if (parse_known_line(line, &segment)) {
+        } else if (parse_cache_line(line, &segment)) {
             remember_segment(known, &segment);
         } else {
             return false;
@@ -97,7 +103,7 @@ static bool read_known(cx_target *target, cx_segments *known)
     return true;
 }
 
-static bool write_known(cx_target *target, cx_err *err)
+static bool write_cache(cx_target *target, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     json_t *backups = json_array();
@@ -106,7 +112,7 @@ static bool write_known(cx_target *target, cx_err *err)
 
     for (size_t i = 0; i < target->backups.count; i++)
         json_array_append_new(backups, json_string(target->backups.items[i]));
-    head = json_pack("{s:i, s:o, s:o}", "format", FORMAT, "repo",
+    head = json_pack("{s:i, s:o, s:o}", "format", CACHE_FORMAT, "repo",
                      cx_json_text(cx_dest_name(target->repo->dest)), "backups", backups);
     line = cx_json_line(head);
     cx_buffer_addf(&text, "%s\n", line);
@@ -115,7 +121,7 @@ static bool write_known(cx_target *target, cx_err *err)
         CX_AUTO(cx_free) char *id = NULL;
         CX_AUTO(cx_free) char *sha256 = NULL;
 
-        if (slot->mark != PRESENT && slot->mark != RIGHT)
+        if (slot->mark != PRESENT && slot->mark != VERIFIED)
             continue;
         id = cx_hex((cx_bytes){slot->segment.id, 32});
         sha256 = cx_hex((cx_bytes){slot->segment.sha256, 32});
@@ -127,7 +133,7 @@ static bool write_known(cx_target *target, cx_err *err)
 
 /* ---- opening */
 
-/* Reads the manifests that are new since the local copy was written, and forgets those that are
+/* Reads the manifests that are new since the cache was written, and forgets those that are
  * gone. Manifests that this node did not sign are not trusted. */
 static bool learn_manifests(cx_target *target, const cx_minisign_public *sign_key,
                             cx_segments *known, cx_err *err)
@@ -160,7 +166,7 @@ static bool learn_manifests(cx_target *target, const cx_minisign_public *sign_ke
     return true;
 }
 
-/* What is known and is there, with the size that it should have. */
+/* Lists the stored segments. Only those that are in `known` with the same size are trusted. */
 static bool match_segments(cx_target *target, const cx_segments *known, cx_err *err)
 {
     if (!cx_repo_segments(target->repo, &target->segments, err))
@@ -169,7 +175,7 @@ static bool match_segments(cx_target *target, const cx_segments *known, cx_err *
         cx_segment_slot *slot = cx_segments_at(target->segments, i);
         const cx_segment_slot *known_slot = cx_segments_find(known, slot->segment.id);
 
-        slot->mark = FOREIGN;
+        slot->mark = UNTRUSTED;
         if (known_slot != NULL && known_slot->segment.stored_bytes == slot->segment.stored_bytes) {
             slot->segment = known_slot->segment;
             slot->mark = PRESENT;
@@ -220,7 +226,7 @@ static bool open_target(cx_target *target, const cx_targets_spec *spec, cx_err *
 
     cx_random(&salt, sizeof salt);
     known = cx_segments_open(salt);
-    if (!read_known(target, known)) {
+    if (!read_cache(target, known)) {
         cx_list_free(&target->backups);
         cx_segments_close(&known);
         known = cx_segments_open(salt);
@@ -263,7 +269,7 @@ void cx_targets_close(cx_targets *targets)
 
         if (target->lock != NULL && target->segments != NULL && !target->finished &&
             cx_dest_flush(target->repo->dest, &ignored))
-            (void)!write_known(target, &ignored);
+            (void)!write_cache(target, &ignored);
         cx_repo_lock_release(&target->lock);
         cx_segments_close(&target->segments);
         cx_list_free(&target->backups);
@@ -321,20 +327,20 @@ bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE])
             target->failed ? NULL : cx_segments_find(target->segments, id);
 
         if (!target->failed && (slot == NULL || (slot->mark != PRESENT && slot->mark != CLAIMED &&
-                                                 slot->mark != RIGHT)))
+                                                 slot->mark != VERIFIED)))
             return false;
     }
     return true;
 }
 
-static bool is_foreign(const cx_targets *targets, const uint8_t *id)
+static bool is_untrusted(const cx_targets *targets, const uint8_t *id)
 {
     for (size_t i = 0; i < targets->count; i++) {
         const cx_target *target = &targets->items[i];
         const cx_segment_slot *slot =
             target->failed ? NULL : cx_segments_find(target->segments, id);
 
-        if (slot != NULL && slot->mark == FOREIGN)
+        if (slot != NULL && slot->mark == UNTRUSTED)
             return true;
     }
     return false;
@@ -342,7 +348,7 @@ static bool is_foreign(const cx_targets *targets, const uint8_t *id)
 
 /* Reads and checks the object without holding the mutex. If it can't be read, the destination
  * has failed. */
-static bool is_right(cx_targets *targets, size_t at, const cx_segment *segment)
+static bool is_intact(cx_targets *targets, size_t at, const cx_segment *segment)
 {
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
     cx_err err;
@@ -354,14 +360,14 @@ static bool is_right(cx_targets *targets, size_t at, const cx_segment *segment)
     return false;
 }
 
-/* Reads what a destination has under this name; false when nothing was to be read. Called, and ends, under
- * the mutex. */
+/* Verifies the stored segment, or waits for the thread that does. The caller holds the mutex.
+ * True: the mutex was released meanwhile, so the caller must look again. */
 static bool check_stored(cx_targets *targets, size_t at, const uint8_t *id)
 {
     cx_target *target = &targets->items[at];
     cx_segment_slot *slot = target->failed ? NULL : cx_segments_find(target->segments, id);
     cx_segment segment;
-    bool right;
+    bool intact;
 
     if (slot != NULL && slot->mark == CHECKING) {
         pthread_cond_wait(&targets->checked, &targets->mutex);
@@ -372,12 +378,12 @@ static bool check_stored(cx_targets *targets, size_t at, const uint8_t *id)
     slot->mark = CHECKING;
     segment = slot->segment;
     pthread_mutex_unlock(&targets->mutex);
-    right = is_right(targets, at, &segment);
+    intact = is_intact(targets, at, &segment);
     pthread_mutex_lock(&targets->mutex);
-    cx_segments_find(target->segments, id)->mark = right ? RIGHT : FOREIGN;
+    cx_segments_find(target->segments, id)->mark = intact ? VERIFIED : UNTRUSTED;
     target->checked_segments++;
     target->checked_bytes += segment.stored_bytes;
-    target->damaged_segments += !right && !target->failed;
+    target->damaged_segments += !intact && !target->failed;
     pthread_cond_broadcast(&targets->checked);
     return true;
 }
@@ -393,7 +399,7 @@ static bool find_name(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], cx_er
             waited |= check_stored(targets, i, id);
         if (waited)
             continue;
-        if (!is_foreign(targets, id))
+        if (!is_untrusted(targets, id))
             return true;
         names++;
         cx_segment_id(targets->naming, (cx_bytes){id, CX_SEGMENT_ID_SIZE}, next);
@@ -425,16 +431,16 @@ bool cx_targets_claim(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], uint3
     return true;
 }
 
-/* Called under the mutex. The segments must be durable before the local copy names them. If the
- * copy can't be written, the next run only stores more. */
-static bool save_known(cx_target *target, cx_err *err)
+/* Called under the mutex. The segments must be durable before the cache names them. If the
+ * cache can't be written, the next run only stores more. */
+static bool save_cache(cx_target *target, cx_err *err)
 {
     cx_err ignored;
 
     target->unnoted_bytes = 0;
     if (!cx_dest_flush(target->repo->dest, err))
         return false;
-    (void)!write_known(target, &ignored);
+    (void)!write_cache(target, &ignored);
     return true;
 }
 
@@ -444,7 +450,7 @@ static void store_segment(cx_targets *targets, size_t at, const cx_segment *segm
     cx_target *target = &targets->items[at];
     CX_AUTO(cx_free) char *object = cx_segment_object(segment->id);
     CX_AUTO(cx_free) char *key = cx_repo_key(target->repo, "%s", object);
-    bool noted = true;
+    bool saved = true;
     cx_err err;
 
     if (!cx_dest_put(target->repo->dest, key, stored, CX_PUT_LATER, &err)) {
@@ -456,13 +462,13 @@ static void store_segment(cx_targets *targets, size_t at, const cx_segment *segm
     cx_segment_slot *slot = cx_segments_add(target->segments, segment->id);
 
     slot->segment = *segment;
-    slot->mark = RIGHT;
+    slot->mark = VERIFIED;
     target->stored_bytes += segment->stored_bytes;
     target->unnoted_bytes += segment->stored_bytes;
-    if (target->unnoted_bytes >= NOTE_AFTER)
-        noted = save_known(target, &err);
+    if (target->unnoted_bytes >= SAVE_CACHE_AFTER_BYTES)
+        saved = save_cache(target, &err);
     pthread_mutex_unlock(&targets->mutex);
-    if (!noted)
+    if (!saved)
         cx_targets_fail(targets, at, &err);
 }
 
@@ -479,12 +485,12 @@ cx_segment cx_targets_get_segment(cx_targets *targets, size_t at,
 {
     CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
     const cx_segment_slot *slot;
-    cx_segment about = {0};
+    cx_segment unknown = {0};
 
     pthread_mutex_lock(locked);
     slot = cx_segments_find(targets->items[at].segments, id);
-    memcpy(about.id, id, sizeof about.id);
-    return slot == NULL ? about : slot->segment;
+    memcpy(unknown.id, id, sizeof unknown.id);
+    return slot == NULL ? unknown : slot->segment;
 }
 
 /* ---- the end */
@@ -522,7 +528,7 @@ static bool finish_target(cx_target *target, const cx_manifest *manifest,
         return false;
     cx_list_add(&target->backups, manifest->id);
     target->finished = true;
-    (void)!write_known(target, &ignored); /* the next run reads the manifests */
+    (void)!write_cache(target, &ignored); /* the next run reads the manifests */
     return true;
 }
 

@@ -2,7 +2,7 @@
  * repo/create.h.
  *
  * A stored segment is never written again: encrypting it once more gives other bytes, and a manifest
- * may hold the digest of the old ones. What is stored is known from a local copy, which is brought up
+ * may hold the digest of the old ones. What is stored is known from a local cache, which is brought up
  * to date with the manifests that our key signed. An object that only looks like the segment (left by
  * a run that died on another host, named by somebody else's manifest), or that is damaged, is neither
  * trusted nor replaced: the segment gets the next name that its content yields.
@@ -26,7 +26,7 @@ typedef struct cx_target {
     size_t checked_segments, damaged_segments;
     int64_t checked_bytes; /* of what was stored before, and read back */
     int64_t stored_bytes;  /* of new objects */
-    int64_t unnoted_bytes; /* of which the local copy does not know yet */
+    int64_t unnoted_bytes; /* stored, but not yet in the cache */
     bool finished;
     bool failed;
     cx_err error; /* the first, when failed */
@@ -59,13 +59,14 @@ typedef struct cx_targets_spec {
 void cx_targets_open(cx_targets *targets, const cx_targets_spec *spec);
 /* Saves what was stored, so that an interrupted run can continue there, and releases the locks. */
 void cx_targets_close(cx_targets *targets);
+/* Leaves destination number `at` out from now on. */
 void cx_targets_fail(cx_targets *targets, size_t at, const cx_err *err);
-/* Fails with the first one's error when none is left. */
+/* Fails when all destinations have failed, with the error of the first. */
 CX_MUST_CHECK bool cx_targets_alive(cx_targets *targets, cx_err *err);
 /* Renews the locks. */
 void cx_targets_renew(cx_targets *targets, int64_t now_ms);
 
-/* Whether all of them have this segment. */
+/* Whether every destination that has not failed has this segment. */
 bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE]);
 /* Finds the name of a segment whose first name is id: to_store gets a bit for each destination where
  * the caller has to store it now. With `checks` it reads what is there, and passes over what is damaged; it

@@ -1,3 +1,4 @@
+/* For commands that change agents: sends the changes, waits for them, prints the result. */
 #include <string.h>
 
 #include "agents.h"

@@ -1,3 +1,4 @@
+/* Selects agents from the nodes' answers, and shortens them for a table. */
 #include "agents.h"
 #include "base/time.h"
 

@@ -1,3 +1,4 @@
+/* count: how many agents there are, by state and node. */
 #include "agents.h"
 
 static const char *const states[] = {"running", "suspended", "starting", "failed", "stopped"};

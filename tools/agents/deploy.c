@@ -1,3 +1,4 @@
+/* deploy: start agents from their specs, or change them. */
 #include "agents.h"
 #include "base/text.h"
 

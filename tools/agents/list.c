@@ -1,3 +1,4 @@
+/* list: agents with their state, load and latency. */
 #include "agents.h"
 
 struct list_options {

@@ -1,3 +1,4 @@
+/* cx-agents: agents of a node or of the cluster. */
 #include "agents.h"
 
 static const cx_command *const commands[] = {

@@ -1,3 +1,4 @@
+/* remove: stop agents and forget them. */
 #include <string.h>
 
 #include "agents.h"

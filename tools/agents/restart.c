@@ -1,3 +1,4 @@
+/* restart: end agents' processes and start them again. */
 #include "agents.h"
 
 struct restart_options {

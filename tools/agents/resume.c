@@ -1,3 +1,4 @@
+/* resume: let suspended agents work again. */
 #include "agents.h"
 
 struct resume_options {

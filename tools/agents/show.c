@@ -1,3 +1,4 @@
+/* show: all that is known about one agent. */
 #include "agents.h"
 #include "base/text.h"
 

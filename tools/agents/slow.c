@@ -1,3 +1,4 @@
+/* slow: agents that take long for a message, the slowest first. */
 #include <stdlib.h>
 
 #include "agents.h"

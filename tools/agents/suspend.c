@@ -1,3 +1,4 @@
+/* suspend: stop agents without losing what is queued for them. */
 #include "agents.h"
 
 struct suspend_options {

@@ -1,3 +1,4 @@
+/* Opens what most commands of cx-backup need: configuration, repositories and keys. */
 #include <string.h>
 
 #include <sodium.h>

@@ -1,3 +1,4 @@
+/* Reads a finished bundle back, and looks for secrets and changed files. */
 #include <string.h>
 
 #include "base/interrupt.h"

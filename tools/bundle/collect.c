@@ -1,3 +1,4 @@
+/* collect: collect logs, figures, configuration, messages and state in one file. */
 #include <fcntl.h>
 #include <string.h>
 #include <sys/mman.h>

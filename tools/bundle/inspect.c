@@ -1,3 +1,4 @@
+/* inspect: show what is in a bundle, and whether there is a secret in it. */
 #include <fcntl.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* cx-bundle: collect what is needed to find a fault into one file, without secrets. */
 #include "bundle.h"
 
 static const cx_command *const commands[] = {&bundle_collect, &bundle_inspect, NULL};

@@ -1,3 +1,4 @@
+/* Gives the redactor the secrets that this host knows, so that it finds them in any text. */
 #include <string.h>
 
 #include <sodium.h>

@@ -1,3 +1,4 @@
+/* Adds the collectors' files to the bundle, and records what was skipped or has failed. */
 #include <string.h>
 
 #include "base/interrupt.h"

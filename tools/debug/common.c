@@ -1,3 +1,4 @@
+/* Finds the nodes that a command of cx-debug asks, and opens the client for them. */
 #include "debug.h"
 
 /* Every alive member; a host whose gossip agent and node are both silent still looks at itself. */

@@ -1,3 +1,4 @@
+/* dump: print the whole state of a node as one JSON document. */
 #include <string.h>
 
 #include "base/time.h"

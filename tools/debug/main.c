@@ -1,3 +1,4 @@
+/* cx-debug: look into a running cluster. */
 #include "debug.h"
 
 static const cx_command *const commands[] = {&debug_trace, &debug_profile, &debug_dump, NULL};

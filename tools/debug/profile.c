@@ -1,3 +1,4 @@
+/* profile: show where an agent spends its time and memory. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

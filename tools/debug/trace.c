@@ -1,3 +1,4 @@
+/* trace: show every step of a message through the cluster, with times. */
 #include <string.h>
 
 #include "base/text.h"

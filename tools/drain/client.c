@@ -1,3 +1,4 @@
+/* What the commands of cx-drain share: asking a node for its state, and printing it. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,3 +1,4 @@
+/* enter: refuse new work, hand over what is queued, wait for the rest. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,3 +1,4 @@
+/* exit: take the node back into service: resume its agents, check its health. */
 #include <string.h>
 
 #include "base/proc.h"

@@ -1,3 +1,4 @@
+/* cx-drain: take a node out of service for maintenance, and back. */
 #include "drain.h"
 
 static const cx_command *const commands[] = {

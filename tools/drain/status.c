@@ -1,3 +1,4 @@
+/* status, wait: print the drain state of a node, or wait for a state. */
 #include <string.h>
 
 #include "base/time.h"

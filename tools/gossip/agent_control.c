@@ -1,3 +1,4 @@
+/* The agent's control socket: answers the requests of tools, and sends them events. */
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/un.h>

@@ -1,3 +1,4 @@
+/* Members, status, keys and events as JSON, for the control socket. */
 #include <inttypes.h>
 #include <stdio.h>
 

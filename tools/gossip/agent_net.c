@@ -1,3 +1,4 @@
+/* The agent's sockets to other members: UDP packets and TCP streams. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>

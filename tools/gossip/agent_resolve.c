@@ -1,3 +1,4 @@
+/* Resolves host names to addresses for the agent. */
 #include <netdb.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* What the commands of cx-gossip share: a request to the local agent, and parsing of tags. */
 #include <string.h>
 
 #include "base/io.h"

@@ -1,3 +1,4 @@
+/* cx-gossip: membership of the cluster (SWIM, the memberlist protocol). */
 #include "gossip.h"
 #include "gossip/control.h"
 

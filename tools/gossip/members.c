@@ -1,3 +1,4 @@
+/* members: list the members that the local agent knows. */
 #include <string.h>
 
 #include "gossip.h"

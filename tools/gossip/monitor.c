@@ -1,3 +1,4 @@
+/* monitor: print events of the cluster as they happen, one JSON object a line. */
 #include <string.h>
 
 #include "base/time.h"

@@ -1,3 +1,4 @@
+/* ping: measure the round trip to a member, or to every one. */
 #include <string.h>
 
 #include "base/interrupt.h"

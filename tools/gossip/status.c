@@ -1,3 +1,4 @@
+/* status: the local agent's view: counts, partition state, health score, digest. */
 #include "gossip.h"
 
 struct status_options {

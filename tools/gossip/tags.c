@@ -1,3 +1,4 @@
+/* tags set, tags unset: change the tags of the local member. */
 #include "gossip.h"
 
 struct tags_options {

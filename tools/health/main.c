@@ -1,3 +1,4 @@
+/* cx-health: check the cluster's health, and send alerts. */
 #include "health/checks/commands.h"
 #include "health/services/services.h"
 

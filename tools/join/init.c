@@ -1,3 +1,4 @@
+/* init: make the first node: folders, CA, certificates, gossip keys, configuration. */
 #include <string.h>
 
 #include "base/io.h"

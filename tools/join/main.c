@@ -1,3 +1,4 @@
+/* cx-join: make this host a node of a cluster. */
 #include "join.h"
 
 static const cx_command *const commands[] = {

@@ -1,3 +1,5 @@
+/* preflight: check whether this host can become a node: network, certificates, folders, ports,
+ * clock, disk. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>

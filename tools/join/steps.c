@@ -1,3 +1,4 @@
+/* What the commands of cx-join share: running another tool, and a list of check results. */
 #include <string.h>
 
 #include "base/io.h"

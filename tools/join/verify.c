@@ -1,3 +1,4 @@
+/* verify: check a started node: members, certificates, API, and a message through an agent. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,3 +1,4 @@
+/* wait: wait until enough members are alive. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,3 +1,4 @@
+/* acquire: take a lease that is not renewed. */
 #include "base/text.h"
 #include "lock.h"
 

@@ -1,3 +1,4 @@
+/* clear: clear leases and lock files whose holder is dead. */
 #include <string.h>
 
 #include "base/io.h"

@@ -1,3 +1,4 @@
+/* What the commands of cx-lock share: the lease client, the owner's name, asking all nodes. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -31,7 +31,7 @@ static void add_child(struct family *family, pid_t pid, pid_t parent)
     family->items[family->count++] = (struct child){pid, parent};
 }
 
-/* The kernel lists the children of each thread apart. */
+/* The kernel lists the children of each thread separately. */
 static void add_children(pid_t pid, pid_t except, struct family *family)
 {
     char path[64];
@@ -59,7 +59,7 @@ static void add_children(pid_t pid, pid_t except, struct family *family)
         closedir(tasks);
 }
 
-/* Breadth first: each found one is asked for its own. */
+/* Breadth first: the list grows while the loop reads it. */
 static void add_descendants(pid_t pid, pid_t except, struct family *family)
 {
     add_children(pid, except, family);
@@ -87,23 +87,23 @@ static pid_t parent_of(pid_t pid)
 
 /* The process id may belong to another process by now. The pidfd names one process only. That
  * process is ours if, after the pidfd was opened, its parent is the one that was seen, or
- * `head`, which becomes the parent of orphans. */
-static void signal_child(const struct child *child, pid_t head, int number)
+ * `ancestor`, which becomes the parent of orphans. */
+static void signal_child(const struct child *child, pid_t ancestor, int signal_number)
 {
     CX_AUTO(cx_fd_close) int fd = pidfd_open(child->pid, 0);
     pid_t parent = fd < 0 ? 0 : parent_of(child->pid);
 
-    if (parent != 0 && (parent == child->parent || parent == head))
-        pidfd_send_signal(fd, number, NULL, 0);
+    if (parent != 0 && (parent == child->parent || parent == ancestor))
+        pidfd_send_signal(fd, signal_number, NULL, 0);
 }
 
-void family_signal(pid_t pid, pid_t except, int number)
+void family_signal(pid_t pid, pid_t except, int signal_number)
 {
     CX_AUTO(family_free) struct family family = {0};
 
     add_descendants(pid, except, &family);
     for (size_t i = 0; i < family.count; i++)
-        signal_child(&family.items[i], pid, number);
+        signal_child(&family.items[i], pid, signal_number);
 }
 
 bool family_has_children(pid_t pid, pid_t except)

@@ -1,11 +1,12 @@
-/* Family: a process's descendants, as /proc knows them. */
+/* The descendants of a process, from /proc. `cx-lock run` uses this to end all that its command
+ * started. */
 #pragma once
 
 #include <sys/types.h>
 
 #include "base/mem.h"
 
-/* Sends a signal to every descendant of the process but `except`, not to itself. One that is forked meanwhile may
- * be missed: whoever wants all to end asks again until there are no children. */
-void family_signal(pid_t pid, pid_t except, int number);
+/* Signals every descendant of `pid`, but not `except` and its descendants. A process that is
+ * forked meanwhile may be missed: to end all, repeat until family_has_children() is false. */
+void family_signal(pid_t pid, pid_t except, int signal_number);
 bool family_has_children(pid_t pid, pid_t except);

@@ -1,3 +1,4 @@
+/* list: list leases with their holders, and whether these are still alive. */
 #include <string.h>
 
 #include "lock.h"

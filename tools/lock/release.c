@@ -1,3 +1,4 @@
+/* release: give a lease back. */
 #include <string.h>
 
 #include "base/text.h"

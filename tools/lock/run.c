@@ -1,3 +1,4 @@
+/* run: run a command under a lease that is renewed while it runs. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,3 +1,4 @@
+/* run: run the node in the foreground. */
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>

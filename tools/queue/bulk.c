@@ -1,3 +1,4 @@
+/* `send -`: sends the messages on stdin in batches, and prints one result for each. */
 #include <errno.h>
 #include <poll.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* When, and for how long, sending a message is tried again. */
 #include "base/text.h"
 #include "base/time.h"
 #include "queue.h"

@@ -1,3 +1,4 @@
+/* drain: wait until the queues are empty. */
 #include <inttypes.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* cx-queue: messages and the queues that they wait in. */
 #include "queue.h"
 
 static const cx_command *const commands[] = {

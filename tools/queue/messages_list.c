@@ -1,3 +1,4 @@
+/* messages list: messages by state, conversation or agent. */
 #include <inttypes.h>
 
 #include "base/text.h"

@@ -1,3 +1,4 @@
+/* messages retry: queue failed messages again. */
 #include <inttypes.h>
 
 #include "base/text.h"

@@ -1,3 +1,4 @@
+/* messages show: one message: its state, reply, attempts and hops. */
 #include "queue.h"
 
 static bool show_message(cx_run *run, const void *target, cx_err *err)

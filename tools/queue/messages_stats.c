@@ -1,3 +1,4 @@
+/* messages stats: counters of messages: accepted, processed, failed, lost. */
 #include "queue.h"
 
 static json_t *view(const cx_run *run, const void *options, const cx_api_scope *scope,

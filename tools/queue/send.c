@@ -1,3 +1,4 @@
+/* send: send a message, or many from stdin. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* stats: what waits in each agent's queue, and since when. */
 #include "queue.h"
 
 static json_t *view(const cx_run *run, const void *options, const cx_api_scope *scope,

@@ -1,3 +1,4 @@
+/* enter: become an agent in its prepared environment; started by `start`. */
 #include <errno.h>
 #include <linux/close_range.h>
 #include <signal.h>

@@ -1,3 +1,4 @@
+/* start: prepare the environment of an agent; started by cx-node. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* Reading tar streams: part of repo/tar.h. */
+/* Reading tar streams: part of tar.h. */
 #include <inttypes.h>
 #include <string.h>
 

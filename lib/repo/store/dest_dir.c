@@ -1,4 +1,4 @@
-/* A folder as destination: part of repo/dest.h. An object is a file; what waits for a flush is a file
+/* A folder as destination: part of dest.h. An object is a file; what waits for a flush is a file
  * with a temporary name.
  *
  * The folder may be another user's, and root writes to it and removes from it: then root follows no links below it, and

@@ -1,4 +1,4 @@
-/* What a kind of destination implements: part of repo/dest.h. */
+/* What a kind of destination implements: part of dest.h. */
 #pragma once
 
 #include "repo/store/dest.h"

@@ -1,4 +1,4 @@
-/* A bucket as destination: part of repo/dest.h. */
+/* A bucket as destination: part of dest.h. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

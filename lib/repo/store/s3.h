@@ -1,4 +1,4 @@
-/* S3: where a bucket is, who we are there, and one signed request at a time. A part of repo/dest.h.
+/* S3: where a bucket is, who we are there, and one signed request at a time. A part of dest.h.
  *
  * http/client.h signs (SigV4); the payload's hash in a header, and paths and queries in canonical form
  * (docs.aws.amazon.com, "Signature Version 4"), are made here. The hash is the body's own, so the server

@@ -1,4 +1,4 @@
-/* Where and who: part of repo/s3.h. */
+/* Where and who: part of s3.h. */
 #include <stdlib.h>
 #include <string.h>
 

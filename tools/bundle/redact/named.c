@@ -1,14 +1,18 @@
-/* Secrets that are known by the name before them: `"password": "…"`, `TOKEN=…`, `--secret …`. */
+/* Finds secrets by the name before them: `"password": "…"`, `TOKEN=…`, `--secret …`.
+ *
+ * redact.c calls redact_named() at the start of a word. Each find_ function knows one syntax,
+ * and fills *hit when it finds a secret. The rules are guesses: after a change, the redactor's
+ * unit tests show which secrets are missed, and which harmless text is removed. */
 #include <ctype.h>
 #include <string.h>
 
 #include "redact_private.h"
 
-enum { NESTED_MAX = 64 * 1024 }; /* of a list or an object that is secret as a whole */
+enum { NESTED_MAX = 64 * 1024 }; /* bytes of a list or object that is secret as a whole */
 
 /* ---- values */
 
-/* A list or an object with all that is in it; one without an end goes to the end of its line. */
+/* The size of a list or object. Without a closing bracket it ends with its line. */
 static size_t nested_size(cx_bytes text, size_t from)
 {
     size_t depth = 0, at = from;
@@ -81,9 +85,9 @@ static size_t read_bare(cx_bytes text, const redact_key *named, bool whole_line,
     return at - named->value;
 }
 
-/* The size of a value without quotes, at most about REDACT_JUDGED_MAX. Only a secret is read to its end: what is none
- * stays, and in hostile text the next name, with a value as long, follows a few bytes later. */
-size_t redact_judged_size(cx_bytes text, const redact_key *named, bool whole_line)
+/* The size of a value without quotes, up to about REDACT_JUDGED_MAX. Only secrets are read to
+ * their end: else a hostile line full of names would take quadratic time. */
+static size_t judged_size(cx_bytes text, const redact_key *named, bool whole_line)
 {
     return read_bare(text, named, whole_line,
                      named->separator == '>' ? NESTED_MAX : REDACT_JUDGED_MAX);
@@ -97,25 +101,25 @@ static bool is_digits(cx_bytes text, size_t at, size_t size)
     return true;
 }
 
-/* Salts and keys of signs of all kinds; `grant_type=x scope=y` has but one. */
+/* A salt or key with several different symbols. `grant_type=x scope=y` has only `=`. */
 static bool is_noise(cx_bytes text, size_t at, size_t size)
 {
-    size_t signs = 0, blanks = 0;
-    bool other = false;
+    size_t symbols = 0, blanks = 0;
+    bool symbols_differ = false;
     uint8_t first = 0;
 
     for (size_t i = at; i < at + size; i++) {
         blanks += text.data[i] == ' ';
         if (isalnum(text.data[i]) || strchr(" -_./:,", text.data[i]) != NULL)
             continue;
-        first = signs++ == 0 ? text.data[i] : first;
-        other |= text.data[i] != first;
+        first = symbols++ == 0 ? text.data[i] : first;
+        symbols_differ |= text.data[i] != first;
     }
-    return size >= 12 && signs >= 3 && other && blanks * 8 < size &&
+    return size >= 12 && symbols >= 3 && symbols_differ && blanks * 8 < size &&
            redact_is_made_up(text, at, size);
 }
 
-static size_t first_size(cx_bytes text, size_t at, size_t size)
+static size_t first_item_size(cx_bytes text, size_t at, size_t size)
 {
     size_t first = 0;
 
@@ -124,7 +128,7 @@ static size_t first_size(cx_bytes text, size_t at, size_t size)
     return first;
 }
 
-/* `"secret": "shop-db"`: which one, as Kubernetes and Docker name theirs. */
+/* `"secret": "shop-db"` in Kubernetes and Docker is the name of a secret, not its value. */
 static bool is_name_of_secret(cx_bytes text, const redact_key *named, size_t at, size_t size)
 {
     size_t dashes = 0;
@@ -138,7 +142,7 @@ static bool is_name_of_secret(cx_bytes text, const redact_key *named, size_t at,
            redact_is_at(text, named->at, "secret", true);
 }
 
-/* session=<…> of Dovecot, sid=4f3a1b2c of OpenVPN: they name a connection, and open none. */
+/* session=<…> of Dovecot, sid=4f3a1b2c of OpenVPN: ids of connections, which give no access. */
 static bool is_session_id(cx_bytes text, const redact_key *named, size_t at, size_t size)
 {
     size_t end = named->at + named->size;
@@ -166,7 +170,7 @@ static bool is_login(cx_bytes text, const redact_key *named, size_t at, size_t s
            !is_digits(text, at + user + 1, rest - 1) && !redact_is_any(text, at + user + 1, "/ ");
 }
 
-/* What codes of six digits are made from: capitals and a few digits. */
+/* The seed of one-time passwords (TOTP): capitals and the digits 2 to 7. */
 static bool is_base32(cx_bytes text, size_t at, size_t size)
 {
     bool digit = false;
@@ -179,7 +183,7 @@ static bool is_base32(cx_bytes text, size_t at, size_t size)
     return size >= REDACT_LONG_MIN && digit;
 }
 
-static bool is_of_phrase(uint8_t byte)
+static bool is_phrase_byte(uint8_t byte)
 {
     return isalpha(byte) || byte == ' ' || byte >= 0x80;
 }
@@ -199,7 +203,7 @@ bool redact_is_secret(cx_bytes text, const redact_key *named, size_t at, size_t 
             return true;
         if ((named->separator == '=' || redact_is_at(text, named->at, "pass", true)) &&
             size >= REDACT_STRANGE_MIN &&
-            (redact_span(text, at, size, is_of_phrase) == size ||
+            (redact_span(text, at, size, is_phrase_byte) == size ||
              redact_is_at(text, named->at, "pass", true)) &&
             !redact_is_ordinary(text, at, size))
             return true; /* key = lighthouse */
@@ -209,7 +213,7 @@ bool redact_is_secret(cx_bytes text, const redact_key *named, size_t at, size_t 
                 redact_is_at(text, named->at, "auth\"", false)); /* of Docker */
     case REDACT_CODE_NAME:                                       /* one, or a list of them */
         return redact_is_code(text, at, size) ||
-               redact_is_code(text, at, first_size(text, at, size)) ||
+               redact_is_code(text, at, first_item_size(text, at, size)) ||
                redact_is_made_up(text, at, size) ||
                (size == 3 && (text.data[named->at] | 0x20) == 'c' && is_digits(text, at, size));
     case REDACT_PASS_NAME: return text.data[at] != '/' && !is_digits(text, at, size);
@@ -217,11 +221,11 @@ bool redact_is_secret(cx_bytes text, const redact_key *named, size_t at, size_t 
         if (redact_is_path(text, at, size) &&
             (redact_is_at(text, named->at + named->size - 3, "key", true) ||
              (named->separator == ':' && !named->spaced && !named->quoted)))
-            return false; /* where the key is */
+            return false; /* the path of a key file */
         if (size < 6 && is_digits(text, at, size) &&
             redact_is_at(text, named->at + named->size - 5, "token", true))
-            return false; /* corosync's is a time */
-        /* How many tokens there are. */
+            return false; /* in corosync, `token` is a time-out */
+        /* A number is a count if the name is a plural, or if it is short and unquoted. */
         return ((text.data[named->at + named->size - 1] | 0x20) != 's' &&
                 (size > 3 || named->quoted)) ||
                !is_digits(text, at, size);
@@ -230,7 +234,7 @@ bool redact_is_secret(cx_bytes text, const redact_key *named, size_t at, size_t 
     return false;
 }
 
-bool redact_hit_value(cx_bytes text, const redact_key *named, size_t from, size_t size,
+static bool hit_value(cx_bytes text, const redact_key *named, size_t from, size_t size,
                       redact_hit *hit)
 {
     *hit = (redact_hit){.keep = from - named->at, .cut = size, .kind = CX_SECRET_NAMED};
@@ -249,7 +253,7 @@ static bool last_is_made_up(cx_bytes text, size_t from, size_t end)
 }
 
 /* The lines below a key that are its value in YAML: deeper than the key, or dashes below it. */
-static bool block(cx_bytes text, const redact_key *named, redact_hit *hit)
+static bool find_yaml_block(cx_bytes text, const redact_key *named, redact_hit *hit)
 {
     size_t line = redact_line_end(text, named->value), from = 0, end = 0;
     /* `secrets:` may list their names alone. */
@@ -270,11 +274,11 @@ static bool block(cx_bytes text, const redact_key *named, redact_hit *hit)
             from = first;
         if (from == first && (redact_is_at(text, first, "file: ", false) ||
                               redact_is_at(text, first, "external: ", false)))
-            return false; /* where Docker finds it */
+            return false; /* only says where Docker finds the secret */
         end = line;
         secret = secret || last_is_made_up(text, first, line);
     }
-    return from != 0 && secret && redact_hit_value(text, named, from, end - from, hit);
+    return from != 0 && secret && hit_value(text, named, from, end - from, hit);
 }
 
 static bool is_block_sign(cx_bytes text, size_t at)
@@ -292,7 +296,7 @@ static bool is_block_sign(cx_bytes text, size_t at)
     return true;
 }
 
-/* The value of a key that lacks one is not the next key. */
+/* Whether the supposed value is really the next key, because the value is missing. */
 static bool is_key(cx_bytes text, size_t at, size_t size, size_t quote)
 {
     size_t after = at + size + redact_quote(text, at + size);
@@ -302,13 +306,13 @@ static bool is_key(cx_bytes text, size_t at, size_t size, size_t quote)
            redact_name_of(text, at, size) == REDACT_SECRET_NAME;
 }
 
-static bool is_of_tag(uint8_t byte)
+static bool is_tag_byte(uint8_t byte)
 {
     return byte != '>' && byte != '\n';
 }
 
 /* <name>fs.secret.key</name><value>…</value> of Hadoop, <key>Password</key><string>…</string> of macOS */
-static bool element_pair(cx_bytes text, size_t at, size_t name, redact_hit *hit)
+static bool find_element_pair(cx_bytes text, size_t at, size_t name, redact_hit *hit)
 {
     redact_key inner = {.at = name,
                         .size = redact_span(text, name, REDACT_NAME_MAX, redact_is_name)};
@@ -322,17 +326,17 @@ static bool element_pair(cx_bytes text, size_t at, size_t name, redact_hit *hit)
         from += redact_span(text, from, REDACT_NAME_MAX, redact_is_space);
         if (!redact_is_any(text, from, "<"))
             return false;
-        from += redact_span(text, from, REDACT_NAME_MAX, is_of_tag) + 1;
+        from += redact_span(text, from, REDACT_NAME_MAX, is_tag_byte) + 1;
     }
     value.value = from;
-    name = redact_judged_size(text, &value, false);
+    name = judged_size(text, &value, false);
     return name > 0 && redact_is_secret(text, &inner, from, name) &&
-           redact_hit_value(text, &value, from, name, hit);
+           hit_value(text, &value, from, name, hit);
 }
 
 /* `"name": "DB_PASSWORD", "value": "…"`, and the same in YAML and XML: how containers and HTTP libraries
  * list variables and headers. */
-static bool pair(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_pair(cx_bytes text, size_t at, redact_hit *hit)
 {
     redact_key key = {.at = at, .size = redact_span(text, at, sizeof "name", redact_is_name)};
     redact_key inner, value;
@@ -342,7 +346,7 @@ static bool pair(cx_bytes text, size_t at, redact_hit *hit)
         (key.size != 3 || !redact_is_at(text, at, "key", true)))
         return false;
     if (redact_is_any(text, at + key.size, ">"))
-        return element_pair(text, at, at + key.size + 1, hit);
+        return find_element_pair(text, at, at + key.size + 1, hit);
     redact_look_before(text, &key);
     if (!redact_look_after(text, &key) || redact_is_any(text, at + key.size, ">("))
         return false;
@@ -355,9 +359,9 @@ static bool pair(cx_bytes text, size_t at, redact_hit *hit)
     from += redact_quote(text, from);
     if (redact_is_any(text, from, ">")) { /* <property name="password">…</property> */
         value = (redact_key){.value = from + 1, .separator = '>'};
-        size = redact_judged_size(text, &value, false);
+        size = judged_size(text, &value, false);
         return redact_is_secret(text, &inner, from + 1, size) &&
-               redact_hit_value(text, &key, from + 1, size, hit);
+               hit_value(text, &key, from + 1, size, hit);
     }
     size = redact_span(text, from, REDACT_NAME_MAX, redact_is_space);
     from += size + redact_is_any(text, from + size, ",");
@@ -372,17 +376,17 @@ static bool pair(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     quote = redact_quote(text, value.value);
     from = value.value + quote;
-    size = quote > 0 ? redact_quoted(text, from, quote) : redact_judged_size(text, &value, true);
+    size = quote > 0 ? redact_quoted(text, from, quote) : judged_size(text, &value, true);
     if (!redact_is_secret(text, &inner, from, size))
         return false;
     if (quote == 0 && size >= REDACT_JUDGED_MAX)
         size = read_bare(text, &value, true, NESTED_MAX);
-    return redact_hit_value(text, &key, from, size, hit);
+    return hit_value(text, &key, from, size, hit);
 }
 
-/* ---- all of it */
+/* ---- the forms of a value */
 
-/* `Config { host: "db1", password: "…" }`: what a program shows of its data, and no sentence. */
+/* `Config { host: "db1", password: "…" }`: a field of a printed struct, not part of a sentence. */
 static bool is_field(cx_bytes text, size_t at)
 {
     while (at > 0 && redact_is_blank(text.data[at - 1]))
@@ -390,22 +394,22 @@ static bool is_field(cx_bytes text, size_t at)
     return at > 0 && redact_is_any(text, at - 1, "{(,");
 }
 
-static bool quoted_value(cx_bytes text, const redact_key *named, size_t quote, redact_hit *hit)
+static bool find_quoted_value(cx_bytes text, const redact_key *named, size_t quote, redact_hit *hit)
 {
     size_t from = named->value + quote, size = redact_quoted(text, from, quote);
-    bool told =
+    bool in_sentence =
         named->separator == ':' && !named->quoted && !named->starts && !is_field(text, named->at);
 
     if (is_key(text, from, size, quote) || !redact_is_secret(text, named, from, size))
         return false;
     /* `no such secret: "shop" not found` */
-    if (told && !redact_is_made_up(text, from, size) &&
+    if (in_sentence && !redact_is_made_up(text, from, size) &&
         (redact_is_complaint(text, named->at) ||
          redact_is_message(text, from + size,
                            redact_line_end_within(text, from + size, REDACT_TAIL_MAX) - from -
                                size)))
         return false;
-    return redact_hit_value(text, named, from, size, hit);
+    return hit_value(text, named, from, size, hit);
 }
 
 /* `cookie: the date is read again`: several words, all of which are ordinary. */
@@ -444,7 +448,7 @@ static size_t glued_size(cx_bytes text, const redact_key *named, size_t size)
     return plural && !redact_is_made_up(text, named->value, size) ? 0 : size;
 }
 
-/* `env('DB_PASSWORD', '…')`, `ENV.fetch(…)`: the texts in it are looked at by themselves. */
+/* `env('DB_PASSWORD', '…')`, `ENV.fetch(…)`: a call, whose strings are checked separately. */
 static bool is_call(cx_bytes text, size_t at)
 {
     size_t size = redact_span(text, at, REDACT_NAME_MAX, redact_is_name);
@@ -454,7 +458,7 @@ static bool is_call(cx_bytes text, size_t at)
             (!redact_is_made_up(text, at, size) && redact_line_has(text, at + size, ")")));
 }
 
-/* `{{ db_password }}`, which no quotes hold together */
+/* `{{ db_password }}`: a placeholder of a template. */
 static bool is_template(cx_bytes text, size_t at)
 {
     size_t from = at + 2 + redact_blanks(text, at + 2), size;
@@ -467,15 +471,15 @@ static bool is_template(cx_bytes text, size_t at)
 }
 
 /* Without the comment at the end of the line. */
-static size_t uncommented(cx_bytes text, size_t at, size_t size)
+static size_t size_before_comment(cx_bytes text, size_t at, size_t size)
 {
     const uint8_t *comment = memmem(text.data + at, size, " #", 2);
 
     return comment == NULL ? size : (size_t)(comment - text.data) - at;
 }
 
-/* `wpa_passphrase=three plain words`: a file of settings needs no quotes for blanks, nor does a list of variables for
- * a container. A shell does, so that a command may follow. `password=… user=…` is a list of fields. */
+/* Whether a value with blanks goes to the end of the line: `wpa_passphrase=three plain words` in
+ * a settings file. Not in shell, where a command may follow, nor in `password=… user=…`. */
 static bool is_phrase_line(cx_bytes text, const redact_key *named)
 {
     size_t end = named->at + named->size, line;
@@ -487,14 +491,14 @@ static bool is_phrase_line(cx_bytes text, const redact_key *named)
     line = redact_line_end_within(text, named->value, REDACT_TAIL_MAX);
     listed = listed || (named->at >= 2 && redact_is_at(text, named->at - 2, "- ", false));
     if (!islower(text.data[named->at]) && !listed &&
-        redact_span(text, named->value, line - named->value, is_of_phrase) < line - named->value)
+        redact_span(text, named->value, line - named->value, is_phrase_byte) < line - named->value)
         return false;
     return line > named->value &&
            memchr(text.data + named->value, '=', line - named->value) == NULL &&
            !redact_is_message(text, named->value, line - named->value);
 }
 
-static bool bare_value(cx_bytes text, const redact_key *named, redact_hit *hit)
+static bool find_bare_value(cx_bytes text, const redact_key *named, redact_hit *hit)
 {
     bool field = named->quoted || named->separator != ':';
     bool dotted = memchr(text.data + named->at, '.', named->size) != NULL;
@@ -503,10 +507,10 @@ static bool bare_value(cx_bytes text, const redact_key *named, redact_hit *hit)
         named->separator == ':'
             ? named->spaced || named->starts
             : phrase || (named->separator == '=' && named->leads && (named->spaced || dotted));
-    bool told = !field && !named->starts && !is_header(text, named);
+    bool in_sentence = !field && !named->starts && !is_header(text, named);
     bool header = named->starts && !named->quoted && is_header(text, named) &&
                   (named->at == 0 || !redact_is_any(text, named->at - 1, "\"'"));
-    size_t judged = redact_judged_size(text, named, whole_line), size = judged, rest;
+    size_t judged = judged_size(text, named, whole_line), size = judged, rest;
 
     if (is_template(text, named->value) ||
         is_call(text, named->value) || /* a file that Git renamed: {secrets => vault}/… */
@@ -516,38 +520,39 @@ static bool bare_value(cx_bytes text, const redact_key *named, redact_hit *hit)
          text.data[named->at - 1] == '{')) /* ${DB_PASSWORD:?must be set} */
         return false;
     if (redact_is_seed(text, named->value, judged))
-        return redact_hit_value(text, named, named->value, judged, hit);
+        return hit_value(text, named, named->value, judged, hit);
     if (header) /* Digest username="…", … */
         size = redact_line_end(text, named->value) - named->value;
     while (size > 0 && redact_is_space(text.data[named->value + size - 1]))
         size--;
     if (named->kind == REDACT_PASS_NAME && named->separator == ':' && named->size == 4 &&
         redact_is_at(text, named->at, "PASS", false))
-        return false; /* what a test did */
+        return false; /* the result of a test */
     rest = redact_line_end_within(text, named->value + size, REDACT_TAIL_MAX) - named->value;
-    if (told)
+    if (in_sentence)
         size = redact_list_size(text, named,
                                 named->spaced ? redact_told_size(text, named)
                                               : glued_size(text, named, size));
     else if (!named->quoted && whole_line &&
-             (redact_is_message(text, named->value, uncommented(text, named->value, rest)) ||
+             (redact_is_message(text, named->value,
+                                size_before_comment(text, named->value, rest)) ||
               (!phrase &&
-               is_sentence(text, named->value, uncommented(text, named->value, size)))) &&
+               is_sentence(text, named->value, size_before_comment(text, named->value, size)))) &&
              redact_mark_size(text, named->value) == 0)
         return false;
     if (!named->quoted && redact_is_state(text, named->value, size))
         return false;
     if (!redact_is_secret(text, named, named->value, size))
         return false;
-    if (judged >= REDACT_JUDGED_MAX && !header && !(told && named->spaced))
+    if (judged >= REDACT_JUDGED_MAX && !header && !(in_sentence && named->spaced))
         size = read_bare(text, named, whole_line, NESTED_MAX);
-    if (!redact_hit_value(text, named, named->value, size, hit))
+    if (!hit_value(text, named, named->value, size, hit))
         return false;
     hit->quoted = named->quoted;
     return true;
 }
 
-/* {SHA}…, {PLAIN}…: how the value is written, and no list of values. */
+/* {SHA}…, {PLAIN}…: the prefix of a password hash, not an object. */
 static bool is_scheme(cx_bytes text, size_t at)
 {
     size_t size = redact_span(text, at + 1, REDACT_NAME_MAX, redact_is_name);
@@ -556,12 +561,12 @@ static bool is_scheme(cx_bytes text, size_t at)
            redact_is_token(text.data[at + 2 + size]);
 }
 
-static bool is_of_names(uint8_t byte)
+static bool is_name_list_byte(uint8_t byte)
 {
     return islower(byte) || (byte != '\0' && strchr("[]_-, ", byte) != NULL);
 }
 
-static bool nested_value(cx_bytes text, const redact_key *named, redact_hit *hit)
+static bool find_nested_value(cx_bytes text, const redact_key *named, redact_hit *hit)
 {
     size_t size;
 
@@ -574,15 +579,15 @@ static bool nested_value(cx_bytes text, const redact_key *named, redact_hit *hit
     size = nested_size(text, named->value);
     if (text.data[named->value] == '[' &&
         redact_is_at(text, named->at + named->size - 7, "secrets", true) &&
-        redact_span(text, named->value, size, is_of_names) == size)
-        return false; /* which ones: [db_password, api_key] */
-    redact_hit_value(text, named, named->value, size, hit);
+        redact_span(text, named->value, size, is_name_list_byte) == size)
+        return false; /* only names: [db_password, api_key] */
+    hit_value(text, named, named->value, size, hit);
     hit->quoted = true;
     return size > 2; /* an empty one is no secret */
 }
 
 /* """…""" of Python and TOML, also over several lines */
-static bool three_quotes(cx_bytes text, const redact_key *named, redact_hit *hit)
+static bool find_triple_quoted(cx_bytes text, const redact_key *named, redact_hit *hit)
 {
     size_t from = named->value + 3;
     size_t left = text.size - from < NESTED_MAX ? text.size - from : NESTED_MAX;
@@ -590,8 +595,7 @@ static bool three_quotes(cx_bytes text, const redact_key *named, redact_hit *hit
     size_t size =
         end == NULL ? redact_line_end(text, from) - from : (size_t)(end - text.data) - from;
 
-    return redact_is_secret(text, named, from, size) &&
-           redact_hit_value(text, named, from, size, hit);
+    return redact_is_secret(text, named, from, size) && hit_value(text, named, from, size, hit);
 }
 
 bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
@@ -599,7 +603,8 @@ bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
     redact_key named;
     size_t quote;
 
-    if (((text.data[at] | 0x20) == 'n' || (text.data[at] | 0x20) == 'k') && pair(text, at, hit))
+    if (((text.data[at] | 0x20) == 'n' || (text.data[at] | 0x20) == 'k') &&
+        find_pair(text, at, hit))
         return true;
     if (!redact_take_name(text, at, &named))
         return false;
@@ -616,18 +621,19 @@ bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     if (named.separator == ':' && named.leads &&
         (redact_is_any(text, named.value, "\r\n#") || is_block_sign(text, named.value)))
-        return named.kind >= REDACT_CODE_NAME && block(text, &named, hit);
+        return named.kind >= REDACT_CODE_NAME && find_yaml_block(text, &named, hit);
     if (redact_is_at(text, named.value, "\"\"\"", false) ||
         redact_is_at(text, named.value, "'''", false))
-        return three_quotes(text, &named, hit);
+        return find_triple_quoted(text, &named, hit);
     quote = redact_quote(text, named.value);
     if (quote > 0 && !named.quoted && named.separator == ':' && at > 0 &&
         text.data[at - 1] == text.data[named.value])
         return false; /* "Password:" is a prompt */
     if (quote == 0 && redact_is_any(text, named.value, "[{") &&
         !redact_is_at(text, named.value, "{{", false) && !is_scheme(text, named.value))
-        return nested_value(text, &named, hit);
-    if (quote > 0 ? quoted_value(text, &named, quote, hit) : bare_value(text, &named, hit))
+        return find_nested_value(text, &named, hit);
+    if (quote > 0 ? find_quoted_value(text, &named, quote, hit)
+                  : find_bare_value(text, &named, hit))
         return true;
     return named.separator == ':' && named.spaced && redact_is_password(text, &named) &&
            redact_clause_name(text, &named, hit);

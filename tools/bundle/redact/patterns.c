@@ -1,4 +1,4 @@
-/* The patterns of redact_rule.c: tokens of services, hashes of passwords, arguments of commands, files whose
+/* The patterns of rule.c: tokens of services, hashes of passwords, arguments of commands, files whose
  * format is known. What they are written with is described there. */
 #include "redact_private.h"
 

@@ -6,7 +6,7 @@
  * header or XML element that is called password, secret, token, api_key, …, in JSON (also JSON within a
  * JSON text), YAML (blocks and lists too), `K=V`, `--k v`; of one called key, auth, … if chance seems to
  * have made it. Found by their place: arguments of known commands (`curl -u`, `mysql -p`), SQL
- * statements, files such as .pgpass, lines below a heading that names such a file (redact_patterns.c is the
+ * statements, files such as .pgpass, lines below a heading that names such a file (patterns.c is the
  * list). By the words around them: a word that no program has in its messages, after one that speaks of a secret
  * or a login (clause.c, words.c). And the secrets that the caller knows.
  *

@@ -9,7 +9,7 @@
 
 #define REDACT_MARK "<redacted:"
 
-/* What was found at a place: so many bytes stay, so many after them are the secret. */
+/* A secret that was found: `keep` bytes stay, the next `cut` bytes are replaced by a mark. */
 typedef struct redact_hit {
     size_t keep, cut;
     cx_secret kind;
@@ -17,19 +17,19 @@ typedef struct redact_hit {
 } redact_hit;
 
 /* All look at text.data[at]; `at` begins a word. */
-bool redact_shape(cx_bytes text, size_t at, redact_hit *hit);   /* redact_shape.c */
-bool redact_named(cx_bytes text, size_t at, redact_hit *hit);   /* redact_named.c */
-bool redact_command(cx_bytes text, size_t at, redact_hit *hit); /* redact_command.c */
-bool redact_format(cx_bytes text, size_t at, redact_hit *hit);  /* redact_format.c */
+bool redact_shape(cx_bytes text, size_t at, redact_hit *hit);   /* shape.c */
+bool redact_named(cx_bytes text, size_t at, redact_hit *hit);   /* named.c */
+bool redact_command(cx_bytes text, size_t at, redact_hit *hit); /* command.c */
+bool redact_format(cx_bytes text, size_t at, redact_hit *hit);  /* format.c */
 
-/* The patterns of redact_rule.c, and which of them may have a byte at their first places: a bit each. */
+/* The patterns of rule.c, and which of them may have a byte at their first places: a bit each. */
 enum { REDACT_RULES_MAX = 448, REDACT_PLACES = 3 };
 typedef struct redact_group {
     cx_secret kind;
     const char *const *patterns;
     size_t count;
 } redact_group;
-extern const redact_group redact_groups[]; /* redact_patterns.c; the last is empty */
+extern const redact_group redact_groups[]; /* patterns.c; the last is empty */
 
 typedef struct redact_rules {
     const char *patterns[REDACT_RULES_MAX];
@@ -44,16 +44,16 @@ typedef struct redact_rules {
 void redact_open_rules(redact_rules *rules);
 bool redact_rule(redact_rules *rules, cx_bytes text, size_t at, redact_hit *hit);
 
-/* Takes out what stands below the name of a secret in a table or a CSV file (redact_table.c). */
+/* Takes out what stands below the name of a secret in a table or a CSV file (table.c). */
 void redact_tables(cx_buffer *text, cx_redactions *found);
 void redact_add_mark(cx_buffer *out, cx_secret kind, bool quoted, cx_redactions *found);
 
 enum { REDACT_NAME_MAX = 128 };
 
-/* What a name says of its value (redact_name.c). */
+/* What a name says of its value (name.c). */
 typedef enum redact_name_kind {
     REDACT_OTHER_NAME,
-    REDACT_LIKELY_NAME, /* a secret if it looks as if chance had made it: `key`, `auth` */
+    REDACT_LIKELY_NAME, /* a secret if it looks random: `key`, `auth` */
     REDACT_CODE_NAME,   /* `pin`, `otp`: a secret if it is a number of some digits, or made up */
     REDACT_PASS_NAME,   /* `pass`, `pwd`: a secret unless it is a path or a figure */
     REDACT_SECRET_NAME,
@@ -69,22 +69,22 @@ typedef struct redact_key {
     redact_name_kind kind;
     size_t value;   /* where the value begins */
     char separator; /* = : > ( , or ' ' */
-    bool quoted;    /* the name is, so this is JSON or like it */
+    bool quoted;    /* the name is in quotes, as in JSON */
     bool spaced;    /* blanks around the separator */
     bool leads;     /* nothing before it in its line but blanks and dashes */
-    bool starts;    /* or the signs of a comment, a trace, a dump of headers */
-    size_t indent;  /* its column, then */
+    bool starts;    /* the same, but the prefix of a comment or trace may come first */
+    size_t indent;  /* the column of a name that leads */
 } redact_key;
 
 enum {
-    REDACT_JUDGED_MAX = 256, /* of a value without quotes: what tells whether it is a secret */
+    REDACT_JUDGED_MAX = 256, /* bytes that decide whether an unquoted value is a secret */
     REDACT_BEFORE_MAX = 80,  /* how far a sentence is read back */
-    REDACT_TAIL_MAX = 160,   /* and on */
-    REDACT_LONG_MIN = 16,    /* of a token there */
+    REDACT_TAIL_MAX = 160,   /* how far it is read forward */
+    REDACT_LONG_MIN = 16,    /* of a token in a sentence */
     REDACT_PLAIN_MIN = 6,    /* of a password that is a word, in a sentence */
 };
 
-/* redact_key.c: the name that begins at `at`, if it is one of a secret; what stands around it. */
+/* key.c: the name that begins at `at`, if it is one of a secret; what stands around it. */
 bool redact_take_name(cx_bytes text, size_t at, redact_key *named);
 void redact_look_before(cx_bytes text, redact_key *named);
 bool redact_look_after(cx_bytes text, redact_key *named); /* false: no separator and no value */
@@ -100,24 +100,21 @@ bool redact_clause_name(cx_bytes text, const redact_key *named, redact_hit *hit)
 bool redact_clause(cx_bytes text, size_t at, redact_hit *hit);
 bool redact_is_password(cx_bytes text, const redact_key *named);
 
-/* redact_named.c: a value without quotes. */
+/* named.c: a value without quotes. */
 bool redact_goes_on(cx_bytes text, const redact_key *named, size_t at, bool whole_line);
-size_t redact_judged_size(cx_bytes text, const redact_key *named, bool whole_line);
 bool redact_is_secret(cx_bytes text, const redact_key *named, size_t at, size_t size);
-bool redact_hit_value(cx_bytes text, const redact_key *named, size_t from, size_t size,
-                      redact_hit *hit);
 
-/* redact_sentence.c: a word; the same without the signs that end a sentence, a list or a bracket. */
+/* sentence.c: a word; the same without the signs that end a sentence, a list or a bracket. */
 size_t redact_word_size(cx_bytes text, size_t at);
 size_t redact_bare_word(cx_bytes text, size_t at, size_t size);
-/* Whether the words before tell of a failure: `could not read the token: …`. */
 size_t redact_line_start(cx_bytes text, size_t at);
+/* Whether the words before tell of a failure: `could not read the token: …`. */
 bool redact_is_complaint(cx_bytes text, size_t at);
 /* `…: value` in the midst of a line: the size of the secret, or 0. */
 size_t redact_told_size(cx_bytes text, const redact_key *named);
 size_t redact_list_size(cx_bytes text, const redact_key *named, size_t size);
-/* What a value looks like (redact_value.c). */
-bool redact_is_random(cx_bytes text, size_t at, size_t size);  /* chance made it */
+/* What a value looks like (value.c). */
+bool redact_is_random(cx_bytes text, size_t at, size_t size);  /* like a generated key */
 bool redact_is_made_up(cx_bytes text, size_t at, size_t size); /* no word, path or figure */
 bool redact_is_path(cx_bytes text, size_t at, size_t size);    /* `/…`, `./…`, `~/…` */
 /* The dozen words and more from which a wallet or a recovery key is made again. */
@@ -131,9 +128,9 @@ bool redact_is_message(cx_bytes text, size_t at, size_t size); /* a sentence abo
 
 /* The length of a mark that stands there, or 0. */
 size_t redact_mark_size(cx_bytes text, size_t at);
-/* These are asked for every word of a text, so they stand where the compiler sees them. */
+/* These run for every word of a text, so they are inline. */
 
-/* Whether the text goes on so; upper and lower case are one where any_case. */
+/* Whether `word` stands at `at`. */
 static inline bool redact_is_at(cx_bytes text, size_t at, const char *word, bool any_case)
 {
     size_t size = strlen(word);

@@ -1,3 +1,4 @@
+/* alerts: list the current or past alerts of this host's watcher. */
 #include <string.h>
 
 #include "base/io.h"

@@ -1,3 +1,4 @@
+/* dashboard: print a link to the dashboard that allows silencing alerts. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,3 +1,4 @@
+/* test-action: send a test alert to one receiver, then resolve it. */
 #include <string.h>
 
 #include "base/text.h"

@@ -1,3 +1,4 @@
+/* What the watcher serves for reading: its state, samples and Prometheus metrics. */
 #include "base/time.h"
 #include "health/print.h"
 #include "page_private.h"

@@ -1,3 +1,4 @@
+/* Saves the state of the alerts, and the notices that are still to be sent. */
 #include "base/time.h"
 #include "loop/timer.h"
 #include "outbox_private.h"

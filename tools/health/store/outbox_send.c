@@ -1,3 +1,4 @@
+/* Sends saved notices to their receivers, and tries again after a failure. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* watch: watch the cluster in the foreground, and tell people when something is wrong. */
 #include "health/checks/commands.h"
 #include "watch.h"
 

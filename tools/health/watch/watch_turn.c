@@ -1,3 +1,4 @@
+/* One turn of the watcher: takes the results of checks, and updates the alerts. */
 #include <string.h>
 
 #include "base/time.h"

@@ -1,3 +1,4 @@
+/* check: check the node's databases for damage, and count their messages. */
 #include "commands.h"
 #include "config/config.h"
 #include "node/store/storage.h"

@@ -1,3 +1,4 @@
+/* checkpoint: move the databases' write-ahead logs into their files. */
 #include "command/ask.h"
 #include "commands.h"
 

@@ -1,3 +1,4 @@
+/* schema: can this version read the node's databases? */
 #include "commands.h"
 #include "config/config.h"
 #include "node/store/storage.h"

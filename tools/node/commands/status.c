@@ -1,3 +1,4 @@
+/* status: what a node is doing: state, agents, messages, system, certificate. */
 #include "command/ask.h"
 #include "commands.h"
 

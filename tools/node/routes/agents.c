@@ -152,7 +152,7 @@ static void on_put(const cx_err *err, void *arg)
     cx_free(&ended);
 }
 
-/* The body is a spec, or {"spec","order"} (routes_placed.h). */
+/* The body is a spec, or {"spec","order"} (placed_agents.h). */
 static bool read_spec(node_call *call, node_spec **spec, json_t **order, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *body = NULL;

@@ -1,4 +1,5 @@
-/* /api/v1/cluster: the members, as the gossip agent tells of them, and who left. */
+/* /api/v1/cluster: lists the members, and takes farewells. A farewell is a signed statement that
+ * a node has left for good, and no longer counts for a majority. routes.c names the handlers. */
 #include <stdio.h>
 #include <string.h>
 
@@ -39,6 +40,7 @@ static void on_members(const json_t *answer, const cx_err *err, void *arg)
                     on_status, question);
 }
 
+/* Asks the gossip agent for its members, then for its status, and answers with both. */
 void node_get_cluster(node_call *call)
 {
     cluster_question *question = cx_alloc(1, sizeof *question);
@@ -52,15 +54,15 @@ void node_get_cluster(node_call *call)
 
 typedef struct farewell_call {
     node_call *call;
-    cx_farewell read;
+    cx_farewell farewell;
 } farewell_call;
 
-static void answer_farewell(farewell_call *said, bool changed, const cx_err *err)
+static void answer_farewell(farewell_call *request, bool changed, const cx_err *err)
 {
-    node_call *call = said->call;
+    node_call *call = request->call;
     const node_self *node = call->node;
 
-    snprintf(call->id, sizeof call->id, "%s", said->read.node_id);
+    snprintf(call->id, sizeof call->id, "%s", request->farewell.node_id);
     if (err != NULL)
         node_answer_error(call, err);
     else
@@ -68,27 +70,28 @@ static void answer_farewell(farewell_call *said, bool changed, const cx_err *err
                             json_pack("{s:b, s:s, s:s, s:I}", "changed", changed, "node_id",
                                       node->config->node_id, "left", call->id, "expected",
                                       (json_int_t)node_leases_expected(node->leases)));
-    cx_free(&said);
+    cx_free(&request);
 }
 
-static void on_kept(const cx_err *err, void *arg)
+static void on_farewell_saved(const cx_err *err, void *arg)
 {
     answer_farewell(arg, true, err);
 }
 
+/* A new farewell is answered when it is saved; a known or invalid one at once. */
 void node_post_farewell(node_call *call)
 {
     CX_AUTO(cx_json_free) json_t *order = NULL;
-    farewell_call *said = cx_alloc(1, sizeof *said);
+    farewell_call *request = cx_alloc(1, sizeof *request);
     bool changed = false;
     cx_err err;
 
-    said->call = call;
+    request->call = call;
     if (!cx_json_parse(cx_exchange_body(call->exchange), NODE_FAREWELL_BYTES_MAX, "farewell",
                        &order, &err) ||
-        !node_recall_farewell(node_leases_recall(call->node->leases), order, &said->read, &changed,
-                              on_kept, said, &err))
-        answer_farewell(said, false, &err);
+        !node_recall_farewell(node_leases_recall(call->node->leases), order, &request->farewell,
+                              &changed, on_farewell_saved, request, &err))
+        answer_farewell(request, false, &err);
     else if (!changed)
-        answer_farewell(said, false, NULL);
+        answer_farewell(request, false, NULL);
 }

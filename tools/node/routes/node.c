@@ -1,4 +1,6 @@
-/* The node itself: health, figures, registry, debugging, checkpoint. */
+/* The routes about the node itself: health, figures, registry, debugging, checkpoint. routes.c
+ * names the handlers. Tools and other nodes read the fields by name: add fields, but rename
+ * none. */
 #include <string.h>
 #include <unistd.h>
 
@@ -90,8 +92,8 @@ static double error_rate_percent(const node_self *node)
     return done + failed == 0 ? 0 : 100.0 * (double)failed / (double)(done + failed);
 }
 
-/* When this node was last backed up: cx-backup leaves a note of it in the data folder. A new node has none, and is
- * not late: there is something to lose since its first start. */
+/* The time of the last backup, from the note that cx-backup leaves in the data folder. Without a
+ * backup, the check backup_age counts from `wanted_since`, the node's first start. */
 static json_t *backup_figures(const node_self *node)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(node->data_dir, "backup.json");
@@ -169,6 +171,7 @@ static json_t *registry_entry(const node_self *node, const node_agent *agent)
     return entry;
 }
 
+/* The agents with placement `any`, of the whole cluster. */
 static json_t *placed_json(const node_self *node)
 {
     json_t *list = json_array();
@@ -180,7 +183,7 @@ static json_t *placed_json(const node_self *node)
     return list;
 }
 
-/* What makes each version good for other nodes; as texts, which are passed on as they are. */
+/* The signed orders by which other nodes verify each spec. They are passed on unchanged. */
 static json_t *orders_json(const node_self *node)
 {
     json_t *orders = json_object();
@@ -219,6 +222,7 @@ void node_get_registry(node_call *call)
     node_answer(call, 200, registry);
 }
 
+/* A lane is the part of the queue that belongs to one receiver. */
 static json_t *lanes_json(const node_self *node)
 {
     json_t *lanes = json_array();
@@ -271,6 +275,7 @@ typedef struct checkpoint_job {
     json_t *databases;
 } checkpoint_job;
 
+/* Runs on the storage thread; checkpoint_done() then runs on the event loop. */
 static bool checkpoint_work(node_storage *storage, node_job *base, cx_err *err)
 {
     static const char *const names[NODE_DATABASES] = {"registry.db", "queues.db", "leases.db",

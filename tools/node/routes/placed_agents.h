@@ -1,5 +1,5 @@
 /* /api/v1/agents for agents with placement any: what an operator says to one node becomes a version of
- * the spec that all nodes get. The handlers of routes_agents.c come here.
+ * the spec that all nodes get. The handlers of agents.c come here.
  *
  * Each change is signed by an operator (placed.h). So a request without an order is checked like one with it, and
  * then answered 403 with {"error","sign"}: "sign" has the fields of the order that the client is to add. It asks
