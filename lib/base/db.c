@@ -406,6 +406,9 @@ sqlite3 *cx_db_handle(cx_db *db)
 bool cx_db_fail(sqlite3 *handle, int fault, const char *path, cx_err *err)
 {
     const char *reason = handle ? sqlite3_errmsg(handle) : sqlite3_errstr(fault);
+    int number = handle && (fault & 0xff) == SQLITE_IOERR ? sqlite3_system_errno(handle) : 0;
 
+    if (number == ENOSPC || number == EDQUOT) /* SQLite says only "disk I/O error" */
+        reason = strerror(number);
     return cx_fail(err, code_of(handle, fault), "database %s: %s", path, reason);
 }

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,6 +18,7 @@
 enum {
     READ_SIZE = 64 * 1024,
     TEMP_NAME_MAX = 180, /* of the name within the temporary one, which has NAME_MAX bytes itself */
+    LINKS_MAX = 8,
     ACL_SIZE_MAX = 64 * 1024,
     TEMP_RANDOM_SIZE = 8, /* bytes: no two stages ever choose the same */
 };
@@ -237,7 +239,8 @@ bool cx_read_file(const char *path, size_t size_max, cx_buffer *data, cx_err *er
 
 /* The buffer gets its room at once, so that growing leaves no copy of the secret behind; the one of
  * a failed attempt is wiped. */
-bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data, cx_err *err)
+static bool read_secret(const char *path, mode_t forbidden, size_t size_max, cx_buffer *data,
+                        cx_err *err)
 {
     CX_AUTO(cx_fd_close) int fd = -1;
     struct stat info;
@@ -247,7 +250,7 @@ bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data, cx_
         return false;
     if (!S_ISREG(info.st_mode))
         return cx_fail(err, CX_INVALID, "%s is not a regular file", path);
-    if ((info.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+    if ((info.st_mode & forbidden) != 0) {
         cx_fail(err, CX_PERMISSION, "%s may be used by others than its owner (mode %04o)", path,
                 (unsigned)info.st_mode & 07777U);
         return cx_hint(err, "chmod 600 %s", path);
@@ -279,6 +282,39 @@ bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data, cx_
     data->size += size;
     data->data[data->size] = '\0';
     return true;
+}
+
+bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data, cx_err *err)
+{
+    return read_secret(path, S_IRWXG | S_IRWXO, size_max, data, err);
+}
+
+bool cx_read_group_secret(const char *path, size_t size_max, cx_buffer *data, cx_err *err)
+{
+    return read_secret(path, S_IWGRP | S_IXGRP | S_IRWXO, size_max, data, err);
+}
+
+char *cx_follow_own_links(const char *path)
+{
+    char *reached = cx_strdup(path);
+
+    for (int i = 0; i < LINKS_MAX; i++) {
+        /* Owner and target are read from one descriptor: nobody can swap the link in between. */
+        CX_AUTO(cx_fd_close) int fd = open(reached, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+        char target[PATH_MAX] = "";
+        struct stat info;
+
+        if (fd < 0 || fstat(fd, &info) < 0 || !S_ISLNK(info.st_mode) ||
+            (info.st_uid != 0 && info.st_uid != geteuid()) ||
+            readlinkat(fd, "", target, sizeof target - 1) < 0)
+            break;
+
+        CX_AUTO(cx_free) char *link = reached;
+        const char *slash = target[0] == '/' ? NULL : strrchr(link, '/');
+
+        reached = cx_format("%.*s%s", slash ? (int)(slash + 1 - link) : 0, link, target);
+    }
+    return reached;
 }
 
 bool cx_replace(const char *path, mode_t mode, cx_bytes bytes, cx_err *err)

@@ -15,6 +15,11 @@ CX_MUST_CHECK bool cx_read_file(const char *path, size_t size_max, cx_buffer *da
  * The caller wipes the buffer (sodium_memzero) before it frees it. */
 CX_MUST_CHECK bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data,
                                        cx_err *err);
+/* The same, but the file's group may read it. For the key of a service, which often belongs to root. */
+CX_MUST_CHECK bool cx_read_group_secret(const char *path, size_t size_max, cx_buffer *data,
+                                        cx_err *err);
+/* Where path leads by links that root or this user has made. A link of another user is not followed. Caller owns. */
+char *cx_follow_own_links(const char *path);
 
 /* Replaces path by bytes: all or nothing, durable when it returns true. */
 CX_MUST_CHECK bool cx_replace(const char *path, mode_t mode, cx_bytes bytes, cx_err *err);

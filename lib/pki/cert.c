@@ -306,13 +306,14 @@ bool cx_cert_write(const char *path, X509 *cert, bool *changed, cx_err *err)
     static const char key_mark[] = "PRIVATE KEY-----";
     CX_AUTO(cx_secret_free) cx_buffer old = {0}, whole = {0};
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    CX_AUTO(cx_free) char *file = cx_follow_own_links(path);
     cx_bytes place;
 
     if (!cx_cert_to_pem(cert, &pem, err))
         return false;
     if (!read_pem(path, &old, err)) {
         *changed = true;
-        return err->code == CX_NOT_FOUND && cx_replace(path, 0644, cx_buffer_bytes(&pem), err);
+        return err->code == CX_NOT_FOUND && cx_replace(file, 0644, cx_buffer_bytes(&pem), err);
     }
     place = find_certificate(cx_buffer_bytes(&old));
     if (place.size == 0 && memmem(old.data, old.size, key_mark, sizeof(key_mark) - 1) != NULL)
@@ -327,7 +328,7 @@ bool cx_cert_write(const char *path, X509 *cert, bool *changed, cx_err *err)
     if (cx_bytes_equal(cx_buffer_bytes(&whole), cx_buffer_bytes(&old)))
         return true;
     *changed = true;
-    return cx_rewrite(path, cx_buffer_bytes(&whole), err);
+    return cx_rewrite(file, cx_buffer_bytes(&whole), err);
 }
 
 void cx_certs_free(STACK_OF(X509) * *owner)

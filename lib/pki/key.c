@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <openssl/core_names.h>
 #include <openssl/ec.h>
@@ -112,8 +113,9 @@ void cx_key_free(EVP_PKEY **owner)
 bool cx_key_read(const char *path, const char *passphrase, EVP_PKEY **key, cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer pem = {0};
+    CX_AUTO(cx_free) char *file = cx_follow_own_links(path);
 
-    return cx_read_secret_file(path, CX_KEY_BYTES_MAX, &pem, err) &&
+    return cx_read_group_secret(file, CX_KEY_BYTES_MAX, &pem, err) &&
            cx_key_from_pem(cx_buffer_bytes(&pem), path, passphrase, key, err);
 }
 
@@ -169,8 +171,9 @@ bool cx_key_check(const EVP_PKEY *key, const char *name, cx_err *err)
     if (strcmp(group, SN_X9_62_prime256v1) == 0 || strcmp(group, SN_secp384r1) == 0)
         return true;
     cx_key_describe(key, text);
-    return cx_fail(err, CX_INVALID, "%s: a key of type %s (wanted: p256, p384 or ed25519)", name,
-                   text);
+    return cx_fail(err, CX_INVALID,
+                   "%s: a key of type %s (wanted: p256, p384, ed25519, or RSA of %d to %d bits)",
+                   name, text, RSA_BITS_MIN, RSA_BITS_MAX);
 }
 
 void cx_key_describe(const EVP_PKEY *key, char text[32])
@@ -204,12 +207,20 @@ void cx_key_id(const EVP_PKEY *key, char id[CX_KEY_ID_SIZE])
     sodium_bin2hex(id, CX_KEY_ID_SIZE, digest, sizeof(digest));
 }
 
+bool cx_passphrase_is_piped(const char *path)
+{
+    struct stat info;
+
+    return strcmp(path, "-") == 0 || (stat(path, &info) == 0 && S_ISFIFO(info.st_mode));
+}
+
 bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer text = {0};
     size_t size;
 
-    if (!cx_read_secret_file(path, CX_PASSPHRASE_MAX, &text, err))
+    if (!(cx_passphrase_is_piped(path) ? cx_read_file(path, CX_PASSPHRASE_MAX, &text, err)
+                                       : cx_read_secret_file(path, CX_PASSPHRASE_MAX, &text, err)))
         return false;
     size = text.size > 0 ? strcspn((const char *)text.data, "\r\n") : 0;
     if (size == 0)

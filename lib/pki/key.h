@@ -19,7 +19,8 @@ CX_MUST_CHECK bool cx_key_type_parse(const char *text, cx_key_type *type, cx_err
 CX_MUST_CHECK bool cx_key_generate(cx_key_type type, EVP_PKEY **key, cx_err *err);
 void cx_key_free(EVP_PKEY **owner);
 
-/* Reads a private key. NOT_FOUND; PERMISSION when others may read the file, when it is encrypted and
+/* Reads a private key, also behind a link (cx_follow_own_links).
+ * NOT_FOUND; PERMISSION when others than its owner and group may read the file, when it is encrypted and
  * passphrase is NULL, or when the passphrase is wrong; MALFORMED; INVALID for a kind of key that we
  * don't use. */
 CX_MUST_CHECK bool cx_key_read(const char *path, const char *passphrase, EVP_PKEY **key,
@@ -39,7 +40,9 @@ void cx_key_describe(const EVP_PKEY *key, char text[32]);
 enum { CX_KEY_ID_SIZE = 65 };
 void cx_key_id(const EVP_PKEY *key, char id[CX_KEY_ID_SIZE]);
 
-/* The first line of a passphrase file (mode 0600 as a key's) in memory that isn't swapped and is
+/* Whether path is "-" or a pipe, which can be read only once. */
+bool cx_passphrase_is_piped(const char *path);
+/* The first line of a pipe or a passphrase file (mode 0600) in memory that isn't swapped and is
  * wiped by the destructor. INVALID when it is empty. */
 CX_MUST_CHECK bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err);
 void cx_passphrase_free(char **owner);

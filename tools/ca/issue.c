@@ -23,7 +23,8 @@ struct issue_options {
 static const cx_option options[] = {
     CA_LEAF_SUBJECT_OPTIONS(struct issue_options, subject),
     {"san", CX_LIST(struct issue_options, sans), "DNS:NAME|IP:ADDR", NULL,
-     "more alternative names; a node has its own name anyway"},
+     "more alternative names; a node has its own name anyway. Default: those of the certificate "
+     "that is there"},
     {"validity", CX_DURATION(struct issue_options, validity_ms), "DUR", "90d",
      "how long it is valid, at most as long as the CA"},
     {"key-type", CX_CHOICE(struct issue_options, key_type), "p256|p384|ed25519", "p256",
@@ -70,9 +71,27 @@ static bool read_current(const struct issue_options *option, const ca_leaf_files
     return cx_hint(err, "--force replaces it");
 }
 
-static bool make_or_keep(const struct issue_options *option, ca_store *store,
-                         const ca_leaf_wish *wish, ca_leaf_files *files, X509 **cert,
-                         json_t *revoked, bool *changed, cx_err *err)
+/* Without --san and --force the names of the current certificate stay. Otherwise a remark tells which are lost. */
+static void keep_names(cx_run *run, const struct issue_options *option, X509 *current,
+                       ca_leaf_wish *wish)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    cx_cert_sans(current, &names);
+    for (size_t i = 0; i < names.count; i++) {
+        if (cx_list_has(&wish->sans, names.items[i]))
+            continue;
+        if (option->sans.count == 0 && !option->force)
+            cx_list_add(&wish->sans, names.items[i]);
+        else
+            cx_remark(run, "the new certificate lacks a name of the old one; --san %s keeps it",
+                      names.items[i]);
+    }
+}
+
+static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_store *store,
+                         ca_leaf_wish *wish, ca_leaf_files *files, X509 **cert, json_t *revoked,
+                         bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *current = NULL;
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
@@ -83,8 +102,11 @@ static bool make_or_keep(const struct issue_options *option, ca_store *store,
     if (!cx_key_type_parse(option->key_type, &type, err) ||
         (!option->force && !ca_leaf_check_ca_file(store, files, err)) ||
         !read_current(option, files, &current, err) ||
-        (current != NULL && !check_owner(store, option, wish, files, current, err)) ||
-        !ca_leaf_take_key(store, files, type, option->new_key, &key, changed, err) ||
+        (current != NULL && !check_owner(store, option, wish, files, current, err)))
+        return false;
+    if (current != NULL)
+        keep_names(run, option, current, wish);
+    if (!ca_leaf_take_key(store, files, type, option->new_key, &key, changed, err) ||
         (current != NULL && !ca_leaf_matches(store, current, key, wish, &matches, err)))
         return false;
     if (matches && !option->force) {
@@ -126,7 +148,7 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         return false;
     ca_leaf_wish_bind(&wish, store);
     if (!ca_leaf_files_open(run, option->output, wish.identity.kind, &files, err) ||
-        !make_or_keep(option, store, &wish, &files, &cert, revoked, &changed, err))
+        !make_or_keep(run, option, store, &wish, &files, &cert, revoked, &changed, err))
         return false;
     if (changed && cx_cert_not_after_ms(cert) < store->now_ms + wish.validity_ms - 1000)
         cx_remark(

@@ -6,6 +6,7 @@
 
 #include "base/io.h"
 #include "base/text.h"
+#include "base/time.h"
 #include "pki/san.h"
 #include "pki/trust.h"
 
@@ -149,6 +150,18 @@ static bool check_key(ca_store *store, const EVP_PKEY *key, cx_err *err)
     return cx_hint(err, "make a new key: cx-ca issue --new-key");
 }
 
+static bool check_clock(const ca_store *store, cx_err *err)
+{
+    int64_t start_ms = cx_cert_not_before_ms(store->cert);
+    char start[CX_TIME_TEXT_SIZE], now[CX_TIME_TEXT_SIZE];
+
+    if (store->now_ms >= start_ms)
+        return true;
+    cx_fail(err, CX_CERT_INVALID, "the CA is not valid yet: it begins on %s, and the clock says %s",
+            cx_time_text(start_ms, start), cx_time_text(store->now_ms, now));
+    return cx_hint(err, "check the clock of this host");
+}
+
 bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, const char *how,
                   bool anew, X509 **cert, bool *changed, cx_err *err)
 {
@@ -158,7 +171,7 @@ bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, cons
                          .now_ms = store->now_ms,
                          .validity_ms = wish->validity_ms};
 
-    if (!check_key(store, key, err))
+    if (!check_clock(store, err) || !check_key(store, key, err))
         return false;
     if (!anew && !find_recorded(store, key, wish, &new_cert, err))
         return false;
@@ -191,14 +204,30 @@ static bool check_role(ca_store *store, const cx_identity *identity, cx_err *err
                    identity->name, cx_role_word(identity->role));
 }
 
+/* Whether the certificate is valid, and a new one would end no later. */
+static bool ends_with_ca(const ca_store *store, X509 *cert)
+{
+    int64_t end_ms = cx_cert_not_after_ms(cert);
+
+    return end_ms > store->now_ms && end_ms >= cx_cert_not_after_ms(store->cert) &&
+           cx_cert_is_signed_by(cert, store->cert);
+}
+
 bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X509 *old, bool anew,
                    X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *found = NULL;
 
+    if (!check_role(store, &wish->identity, err))
+        return false;
+    if (!anew && ends_with_ca(store, old)) {
+        X509_up_ref(old);
+        *cert = old;
+        *changed = false;
+        return true;
+    }
     /* An interrupted run may have recorded a newer certificate without writing its file. */
-    if (!check_role(store, &wish->identity, err) ||
-        !ca_leaf_make(store, key, wish, "renewed", anew, &found, changed, err))
+    if (!ca_leaf_make(store, key, wish, "renewed", anew, &found, changed, err))
         return false;
     if (*changed || X509_cmp(found, old) != 0) {
         *cert = CX_TAKE(found);
@@ -216,7 +245,7 @@ bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *
                          .now_ms = store->now_ms,
                          .validity_ms = wish->validity_ms};
 
-    if (!check_key(store, key, err) ||
+    if (!check_clock(store, err) || !check_key(store, key, err) ||
         !cx_cert_issue(store->cert, store->key, key, &spec, &new_cert, err) ||
         !ca_store_record(store, new_cert, "token", token_id, err))
         return false;
@@ -236,6 +265,13 @@ static bool fail_unwritable(const char *folder, cx_err *err)
     return cx_hint(err, "name a folder that can be written to");
 }
 
+static char *find_file(const char *folder, const char *name)
+{
+    CX_AUTO(cx_free) char *path = cx_path_join(folder, name);
+
+    return cx_follow_own_links(path);
+}
+
 bool ca_leaf_files_open(const cx_run *run, const char *folder, cx_identity_kind kind,
                         ca_leaf_files *files, cx_err *err)
 {
@@ -246,8 +282,8 @@ bool ca_leaf_files_open(const cx_run *run, const char *folder, cx_identity_kind 
 
     *files = (ca_leaf_files){
         .folder = cx_strdup(folder),
-        .cert = cx_path_join(folder, cert),
-        .key = cx_path_join(folder, key),
+        .cert = find_file(folder, cert),
+        .key = find_file(folder, key),
         .ca = cx_path_join(folder, "ca.crt"),
         .crl = cx_path_join(folder, "crl.pem"),
         .lock = -1,
@@ -270,6 +306,17 @@ void ca_leaf_files_close(ca_leaf_files *files)
     cx_fd_close(&files->lock);
 }
 
+/* A new key gets the owner, group and mode of the old one, unless that mode was too open. */
+static bool write_key(const char *path, cx_bytes pem, cx_err *err)
+{
+    struct stat old;
+
+    if (lstat(path, &old) == 0 && S_ISREG(old.st_mode) &&
+        (old.st_mode & (S_IWGRP | S_IXGRP | S_IRWXO)) == 0)
+        return cx_rewrite(path, pem, err);
+    return cx_replace(path, 0600, pem, err);
+}
+
 bool ca_leaf_take_key(const ca_store *store, const ca_leaf_files *files, cx_key_type type,
                       bool anew, EVP_PKEY **key, bool *changed, cx_err *err)
 {
@@ -278,10 +325,10 @@ bool ca_leaf_take_key(const ca_store *store, const ca_leaf_files *files, cx_key_
     if (cx_exists(files->key) && !anew)
         return cx_key_read(files->key, NULL, key, err);
     *changed = true;
-    if (!store->dry_run && (!cx_remove_file(files->cert, err) || !cx_remove_file(files->key, err)))
+    if (!store->dry_run && !cx_remove_file(files->cert, err))
         return false;
     return cx_key_generate(type, key, err) && cx_key_to_pem(*key, NULL, &pem, err) &&
-           (store->dry_run || cx_create(files->key, 0600, cx_buffer_bytes(&pem), err));
+           (store->dry_run || write_key(files->key, cx_buffer_bytes(&pem), err));
 }
 
 /* Both paths lead to one file. */

@@ -57,7 +57,8 @@ CX_MUST_CHECK bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wi
                                 const char *how, bool anew, X509 **cert, bool *changed,
                                 cx_err *err);
 
-/* A certificate in place of `old`, for the same key: never `old` itself. PERMISSION when the latest
+/* A certificate in place of `old`, for the same key: `old` itself only if it ends with the CA, and not `anew`.
+ * PERMISSION when the latest
  * certificate of an operator has another role: an older one does not bring a role back. Else as
  * ca_leaf_make. */
 CX_MUST_CHECK bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish,

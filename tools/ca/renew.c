@@ -88,6 +88,15 @@ static bool put_in_place(const cx_run *run, const char *path, X509 *fresh, X509 
     return true;
 }
 
+static void remark_on_ca_end(cx_run *run, X509 *ca, X509 *cert)
+{
+    char end[CX_TIME_TEXT_SIZE];
+
+    if (cx_cert_not_after_ms(cert) == cx_cert_not_after_ms(ca))
+        cx_remark(run, "the CA ends on %s: no renewal makes the certificate last longer",
+                  cx_time_text(cx_cert_not_after_ms(ca), end));
+}
+
 static bool renew_here(cx_run *run, const struct renew_options *option, EVP_PKEY *key,
                        const ca_leaf_wish *wish, X509 **cert, cx_err *err)
 {
@@ -100,8 +109,10 @@ static bool renew_here(cx_run *run, const struct renew_options *option, EVP_PKEY
         return false;
     if (!is_due(option, *cert))
         return true;
-    return ca_leaf_renew(store, key, wish, *cert, option->force, &fresh, &is_new, err) &&
-           put_in_place(run, option->cert, fresh, cert, err);
+    if (!ca_leaf_renew(store, key, wish, *cert, option->force, &fresh, &is_new, err))
+        return false;
+    remark_on_ca_end(run, store->cert, fresh);
+    return put_in_place(run, option->cert, fresh, cert, err);
 }
 
 static bool renew_there(cx_run *run, const struct renew_options *option, const char *url,
@@ -110,6 +121,7 @@ static bool renew_there(cx_run *run, const struct renew_options *option, const c
     CX_AUTO(cx_free) char *folder = ca_folder_of(option->cert);
     CX_AUTO(cx_free) char *sibling = cx_path_join(folder, "ca.crt");
     CX_AUTO(cx_cert_free) X509 *fresh = NULL;
+    CX_AUTO(cx_cert_free) X509 *ca = NULL;
     cx_renewal wish = {
         .url = url,
         .force = option->force,
@@ -122,8 +134,10 @@ static bool renew_there(cx_run *run, const struct renew_options *option, const c
 
     if (!is_due(option, *cert) || run->dry_run)
         return true;
-    return cx_renew(&wish, *cert, key, &fresh, err) &&
-           put_in_place(run, option->cert, fresh, cert, err);
+    if (!cx_cert_read(wish.ca, &ca, err) || !cx_renew(&wish, *cert, key, &fresh, err))
+        return false;
+    remark_on_ca_end(run, ca, fresh);
+    return put_in_place(run, option->cert, fresh, cert, err);
 }
 
 /* Where to ask: *url stays NULL for the CA of this host. Without --url that one is asked when an option names
@@ -185,7 +199,7 @@ static bool renew_certificate(cx_run *run, const void *parsed, cx_err *err)
                       : renew_here(run, option, key, &wish, &cert, err)))
         return false;
     cx_cert_serial(cert, after);
-    changed = run->dry_run ? changed : strcmp(before, after) != 0;
+    changed = run->dry_run && url != NULL ? changed : strcmp(before, after) != 0;
     document = ca_leaf_describe(cert, &wish.identity, changed);
     json_object_set_new(document, "certificate", cx_json_text(option->cert));
     if (changed && run->dry_run)

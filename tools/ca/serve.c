@@ -177,6 +177,13 @@ static void close_self(serve_self *self)
         event_base_free(self->loop);
 }
 
+static bool check_passphrase(const char *path, cx_err *err)
+{
+    return path == NULL || !cx_passphrase_is_piped(path) ||
+           cx_fail(err, CX_USAGE,
+                   "--passphrase-file must be a file: serve reads it for each request");
+}
+
 static bool serve_ca(cx_run *run, const void *parsed, cx_err *err)
 {
     serve_self *self = cx_alloc(1, sizeof(*self));
@@ -186,7 +193,8 @@ static bool serve_ca(cx_run *run, const void *parsed, cx_err *err)
     self->option = parsed;
     self->log = (cx_log){.program = "cx-ca", .level = CX_INFO, .fd = cx_log_fd()};
     self->log_place = cx_log_place(&self->log);
-    good = cx_cert_check_validity(self->option->validity_ms, err) &&
+    good = check_passphrase(self->option->ca.passphrase_file, err) &&
+           cx_cert_check_validity(self->option->validity_ms, err) &&
            ca_place_find(run, &self->option->ca.place, &self->place, err) &&
            serve_keep_up(run, self->option, err) && open_tls(self, err) && open_server(self, err) &&
            run_loop(self, err);

@@ -1,9 +1,13 @@
 /* What the worker of cx-ca serve does with the CA open. */
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/io.h"
+#include "base/text.h"
 #include "base/time.h"
+#include "config/address.h"
 #include "pki/csr.h"
 #include "pki/san.h"
 #include "revocation.h"
@@ -156,8 +160,40 @@ bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who
 
 /* ---- upkeep */
 
+/* Adds the host of HOST[:PORT][/PATH]. False: it names no single host. */
+static bool add_host(const char *address, cx_list *sans)
+{
+    CX_AUTO(cx_free) char *bare = cx_strndup(address, strcspn(address, "/"));
+    CX_AUTO(cx_free) char *host = NULL;
+    uint16_t port;
+    cx_err unused;
+
+    return !cx_address_is_any(bare) &&
+           cx_parse_host_port(bare, CX_CA_PORT, &host, &port, &unused) &&
+           cx_sans_add(sans, host, &unused);
+}
+
+/* The names by which programs such as curl reach this server. Our own tools check its identity instead. */
+static void add_own_names(const cx_run *run, const char *listen, cx_list *sans)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    char host_name[HOST_NAME_MAX + 1] = "";
+    bool has_one_address = add_host(listen, sans);
+    cx_err unused;
+
+    if (gethostname(host_name, sizeof host_name - 1) == 0)
+        add_host(host_name, sans);
+    if (!cx_config_load(run->config_path, true, &config, &unused))
+        return;
+    if (!has_one_address)
+        add_host(config->advertise_addr, sans);
+    if (config->ca_url[0] != '\0')
+        add_host(config->ca_url + strlen("https://"), sans);
+}
+
 /* The certificate that this server shows: of the reserved name, so that no node can pose as the CA. */
-static bool keep_own_certificate(const cx_run *run, ca_store *store, cx_err *err)
+static bool keep_own_certificate(const cx_run *run, const char *listen, ca_store *store,
+                                 cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = cx_path_join(store->place.folder, "serve");
     CX_AUTO(ca_leaf_files_close) ca_leaf_files files = {.lock = -1};
@@ -170,6 +206,7 @@ static bool keep_own_certificate(const cx_run *run, ca_store *store, cx_err *err
 
     wish.identity = (cx_identity){.kind = CX_IDENTITY_NODE, .name = CX_CA_SERVER_NAME};
     ca_leaf_wish_bind(&wish, store);
+    add_own_names(run, listen, &wish.sans);
     if (!cx_sans_add(&wish.sans, CX_CA_SERVER_NAME, err) ||
         !ca_leaf_files_open(run, folder, CX_IDENTITY_NODE, &files, err) ||
         !ca_leaf_take_key(store, &files, CX_KEY_P256, false, &key, &changed, err))
@@ -188,5 +225,5 @@ bool serve_keep_up(const cx_run *run, const serve_options *option, cx_err *err)
     CX_AUTO(ca_store_close) ca_store *store = NULL;
 
     return ca_store_open(run, &option->ca, &store, err) && ca_crl_keep_up(store, err) &&
-           keep_own_certificate(run, store, err);
+           keep_own_certificate(run, option->listen, store, err);
 }

@@ -264,11 +264,15 @@ bool ca_store_begin(const cx_run *run, const ca_key_options *options, ca_store *
 bool ca_store_read_key(ca_store *store, const ca_key_options *options, cx_err *err)
 {
     CX_AUTO(cx_passphrase_free) char *passphrase = NULL;
+    CX_AUTO(cx_secret_free) cx_buffer pem = {0};
 
     if (options->passphrase_file != NULL &&
         !cx_passphrase_read(options->passphrase_file, &passphrase, err))
         return cx_wrap(err, "--passphrase-file");
-    return cx_key_read(store->place.key, passphrase, &store->key, err) ||
+    /* Stricter than cx_key_read: no group may read the CA's key. */
+    return (cx_read_secret_file(store->place.key, CX_KEY_BYTES_MAX, &pem, err) &&
+            cx_key_from_pem(cx_buffer_bytes(&pem), store->place.key, passphrase, &store->key,
+                            err)) ||
            explain_missing(store, store->place.key, err);
 }
 
