@@ -40,6 +40,7 @@ static const struct subject {
     {"partition_detected", CX_SUBJECT_EVENT, "", true},
     {"service_critical", CX_SUBJECT_EVENT, "", true},
     {"service_warning", CX_SUBJECT_EVENT, "", true},
+    {"service_backup", CX_SUBJECT_EVENT, "", true},
     {"node_unreachable", CX_SUBJECT_EVENT, "seconds", false},
 };
 
@@ -394,6 +395,17 @@ void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, js
     json_object_set_new(out, key, cx_json_text(text));
 }
 
+/* `rest` is a URL behind its "://". */
+static bool has_host_and_port(const char *rest)
+{
+    CX_AUTO(cx_free) char *address = cx_strndup(rest, strcspn(rest, "/?"));
+    CX_AUTO(cx_free) char *host = NULL;
+    uint16_t port;
+    cx_err ignored;
+
+    return cx_parse_host_port(address, 80, &host, &port, &ignored);
+}
+
 void cx_rule_put_url(const cx_rule_map *map, const char *key, bool required, json_t *out)
 {
     const cx_conf_node *node = NULL;
@@ -411,6 +423,9 @@ void cx_rule_put_url(const cx_rule_map *map, const char *key, bool required, jso
     else if (strpbrk(text, " \t\r\n\"'<>\\^`{|}#@") != NULL)
         cx_rule_blame(map->rules, node, where, "secrets come from files",
                       "the URL must not have a user, spaces, quotes or a fragment");
+    else if (!has_host_and_port(host))
+        cx_rule_blame(map->rules, node, where, "HOST or HOST:PORT, with a port from 1 to 65535",
+                      "the URL has no valid host and port");
     json_object_set_new(out, key, cx_json_text(text));
 }
 

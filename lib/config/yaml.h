@@ -44,6 +44,7 @@ typedef struct cx_conf cx_conf;
 typedef struct cx_conf_error {
     char *file, *where, *message, *hint;
     size_t line, column;
+    bool is_misspelt_key; /* the key is unknown, and a known one is near */
 } cx_conf_error;
 
 typedef struct cx_conf_errors {
@@ -65,10 +66,11 @@ int64_t cx_conf_int(const cx_conf_node *node);    /* the value of an INT, 0 of a
 const char *cx_conf_kind_word(cx_conf_kind kind); /* for messages: "a list", "nothing" */
 /* Adds a finding about a node whose dotted path is `where`, or about a key of that map where key
  * is given (the finding's path is then where.key). hint may be NULL. Control characters in the
- * message become `?`: values from the file may be quoted in it. */
-void cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, const char *key,
-                   const char *where, const char *hint, cx_conf_errors *errors, const char *format,
-                   ...) CX_PRINTF(7, 8);
+ * message become `?`: values from the file may be quoted in it. Returns the finding, which is valid
+ * until the next one is added; NULL: the list is full. */
+cx_conf_error *cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, const char *key,
+                             const char *where, const char *hint, cx_conf_errors *errors,
+                             const char *format, ...) CX_PRINTF(7, 8);
 /* Blames each key of a map that is not in the list; the hint names the nearest known key. */
 void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char *where,
                        const char *const *known, cx_conf_errors *errors);

@@ -20,13 +20,15 @@ static bool is_after(const cx_conf_error *error, const char *file, size_t line, 
            (error->line > line || (error->line == line && error->column > column));
 }
 
-static void add_error(cx_conf_errors *errors, const char *file, size_t line, size_t column,
-                      const char *where, const char *hint, const char *format, va_list args)
+/* Returns the new finding, or NULL when the list is full. */
+static cx_conf_error *add_error(cx_conf_errors *errors, const char *file, size_t line,
+                                size_t column, const char *where, const char *hint,
+                                const char *format, va_list args)
 {
     char message[512];
 
     if (errors->count == CX_CONF_ERRORS_MAX)
-        return;
+        return NULL;
     vsnprintf(message, sizeof message, format, args);
     mask_control(message);
     errors->items = cx_realloc(errors->items, errors->count + 1, sizeof *errors->items);
@@ -46,6 +48,7 @@ static void add_error(cx_conf_errors *errors, const char *file, size_t line, siz
     };
     mask_control(errors->items[at].where);
     mask_control(errors->items[at].hint);
+    return &errors->items[at];
 }
 
 static const struct cx_conf_key *find_key(const cx_conf_node *map, const char *name)
@@ -56,19 +59,21 @@ static const struct cx_conf_key *find_key(const cx_conf_node *map, const char *n
     return NULL;
 }
 
-void cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, const char *key,
-                   const char *where, const char *hint, cx_conf_errors *errors, const char *format,
-                   ...)
+cx_conf_error *cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, const char *key,
+                             const char *where, const char *hint, cx_conf_errors *errors,
+                             const char *format, ...)
 {
     const struct cx_conf_key *found = key != NULL ? find_key(node, key) : NULL;
     const char *dot = where[0] != '\0' && key != NULL ? "." : "";
     CX_AUTO(cx_free) char *path = cx_format("%s%s%s", where, dot, key != NULL ? key : "");
+    cx_conf_error *error;
     va_list args;
 
     va_start(args, format);
-    add_error(errors, cx_conf_name(conf), found != NULL ? found->line : node->line,
-              found != NULL ? found->column : node->column, path, hint, format, args);
+    error = add_error(errors, cx_conf_name(conf), found != NULL ? found->line : node->line,
+                      found != NULL ? found->column : node->column, path, hint, format, args);
     va_end(args);
+    return error;
 }
 
 void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char *where,
@@ -90,8 +95,11 @@ void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char 
         const char *nearest = cx_nearest(name, known, count);
         CX_AUTO(cx_free)
         char *hint = nearest != NULL ? cx_format("did you mean \"%s\"?", nearest) : NULL;
+        cx_conf_error *error =
+            cx_conf_blame(conf, map, name, where, hint, errors, "unknown key \"%s\"", name);
 
-        cx_conf_blame(conf, map, name, where, hint, errors, "unknown key \"%s\"", name);
+        if (error != NULL)
+            error->is_misspelt_key = nearest != NULL;
     }
 }
 
@@ -125,7 +133,7 @@ json_t *cx_conf_errors_to_json(const cx_conf_errors *errors)
 static const cx_conf_error *main_error(const cx_conf_errors *errors)
 {
     for (size_t i = 0; i < errors->count; i++)
-        if (strncmp(errors->items[i].hint, "did you mean", 12) == 0)
+        if (errors->items[i].is_misspelt_key)
             return &errors->items[i];
     return &errors->items[0];
 }

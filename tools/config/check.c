@@ -37,6 +37,21 @@ static void add_own_files(const cx_run *run, cx_list *files)
     add_services(config, files);
 }
 
+/* A description whose text is right is still not used if others may change it, or a program that root runs for it. */
+static bool check_file(const char *path, cx_conf_errors *errors, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+    size_t count_before = errors->count;
+    cx_err refusal = {0};
+
+    if (!cx_policy_check(NULL, path, errors, err))
+        return false;
+    if (cx_service_is_path(path) && !cx_service_load(path, &service, &refusal) &&
+        (refusal.code == CX_PERMISSION || errors->count == count_before))
+        cx_conf_errors_add(errors, path, 0, 0, "", refusal.hint, "%s", refusal.message);
+    return true;
+}
+
 static bool check_files(cx_run *run, const void *parsed, cx_err *err)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
@@ -50,7 +65,7 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     if (run->arg_count == 0)
         add_own_files(run, &files);
     for (size_t i = 0; i < files.count; i++)
-        if (!cx_policy_check(NULL, files.items[i], &errors, err))
+        if (!check_file(files.items[i], &errors, err))
             return false;
     checked = json_array();
     for (size_t i = 0; i < files.count; i++)
@@ -65,9 +80,10 @@ const cx_command config_check = {
     .name = "check",
     .arguments = "[FILE…|-]",
     .summary = "report everything that is wrong in configuration files and policies",
-    .description = "A file with the top-level key of a policy, or with its name (backup.yaml), is "
-                   "checked as that policy, any other as a node's configuration. Without FILE: the "
-                   "node's configuration and the policies in its policy_dir. Exit 1 when something "
-                   "is wrong.",
+    .description =
+        "A file with the top-level key of a policy, or with its name (backup.yaml), is "
+        "checked as that policy, any other as a node's configuration. Without FILE: the "
+        "node's configuration, the policies in its policy_dir, and the "
+        "descriptions of services, also who may write them. Exit 1 when something is wrong.",
     .run = check_files,
 };
