@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 
 #include "api/client.h"
@@ -11,6 +12,7 @@
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/service.h"
 #include "services.h"
 
 enum { CALL_MS = 5000, OUTPUT_MAX = 4096, SIGNALLED = 128 };
@@ -27,9 +29,70 @@ static const cx_option options[] = {
     {0},
 };
 
+/* Adds SERVICE.KEY for each key of the object. */
+static void add_names(const json_t *service, json_t *object, cx_list *names)
+{
+    const char *key;
+    json_t *value;
+
+    json_object_foreach (object, key, value)
+        cx_list_take(names, cx_format("%s.%s", cx_json_text_or_empty(service, "service"), key));
+}
+
+/* The beats that the nodes' descriptions expect. False: some node can't tell. */
+static bool list_expected(const cx_run *run, cx_api *api, const cx_api_nodes *nodes, cx_list *names)
+{
+    CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
+    cx_err ignored;
+
+    if (!cx_api_gather(api, nodes, "/api/v1/node", cx_timeout_or(run, CALL_MS), &gathered,
+                       &ignored))
+        return false;
+    for (size_t i = 0; i < gathered.count; i++) {
+        const json_t *results = json_object_get(gathered.answers[i], "services"), *service;
+        size_t at;
+
+        if (results == NULL || json_object_get(results, "error") != NULL)
+            return false;
+        json_array_foreach (json_object_get(results, "services"), at, service)
+            add_names(service, json_object_get(service, "beats"), names);
+    }
+    return true;
+}
+
+/* A description that was written just now is not published yet. */
+static bool is_described_here(const cx_config *config, const char *beat)
+{
+    size_t size = strcspn(beat, ".");
+    CX_AUTO(cx_free) char *name = cx_strndup(beat, size);
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+    cx_err ignored;
+
+    return beat[size] == '.' && cx_service_find(config, name, &service, &ignored) &&
+           json_object_get(json_object_get(json_object_get(service, "checks"), beat + size + 1),
+                           "beat") != NULL;
+}
+
+/* A beat with a misspelt name alarms nobody. It is kept all the same: its description may be on a host that is down. */
+static void check_name(const cx_run *run, cx_api *api, const cx_api_nodes *nodes, json_t *document)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    const char *beat = run->args[0], *nearest;
+
+    if (!list_expected(run, api, nodes, &names) || cx_list_has(&names, beat))
+        return;
+    json_object_set_new(document, "expected", json_false());
+    nearest = cx_nearest(beat, (const char *const *)names.items, names.count);
+    if (nearest != NULL)
+        cx_remark(run, "no host expects the beat %s: did you mean %s?", beat, nearest);
+    else
+        cx_remark(run, "no host expects the beat %s: cx-config services --all lists the checks",
+                  beat);
+}
+
 /* Every node keeps it: the one on which the job ran may be gone when the report is missed. One node is enough. */
-static bool tell_nodes(cx_run *run, cx_api *api, const char *path, const json_t *body,
-                       json_t *document, cx_err *err)
+static bool tell_nodes(cx_run *run, const cx_config *config, cx_api *api, const char *path,
+                       const json_t *body, json_t *document, cx_err *err)
 {
     CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
     CX_AUTO(cx_free) json_t **answers = NULL;
@@ -50,6 +113,8 @@ static bool tell_nodes(cx_run *run, cx_api *api, const char *path, const json_t 
         cx_json_free(&answers[i]);
     }
     json_object_set_new(document, "nodes", json_integer((json_int_t)told));
+    if (told == nodes.count && !is_described_here(config, run->args[0]))
+        check_name(run, api, &nodes, document);
     if (told > 0)
         return true;
     *err = errors[0];
@@ -97,7 +162,7 @@ static bool report(cx_run *run, bool has_failed, json_t *document, cx_err *err)
     json_t *body = json_pack("{s:o, s:b}", "at", cx_json_time(cx_wall_ms()), "failed", has_failed);
 
     return cx_api_start(run->config_path, &config, &api, err) &&
-           tell_nodes(run, api, path, body, document, err);
+           tell_nodes(run, config, api, path, body, document, err);
 }
 
 /* An interrupted process makes no calls any more, so another one reports. */
@@ -119,7 +184,7 @@ static bool report_by_other(const cx_run *run, bool has_failed, cx_err *err)
                                        .output_max = OUTPUT_MAX,
                                        .is_repair = true},
                        &result, err) &&
-           (result.status == 0 ||
+           (result.status <= 1 ||
             cx_fail(err, CX_UNAVAILABLE, "%s",
                     result.errors.size > 0 ? (const char *)result.errors.data : "no answer"));
 }
@@ -154,8 +219,10 @@ static bool run_beat(cx_run *run, const void *parsed, cx_err *err)
         return run_and_report(run, err);
     document = json_pack("{s:b, s:s, s:b}", "changed", true, "beat", run->args[0], "failed",
                          option->failed);
-    return (run->dry_run || report(run, option->failed, document, err)) &&
-           cx_emit(run, document, err);
+    if (!run->dry_run && !report(run, option->failed, document, err))
+        return false;
+    run->answer_no = json_is_false(json_object_get(document, "expected"));
+    return cx_emit(run, document, err);
 }
 
 const cx_command health_beat = {
@@ -167,7 +234,8 @@ const cx_command health_beat = {
     .description =
         "With CMD, it runs the command and reports whether it worked; the output and the exit "
         "status are those of the command. The service's description says how often the job must "
-        "report: `checks: {import: {beat: 25h}}`. The newest report from any host counts.",
+        "report: `checks: {import: {beat: 25h}}`. The newest report from any host counts. "
+        "If no host expects the name, a remark says so, and without CMD the exit status is 1.",
     .options = options,
     .options_size = sizeof(struct beat_options),
     .changes = true,
