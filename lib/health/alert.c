@@ -293,12 +293,17 @@ static void begin_alert(cx_alert *alert, const struct look *look)
 
 static void take_values(cx_alert *alert, const struct look *look)
 {
+    bool flaps = alert->has_returned && alert->state != CX_ALERT_RESOLVED &&
+                 look->rule->about == CX_ALERT_OF_NODE;
+    CX_AUTO(cx_free)
+    char *message = cx_format("%s%s", flaps ? "the node flaps; now: " : "", look->message);
+
     alert->unknown = false;
     alert->has_value = look->has_value;
     alert->value = look->value;
     cx_alert_copy(alert->unit, sizeof alert->unit, look->unit);
     cx_alert_copy(alert->severity, sizeof alert->severity, look->rule->severity);
-    cx_alert_say(alert, look->message);
+    cx_alert_say(alert, message);
 }
 
 static int64_t gap_ms(const cx_alert_rule *rule)

@@ -220,6 +220,20 @@ static enum telling telling_of_firing(const cx_alerts *alerts, cx_alert *alert,
     return TELL_NOTHING;
 }
 
+/* A node that has just come back may fail again. While the all-clear waits, the first page still stands, and the next
+ * failure needs no other. A node that has left the cluster, or has had its time to settle, is not waited for. */
+static bool all_clear_waits(const cx_alert *alert, const cx_alert_rule *rule, int64_t wall_ms)
+{
+    int64_t well_ms = wall_ms - alert->resolved_ms;
+
+    if (rule == NULL || rule->about != CX_ALERT_OF_NODE || alert->clears < CX_ALERT_CLEARS ||
+        alert->has_returned)
+        return false;
+    return well_ms < CX_ALERT_ALL_CLEAR_MS &&
+           (double)well_ms < CX_ALERT_ALL_CLEAR_FACTOR *
+                                 (rule->condition.value * 1000 + (double)rule->duration_ms);
+}
+
 static enum telling telling_of(const cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
                                const cx_list *watchers, int64_t wall_ms)
 {
@@ -230,7 +244,10 @@ static enum telling telling_of(const cx_alerts *alerts, cx_alert *alert, const c
     case CX_ALERT_FIRING:
         return rule == NULL ? TELL_NOTHING
                             : telling_of_firing(alerts, alert, rule, notice, watchers, wall_ms);
-    case CX_ALERT_RESOLVED: return notice != NULL && notice->firing ? TELL_RESOLVED : TELL_NOTHING;
+    case CX_ALERT_RESOLVED:
+        return notice != NULL && notice->firing && !all_clear_waits(alert, rule, wall_ms)
+                   ? TELL_RESOLVED
+                   : TELL_NOTHING;
     }
     return TELL_NOTHING;
 }

@@ -29,11 +29,12 @@ setup() {
 
 # becomes STATE NAME [SUBJECT]: firing or resolved, at all watchers, and told.
 becomes() {
-    local number subject=${3-$(subject_of "$2")}
+    local number held=0 subject=${3-$(subject_of "$2")}
     for number in 1 2 3; do
         wait_until 30 state_is "$number" "$2" "$subject" "$1"
     done
-    wait_until 15 was_told "$1" "$2" "$subject"
+    [[ "$1 $2" != "resolved node_down" ]] || held=30 # the node may flap
+    wait_until $((15 + held)) was_told "$1" "$2" "$subject"
 }
 
 fires() {

@@ -167,7 +167,7 @@ static void what_followed_is_looked_at_again_before_it_is_told(void **state)
     assert_string_equal(told(&scene, 61), "down/node-2/firing");
     look_at_node(&scene, "node-2", false, 70);
     look_at_node(&scene, "node-2", false, 80);
-    assert_string_equal(told(&scene, 80), "down/node-2/resolved");
+    assert_string_equal(told(&scene, 80), "");
     look(&scene, "cert_expiry", "node-2", NAN, 85);
     assert_string_equal(told(&scene, 85), "");
     /* That look may have begun before the node was back. */
@@ -175,6 +175,7 @@ static void what_followed_is_looked_at_again_before_it_is_told(void **state)
     assert_string_equal(told(&scene, 90), "");
     look(&scene, "cert_expiry", "node-2", 5, 91);
     assert_string_equal(told(&scene, 91), "cert/node-2/firing");
+    assert_string_equal(told(&scene, 110), "down/node-2/resolved");
 }
 
 static void what_followed_and_is_about_to_end_is_not_told(void **state)
@@ -190,9 +191,10 @@ static void what_followed_and_is_about_to_end_is_not_told(void **state)
     look_at_node(&scene, "node-2", false, 70);
     look_at_node(&scene, "node-2", false, 80);
     look_status(&scene, "cluster_membership", NULL, "ok", 85);
-    assert_string_equal(told(&scene, 85), "down/node-2/resolved");
+    assert_string_equal(told(&scene, 85), "");
     look_status(&scene, "cluster_membership", NULL, "ok", 95);
     assert_string_equal(told(&scene, 95), "");
+    assert_string_equal(told(&scene, 110), "down/node-2/resolved");
 }
 
 static void what_could_follow_waits_for_a_look_at_the_cause(void **state)
@@ -415,7 +417,7 @@ static void what_is_over_inhibits_nothing_when_the_clock_was_set_back(void **sta
     assert_string_equal(told(&scene, 1061), "down/node-2/firing");
     look_at_node(&scene, "node-2", false, 1070);
     look_at_node(&scene, "node-2", false, 1080);
-    assert_string_equal(told(&scene, 1080), "down/node-2/resolved");
+    assert_string_equal(told(&scene, 1110), "down/node-2/resolved");
     look(&scene, "disk_usage", "node-2", 90, 100);
     assert_string_equal(told(&scene, 100), ""); /* a look that may have been under way */
     look(&scene, "disk_usage", "node-2", 90, 120);
