@@ -263,6 +263,7 @@ static const struct {
     {"backup_age", "caxton runbook backup-failure"},
     {"service_critical", "caxton runbook service-down {subject}"},
     {"service_warning", "caxton runbook service-down {subject}"},
+    {"service_backup", "cx-backup create --service {subject}"},
 };
 
 static const char *find_runbook(const char *condition)
@@ -383,6 +384,8 @@ static const struct built_in {
     {"service_down", "critical", "service_critical", 0, "a check of a service is critical"},
     {"service_not_well", "warning", "service_warning", 300000,
      "a check of a service warns, or has no result"},
+    {"service_backup_failed", "warning", "service_backup", 0,
+     "the last backup of a service has failed, or is too old"},
 };
 
 static bool has_name(const json_t *names, const char *name)

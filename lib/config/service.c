@@ -260,10 +260,10 @@ static bool is_service_name(const char *name)
     return is_id(name) && strchr(name, '.') == NULL;
 }
 
-/* `unit` is the name of the check that each unit has by itself. */
+/* `unit` and `backup_age` are checks that a service has by itself. */
 static bool is_check_name(const char *name)
 {
-    return is_service_name(name) && strcmp(name, "unit") != 0;
+    return is_service_name(name) && strcmp(name, "unit") != 0 && strcmp(name, "backup_age") != 0;
 }
 
 /* ---- backups, certificate */
@@ -374,9 +374,10 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
         put_command(&map, commands[i], false, service);
     json_object_set_new(
         service, "checks",
-        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX,
-                   "letters, digits, _ and -, first a letter or digit; `unit` is taken",
-                   is_check_name, read_check));
+        read_named(
+            &map, "checks", CX_SERVICE_CHECKS_MAX,
+            "letters, digits, _ and -, first a letter or digit; `unit` and `backup_age` are taken",
+            is_check_name, read_check));
     check_lengths(&rules, cx_conf_root(conf), name, json_object_get(service, "checks"));
     json_object_set_new(service, "backup", read_backup(&map));
     put_certificate(&map, service);

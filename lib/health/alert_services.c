@@ -58,7 +58,7 @@ static void add_worst(json_t *looks, const json_t *check, const char *service)
 static void look_at_service(const cx_alert_rules *rules, const json_t *checks, const char *service,
                             json_t *looks)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer critical = {0}, other = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer critical = {0}, backup = {0}, other = {0};
     size_t size = strlen(service), i;
     const json_t *check;
 
@@ -77,7 +77,8 @@ static void look_at_service(const cx_alert_rules *rules, const json_t *checks, c
         if (strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0)
             add_line(&critical, check, own);
         else if (strcmp(status, cx_health_word(CX_HEALTH_OK)) != 0)
-            add_line(&other, check, own);
+            add_line(strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other, check,
+                     own);
     }
     json_array_append_new(
         looks, check_of("service_critical", service, critical.size > 0 ? "critical" : "ok",
@@ -85,6 +86,9 @@ static void look_at_service(const cx_alert_rules *rules, const json_t *checks, c
     json_array_append_new(looks,
                           check_of("service_warning", service, other.size > 0 ? "warning" : "ok",
                                    other.size > 0 ? (const char *)other.data : "no check warns"));
+    json_array_append_new(
+        looks, check_of("service_backup", service, backup.size > 0 ? "warning" : "ok",
+                        backup.size > 0 ? (const char *)backup.data : "no backup is missing"));
 }
 
 void cx_alerts_look_at_services(cx_alerts *alerts, const cx_alert_rules *rules,

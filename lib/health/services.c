@@ -53,6 +53,36 @@ static void add_service(const char *node_id, const json_t *service, json_t *chec
     }
 }
 
+/* Never critical: the service itself works. A service that is new has time for its first backup. */
+static void check_backup(const char *node_id, const json_t *service, int64_t wall_ms,
+                         json_t *checks)
+{
+    const json_t *backup = json_object_get(service, "backup");
+    const char *last = cx_json_text_or_empty(backup, "last_success_at");
+    const char *failure = json_string_value(json_object_get(backup, "failure"));
+    CX_AUTO(cx_free) char *message = NULL;
+    int64_t since_ms = 0;
+    cx_err ignored;
+
+    if (backup == NULL)
+        return;
+
+    bool is_late = !cx_time_parse(last[0] != '\0' ? last : cx_json_text_or_empty(backup, "since"),
+                                  &since_ms, &ignored) ||
+                   since_ms > wall_ms + AHEAD_MAX_MS ||
+                   (double)(wall_ms - since_ms) / 1000 >
+                       json_number_value(json_object_get(backup, "max_age_seconds"));
+
+    if (failure != NULL)
+        message = cx_format("the last backup failed: %s", failure);
+    else
+        message = cx_format("%s%s%s", last[0] != '\0' ? "last backup at " : "no backup yet", last,
+                            is_late ? "; the next one is overdue" : "");
+    add_check(node_id, cx_json_text_or_empty(service, "service"),
+              cx_check_name(CX_CHECK_BACKUP_AGE),
+              failure != NULL || is_late ? CX_HEALTH_WARNING : CX_HEALTH_OK, message, checks);
+}
+
 static void add_results(const cx_health_node *node, int64_t wall_ms, json_t *checks)
 {
     const json_t *results = json_object_get(node->node, "services"), *service;
@@ -76,8 +106,10 @@ static void add_results(const cx_health_node *node, int64_t wall_ms, json_t *che
                   checks);
         return;
     }
-    json_array_foreach (json_object_get(results, "services"), i, service)
+    json_array_foreach (json_object_get(results, "services"), i, service) {
         add_service(node->node_id, service, checks);
+        check_backup(node->node_id, service, wall_ms, checks);
+    }
 }
 
 /* ---- beats */

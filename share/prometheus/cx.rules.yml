@@ -88,13 +88,20 @@ groups:
           description: "a check of a service is critical"
           runbook: "caxton runbook service-down {{ $labels.service }}"
       - alert: service_not_well
-        expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\"} > 0) != 2, \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
+        expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\",name!~\".*[.]backup_age\"} > 0) != 2, \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
         for: 5m
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "service_not_well on {{ $labels.service }}"
           description: "a check of a service warns, or has no result"
           runbook: "caxton runbook service-down {{ $labels.service }}"
+      - alert: service_backup_failed
+        expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\",name=~\".*[.]backup_age\"} > 0), \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "service_backup_failed on {{ $labels.service }}"
+          description: "the last backup of a service has failed, or is too old"
+          runbook: "cx-backup create --service {{ $labels.service }}"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

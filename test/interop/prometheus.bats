@@ -103,7 +103,8 @@ teardown() {
 ["watcher_down","warning","30s",">0"]
 ["agent_failed","warning","0s",">0"]
 ["service_down","critical","0s","==2"]
-["service_not_well","warning","5m",">0"]'
+["service_not_well","warning","5m",">0"]
+["service_backup_failed","warning","0s",">0"]'
     policy=$(cx-config policy alerts --file share/policies/alerts.yaml |
         jq -c '.alerts | (.critical[] | [.name, "critical"]), (.warning[] | [.name, "warning"]), (.built_in[] | [.name, .severity])')
     assert_equal "$(jq -c '.[0:2]' <<<"$rules")" "$policy"

@@ -85,9 +85,9 @@ status_is() {
     run --separate-stderr cx-config services
 
     assert_failure 1
-    assert_json '.services[0] | .service, .unit, .user, .checks.port.interval_seconds, .checks.port.timeout_seconds' \
+    assert_json '.services[0] | .name, .units, .user, .checks[0].interval_seconds, .checks[0].timeout_seconds' \
         $'shop\n["nginx.service"]\nnobody\n60\n10'
-    assert_json '.services[1] | .service, .error.code' $'wrong\nconfig'
+    assert_json '.services[1] | .name, .error.code' $'wrong\nconfig'
     validate_schema cx-config-services
     [[ $(jq -r '.services[1].error.message' <<<"$output") == *wrong.yaml:2:*checks.port.tcp* ]]
 }
@@ -117,6 +117,9 @@ END
     chmod o+w "$BATS_TEST_TMPDIR/node-1/services/shop.yaml"
     run --separate-stderr cx-config services shop
     assert_error permission
+    run -1 cx-config check
+    assert_json '[.errors[].message | test("may write")]' '[true]'
+    validate_schema cx-config-check
 
     chmod o-w "$BATS_TEST_TMPDIR/node-1/services/shop.yaml"
     printf '#!/bin/sh\n' >"$BATS_TEST_TMPDIR/leave"
@@ -132,6 +135,82 @@ END
     describe_service 1 shop <<<"{user: root, checks: {look: {exec: [$BATS_TEST_TMPDIR/leave]}}}"
     run --separate-stderr cx-health run-checks --once
     assert_json '.services[0].checks[0] | .status, (.message | test("is not used"))' $'unknown\ntrue'
+}
+
+@test "40 descriptions with one mistake each are refused with file, line and the likely word" {
+    local word text count=0
+    while read -r word text; do
+        describe_service 1 shop <<<$'# the mistake is in line 2\n'"$text"
+        run --separate-stderr cx-config services shop
+        [[ $status == 78 && $stderr == *shop.yaml:2:*"$word"* ]] || fail "$text: $status: $stderr"
+        count=$((count + 1))
+    done <<'END'
+unit uint: a
+user usr: a
+package pakage: a
+upgrade upgarde: [a]
+ready_within ready_witin: 1m
+primary primery: [a]
+drain drian: [a]
+resume resum: [a]
+checks cheks: {}
+backup bakup: {}
+certificate certifcate: {}
+logs log: [/a]
+exec checks: {a: {exce: [a]}}
+http checks: {a: {htp: "http://a/"}}
+tcp checks: {a: {tcb: "a:1"}}
+beat checks: {a: {baet: 1h}}
+interval checks: {a: {exec: [a], intervl: 1m}}
+timeout checks: {a: {exec: [a], timout: 1s}}
+paths backup: {path: [/a]}
+exclude backup: {exlude: [a]}
+streams backup: {stream: {}}
+save backup: {streams: {a: {safe: [a]}}}
+load backup: {streams: {a: {save: [a], laod: [a]}}}
+save backup: {streams: {a: {load: [a]}}}
+absolute backup: {paths: [a]}
+absolute logs: [a.log]
+systemd unit: "a b"
+user user: "a b"
+ready_within ready_within: soon
+list drain: stop it
+list checks: {a: {exec: []}}
+99999 checks: {a: {tcp: "a:99999"}}
+65535 checks: {a: {http: "http://a:99999/"}}
+65535 checks: {a: {http: "https://[::1]:0?x"}}
+URL checks: {a: {http: "ftp://a/"}}
+beat checks: {a: {beat: 1s}}
+interval checks: {a: {exec: [a], interval: 0s}}
+taken checks: {unit: {exec: [a]}}
+taken checks: {backup_age: {exec: [a]}}
+group checks: [a]
+END
+    assert_equal "$count" 40
+}
+
+@test "cx-config services --all: the services of all hosts, without commands; a host that is silent is named" {
+    describe_service 1 jobs <<<'checks: {import: {beat: 1h}}'
+    describe_service 2 shop <<'END'
+checks: {sql: {exec: ["true", Secret]}, page: {http: "http://127.0.0.1:1/?Secret"}}
+backup: {paths: [/srv/shop], streams: {dump: {save: [echo, Secret]}}}
+END
+    start_members
+    wait_until 20 status_is ok shop.sql
+
+    run -0 cx-config services --all
+    validate_schema cx-config-services
+    assert_json '[.services[] | [.name, .node_id, .checks[].name]] | sort' '[["jobs","node-1","import"],["shop","node-2","sql","page"]]'
+    refute_output --partial Secret
+    run -0 cx-config services shop --all
+    assert_json '[.count, .services[0].backup]' '[1,{"paths":["/srv/shop"],"streams":{"dump":{}}}]'
+    run --separate-stderr cx-config services ship --all
+    assert_error not_found
+
+    kill -STOP "$(pid_of node-2)"
+    run -1 cx-config services --all --timeout 2s
+    validate_schema cx-config-services
+    assert_json '[.services[].name, .errors[].node_id]' '["jobs","node-2"]'
 }
 
 # ---- checks
@@ -282,6 +361,12 @@ END
     assert_success
     assert_json '.changed, .nodes' $'true\n2'
     validate_schema cx-health-beat
+    # A misspelt name is told, and the job runs all the same.
+    run -1 --separate-stderr cx-health beat shop.imprt
+    validate_schema cx-health-beat
+    [[ $stderr == *shop.import* ]]
+    run -0 --separate-stderr cx-health beat shop.imprt -- echo out
+    [[ $output == out && $stderr == *shop.import* ]]
     use 1
     status_is critical shop.import
     stop_daemon node-2
@@ -303,6 +388,41 @@ END
     start_daemon node-1 cx-node run --config "$CX_CONFIG"
     wait_until 20 status_is ok shop.import
     [[ $(cx-health services shop.import | jq -r '.checks[0].message') == "last report"* ]]
+}
+
+# backup_says TEXT: the status and message of the check of shop's backup begin so.
+backup_says() {
+    [[ $({ cx-health services shop.backup_age || true; } | jq -r '.checks[0] | "\(.status) \(.message)"') == "$1"* ]]
+}
+
+@test "a backup of a service that fails or gets old is an alert, until the next good one" {
+    local home=$BATS_TEST_TMPDIR/node-1 state=$BATS_TEST_TMPDIR/state
+    mkdir "$home/policies"
+    echo "backup: {destinations: [{type: local, path: $BATS_TEST_TMPDIR/repo}]}" >"$home/policies/backup.yaml"
+    describe_service 1 shop <<END
+user: $(id -un)
+checks: {look: {exec: ["true"], interval: 1s}}
+backup: {streams: {dump: {save: [cat, $state]}}}
+END
+    cx-backup keygen --quiet
+    start_members
+    wait_until 20 backup_says "ok no backup yet"
+
+    run -1 cx-backup run --services
+    wait_until 20 backup_says "warning the last backup failed: "
+    run -1 --separate-stderr cx-health watch --once
+    assert_json '[.alerts[] | select(.subject == "shop") | .name, .state]' '["service_backup_failed","firing"]'
+    run -0 cx-health run-checks --once # the service itself is well
+    validate_schema cx-health-run-checks
+
+    echo data >"$state"
+    faketime -f -27h cx-backup create --service shop
+    wait_until 20 backup_says "warning last backup at"
+    cx-backup run --services
+    wait_until 20 backup_says "ok last backup at"
+    rm "$state"
+    run ! cx-backup create --service shop
+    wait_until 20 backup_says "warning the last backup failed: "
 }
 
 # ---- the runbook

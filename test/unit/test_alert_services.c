@@ -8,7 +8,8 @@ static const char service_policy[] =
     "{subject}\"}],\"warning\":[{\"name\":\"service_not_well\",\"parsed_condition\":{\"name\":"
     "\"service_warning\"},\"duration_seconds\":300,\"actions\":[\"mail\"]}],\"info\":[{\"name\":"
     "\"own\",\"parsed_condition\":{\"name\":\"shop.own\"},\"duration_seconds\":60,\"actions\":["
-    "\"mail\"]}]}}";
+    "\"mail\"]},{\"name\":\"backup\",\"parsed_condition\":{\"name\":\"service_backup\"},"
+    "\"actions\":[\"mail\"]}]}}";
 
 static void open_services(struct scene *scene)
 {
@@ -144,6 +145,37 @@ static void what_comes_back_untold_ends_at_once(void **state)
     assert_string_equal(state_of(&scene, "disk", "node-2"), "resolved");
 }
 
+static void a_node_that_flaps_pages_once_and_has_one_all_clear(void **state)
+{
+    CX_AUTO(scene_close) struct scene scene;
+
+    (void)state;
+    scene_open(&scene, "node-1");
+    /* Down for 75 s, up for 25 s, ten times. */
+    for (int64_t at_s = 0; at_s < 1500; at_s += 5) {
+        look_at_node(&scene, "node-2", at_s < 1000 && at_s % 100 < 75, at_s);
+        assert_string_equal(told(&scene, at_s), at_s == 65          ? "down/node-2/firing"
+                                                : at_s == 975 + 300 ? "down/node-2/resolved"
+                                                                    : "");
+        if (at_s == 500)
+            assert_non_null(
+                strstr(cx_alerts_find(scene.alerts, "down", "node-2")->message, "flaps"));
+    }
+}
+
+static void a_bad_backup_has_an_alert_of_its_own(void **state)
+{
+    CX_AUTO(scene_close) struct scene scene;
+    CX_AUTO(cx_json_free) json_t *checks = json_array();
+
+    (void)state;
+    open_services(&scene);
+    add(checks, "shop.backup_age", "node-1", "warning");
+    cx_alerts_look_at_services(scene.alerts, &scene.rules, checks, start_ms, scene.changes);
+    assert_string_equal(told(&scene, 0), "backup/shop/firing");
+    assert_string_equal(state_of(&scene, "service_not_well", "shop"), "");
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -153,6 +185,8 @@ int main(void)
         cmocka_unit_test(a_check_that_the_policy_names_has_an_alert_of_its_own),
         cmocka_unit_test(what_comes_back_soon_must_be_well_for_longer),
         cmocka_unit_test(what_comes_back_untold_ends_at_once),
+        cmocka_unit_test(a_node_that_flaps_pages_once_and_has_one_all_clear),
+        cmocka_unit_test(a_bad_backup_has_an_alert_of_its_own),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

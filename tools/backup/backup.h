@@ -145,6 +145,11 @@ typedef struct backup_content {
 CX_MUST_CHECK bool backup_describe(const cx_config *config, const json_t *service,
                                    backup_content *content, cx_err *err);
 void backup_content_free(backup_content *content);
+/* Why a backup is not complete, by a result that has "error" or "missing"; NULL: it is complete. The text is the result's. */
+const char *backup_failure_of(const json_t *result);
+/* Notes for the alerts how the backup of a service went. failure: the reason; NULL: it is complete. */
+void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
+                         const char *failure);
 
 typedef struct backup_job {
     const char *type;              /* full, incremental, auto */

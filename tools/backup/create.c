@@ -88,22 +88,18 @@ static bool check_options(const struct create_options *option, cx_err *err)
     return option->place.name == NULL || cx_check_id("--name", option->place.name, err);
 }
 
-/* Of --path or of --service; *is_node: neither. */
+/* Of --path, or of the description of --service. */
 static bool read_content(const cx_run *run, const cx_config *config,
-                         const struct create_options *option, backup_content *content,
-                         bool *is_node, cx_err *err)
+                         const struct create_options *option, const json_t *service,
+                         backup_content *content, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *service = NULL;
-
-    *is_node = option->paths.count == 0 && option->service == NULL;
     for (size_t i = 0; i < option->paths.count; i++)
         cx_list_add(&content->paths, option->paths.items[i]);
     for (size_t i = 0; i < option->exclude.count; i++)
         cx_list_add(&content->exclude, option->exclude.items[i]);
     if (option->service == NULL)
         return true;
-    if (!cx_service_find(config, option->service, &service, err) ||
-        !backup_describe(config, service, content, err))
+    if (!backup_describe(config, service, content, err))
         return false;
     if (content->is_elsewhere)
         cx_remark(run, "another host has the primary of %s: its streams are backed up there",
@@ -117,19 +113,17 @@ static bool read_content(const cx_run *run, const cx_config *config,
                                                 "backup.streams");
 }
 
-static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
+static bool store_content(const cx_run *run, const cx_config *config,
+                          const struct create_options *option, const backup_content *content,
+                          json_t **document, cx_err *err)
 {
-    const struct create_options *option = parsed;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(backup_close_keys) backup_keys keys = {0};
     CX_AUTO(backup_close_repos) backup_repos repos = {0};
-    CX_AUTO(backup_content_free) backup_content content = {0};
-    CX_AUTO(cx_json_free) json_t *document = NULL;
     backup_place place = option->place;
-    bool is_node;
     backup_job job = {
         .type = option->type,
         .components = &option->components,
+        .content = option->paths.count > 0 || option->service != NULL ? content : NULL,
         .cache_dir = option->cache_dir,
         .progress = run->quiet ? "none" : option->progress,
         .reason = "create",
@@ -140,15 +134,49 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
     place.is_written = true;
     if (option->service != NULL)
         place.name = option->service;
+    return backup_open_repos(config, &place, &repos, err) &&
+           make_missing_keys(run, config, option, &repos, err) &&
+           backup_open_keys(run, &option->keys, &keys, err) &&
+           backup_make(run, config, &repos, &keys, &job, document, err);
+}
+
+static const char *find_failure(const json_t *document)
+{
+    const json_t *destination;
+    size_t i;
+
+    json_array_foreach (json_object_get(document, "destinations"), i, destination)
+        if (backup_failure_of(destination) != NULL)
+            return backup_failure_of(destination);
+    return backup_failure_of(document);
+}
+
+/* No alert when the backup is another host's job, another backup is under way, or a person has ended this one. */
+static bool is_worth_an_alert(const backup_content *content, const cx_err *err)
+{
+    return !(content->is_elsewhere && content->paths.count == 0) && err->code != CX_BUSY &&
+           err->code != CX_INTERRUPTED && err->code != CX_USAGE;
+}
+
+static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct create_options *option = parsed;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+    CX_AUTO(backup_content_free) backup_content content = {0};
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+
     if (!check_options(option, err) || !backup_config(run, &config, err) ||
-        !read_content(run, config, option, &content, &is_node, err))
+        (option->service != NULL && !cx_service_find(config, option->service, &service, err)))
         return false;
-    job.content = is_node ? NULL : &content;
-    if (!backup_open_repos(config, &place, &repos, err) ||
-        !make_missing_keys(run, config, option, &repos, err) ||
-        !backup_open_keys(run, &option->keys, &keys, err) ||
-        !backup_make(run, config, &repos, &keys, &job, &document, err))
+    if (!read_content(run, config, option, service, &content, err) ||
+        !store_content(run, config, option, &content, &document, err)) {
+        if (service != NULL && is_worth_an_alert(&content, err))
+            backup_note_service(run, config, option->service, err->message);
         return false;
+    }
+    if (service != NULL)
+        backup_note_service(run, config, option->service, find_failure(document));
     /* A backup that some destinations don't have, or that lacks files, must not count as a
      * success. */
     run->answer_no = !run->dry_run && !json_is_true(json_object_get(document, "verified"));

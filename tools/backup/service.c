@@ -3,6 +3,8 @@
 
 #include "backup.h"
 #include "base/proc.h"
+#include "base/time.h"
+#include "config/service_backup.h"
 #include "config/service_command.h"
 
 enum { PRIMARY_TIMEOUT_MS = 30 * 1000, OUTPUT_MAX = 16 * 1024 };
@@ -96,4 +98,24 @@ void backup_content_free(backup_content *content)
     cx_list_free(&content->paths);
     cx_list_free(&content->exclude);
     *content = (backup_content){0};
+}
+
+const char *backup_failure_of(const json_t *result)
+{
+    const json_t *error = json_object_get(result, "error");
+    const json_t *missing = json_array_get(json_object_get(result, "missing"), 0);
+
+    if (error != NULL)
+        return cx_json_text_or_empty(error, "message");
+    return missing != NULL ? cx_json_text_or_empty(missing, "reason") : NULL;
+}
+
+void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
+                         const char *failure)
+{
+    int64_t began_ms = cx_wall_ms() - (cx_now_ms() - run->started_ms);
+    cx_err err;
+
+    if (!run->dry_run && !cx_service_backup_write(config, service, began_ms, failure, &err))
+        cx_remark(run, "the alerts will not know of this backup of %s: %s", service, err.message);
 }

@@ -1,26 +1,171 @@
-/* services: the descriptions of this host's services, completed. */
+/* services: the descriptions of this host's services, completed; or what all hosts publish of theirs. */
+#include <string.h>
+
+#include "base/proc.h"
+#include "base/time.h"
 #include "commands.h"
 #include "config/service.h"
 
-static bool run_services(cx_run *run, const void *parsed, cx_err *err)
+enum { CALL_MS = 10000, CALLS_MAX = 3 /* in a row: who the members are, then the nodes */ };
+
+struct services_options {
+    bool all;
+};
+
+static const cx_option options[] = {
+    {"all", CX_FLAG(struct services_options, all), NULL, NULL,
+     "the services of every alive member, without their commands"},
+    {0},
+};
+
+/* {NAME:{…}} becomes [{"name":NAME,…}]. */
+static json_t *list_checks(json_t *checks)
+{
+    json_t *list = json_array(), *check;
+    const char *name;
+
+    json_object_foreach (checks, name, check) {
+        json_t *item = json_pack("{s:s}", "name", name);
+
+        json_object_update(item, check);
+        json_array_append_new(list, item);
+    }
+    return list;
+}
+
+/* A description, or its outline, as it is printed. New reference. */
+static json_t *make_entry(const char *name, const char *node_id, json_t *description)
+{
+    json_t *entry = json_pack("{s:s, s:s}", "name", name, "node_id", node_id), *value;
+    const char *key;
+
+    json_object_foreach (description, key, value) {
+        if (strcmp(key, "checks") == 0)
+            json_object_set_new(entry, key, list_checks(value));
+        else if (strcmp(key, "unit") == 0)
+            json_object_set(entry, "units", value);
+        else if (strcmp(key, "service") != 0 && json_object_get(entry, key) == NULL)
+            json_object_set(entry, key, value);
+    }
+    return entry;
+}
+
+/* ---- this host */
+
+static bool list_own(const cx_run *run, json_t *entries, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *services = NULL;
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    json_t *service;
+    json_t *service = NULL;
     size_t i;
 
-    (void)parsed;
     if (!config_load(run, &config, err))
         return false;
-    if (run->arg_count > 0)
-        return cx_service_find(config, run->args[0], &document, err) && cx_emit(run, document, err);
-    if (!cx_services_load(config, &services, err))
+    if (run->arg_count > 0) {
+        if (!cx_service_find(config, run->args[0], &service, err))
+            return false;
+        services = json_pack("[o]", service);
+    } else if (!cx_services_load(config, &services, err)) {
         return false;
+    }
     json_array_foreach (services, i, service)
-        run->answer_no |= json_object_get(service, "error") != NULL;
-    document = json_pack("{s:O, s:I}", "services", services, "count",
-                         (json_int_t)json_array_size(services));
+        json_array_append_new(entries, make_entry(cx_json_text_or_empty(service, "service"),
+                                                  config->node_id, service));
+    return true;
+}
+
+/* ---- all hosts */
+
+/* cx-node does the asking. Scripts start cx-config very often, and the libraries of the API's client would slow down
+ * each start. */
+static bool ask_nodes(const cx_run *run, json_t **answer, cx_err *err)
+{
+    int64_t call_ms = cx_timeout_or(run, CALL_MS);
+    char duration[CX_TIME_TEXT_SIZE];
+    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-node");
+    CX_AUTO(cx_free)
+    char *config = run->config_is_default ? NULL : cx_format("--config=%s", run->config_path);
+    const char *const argv[] = {program,
+                                "status",
+                                "--all",
+                                "--json",
+                                "--quiet",
+                                "--timeout",
+                                cx_duration_text(call_ms, duration),
+                                config,
+                                NULL};
+    const cx_proc_spec spec = {.argv = argv,
+                               .timeout_ms = CALLS_MAX * call_ms + CALL_MS,
+                               .output_max = CX_JSON_DOCUMENT_MAX};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_json_free) json_t *error = NULL;
+
+    if (!cx_proc_run(&spec, &result, err))
+        return false;
+    if (result.status <= 1)
+        return cx_json_parse(cx_buffer_bytes(&result.output), spec.output_max, program, answer,
+                             err);
+    if (!cx_json_parse(cx_buffer_bytes(&result.errors), spec.output_max, program, &error, err))
+        return cx_fail(err, CX_UNAVAILABLE, "%s: exit status %d", program, result.status);
+    return cx_err_from_json(error, err);
+}
+
+static void add_node(const cx_run *run, const json_t *node, json_t *entries, json_t *errors)
+{
+    const char *node_id = cx_json_text_or_empty(node, "node_id");
+    const json_t *results = json_object_get(node, "services");
+    json_t *error = json_object_get(results != NULL ? results : node, "error"), *service;
+    size_t i;
+
+    if (error != NULL)
+        json_array_append_new(errors, json_pack("{s:s, s:O}", "node_id", node_id, "error", error));
+    json_array_foreach (json_object_get(results, "services"), i, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+        bool is_usable = json_object_get(service, "error") == NULL;
+
+        if (run->arg_count == 0 || strcmp(name, run->args[0]) == 0)
+            json_array_append_new(
+                entries, make_entry(name, node_id,
+                                    is_usable ? json_object_get(service, "outline") : service));
+    }
+}
+
+static bool list_all(const cx_run *run, json_t *entries, json_t *errors, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    const json_t *node;
+    size_t i;
+
+    if (!ask_nodes(run, &answer, err))
+        return false;
+    json_array_foreach (json_object_get(answer, "nodes"), i, node)
+        add_node(run, node, entries, errors);
+    if (run->arg_count == 0 || json_array_size(entries) > 0 || json_array_size(errors) > 0)
+        return true;
+    cx_fail(err, CX_NOT_FOUND, "no host has the service %s", run->args[0]);
+    return cx_hint(err, "cx-config services --all lists the services");
+}
+
+/* ---- the command */
+
+static bool run_services(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct services_options *option = parsed;
+    CX_AUTO(cx_json_free) json_t *entries = json_array();
+    CX_AUTO(cx_json_free) json_t *errors = json_array();
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    const json_t *entry;
+    size_t i;
+
+    if (option->all ? !list_all(run, entries, errors, err) : !list_own(run, entries, err))
+        return false;
+    document =
+        json_pack("{s:O, s:I}", "services", entries, "count", (json_int_t)json_array_size(entries));
+    run->answer_no = json_array_size(errors) > 0;
+    if (run->answer_no)
+        json_object_set(document, "errors", errors);
+    json_array_foreach (entries, i, entry)
+        run->answer_no |= json_object_get(entry, "error") != NULL;
     return cx_emit(run, document, err);
 }
 
@@ -28,9 +173,12 @@ const cx_command config_services = {
     .name = "services",
     .arguments = "[NAME]",
     .arguments_max = 1,
-    .summary = "print what cx knows of this host's services",
+    .summary = "print what cx knows of the services of this host, or of all hosts",
     .description =
-        "Each service has a description, services/NAME.yaml beside the configuration. With a "
-        "description that can't be used the exit status is 1, and its entry says why.",
+        "Each service has a description, services/NAME.yaml beside the configuration. Exit status "
+        "1: a description can't be used, and its entry says why; or a host does not tell its "
+        "services, and stands in `errors`.",
+    .options = options,
+    .options_size = sizeof(struct services_options),
     .run = run_services,
 };

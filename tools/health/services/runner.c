@@ -2,7 +2,6 @@
  * the node publishes. It listens to nothing, so nobody can make it run a command but who may write the descriptions. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <systemd/sd-daemon.h>
@@ -15,6 +14,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/service_command.h"
+#include "facts.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 #include "outcome.h"
@@ -393,20 +393,10 @@ static void excuse_start(const json_t *service, json_t *checks)
     }
 }
 
-/* Since when jobs have to report: since the description is there as it is now. */
-static json_t *expected_since(const json_t *service)
-{
-    struct stat about = {0};
-
-    if (stat(cx_json_text_or_empty(service, "source"), &about) < 0)
-        return cx_json_time(cx_wall_ms());
-    return cx_json_time((int64_t)about.st_ctim.tv_sec * 1000);
-}
-
 static json_t *describe_service(struct runner *runner, const json_t *service)
 {
     const char *name = cx_json_text_or_empty(service, "service"), *key;
-    json_t *checks = json_array(), *beats = json_object(), *spec;
+    json_t *checks = json_array(), *entry, *spec;
     const json_t *unit;
     size_t i;
 
@@ -424,16 +414,13 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
         CX_AUTO(cx_free) char *id = cx_format("%s %s", name, key);
         const service_check *check = cx_map_get(runner->checks, id);
 
-        if (strcmp(cx_json_text_or_empty(spec, "kind"), "beat") == 0)
-            json_object_set_new(beats, key,
-                                json_pack("{s:O, s:o}", "seconds",
-                                          json_object_get(spec, "beat_seconds"), "since",
-                                          expected_since(service)));
-        else if (check != NULL && check->outcome != NULL)
+        if (check != NULL && check->outcome != NULL)
             json_array_append_new(checks, json_copy(check->outcome));
     }
     excuse_start(service, checks);
-    return json_pack("{s:s, s:o, s:o}", "service", name, "checks", checks, "beats", beats);
+    entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
+    service_add_facts(runner->config, service, entry);
+    return entry;
 }
 
 static json_t *describe_all(struct runner *runner)

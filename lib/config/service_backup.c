@@ -1,0 +1,64 @@
+/* The notes about backups of services: one small JSON file for each service. */
+#include "config/service_backup.h"
+
+#include <string.h>
+
+#include "base/io.h"
+
+enum { NOTE_MAX = 4096, FAILURE_MAX = 300 };
+
+static char *notes_folder(const cx_config *config)
+{
+    size_t size = strlen(config->data_dir);
+
+    while (size > 1 && config->data_dir[size - 1] == '/')
+        size--;
+    return cx_format("%.*s-services", (int)size, config->data_dir);
+}
+
+static char *note_path(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *folder = notes_folder(config);
+
+    return cx_format("%s/%s.backup.json", folder, service);
+}
+
+/* The text may quote what a command has printed: it ends at the first control character. */
+static json_t *first_line(const char *text)
+{
+    size_t size = 0;
+
+    while (size < FAILURE_MAX && (unsigned char)text[size] >= ' ')
+        size++;
+    return cx_json_text_n(text, size);
+}
+
+json_t *cx_service_backup_read(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *path = note_path(config, service);
+    CX_AUTO(cx_json_free) json_t *note = NULL;
+    cx_err ignored;
+
+    if (!cx_json_read_file(path, NOTE_MAX, &note, &ignored) || !json_is_object(note))
+        return json_object();
+    return CX_TAKE(note);
+}
+
+bool cx_service_backup_write(const cx_config *config, const char *service, int64_t wall_ms,
+                             const char *failure, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = notes_folder(config);
+    CX_AUTO(cx_free) char *path = note_path(config, service);
+    CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(config, service);
+    CX_AUTO(cx_free) char *text = NULL;
+
+    if (failure != NULL) {
+        json_object_set_new(note, "failure", first_line(failure));
+    } else {
+        json_object_del(note, "failure");
+        json_object_set_new(note, "last_success_at", cx_json_time(wall_ms));
+    }
+    text = cx_json_line(note);
+    return cx_make_folders(folder, 0750, NULL, err) &&
+           cx_replace(path, 0640, cx_bytes_of(text), err);
+}

@@ -1,0 +1,12 @@
+/* How the backups of a service went. cx-backup writes a note after each one, and `cx-health run-checks` publishes it. The
+ * notes are in a folder beside the node's data, DATA_DIR-services: root writes them, so the node's user must have no say there. */
+#pragma once
+
+#include "config/config.h"
+
+/* {"last_success_at","failure"}; "failure" only when the last attempt failed. Empty when there is no readable note. New
+ * reference. */
+json_t *cx_service_backup_read(const cx_config *config, const char *service);
+/* Notes an attempt that began at wall_ms. failure: the reason, of which one line is kept; NULL: the backup is complete. */
+CX_MUST_CHECK bool cx_service_backup_write(const cx_config *config, const char *service,
+                                           int64_t wall_ms, const char *failure, cx_err *err);

@@ -1,0 +1,106 @@
+/* The outline of a service, its beats and the state of its backups. */
+#include "facts.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/io.h"
+#include "base/time.h"
+#include "config/policy.h"
+#include "config/service_backup.h"
+
+enum {
+    DAY_SECONDS = 86400,
+    SLACK_SECONDS = 2 * 3600, /* a backup may be so late, as the node's own may */
+};
+
+/* Since when the file is as it is now. */
+static int64_t changed_ms(const char *path)
+{
+    struct stat about;
+
+    return stat(path, &about) == 0 ? (int64_t)about.st_ctim.tv_sec * 1000 : cx_wall_ms();
+}
+
+static json_t *make_outline(const json_t *service)
+{
+    const json_t *backup = json_object_get(service, "backup");
+    json_t *checks = json_object(), *streams = json_object(), *value;
+    const char *name;
+
+    json_object_foreach (json_object_get(service, "checks"), name, value)
+        json_object_set_new(checks, name,
+                            json_pack("{s:O}", "kind", json_object_get(value, "kind")));
+    json_object_foreach (json_object_get(backup, "streams"), name, value)
+        json_object_set_new(streams, name, json_object());
+    return json_pack("{s:O, s:o, s:{s:O, s:o}}", "unit", json_object_get(service, "unit"), "checks",
+                     checks, "backup", "paths", json_object_get(backup, "paths"), "streams",
+                     streams);
+}
+
+static json_t *list_beats(const json_t *service, int64_t since_ms)
+{
+    json_t *beats = json_object(), *check;
+    const char *name;
+
+    json_object_foreach (json_object_get(service, "checks"), name, check)
+        if (strcmp(cx_json_text_or_empty(check, "kind"), "beat") == 0)
+            json_object_set_new(beats, name,
+                                json_pack("{s:O, s:o}", "seconds",
+                                          json_object_get(check, "beat_seconds"), "since",
+                                          cx_json_time(since_ms)));
+    return beats;
+}
+
+/* By the most frequent entry of the policy's schedule; at least 1. */
+static int days_between_backups(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    int days = 31;
+    const char *type;
+    json_t *entry;
+    cx_err ignored;
+
+    if (!cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored))
+        return 1;
+    json_object_foreach (json_object_get(json_object_get(policy, "backup"), "schedule"), type,
+                         entry) {
+        const char *frequency = cx_json_text_or_empty(entry, "frequency");
+
+        if (strcmp(frequency, "weekly") == 0)
+            days = 7;
+        else if (strcmp(frequency, "monthly") != 0)
+            return 1;
+    }
+    return days;
+}
+
+static void add_backup(const cx_config *config, const json_t *service, int64_t since_ms,
+                       json_t *entry)
+{
+    const json_t *content = json_object_get(service, "backup");
+    CX_AUTO(cx_free) char *policy = cx_path_join(config->policy_dir, "backup.yaml");
+    CX_AUTO(cx_json_free) json_t *note = NULL;
+
+    if (json_array_size(json_object_get(content, "paths")) == 0 &&
+        json_object_size(json_object_get(content, "streams")) == 0)
+        return;
+    note = cx_service_backup_read(config, cx_json_text_or_empty(service, "service"));
+    if (json_object_size(note) == 0 && !cx_exists(policy))
+        return;
+    if (cx_exists(policy) && changed_ms(policy) > since_ms)
+        since_ms = changed_ms(policy);
+    json_object_set_new(note, "since", cx_json_time(since_ms));
+    json_object_set_new(note, "max_age_seconds",
+                        json_integer(days_between_backups(config) * DAY_SECONDS + SLACK_SECONDS));
+    json_object_set(entry, "backup", note);
+}
+
+void service_add_facts(const cx_config *config, const json_t *service, json_t *entry)
+{
+    int64_t since_ms = changed_ms(cx_json_text_or_empty(service, "source"));
+
+    json_object_set_new(entry, "beats", list_beats(service, since_ms));
+    json_object_set_new(entry, "outline", make_outline(service));
+    add_backup(config, service, since_ms, entry);
+}

@@ -1,0 +1,12 @@
+/* What a host publishes of a service beside the outcomes of its checks. Never commands or addresses: they may contain
+ * passwords. */
+#pragma once
+
+#include "config/config.h"
+
+/* Adds to the service's entry in the results (share/schemas/cx-health-run-checks.json):
+ * - "outline": the names of its units, checks and streams, and its paths;
+ * - "beats": the reports that are expected;
+ * - "backup": how its backups went, and how old one may be. Only if the service has something to back up, and the host
+ *   has a backup policy of its own or has tried such a backup. */
+void service_add_facts(const cx_config *config, const json_t *service, json_t *entry);
