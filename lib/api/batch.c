@@ -40,7 +40,7 @@ static bool complete_message(json_t *message, const char *receiver, const char *
         json_object_set_new(message, "receiver", cx_json_text(receiver));
     if (json_object_get(message, "receiver") == NULL) {
         cx_fail(err, CX_INVALID, "message: receiver is missing");
-        return cx_hint(err, "--to AGENT is for messages that name none");
+        return cx_hint(err, "--to AGENT sets the receiver of such messages");
     }
     if (json_object_get(message, "message_id") == NULL)
         json_object_set_new(message, "message_id", cx_json_text(message_id));

@@ -122,7 +122,7 @@ static bool has_address(const cx_api_node *node, cx_err *err)
 {
     if (node->api_addr[0] != '\0')
         return true;
-    cx_fail(err, CX_UNAVAILABLE, "%s: it tells the cluster no API address", node->node_id);
+    cx_fail(err, CX_UNAVAILABLE, "%s: it announces no API address", node->node_id);
     return cx_hint(err, "is cx-node running there?");
 }
 

@@ -127,7 +127,7 @@ static bool check_version(cx_db *db, size_t known, bool read_only, cx_err *err)
     if (read_only && version < (int64_t)known) {
         cx_fail(err, CX_CONFIG, "database %s has version %" PRId64 ", this program reads %zu",
                 db->path, version, known);
-        return cx_hint(err, "the program that owns it brings it up to date when it starts");
+        return cx_hint(err, "the daemon that owns the database updates it at its next start");
     }
     return true;
 }
@@ -151,7 +151,8 @@ static bool enter_wal(cx_db *db, cx_err *err)
         if (is_wal)
             return true;
         if (fault == SQLITE_ROW)
-            return cx_fail(err, CX_IO, "database %s: this file system can't do a write-ahead log",
+            return cx_fail(err, CX_IO,
+                           "database %s: this file system does not support a write-ahead log",
                            db->path);
         if (code_of(db->handle, fault) != CX_BUSY || cx_now_ms() >= deadline_ms)
             return fail_db(db, fault, err);

@@ -22,7 +22,7 @@ const cx_option cx_cli_common_options[CX_CLI_COMMON_MAX] = {
     {"config", CX_TEXT(cx_cli_common, config), "FILE", NULL,
      "the node's configuration, else $CX_CONFIG, else /etc/caxton/config.yaml"},
     {"json", CX_FLAG(cx_cli_common, json), NULL, NULL, "print JSON, also on a terminal"},
-    {"table", CX_FLAG(cx_cli_common, table), NULL, NULL, "print for people, also into a pipe"},
+    {"table", CX_FLAG(cx_cli_common, table), NULL, NULL, "print tables, also into a pipe"},
     {"quiet", CX_FLAG(cx_cli_common, quiet), NULL, NULL, "print no remarks on stderr"},
     {"verbose", CX_FLAG(cx_cli_common, verbose), NULL, NULL, "print more remarks on stderr"},
     {"timeout", CX_DURATION(cx_cli_common, timeout_ms), "DUR", NULL, "give up after this time"},

@@ -12,7 +12,7 @@ static bool run_guard(cx_run *run, const void *options, cx_err *err)
 const cx_command cx_guard_command = {
     .name = "guard",
     .summary = "end processes that outlive their lease; started by `run`",
-    .description = "A process of its own beside `run`. It kills the command when the lease is "
-                   "over, even if `run` hangs.",
+    .description = "Runs as a separate process. It kills the command when the lease is over, "
+                   "even if `run` hangs.",
     .run = run_guard,
 };

@@ -66,10 +66,10 @@ static const struct setting settings[] = {
     {"cert_dir", KIND_FOLDER, AT(cert_dir), "/etc/caxton/certs", .max = PATH_MAX / 2,
      .doc = "ca.crt node.crt node.key crl.pem gossip.keys"},
     {"ca_dir", KIND_FOLDER, AT(ca_dir), NULL, .max = PATH_MAX / 2,
-     .doc = "the certificate authority, on its host; default: the folder ca beside cert_dir, or "
-            "cert_dir/ca, or the folder that holds cert_dir, wherever a CA is"},
+     .doc = "folder of the certificate authority; default: whichever has a CA of: ca beside "
+            "cert_dir, cert_dir/ca, the parent of cert_dir"},
     {"ca_url", KIND_URL, AT(ca_url), "",
-     .doc = "where cx-ca serve of the cluster is reached: certificates are renewed there"},
+     .doc = "address of cx-ca serve, where certificates are renewed"},
     {"log_dir", KIND_FOLDER, AT(log_dir), "/var/log/caxton", .max = PATH_MAX / 2,
      .doc = "logs of the node and its agents"},
     {"run_dir", KIND_FOLDER, AT(run_dir), "/run/caxton", .max = RUN_DIR_MAX,
@@ -93,7 +93,7 @@ static const struct setting settings[] = {
      .max = INT64_C(366) * 86400000,
      .doc = "done and failed messages are kept this long, for tracing and deduplication"},
     {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000,
-     .doc = "queued messages of one agent; more are refused"},
+     .doc = "how many messages may wait for one agent; more are refused"},
     {"encrypt", KIND_FLAG, AT(encrypt), "true",
      .doc = "encrypt gossip with the keys of cert_dir/gossip.keys"},
 };

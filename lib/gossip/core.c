@@ -52,7 +52,7 @@ static bool on_accuse(cx_gossip *core, uint8_t type, cx_bytes body, cx_err *err)
     if (!cx_wire_read(body, &cx_wire_accuse_record, &accuse, err))
         return false;
     if (!cx_member_name_is_good(accuse.from))
-        return cx_fail(err, CX_MALFORMED, "an accusation by a name that can't be");
+        return cx_fail(err, CX_MALFORMED, "an accusation by an invalid name");
     cx_name_copy(from, accuse.from);
 
     cx_charge charge = {.member = cx_members_find_bytes(&core->members, accuse.node),

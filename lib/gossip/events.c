@@ -86,7 +86,7 @@ static bool check_event(cx_gossip *core, const cx_wire_user_event *event, cx_err
     if (!cx_clock_check(core, core->event_clock, event->ltime, CX_AHEAD_EVENTS_MAX, err))
         return cx_wrap(err, "user event");
     if (event->name.size == 0 || !cx_text_is_plain(event->name))
-        return cx_fail(err, CX_MALFORMED, "a user event whose name is no text");
+        return cx_fail(err, CX_MALFORMED, "a user event whose name is not valid text");
     if (event->name.size + event->payload.size > CX_EVENT_RECEIVE_MAX)
         return cx_fail(err, CX_TOO_LARGE, "a user event of %zu bytes",
                        event->name.size + event->payload.size);

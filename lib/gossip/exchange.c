@@ -308,7 +308,8 @@ static bool take_node(cx_gossip *core, const struct ranges *ranges, cx_bytes *re
         !cx_claim_of_node(core, &node, &claim, err))
         return false;
     if (!versions_fit(core, ranges, claim.versions))
-        return cx_fail(err, CX_PROTOCOL, "%.*s speaks versions that do not fit the others'",
+        return cx_fail(err, CX_PROTOCOL,
+                       "%.*s speaks protocol versions that the other members don't",
                        (int)claim.name.size, (const char *)claim.name.data);
     merge_claim(core, &claim);
     return true;
@@ -387,7 +388,7 @@ static bool on_error(cx_bytes body, cx_err *err)
     if (!cx_wire_read(body, &cx_wire_error_record, &error, err))
         return false;
     if (!cx_text_is_plain(error.error))
-        return cx_fail(err, CX_PROTOCOL, "the peer refuses, and says why in no text");
+        return cx_fail(err, CX_PROTOCOL, "the peer refuses, with an unreadable reason");
     return cx_fail(err, CX_PROTOCOL, "the peer says: %.*s",
                    (int)(error.error.size < 200 ? error.error.size : 200),
                    (const char *)error.error.data);
@@ -535,7 +536,7 @@ void cx_exchange_on_bytes(cx_gossip *core, uint64_t id, cx_bytes bytes)
         return;
     core->bytes_in += bytes.size;
     if (!make_room_for_bytes(core, stream, bytes.size)) {
-        cx_fail(&err, CX_BUSY, "too much is on its way on other streams");
+        cx_fail(&err, CX_BUSY, "other streams have too much data in flight");
         close_stream(core, stream, &err);
         return;
     }
@@ -559,7 +560,7 @@ void cx_exchange_on_end(cx_gossip *core, uint64_t id, const char *reason)
     if (stream == NULL)
         return;
     cx_fail(&err, CX_UNAVAILABLE, "%s: %s", cx_gossip_addr_text(&stream->addr, addr),
-            reason != NULL ? reason : "closed before its answer was whole");
+            reason != NULL ? reason : "closed before its answer was complete");
     /* Port scanners and load balancers connect and say nothing: that is no refusal. */
     bool said_nothing = stream->purpose == CX_STREAM_INCOMING && stream->bytes.size == 0;
 

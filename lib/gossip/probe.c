@@ -369,7 +369,7 @@ void cx_probe_on_indirect(cx_gossip *core, const cx_wire_indirect *indirect,
     if (addr.port == 0)
         addr.port = core->addr.port;
     if (target == NULL || !target->listed || !cx_gossip_addr_same(&addr, &target->addr)) {
-        cx_out_refuse(core, "probe_of_stranger", from, "an indirect ping for no member of ours");
+        cx_out_refuse(core, "probe_of_stranger", from, "an indirect ping for an unknown member");
         return;
     }
     if (!answer_addr(core, indirect->source_addr, indirect->source_port, indirect->source_node,

@@ -114,7 +114,7 @@ static bool check_query(cx_gossip *core, const cx_wire_query *query, cx_err *err
     if (!cx_clock_check(core, core->query_clock, query->ltime, CX_AHEAD_EVENTS_MAX, err))
         return cx_wrap(err, "query");
     if (!cx_text_is_plain(query->name))
-        return cx_fail(err, CX_MALFORMED, "a query whose name is no text");
+        return cx_fail(err, CX_MALFORMED, "a query whose name is not valid text");
     if (query->name.size + query->payload.size > CX_QUERY_RECEIVE_MAX)
         return cx_fail(err, CX_TOO_LARGE, "a query of %zu bytes",
                        query->name.size + query->payload.size);
@@ -174,7 +174,7 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
     };
 
     if (asker == NULL) {
-        cx_out_refuse(core, "query_from_stranger", NULL, "a query whose asker is no member");
+        cx_out_refuse(core, "query_from_stranger", NULL, "a query whose sender is not a member");
         return;
     }
     cx_wire_put_serf(&message, CX_SERF_RESPONSE, &cx_wire_response_record, &response);
@@ -290,7 +290,7 @@ bool cx_query_relay(cx_gossip *core, cx_bytes message, const cx_gossip_addr *fro
                       err))
         return false;
     if ((addr.ip.size != 4 && addr.ip.size != 16) || addr.port < 1 || addr.port > UINT16_MAX)
-        return cx_fail(err, CX_MALFORMED, "a relay to an address that can't be");
+        return cx_fail(err, CX_MALFORMED, "a relay to an invalid address");
     to.size = (uint8_t)addr.ip.size;
     to.port = (uint16_t)addr.port;
     memcpy(to.bytes, addr.ip.data, addr.ip.size);

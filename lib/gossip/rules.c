@@ -26,14 +26,14 @@ static bool check_claim(const cx_gossip *core, cx_claim *claim, cx_bytes addr, c
                         cx_err *err)
 {
     if (!cx_member_name_is_good(claim->name))
-        return cx_fail(err, CX_MALFORMED, "a member's name that is no id (%zu bytes)",
+        return cx_fail(err, CX_MALFORMED, "a member's name that is not a valid id (%zu bytes)",
                        claim->name.size);
     if (addr.size != 4 && addr.size != 16)
         return cx_fail(err, CX_MALFORMED, "an address of %zu bytes", addr.size);
     if (claim->meta.size > CX_META_MAX)
         return cx_fail(err, CX_MALFORMED, "tags of %zu bytes", claim->meta.size);
     if (!versions_are_good(vsn))
-        return cx_fail(err, CX_MALFORMED, "versions that can't be (%zu bytes)", vsn.size);
+        return cx_fail(err, CX_MALFORMED, "invalid versions (%zu bytes)", vsn.size);
 
     const cx_member *known = cx_members_find_bytes(&core->members, claim->name);
 
@@ -202,7 +202,8 @@ static void refute_accusation(cx_gossip *core, uint32_t incarnation, const char 
 
     if (incarnation == UINT32_MAX || self->incarnation == UINT32_MAX) {
         cx_out_refuse(core, "accusation_hostile", NULL,
-                      "%s claims us to be %s with the last incarnation there is", by, what);
+                      "%s says that this node is %s, with the highest possible incarnation", by,
+                      what);
         return;
     }
 

@@ -142,7 +142,7 @@ static bool apply_join(cx_gossip *core, cx_bytes node, uint64_t ltime)
 static bool intent_is_good(cx_gossip *core, cx_bytes node, uint64_t ltime, cx_err *err)
 {
     if (!cx_member_name_is_good(node))
-        return cx_fail(err, CX_MALFORMED, "an intent about a name that can't be");
+        return cx_fail(err, CX_MALFORMED, "an intent about an invalid name");
     return cx_clock_check(core, core->member_clock, ltime, CX_AHEAD_MAX, err);
 }
 

@@ -173,7 +173,7 @@ bool cx_action_mail(const json_t *definition, const json_t *notices, const char 
                     port);
     curl = curl_easy_init();
     if (curl == NULL)
-        return cx_fail(err, CX_INTERNAL, "libcurl gives no handle");
+        return cx_fail(err, CX_INTERNAL, "libcurl can't be initialised");
     set_options(curl, definition, url, sender, password, timeout_ms);
     sent = deliver_mail(curl, definition, cx_buffer_bytes(&mail), outcome, err);
     curl_easy_cleanup(curl);

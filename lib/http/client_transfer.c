@@ -380,7 +380,7 @@ static void tell_fault(cx_transfer *transfer, CURLcode result, cx_err *err)
     case CURLE_WEIRD_SERVER_REPLY:
     case CURLE_UNSUPPORTED_PROTOCOL: /* HTTP/0.9, which is any garbage */
     case CURLE_BAD_CONTENT_ENCODING:
-        cx_fail(err, CX_PROTOCOL, "%s: its answer is no HTTP: %s", peer, detail);
+        cx_fail(err, CX_PROTOCOL, "%s: its answer is not HTTP: %s", peer, detail);
         return;
     case CURLE_SSL_CACERT_BADFILE:
         cx_fail(err, CX_CONFIG, "read CA certificates of %s: %s",

@@ -156,7 +156,7 @@ static void start_flush(cx_connection *connection)
 static const char *refusal_text(int status)
 {
     switch (status) {
-    case 405: return "method not allowed: GET, HEAD, POST, PUT and DELETE are";
+    case 405: return "method not allowed: use GET, HEAD, POST, PUT or DELETE";
     case 408: return "the request took too long";
     case 413: return "the body is too large";
     case 431: return "the header is too large";

@@ -699,5 +699,5 @@ bool cx_lease_release(cx_lease_client *client, cx_err *err)
         return true;
     return cx_fail(err, CX_NO_MAJORITY, "release %s: %zu of %" PRId64 " nodes know of it",
                    client->name, client->given_back, client->claim.expected) ||
-           cx_hint(err, "on the others it expires by itself");
+           cx_hint(err, "on the other nodes the lease expires by itself");
 }

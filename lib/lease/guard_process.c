@@ -269,7 +269,7 @@ bool cx_guard_serve(cx_err *err)
     socklen_t size = sizeof kind;
 
     if (getsockopt(STDIN_FILENO, SOL_SOCKET, SO_TYPE, &kind, &size) < 0 || kind != SOCK_SEQPACKET)
-        return cx_fail(err, CX_USAGE, "a program that holds leases starts this by itself");
+        return cx_fail(err, CX_USAGE, "this command is internal: cx-lock and cx-node start it");
     for (size_t i = 0; i < CX_COUNT(ignored); i++)
         signal(ignored[i], SIG_IGN);
     (void)!chdir("/");

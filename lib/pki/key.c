@@ -133,7 +133,7 @@ bool cx_key_from_pem(cx_bytes pem, const char *name, const char *passphrase, EVP
     ERR_clear_error();
     if (found == NULL && ask.asked && passphrase == NULL) {
         cx_fail(err, CX_PERMISSION, "%s: the key is encrypted with a passphrase", name);
-        return cx_hint(err, "give the file that holds it with --passphrase-file");
+        return cx_hint(err, "use --passphrase-file FILE");
     }
     if (found == NULL && ask.asked)
         return cx_fail(err, CX_PERMISSION, "%s: wrong passphrase", name);

@@ -47,7 +47,7 @@ static bool check_signature(EVP_PKEY *key, const char *text, cx_bytes signature,
         EVP_DigestVerify(context, signature.data, signature.size, (const uint8_t *)bytes,
                          strlen(bytes)) == 1)
         return true;
-    return cx_openssl_fail(err, CX_CERT_INVALID, "its signature is not that of its certificate");
+    return cx_openssl_fail(err, CX_CERT_INVALID, "its signature does not match its certificate");
 }
 
 static bool read_certificate(const json_t *order, X509 **cert, cx_err *err)

@@ -58,7 +58,7 @@ static bool check_fresh(const char *ca, X509 *old, X509 *new_cert, EVP_PKEY *key
         !cx_trust_verify(trust, new_cert, CX_PURPOSE_ANY, NULL, err))
         return false;
     if (old_identity.kind != new_identity.kind || strcmp(old_identity.name, new_identity.name) != 0)
-        return cx_fail(err, CX_CERT_INVALID, "the new certificate speaks for %s, not for %s",
+        return cx_fail(err, CX_CERT_INVALID, "the new certificate is for %s, not for %s",
                        new_identity.name, old_identity.name);
     return cx_cert_check_key(new_cert, "the new certificate", key, "the key", err);
 }

@@ -194,8 +194,8 @@ static bool check_place(const cx_repo *repo, const char *const *replaced, cx_err
         if (cx_path_is_within(folder, *replaced)) {
             cx_fail(err, CX_INVALID, "%s: backups can't be in %s, since a restore replaces it",
                     folder, *replaced);
-            return cx_hint(err, "choose a folder outside, at best on another disk; backups that "
-                                "are there already can be moved");
+            return cx_hint(err, "choose another folder, preferably on another disk; existing "
+                                "backups can be moved there");
         }
     return true;
 }

@@ -213,7 +213,7 @@ bool agents_post(cx_run *run, const cx_target *target, cx_agent_selection select
     selection.id_count = scope.name_count;
     if (selection.id_count == 0 && selection.priority == NULL && selection.state == NULL &&
         selection.inactive_for_ms == 0 && selection.slow_threshold_ms == 0)
-        return cx_fail(err, CX_USAGE, "name the agents, or say which ones by an option");
+        return cx_fail(err, CX_USAGE, "name the agents, or select them with an option");
     if (!cx_api_gather(scope.api, &scope.nodes, "/api/v1/agents", scope.timeout_ms, &gathered, err))
         return false;
     agents = agents_selected(&gathered, &scope.nodes, &selection);

@@ -11,7 +11,7 @@ struct restart_options {
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct restart_options, target),
     {"slow-threshold", CX_DURATION(struct restart_options, slow_threshold_ms), "DUR", NULL,
-     "those that cx-agents slow --threshold DUR lists"},
+     "the agents that cx-agents slow --threshold DUR lists"},
     {"priority", CX_CHOICE(struct restart_options, priority), "low|normal|critical", NULL,
      "only agents of this priority"},
     {"wait", CX_DURATION(struct restart_options, wait_ms), "DUR", "10s",
@@ -32,8 +32,8 @@ const cx_command agents_restart = {
     .name = "restart",
     .arguments = "[ID…] [-]",
     .summary = "end agents' processes and start them again",
-    .description = "Messages that were in work are delivered again. Exit status 1: some did not "
-                   "run again in time.",
+    .description = "Messages that were in flight are delivered again. Exit status 1: some did "
+                   "not run again in time.",
     .options = options,
     .options_size = sizeof(struct restart_options),
     .changes = true,

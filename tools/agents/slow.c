@@ -66,8 +66,8 @@ const cx_command agents_slow = {
     .arguments_max = 1,
     .summary = "agents that take long for a message, the slowest first",
     .description =
-        "An agent is slow if its p99 latency or the time of its oldest message in work reaches the "
-        "threshold. So an agent that hangs counts as slow, although it completes no message.",
+        "An agent is slow if its p99 latency or the time of its oldest message in flight reaches "
+        "the threshold. So an agent that hangs counts as slow, although it completes no message.",
     .options = options,
     .options_size = sizeof(struct slow_options),
     .run = list_slow_agents,

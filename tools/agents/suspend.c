@@ -15,7 +15,7 @@ static const cx_option options[] = {
     {"priority", CX_CHOICE(struct suspend_options, priority), "low|normal|critical", NULL,
      "only agents of this priority"},
     {"wait", CX_DURATION(struct suspend_options, wait_ms), "DUR", "30s",
-     "wait this long for their work in hand to end"},
+     "wait this long for their messages in flight"},
     {0},
 };
 
@@ -33,9 +33,9 @@ const cx_command agents_suspend = {
     .name = "suspend",
     .arguments = "[ID…] [-]",
     .summary = "stop agents without losing what is queued for them",
-    .description = "An agent finishes the messages that it has in work and is then stopped by "
-                   "SIGSTOP. If several selections are given, all of them must match. Exit status "
-                   "1: some were not suspended in time.",
+    .description = "An agent finishes its messages in flight and is then stopped by SIGSTOP. If "
+                   "several selections are given, all of them must match. Exit status 1: some "
+                   "were not suspended in time.",
     .options = options,
     .options_size = sizeof(struct suspend_options),
     .changes = true,

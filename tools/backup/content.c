@@ -21,7 +21,7 @@ struct content_options {
         {"identity", CX_TEXT(struct content_options, identity), "FILE", NULL,              \
          "age identity that can open the backup"},                                         \
         {"trusted-key", CX_TEXT(struct content_options, trusted_key), "FILE", NULL,        \
-         "minisign public key of the node; default: as of verify"},                        \
+         "minisign public key of the node; default: as for cx-backup verify"},             \
     {                                                                                      \
         "latest", CX_FLAG(struct content_options, latest), NULL, NULL, "the newest backup" \
     }
@@ -247,7 +247,7 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 static const cx_option ls_options[] = {
     CONTENT_OPTIONS,
     {"path", CX_TEXT(struct content_options, path), "GLOB", NULL, "only paths that match"},
-    {"component", CX_TEXT(struct content_options, component), "C", NULL, "only of this one"},
+    {"component", CX_TEXT(struct content_options, component), "C", NULL, "only this component"},
     {0},
 };
 

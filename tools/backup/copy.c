@@ -22,12 +22,12 @@ static const cx_option options[] = {
     {"all", CX_FLAG(struct copy_options, all), NULL, NULL, "every backup"},
     {"latest", CX_FLAG(struct copy_options, latest), NULL, NULL, "the newest one (the default)"},
     {"trusted-key", CX_TEXT(struct copy_options, trusted_key), "FILE", NULL,
-     "minisign public key of the node; default: as of verify"},
+     "minisign public key of the node; default: as for cx-backup verify"},
     BACKUP_PLACE_OPTIONS(struct copy_options, place),
     {"progress", CX_CHOICE(struct copy_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct copy_options, wait_ms), "DUR", "0s",
-     "wait so long for another writer to end"},
+     "wait this long for another writer to end"},
     {0},
 };
 

@@ -40,7 +40,7 @@ static const cx_option options[] = {
     {"progress", CX_CHOICE(struct create_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct create_options, wait_ms), "DUR", "0s",
-     "wait so long for another writer to end"},
+     "wait this long for another writer to end"},
     {"allow-missing", CX_FLAG(struct create_options, allow_missing), NULL, NULL,
      "go on even if all files of a component or folder, or all backups of a destination, are "
      "missing since the last backup"},

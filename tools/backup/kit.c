@@ -39,7 +39,7 @@ struct check_options {
 static const cx_option kit_options[] = {
     {"output", CX_TEXT(struct kit_options, output), "FILE", NULL, "the kit"},
     {"passphrase-file", CX_TEXT(struct kit_options, passphrase_file), "FILE", NULL,
-     "its first line opens the kit; at least 8 bytes"},
+     "file with the kit's passphrase in its first line; at least 8 bytes"},
     {"identity", CX_TEXT(struct kit_options, identity), "FILE", NULL,
      "age identity that opens the backups; default: identity.txt of the node's keys"},
     {"trusted-key", CX_TEXT(struct kit_options, trusted_key), "FILE", NULL,
@@ -51,7 +51,7 @@ static const cx_option kit_options[] = {
 
 static const cx_option check_options[] = {
     {"passphrase-file", CX_TEXT(struct check_options, passphrase_file), "FILE", NULL,
-     "its first line opens the kit"},
+     "file with the kit's passphrase in its first line"},
     {0},
 };
 

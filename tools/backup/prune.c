@@ -14,15 +14,16 @@ struct prune_options {
 
 static const cx_option options[] = {
     {"keep-full", CX_TEXT(struct prune_options, keep_full), "DUR", NULL,
-     "how long full backups are kept; default: 30d, or with a number of backups to keep only "
-     "those"},
+     "how long full backups are kept; default: 30d, unless another --keep option gives a number "
+     "of backups"},
     {"keep-incremental", CX_TEXT(struct prune_options, keep_incremental), "DUR", NULL,
      "how long incremental backups are kept; default: 7d, or as above"},
     {"keep-last", CX_INT(struct prune_options, keep.last), "N", NULL, "keep the newest N"},
     {"keep-daily", CX_INT(struct prune_options, keep.daily), "N", NULL,
-     "keep the newest one of each of the last N days that have one"},
-    {"keep-weekly", CX_INT(struct prune_options, keep.weekly), "N", NULL, "the same of N weeks"},
-    {"keep-monthly", CX_INT(struct prune_options, keep.monthly), "N", NULL, "the same of N months"},
+     "keep the newest backup of each of the last N days with backups"},
+    {"keep-weekly", CX_INT(struct prune_options, keep.weekly), "N", NULL, "the same for N weeks"},
+    {"keep-monthly", CX_INT(struct prune_options, keep.monthly), "N", NULL,
+     "the same for N months"},
     {"grace", CX_DURATION(struct prune_options, grace_ms), "DUR", "24h",
      "remove segments after no backup has used them for this long"},
     {"discard", CX_LIST(struct prune_options, discard), "ID", NULL,
@@ -31,7 +32,7 @@ static const cx_option options[] = {
      "minisign public key: the last good full backup must be signed by it"},
     BACKUP_PLACE_OPTIONS(struct prune_options, place),
     {"wait", CX_DURATION(struct prune_options, wait_ms), "DUR", "0s",
-     "wait so long for another writer to end"},
+     "wait this long for another writer to end"},
     {0},
 };
 

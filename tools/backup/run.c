@@ -457,10 +457,10 @@ const cx_command backup_run = {
     .name = "run",
     .summary = "do what the policy says is due: back up, verify, prune; for timers",
     .description =
-        "Backs up the node, and as root its services too, each for itself. Full or incremental is "
-        "decided for each destination by the policy's schedule and by what "
-        "is there. A new full backup is read back completely. If a destination fails, the others "
-        "go on, and its old backups are kept. Exit status 1: a destination failed, or some files "
+        "Backs up the node, and as root its services too, each in a separate backup. Full or "
+        "incremental is decided for each destination by the policy's schedule and by what is "
+        "there. A new full backup is read back completely. If a destination fails, the others go "
+        "on, and its old backups are kept. Exit status 1: a destination failed, or some files "
         "could not be read: these are in `missing`, everything else is backed up.",
     .options = options,
     .options_size = sizeof(struct run_options),

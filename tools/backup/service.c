@@ -29,7 +29,7 @@ static bool is_primary(const cx_config *config, const json_t *service, bool *ans
                      &result, err))
         return cx_wrap(err, "primary");
     if (result.timed_out)
-        return cx_fail(err, CX_TIMEOUT, "primary: no end after %d s", PRIMARY_TIMEOUT_MS / 1000);
+        return cx_fail(err, CX_TIMEOUT, "primary: timed out after %d s", PRIMARY_TIMEOUT_MS / 1000);
     *answer = result.status == 0;
     return result.status <= 1 ||
            cx_fail(err, CX_UNAVAILABLE, "primary: exit status %d, not 0 or 1: %.300s",

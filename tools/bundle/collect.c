@@ -37,7 +37,8 @@ static const cx_option options[] = {
      "a .tar.gz or .tar.zst; default caxton-debug-NODE-TIME.tar.gz here"},
     {"obfuscate", CX_FLAG(OPTIONS, obfuscate), NULL, NULL,
      "replace addresses and host names; the map stays beside FILE"},
-    {"encrypt-to", CX_LIST(OPTIONS, encrypt_to), "RECIPIENT", NULL, "an age1… that can open it"},
+    {"encrypt-to", CX_LIST(OPTIONS, encrypt_to), "RECIPIENT", NULL,
+     "encrypt the bundle for this age recipient"},
     {"collector-timeout", CX_DURATION(OPTIONS, collector_ms), "DUR", "15s",
      "time-out of each collector"},
     {"max-size", CX_SIZE(OPTIONS, max_size), "SIZE", "512M",
@@ -452,13 +453,13 @@ const cx_command bundle_collect = {
     .description =
         "Figures, messages and state come from the API: of this host's node, of --node, or with "
         "--all of every alive member. Logs, configuration and system are those of this host. "
-        "Without any --include-… everything is collected, with --service only that service; state "
-        "and system are always part of it. "
-        "A collector that fails or passes --collector-timeout, and a node that does not answer, "
-        "are named in the bundle; the others go on, and the exit status is 1. Secrets are removed: "
-        "by their form, by the names of fields, and all that this host knows. The content of "
-        "messages is left out. The finished file is read back, and is not published if there is "
-        "still a secret in it. An existing --output is replaced.",
+        "Without any --include-… everything is collected, with --service only that service; "
+        "state and system are always part of it. A collector that fails or passes "
+        "--collector-timeout, and a node that does not answer, are named in the bundle; the "
+        "others go on, and the exit status is 1. Secrets are removed: this host's own, and those "
+        "recognised by their form or field name. The content of messages is left out. The "
+        "finished file is read back, and is not published if there is still a secret in it. An "
+        "existing --output is replaced.",
     .options = options,
     .options_size = sizeof(struct collect_options),
     .changes = true,

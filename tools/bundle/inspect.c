@@ -132,8 +132,8 @@ const cx_command bundle_inspect = {
     .arguments_max = 1,
     .summary = "show what is in a bundle, and whether there is a secret in it",
     .description =
-        "Lists every file and looks for secrets again, by form, by name, by place, and as far as "
-        "this host knows them. `clean` means that none of the kinds in `looked_for` was found; a "
+        "Lists every file and looks for secrets again, by form, name and place, and for this "
+        "host's own secrets. `clean` means that none of the kinds in `looked_for` was found; a "
         "secret in the middle of ordinary text can't be recognised. It also compares the files "
         "with the digests in the manifest. Exit status 1: there is a secret (see `found`), or a "
         "file was changed (see `damaged`).",

@@ -266,7 +266,7 @@ bool bundle_add_journal(bundle_source *source, bundle_collector *collector, cons
         return true;
     }
     if (result.timed_out) {
-        cx_fail(&why, CX_TIMEOUT, "journalctl: no end in time");
+        cx_fail(&why, CX_TIMEOUT, "journalctl: timed out");
         bundle_failed(collector, path, &why);
     }
     return result.output.size == 0 ||

@@ -32,7 +32,7 @@ static const cx_option options[] = {
     {"output", CX_TEXT(struct issue_options, output), "DIR", NULL,
      "folder for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem"},
     {"force", CX_FLAG(struct issue_options, force), NULL, NULL,
-     "a new certificate even if a valid one, or another's, is there"},
+     "replace the certificate even if it is valid or belongs to somebody else"},
     {"new-key", CX_FLAG(struct issue_options, new_key), NULL, NULL,
      "also make a new key: until the command ends there is no certificate"},
     CA_KEY_OPTIONS(struct issue_options, ca),

@@ -24,9 +24,12 @@ struct revoke_options {
 
 static const cx_option options[] = {
     {"serial", CX_TEXT(struct revoke_options, serial), "S", NULL, "this certificate"},
-    {"node-id", CX_TEXT(struct revoke_options, node_id), "ID", NULL, "all of this node"},
-    {"operator", CX_TEXT(struct revoke_options, operator_name), "NAME", NULL, "all of this person"},
-    {"service", CX_TEXT(struct revoke_options, service), "NAME", NULL, "all of this service"},
+    {"node-id", CX_TEXT(struct revoke_options, node_id), "ID", NULL,
+     "all certificates of this node"},
+    {"operator", CX_TEXT(struct revoke_options, operator_name), "NAME", NULL,
+     "all certificates of this person"},
+    {"service", CX_TEXT(struct revoke_options, service), "NAME", NULL,
+     "all certificates of this service"},
     {"reason", CX_CHOICE(struct revoke_options, reason),
      "unspecified|key_compromise|ca_compromise|affiliation_changed|superseded|"
      "cessation_of_operation",

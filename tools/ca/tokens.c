@@ -198,8 +198,8 @@ static bool check_new_name(ca_store *store, const char *node_id, cx_err *err)
         return true;
     cx_fail(err, CX_EXISTS, "the name %s is taken: the CA has given it to a host before", node_id);
     return cx_hint(err,
-                   "another host: choose a name by --node-id; the same host set up anew: use a "
-                   "token of cx-ca token create --node-id %s",
+                   "for another host, choose a name with --node-id; for a reinstalled host, use "
+                   "a token from cx-ca token create --node-id %s",
                    node_id);
 }
 

@@ -20,7 +20,8 @@ struct verify_options {
 
 static const cx_option options[] = {
     {"cert", CX_TEXT(struct verify_options, cert), "FILE", NULL, "the certificate"},
-    {"key", CX_TEXT(struct verify_options, key), "FILE", NULL, "its key: do they match?"},
+    {"key", CX_TEXT(struct verify_options, key), "FILE", NULL,
+     "check that this key matches the certificate"},
     {"crl", CX_TEXT(struct verify_options, crl), "FILE", NULL,
      "revocation list (default: crl.pem beside the CA's certificate, if it is there)"},
     {"purpose", CX_CHOICE(struct verify_options, purpose), "any|server|client", "any",

@@ -128,11 +128,12 @@ const cx_command debug_dump = {
     .arguments_max = 1,
     .summary = "print the whole state of a node as one JSON document",
     .description =
-        "Of the own node, of NODE (an id or an address), or with --all of every alive member: "
-        "configuration in force, agents, lanes, peers, queues, counts, drain, leases, and what the "
-        "node sees of the cluster. If a part can't be read, it is null, the reason is in the "
-        "node's `errors`, and the exit status is 1. The state may contain secrets, such as the "
-        "command lines of agents: cx-bundle removes them, this command does not.",
+        "The state of this host's node, of NODE (an id or an address), or with --all of every "
+        "alive member: configuration in force, agents, lanes, peers, queues, counts, drain, "
+        "leases, and what the node sees of the cluster. If a part can't be read, it is null, the "
+        "reason is in the node's `errors`, and the exit status is 1. The state may contain "
+        "secrets, such as the command lines of agents: cx-bundle removes them, this command does "
+        "not.",
     .options = options,
     .options_size = sizeof(struct dump_options),
     .run = dump_state,

@@ -203,7 +203,7 @@ static bool run_perf(const struct profile_options *option, pid_t pid, const char
     /* It ends its `sleep`, and then itself by the same signal, when its file is full. */
     if (recorded.status == 128 + SIGTERM && !recorded.timed_out) {
         snprintf(stacks->reason, sizeof stacks->reason,
-                 "perf stopped after %d MiB: the stacks are of the first part of the time",
+                 "perf stopped after %d MiB: the stacks cover only the beginning",
                  PERF_DATA_MAX_MIB);
     } else if (recorded.status != 0) {
         keep_reason(stacks, "perf record", &recorded);
@@ -436,13 +436,13 @@ const cx_command debug_profile = {
     .arguments_max = 1,
     .summary = "show where an agent spends its time and memory",
     .description =
-        "On the agent's host. Samples its process and all that it started, for --duration: which "
-        "threads run, wait, or are blocked, and where in the kernel they wait (/proc/PID/stack, "
-        "which is root's; else the one function of /proc/PID/wchan). Stacks of the program itself "
-        "come from perf, where it is installed and allowed; `sources` says what could be had and "
-        "why not. An interpreter's stack shows the interpreter, not the script. CPU time is the "
-        "kernel's own count, memory is from /proc/PID/smaps, shared pages in proportion. The agent "
-        "is not stopped.",
+        "Run it on the agent's host. Samples its process and all that it started, for "
+        "--duration: which threads run, wait, or are blocked, and where in the kernel they wait "
+        "(/proc/PID/stack, which needs root; else /proc/PID/wchan). Stacks of the program itself "
+        "come from perf, where it is installed and allowed; `sources` says which sources were "
+        "used, and why others were not. An interpreter's stack shows the interpreter, not the "
+        "script. CPU time is the kernel's own count, memory is from /proc/PID/smaps, shared "
+        "pages in proportion. The agent is not stopped.",
     .options = options,
     .options_size = sizeof(struct profile_options),
     .run = profile_agent,

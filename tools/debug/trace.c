@@ -143,12 +143,12 @@ const cx_command debug_trace = {
     .summary = "show every step of a message through the cluster, with times",
     .description =
         "Asks every alive member and joins what they know: accepted (on the node's disk), "
-        "forwarded or handed over to another node, delivered (an agent has taken it; of several "
-        "attempts the last one's time and their number), done or failed. elapsed_ms counts from "
-        "the first hop, step_ms from the one before; each node tells its own clock's time. "
-        "`conversation` lists the other messages with the same conversation_id, for a message "
-        "without one those that have its id as theirs. A node that did "
-        "not answer is in `errors` and the exit status is 1; one that is not alive is in `absent`.",
+        "forwarded or handed over to another node, delivered (an agent has taken it; with the "
+        "number of attempts and the time of the last), done or failed. elapsed_ms counts from "
+        "the first hop, step_ms from the one before; each time is from the clock of that node. "
+        "`conversation` lists the other messages with the same conversation_id. If the message "
+        "has no conversation_id, its own id is used. A node that did not answer is in `errors` "
+        "and the exit status is 1; one that is not alive is in `absent`.",
     .options = options,
     .options_size = sizeof(struct trace_options),
     .run = trace_message,

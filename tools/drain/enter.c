@@ -36,7 +36,7 @@ static const cx_option options[] = {
     {"reason", CX_TEXT(struct enter_options, reason), "TEXT", "",
      "the reason, which others can see"},
     {"force", CX_FLAG(struct enter_options, force), NULL, NULL,
-     "even beside another drained node, without a majority, or while another drain begins"},
+     "drain even if another node is drained or begins to drain, or the majority is lost"},
     {0},
 };
 

@@ -34,12 +34,12 @@ struct agent_options {
 
 static const cx_option options[] = {
     {"bind", CX_TEXT(struct agent_options, bind), "HOST:PORT", NULL,
-     "packets and streams; default: bind_addr of the configuration"},
+     "where to listen, UDP and TCP; default: bind_addr of the configuration"},
     {"advertise", CX_TEXT(struct agent_options, advertise), "HOST:PORT", NULL,
-     "the address that others are told; default: what is bound"},
+     "the address that other members use; default: the listening address"},
     {"node-id", CX_TEXT(struct agent_options, node_id), "ID", NULL, "the member's name"},
     {"join", CX_LIST(struct agent_options, join), "HOST:PORT", NULL,
-     "a seed; tried now and then for as long as it is no member"},
+     "address of a seed; tried again until the seed is a member"},
     {"keyring-file", CX_TEXT(struct agent_options, keyring_file), "FILE", NULL,
      "encrypt with these keys; default: cert_dir/gossip.keys of the configuration"},
     {"plain", CX_FLAG(struct agent_options, plain), NULL, NULL,
@@ -50,9 +50,9 @@ static const cx_option options[] = {
     {"expect", CX_INT(struct agent_options, expect), "N", NULL,
      "size of the cluster, for its partition state; default: bootstrap_expect"},
     {"run-dir", CX_TEXT(struct agent_options, run_dir), "DIR", NULL,
-     "for the control socket; default: run_dir of the configuration"},
+     "folder of the control socket; default: run_dir of the configuration"},
     {"data-dir", CX_TEXT(struct agent_options, data_dir), "DIR", NULL,
-     "for the state that outlives a restart; default: data_dir, else --run-dir"},
+     "folder of the state that outlives a restart; default: data_dir, else --run-dir"},
     {0},
 };
 
@@ -488,7 +488,7 @@ static bool choose_profile(const char *text, cx_gossip_profile *profile, cx_err 
         *profile = (cx_gossip_profile)i;
         return true;
     }
-    return cx_fail(err, CX_CONFIG, "gossip_profile '%s' is none of lan, wan, local", text);
+    return cx_fail(err, CX_CONFIG, "gossip_profile '%s' is not one of lan, wan, local", text);
 }
 
 static bool has_certificate(const cx_config *config)
@@ -561,10 +561,9 @@ const cx_command gossip_agent = {
     .summary = "run the member of this host in the foreground",
     .description =
         "SIGINT leaves the cluster gracefully and ends; SIGTERM ends at once, and the others see "
-        "the member as failed unless it is started again soon. SIGHUP opens its log file anew "
-        "after a "
-        "rotation. The log is NDJSON on stderr.\n"
-        "An agent without a key ring trusts everything that reaches its port.",
+        "the member as failed unless it is started again soon. SIGHUP reopens its log file after "
+        "a rotation. The log is NDJSON on stderr.\nAn agent without a key ring trusts everything "
+        "that reaches its port.",
     .options = options,
     .options_size = sizeof(struct agent_options),
     .is_daemon = true,

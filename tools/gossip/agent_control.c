@@ -478,7 +478,7 @@ static bool read_key_id(const json_t *request, uint64_t *id, cx_err *err)
     if (!cx_json_need_text(request, "request", "key_id", &text, err))
         return false;
     if (!cx_from_hex(text, bytes, sizeof bytes, err)) {
-        cx_fail(err, CX_INVALID, "'%.40s' is no key id: 16 hex digits", text);
+        cx_fail(err, CX_INVALID, "'%.40s' is not a key id: 16 hex digits", text);
         return cx_hint(err, "cx-gossip keys list shows them");
     }
     for (size_t i = 0; i < sizeof bytes; i++)

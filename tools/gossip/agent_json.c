@@ -97,7 +97,7 @@ static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_ce
         return by_certificate ? "it is away, and fetches the keys when it is back"
                               : "it is away; copy the key ring file to it before it is back";
     if (!holder->answered)
-        return "no answer; a previous version does not know the question";
+        return "no answer; a previous version does not support this request";
     return holder->reason[0] ? holder->reason : "it has other keys";
 }
 

@@ -113,9 +113,9 @@ static void tell_removal(cx_run *run, const cx_api_nodes *nodes, json_t *answer)
     if (told)
         return;
     cx_remark(run, "locks and agents still count %s for a majority: %s", run->args[0],
-              nodes->count > 0 ? err.message : "no node is there that could be told");
-    cx_remark(run, "the same command with an operator's certificate ($CX_CERT_DIR) ends that; "
-                   "cx-ca issue --operator NAME --role operator makes one");
+              nodes->count > 0 ? err.message : "no node can be reached");
+    cx_remark(run, "run this again with an operator's certificate ($CX_CERT_DIR); cx-ca issue "
+                   "--operator NAME --role operator makes one");
 }
 
 static bool remove_member(cx_run *run, const void *parsed, cx_err *err)
@@ -141,7 +141,7 @@ static bool remove_member(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (!run->dry_run)
         cx_remark(run,
-                  "who has the gossip key can be a member again: cx-ca revoke --node-id %s, then "
+                  "anybody with the gossip key can join again: cx-ca revoke --node-id %s, then "
                   "cx-gossip keys rotate",
                   run->args[0]);
     return true;
@@ -186,9 +186,9 @@ const cx_command gossip_remove = {
     .arguments_max = 1,
     .summary = "declare a failed member as left, cluster-wide",
     .description =
-        "The nodes count it no longer for a majority: that takes the certificate of an operator, "
-        "and is signed. A host that is gone for good still has its certificate and the gossip key: "
-        "revoke the one (cx-ca revoke), change the other (cx-gossip keys rotate).",
+        "With an operator's certificate the removal is signed, and the member no longer counts "
+        "for a majority. A host that is gone for good still has its certificate and the gossip "
+        "key: revoke the certificate (cx-ca revoke), and change the key (cx-gossip keys rotate).",
     .options = remove_options,
     .options_size = sizeof(struct join_options),
     .changes = true,

@@ -155,7 +155,7 @@ static bool read_key(const char *path, char **key, cx_err *err)
                                                       : json_object_get(document, "key");
 
         if (!json_is_string(value))
-            return cx_fail(err, CX_INVALID, "no key is in what was read");
+            return cx_fail(err, CX_INVALID, "the input has no key");
         *key = cx_strdup(json_string_value(value));
         return true;
     }
@@ -199,11 +199,10 @@ static bool may_go_on(const struct keys_options *option, const json_t *answer, c
         if (strcmp(cx_json_text_or_empty(member, "status"), "failed") == 0 ||
             (by_certificate && json_is_true(json_object_get(member, "answered"))))
             continue;
-        cx_fail(err, CX_BUSY, "%s has not the new key: %s", node,
+        cx_fail(err, CX_BUSY, "%s does not have the new key: %s", node,
                 cx_json_text_or_empty(member, "reason"));
-        return cx_hint(err,
-                       "the keys before are still in use; run it again, or go on with --without %s",
-                       node);
+        return cx_hint(
+            err, "the old keys are still in use; run it again, or go on with --without %s", node);
     }
     if (option->force || 2 * done > done + count_owing(answer))
         return true;
@@ -212,7 +211,7 @@ static bool may_go_on(const struct keys_options *option, const json_t *answer, c
     cx_fail(err, CX_NO_MAJORITY, "%zu of %zu members have the new key; %s: %s", done,
             done + json_array_size(missing), cx_json_text_or_empty(first, "node_id"),
             cx_json_text_or_empty(first, "reason"));
-    return cx_hint(err, "the keys before are still in use; run it again, or --force goes on");
+    return cx_hint(err, "the old keys are still in use; run it again, or use --force");
 }
 
 /* Two halves of a cluster that both change their keys would not understand each other any more. */
@@ -352,7 +351,7 @@ const cx_command gossip_keys_remove = {
     .arguments = "KEY_ID",
     .arguments_min = 1,
     .arguments_max = 1,
-    .summary = "take a gossip key from all members",
+    .summary = "remove a gossip key from all members",
     .options = change_options,
     .options_size = sizeof(struct keys_options),
     .changes = true,
@@ -364,11 +363,11 @@ const cx_command gossip_keys_rotate = {
     .summary = "give the cluster a new gossip key while it runs, and remove all others",
     .description =
         "Whoever has the gossip key is a member. After a host was removed or stolen: revoke its "
-        "certificate (cx-ca revoke), bring the revocation list to all nodes, then rotate.\n"
-        "Nodes with certificates fetch the new key from the API of this one, and a node that was "
-        "away does so when it is back. Without certificates the members that are alive get it by "
-        "gossip, sealed with the key before; --without leaves out one that must not have it.\n"
-        "It can be interrupted and run again at any time.",
+        "certificate (cx-ca revoke), bring the revocation list to all nodes, then rotate.\nNodes "
+        "with certificates fetch the new key from the API of this one, and a node that was away "
+        "does so when it is back. Without certificates the members that are alive get it by "
+        "gossip, encrypted with the old key; --without leaves out one that must not have it.\nIt "
+        "can be interrupted and run again at any time.",
     .options = rotate_options,
     .options_size = sizeof(struct keys_options),
     .changes = true,

@@ -24,6 +24,5 @@ static const cx_command *const commands[] = {
 
 int main(int argc, char **argv)
 {
-    return cx_tool_main("is the cluster well, and who is told when it is not", commands, argc,
-                        argv);
+    return cx_tool_main("check the cluster's health, and send alerts", commands, argc, argv);
 }

@@ -45,7 +45,7 @@ static bool take_identity(const cx_config *config, struct place_options *option,
     if (!cx_cert_identity(cert, identity, err))
         return cx_wrap(err, "%s", path);
     if (identity->kind != CX_IDENTITY_NODE)
-        return cx_fail(err, CX_CERT_INVALID, "%s speaks for the %s %s, not for a node", path,
+        return cx_fail(err, CX_CERT_INVALID, "%s is for the %s %s, not for a node", path,
                        cx_identity_kind_word(identity->kind), identity->name);
     if (!option->cluster)
         option->cluster = identity->cluster;
@@ -204,8 +204,8 @@ const cx_command join_enroll = {
     .description =
         "For a host that has ca.crt, node.crt and node.key. The key ring comes from the node API "
         "of the first seed that has it (the seed's host, the port of this node's own API), over "
-        "mutual TLS as this node. Where there is not a configuration, one is written for the node "
-        "that the certificate names. Existing files are kept.",
+        "mutual TLS as this node. If there is no configuration, one is written for the node that "
+        "the certificate names. Existing files are kept.",
     .options = options,
     .options_size = sizeof(struct enroll_options),
     .changes = true,

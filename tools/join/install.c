@@ -47,7 +47,7 @@ static bool install_certificate(cx_run *run, const void *parsed, cx_err *err)
     bool is_new_key;
 
     if (!cx_json_read_file(run->arg_count ? run->args[0] : "-", ADMIT_BYTES_MAX, &document, err))
-        return cx_hint(err, "it takes what cx-ca sign prints");
+        return cx_hint(err, "the input must be the output of cx-ca sign");
 
     if (!place_open(run, &option->place, &place, err))
         return false;

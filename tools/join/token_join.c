@@ -26,8 +26,8 @@ struct join_options {
 
 static const cx_option options[] = {
     {"token", CX_TEXT(struct join_options, token), "T", NULL,
-     "what cx-ca token create printed; single-use, yet others see it in the list of processes: "
-     "--token-file hides it"},
+     "what cx-ca token create printed; other users can see it in the list of processes, so "
+     "prefer --token-file"},
     {"token-file", CX_TEXT(struct join_options, token_file), "FILE", NULL,
      "the token in a file, `-` for standard input"},
     {"node-id", CX_TEXT(struct join_options, node_id), "ID", NULL,

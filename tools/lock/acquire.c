@@ -14,7 +14,7 @@ static const cx_option options[] = {
     {"ttl", CX_DURATION(struct acquire_options, ttl_ms), "DUR", "5m",
      "the lease ends by itself after this time (1s to 1h)"},
     {"wait", CX_DURATION(struct acquire_options, wait_ms), "DUR", "0s",
-     "wait so long for another holder to end"},
+     "wait this long for another holder to end"},
     {"reason", CX_TEXT(struct acquire_options, reason), "TEXT", "",
      "shown to others who wait for the lease"},
     {"pid", CX_INT(struct acquire_options, pid), "PID", NULL,
@@ -69,11 +69,12 @@ const cx_command lock_acquire = {
     .arguments_max = 1,
     .summary = "take a lease that is not renewed",
     .description =
-        "The lease ends after --ttl or by `release`. The same owner may acquire it again, and gets "
-        "a new, higher fence. The owner is the calling process, so that a script's `acquire` and "
-        "`release` belong together; --owner sets another. If another process holds the lease, the "
-        "exit status is 75, and the error says who and why. The fence grows with each holder: what "
-        "is changed under the lease can refuse a number below the highest that it has seen.",
+        "The lease ends after --ttl or by `release`. The same owner may acquire it again, and "
+        "gets a new, higher fence. The owner is the calling process, so that a script's "
+        "`acquire` and `release` belong together; --owner sets another. If another process holds "
+        "the lease, the exit status is 75, and the error says who and why. The fence grows with "
+        "each holder: storage can refuse a write whose fence is lower than the highest that it "
+        "has seen.",
     .options = options,
     .options_size = sizeof(struct acquire_options),
     .changes = true,

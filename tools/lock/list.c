@@ -106,8 +106,8 @@ const cx_command lock_list = {
     .description =
         "\"alive\" is true or false where it is certain (by host, boot, process id and start "
         "time, judged on the holder's own host), null where nobody knows. \"held\" says that a "
-        "majority granted it; a rest that a minority still has expires by itself. Nodes that "
-        "don't answer are in \"errors\" (exit status 1).",
+        "majority granted it; a lease that only a minority still has expires by itself. Nodes "
+        "that don't answer are in \"errors\" (exit status 1).",
     .options = options,
     .options_size = sizeof(struct list_options),
     .run = list_locks,

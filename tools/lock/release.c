@@ -43,7 +43,7 @@ static bool fail_not_ours(const char *name, const json_t *other, cx_err *err)
     CX_AUTO(cx_free) char *holder = cx_lease_holder_text(other);
 
     cx_fail(err, CX_BUSY, "lease %s: held by %s, not by this owner", name, holder);
-    return cx_hint(err, "--owner names another; cx-lock clear --force lifts it");
+    return cx_hint(err, "name its owner with --owner, or use cx-lock clear --force");
 }
 
 /* Told to every node; with a majority's word the lease is gone. */
@@ -78,7 +78,7 @@ static bool tell_nodes(const cx_run *run, lock_scope *scope, const char *name, c
     return cx_fail(err, CX_NO_MAJORITY, "release %s: only %lld of %lld nodes have released it: %s",
                    name, (long long)answered, (long long)scope->expected,
                    first != NULL ? first->message : "too few nodes were asked") ||
-           cx_hint(err, "on the others it expires by itself");
+           cx_hint(err, "on the other nodes the lease expires by itself");
 }
 
 static bool release_lock(cx_run *run, const void *parsed, cx_err *err)

@@ -39,7 +39,7 @@ static const cx_option options[] = {
      "how long the lease lasts without renewal (1s to 1h); it is renewed after a third of this "
      "time"},
     {"wait", CX_DURATION(struct run_options, wait_ms), "DUR", "0s",
-     "wait so long for another holder to end"},
+     "wait this long for another holder to end"},
     {"reason", CX_TEXT(struct run_options, reason), "TEXT", NULL,
      "shown to others who wait for the lease; default: the command"},
     LOCK_NODE_OPTION(struct run_options, place),

@@ -79,9 +79,9 @@ const cx_command node_run = {
     .name = "run",
     .summary = "run the node in the foreground",
     .description =
-        "Logs NDJSON on stderr. SIGTERM and SIGINT end it: what is in flight is finished first, at "
-        "most drain_timeout long; a second one ends it at once. SIGHUP reads the configuration "
-        "and the certificates again, and opens its log file anew after a rotation.",
+        "Logs NDJSON on stderr. SIGTERM and SIGINT end it: what is in flight is finished first, "
+        "for at most drain_timeout; a second signal ends it at once. SIGHUP reads the "
+        "configuration and the certificates again, and reopens its log file after a rotation.",
     .is_daemon = true,
     .run = run_node,
 };

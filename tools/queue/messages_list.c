@@ -19,7 +19,8 @@ static const cx_option options[] = {
     {"conversation", CX_TEXT(struct list_options, conversation), "ID", NULL,
      "only messages of this conversation"},
     {"agent", CX_TEXT(struct list_options, agent), "ID", NULL, "only messages for this agent"},
-    {"limit", CX_INT(struct list_options, limit), "N", "100", "at most so many of each node"},
+    {"limit", CX_INT(struct list_options, limit), "N", "100",
+     "at most this many messages from each node"},
     {0},
 };
 

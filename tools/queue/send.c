@@ -25,7 +25,7 @@ static const cx_option options[] = {
     {"node", CX_TEXT(struct send_options, target.node), "NODE_ID|ADDR", NULL,
      "send through this node, which finds the receiver on any node"},
     {"to", CX_TEXT(struct send_options, to), "AGENT", NULL,
-     "the receiver; in bulk, of messages that name none"},
+     "the receiver; with `-`, the default for messages without one"},
     {"content", CX_TEXT(struct send_options, content), "JSON|-", NULL,
      "the content, or - to read it from stdin; default null"},
     {"text", CX_TEXT(struct send_options, text), "TEXT", NULL,

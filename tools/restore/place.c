@@ -81,8 +81,7 @@ static bool check_target(const restore_job *job, cx_err *err)
     if (name[0] != '\0' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
         return true;
     cx_fail(err, CX_USAGE, "--target: '%s' does not name a folder", job->target);
-    return cx_hint(err, "a folder that is replaced as a whole: name it from outside, like "
-                        "/tmp/restored");
+    return cx_hint(err, "the whole folder is replaced, so give its name, like /tmp/restored");
 }
 
 /* Refuses a place that holds what the next restore needs, such as backups or keys: what a

@@ -36,9 +36,9 @@ static const cx_option options[] = {
     {"discard-old", CX_FLAG(struct run_options, discard_old), NULL, NULL,
      "if the restore succeeds, remove the old data that this and earlier restores replaced"},
     {"with-rights", CX_FLAG(struct run_options, with_rights), NULL, NULL,
-     "of folders that are not the node's: also bring back set-uid programs, capabilities, devices, "
-     "and root's files in folders of others. Only if nobody but root could make the backup; it is "
-     "the default where only root can read sign.key"},
+     "for folders that are not the node's: also bring back set-uid programs, capabilities, "
+     "devices, and root's files in folders of others. Use it only if nobody but root could make "
+     "the backup; it is the default where only root can read sign.key"},
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -274,13 +274,14 @@ const cx_command restore_run = {
     .arguments_max = 1,
     .summary = "restore a backup",
     .description =
-        "Everything is read, checked and written into a fresh folder beside the old one while the "
-        "node runs; then the node is stopped, the folders are exchanged in one step, and it is "
-        "started again. The old data stays as NAME.old-… until --discard-old. If the command is "
-        "killed, either the old or the new data is in place, and the next run finishes. A backup "
-        "can't give files special rights: set-uid and set-gid bits and capabilities are removed, "
-        "and in a data folder that does not belong to root no file belongs to root afterwards; "
-        "`withheld` in the result names these files, and --with-rights says when that is not so.",
+        "Everything is read, checked and written into a fresh folder beside the old one while "
+        "the node runs; then the node is stopped, the folders are exchanged in one step, and it "
+        "is started again. The old data stays as NAME.old-… until --discard-old. If the command "
+        "is killed, either the old or the new data is in place, and the next run finishes. A "
+        "backup can't give files special rights: set-uid and set-gid bits and capabilities are "
+        "removed, and in a data folder that does not belong to root no file belongs to root "
+        "afterwards; `withheld` in the result names these files. For exceptions, see "
+        "--with-rights.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

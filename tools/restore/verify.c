@@ -123,7 +123,7 @@ static void check_files(struct verifying *verifying, const restore_backup *backu
         }
         cx_sha256(cx_buffer_bytes(&bytes), digest);
         if (memcmp(digest, entry->sha256, sizeof digest) != 0)
-            add_problem(verifying, entry->path, "its content is not the backup's");
+            add_problem(verifying, entry->path, "its content differs from the backup");
     }
 }
 

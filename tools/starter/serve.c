@@ -249,7 +249,8 @@ static void keep_agent(struct keeper *keeper)
 
     keeper->alarm = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
     if (keeper->alarm < 0 || !start_agent(keeper)) {
-        send_json(keeper->node, json_pack("{s:s}", "problem", "the starter got no whole order"));
+        send_json(keeper->node,
+                  json_pack("{s:s}", "problem", "the starter got an incomplete order"));
         return;
     }
     is_overdue = watch_agent(keeper);

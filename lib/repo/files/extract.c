@@ -103,7 +103,7 @@ bool cx_extract_owner(const cx_extract *extract, uid_t *uid, gid_t *gid)
 static bool fail_entry(const cx_extract *extract, const char *path, cx_err *err)
 {
     if (errno == ELOOP || errno == EXDEV || errno == ENOTDIR)
-        return cx_fail(err, CX_INVALID, "%s/%s: the way to it leads through a link", extract->name,
+        return cx_fail(err, CX_INVALID, "%s/%s: its path leads through a link", extract->name,
                        path);
     if (errno == EEXIST)
         return cx_fail(err, CX_INVALID, "%s/%s is listed twice", extract->name, path);
@@ -315,8 +315,8 @@ static bool begin_hard_link(cx_extract *extract, const cx_tar_entry *entry, cons
     fd = cx_open_beneath(extract->top, entry->target, O_PATH, 0);
     if (fd < 0 || fstat(fd, &info) < 0 || !S_ISREG(info.st_mode))
         return cx_fail(err, CX_INVALID,
-                       "%s/%s is a hard link to %s, which is no file in the backup", extract->name,
-                       entry->path, entry->target);
+                       "%s/%s is a hard link to %s, which is not a file in the backup",
+                       extract->name, entry->path, entry->target);
     held = cx_beneath_path(fd, NULL);
     return linkat(AT_FDCWD, held, extract->parent, name, AT_SYMLINK_FOLLOW) == 0 ||
            fail_entry(extract, entry->path, err);

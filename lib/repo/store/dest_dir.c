@@ -110,7 +110,8 @@ static bool enter_folder(struct place *place, const char *name, make_how how, cx
         next = openat(place->folder, name, flags);
     }
     if (next < 0 && errno == ENOTDIR && (flags & O_NOFOLLOW) != 0)
-        return cx_fail(err, CX_PERMISSION, "%s: %s is a link, or no folder", place->name, name) ||
+        return cx_fail(err, CX_PERMISSION, "%s: %s is a link, or not a folder", place->name,
+                       name) ||
                cx_hint(err, "root follows no links in the folders of other users");
     if (next < 0)
         return cx_fail_errno(err, "open folder %s", place->name);

@@ -16,10 +16,9 @@ struct alerts_options {
 };
 
 static const cx_option options[] = {
-    {"active", CX_FLAG(struct alerts_options, active), NULL, NULL,
-     "without those that are resolved"},
+    {"active", CX_FLAG(struct alerts_options, active), NULL, NULL, "leave out resolved alerts"},
     {"history", CX_DURATION(struct alerts_options, history_ms), "DUR", NULL,
-     "every change of that time, oldest first (kept for 30 days)"},
+     "every change in this period, oldest first (kept for 30 days)"},
     {0},
 };
 
@@ -109,10 +108,10 @@ static bool alerts(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_alerts = {
     .name = "alerts",
-    .summary = "what this host's watcher sees firing, or what it saw",
+    .summary = "list the current or past alerts of this host's watcher",
     .description =
-        "Reads the watcher's file, whether or not it runs: `watched` says so, `evaluated_at` when "
-        "it last looked, `outbox` what is still to be sent, by action.",
+        "Works even when the watcher is stopped. `watched` says whether it runs, `evaluated_at` "
+        "when it last checked, `outbox` what is still to be sent, by action.",
     .options = options,
     .options_size = sizeof(struct alerts_options),
     .run = alerts,

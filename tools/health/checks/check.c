@@ -214,7 +214,7 @@ static bool run_checks(cx_run *run, const struct check_options *option, health_p
 /* ---- the commands */
 
 #define DESCRIPTION                                                                               \
-    "A violated threshold is critical, or a warning where a line is drawn for critical; what "    \
+    "A violated threshold is critical, or a warning if critical has its own threshold; what "     \
     "could not be measured is unknown. Thresholds are those of policies/health.yaml, warnings "   \
     "those of policies/alerts.yaml. Exit status 0: all is ok, 1: it is not; with --nagios 0 ok, " \
     "1 warning, 2 critical, 3 unknown."
@@ -268,7 +268,7 @@ const cx_command health_node = {
 
 const cx_command health_cluster = {
     .name = "cluster",
-    .summary = "membership: who is there, does everybody see the same, is it whole",
+    .summary = "membership: missing nodes, differing views, partitions",
     .description = DESCRIPTION,
     .options = options,
     .options_size = sizeof(struct check_options),
@@ -309,7 +309,7 @@ const cx_command health_services = {
 const cx_command health_all = {
     .name = "all",
     .arguments = "[NODE…|-]",
-    .summary = "all of this, services, and the age of the last backup",
+    .summary = "all checks, including services and the age of the last backup",
     .description = DESCRIPTION,
     .options = options,
     .options_size = sizeof(struct check_options),

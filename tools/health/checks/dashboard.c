@@ -21,7 +21,7 @@ struct dashboard_options {
 
 static const cx_option options[] = {
     {"for", CX_DURATION(struct dashboard_options, for_ms), "DUR", "12h",
-     "the link may silence alerts for so long"},
+     "how long the link is valid"},
     {0},
 };
 
@@ -82,13 +82,11 @@ static bool dashboard(cx_run *run, const void *parsed, cx_err *err)
 const cx_command health_dashboard = {
     .name = "dashboard",
     .summary = "a link to this host's dashboard that may silence alerts",
-    .description = "Everybody who reaches the dashboard may read it; what changes something needs "
-                   "the token in "
-                   "this link, which names you as the owner of a silence. It holds until "
-                   "`expires_at` or until the "
-                   "watcher starts again. Keep it to yourself. From another machine: ssh -L "
-                   "9180:127.0.0.1:9180 HOST, "
-                   "with the port of --listen.",
+    .description = "Everybody who reaches the dashboard may read it. Changes need the token in "
+                   "this link, which names you as the owner of a silence. The link is valid "
+                   "until `expires_at` or until the watcher starts again. Keep it to yourself. "
+                   "From another machine: ssh -L 9180:127.0.0.1:9180 HOST, with the port of "
+                   "--listen.",
     .options = options,
     .options_size = sizeof(struct dashboard_options),
     .run = dashboard,

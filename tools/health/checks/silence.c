@@ -27,8 +27,9 @@ struct silence_options {
 static const cx_option silence_options[] = {
     {"subject", CX_TEXT(struct silence_options, subject), "NODE", NULL,
      "only about this node (or the cluster, by its name)"},
-    {"for", CX_DURATION(struct silence_options, for_ms), "DUR", "2h", "it ends by itself then"},
-    {"reason", CX_TEXT(struct silence_options, reason), "TEXT", "", "for whoever wonders why"},
+    {"for", CX_DURATION(struct silence_options, for_ms), "DUR", "2h", "how long the silence lasts"},
+    {"reason", CX_TEXT(struct silence_options, reason), "TEXT", "",
+     "the reason, which others can see"},
     {0},
 };
 
@@ -172,11 +173,10 @@ const cx_command health_silence = {
     .arguments_min = 1,
     .arguments_max = 1,
     .summary = "keep quiet about an alert for a while",
-    .description = "NAME is an alert of alerts.yaml, or '*' for all. The watcher goes on looking "
-                   "and nobody is "
-                   "told; what still fires when the silence ends is told at once, what ended "
-                   "meanwhile is told "
-                   "to be over. Works whether or not the watcher runs.",
+    .description = "NAME is an alert of alerts.yaml, or '*' for all. The watcher goes on "
+                   "checking, but sends nothing. When the silence ends, alerts that still fire "
+                   "are sent at once, and those that ended are reported as resolved. Works "
+                   "whether or not the watcher runs.",
     .options = silence_options,
     .options_size = sizeof(struct silence_options),
     .changes = true,
@@ -202,10 +202,10 @@ const cx_command health_ack = {
     .arguments = "NAME",
     .arguments_min = 1,
     .arguments_max = 1,
-    .summary = "take an alert: the others see that you work on it",
+    .summary = "acknowledge an alert: others see that you work on it",
     .description =
-        "NAME is an alert that fires, or '*' for all that fire now. Nobody is told of it "
-        "again until it is over. When it is not over after 7 days, it is told again.",
+        "NAME is an alert that fires, or '*' for all that fire now. The alert is not sent again "
+        "until it is resolved, or 7 days have passed.",
     .options = ack_options,
     .options_size = sizeof(struct ack_options),
     .changes = true,
@@ -285,7 +285,8 @@ const cx_command health_unsilence = {
     .arguments_min = 1,
     .arguments_max = 1,
     .summary = "end a silence now",
-    .description = "Only whoever made it, or --force. What still fires is told at once.",
+    .description = "Ending somebody else's silence needs --force. Alerts that still fire are "
+                   "sent at once.",
     .options = unsilence_options,
     .options_size = sizeof(struct unsilence_options),
     .changes = true,

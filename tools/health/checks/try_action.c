@@ -103,14 +103,12 @@ const cx_command health_test_action = {
     .arguments = "NAME",
     .arguments_min = 1,
     .arguments_max = 1,
-    .summary = "send a test by an action of the alerts policy, and take it back",
+    .summary = "send a test alert to one receiver, then resolve it",
     .description =
         "Sends an alert named `test` about this node by the action NAME of alerts.actions, and "
-        "then "
-        "that it is resolved (unless send_resolved is false), once each, with the action's "
-        "time-out. An action of type log writes to stderr. When a mail was not taken for one of "
-        "its "
-        "recipients, `refused` says why, and the exit status is 1.",
+        "then that it is resolved (unless send_resolved is false), once each, with the action's "
+        "time-out. An action of type log writes to stderr. If the mail server refuses a "
+        "recipient, `refused` says why, and the exit status is 1.",
     .options = options,
     .options_size = sizeof(struct test_options),
     .changes = true,

@@ -147,7 +147,7 @@ const cx_command health_probe = {
     .arguments = "URL|HOST:PORT",
     .arguments_min = 1,
     .arguments_max = 1,
-    .summary = "look whether a web page or a port answers, as a monitoring plugin",
+    .summary = "check whether a web page or a port answers, as a monitoring plugin",
     .description = "Prints one line. Exit status 0: it answers; 1: the page's certificate ends "
                    "within 14 days; 2: it does "
                    "not answer, or with an error (a status from 400). For descriptions of services "

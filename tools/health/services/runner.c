@@ -491,8 +491,7 @@ struct runner_options {
 
 static const cx_option options[] = {
     {"once", CX_FLAG(struct runner_options, once), NULL, NULL,
-     "run each check now, print what came of it, and end; with SERVICE: only those of this "
-     "service"},
+     "run each check now, print the results, and end; with SERVICE: only those of this service"},
     {0},
 };
 
@@ -570,8 +569,8 @@ const cx_command health_run_checks = {
     .summary = "run the checks of this host's services, each on its own interval",
     .description =
         "The daemon of cx-service-checks.service. Each check runs as the user of the service's "
-        "description. What came of them is shown by `cx-health services` on every node. --once "
-        "tries new descriptions.",
+        "description. The results are shown by `cx-health services` on every node. --once tries "
+        "new descriptions.",
     .options = options,
     .options_size = sizeof(struct runner_options),
     .is_daemon = true,

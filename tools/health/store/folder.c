@@ -51,7 +51,7 @@ bool watch_place_check(const watch_place *place, cx_err *err)
 
     return (place_at(place->data_dir, &now) && now.device == place->device &&
             now.inode == place->inode) ||
-           cx_fail(err, CX_IO, "%s is another folder than at the start, or none", place->data_dir);
+           cx_fail(err, CX_IO, "%s was replaced or removed since the start", place->data_dir);
 }
 
 static bool place_of_lock(const char *data_dir, int lock_fd, watch_place *place, cx_err *err)

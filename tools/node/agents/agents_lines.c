@@ -27,7 +27,7 @@ void agent_take_answer(node_agent *agent, cx_bytes line)
     if (agent->flight_count == 0) {
         if (agent->ending)
             return;
-        why = cx_format("a line that answers no message (all but answers goes to stderr): %.*s",
+        why = cx_format("a line that answers no message (other output belongs on stderr): %.*s",
                         (int)(line.size < QUOTED_MAX ? line.size : QUOTED_MAX),
                         (const char *)line.data);
         start_anew(agent, why);

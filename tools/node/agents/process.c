@@ -140,7 +140,7 @@ static bool watch_pipe(node_process *process, pipe_end *channel, short what,
 {
     channel->event = event_new(process->all->loop, channel->fd, what, callback, process);
     if (channel->event == NULL)
-        return cx_fail(err, CX_INTERNAL, "no event for a process");
+        return cx_fail(err, CX_INTERNAL, "can't watch the agent's process");
     return true;
 }
 

@@ -76,7 +76,7 @@ bool node_access_check(const node_route *route, const cx_identity *who, const ch
         cx_fail(err, CX_PERMISSION, "%s may not %s %s", node_who(who, name), route->method,
                 route->path);
     if (route->role == NODE_NO_OPERATOR)
-        return cx_hint(err, "this is for the certificates of nodes alone");
+        return cx_hint(err, "this needs a node's certificate");
     return cx_identity_advise(err, who->kind == CX_IDENTITY_OPERATOR ? who->name : NULL,
                               route->role);
 }

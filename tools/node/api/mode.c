@@ -33,7 +33,7 @@ static bool parse_priority(const char *text, node_priority *priority, cx_err *er
             return true;
         }
     }
-    return cx_fail(err, CX_INVALID, "suspend_below: '%.40s' is none of low, normal, critical",
+    return cx_fail(err, CX_INVALID, "suspend_below: '%.40s' is not one of low, normal, critical",
                    text);
 }
 
@@ -199,7 +199,7 @@ static bool read_list(const json_t *json, const char *key, cx_list *list, cx_err
         const char *text = json_string_value(json_array_get(array, i));
 
         if (text == NULL || !cx_check_id(key, text, err))
-            return cx_fail(err, CX_INVALID, "mode: %s[%zu] is no name", key, i);
+            return cx_fail(err, CX_INVALID, "mode: %s[%zu] is not a name", key, i);
         cx_list_add(list, text);
     }
     return true;

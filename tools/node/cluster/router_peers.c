@@ -49,11 +49,12 @@ static bool is_registry(const json_t *registry, const char *node_id, cx_err *err
     size_t i;
 
     if (strcmp(cx_json_text_or_empty(registry, "node_id"), node_id) != 0 || !json_is_array(agents))
-        return cx_fail(err, CX_PROTOCOL, "%s: its registry has another shape", node_id);
+        return cx_fail(err, CX_PROTOCOL, "%s: its registry has an unknown format", node_id);
     json_array_foreach (agents, i, entry)
         if (!json_is_object(entry) ||
             !cx_check_id("agent id", cx_json_text_or_empty(entry, "id"), err))
-            return cx_fail(err, CX_PROTOCOL, "%s: agents[%zu] of its registry is none", node_id, i);
+            return cx_fail(err, CX_PROTOCOL, "%s: agents[%zu] of its registry is not a valid agent",
+                           node_id, i);
     return true;
 }
 

@@ -20,8 +20,7 @@ struct audit_options {
 
 static const cx_option options[] = {
     {"head", CX_TEXT(struct audit_options, head), "SHA256", NULL,
-     "the `head` of an earlier verify: its line must still be there, so nothing up to it is "
-     "missing"},
+     "the `head` that an earlier verify printed: check that the log still has that line"},
     {0},
 };
 
@@ -159,15 +158,13 @@ static bool audit_verify(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command node_audit_verify = {
     .name = "audit verify",
-    .summary = "tell whether the node's audit log is whole and unchanged",
+    .summary = "check that the node's audit log is complete and unchanged",
     .description =
         "Each line of data_dir/audit.log holds the SHA-256 of the one before it. Exit status 1 "
-        "when "
-        "a line was changed or is missing; one that a crash cut off is counted (cut_off) and is no "
-        "fault. Whether the last lines are missing only an earlier `head` can tell, kept "
-        "elsewhere: "
-        "--head. After a restore the log is as old as the backup. Nothing is changed, and the node "
-        "may run.",
+        "when a line was changed or is missing; one that a crash cut off is counted (cut_off) "
+        "and is no fault. To detect missing lines at the end, keep `head` elsewhere, and give it "
+        "to the next run with --head. After a restore the log is as old as the backup. Nothing "
+        "is changed, and the node may run.",
     .options = options,
     .options_size = sizeof(struct audit_options),
     .run = audit_verify,

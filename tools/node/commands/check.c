@@ -18,10 +18,10 @@ static bool run_check(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command node_check = {
     .name = "check",
-    .summary = "are the node's databases whole, and how many messages are in them?",
+    .summary = "check the node's databases for damage, and count their messages",
     .description =
-        "Reads the databases in data_dir themselves, whether or not a node runs on them: of a "
-        "dead node this tells what it had accepted. Exit status 1: one is damaged or missing; "
-        "messages is null when queues.db is. Nothing is changed.",
+        "Reads the databases in data_dir directly, so it also shows what a dead node had "
+        "accepted. Exit status 1: a database is damaged or missing; if that is queues.db, "
+        "`messages` is null. Nothing is changed.",
     .run = run_check,
 };

@@ -31,8 +31,8 @@ static bool run_checkpoint(cx_run *run, const void *parsed, cx_err *err)
 const cx_command node_checkpoint = {
     .name = "checkpoint",
     .summary = "move the databases' write-ahead logs into their files",
-    .description = "After it, registry.db and queues.db are whole in themselves: a copy or an "
-                   "upgrade starts from there. The node goes on meanwhile.",
+    .description = "Afterwards registry.db and queues.db are complete without their logs, ready "
+                   "for a copy or an upgrade. The node goes on meanwhile.",
     .options = options,
     .options_size = sizeof(struct checkpoint_options),
     .changes = true,

@@ -14,8 +14,8 @@ struct compact_options {
 
 static const cx_option options[] = {
     {"full", CX_FLAG(struct compact_options, full), NULL, NULL,
-     "rewrite large files too: for a node that is stopped or in maintenance, since whoever writes "
-     "waits"},
+     "rewrite large files too: for a node that is stopped or in maintenance, because writes must "
+     "wait"},
     {"rebuild-max", CX_SIZE(struct compact_options, rebuild_max_bytes), "SIZE", "32M",
      "without --full, rewrite only files up to this size"},
     {"min-free", CX_SIZE(struct compact_options, min_free_bytes), "SIZE", "256K",
@@ -103,14 +103,11 @@ const cx_command node_compact = {
     .summary = "check the databases of this host and give their unused space back",
     .description =
         "Without files: registry.db, queues.db, leases.db, starts.db and health.db of data_dir, "
-        "and the CA's ca.db when it "
-        "is here. Their owners go on meanwhile: space is given back in slices between "
-        "which they write. A file "
-        "of an older version is rewritten once as a whole, up to --rebuild-max; with "
-        "--full whatever its size. "
-        "Messages past their retention are purged by the node itself, all the time; "
-        "this gives back the room "
-        "that they leave. A damaged file is named and left alone (exit status 1).",
+        "and the CA's ca.db when it is here. The daemons keep running: space is freed in small "
+        "steps, and they can write in between. A file of an older version is rewritten once as a "
+        "whole, up to --rebuild-max; with --full whatever its size. Messages past their "
+        "retention are purged by the node itself, all the time; this gives back the room that "
+        "they leave. A damaged file is named and left alone (exit status 1).",
     .options = options,
     .options_size = sizeof(struct compact_options),
     .changes = true,

@@ -172,11 +172,10 @@ const cx_command node_keep_undone = {
     .summary = "keep the messages that a restore of the queues would undo",
     .description =
         "cx-restore run calls this before it exchanges the data folders; no node runs on either. "
-        "What the "
-        "queues in the folder REPLACED have accepted and those in RESTORED do not know is added "
-        "there as failed, with the error \"" NODE_UNDONE
-        "\": it counts as lost until `cx-queue messages retry` queues it again. What was done and "
-        "waits again in RESTORED comes with a higher attempt.",
+        "A message that is in the folder REPLACED but not in RESTORED is added to RESTORED as "
+        "failed, with the error \"" NODE_UNDONE
+        "\": it counts as lost until `cx-queue messages retry` queues it again. A message that "
+        "was done, but is queued in RESTORED, is delivered with a higher attempt.",
     .changes = true,
     .run = keep_undone,
 };

@@ -20,8 +20,8 @@ const cx_command node_schema = {
     .name = "schema",
     .summary = "can this version read the node's databases?",
     .description =
-        "Compares the schema of each database in data_dir with the one that this version "
-        "knows. An older one is brought forward when the node starts; exit status 1: a "
-        "newer version wrote it, and this one can't read it. Nothing is changed.",
+        "Compares the schema of each database in data_dir with the one that this version knows. "
+        "An older database is migrated when the node starts; exit status 1: a newer version "
+        "wrote it, and this one can't read it. Nothing is changed.",
     .run = run_schema,
 };

@@ -257,7 +257,7 @@ bool node_disks_open(const node_disks_options *options, node_disks **result, cx_
         add_place(disks, folder_of(options->log_place), false, false);
     disks->timer = event_new(options->loop, -1, EV_PERSIST, on_look, disks);
     if (disks->timer == NULL)
-        return cx_fail(err, CX_INTERNAL, "no timer for the disks");
+        return cx_fail(err, CX_INTERNAL, "can't create a timer for the disks");
     if (!cx_pool_open(options->loop, disks->count, disks->count, &disks->pool, err))
         return false;
     cx_timer_set(disks->timer, LOOK_MS);

@@ -169,7 +169,7 @@ void node_services_beat(node_services *services, const node_beat *beat, node_bea
         return;
     }
     if (known == NULL && cx_map_count(services->beats) >= NODE_BEATS_MAX) {
-        cx_fail(&err, CX_BUSY, "more than %d beats have names", NODE_BEATS_MAX);
+        cx_fail(&err, CX_BUSY, "more than %d different beats", NODE_BEATS_MAX);
         done(false, &err, arg);
         return;
     }

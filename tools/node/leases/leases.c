@@ -276,7 +276,7 @@ bool node_leases_open(const node_leases_options *options, node_leases **result, 
     leases->expiry = evtimer_new(options->loop, on_expiry, leases);
     cx_boot_id(leases->boot_id);
     if (leases->expiry == NULL)
-        return cx_fail(err, CX_INTERNAL, "no timer for leases");
+        return cx_fail(err, CX_INTERNAL, "can't create a timer for leases");
     if (!load_leases(leases, err) ||
         !node_recall_open(&(node_recall_options){.loop = options->loop,
                                                  .log = options->log,

@@ -476,7 +476,7 @@ bool node_recall_open(const node_recall_options *options, node_recall **result, 
     recall->opened_ms = cx_now_ms();
     recall->timer = evtimer_new(options->loop, on_timer, recall);
     if (recall->timer == NULL)
-        return cx_fail(err, CX_INTERNAL, "no timer for the leases");
+        return cx_fail(err, CX_INTERNAL, "can't create a timer for the leases");
     if (!load_state(recall, err))
         return false;
     cx_timer_set(recall->timer, 0);
@@ -588,7 +588,8 @@ bool node_recall_grants(const node_recall *recall, cx_err *err)
                        recall->options.node_id) ||
                cx_hint(err, "try again in some seconds");
     cx_fail(err, CX_BUSY,
-            "%s does not know yet which leases there are: %lld other nodes told it, %lld must",
+            "%s does not know yet which leases there are: %lld other nodes have answered, %lld "
+            "are needed",
             recall->options.node_id, (long long)state.heard, (long long)state.needed);
     return cx_hint(err, "start the other nodes; without them it grants leases in %lld min",
                    (long long)(state.left_ms / MS_PER_MINUTE + 1));

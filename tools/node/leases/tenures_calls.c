@@ -84,7 +84,7 @@ static bool read_votes(bundle *sent, const json_t *answer, cx_err *err)
 
     if (strcmp(cx_json_text_or_empty(answer, "node_id"), sent->to->node_id) != 0 ||
         json_array_size(votes) != sent->claims.claim_count)
-        return cx_fail(err, CX_PROTOCOL, "its answer is none to these claims");
+        return cx_fail(err, CX_PROTOCOL, "its answer does not match these claims");
     if (!cx_json_need_int(answer, "answer", "expected", 0, CX_CLAIM_NODES_MAX, &expected, err))
         return false;
     for (size_t i = 0; i < sent->claims.claim_count; i++) {

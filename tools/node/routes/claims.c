@@ -96,7 +96,7 @@ void node_post_claims(node_call *call)
     cx_err err;
 
     if (call->who.kind != CX_IDENTITY_NODE) {
-        cx_fail(&err, CX_PERMISSION, "%s may not claim agents: nodes do", call->who_text);
+        cx_fail(&err, CX_PERMISSION, "%s may not claim agents: only nodes may", call->who_text);
         node_answer_error(call, &err);
         return;
     }

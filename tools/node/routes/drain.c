@@ -350,7 +350,7 @@ bool node_drain_open(node_self *node, cx_err *err)
         !node_mode_from_json(json, &node->mode, err)) {
         err->code = CX_CONFIG;
         cx_wrap(err, "%s", path);
-        return cx_hint(err, "remove the file for an active node");
+        return cx_hint(err, "remove the file to make the node active");
     }
     if (node->mode.state == NODE_ACTIVE)
         return true;

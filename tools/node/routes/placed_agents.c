@@ -109,8 +109,8 @@ static void refuse_order(node_call *call, node_placed *placed)
 {
     cx_err err;
 
-    cx_fail(&err, CX_INVALID, "%s: the order is to %s, which the request is not", call->id,
-            node_orders_verb(placed));
+    cx_fail(&err, CX_INVALID, "%s: the order is to %s, but the request asks for something else",
+            call->id, node_orders_verb(placed));
     node_placed_free(placed);
     node_answer_error(call, &err);
 }
@@ -235,7 +235,7 @@ static void on_host_asked(const json_t *agent, const cx_err *err, void *arg)
     if (err != NULL && err->code != CX_NOT_FOUND) {
         cx_err told = *err;
 
-        cx_wrap(&told, "%s: whether messages are queued for it", call->id);
+        cx_wrap(&told, "%s: can't find out whether messages are queued for it", call->id);
         cx_hint(&told, "try again, or remove it with force");
         node_answer_error(call, &told);
     } else if (queued + in_flight > 0) {

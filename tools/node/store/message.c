@@ -102,7 +102,7 @@ static bool take_hops(const json_t *json, node_message *message, cx_err *err)
             !check_token("hop", text, ":.-", err) ||
             !cx_json_get_text(hop, "hop", "by", &by, err) ||
             (by != NULL && !check_token("by", by, "._:/@-", err)))
-            return cx_fail(err, CX_INVALID, "hops[%zu] is no hop", i);
+            return cx_fail(err, CX_INVALID, "hops[%zu] is not a valid hop", i);
     }
     message->hops = text_of(hops);
     return true;
@@ -403,7 +403,7 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
     if (!cx_json_parse(line, NODE_REPLY_MAX, agent, &json, err))
         return false;
     if (!json_is_object(json))
-        return cx_fail(err, CX_INVALID, "%s: a line that is no JSON object", agent);
+        return cx_fail(err, CX_INVALID, "%s: a line that is not a JSON object", agent);
     if (!cx_json_get_text(json, agent, "in_reply_to", &in_reply_to, err))
         return false;
     if (in_reply_to == NULL) {

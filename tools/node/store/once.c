@@ -138,7 +138,7 @@ bool node_start_answers_parse(const json_t *json, node_start_answer *answers, si
     size_t i;
 
     if (!json_is_array(json) || json_array_size(json) != count)
-        return cx_fail(err, CX_PROTOCOL, "its answer is none to these starts");
+        return cx_fail(err, CX_PROTOCOL, "its answer does not match these starts");
     json_array_foreach (json, i, item) {
         CX_AUTO(cx_free) char *where = cx_format("starts[%zu]", i);
 

@@ -589,7 +589,7 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
     queue->lanes = cx_map_open();
     queue->purge_timer = evtimer_new(loop, queue_on_purge, queue);
     if (queue->purge_timer == NULL)
-        return cx_fail(err, CX_INTERNAL, "no timer for the queue");
+        return cx_fail(err, CX_INTERNAL, "can't create a timer for the queue");
     if (!cx_db_exec(db, "UPDATE message SET state = 'queued' WHERE state = 'in_flight'", err) ||
         !load_counts(queue, db, err) || !load_totals(queue, db, err))
         return false;

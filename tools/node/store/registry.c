@@ -334,7 +334,7 @@ static bool read_placed(const node_registry *registry, cx_statement *row, int64_
     if (orders != NULL)
         return node_orders_read(orders, &plain, &check, placed, &ignored, err) &&
                (strcmp(placed->id, id) == 0 ||
-                cx_fail(err, CX_CORRUPT, "its order is not its own"));
+                cx_fail(err, CX_CORRUPT, "its signed order does not match it"));
     *placed = plain;
     plain = (node_placed){0};
     return true;

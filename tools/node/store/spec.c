@@ -88,7 +88,7 @@ static bool take_capabilities(const json_t *json, node_spec *spec, cx_err *err)
                        NODE_CAPABILITIES_MAX);
     json_array_foreach (words, i, word) {
         if (!json_is_string(word))
-            return cx_fail(err, CX_INVALID, "spec: capabilities[%zu] is no text", i);
+            return cx_fail(err, CX_INVALID, "spec: capabilities[%zu] is not a text", i);
         if (!cx_check_id("capability", json_string_value(word), err))
             return false;
         if (!cx_list_has(&spec->capabilities, json_string_value(word)))
@@ -162,9 +162,9 @@ static bool take_env(const json_t *json, node_spec *spec, cx_err *err)
                        NODE_ENV_MAX);
     json_object_foreach (env, name, value) {
         if (!is_env_name(name))
-            return cx_fail(err, CX_INVALID, "spec: env: %s is no name of a variable", name);
+            return cx_fail(err, CX_INVALID, "spec: env: %s is not a valid variable name", name);
         if (strncmp(name, "CX_", 3) == 0)
-            return cx_fail(err, CX_INVALID, "spec: env: %s: names with CX_ are the node's", name);
+            return cx_fail(err, CX_INVALID, "spec: env: %s: names with CX_ are reserved", name);
         if (!json_is_string(value) || json_string_length(value) > WORD_BYTES_MAX ||
             strlen(json_string_value(value)) != json_string_length(value))
             return cx_fail(err, CX_INVALID, "spec: env: %s is not a text of at most %d bytes", name,
@@ -217,7 +217,7 @@ static bool take_limits(const json_t *json, node_spec *spec, cx_err *err)
     if (limits == NULL || json_is_null(limits))
         return true;
     if (!json_is_object(limits))
-        return cx_fail(err, CX_INVALID, "spec: limits is no object");
+        return cx_fail(err, CX_INVALID, "spec: limits is not an object");
     if (!cx_json_only_keys(limits, "spec.limits", limit_keys, err) ||
         !cx_json_get_int(limits, "spec.limits", "in_flight", 1, NODE_IN_FLIGHT_MAX,
                          &spec->in_flight_max, err) ||
@@ -236,7 +236,9 @@ static bool take_limits(const json_t *json, node_spec *spec, cx_err *err)
         !cx_json_get_text(limits, "spec.limits", "message_timeout", &timeout, err))
         return false;
     if (spec->memory_bytes != 0 && spec->memory_bytes < MEMORY_MIN)
-        return cx_fail(err, CX_INVALID, "spec.limits: memory_bytes is below %d: nothing starts",
+        return cx_fail(err, CX_INVALID,
+                       "spec.limits: memory_bytes is below %d: no program can "
+                       "start with so little",
                        MEMORY_MIN);
     if (spec->protocol == NODE_PROTOCOL_LINES && spec->in_flight_max > 1)
         return cx_fail(err, CX_INVALID,

@@ -420,7 +420,7 @@ bool node_storage_open(struct event_base *loop, const char *data_dir, const cx_l
     storage->sync_timer = event_new(loop, -1, EV_PERSIST, on_sync, storage);
     storage->again_timer = evtimer_new(loop, on_again, storage);
     if (storage->sync_timer == NULL || storage->again_timer == NULL)
-        return cx_fail(err, CX_INTERNAL, "no timer for storage");
+        return cx_fail(err, CX_INTERNAL, "can't create a timer for storage");
     cx_timer_set(storage->sync_timer, NODE_SYNC_MS);
     if (!cx_pool_open_batch(loop, BATCH_MAX, NODE_JOBS_MAX, work_batch, batch_done, storage,
                             &storage->pool, err))
