@@ -457,31 +457,31 @@ static bool set_up_self(cx_gossip *core, const cx_gossip_options *options, cx_er
 
 bool cx_gossip_open(const cx_gossip_options *options, cx_gossip **core, cx_err *err)
 {
-    CX_AUTO(cx_gossip_close) cx_gossip *made = cx_alloc(1, sizeof(*made));
+    CX_AUTO(cx_gossip_close) cx_gossip *new_core = cx_alloc(1, sizeof(*new_core));
     cx_err state_err;
 
-    made->profile = cx_profile_of(options->profile);
-    made->addr = options->advertise;
-    made->expected = options->expected;
-    made->compress = options->compress;
-    made->keys_by_certificate = options->keys_by_certificate;
-    made->rng = options->rng;
-    made->nonces = cx_rng_fork(&made->rng);
-    made->seq_no = (uint32_t)cx_rng_next(&made->rng); /* acks can't be guessed */
-    made->place = cx_place_start();
-    made->first_incarnation = 1;
-    made->wake_ms = made->save_ms = made->suspicion_ms = INT64_MAX;
-    made->member_clock = made->event_clock = made->query_clock = 1;
+    new_core->profile = cx_profile_of(options->profile);
+    new_core->addr = options->advertise;
+    new_core->expected = options->expected;
+    new_core->compress = options->compress;
+    new_core->keys_by_certificate = options->keys_by_certificate;
+    new_core->rng = options->rng;
+    new_core->nonces = cx_rng_fork(&new_core->rng);
+    new_core->seq_no = (uint32_t)cx_rng_next(&new_core->rng); /* acks can't be guessed */
+    new_core->place = cx_place_start();
+    new_core->first_incarnation = 1;
+    new_core->wake_ms = new_core->save_ms = new_core->suspicion_ms = INT64_MAX;
+    new_core->member_clock = new_core->event_clock = new_core->query_clock = 1;
     for (int i = 0; i < CX_QUEUES; i++)
-        made->queues[i].limit = i == CX_QUEUE_MEMBERS ? 2 * CX_MEMBERS_MAX : QUEUE_MAX;
-    if (!set_up_self(made, options, err))
+        new_core->queues[i].limit = i == CX_QUEUE_MEMBERS ? 2 * CX_MEMBERS_MAX : QUEUE_MAX;
+    if (!set_up_self(new_core, options, err))
         return false;
-    if (options->keyring.size > 0 && !cx_keyring_parse(options->keyring, &made->ring, err))
+    if (options->keyring.size > 0 && !cx_keyring_parse(options->keyring, &new_core->ring, err))
         return false;
-    if (options->state.size > 0 && !cx_store_load(made, options->state, &state_err))
-        cx_out_log(made, CX_WARN, "state_ignored", NULL, NULL, "%s", state_err.message);
-    cx_look_partition(made);
-    *core = CX_TAKE(made);
+    if (options->state.size > 0 && !cx_store_load(new_core, options->state, &state_err))
+        cx_out_log(new_core, CX_WARN, "state_ignored", NULL, NULL, "%s", state_err.message);
+    cx_look_partition(new_core);
+    *core = CX_TAKE(new_core);
     return true;
 }
 

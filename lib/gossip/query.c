@@ -273,7 +273,7 @@ bool cx_query_take_response(cx_gossip *core, cx_bytes message, cx_err *err)
 
 bool cx_query_relay(cx_gossip *core, cx_bytes message, const cx_gossip_addr *from, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer whole = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer encoded = {0};
     cx_bytes rest = {message.data + 1, message.size - 1};
     const uint8_t user = CX_WIRE_USER;
     cx_wire_relay_header header;
@@ -298,10 +298,10 @@ bool cx_query_relay(cx_gossip *core, cx_bytes message, const cx_gossip_addr *fro
     if (cx_members_at_addr(&core->members, &to) == NULL ||
         cx_members_at_addr(&core->members, from) == NULL)
         return cx_fail(err, CX_PERMISSION, "a relay from or to somebody who is no member");
-    cx_buffer_add(&whole, &user, 1);
-    cx_buffer_add(&whole, rest.data, rest.size);
+    cx_buffer_add(&encoded, &user, 1);
+    cx_buffer_add(&encoded, rest.data, rest.size);
 
-    cx_bytes part = cx_buffer_bytes(&whole);
+    cx_bytes part = cx_buffer_bytes(&encoded);
 
     cx_spread_send_bare(core, &to, NULL, &part, 1);
     return true;

@@ -39,7 +39,7 @@ static void set_status(cx_gossip *core, cx_member *member, cx_gossip_status_word
 }
 
 /* Shows a member that left to nobody any more, and tells so. */
-static void hide(cx_gossip *core, cx_member *member)
+static void hide_member(cx_gossip *core, cx_member *member)
 {
     cx_out_emit(core, CX_GOSSIP_MEMBER_REAPED, member, NULL);
     cx_out_log(core, CX_INFO, "member_reaped", member->name, &member->addr, "%s", "");
@@ -55,7 +55,7 @@ static void tell_left(cx_gossip *core, cx_member *member)
     cx_out_emit(core, CX_GOSSIP_MEMBER_LEFT, member, NULL);
     cx_out_log(core, CX_INFO, "member_left", member->name, &member->addr, "%s", "");
     if (member->prune && member != core->self)
-        hide(core, member);
+        hide_member(core, member);
 }
 
 /* ---- intents about nodes that are not known yet */
@@ -119,7 +119,7 @@ static bool apply_leave(cx_gossip *core, cx_bytes node, uint64_t ltime, bool pru
     else if (member->status == CX_GOSSIP_FAILED)
         tell_left(core, member); /* which hides it when it is to be pruned */
     else if (member->status == CX_GOSSIP_LEFT_CLUSTER && prune && !was_gone && member != core->self)
-        hide(core, member);
+        hide_member(core, member);
     return true;
 }
 
@@ -148,12 +148,12 @@ static bool intent_is_good(cx_gossip *core, cx_bytes node, uint64_t ltime, cx_er
 
 static void pass_on(cx_gossip *core, int queue, cx_bytes message)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer whole = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer encoded = {0};
     const uint8_t user = CX_WIRE_USER;
 
-    cx_buffer_add(&whole, &user, 1);
-    cx_buffer_add(&whole, message.data, message.size);
-    cx_spread_queue(core, queue, cx_buffer_bytes(&whole), NULL);
+    cx_buffer_add(&encoded, &user, 1);
+    cx_buffer_add(&encoded, message.data, message.size);
+    cx_spread_queue(core, queue, cx_buffer_bytes(&encoded), NULL);
 }
 
 static bool take_leave(cx_gossip *core, cx_bytes message, cx_err *err)
@@ -504,7 +504,7 @@ void cx_serf_reap(cx_gossip *core)
 
         if (member->status == CX_GOSSIP_LEFT_CLUSTER && !cx_member_is_gone(member) &&
             member != core->self && core->now_ms - member->since_ms >= LEFT_SHOWN_MS)
-            hide(core, member);
+            hide_member(core, member);
     }
     for (size_t i = core->intent_count; i-- > 0;)
         if (core->now_ms - core->intents[i].at_ms >= INTENT_FORGET_MS)

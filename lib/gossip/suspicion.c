@@ -2,7 +2,7 @@
 
 #include <math.h>
 
-static void confirm(cx_suspicion *suspicion, uint32_t from, bool *is_news)
+static void add_confirmation(cx_suspicion *suspicion, uint32_t from, bool *is_news)
 {
     if (suspicion->count >= suspicion->wanted ||
         (suspicion->has_accuser && from == suspicion->accuser))
@@ -53,7 +53,7 @@ cx_suspicion_action cx_suspicion_input(cx_suspicion *suspicion, cx_suspicion_eve
     if (event.kind == CX_SUSPICION_REFUTED)
         return (cx_suspicion_action){.verdict = CX_SUSPICION_CLEAR};
     if (event.kind == CX_SUSPICION_CONFIRMED)
-        confirm(suspicion, event.from, &is_news);
+        add_confirmation(suspicion, event.from, &is_news);
 
     int64_t deadline_ms = suspicion->started_ms + timeout_ms(suspicion);
 

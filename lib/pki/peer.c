@@ -25,15 +25,15 @@ void cx_peer_ask(cx_http_loop *http, const cx_peer *peer, const cx_http_request 
 {
     struct asked *asked = cx_alloc(1, sizeof *asked);
     CX_AUTO(cx_free) char *url = cx_format("https://%s%s", peer->api, peer->path);
-    cx_http_request whole = *request;
+    cx_http_request tls_request = *request;
 
     asked->node_id = cx_strdup(peer->node_id);
     asked->tls = (cx_tls_peer){.tls = peer->tls, .node_id = asked->node_id};
     asked->done = done;
     asked->arg = arg;
-    whole.url = url;
-    whole.tls_hook = cx_tls_client_hook;
-    whole.tls_arg = &asked->tls;
-    whole.tls_identity = cx_tls_identity(&asked->tls);
-    cx_http_loop_start(http, &whole, on_answer, asked);
+    tls_request.url = url;
+    tls_request.tls_hook = cx_tls_client_hook;
+    tls_request.tls_arg = &asked->tls;
+    tls_request.tls_identity = cx_tls_identity(&asked->tls);
+    cx_http_loop_start(http, &tls_request, on_answer, asked);
 }

@@ -44,15 +44,15 @@ static void shorten_for_terminal(json_t *answer)
     if (json_integer_value(json_object_get(answer, "unseen_seeds")) == 0)
         json_object_del(answer, "unseen_seeds");
     for (size_t at = 0; at < json_array_size(run_members); at++) {
-        CX_AUTO(cx_json_free) json_t *whole = json_copy(json_array_get(run_members, at));
+        CX_AUTO(cx_json_free) json_t *copy = json_copy(json_array_get(run_members, at));
         json_t *row = json_array_get(run_members, at);
 
         for (size_t i = 0; i < CX_COUNT(left_out); i++)
             json_object_del(row, left_out[i]);
         for (size_t i = 0; i < CX_COUNT(from_tags); i++)
             json_object_set(row, from_tags[i],
-                            json_object_get(json_object_get(whole, "tags"), from_tags[i]));
-        json_object_set(row, "since", json_object_get(whole, "since"));
+                            json_object_get(json_object_get(copy, "tags"), from_tags[i]));
+        json_object_set(row, "since", json_object_get(copy, "since"));
     }
 }
 

@@ -413,7 +413,7 @@ static bool is_file_of_secret(cx_bytes text, size_t at)
     return false;
 }
 
-static bool echoed(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_echoed_secret(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t from = at + (redact_is_at(text, at, "echo ", false) ? 5 : 7);
     bool is_file = at >= 2 && redact_is_at(text, at - 2, "<(", false); /* private-key <(echo …) */
@@ -464,7 +464,7 @@ bool redact_command(cx_bytes text, size_t at, redact_hit *hit)
                    ? login_option(text, at, hit)
                    : isalpha(text.data[at + 1]) && letter_option(text, at, hit);
     case 'e':
-    case 'p': return echoed(text, at, hit);
+    case 'p': return find_echoed_secret(text, at, hit);
     default: return false;
     }
 }

@@ -13,7 +13,7 @@ static bool hit_at(cx_bytes text, size_t at, size_t from, size_t size, redact_hi
 }
 
 /* The last text of a call of a cipher: pgp_sym_encrypt(x, '…'), aes_decrypt(x, '…'). */
-static bool ciphered(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_cipher_key(cx_bytes text, size_t at, redact_hit *hit)
 {
     static const char *const calls[] = {
         "pgp_sym_encrypt", "pgp_sym_decrypt",     "aes_encrypt",
@@ -44,7 +44,7 @@ static bool ciphered(cx_bytes text, size_t at, redact_hit *hit)
 }
 
 /* What is below `data:` of a Kubernetes Secret, in YAML: the kind stands after it or before it. */
-static bool kubernetes(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_kubernetes_data(cx_bytes text, size_t at, redact_hit *hit)
 {
     static const char kind[] = "kind: Secret";
     size_t name = redact_is_at(text, at, "stringData:", false) ? 11 : 5, begin, end, from;
@@ -70,7 +70,7 @@ static bool kubernetes(cx_bytes text, size_t at, redact_hit *hit)
 }
 
 /* What a call gives as its password: connect("db1", "shop", "…"), login('ada', '…'). */
-static bool call(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_call_password(cx_bytes text, size_t at, redact_hit *hit)
 {
     static const struct {
         const char *name;
@@ -143,7 +143,7 @@ static bool line_has(cx_bytes text, size_t from, size_t end, const char *words)
 }
 
 /* expect "password:" and, on the next line, send "…\r" */
-static bool sent(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_sent_password(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t from = at + strlen("send "), line = at, size;
 
@@ -203,17 +203,17 @@ bool redact_format(cx_bytes text, size_t at, redact_hit *hit)
 {
     switch (text.data[at] | 0x20) {
     case '<' | 0x20: return redact_is_at(text, at, "<<<", false) && here_string(text, at, hit);
-    case '(' | 0x20: return call(text, at, hit);
+    case '(' | 0x20: return find_call_password(text, at, hit);
     case 'a':
     case 'e':
-    case 'p': return ciphered(text, at, hit);
+    case 'p': return find_cipher_key(text, at, hit);
     case 'd':
     case 's':
         return ((redact_is_at(text, at, "data", false) ||
                  redact_is_at(text, at, "stringData", false)) &&
-                (at == 0 || text.data[at - 1] == '\n' ? kubernetes(text, at, hit)
+                (at == 0 || text.data[at - 1] == '\n' ? find_kubernetes_data(text, at, hit)
                                                       : kubernetes_json(text, at, hit))) ||
-               sent(text, at, hit) || ciphered(text, at, hit);
+               find_sent_password(text, at, hit) || find_cipher_key(text, at, hit);
     default: return false;
     }
 }

@@ -100,7 +100,7 @@ static bool is_of_element(uint8_t byte)
 }
 
 /* `if ($http_x_auth != "…")`: what a name is held against is a secret if it is made up. */
-static bool compared(cx_bytes text, redact_key *named, size_t at)
+static bool take_comparison(cx_bytes text, redact_key *named, size_t at)
 {
     size_t quote, from;
 
@@ -133,7 +133,7 @@ static size_t element_end(cx_bytes text, const redact_key *named)
 }
 
 /* The separator in a URL or in HTML: `password%3D…`, `&quot;password&quot;:&quot;…`, `&lt;password&gt;…`. */
-static bool encoded(cx_bytes text, redact_key *named, size_t end)
+static bool take_encoded_separator(cx_bytes text, redact_key *named, size_t end)
 {
     static const struct {
         const char *text;
@@ -185,7 +185,7 @@ bool redact_look_after(cx_bytes text, redact_key *named)
         named->value = at + (redact_is_at(text, at, "<value>", true) ? strlen("<value>") : 0);
         return true;
     }
-    if (encoded(text, named, end))
+    if (take_encoded_separator(text, named, end))
         return true;
     at = end + quote;
     if (redact_is_any(text, end, "(")) { /* PASSWORD('…') */
@@ -206,7 +206,7 @@ bool redact_look_after(cx_bytes text, redact_key *named)
         at++;
     at += number_size(text, at);
     at += redact_blanks(text, at);
-    if (compared(text, named, at))
+    if (take_comparison(text, named, at))
         return true;
     if (!redact_is_any(text, at, "=:") || redact_is_at(text, at, "==", false) ||
         (redact_is_at(text, at, "::", false) && !redact_is_at(text, at, ":: ", false)) ||

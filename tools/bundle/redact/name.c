@@ -323,7 +323,7 @@ static size_t with_word_before(cx_bytes text, size_t at)
     return from;
 }
 
-static size_t lower(cx_bytes text, size_t at, size_t size, char *out)
+static size_t copy_lowercase(cx_bytes text, size_t at, size_t size, char *out)
 {
     size_t count = 0;
 
@@ -407,7 +407,7 @@ redact_name_kind redact_name_of(cx_bytes text, size_t at, size_t size)
     }
     if (size > 6 && ends_in_word(text, at, size, "value")) /* pin-value */
         size -= 6;
-    count = lower(text, at, size, name);
+    count = copy_lowercase(text, at, size, name);
     if (names_other_thing(name, count))
         return REDACT_OTHER_NAME;
     plain = without_variants(name, count);

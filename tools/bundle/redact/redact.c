@@ -164,7 +164,8 @@ static size_t key_end_size(cx_bytes text, size_t at)
 }
 
 /* text_end: where the text of JSON ends that `at` is in, or 0. No value goes beyond it. */
-static bool find(redact_rules *rules, cx_bytes text, size_t at, size_t text_end, redact_hit *hit)
+static bool find_secret(redact_rules *rules, cx_bytes text, size_t at, size_t text_end,
+                        redact_hit *hit)
 {
     cx_bytes inner = {text.data, at < text_end ? text_end : text.size};
 
@@ -193,7 +194,7 @@ static size_t sign_size(cx_bytes text, size_t at, bool *is_key)
 static void redact_round(redact_rules *rules, cx_bytes text, cx_buffer *out, cx_redactions *found);
 
 /* `proctitle=6D7973…` and `cmd=…`: the kernel's audit writes commands in hexadecimal. */
-static bool audited(redact_rules *rules, cx_bytes text, size_t at, redact_hit *hit)
+static bool find_in_audit_hex(redact_rules *rules, cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t name = redact_is_at(text, at, "proctitle=", false) ? 10 : 4, size;
     CX_AUTO(cx_buffer_free) cx_buffer plain = {0};
@@ -324,7 +325,8 @@ static void redact_round(redact_rules *rules, cx_bytes text, cx_buffer *out, cx_
                 kept = at + size;
             }
             at += size;
-        } else if (find(rules, text, at, text_end, &hit) || audited(rules, text, at, &hit)) {
+        } else if (find_secret(rules, text, at, text_end, &hit) ||
+                   find_in_audit_hex(rules, text, at, &hit)) {
             cx_buffer_add(out, text.data + kept, at + hit.keep - kept);
             redact_add_mark(out, hit.kind, hit.quoted, found);
             at += hit.keep + hit.cut;

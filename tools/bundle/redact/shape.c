@@ -123,7 +123,7 @@ static bool json_web_token(cx_bytes text, size_t at, redact_hit *hit)
     return hit_all(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
 }
 
-static bool bearer(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_bearer_token(cx_bytes text, size_t at, redact_hit *hit)
 {
     static const char word[] = "bearer";
     size_t value = at + strlen(word), size;
@@ -139,7 +139,7 @@ static bool bearer(cx_bytes text, size_t at, redact_hit *hit)
 }
 
 /* `Basic ` and a name with its password in base64. */
-static bool basic(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_basic_auth(cx_bytes text, size_t at, redact_hit *hit)
 {
     uint8_t plain[512];
     size_t value = at + strlen("basic "), size, count = 0;
@@ -335,21 +335,21 @@ static bool is_scheme(uint8_t byte)
  * a colon, but is no host:port, counts. */
 static size_t userinfo_size(cx_bytes text, size_t from)
 {
-    size_t whole = redact_span(text, from, URL_MAX, is_of_url), authority = 0, at_sign = 0,
+    size_t url_size = redact_span(text, from, URL_MAX, is_of_url), authority = 0, at_sign = 0,
            colon = SIZE_MAX;
 
-    while (authority < whole && strchr("/?#", text.data[from + authority]) == NULL) {
+    while (authority < url_size && strchr("/?#", text.data[from + authority]) == NULL) {
         if (text.data[from + authority] == '@')
             at_sign = authority;
         if (text.data[from + authority] == ':' && colon == SIZE_MAX)
             colon = authority;
         authority++;
     }
-    if (at_sign > 0 || colon == SIZE_MAX || authority == whole)
+    if (at_sign > 0 || colon == SIZE_MAX || authority == url_size)
         return at_sign;
     for (size_t i = colon + 1; i < authority; i++)
         if (text.data[from + i] < '0' || text.data[from + i] > '9')
-            for (size_t end = whole; end > authority; end--)
+            for (size_t end = url_size; end > authority; end--)
                 if (text.data[from + end - 1] == '@')
                     return end - 1;
     return 0;
@@ -752,7 +752,8 @@ bool redact_shape(cx_bytes text, size_t at, redact_hit *hit)
         return braced_hash(text, at, hit);
     if (!redact_is_base64(first))
         return false;
-    if ((first | 0x20) == 'b' && (bearer(text, at, hit) || basic(text, at, hit)))
+    if ((first | 0x20) == 'b' &&
+        (find_bearer_token(text, at, hit) || find_basic_auth(text, at, hit)))
         return true;
     if (redact_span(text, at, WORD_MIN, redact_is_token) == WORD_MIN &&
         ((first == 'e' && json_web_token(text, at, hit)) ||

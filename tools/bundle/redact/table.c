@@ -46,7 +46,7 @@ static table_cell take_cell(cx_bytes text, size_t at, size_t line, char delimite
 }
 
 /* The cells of a line; more than COLUMNS_MAX are as good as none. */
-static size_t split(cx_bytes text, size_t at, size_t line, char delimiter, table_cell *cells)
+static size_t split_cells(cx_bytes text, size_t at, size_t line, char delimiter, table_cell *cells)
 {
     size_t count = 0;
 
@@ -144,7 +144,7 @@ static bool take_header(cx_bytes text, size_t at, size_t line, secret_table *tab
     table->delimiter = delimiter_of(text, at, line);
     if (table->delimiter == 0)
         return false;
-    table->count = split(text, at, line, table->delimiter, cells);
+    table->count = split_cells(text, at, line, table->delimiter, cells);
     for (size_t i = 0; i < table->count; i++) {
         if (!is_title(text, &cells[i], table->delimiter))
             return false;
@@ -256,7 +256,8 @@ void redact_tables(cx_buffer *buffer, cx_redactions *found)
         redact_insert(text, at, line, &kept, &out, found);
         if (table.count > 0 && is_rule(text, at, line))
             continue;
-        if (table.count == 0 || split(text, at, line, table.delimiter, cells) != table.count) {
+        if (table.count == 0 ||
+            split_cells(text, at, line, table.delimiter, cells) != table.count) {
             if (!take_header(text, at, line, &table))
                 table.count = 0;
             continue;

@@ -66,8 +66,8 @@ static bool is_watched(const cx_config *config)
     return !locked && err.code == CX_BUSY;
 }
 
-static bool show(cx_run *run, const struct alerts_options *option, const cx_config *config,
-                 cx_health_store *store, cx_err *err)
+static bool show_alerts(cx_run *run, const struct alerts_options *option, const cx_config *config,
+                        cx_health_store *store, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *state = NULL;
     CX_AUTO(cx_json_free) json_t *silences = NULL;
@@ -96,14 +96,14 @@ static bool show(cx_run *run, const struct alerts_options *option, const cx_conf
     return cx_emit(run, document, err);
 }
 
-static bool alerts(cx_run *run, const void *parsed, cx_err *err)
+static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
 
     return cx_config_load(run->config_path, run->config_is_default, &config, err) &&
            cx_health_store_open(config->data_dir, true, &store, err) &&
-           show(run, parsed, config, store, err);
+           show_alerts(run, parsed, config, store, err);
 }
 
 const cx_command health_alerts = {
@@ -114,5 +114,5 @@ const cx_command health_alerts = {
         "when it last checked, `outbox` what is still to be sent, by action.",
     .options = options,
     .options_size = sizeof(struct alerts_options),
-    .run = alerts,
+    .run = run_alerts,
 };

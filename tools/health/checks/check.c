@@ -61,7 +61,7 @@ static bool load_policy(struct session *session, const struct check_options *opt
 /* ---- which nodes */
 
 /* --all here means every member that should be there. */
-static bool members(struct session *session, cx_api_nodes *nodes, cx_err *err)
+static bool list_members(struct session *session, cx_api_nodes *nodes, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *cluster = NULL;
     int64_t left_ms = session->ask.deadline_ms - cx_now_ms();
@@ -84,7 +84,7 @@ static bool find_nodes(struct session *session, const cx_run *run,
         return cx_api_named(session->api, run->args, run->arg_count, nodes, err);
     }
     if (option->target.all && !from_stdin && option->target.node == NULL)
-        return members(session, nodes, err);
+        return list_members(session, nodes, err);
     return cx_api_targets(session->api, &option->target, from_stdin, nodes, err);
 }
 
@@ -146,7 +146,8 @@ static bool keep_service(json_t *checks, const char *service, cx_err *err)
 
 /* ---- printing */
 
-static bool print(cx_run *run, const struct check_options *option, json_t *checks, cx_err *err)
+static bool print_checks(cx_run *run, const struct check_options *option, json_t *checks,
+                         cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -199,7 +200,7 @@ static bool run_checks(cx_run *run, const struct check_options *option, health_p
     if (option->nagios && option->prometheus)
         return cx_fail(err, CX_USAGE, "--nagios and --prometheus exclude each other");
     if (check(run, option, parts, &session, err))
-        return print(run, option, session.checks, err);
+        return print_checks(run, option, session.checks, err);
     if (!option->nagios || err->code == CX_INTERRUPTED)
         return false;
 

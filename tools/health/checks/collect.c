@@ -15,8 +15,8 @@ static int64_t left_ms(const health_session *session)
 
 /* ---- nodes */
 
-static bool ask(health_session *session, const cx_api_nodes *nodes, const char *path,
-                json_t ***documents, cx_err **errors, cx_err *err)
+static bool ask_nodes(health_session *session, const cx_api_nodes *nodes, const char *path,
+                      json_t ***documents, cx_err **errors, cx_err *err)
 {
     *documents = cx_alloc(nodes->count + 1, sizeof(json_t *));
     *errors = cx_alloc(nodes->count + 1, sizeof(cx_err));
@@ -46,10 +46,10 @@ bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                 health_answers *answers, cx_err *err)
 {
     *answers = (health_answers){.nodes = nodes};
-    return ask(session, nodes, "/api/v1/node", &answers->node_documents, &answers->node_errors,
-               err) &&
-           (!agents || ask(session, nodes, "/api/v1/agents", &answers->agent_documents,
-                           &answers->agent_errors, err));
+    return ask_nodes(session, nodes, "/api/v1/node", &answers->node_documents,
+                     &answers->node_errors, err) &&
+           (!agents || ask_nodes(session, nodes, "/api/v1/agents", &answers->agent_documents,
+                                 &answers->agent_errors, err));
 }
 
 cx_health_node health_answer(const health_answers *answers, size_t at)
@@ -153,7 +153,8 @@ bool health_check_cluster(health_session *session, int64_t settle_ms, json_t **c
         if (!cx_api_cluster(session->api, left_ms(session), &views.cluster, &error))
             break;
         alive_nodes(views.cluster, &views.nodes);
-        if (!ask(session, &views.nodes, "/api/v1/cluster", &views.documents, &views.errors, err))
+        if (!ask_nodes(session, &views.nodes, "/api/v1/cluster", &views.documents, &views.errors,
+                       err))
             return false;
         if (!views_differ(&views) || cx_now_ms() >= settled_ms ||
             left_ms(session) <= SETTLE_LOOK_MS)

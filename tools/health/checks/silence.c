@@ -103,7 +103,7 @@ bool health_silence_make(const health_silence_wish *wish, json_t **silence, cx_e
     return true;
 }
 
-static bool emit(cx_run *run, const json_t *silence, bool changed, cx_err *err)
+static bool emit_silence(cx_run *run, const json_t *silence, bool changed, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *document = json_pack("{s:b}", "changed", changed);
 
@@ -141,19 +141,20 @@ static bool store_silence(cx_run *run, health_silence_wish *wish, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
-    CX_AUTO(cx_json_free) json_t *made = NULL;
+    CX_AUTO(cx_json_free) json_t *new_silence = NULL;
     CX_AUTO(cx_free) char *owner = health_person();
 
     wish->name = run->args[0];
     wish->owner = owner;
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !health_silence_make(wish, &made, err) ||
+        !health_silence_make(wish, &new_silence, err) ||
         (wish->until_over && !check_fires(config, wish, err)))
         return false;
     if (run->dry_run)
-        return emit(run, made, false, err);
-    return open_store(config, &store, err) && cx_health_store_put_silence(store, made, NULL, err) &&
-           emit(run, made, true, err);
+        return emit_silence(run, new_silence, false, err);
+    return open_store(config, &store, err) &&
+           cx_health_store_put_silence(store, new_silence, NULL, err) &&
+           emit_silence(run, new_silence, true, err);
 }
 
 static bool silence(cx_run *run, const void *parsed, cx_err *err)
@@ -225,7 +226,7 @@ static bool is_owner(const char *self, const char *owner)
 
 /* The version with the later time counts. So the time must grow, even if the clock of the host
  * that made the silence was ahead. */
-static json_int_t after(const json_t *silence, int64_t wall_ms)
+static json_int_t next_change_ms(const json_t *silence, int64_t wall_ms)
 {
     json_int_t updated_ms = json_integer_value(json_object_get(silence, "updated_ms"));
 
@@ -254,7 +255,7 @@ bool health_silence_ended(cx_health_store *store, const char *id, const char *ow
             return cx_hint(err, "--force ends it all the same");
         }
         json_object_set_new(found, "ends_at", cx_json_time(wall_ms));
-        json_object_set_new(found, "updated_ms", json_integer(after(found, wall_ms)));
+        json_object_set_new(found, "updated_ms", json_integer(next_change_ms(found, wall_ms)));
     }
     *silence = CX_TAKE(found);
     return true;
@@ -275,8 +276,9 @@ static bool unsilence(cx_run *run, const void *parsed, cx_err *err)
         !health_silence_ended(store, run->args[0], owner, &ended, &over, err))
         return false;
     if (over || run->dry_run)
-        return emit(run, ended, false, err);
-    return cx_health_store_put_silence(store, ended, NULL, err) && emit(run, ended, true, err);
+        return emit_silence(run, ended, false, err);
+    return cx_health_store_put_silence(store, ended, NULL, err) &&
+           emit_silence(run, ended, true, err);
 }
 
 const cx_command health_unsilence = {

@@ -89,7 +89,7 @@ static json_t *plain(const json_t *value)
 }
 
 /* Copies the named fields of an object; the list of keys ends with NULL. New reference. */
-static json_t *pick(const json_t *object, const char *const *keys)
+static json_t *copy_fields(const json_t *object, const char *const *keys)
 {
     json_t *picked = json_object();
 
@@ -112,11 +112,11 @@ static json_t *shown_of_node(const json_t *node)
         {"certificate", {"not_after", NULL}},
         {"backup", {"last_success_at", NULL}},
     };
-    json_t *shown = pick(node, own);
+    json_t *shown = copy_fields(node, own);
 
     for (size_t i = 0; i < CX_COUNT(parts); i++)
         json_object_set_new(shown, parts[i].name,
-                            pick(json_object_get(node, parts[i].name), parts[i].keys));
+                            copy_fields(json_object_get(node, parts[i].name), parts[i].keys));
     return shown;
 }
 
@@ -184,7 +184,7 @@ static double weight_of(const json_t *agent)
 }
 
 /* Inserts into a list of at most HEALTH_BOARD_AGENTS_MAX that is sorted by weight. */
-static void insert(const json_t **best, size_t *count, const json_t *agent)
+static void insert_by_weight(const json_t **best, size_t *count, const json_t *agent)
 {
     size_t at = *count;
 
@@ -210,15 +210,15 @@ void health_board_see_agents(health_board *board, const char *node_id, const jso
     if (entry == NULL || !json_is_array(list))
         return;
     json_array_foreach ((json_t *)list, at, agent)
-        insert(best, &count, agent);
+        insert_by_weight(best, &count, agent);
     cx_json_free(&entry->agents);
     entry->agents = json_array();
     entry->agent_count = json_array_size(list);
     for (size_t i = 0; i < count; i++) {
-        json_t *shown = pick(best[i], keys);
+        json_t *shown = copy_fields(best[i], keys);
 
         json_object_set_new(shown, "latency_ms",
-                            pick(json_object_get(best[i], "latency_ms"), latency_keys));
+                            copy_fields(json_object_get(best[i], "latency_ms"), latency_keys));
         json_array_append_new(entry->agents, shown);
     }
 }
@@ -277,9 +277,9 @@ static json_t *unknown_agents(const health_board *board, const struct entry *ent
 
         if (runs_elsewhere(board, agent))
             continue;
-        shown = pick(agent, lasting_keys);
-        json_object_update_new(shown, pick(NULL, gone));
-        json_object_set_new(shown, "latency_ms", pick(NULL, latency));
+        shown = copy_fields(agent, lasting_keys);
+        json_object_update_new(shown, copy_fields(NULL, gone));
+        json_object_set_new(shown, "latency_ms", copy_fields(NULL, latency));
         json_object_set_new(shown, "state", json_string("unknown"));
         json_array_append_new(list, shown);
     }
@@ -296,7 +296,7 @@ json_t *health_board_to_json(const health_board *board)
         json_t *agent;
 
         json_array_foreach (board->entries[i]->agents, at, agent)
-            json_array_append_new(list, pick(agent, lasting_keys));
+            json_array_append_new(list, copy_fields(agent, lasting_keys));
         json_object_set_new(nodes, board->entries[i]->node_id, list);
     }
     return nodes;

@@ -35,20 +35,20 @@ static void on_gone(void *arg)
     client->events->count--;
 }
 
-static void drop(struct client *client)
+static void drop_client(struct client *client)
 {
     cx_exchange_end(client->exchange);
     on_gone(client);
 }
 
-static void say(struct client *client, cx_bytes event, int64_t now_ms)
+static void send_event(struct client *client, cx_bytes event, int64_t now_ms)
 {
     client->behind = cx_exchange_pending_bytes(client->exchange) > 0;
     if (!client->behind) {
         cx_exchange_chunk(client->exchange, event);
         client->sent_ms = now_ms;
     } else if (now_ms - client->sent_ms > STALE_MS) {
-        drop(client);
+        drop_client(client);
     }
 }
 
@@ -62,7 +62,7 @@ static void make_event(watch_events *events, cx_buffer *event)
     cx_buffer_add_text(event, "\n\n");
 }
 
-static void arm(watch_events *events, int64_t after_ms)
+static void arm_timer(watch_events *events, int64_t after_ms)
 {
     events->due_ms = cx_now_ms() + after_ms;
     cx_timer_set(events->timer, after_ms);
@@ -83,10 +83,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         struct client *client = &events->clients[i];
 
         if (client->exchange != NULL)
-            say(client, cx_buffer_bytes(&event), cx_now_ms());
+            send_event(client, cx_buffer_bytes(&event), cx_now_ms());
         behind |= client->exchange != NULL && client->behind;
     }
-    arm(events, behind ? QUIET_MS / 10 : QUIET_MS);
+    arm_timer(events, behind ? QUIET_MS / 10 : QUIET_MS);
 }
 
 void watch_events_changed(watch_events *events)
@@ -94,7 +94,7 @@ void watch_events_changed(watch_events *events)
     if (events->count == 0)
         return;
     if (!evtimer_pending(events->timer, NULL) || events->due_ms > cx_now_ms() + SOON_MS)
-        arm(events, SOON_MS);
+        arm_timer(events, SOON_MS);
 }
 
 void watch_events_answer(watch_events *events, cx_exchange *exchange)
@@ -118,11 +118,11 @@ void watch_events_answer(watch_events *events, cx_exchange *exchange)
     make_event(events, &event);
     cx_exchange_chunk(exchange, cx_buffer_bytes(&event));
     if (!cx_exchange_wants_body(exchange)) {
-        drop(client);
+        drop_client(client);
         return;
     }
     if (!evtimer_pending(events->timer, NULL))
-        arm(events, QUIET_MS);
+        arm_timer(events, QUIET_MS);
 }
 
 watch_events *watch_events_open(struct event_base *loop, json_t *(*state)(void *arg), void *arg)

@@ -59,7 +59,7 @@ static const struct route {
     {"POST", "/api/v1/unsilence", false, watch_page_unsilence},
 };
 
-static bool answer(watch_page *page, cx_exchange *exchange, cx_err *err)
+static bool answer_request(watch_page *page, cx_exchange *exchange, cx_err *err)
 {
     const char *path = cx_exchange_path(exchange);
     const char *method = cx_exchange_method(exchange);
@@ -85,7 +85,7 @@ static void on_request(cx_exchange *exchange, void *arg)
     cx_err err;
 
     watch_access_protect(exchange);
-    if (!answer(arg, exchange, &err))
+    if (!answer_request(arg, exchange, &err))
         cx_exchange_answer_error(exchange, &err);
 }
 
@@ -96,7 +96,7 @@ static json_t *state_of(void *arg)
     return watch_page_state(arg);
 }
 
-static bool serve(watch_page *page, cx_err *err)
+static bool start_server(watch_page *page, cx_err *err)
 {
     return cx_httpd_open(page->options.loop,
                          &(cx_httpd_options){.address = page->options.address,
@@ -116,7 +116,7 @@ bool watch_page_open(const watch_page_options *options, watch_page **owner, cx_e
     page->events = watch_events_open(options->loop, state_of, page);
     if (!watch_access_open(page, err))
         return false;
-    if (serve(page, err)) {
+    if (start_server(page, err)) {
         watch_access_announce(page);
         return true;
     }

@@ -62,9 +62,9 @@ static void ask_done(void *data)
 }
 
 /* Takes `asked` over. person: who asks; "" when only the address is known. */
-static void begin(watch_page *page, cx_exchange *exchange,
-                  bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
-                  json_t *asked, const char *person)
+static void begin_job(watch_page *page, cx_exchange *exchange,
+                      bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
+                      json_t *asked, const char *person)
 {
     struct ask_job *job = cx_alloc(1, sizeof *job);
     const char *peer = cx_exchange_peer_address(exchange);
@@ -98,12 +98,12 @@ static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *er
 
 void watch_page_history(watch_page *page, cx_exchange *exchange)
 {
-    begin(page, exchange, history_work, NULL, "");
+    begin_job(page, exchange, history_work, NULL, "");
 }
 
 /* ---- silences */
 
-static bool put(struct ask_job *job, cx_health_store *store, json_t *silence, cx_err *err)
+static bool save_silence(struct ask_job *job, cx_health_store *store, json_t *silence, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *owned = silence;
 
@@ -127,7 +127,7 @@ static bool silence_work(struct ask_job *job, cx_health_store *store, cx_err *er
                             err) &&
            cx_json_get_bool(job->asked, "silence", "until_over", &wish.until_over, err) &&
            (wish.for_ms *= 1000, health_silence_make(&wish, &silence, err)) &&
-           put(job, store, silence, err);
+           save_silence(job, store, silence, err);
 }
 
 static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *err)
@@ -145,15 +145,15 @@ static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *
                               &found, &over, err))
         return false;
     if (!over)
-        return put(job, store, found, err);
+        return save_silence(job, store, found, err);
     job->answer = found;
     json_object_set_new(job->answer, "changed", json_false());
     return true;
 }
 
-static void change(watch_page *page, cx_exchange *exchange,
-                   bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
-                   const char *const *keys)
+static void handle_change(watch_page *page, cx_exchange *exchange,
+                          bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
+                          const char *const *keys)
 {
     CX_AUTO(cx_json_free) json_t *asked = NULL;
     char person[HEALTH_GUARD_NAME_SIZE];
@@ -162,7 +162,7 @@ static void change(watch_page *page, cx_exchange *exchange,
     if (watch_access_change(page, exchange, person, &err) &&
         cx_json_parse(cx_exchange_body(exchange), BODY_MAX, "the request", &asked, &err) &&
         cx_json_only_keys(asked, "the request", keys, &err))
-        begin(page, exchange, work, CX_TAKE(asked), person);
+        begin_job(page, exchange, work, CX_TAKE(asked), person);
     else
         cx_exchange_answer_error(exchange, &err);
 }
@@ -172,12 +172,12 @@ void watch_page_silence(watch_page *page, cx_exchange *exchange)
     static const char *const keys[] = {"name",        "subject",    "reason",
                                        "for_seconds", "until_over", NULL};
 
-    change(page, exchange, silence_work, keys);
+    handle_change(page, exchange, silence_work, keys);
 }
 
 void watch_page_unsilence(watch_page *page, cx_exchange *exchange)
 {
     static const char *const keys[] = {"id", "force", NULL};
 
-    change(page, exchange, unsilence_work, keys);
+    handle_change(page, exchange, unsilence_work, keys);
 }

@@ -47,10 +47,10 @@ static bool place_at(const char *data_dir, watch_place *place)
 
 bool watch_place_check(const watch_place *place, cx_err *err)
 {
-    watch_place now;
+    watch_place current;
 
-    return (place_at(place->data_dir, &now) && now.device == place->device &&
-            now.inode == place->inode) ||
+    return (place_at(place->data_dir, &current) && current.device == place->device &&
+            current.inode == place->inode) ||
            cx_fail(err, CX_IO, "%s was replaced or removed since the start", place->data_dir);
 }
 

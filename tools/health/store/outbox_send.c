@@ -68,7 +68,7 @@ static bool keep_expired(cx_health_parcel *parcel, int64_t wall_ms)
 
 /* The group was sent, or given up. When it can't be taken out of the outbox, that is remembered, so that it
  * is not sent again. */
-static void settle(struct send_job *job, cx_health_store *store)
+static void record_outcome(struct send_job *job, cx_health_store *store)
 {
     job->next_at_ms = cx_wall_ms();
     if (job->from_memory)
@@ -93,7 +93,7 @@ static void settle_failure(struct send_job *job, cx_health_store *store)
         failures = job->parcel.failures + 1;
     job->gave_up = keep_expired(&job->parcel, wall_ms);
     if (job->gave_up) {
-        settle(job, store);
+        record_outcome(job, store);
         return;
     }
     job->late = failures > job->retries && (!job->outcome.passing || away_ms >= AWAY_MS);
@@ -154,7 +154,7 @@ static void take_from_memory(struct send_job *job)
 }
 
 /* Notices in the outbox are older than those in memory, and go first. */
-static bool take(struct send_job *job, cx_health_store **store, cx_err *err)
+static bool take_notice(struct send_job *job, cx_health_store **store, cx_err *err)
 {
     bool taken = take_from_outbox(job, store, err);
     bool nothing = !taken || (job->parcel.notices == NULL && job->parcel.next_ms == 0);
@@ -171,14 +171,14 @@ static void send_work(void *data)
     struct send_job *job = data;
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
 
-    job->failed = !take(job, &store, &job->err);
+    job->failed = !take_notice(job, &store, &job->err);
     job->next_at_ms = job->parcel.next_ms;
     if (job->failed || job->parcel.notices == NULL)
         return;
     job->sent = cx_action_send(job->name, job->definition, job->parcel.notices, job->log,
                                &job->outcome, &job->err);
     if (job->sent)
-        settle(job, store);
+        record_outcome(job, store);
     else
         settle_failure(job, store);
 }

@@ -51,7 +51,7 @@ static bool has_name(const json_t *names, const char *name)
     return false;
 }
 
-static void put(watch_outbox *outbox, const char *action, const json_t *notice)
+static void queue_notice(watch_outbox *outbox, const char *action, const json_t *notice)
 {
     const json_t *definition = json_object_get(actions_of(outbox), action);
     bool resolved = strcmp(cx_json_text_or_empty(notice, "status"), "resolved") == 0;
@@ -90,7 +90,7 @@ static void put_and_remember(watch_outbox *outbox, json_t *entry, const char *ac
 
     if (!has_name(told, action))
         json_array_append_new(told, cx_json_text(action));
-    put(outbox, action, notice);
+    queue_notice(outbox, action, notice);
 }
 
 static const char *find_stand_in(const watch_outbox *outbox, const json_t *notice,
@@ -177,7 +177,7 @@ static void end_stand_in(watch_outbox *outbox, const json_t *notice)
     json_t *name;
 
     json_array_foreach ((json_t *)told, at, name)
-        put(outbox, json_string_value(name), notice);
+        queue_notice(outbox, json_string_value(name), notice);
     json_object_del(outbox->stand_ins, key);
 }
 
@@ -195,7 +195,7 @@ static void distribute_delivery(watch_outbox *outbox, const json_t *notice)
     }
 }
 
-static void distribute(watch_outbox *outbox, const json_t *notice)
+static void distribute_notice(watch_outbox *outbox, const json_t *notice)
 {
     const cx_alert_rule *rule =
         cx_alert_rule_find(&outbox->policies->rules, cx_json_text_or_empty(notice, "name"));
@@ -205,7 +205,7 @@ static void distribute(watch_outbox *outbox, const json_t *notice)
 
     if (rule == NULL || strcmp(rule->condition.name, cx_check_name(CX_CHECK_DELIVERY)) != 0)
         json_array_foreach (json_object_get(notice, "actions"), at, name)
-            put(outbox, json_string_value(name), notice);
+            queue_notice(outbox, json_string_value(name), notice);
     else if (!resolved)
         distribute_delivery(outbox, notice);
     if (resolved)
@@ -220,5 +220,5 @@ void watch_distribute(watch_outbox *outbox, const json_t *notices)
     json_t *notice;
 
     json_array_foreach ((json_t *)notices, at, notice)
-        distribute(outbox, notice);
+        distribute_notice(outbox, notice);
 }

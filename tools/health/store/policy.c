@@ -51,7 +51,7 @@ static bool read_policy(const char *name, const char *file, const char *folder, 
     return false;
 }
 
-static bool understand(watch_policies *policies, cx_err *err)
+static bool parse_policies(watch_policies *policies, cx_err *err)
 {
     if (!cx_health_policy_read(policies->health, policies->alerts, &policies->policy, err) ||
         !cx_alert_rules_read(policies->alerts, &policies->rules, err))
@@ -71,7 +71,7 @@ bool watch_policies_load(const watch_policy_files *files, watch_policies *polici
     find_files(files, &health, &alerts);
     good = read_policy("health", health, files->folder, &policies->health, bad, err);
     good = read_policy("alerts", alerts, files->folder, &policies->alerts, bad, err) && good;
-    if (good && understand(policies, err))
+    if (good && parse_policies(policies, err))
         return true;
     watch_policies_free(policies);
     return false;
@@ -102,7 +102,7 @@ bool watch_policies_load_around(const watch_policy_files *files, const json_t *l
     if (!read_policy("alerts", alerts, files->folder, &policies->alerts, bad, &ignored) &&
         !fall_back("alerts", last, &policies->alerts, err))
         return false;
-    return understand(policies, err);
+    return parse_policies(policies, err);
 }
 
 json_t *watch_policies_actions(const watch_policies *policies)

@@ -34,7 +34,7 @@ static void read_work(void *data)
             !cx_health_store_silences(store, true, cx_wall_ms(), &job->documents, &job->err);
 }
 
-static void take(watch_silences *silences, json_t *documents)
+static void take_silences(watch_silences *silences, json_t *documents)
 {
     size_t at;
     json_t *document;
@@ -64,7 +64,7 @@ static void read_done(void *data)
     if (job->failed) {
         cx_log_error(silences->options.log, CX_ERROR, "silences_failed", &job->err);
     } else if (!silences->were_read || !json_equal(job->documents, silences->documents)) {
-        take(silences, job->documents);
+        take_silences(silences, job->documents);
         silences->were_read = true;
         is_news = true;
     }

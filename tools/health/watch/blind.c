@@ -85,7 +85,7 @@ static void tell_alone(watch_blind *blind)
     blind->options.decided(true, blind->options.arg);
 }
 
-static void judge(watch_blind *blind)
+static void judge_blindness(watch_blind *blind)
 {
     int64_t now_ms = cx_now_ms();
 
@@ -101,10 +101,10 @@ static void judge(watch_blind *blind)
     }
 }
 
-static void answered(watch_blind *blind)
+static void count_answer(watch_blind *blind)
 {
     if (--blind->asked == 0 && !blind->asking)
-        judge(blind);
+        judge_blindness(blind);
 }
 
 struct question {
@@ -124,10 +124,10 @@ static void on_answer(json_t **answer, const cx_err *error, void *arg)
     cx_free(&question->node_id);
     cx_free(&question);
     if (error == NULL || error->code != CX_INTERRUPTED) /* else: the watcher ends */
-        answered(blind);
+        count_answer(blind);
 }
 
-static void put(watch_blind *blind, const cx_api_node *node, bool is_watcher)
+static void ask_node(watch_blind *blind, const cx_api_node *node, bool is_watcher)
 {
     struct question *question = cx_alloc(1, sizeof *question);
 
@@ -149,12 +149,12 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     blind->others_tell = false;
     blind->asking = true; /* an answer may come at once */
     for (size_t i = 0; i < blind->watchers.count; i++)
-        put(blind, &blind->watchers.items[i], true);
+        ask_node(blind, &blind->watchers.items[i], true);
     for (size_t i = 0; i < blind->nodes.count; i++)
-        put(blind, &blind->nodes.items[i], false);
+        ask_node(blind, &blind->nodes.items[i], false);
     blind->asking = false;
     if (blind->asked == 0)
-        judge(blind);
+        judge_blindness(blind);
 }
 
 /* ---- beginning and end */

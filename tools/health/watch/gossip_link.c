@@ -31,7 +31,7 @@ struct connect_job {
     cx_control *control;
 };
 
-static bool introduce(cx_control *control, const char *address, cx_err *err)
+static bool announce_address(cx_control *control, const char *address, cx_err *err)
 {
     CX_AUTO(cx_json_free)
     json_t *tag = json_pack("{s:s, s:{s:s?}, s:b}", "command", "tags_set", "tags", "watch", address,
@@ -53,7 +53,7 @@ static void connect_work(void *data)
     cx_err err = {0};
 
     if (cx_control_open(job->socket_path, ASK_MS, &job->control, &err) &&
-        !introduce(job->control, job->address, &err))
+        !announce_address(job->control, job->address, &err))
         cx_control_close(&job->control);
 }
 

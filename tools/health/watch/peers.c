@@ -85,7 +85,7 @@ static void drop_superseded(watch_peers *peers)
     peers->options.drop(keys, peers->options.arg);
 }
 
-static void hear(watch_peers *peers, const json_t *document)
+static void take_news(watch_peers *peers, const json_t *document)
 {
     const json_t *silences = json_object_get(document, "silences");
     bool news = false;
@@ -115,7 +115,7 @@ static json_t *all_that_we_know(const watch_peers *peers)
                      watch_peers_is_blind(peers));
 }
 
-static bool serve(watch_peers *peers, cx_exchange *exchange, json_t **answer, cx_err *err)
+static bool serve_request(watch_peers *peers, cx_exchange *exchange, json_t **answer, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *document = NULL;
     cx_identity who;
@@ -134,7 +134,7 @@ static bool serve(watch_peers *peers, cx_exchange *exchange, json_t **answer, cx
     }
     if (!cx_json_parse(cx_exchange_body(exchange), BODY_MAX, "notices", &document, err))
         return false;
-    hear(peers, document);
+    take_news(peers, document);
     *answer = json_pack("{s:b}", "ok", 1);
     return true;
 }
@@ -144,7 +144,7 @@ static void on_request(cx_exchange *exchange, void *arg)
     CX_AUTO(cx_json_free) json_t *answer = NULL;
     cx_err err = {0};
 
-    if (serve(arg, exchange, &answer, &err))
+    if (serve_request(arg, exchange, &answer, &err))
         cx_exchange_answer_json(exchange, 200, answer);
     else
         cx_exchange_answer_error(exchange, &err);
@@ -180,7 +180,7 @@ static void on_first_answer(json_t **answer, const cx_err *error, void *arg)
     watch_peers *peers = arg;
 
     if (*answer != NULL)
-        hear(peers, *answer);
+        take_news(peers, *answer);
     else if (error->code == CX_INTERRUPTED)
         return;
     else
@@ -248,7 +248,7 @@ static void ask_who_tells(const cx_api_node *node, bool is_watcher, cx_api_done 
 
 static void on_heard(const json_t *answer, void *arg)
 {
-    hear(arg, answer);
+    take_news(arg, answer);
 }
 
 static void on_decided(bool tells_by_itself, void *arg)
@@ -271,7 +271,7 @@ static void on_told(json_t **answer, const cx_err *error, void *arg)
         cx_log_error(peers->options.log, CX_WARN, "peer_silent", error);
 }
 
-static void post(watch_peers *peers, const cx_api_node *node, const json_t *document)
+static void post_document(watch_peers *peers, const cx_api_node *node, const json_t *document)
 {
     cx_api_call_on(peers->api, peers->http, node, "POST", notices_path, document, CALL_MS, on_told,
                    peers);
@@ -294,7 +294,7 @@ static void tell_heirs(watch_peers *peers, const char *subject, const json_t *do
     for (size_t told = 0; told < HEIRS_MAX && left > 0; told++) {
         size_t next = cx_rendezvous(subject, names, left);
 
-        post(peers, nodes[next], document);
+        post_document(peers, nodes[next], document);
         left--;
         names[next] = names[left];
         nodes[next] = nodes[left];
@@ -332,7 +332,7 @@ void watch_peers_tell_silences(watch_peers *peers)
     for (size_t i = 0; i < peers->options.members->watcher_nodes.count; i++)
         if (strcmp(peers->options.members->watcher_nodes.items[i].node_id,
                    peers->options.alerts->self) != 0)
-            post(peers, &peers->options.members->watcher_nodes.items[i], document);
+            post_document(peers, &peers->options.members->watcher_nodes.items[i], document);
 }
 
 /* ---- opening */

@@ -8,7 +8,7 @@
 /* The silence of a quiet node is renewed long before it ends. */
 static const int64_t ahead_ms = INT64_C(86400) * 1000;
 
-const char *health_quiet_word(const json_t *member)
+static const char *quiet_state(const json_t *member)
 {
     static const char *const words[] = {"draining", "drained", "maintenance"};
     const char *said = cx_json_text_or_empty(json_object_get(member, "tags"), "state");
@@ -19,9 +19,9 @@ const char *health_quiet_word(const json_t *member)
     return NULL;
 }
 
-bool health_quiet_of(const json_t *member, int64_t wall_ms, cx_silence *silence)
+static bool make_silence(const json_t *member, int64_t wall_ms, cx_silence *silence)
 {
-    const char *word = health_quiet_word(member);
+    const char *word = quiet_state(member);
     const char *node_id = cx_json_text_or_empty(member, "node_id");
     int64_t until_ms = wall_ms + ahead_ms, since_ms;
     cx_err ignored;
@@ -48,7 +48,7 @@ json_t *health_quiet_list(const json_t *members, int64_t wall_ms)
     json_array_foreach ((json_t *)members, at, member) {
         cx_silence silence;
 
-        if (health_quiet_of(member, wall_ms, &silence))
+        if (make_silence(member, wall_ms, &silence))
             json_array_append_new(list,
                                   json_pack("{s:s, s:s, s:o, s:o, s:o}", "id", silence.id, "name",
                                             silence.name, "subject", cx_json_text(silence.subject),

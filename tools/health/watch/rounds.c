@@ -270,7 +270,7 @@ static void job_free(struct round_job *job)
 
 /* ---- in the loop */
 
-static void take(struct round *round, watch_found *found)
+static void take_results(struct round *round, watch_found *found)
 {
     found->for_nodes = round->group == WATCH_NODES;
     found->for_split =
@@ -284,7 +284,7 @@ static void take(struct round *round, watch_found *found)
         json_array_extend(round->checks, found->nodes[i].checks);
 }
 
-static void start(struct round *round);
+static void start_round(struct round *round);
 
 static void round_done(void *data)
 {
@@ -299,15 +299,15 @@ static void round_done(void *data)
     if (job->failed)
         cx_log_error(rounds->options.log, CX_ERROR, "round_failed", &job->err);
     else
-        take(round, &job->found);
+        take_results(round, &job->found);
     job_free(job);
     if (round->again)
-        start(round);
+        start_round(round);
     rounds->busy--;
     rounds->options.ended(rounds->options.arg);
 }
 
-static void start(struct round *round)
+static void start_round(struct round *round)
 {
     watch_rounds *rounds = round->rounds;
     const cx_api_nodes *members = &rounds->options.members->nodes;
@@ -337,7 +337,7 @@ void watch_rounds_ask_now(watch_rounds *rounds)
 {
     for (size_t i = 0; i < rounds->count; i++)
         if (rounds->items[i].group != WATCH_AGENTS)
-            start(&rounds->items[i]);
+            start_round(&rounds->items[i]);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -352,7 +352,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         cx_log_write(round->rounds->options.log, CX_WARN, "round_late", "{s:s, s:I}", "group",
                      groups[round->group].name, "interval_ms", (json_int_t)round->interval_ms);
     else
-        start(round);
+        start_round(round);
 }
 
 /* ---- the owner's side */
@@ -378,7 +378,7 @@ void watch_rounds_set_policies(watch_rounds *rounds, watch_policies *policies)
 
         round->timer = evtimer_new(rounds->options.loop, on_timer, round);
         cx_timer_set(round->timer, round->interval_ms);
-        start(round);
+        start_round(round);
     }
 }
 

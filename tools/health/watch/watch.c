@@ -278,7 +278,7 @@ static bool read_state(watch_self *watch, cx_health_store *store, cx_err *err)
     return settle_notices(watch->alerts, store, err);
 }
 
-static bool restore(cx_health_store *store, void *arg, cx_err *err)
+static bool restore_state(cx_health_store *store, void *arg, cx_err *err)
 {
     forget_state(arg);
     if (read_state(arg, store, err))
@@ -297,7 +297,7 @@ static bool open_folder(watch_self *watch, cx_err *err)
                                                    .data_dir = watch->config->data_dir,
                                                    .run_dir = watch->config->run_dir,
                                                    .must_write = watch->options->once,
-                                                   .restore = restore,
+                                                   .restore = restore_state,
                                                    .sent = sent_of,
                                                    .rescued = on_rescued,
                                                    .looked = on_folder_looked,
@@ -464,7 +464,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
 
 /* First the servers are closed, then running work is finished. Notices that were sent meanwhile
  * are still saved. */
-static void finish(watch_self *watch)
+static void finish_watch(watch_self *watch)
 {
     watch->stopping = true;
     if (watch->page != NULL)
@@ -486,7 +486,7 @@ void watch_close(watch_self **owner)
 
     if (watch == NULL)
         return;
-    finish(watch);
+    finish_watch(watch);
     watch_page_close(&watch->page);
     watch_heartbeat_close(&watch->heartbeat);
     watch_peers_close(&watch->peers);

@@ -48,4 +48,4 @@ typedef enum node_placement_step {
     NODE_PLACE_RELEASE, /* give the lease back, or stop asking */
 } node_placement_step;
 
-node_placement_step node_placement_next(const node_facts *now);
+node_placement_step node_placement_next(const node_facts *facts);

@@ -505,21 +505,22 @@ static void on_answer(cx_http_answer *answer, void *arg)
     end_call(ended, good ? answers : NULL);
 }
 
-static void post_news(call *made, const char *api)
+static void post_news(call *news_call, const char *api)
 {
     static const char *const headers[] = {"Content-Type: application/json", NULL};
-    node_starts *starts = made->starts;
-    CX_AUTO(cx_json_free) json_t *json = node_start_news_to_json(&made->news);
+    node_starts *starts = news_call->starts;
+    CX_AUTO(cx_json_free) json_t *json = node_start_news_to_json(&news_call->news);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
 
-    cx_peer_ask(starts->http, &(cx_peer){starts->options.tls, made->node_id, api, "/api/v1/starts"},
+    cx_peer_ask(starts->http,
+                &(cx_peer){starts->options.tls, news_call->node_id, api, "/api/v1/starts"},
                 &(cx_http_request){.method = "POST",
                                    .headers = headers,
                                    .body = cx_bytes_of(text),
                                    .answer_max = ANSWER_MAX,
                                    .timeout_ms = CALL_MS,
                                    .connect_timeout_ms = CONNECT_MS},
-                on_answer, made);
+                on_answer, news_call);
 }
 
 /* Unless a request to it is under way, or what there is to tell may wait. */

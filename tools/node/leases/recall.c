@@ -120,11 +120,11 @@ static void save_done(node_job *base)
     cx_free(&job);
 }
 
-static void save_members(node_recall *recall, member_job made)
+static void save_members(node_recall *recall, member_job initial)
 {
     member_job *job = cx_alloc(1, sizeof *job);
 
-    *job = made;
+    *job = initial;
     job->job = (node_job){
         .work = save_work, .done = save_done, .database = NODE_LEASES_DB, .durable = true};
     node_storage_add(recall->options.storage, &job->job);

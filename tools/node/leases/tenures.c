@@ -202,7 +202,7 @@ static void ask_others(node_tenures *tenures, tenure **begun, size_t count)
 
     for (size_t i = 1; i < tenures->granter_count; i++) {
         granter *to = tenures->granters[i];
-        bundle *made;
+        bundle *batch;
 
         /* Apart from the claims: a node of an earlier version refuses the whole request. */
         if (now_ms - to->recalled_ms >= RECALL_MS &&
@@ -211,13 +211,13 @@ static void ask_others(node_tenures *tenures, tenure **begun, size_t count)
         if (count == 0 && to->pending == NULL &&
             (!tenures->watch || now_ms - to->asked_ms < HEARTBEAT_MS))
             continue;
-        made = tenures_bundle_for(tenures, to);
-        made->rounds = cx_alloc(count + 1, sizeof *made->rounds);
+        batch = tenures_bundle_for(tenures, to);
+        batch->rounds = cx_alloc(count + 1, sizeof *batch->rounds);
         for (size_t j = 0; j < count; j++) {
-            made->rounds[j] = begun[j]->round;
-            node_claims_add(&made->claims, begun[j]->agent, begun[j]->round_fence);
+            batch->rounds[j] = begun[j]->round;
+            node_claims_add(&batch->claims, begun[j]->agent, begun[j]->round_fence);
         }
-        tenures_post(made);
+        tenures_post(batch);
     }
 }
 

@@ -171,13 +171,13 @@ static void on_answer(cx_http_answer *answer, void *arg)
 
 static bundle *new_bundle(node_tenures *tenures, granter *to)
 {
-    bundle *made = cx_alloc(1, sizeof *made);
+    bundle *batch = cx_alloc(1, sizeof *batch);
 
-    made->tenures = tenures;
-    made->to = to;
-    made->claims.ttl_ms = NODE_TENURE_TTL_MS;
+    batch->tenures = tenures;
+    batch->to = to;
+    batch->claims.ttl_ms = NODE_TENURE_TTL_MS;
     to->holds++;
-    return made;
+    return batch;
 }
 
 bundle *tenures_bundle_for(node_tenures *tenures, granter *to)
@@ -196,35 +196,35 @@ void tenures_forget_granter(granter *gone)
 }
 
 /* Takes the bundle. */
-void tenures_post(bundle *made)
+void tenures_post(bundle *batch)
 {
     static const char *const headers[] = {"Content-Type: application/json", NULL};
-    node_tenures *tenures = made->tenures;
-    CX_AUTO(cx_json_free) json_t *json = node_claims_to_json(&made->claims);
+    node_tenures *tenures = batch->tenures;
+    CX_AUTO(cx_json_free) json_t *json = node_claims_to_json(&batch->claims);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
 
-    made->to->asked_ms = made->posted_ms = cx_now_ms();
+    batch->to->asked_ms = batch->posted_ms = cx_now_ms();
     tenures->calls++;
     cx_peer_ask(
         tenures->http,
-        &(cx_peer){tenures->options.tls, made->to->node_id, made->to->api, "/api/v1/leases"},
+        &(cx_peer){tenures->options.tls, batch->to->node_id, batch->to->api, "/api/v1/leases"},
         &(cx_http_request){.method = "POST",
                            .headers = headers,
                            .body = cx_bytes_of(text),
                            .answer_max = ANSWER_MAX,
                            .timeout_ms = CALL_MS,
                            .connect_timeout_ms = CONNECT_MS},
-        on_answer, made);
+        on_answer, batch);
 }
 
 void tenures_ask_memory(node_tenures *tenures, granter *to)
 {
-    bundle *made = new_bundle(tenures, to);
+    bundle *batch = new_bundle(tenures, to);
 
     to->recalled_ms = cx_now_ms();
-    made->claims.memory =
+    batch->claims.memory =
         node_recall_question(node_leases_recall(tenures->options.leases), to->node_id);
-    tenures_post(made);
+    tenures_post(batch);
 }
 
 static void ignore_result(const node_lease_result *result, const cx_err *err, void *arg)

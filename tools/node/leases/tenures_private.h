@@ -68,7 +68,7 @@ granter *tenures_add_granter(node_tenures *tenures, const char *node_id);
 void tenures_forget_granter(granter *gone); /* it is no member any more */
 /* A request to be filled, with what is to be given back already in it. */
 bundle *tenures_bundle_for(node_tenures *tenures, granter *to);
-void tenures_post(bundle *made); /* takes the bundle */
+void tenures_post(bundle *batch); /* takes the bundle */
 /* Tells it of this node's memory, and asks for its own (recall.h). */
 void tenures_ask_memory(node_tenures *tenures, granter *to);
 /* Gives back what one granter has granted: this node's own one at once, others in the next turn. */

@@ -17,81 +17,81 @@ typedef struct claiming {
 } claiming;
 
 typedef struct claiming_one {
-    claiming *whole;
+    claiming *batch;
     size_t at; /* of the claims; else a release */
     bool is_claim;
 } claiming_one;
 
-static void end_if_all(claiming *whole)
+static void answer_if_complete(claiming *batch)
 {
-    node_call *call = whole->call;
+    node_call *call = batch->call;
     json_t *votes;
 
-    if (--whole->outstanding > 0)
+    if (--batch->outstanding > 0)
         return;
-    if (whole->err.code != CX_OK) {
-        node_answer_error(call, &whole->err);
+    if (batch->err.code != CX_OK) {
+        node_answer_error(call, &batch->err);
     } else {
         votes = json_array();
-        for (size_t i = 0; i < whole->asked.claim_count; i++)
-            json_array_append(votes, whole->votes[i]);
+        for (size_t i = 0; i < batch->asked.claim_count; i++)
+            json_array_append(votes, batch->votes[i]);
         node_answer(call, 200,
                     json_pack("{s:s, s:I, s:o, s:O*}", "node_id", call->node->config->node_id,
                               "expected", (json_int_t)node_leases_expected(call->node->leases),
-                              "claims", votes, "memory", whole->memory));
+                              "claims", votes, "memory", batch->memory));
     }
-    for (size_t i = 0; i < whole->asked.claim_count; i++)
-        cx_json_free(&whole->votes[i]);
-    cx_free(&whole->votes);
-    cx_json_free(&whole->memory);
-    node_claims_free(&whole->asked);
-    cx_free(&whole);
+    for (size_t i = 0; i < batch->asked.claim_count; i++)
+        cx_json_free(&batch->votes[i]);
+    cx_free(&batch->votes);
+    cx_json_free(&batch->memory);
+    node_claims_free(&batch->asked);
+    cx_free(&batch);
 }
 
 static void on_input(const node_lease_result *result, const cx_err *err, void *arg)
 {
     claiming_one *one = arg;
-    claiming *whole = one->whole;
+    claiming *batch = one->batch;
 
-    if (err != NULL && whole->err.code == CX_OK)
-        whole->err = *err;
+    if (err != NULL && batch->err.code == CX_OK)
+        batch->err = *err;
     if (err == NULL && one->is_claim) {
         cx_lease_vote vote = node_leases_vote(result);
 
-        whole->votes[one->at] = node_vote_to_json(whole->asked.claims[one->at].agent, &vote);
+        batch->votes[one->at] = node_vote_to_json(batch->asked.claims[one->at].agent, &vote);
     }
     cx_free(&one);
-    end_if_all(whole);
+    answer_if_complete(batch);
 }
 
-static void apply_claim(claiming *whole, bool is_claim, size_t at)
+static void apply_claim(claiming *batch, bool is_claim, size_t at)
 {
-    const node_claim *asked = is_claim ? &whole->asked.claims[at] : &whole->asked.releases[at];
+    const node_claim *asked = is_claim ? &batch->asked.claims[at] : &batch->asked.releases[at];
     claiming_one *one = cx_alloc(1, sizeof *one);
 
-    *one = (claiming_one){.whole = whole, .at = at, .is_claim = is_claim};
+    *one = (claiming_one){.batch = batch, .at = at, .is_claim = is_claim};
     if (is_claim)
-        node_leases_claim_agent(whole->call->node->leases, asked->agent, whole->call->who_text,
-                                asked->fence, whole->asked.ttl_ms, on_input, one);
+        node_leases_claim_agent(batch->call->node->leases, asked->agent, batch->call->who_text,
+                                asked->fence, batch->asked.ttl_ms, on_input, one);
     else
-        node_leases_release_agent(whole->call->node->leases, asked->agent, whole->call->who_text,
+        node_leases_release_agent(batch->call->node->leases, asked->agent, batch->call->who_text,
                                   asked->fence, on_input, one);
 }
 
 static void on_memory(json_t *answer, const cx_err *err, void *arg)
 {
-    claiming *whole = arg;
+    claiming *batch = arg;
 
-    if (err != NULL && whole->err.code == CX_OK)
-        whole->err = *err;
-    whole->memory = answer;
-    end_if_all(whole);
+    if (err != NULL && batch->err.code == CX_OK)
+        batch->err = *err;
+    batch->memory = answer;
+    answer_if_complete(batch);
 }
 
 void node_post_claims(node_call *call)
 {
     CX_AUTO(cx_json_free) json_t *body = NULL;
-    claiming *whole;
+    claiming *batch;
     node_claims asked = {0};
     cx_err err;
 
@@ -107,20 +107,20 @@ void node_post_claims(node_call *call)
         node_answer_error(call, &err);
         return;
     }
-    whole = cx_alloc(1, sizeof *whole);
-    whole->call = call;
-    whole->asked = asked;
-    whole->votes = cx_alloc(asked.claim_count + 1, sizeof *whole->votes);
-    whole->outstanding = asked.claim_count + asked.release_count + 1;
+    batch = cx_alloc(1, sizeof *batch);
+    batch->call = call;
+    batch->asked = asked;
+    batch->votes = cx_alloc(asked.claim_count + 1, sizeof *batch->votes);
+    batch->outstanding = asked.claim_count + asked.release_count + 1;
     /* What is given back first: an agent may be asked for anew in the same request. */
     for (size_t i = 0; i < asked.release_count; i++)
-        apply_claim(whole, false, i);
+        apply_claim(batch, false, i);
     for (size_t i = 0; i < asked.claim_count; i++)
-        apply_claim(whole, true, i);
+        apply_claim(batch, true, i);
     if (asked.memory != NULL) {
-        whole->outstanding++;
+        batch->outstanding++;
         node_recall_answer(node_leases_recall(call->node->leases), call->who.name, asked.memory,
-                           on_memory, whole);
+                           on_memory, batch);
     }
-    end_if_all(whole);
+    answer_if_complete(batch);
 }

@@ -50,8 +50,8 @@ static json_t *read_order(const node_call *call)
     return json_incref(json_object_get(body, "order"));
 }
 
-/* of: the version that is suspended or resumed; 0: the order deploys or removes. */
-static void ask_for_order(node_call *call, int64_t of, bool suspended)
+/* spec_version: the version that is suspended or resumed; 0: the order deploys or removes. */
+static void ask_for_order(node_call *call, int64_t spec_version, bool suspended)
 {
     int64_t version = node_registry_next_version(call->node->registry, call->id);
     json_t *sign = json_pack("{s:I, s:b}", "version", (json_int_t)version, "suspended", suspended);
@@ -61,8 +61,8 @@ static void ask_for_order(node_call *call, int64_t of, bool suspended)
     cx_fail(&err, CX_PERMISSION, "%s: a change of an agent with placement any has to be signed",
             call->id);
     cx_hint(&err, "cx-agents of this version signs with the operator's certificate");
-    if (of != 0)
-        json_object_set_new(sign, "of", json_integer((json_int_t)of));
+    if (spec_version != 0)
+        json_object_set_new(sign, "of", json_integer((json_int_t)spec_version));
     document = cx_err_to_json(&err);
     json_object_set_new(document, "sign", sign);
     call->dry_run = true; /* the same request comes again, and that one is audited */
@@ -167,7 +167,8 @@ void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
     }
     if (!take_order(call, order, &placed))
         return;
-    if (placed.of != placed.version || placed.spec == NULL || !node_spec_equal(placed.spec, spec))
+    if (placed.spec_version != placed.version || placed.spec == NULL ||
+        !node_spec_equal(placed.spec, spec))
         refuse_order(call, &placed);
     else
         node_registry_place(registry, &placed, on_placed, call);
@@ -233,11 +234,11 @@ static void on_host_asked(const json_t *agent, const cx_err *err, void *arg)
     int64_t in_flight = json_integer_value(json_object_get(agent, "in_flight"));
 
     if (err != NULL && err->code != CX_NOT_FOUND) {
-        cx_err told = *err;
+        cx_err wrapped = *err;
 
-        cx_wrap(&told, "%s: can't find out whether messages are queued for it", call->id);
-        cx_hint(&told, "try again, or remove it with force");
-        node_answer_error(call, &told);
+        cx_wrap(&wrapped, "%s: can't find out whether messages are queued for it", call->id);
+        cx_hint(&wrapped, "try again, or remove it with force");
+        node_answer_error(call, &wrapped);
     } else if (queued + in_flight > 0) {
         refuse_busy(call, cx_json_text_or_empty(agent, "node_id"), queued, in_flight);
     } else {
@@ -306,12 +307,12 @@ void node_suspend_placed(node_call *call, bool suspended)
         return;
     }
     if (order == NULL) {
-        ask_for_order(call, known->of, suspended);
+        ask_for_order(call, known->spec_version, suspended);
         return;
     }
     if (!take_order(call, order, &placed))
         return;
-    if (placed.of == placed.version || placed.suspended != suspended) {
+    if (placed.spec_version == placed.version || placed.suspended != suspended) {
         refuse_order(call, &placed);
         return;
     }

@@ -21,41 +21,41 @@ enum {
 
 /* A part of the items that goes the same way. */
 typedef struct group {
-    sending *whole;
+    sending *batch;
     char *node; /* NULL: the own queue */
     size_t *places;
     size_t count;
     cx_buffer body;
 } group;
 
-static void route_items(sending *whole);
+static void route_items(sending *batch);
 
 /* ---- groups */
 
 /* One part of the work is over; with the last one, what is still open is routed anew. */
-static void end_part(sending *whole)
+static void end_part(sending *batch)
 {
     bool again = false;
 
-    if (--whole->outstanding > 0)
+    if (--batch->outstanding > 0)
         return;
-    for (size_t i = 0; i < whole->count; i++)
-        again |= whole->items[i].open;
+    for (size_t i = 0; i < batch->count; i++)
+        again |= batch->items[i].open;
     if (again)
-        route_items(whole);
+        route_items(batch);
     else
-        send_give_answer(whole);
+        send_give_answer(batch);
 }
 
 static void end_group(group *ended)
 {
-    sending *whole = ended->whole;
+    sending *batch = ended->batch;
 
     cx_free(&ended->node);
     cx_free(&ended->places);
     cx_buffer_free(&ended->body);
     cx_free(&ended);
-    end_part(whole);
+    end_part(batch);
 }
 
 static void on_accepted(node_acceptance *results, size_t count, void *arg)
@@ -63,22 +63,22 @@ static void on_accepted(node_acceptance *results, size_t count, void *arg)
     group *ended = arg;
 
     for (size_t i = 0; i < count; i++)
-        send_take_acceptance(ended->whole, &ended->whole->items[ended->places[i]], &results[i]);
+        send_take_acceptance(ended->batch, &ended->batch->items[ended->places[i]], &results[i]);
     end_group(ended);
 }
 
 /* What the peer answered to one message of the group, or that no answer came. */
 static void take_answer(const group *sent, size_t at, const cx_http_answer *answer, cx_bytes line)
 {
-    send_item *item = &sent->whole->items[sent->places[at]];
+    send_item *item = &sent->batch->items[sent->places[at]];
     cx_err err;
 
     if (answer->status != 0) {
-        send_take_line(sent->whole, item, sent->node, line);
+        send_take_line(sent->batch, item, sent->node, line);
         return;
     }
     if (answer->sent)
-        send_set_may_have(sent->whole, item, sent->node);
+        send_set_may_have(sent->batch, item, sent->node);
     cx_fail(&err, CX_UNAVAILABLE, "%s: %s", sent->node, answer->error.message);
     cx_hint(&err, "%s", answer->error.hint);
     send_fail(item, &err);
@@ -88,7 +88,7 @@ static void on_forwarded(cx_http_answer *answer, void *arg)
 {
     group *ended = arg;
     cx_bytes rest = cx_buffer_bytes(&answer->body);
-    bool by_lines = answer->status == 200 && ended->whole->bulk;
+    bool by_lines = answer->status == 200 && ended->batch->bulk;
 
     for (size_t i = 0; i < ended->count; i++)
         take_answer(ended, i, answer, by_lines ? cx_lines_cut(&rest) : rest);
@@ -105,79 +105,79 @@ static void on_line_forwarded(const cx_http_answer *answer, cx_bytes line, void 
 
 static void start_local(group *started)
 {
-    sending *whole = started->whole;
+    sending *batch = started->batch;
     node_message *messages = cx_alloc(started->count, sizeof *messages);
 
     for (size_t i = 0; i < started->count; i++) {
-        node_message *message = &whole->items[started->places[i]].message;
+        node_message *message = &batch->items[started->places[i]].message;
 
         message->accepted_at_ms = cx_wall_ms();
-        message->placed = node_router_is_placed(whole->call->node->router, message->lane);
-        if (whole->call->is_peer) {
-            message->node = cx_strdup(whole->call->who.name);
-            message->left_ms = node_message_left_ms(message, whole->call->node->config->node_id);
+        message->placed = node_router_is_placed(batch->call->node->router, message->lane);
+        if (batch->call->is_peer) {
+            message->node = cx_strdup(batch->call->who.name);
+            message->left_ms = node_message_left_ms(message, batch->call->node->config->node_id);
         }
         messages[i] = *message;
         *message = (node_message){0};
     }
-    node_queue_accept(whole->call->node->queue, messages, started->count, on_accepted, started);
+    node_queue_accept(batch->call->node->queue, messages, started->count, on_accepted, started);
 }
 
 static void start_peer(group *started)
 {
-    sending *whole = started->whole;
-    node_self *node = whole->call->node;
+    sending *batch = started->batch;
+    node_self *node = batch->call->node;
     char query[64] = "";
 
     for (size_t i = 0; i < started->count; i++) {
-        const send_item *item = &whole->items[started->places[i]];
+        const send_item *item = &batch->items[started->places[i]];
 
         node_message_forward(&item->message, item->agent, node->config->node_id, cx_wall_ms(),
                              &started->body);
     }
     /* Alone goes a message whose answer may take long, or has the reply in it. */
-    if (!whole->bulk && whole->wait_ms == 0 && !whole->items[0].over) {
+    if (!batch->bulk && batch->wait_ms == 0 && !batch->items[0].over) {
         node_router_forward_line(node->router, started->node, cx_buffer_bytes(&started->body),
                                  on_line_forwarded, started);
         return;
     }
-    if (whole->wait_ms > 0)
-        snprintf(query, sizeof query, "?wait=%lldms", (long long)whole->wait_ms);
+    if (batch->wait_ms > 0)
+        snprintf(query, sizeof query, "?wait=%lldms", (long long)batch->wait_ms);
     node_router_forward(
         node->router,
         &(node_forward){.node = started->node,
-                        .content_type = whole->bulk ? "application/x-ndjson" : "application/json",
+                        .content_type = batch->bulk ? "application/x-ndjson" : "application/json",
                         .query = query,
                         .body = cx_buffer_bytes(&started->body),
-                        .timeout_ms = NODE_FORWARD_MS + whole->wait_ms},
+                        .timeout_ms = NODE_FORWARD_MS + batch->wait_ms},
         on_forwarded, started);
 }
 
-static group *group_of(sending *whole, group **groups, size_t *count, const char *node_id)
+static group *group_of(sending *batch, group **groups, size_t *count, const char *node_id)
 {
     for (size_t i = 0; i < *count; i++)
         if ((groups[i]->node == NULL) == (node_id == NULL) &&
             (node_id == NULL || strcmp(groups[i]->node, node_id) == 0))
             return groups[i];
     groups[*count] = cx_alloc(1, sizeof **groups);
-    groups[*count]->whole = whole;
+    groups[*count]->batch = batch;
     groups[*count]->node = cx_strdup(node_id);
-    groups[*count]->places = cx_alloc(whole->count, sizeof *groups[*count]->places);
+    groups[*count]->places = cx_alloc(batch->count, sizeof *groups[*count]->places);
     return groups[(*count)++];
 }
 
 /* ---- was it here before? */
 
 typedef struct looking {
-    sending *whole;
+    sending *batch;
     size_t at;
 } looking;
 
 static void on_looked(node_message *messages, size_t count, const cx_err *err, void *arg)
 {
     looking *find_message = arg;
-    sending *whole = find_message->whole;
-    send_item *item = &whole->items[find_message->at];
+    sending *batch = find_message->batch;
+    send_item *item = &batch->items[find_message->at];
 
     cx_free(&find_message);
     if (err != NULL) {
@@ -186,43 +186,43 @@ static void on_looked(node_message *messages, size_t count, const cx_err *err, v
         item->looked = true;
         item->known = count > 0;
         if (count > 0)
-            send_take_known(whole, item, &messages[0]);
-        if (item->moved_to != NULL && !whole->call->is_peer) { /* go after it */
+            send_take_known(batch, item, &messages[0]);
+        if (item->moved_to != NULL && !batch->call->is_peer) { /* go after it */
             item->err = (cx_err){0};
             cx_free(&item->moved_to);
             item->open = true;
         }
     }
-    end_part(whole);
+    end_part(batch);
 }
 
 /* An agent that never moves has its messages where it is; for the others, and for peers that want to
  * know what became of a message, it counts. */
-static bool needs_look(const sending *whole, const send_item *item, const node_target *target)
+static bool needs_look(const sending *batch, const send_item *item, const node_target *target)
 {
-    const node_self *node = whole->call->node;
+    const node_self *node = batch->call->node;
 
     if (item->looked || !item->given || target->kind == NODE_TARGET_LOCAL)
-        return item->given && !item->looked && whole->closed.code != CX_OK;
-    return whole->call->is_peer || target->kind == NODE_TARGET_BETWEEN ||
+        return item->given && !item->looked && batch->closed.code != CX_OK;
+    return batch->call->is_peer || target->kind == NODE_TARGET_BETWEEN ||
            node_capability_of(item->message.receiver) != NULL ||
            node_registry_placed(node->registry, item->message.receiver) != NULL;
 }
 
-static void find_message(sending *whole, size_t at)
+static void find_message(sending *batch, size_t at)
 {
     looking *started = cx_alloc(1, sizeof *started);
 
-    *started = (looking){whole, at};
-    node_queue_find(whole->call->node->queue, whole->items[at].id, on_looked, started);
+    *started = (looking){batch, at};
+    node_queue_find(batch->call->node->queue, batch->items[at].id, on_looked, started);
 }
 
 /* ---- routing */
 
 /* A peer forwarded it: it is for an agent of ours or for nobody, so nothing goes in circles. */
-static node_target find_target(const sending *whole, const send_item *item)
+static node_target find_target(const sending *batch, const send_item *item)
 {
-    const node_call *call = whole->call;
+    const node_call *call = batch->call;
     const node_message *message = &item->message;
     const node_router *router = call->node->router;
     const char *holder = call->is_peer ? NULL : node_router_may_have(router, item->id);
@@ -247,11 +247,11 @@ static node_target find_target(const sending *whole, const send_item *item)
     return target;
 }
 
-static void refuse_target(const sending *whole, send_item *item, const node_target *target)
+static void refuse_target(const sending *batch, send_item *item, const node_target *target)
 {
-    const node_self *node = whole->call->node;
+    const node_self *node = batch->call->node;
     const char *receiver = item->message.receiver;
-    const char *unasked = whole->call->is_peer ? NULL : node_router_unasked(node->router);
+    const char *unasked = batch->call->is_peer ? NULL : node_router_unasked(node->router);
     cx_err err;
 
     switch (target->kind) {
@@ -296,21 +296,21 @@ static void on_refreshed(void *arg)
     route_items(arg);
 }
 
-static bool needs_refresh(const sending *whole)
+static bool needs_refresh(const sending *batch)
 {
-    if (whole->refreshed || whole->call->is_peer)
+    if (batch->refreshed || batch->call->is_peer)
         return false;
-    for (size_t i = 0; i < whole->count; i++)
-        if (whole->items[i].open &&
-            (whole->items[i].moved ||
-             find_target(whole, &whole->items[i]).kind == NODE_TARGET_UNKNOWN))
+    for (size_t i = 0; i < batch->count; i++)
+        if (batch->items[i].open &&
+            (batch->items[i].moved ||
+             find_target(batch, &batch->items[i]).kind == NODE_TARGET_UNKNOWN))
             return true;
     return false;
 }
 
-static void start_groups(sending *whole, group **groups, size_t count)
+static void start_groups(sending *batch, group **groups, size_t count)
 {
-    whole->outstanding += count;
+    batch->outstanding += count;
     for (size_t i = 0; i < count; i++)
         if (groups[i]->node == NULL)
             start_local(groups[i]);
@@ -319,67 +319,67 @@ static void start_groups(sending *whole, group **groups, size_t count)
 }
 
 /* Starts looking for those that may have been here before; they are routed again after that. */
-static bool start_looks(sending *whole)
+static bool start_looks(sending *batch)
 {
     size_t count = 0;
 
-    whole->outstanding = 1;
-    for (size_t i = 0; i < whole->count; i++) {
+    batch->outstanding = 1;
+    for (size_t i = 0; i < batch->count; i++) {
         node_target target;
 
-        if (!whole->items[i].open)
+        if (!batch->items[i].open)
             continue;
-        target = find_target(whole, &whole->items[i]);
-        if (!needs_look(whole, &whole->items[i], &target))
+        target = find_target(batch, &batch->items[i]);
+        if (!needs_look(batch, &batch->items[i], &target))
             continue;
         count++;
-        whole->outstanding++;
-        find_message(whole, i);
+        batch->outstanding++;
+        find_message(batch, i);
     }
     if (count == 0)
-        whole->outstanding = 0;
+        batch->outstanding = 0;
     else
-        end_part(whole);
+        end_part(batch);
     return count > 0;
 }
 
 /* Chooses one item's way; false: it has none. */
-static bool choose_target(sending *whole, send_item *item, node_target *target)
+static bool choose_target(sending *batch, send_item *item, node_target *target)
 {
-    if (whole->closed.code != CX_OK) {
-        send_fail(item, &whole->closed);
+    if (batch->closed.code != CX_OK) {
+        send_fail(item, &batch->closed);
         return false;
     }
-    *target = find_target(whole, item);
+    *target = find_target(batch, item);
     item->moved = false;
     if (++item->turns > TURNS_MAX)
         target->kind = NODE_TARGET_BETWEEN;
     if (target->kind == NODE_TARGET_LOCAL || target->kind == NODE_TARGET_PEER)
         return true;
-    refuse_target(whole, item, target);
+    refuse_target(batch, item, target);
     return false;
 }
 
-static void route_items(sending *whole)
+static void route_items(sending *batch)
 {
-    CX_AUTO(cx_free) group **groups = cx_alloc(whole->count + 1, sizeof *groups);
+    CX_AUTO(cx_free) group **groups = cx_alloc(batch->count + 1, sizeof *groups);
     size_t group_count = 0;
 
-    if (needs_refresh(whole)) {
-        whole->refreshed = true;
-        node_router_refresh(whole->call->node->router, on_refreshed, whole);
+    if (needs_refresh(batch)) {
+        batch->refreshed = true;
+        node_router_refresh(batch->call->node->router, on_refreshed, batch);
         return;
     }
-    if (start_looks(whole))
+    if (start_looks(batch))
         return;
-    for (size_t i = 0; i < whole->count; i++) {
-        send_item *item = &whole->items[i];
+    for (size_t i = 0; i < batch->count; i++) {
+        send_item *item = &batch->items[i];
         node_target target;
         group *chosen;
 
-        if (!item->open || !choose_target(whole, item, &target))
+        if (!item->open || !choose_target(batch, item, &target))
             continue;
-        chosen = group_of(whole, groups, &group_count, target.node);
+        chosen = group_of(batch, groups, &group_count, target.node);
         chosen->places[chosen->count++] = i;
         cx_free(&item->agent);
         cx_free(&item->message.lane);
@@ -387,16 +387,16 @@ static void route_items(sending *whole)
         item->message.lane = cx_strdup(target.agent);
     }
     if (group_count == 0)
-        send_give_answer(whole);
+        send_give_answer(batch);
     else
-        start_groups(whole, groups, group_count);
+        start_groups(batch, groups, group_count);
 }
 
 /* ---- reading */
 
-static void read_item(const sending *whole, cx_bytes text, const char *where, send_item *item)
+static void read_item(const sending *batch, cx_bytes text, const char *where, send_item *item)
 {
-    const node_call *call = whole->call;
+    const node_call *call = batch->call;
     CX_AUTO(cx_json_free) json_t *json = NULL;
     char id[CX_ULID_SIZE];
 
@@ -431,34 +431,34 @@ static size_t count_lines(cx_bytes text)
     return count;
 }
 
-static bool read_lines(sending *whole, cx_err *err)
+static bool read_lines(sending *batch, cx_err *err)
 {
-    cx_bytes rest = cx_exchange_body(whole->call->exchange);
+    cx_bytes rest = cx_exchange_body(batch->call->exchange);
     char where[32];
 
-    whole->items = cx_alloc(count_lines(rest) + 1, sizeof *whole->items);
+    batch->items = cx_alloc(count_lines(rest) + 1, sizeof *batch->items);
     while (rest.size > 0) {
         cx_bytes line = cx_lines_cut(&rest);
 
         if (line.size == 0 || (line.size == 1 && line.data[0] == '\r'))
             continue;
-        if (whole->count == LINES_MAX)
+        if (batch->count == LINES_MAX)
             return cx_fail(err, CX_TOO_LARGE, "more than %d messages in one request", LINES_MAX);
-        snprintf(where, sizeof where, "line %zu", whole->count + 1);
-        read_item(whole, line, where, &whole->items[whole->count++]);
+        snprintf(where, sizeof where, "line %zu", batch->count + 1);
+        read_item(batch, line, where, &batch->items[batch->count++]);
     }
     return true;
 }
 
-static bool read_wait(sending *whole, cx_err *err)
+static bool read_wait(sending *batch, cx_err *err)
 {
-    const char *wait = cx_exchange_query(whole->call->exchange, "wait");
+    const char *wait = cx_exchange_query(batch->call->exchange, "wait");
 
-    if (wait == NULL || whole->bulk)
+    if (wait == NULL || batch->bulk)
         return true;
-    if (!cx_duration_parse(wait, &whole->wait_ms, err))
+    if (!cx_duration_parse(wait, &batch->wait_ms, err))
         return cx_wrap(err, "wait");
-    if (whole->wait_ms > WAIT_MAX_MS)
+    if (batch->wait_ms > WAIT_MAX_MS)
         return cx_fail(err, CX_INVALID, "wait: more than %d s", WAIT_MAX_MS / 1000);
     return true;
 }
@@ -474,28 +474,28 @@ static bool is_open(const node_self *node, cx_err *err)
 void node_post_messages(node_call *call)
 {
     const char *type = cx_exchange_header(call->exchange, "Content-Type");
-    sending *whole = cx_alloc(1, sizeof *whole);
+    sending *batch = cx_alloc(1, sizeof *batch);
     cx_err err;
 
-    whole->call = call;
-    whole->bulk = type != NULL && strncmp(type, "application/x-ndjson", 20) == 0;
+    batch->call = call;
+    batch->bulk = type != NULL && strncmp(type, "application/x-ndjson", 20) == 0;
     call->gone = send_on_client_gone;
-    call->gone_arg = whole;
-    if (!is_open(call->node, &whole->closed))
-        err = whole->closed;
+    call->gone_arg = batch;
+    if (!is_open(call->node, &batch->closed))
+        err = batch->closed;
     else
-        whole->closed = (cx_err){0};
+        batch->closed = (cx_err){0};
     /* A peer learns of each message whether it is here; that answer it can count on. */
-    if ((whole->closed.code != CX_OK && !call->is_peer) || !read_wait(whole, &err) ||
-        (whole->bulk && !read_lines(whole, &err))) {
+    if ((batch->closed.code != CX_OK && !call->is_peer) || !read_wait(batch, &err) ||
+        (batch->bulk && !read_lines(batch, &err))) {
         node_answer_error(call, &err);
-        send_free(whole);
+        send_free(batch);
         return;
     }
-    if (!whole->bulk) {
-        whole->items = cx_alloc(1, sizeof *whole->items);
-        whole->count = 1;
-        read_item(whole, cx_exchange_body(call->exchange), "message", whole->items);
+    if (!batch->bulk) {
+        batch->items = cx_alloc(1, sizeof *batch->items);
+        batch->count = 1;
+        read_item(batch, cx_exchange_body(call->exchange), "message", batch->items);
     }
-    route_items(whole);
+    route_items(batch);
 }

@@ -33,16 +33,16 @@ typedef struct sending {
 
 /* ---- send_result.c */
 
-void send_free(sending *whole);
+void send_free(sending *batch);
 void send_fail(send_item *item, const cx_err *err);
 /* That node may have the message, or has it. See router.h, "not twice". */
-void send_set_may_have(const sending *whole, const send_item *item, const char *node);
+void send_set_may_have(const sending *batch, const send_item *item, const char *node);
 /* The queue of this node has it, now or since an earlier time. */
-void send_take_acceptance(const sending *whole, send_item *item, const node_acceptance *accepted);
+void send_take_acceptance(const sending *batch, send_item *item, const node_acceptance *accepted);
 /* A row of an earlier time, when the message is not accepted now. */
-void send_take_known(const sending *whole, send_item *item, const node_message *kept);
+void send_take_known(const sending *batch, send_item *item, const node_message *kept);
 /* What a peer answered for one message. */
-void send_take_line(const sending *whole, send_item *item, const char *node, cx_bytes line);
+void send_take_line(const sending *batch, send_item *item, const char *node, cx_bytes line);
 /* All have a result or an error: waits for the reply when that was asked for, and answers. */
-void send_give_answer(sending *whole);
+void send_give_answer(sending *batch);
 void send_on_client_gone(node_call *call);

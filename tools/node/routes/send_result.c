@@ -4,30 +4,30 @@
 #include "base/text.h"
 #include "send_private.h"
 
-void send_free(sending *whole)
+void send_free(sending *batch)
 {
-    for (size_t i = 0; i < whole->count; i++) {
-        node_message_free(&whole->items[i].message);
-        cx_free(&whole->items[i].id);
-        cx_free(&whole->items[i].agent);
-        cx_free(&whole->items[i].moved_to);
-        cx_json_free(&whole->items[i].result);
+    for (size_t i = 0; i < batch->count; i++) {
+        node_message_free(&batch->items[i].message);
+        cx_free(&batch->items[i].id);
+        cx_free(&batch->items[i].agent);
+        cx_free(&batch->items[i].moved_to);
+        cx_json_free(&batch->items[i].result);
     }
-    cx_free(&whole->items);
-    cx_free(&whole);
+    cx_free(&batch->items);
+    cx_free(&batch);
 }
 
 /* ---- the answer */
 
 /* The error of one message. A peer believes only "known": false, or "moved_to": anything else may be
  * said by a node that has the message. */
-static json_t *error_json(const sending *whole, const send_item *item)
+static json_t *error_json(const sending *batch, const send_item *item)
 {
     json_t *json = cx_err_to_json(&item->err);
 
-    if (whole->bulk && item->id != NULL)
+    if (batch->bulk && item->id != NULL)
         json_object_set_new(json, "message_id", json_string(item->id));
-    if (!whole->call->is_peer)
+    if (!batch->call->is_peer)
         return json;
     if (item->moved_to != NULL)
         json_object_set_new(json, "moved_to", json_string(item->moved_to));
@@ -36,34 +36,34 @@ static json_t *error_json(const sending *whole, const send_item *item)
     return json;
 }
 
-static void answer_bulk(sending *whole)
+static void answer_bulk(sending *batch)
 {
     CX_AUTO(cx_buffer_free) cx_buffer body = {0};
 
-    for (size_t i = 0; i < whole->count; i++) {
-        send_item *item = &whole->items[i];
+    for (size_t i = 0; i < batch->count; i++) {
+        send_item *item = &batch->items[i];
         CX_AUTO(cx_json_free)
-        json_t *line = item->result != NULL ? json_incref(item->result) : error_json(whole, item);
+        json_t *line = item->result != NULL ? json_incref(item->result) : error_json(batch, item);
         CX_AUTO(cx_free) char *text = cx_json_line(line);
 
         cx_buffer_add_text(&body, text);
         cx_buffer_add_text(&body, "\n");
     }
-    node_answer_bytes(whole->call, 200, "application/x-ndjson", cx_buffer_bytes(&body));
-    send_free(whole);
+    node_answer_bytes(batch->call, 200, "application/x-ndjson", cx_buffer_bytes(&body));
+    send_free(batch);
 }
 
-static void answer_single(sending *whole)
+static void answer_single(sending *batch)
 {
-    send_item *item = &whole->items[0];
+    send_item *item = &batch->items[0];
     const char *status = cx_json_text_or_empty(item->result, "status");
 
     if (item->result == NULL)
-        node_answer(whole->call, cx_code_to_http(item->err.code), error_json(whole, item));
+        node_answer(batch->call, cx_code_to_http(item->err.code), error_json(batch, item));
     else
-        node_answer(whole->call, strcmp(status, "accepted") == 0 ? 202 : 200,
+        node_answer(batch->call, strcmp(status, "accepted") == 0 ? 202 : 200,
                     CX_TAKE(item->result));
-    send_free(whole);
+    send_free(batch);
 }
 
 static json_t *accepted_json(const char *id, bool duplicate)
@@ -91,16 +91,16 @@ void send_fail(send_item *item, const cx_err *err)
     item->open = false;
 }
 
-void send_set_may_have(const sending *whole, const send_item *item, const char *node)
+void send_set_may_have(const sending *batch, const send_item *item, const char *node)
 {
-    node_router *router = whole->call->node->router;
+    node_router *router = batch->call->node->router;
     const char *agent = item->agent != NULL ? item->agent : item->message.receiver;
 
     if (agent == NULL || !node_router_is_placed(router, agent))
         node_router_set_may_have(router, item->id, node);
 }
 
-static void fail_moved(const sending *whole, send_item *item, const char *node)
+static void fail_moved(const sending *batch, send_item *item, const char *node)
 {
     cx_err err;
 
@@ -109,8 +109,8 @@ static void fail_moved(const sending *whole, send_item *item, const char *node)
     cx_free(&item->moved_to);
     item->moved_to = cx_strdup(node);
     item->known = true;
-    if (!whole->call->is_peer)
-        send_set_may_have(whole, item, node);
+    if (!batch->call->is_peer)
+        send_set_may_have(batch, item, node);
     send_fail(item, &err);
 }
 
@@ -119,17 +119,17 @@ static bool was_given_away(const node_message *kept)
     return kept->state == NODE_DONE && kept->node != NULL && node_outbox_owns(kept->lane);
 }
 
-void send_take_known(const sending *whole, send_item *item, const node_message *kept)
+void send_take_known(const sending *batch, send_item *item, const node_message *kept)
 {
     bool is_over = kept->state == NODE_DONE || kept->state == NODE_FAILED;
 
     item->open = false;
     item->known = true;
     if (was_given_away(kept)) {
-        fail_moved(whole, item, kept->node);
+        fail_moved(batch, item, kept->node);
         return;
     }
-    if (is_over && !whole->bulk) {
+    if (is_over && !batch->bulk) {
         item->result = finished_json(item->id, kept->state, kept->reply, kept->error,
                                      kept->done_at_ms - kept->accepted_at_ms, true);
         return;
@@ -140,12 +140,12 @@ void send_take_known(const sending *whole, send_item *item, const node_message *
     item->agent = cx_strdup(kept->lane); /* it will be finished here */
 }
 
-void send_take_acceptance(const sending *whole, send_item *item, const node_acceptance *accepted)
+void send_take_acceptance(const sending *batch, send_item *item, const node_acceptance *accepted)
 {
     if (accepted->err.code != CX_OK) {
         send_fail(item, &accepted->err);
     } else if (accepted->duplicate) {
-        send_take_known(whole, item, &accepted->message);
+        send_take_known(batch, item, &accepted->message);
     } else {
         item->open = false;
         item->result = accepted_json(item->id, false);
@@ -153,23 +153,23 @@ void send_take_acceptance(const sending *whole, send_item *item, const node_acce
 }
 
 /* A peer did not take it. */
-static void take_refusal(const sending *whole, send_item *item, const char *node,
+static void take_refusal(const sending *batch, send_item *item, const char *node,
                          const json_t *result)
 {
-    node_router *router = whole->call->node->router;
+    node_router *router = batch->call->node->router;
     const char *moved_to = cx_json_text_or_empty(result, "moved_to");
     cx_err err;
 
     cx_err_from_json(result, &err);
     node_err_of(node, &err);
     if (cx_check_id("node", moved_to, &(cx_err){0})) {
-        send_set_may_have(whole, item, moved_to);
+        send_set_may_have(batch, item, moved_to);
         item->moved = true; /* and on to that one */
         return;
     }
     if (json_is_false(json_object_get(result, "known")))
         node_router_set_may_have(router, item->id, NULL);
-    if (err.code == CX_NOT_FOUND && !whole->refreshed)
+    if (err.code == CX_NOT_FOUND && !batch->refreshed)
         item->moved = true; /* it lived there: ask everybody again */
     else
         send_fail(item, &err);
@@ -184,23 +184,23 @@ static bool says_finished(const json_t *result)
            strcmp(state, node_message_state_word(NODE_FAILED)) == 0;
 }
 
-void send_take_line(const sending *whole, send_item *item, const char *node, cx_bytes line)
+void send_take_line(const sending *batch, send_item *item, const char *node, cx_bytes line)
 {
     CX_AUTO(cx_json_free) json_t *result = NULL;
     cx_err err;
 
     if (!cx_json_parse(line, NODE_REPLY_MAX * 2, node, &result, &err)) {
         /* Whatever it did, it is its message now. */
-        send_set_may_have(whole, item, node);
+        send_set_may_have(batch, item, node);
         send_fail(item, &err);
         return;
     }
     if (json_is_object(json_object_get(result, "error"))) {
-        take_refusal(whole, item, node, result);
+        take_refusal(batch, item, node, result);
         return;
     }
-    node_router_set_may_have(whole->call->node->router, item->id, NULL);
-    if (!whole->bulk && !item->over && says_finished(result)) {
+    node_router_set_may_have(batch->call->node->router, item->id, NULL);
+    if (!batch->bulk && !item->over && says_finished(result)) {
         item->over = true; /* a line says only that; asked alone, the peer answers with the reply */
         return;
     }
@@ -213,12 +213,12 @@ void send_take_line(const sending *whole, send_item *item, const char *node, cx_
 
 static void on_waited(const node_finished *finished, void *arg)
 {
-    sending *whole = arg;
-    send_item *item = &whole->items[0];
+    sending *batch = arg;
+    send_item *item = &batch->items[0];
     bool duplicate = json_is_true(json_object_get(item->result, "duplicate")) ||
                      (finished != NULL && finished->done_before);
 
-    whole->waiting = false;
+    batch->waiting = false;
     if (finished != NULL && finished->moved_to == NULL) {
         cx_json_free(&item->result);
         item->result = finished_json(finished->id, finished->state, finished->reply,
@@ -226,36 +226,36 @@ static void on_waited(const node_finished *finished, void *arg)
     } else if (finished != NULL && item->given) {
         /* Who gave no id can't ask again: "accepted" is what is left to say. */
         cx_json_free(&item->result);
-        fail_moved(whole, item, finished->moved_to);
+        fail_moved(batch, item, finished->moved_to);
     }
-    answer_single(whole);
+    answer_single(batch);
 }
 
 void send_on_client_gone(node_call *call)
 {
-    sending *whole = call->gone_arg;
+    sending *batch = call->gone_arg;
 
-    if (!whole->waiting)
+    if (!batch->waiting)
         return;
-    node_waiters_cancel(call->node->waiters, whole->items[0].id, whole);
-    answer_single(whole);
+    node_waiters_cancel(call->node->waiters, batch->items[0].id, batch);
+    answer_single(batch);
 }
 
-void send_give_answer(sending *whole)
+void send_give_answer(sending *batch)
 {
-    const send_item *item = whole->items;
+    const send_item *item = batch->items;
 
-    if (whole->bulk) {
-        answer_bulk(whole);
+    if (batch->bulk) {
+        answer_bulk(batch);
         return;
     }
     /* A peer that was asked to wait has waited; its answer is the result. */
-    if (whole->wait_ms == 0 || item->result == NULL || item->agent == NULL ||
-        whole->call->exchange == NULL ||
+    if (batch->wait_ms == 0 || item->result == NULL || item->agent == NULL ||
+        batch->call->exchange == NULL ||
         strcmp(cx_json_text_or_empty(item->result, "status"), "accepted") != 0) {
-        answer_single(whole);
+        answer_single(batch);
         return;
     }
-    whole->waiting = true;
-    node_waiters_add(whole->call->node->waiters, item->id, whole->wait_ms, on_waited, whole);
+    batch->waiting = true;
+    node_waiters_add(batch->call->node->waiters, item->id, batch->wait_ms, on_waited, batch);
 }

@@ -62,7 +62,7 @@ static bool take_deploy(const json_t *order, const node_orders_check *check, nod
         return cx_fail(err, CX_INVALID, "spec: placement is not any");
     placed->id = cx_strdup(read.agent);
     placed->by = cx_strdup(who->name);
-    placed->version = placed->of = placed->changed_ms = read.version;
+    placed->version = placed->spec_version = placed->changed_ms = read.version;
     placed->suspended = read.suspended;
     return true;
 }
@@ -86,12 +86,13 @@ static bool take_suspend(const json_t *order, const node_orders_check *check, no
     if (!read_words(order, suspend_keys, CX_ROLE_OPERATOR, check, &read, who, err) ||
         !cx_json_need_int(read.json, "order", "of", 1, NODE_PLACED_VERSION_MAX, &deployed, err))
         return false;
-    if (strcmp(read.agent, placed->id) != 0 || (placed->of != 0 && deployed != placed->of) ||
+    if (strcmp(read.agent, placed->id) != 0 ||
+        (placed->spec_version != 0 && deployed != placed->spec_version) ||
         read.version <= deployed || placed->spec == NULL)
         return cx_fail(err, CX_INVALID, "%s: an order about another version of it", placed->id);
     cx_free(&placed->by);
     placed->by = cx_strdup(who->name);
-    placed->of = deployed;
+    placed->spec_version = deployed;
     placed->version = placed->changed_ms = read.version;
     placed->suspended = read.suspended;
     return true;
@@ -167,7 +168,7 @@ const char *node_orders_verb(const node_placed *placed)
 {
     if (placed->spec == NULL)
         return "remove";
-    if (placed->version == placed->of)
+    if (placed->version == placed->spec_version)
         return "deploy";
     return placed->suspended ? "suspend" : "resume";
 }

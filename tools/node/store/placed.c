@@ -72,7 +72,7 @@ bool node_placed_parse(const json_t *json, const char *where, node_placed *place
         return cx_wrap(err, "%s", where);
     parsed.id = cx_strdup(id);
     parsed.by = cx_strdup(by);
-    parsed.of = parsed.version;
+    parsed.spec_version = parsed.version;
     *placed = parsed;
     parsed = (node_placed){0};
     return true;

@@ -55,8 +55,8 @@ typedef struct node_placed {
     char *by;        /* who signed this version; of an earlier release: the node that made it */
     node_spec *spec; /* NULL: removed */
     bool suspended;
-    int64_t changed_ms; /* wall */
-    int64_t of;         /* the version that brought the spec; 0: as its orders say */
+    int64_t changed_ms;   /* wall */
+    int64_t spec_version; /* the version that brought the spec; 0: as its orders say */
     /* {"deploy","suspend"}: the orders that made it, as JSON text; NULL: none, as in an earlier release. */
     char *orders;
     bool is_signed; /* by an administrator, its spec */

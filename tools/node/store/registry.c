@@ -259,7 +259,7 @@ static bool convert_spec(node_registry *registry, node_spec *spec, bool suspende
     CX_AUTO(node_placed_free)
     node_placed placed = {.id = cx_strdup(spec->id),
                           .version = 1,
-                          .of = 1,
+                          .spec_version = 1,
                           .by = cx_strdup(registry->options.node_id),
                           .spec = spec,
                           .suspended = suspended,
@@ -327,14 +327,14 @@ static bool read_placed(const node_registry *registry, cx_statement *row, int64_
                          .changed_ms = cx_column_int(row, 5)};
     cx_identity ignored;
 
-    plain.of = orders == NULL ? plain.version : 0;
+    plain.spec_version = orders == NULL ? plain.version : 0;
     if (!node_placed_check_version(plain.version, now_ms, err) ||
         (spec != NULL && !read_spec(spec, id, &plain.spec, err)))
         return false;
     if (orders != NULL)
         return node_orders_read(orders, &plain, &check, placed, &ignored, err) &&
                (strcmp(placed->id, id) == 0 ||
-                cx_fail(err, CX_CORRUPT, "its signed order does not match it"));
+                cx_fail(err, CX_CORRUPT, "its order is not its own"));
     *placed = plain;
     plain = (node_placed){0};
     return true;
@@ -345,10 +345,10 @@ static bool load_placed(node_registry *registry, cx_err *err)
     cx_db *db = node_storage_db(registry->options.storage, NODE_REGISTRY_DB);
     CX_AUTO(cx_statement_done) cx_statement *old = NULL;
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
-    const registry_job now = {.now_ms = cx_wall_ms()};
+    const registry_job clock_job = {.now_ms = cx_wall_ms()};
     bool row = false;
 
-    if (!cx_db_exec(db, order_table, err) || !bind_forget(db, &now, &old, err) ||
+    if (!cx_db_exec(db, order_table, err) || !bind_forget(db, &clock_job, &old, err) ||
         !cx_run_statement(old, err) ||
         !cx_db_exec(db, "DELETE FROM placed_order WHERE id NOT IN (SELECT id FROM placed)", err) ||
         !cx_db_prepare(db,
@@ -365,7 +365,7 @@ static bool load_placed(node_registry *registry, cx_err *err)
             return false;
         if (!row)
             return true;
-        if (read_placed(registry, rows, now.now_ms, &placed, &refused))
+        if (read_placed(registry, rows, clock_job.now_ms, &placed, &refused))
             keep_placed(registry, &placed);
         else
             refuse_row(registry, cx_column_text(rows, 0), &refused);

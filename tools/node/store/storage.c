@@ -507,23 +507,24 @@ bool node_storage_check(const char *data_dir, json_t **document, cx_err *err)
         CX_AUTO(cx_free) char *path = cx_path_join(data_dir, databases[i].file);
         CX_AUTO(cx_db_close) cx_db *db = NULL;
         cx_err problem = {0};
-        bool whole =
+        bool intact =
             cx_db_open(path, databases[i].migrations, databases[i].count, true, &db, &problem) &&
             check_whole(db, path, &problem);
 
-        if (!whole && problem.code != CX_CORRUPT && problem.code != CX_NOT_FOUND) {
+        if (!intact && problem.code != CX_CORRUPT && problem.code != CX_NOT_FOUND) {
             *err = problem; /* busy, no permission: that says nothing about the database */
             return false;
         }
-        if (whole && i == NODE_QUEUES_DB) {
+        if (intact && i == NODE_QUEUES_DB) {
             counts = json_object();
             if (!count_messages(db, counts, err))
                 return false;
         }
-        ok &= whole;
-        json_array_append_new(list, json_pack("{s:s, s:o, s:b, s:o}", "name", databases[i].file,
-                                              "path", cx_json_text(path), "whole", whole, "problem",
-                                              whole ? json_null() : cx_json_text(problem.message)));
+        ok &= intact;
+        json_array_append_new(list,
+                              json_pack("{s:s, s:o, s:b, s:o}", "name", databases[i].file, "path",
+                                        cx_json_text(path), "whole", intact, "problem",
+                                        intact ? json_null() : cx_json_text(problem.message)));
     }
     *document = json_pack("{s:b, s:O, s:o}", "ok", ok, "databases", list, "messages",
                           counts != NULL ? json_incref(counts) : json_null());
