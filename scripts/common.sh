@@ -64,18 +64,19 @@ ids_only() {
 
 # poll SECONDS COMMAND…: waits until COMMAND succeeds. False when it has not done so after SECONDS.
 poll() {
-    local deadline=$((SECONDS + $1))
+    local deadline=$((SECONDS + $1)) pause_ms=20
     shift
     until "$@" >/dev/null 2>&1; do
         ((SECONDS < deadline)) || return 1
-        sleep 0.05
+        sleep "${pause_ms}e-3"
+        ((pause_ms >= 200)) || pause_ms=$((pause_ms + 20))
     done
 }
 
 # ---- processes. Process ids are used again, so a process is identified by its id, its start time and the boot.
 
 boot_id() {
-    cat /proc/sys/kernel/random/boot_id
+    printf '%s\n' "$(</proc/sys/kernel/random/boot_id)"
 }
 
 # start_time PID: prints when the process has started, in clock ticks since boot. Fails when it does not run (any more).

@@ -9,7 +9,6 @@
 # the file COUNT. After a delay it prints all messages that were due in the meantime.
 stream() {
     local start_us=${EPOCHREALTIME/[.,]/} sent=0 due text
-    trap - DEBUG # bats looks at each command of a test, which takes fifty times as long as this loop
     until [[ -e $4 ]]; do
         due=$(((${EPOCHREALTIME/[.,]/} - start_us) * $2 / 1000000))
         text=""
@@ -18,7 +17,7 @@ stream() {
             text+="{\"message_id\":\"$1-$3-$sent\",\"receiver\":\"$1\",\"content\":$sent}"$'\n'
         done
         [[ -z $text ]] || printf '%s' "$text" || return 1
-        sleep 0.05
+        sleep 0.1
     done
     echo "$sent" >"$5"
 }

@@ -15,14 +15,15 @@
 
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
-lib=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
+lib=$(readlink -f "${BASH_SOURCE[0]}")
+lib=${lib%/*}
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
 for file in owner files journal remote lock cluster; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "$lib/$file.bash"
 done
-find_tools "$(dirname "$(dirname "$lib")")"
+find_tools "${lib%/*/*}"
 script=$(readlink -f "$0")
 script_arguments=("$@")
 

@@ -150,11 +150,11 @@ check_host_identity() {
 # choose_output_path NODE NAME: sets output_path, where the output of a command is saved: .out and .err are added to it.
 choose_output_path() {
     local folder=${run_dir:-$scratch}/output/$1
-    mkdir -p "$folder"
-    while [[ -e $folder/$(printf '%03d' "$remote_count")-$2.out ]]; do # a resumed run has files already
+    [[ -d $folder ]] || mkdir -p "$folder"
+    # A resumed run has files already.
+    while printf -v output_path '%s/%03d-%s' "$folder" "$remote_count" "$2" && [[ -e $output_path.out ]]; do
         remote_count=$((remote_count + 1))
     done
-    output_path=$folder/$(printf '%03d' "$remote_count")-$2
 }
 
 # explain_remote NODE FILE NAME: translates the exit status of ssh or timeout in $status into ours, and saves the reason of
