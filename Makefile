@@ -17,6 +17,8 @@ TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
 
+MAKEFLAGS += --no-builtin-rules
+
 CC       ?= gcc
 PREFIX   ?= /usr/local
 VARIANT  := $(if $(SANITIZE),-$(SANITIZE))$(if $(DEBUG),-debug)
@@ -103,7 +105,7 @@ FUZZ_SECONDS ?= 10
 FUZZ_CC      ?= clang
 # scripts/test, which runs each target for seconds only, has -O0: that is built in a quarter of the time.
 FUZZ_OPT     ?= -O1
-FUZZ_FLAGS    = -std=gnu11 $(FUZZ_OPT) -g -fno-omit-frame-pointer -Wall -Wextra $(INCLUDES) \
+FUZZ_FLAGS    = -std=gnu11 $(FUZZ_OPT) -gline-tables-only -fno-omit-frame-pointer -Wall -Wextra $(INCLUDES) \
                 -fsanitize=address,undefined -fno-sanitize-recover=all
 FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c))
 
@@ -111,9 +113,13 @@ FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c
 SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(SIMULATED:%=$(FUZZ)/%): FUZZ_OPT = -O1
 
+# What guides a fuzzer only slows a unit test down.
+COVERAGE := -fsanitize=fuzzer-no-link
+$(FUZZ)/test/unit/%.o: COVERAGE :=
+
 $(FUZZ)/%.o: %.c Makefile
 	@mkdir -p $(@D)
-	$(FUZZ_CC) $(CPPFLAGS) $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
+	$(FUZZ_CC) $(CPPFLAGS) $(FUZZ_FLAGS) $(COVERAGE) -c -o $@ $<
 
 $(FUZZ)/libcx.a: $(patsubst %.c,$(FUZZ)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 	@rm -f $@
@@ -160,7 +166,12 @@ style:
 	  clang-format --dry-run --Werror $$(git ls-files '*.c' '*.h'); \
 	else echo "style: the layout of C is not checked: that takes clang-format 14, of Debian 12"; fi
 	shfmt -i 4 -ci -d $$(scripts/shell-files)
-	shellcheck -x $$(scripts/shell-files)
+	@$(MAKE) -s $$(scripts/shell-files | sed 's,.*,$(BUILD)/checked/&.ok,')
+
+# shellcheck is slow. It reads a script again only after a change to it, or to a file that scripts source.
+$(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard scripts/*.sh scripts/lib/*.bash test/*/*.sh test/*/*.bash)
+	shellcheck -x $<
+	@mkdir -p $(@D) && touch $@
 
 lint:
 	cppcheck --quiet --error-exitcode=1 --std=c11 --inline-suppr -Ilib -Itools --library=test/cppcheck.cfg \

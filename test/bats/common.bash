@@ -6,14 +6,26 @@
 # shellcheck shell=bash
 
 bats_require_minimum_version 1.5.0
-bats_load_library bats-support
-bats_load_library bats-assert
+# Not by bats_load_library, which starts a program for each of these files, in each test.
+for library_file in /usr/lib/bats/bats-{support,assert}/src/*.bash; do
+    # shellcheck source=/dev/null
+    source "$library_file"
+done
+
+# Before each command, bats notes where the test is, so that it can name the line that fails. That takes far longer than most
+# commands. It is of no use in a subshell, whose notes are lost, and in bats' own files.
+if trap_function=$(declare -f bats_debug_trap); then
+    # shellcheck disable=SC2016 # expanded when it is called
+    eval 'bats_debug_trap() {
+        ((BASHPID == $$)) || { trap - DEBUG; return 0; }
+        [[ $1 != /usr/lib*/bats* ]] || return 0' "${trap_function#*\{}"
+fi
 
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
-CX_BUILD=$(cd "$CX_ROOT" && realpath -m "${CX_BUILD:-build}")
+[[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
 # Debian's programs come before others of the same name: a python3 of one's own starts up to ten times slower.
-# build/quick has a jq that starts in no time: see scripts/test.
-PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+# build/quick/lib has a jq that starts in no time: see scripts/test.
+PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick/lib:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # Nobody's own certificates and settings.
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME
@@ -23,7 +35,7 @@ export CX_CLUSTER_WATCH=no
 
 # debian_jq: for a file whose tests run what users copy, with the jq that users have.
 debian_jq() {
-    PATH=${PATH/"$CX_ROOT/build/quick:"/}
+    PATH=${PATH/"$CX_ROOT/build/quick/lib:"/}
 }
 
 # long_test: its first line, for a test that takes long and whose like is in others too: it runs with
@@ -34,12 +46,14 @@ long_test() {
 
 # ---- time
 
+export CX_TEST_PROCESSORS=${CX_TEST_PROCESSORS:-$(nproc)}
+
 # How many times longer a wait may take: a busy machine is slower, and only a test that fails waits.
 # $CX_TEST_PATIENCE says it for builds that are slower themselves.
 patience() {
     local load _
     read -r load _ </proc/loadavg
-    echo $((${CX_TEST_PATIENCE:-1} * (1 + ${load%.*} / $(nproc))))
+    echo $((${CX_TEST_PATIENCE:-1} * (1 + ${load%.*} / CX_TEST_PROCESSORS)))
 }
 
 # wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. What
@@ -50,10 +64,9 @@ wait_until() {
     deadline=$((SECONDS + $1 * $(patience)))
     shift
     # (jq -e calls no input a success: a command that failed before it must count.)
-    # Nor does bats need to look at each command of a question (DEBUG): that takes it 0.3 ms.
-    until output=$(trap - DEBUG && set -o pipefail && "$@" 2>&1); do
+    until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
-        sleep "0.$(printf '%02d' "$pause")"
+        sleep "${pause}e-2"
         pause=$((pause < 25 ? pause + 5 : 30))
     done
 }
@@ -64,7 +77,7 @@ wait_until() {
 # named for it: runs side by side never meet. The lock ends with the process.
 claim_network() {
     local folder=${TMPDIR:-/tmp}/cx-test-networks-$UID try number
-    mkdir -p "$folder"
+    [[ -d $folder ]] || mkdir -p "$folder"
     for ((try = 0; try < 65000; try++)); do
         number=$((256 + (BASHPID + try * 7919) % 65000)) # 127.1.0 and up: 127.0 is for people
         exec {CX_NETWORK_FD}>"$folder/$number"
@@ -83,7 +96,8 @@ claim_network
 next_number() {
     local file=${BATS_TEST_TMPDIR:-$BATS_FILE_TMPDIR}/.number-$1 number=0
     [[ ! -e $file ]] || number=$(<"$file")
-    echo $((number + 1)) | tee "$file"
+    echo $((number + 1)) >"$file"
+    echo $((number + 1))
 }
 
 # free_loopback: another address of this test's own: 127.A.B.1, 127.A.B.2, …
@@ -108,7 +122,7 @@ free_port() {
 start_daemon() {
     local name=$1 folder=$BATS_TEST_TMPDIR/.daemons
     shift
-    mkdir -p "$folder"
+    [[ -d $folder ]] || mkdir -p "$folder"
     # A daemon that kept bats' descriptors or the network's lock would keep the run waiting.
     (
         exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- {CX_NETWORK_FD}>&-

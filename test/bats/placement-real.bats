@@ -105,14 +105,21 @@ deploy_any() {
 
 # watch_processes: counts the copies all the time; more than one at a time is a line of two.log.
 watch_processes() {
-    start_daemon two bash -c '
-        while sleep 0.02; do
-            count=0
-            for pid in $(pgrep -f "python3 $CX_ROOT/share/agents/counter"); do
-                [[ $(readlink "/proc/$pid/cwd") == "$CX_CLUSTER_DIR"/* ]] && count=$((count + 1))
-            done
-            ((count < 2)) || echo "$count copies"
-        done'
+    start_daemon two python3 -c '
+import os, sys, time
+
+def is_copy(pid):
+    try:
+        return (os.readlink(f"/proc/{pid}/cwd").startswith(sys.argv[1])
+                and sys.argv[2] in open(f"/proc/{pid}/cmdline").read().replace("\0", " "))
+    except OSError:
+        return False
+
+while True:
+    count = sum(is_copy(pid) for pid in os.listdir("/proc") if pid.isdigit())
+    if count > 1:
+        print(count, "copies", flush=True)
+    time.sleep(0.02)' "$CX_CLUSTER_DIR/" "python3 $CX_ROOT/share/agents/counter"
 }
 
 @test "a node hangs, its host does not: its copy ends before another one starts, and gets nothing from it" {
