@@ -55,6 +55,11 @@ void cx_health_store_close(cx_health_store **owner)
     cx_free(owner);
 }
 
+cx_db *cx_health_store_db(cx_health_store *store)
+{
+    return store->db;
+}
+
 /* ---- state and history */
 
 static bool read_document(cx_statement *statement, int column, json_t **document, cx_err *err)

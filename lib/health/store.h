@@ -20,6 +20,8 @@ extern const int64_t
 CX_MUST_CHECK bool cx_health_store_open(const char *data_dir, bool read_only,
                                         cx_health_store **store, cx_err *err);
 void cx_health_store_close(cx_health_store **owner);
+/* Its connection, for tables of other modules. */
+cx_db *cx_health_store_db(cx_health_store *store);
 
 /* The state as it was saved, NULL before the first time. */
 CX_MUST_CHECK bool cx_health_store_load(cx_health_store *store, json_t **state, cx_err *err);

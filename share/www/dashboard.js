@@ -5,13 +5,9 @@
 const byId = (id) => document.getElementById(id);
 const QUIET_MS = 25000; // the watcher speaks every 10 s
 const RETRY_MS = 3000;
-const CHART_SECONDS = 3600;
-const BUCKET_SECONDS = 15;
-const SAMPLES_MAX = 800; // of a node
 let state = null;
 let offsetMs = 0; // the watcher's clock less ours
 let heardMs = 0;
-let samples = new Map(); // node id -> [[seconds, p50, p99, queued], ...]
 let historyOf = null; // what the history was fetched for
 
 // ---- helpers
@@ -79,6 +75,8 @@ function here(time) {
   if (isNaN(date) || date.getTimezoneOffset() === 0) return '';
   return ` (${String(date.getHours()).padStart(2, '0')}:${String(date.getMinutes()).padStart(2, '0')} here)`;
 }
+
+const bothClocks = (time) => `${clock(time)} UTC${here(time)}`;
 
 function latencyWords(ms) {
   if (ms === null) return '–';
@@ -211,18 +209,20 @@ function alertRows() {
 function hitWords(alert) {
   const node = listOf(state.nodes).find((each) => each.node_id === alert.subject);
   const services = Object.keys(state.services || {}).filter((name) => Object.hasOwn(state.services[name], alert.subject));
-  const agents = node ? numberOf(node.agent_count) || 0 : 0;
-  return [services.join(', '), agents && many(agents, 'agent')].filter((part) => part).join(' and ');
+  const agents = node ? numberOf(node.agent_count || (node.agents || {}).total) || 0 : 0; // the list comes later than the total
+  const names = listOf((node || {}).agent_list).slice(0, 5).map((agent) => textOf(agent.id));
+  const which = names.length ? ` (${names.join(', ')}${agents > names.length ? ', …' : ''})` : '';
+  return [services.join(', '), agents && `${many(agents, 'agent')}${which}`].filter((part) => part).join(' and ');
 }
 
 // Who has taken it, or who was told, when and how.
 function toldWords(alert) {
   const silence = listOf(state.silences).find((each) => each.id === alert.silence_id);
-  if (silence && silence.until_over) return `taken by ${textOf(silence.owner)} at ${clock(silence.starts_at)} UTC${here(silence.starts_at)}${silence.reason ? `: ${silence.reason}` : ''}`;
+  if (silence && silence.until_over) return `taken by ${textOf(silence.owner)} at ${bothClocks(silence.starts_at)}${silence.reason ? `: ${silence.reason}` : ''}`;
   if (alert.state !== 'firing' || alert.inhibited_by) return '';
   if (!alert.told) return 'nobody was told yet';
   const how = listOf(alert.actions).map(textOf).join(', ');
-  return `${alert.told.delivered ? 'sent' : 'not delivered yet'}: ${how}, at ${clock(alert.told.at)} UTC${here(alert.told.at)}`;
+  return `${alert.told.delivered ? 'sent' : 'not delivered yet'}: ${how}, at ${bothClocks(alert.told.at)}`;
 }
 
 function createAlert() {
@@ -310,7 +310,7 @@ function drawHistory(changes) {
     element.append(make('time'), make('span', 'word'), make('span', 'what'));
     return element;
   }, (element, { change }) => {
-    setText(element.children[0], clock(change.at));
+    setText(element.children[0], bothClocks(change.at));
     element.children[0].title = stamp(change.at);
     setTone(element.children[1], Object.hasOwn(words, change.state) ? words[change.state] : 'unknown');
     setText(element.children[1], textOf(change.state));
@@ -374,115 +374,8 @@ function drawTimes(body, rows, checkName, timeOf, wordsOf) {
     setText(element.children[0], row.id);
     setText(element.children[1], time ? wordsOf(Date.parse(time)) : 'none yet');
     setTone(element.children[1], tone === 'unknown' ? 'ok' : tone);
-    setText(element.children[2], time ? (checkName === 'cert_expiry' ? day(time) : stamp(time)) : '');
+    setText(element.children[2], time ? (checkName === 'cert_expiry' ? day(time) : stamp(time) + here(time)) : '');
   });
-}
-
-// ---- charts
-
-const SVG = 'http://www.w3.org/2000/svg';
-
-function svg(tag, attributes, text) {
-  const element = document.createElementNS(SVG, tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
-  if (text) element.textContent = text;
-  return element;
-}
-
-// 1, 2 or 5 times a power of ten.
-function niceAbove(value) {
-  const power = 10 ** Math.floor(Math.log10(Math.max(value, 1e-3)));
-  return power * [1, 2, 5, 10].find((step) => step * power >= value);
-}
-
-// [[seconds, value], ...] of the chosen nodes in buckets: the worst of latencies, the sum of queues.
-function series(column, add) {
-  const chosen = byId('chart-node').value;
-  const first = nowMs() / 1000 - CHART_SECONDS;
-  const buckets = new Map();
-  for (const [node, list] of samples) {
-    if (chosen !== '' && node !== chosen) continue;
-    const own = new Map();
-    for (const sample of list) {
-      if (sample[0] < first || numberOf(sample[column]) === null) continue;
-      const bucket = Math.floor(sample[0] / BUCKET_SECONDS);
-      own.set(bucket, Math.max(sample[column], own.get(bucket) ?? 0));
-    }
-    for (const [bucket, value] of own)
-      buckets.set(bucket, add ? value + (buckets.get(bucket) || 0) : Math.max(value, buckets.get(bucket) || 0));
-  }
-  return [...buckets].sort((a, b) => a[0] - b[0]).map(([bucket, value]) => [bucket * BUCKET_SECONDS, value]);
-}
-
-function pathOf(points, x, y) {
-  let path = '';
-  let last = -Infinity;
-  for (const [seconds, value] of points) { // a gap is nothing measured
-    path += `${seconds - last > 6 * BUCKET_SECONDS ? 'M' : 'L'}${x(seconds).toFixed(1)} ${y(value).toFixed(1)}`;
-    if (seconds - last > 6 * BUCKET_SECONDS) path += 'h1';
-    last = seconds;
-  }
-  return path;
-}
-
-function drawChart(element, lines, words) {
-  const width = element.clientWidth || 600;
-  const height = element.clientHeight || 120;
-  const left = 52;
-  const bottom = 18;
-  const end = nowMs() / 1000;
-  const all = lines.flatMap(([, points]) => points);
-  const first = all.length ? Math.min(...all.map((point) => point[0])) : end;
-  const range = [300, 900, 1800, CHART_SECONDS].find((seconds) => end - first <= seconds) || CHART_SECONDS;
-  const top = niceAbove(Math.max(1, ...all.map((point) => point[1])));
-  const x = (seconds) => left + (width - left - 4) * (1 - (end - seconds) / range);
-  const y = (value) => 6 + (height - bottom - 6) * (1 - value / top);
-  const parts = [];
-  for (const share of height > 120 ? [0, 0.5, 1] : [0, 1]) {
-    parts.push(svg('line', { x1: left, x2: width, y1: y(top * share), y2: y(top * share) }));
-    parts.push(svg('text', { x: left - 6, y: y(top * share) + 4, 'text-anchor': 'end' }, words(top * share)));
-  }
-  parts.push(svg('text', { x: left, y: height - 3 }, `${span(range * 1000)} ago`));
-  parts.push(svg('text', { x: width, y: height - 3, 'text-anchor': 'end' }, 'now'));
-  for (const [name, points] of lines) parts.push(svg('path', { class: name, d: pathOf(points, x, y) || 'M0 0' }));
-  element.setAttribute('viewBox', `0 0 ${width} ${height}`);
-  element.replaceChildren(...parts);
-}
-
-function drawCharts() {
-  const p50 = series(1, false);
-  const p99 = series(2, false);
-  const queued = series(3, true);
-  const last = (points) => (points.length ? points[points.length - 1][1] : null);
-  drawChart(byId('latency'), [['p50', p50], ['p99', p99]], (value) => (value === 0 ? '0' : latencyWords(value)));
-  drawChart(byId('queued'), [['sum', queued]], (value) => String(Math.round(value)));
-  setText(byId('latency-now'), p99.length ? `now p50 ${latencyWords(last(p50))}, p99 ${latencyWords(last(p99))}` : 'no message yet');
-  setText(byId('queued-now'), queued.length ? `now ${Math.round(last(queued))}` : '');
-}
-
-function noteSamples() {
-  for (const node of listOf(state.nodes)) {
-    const id = textOf(node.node_id);
-    const seconds = Math.floor(Date.parse(textOf(node.at)) / 1000);
-    const list = samples.get(id) || [];
-    if (isNaN(seconds) || (list.length && list[list.length - 1][0] + 4 > seconds)) continue;
-    const latency = node.latency_ms || {};
-    list.push([seconds, numberOf(latency.p50), numberOf(latency.p99), numberOf((node.messages || {}).queued)]);
-    samples.set(id, list.slice(-SAMPLES_MAX));
-  }
-}
-
-function drawChoice(rows) {
-  const select = byId('chart-node');
-  const ids = ['', ...rows.map((row) => row.id)];
-  if (select.options.length === ids.length && ids.every((id, index) => select.options[index].value === id)) return;
-  const chosen = select.value;
-  select.replaceChildren(...ids.map((id) => {
-    const option = make('option', '', id || 'all nodes');
-    option.value = id;
-    return option;
-  }));
-  select.value = ids.includes(chosen) ? chosen : '';
 }
 
 // ---- all of it
@@ -529,12 +422,6 @@ async function fetchJson(path) {
   return answer.json();
 }
 
-async function fetchSamples() {
-  const document = await fetchJson('api/v1/samples');
-  samples = new Map(Object.entries(document.samples).map(([node, list]) => [node, listOf(list)]));
-  if (state) drawCharts();
-}
-
 async function fetchHistory() {
   const wanted = JSON.stringify(listOf(state.alerts).map((alert) => [alert.key, alert.state, alert.fired_at, alert.resolved_at]));
   if (wanted === historyOf) return;
@@ -551,7 +438,7 @@ function drawLink() {
   const live = heardMs > 0 && silent < QUIET_MS;
   document.body.classList.toggle('stale', heardMs > 0 && !live);
   setTone(byId('link'), live ? 'ok' : heardMs > 0 ? 'critical' : 'unknown');
-  setText(byId('link-words'), live ? `live, ${clock(new Date(nowMs()).toISOString())} UTC` : heardMs > 0 ? `no news from the watcher for ${span(silent)}` : 'connecting');
+  setText(byId('link-words'), live ? `live, ${bothClocks(new Date(nowMs()).toISOString())}` : heardMs > 0 ? `no news from the watcher for ${span(silent)}` : 'connecting');
 }
 
 function hear(event) {
@@ -566,7 +453,7 @@ function hear(event) {
 
 function listen() {
   const source = new EventSource('api/v1/events');
-  source.addEventListener('open', () => fetchSamples().catch(() => {}));
+  source.addEventListener('open', () => Promise.allSettled([fetchSamples(), fetchMinutes()]));
   source.addEventListener('state', hear);
   source.addEventListener('error', () => {
     if (source.readyState === EventSource.CLOSED) setTimeout(listen, RETRY_MS); // refused: it would not try again
@@ -643,8 +530,7 @@ takeToken();
 window.addEventListener('hashchange', takeToken);
 byId('form').addEventListener('submit', submit);
 byId('cancel').addEventListener('click', () => byId('dialog').close());
-byId('chart-node').addEventListener('change', drawCharts);
-window.addEventListener('resize', () => state && drawCharts());
+startCharts();
 setInterval(() => {
   drawLink();
   if (state && heardMs > 0) render(); // ages go on

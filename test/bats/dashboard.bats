@@ -2,6 +2,7 @@
 # The dashboard of cx-health watch, as a browser shows it: a real cluster, a headless Chromium.
 
 load common
+load browser
 
 setup() {
     dir=$BATS_TEST_TMPDIR/cluster
@@ -28,31 +29,6 @@ END
 teardown() {
     end_daemons
     local-cluster down --dir "$dir" --purge >"$BATS_TEST_TMPDIR/down"
-}
-
-# open_page: a browser, which answers one line to each line that `browse` gives it.
-open_page() {
-    need chromium chromedriver
-    mkdir -p "$BATS_TEST_TMPDIR/browser"
-    mkfifo "$BATS_TEST_TMPDIR/orders" "$BATS_TEST_TMPDIR/answers"
-    start_daemon browser bash -c 'exec "$@" <"$0/orders" >"$0/answers"' "$BATS_TEST_TMPDIR" \
-        /usr/bin/python3 "$CX_ROOT/test/browser.py" "$(cx-health dashboard | jq -r .url)" "$BATS_TEST_TMPDIR/browser"
-    exec {orders}>"$BATS_TEST_TMPDIR/orders" {answers}<"$BATS_TEST_TMPDIR/answers"
-    read -t 60 -r -u "$answers" answer
-    [[ $answer == '{"ready": true}' ]]
-}
-
-# browse FILTER ARG…: what jq makes of that is the order; sets $answer, fails when it has an error.
-browse() {
-    jq -nc "$@" >&"$orders"
-    read -t 120 -r -u "$answers" answer || fail "the browser is gone: $(tail -n 5 "$BATS_TEST_TMPDIR/browser.log")" || return
-    [[ $(jq -r .error <<<"$answer") == null ]] || fail "$answer"
-}
-
-# shows SECONDS SELECTOR COUNT: so many elements within that time.
-shows() {
-    browse --argjson seconds "$(($1 * $(patience)))" --arg css "$2" --argjson count "$3" '{do: "wait", is: $count,
-        seconds: $seconds, script: ("return document.querySelectorAll(" + ($css | tojson) + ").length")}'
 }
 
 alert_is() {

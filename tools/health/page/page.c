@@ -55,6 +55,7 @@ static const struct route {
     {"GET", "/api/v1/events", false, answer_events},
     {"GET", "/api/v1/samples", false, answer_samples},
     {"GET", "/api/v1/history", false, watch_page_history},
+    {"GET", "/api/v1/figures", false, watch_page_figures},
     {"POST", "/api/v1/silence", false, watch_page_silence},
     {"POST", "/api/v1/unsilence", false, watch_page_unsilence},
 };

@@ -26,6 +26,7 @@ static const struct {
 } files[] = {
     {"/", "www/index.html", "text/html; charset=utf-8"},
     {"/dashboard.js", "www/dashboard.js", "text/javascript; charset=utf-8"},
+    {"/charts.js", "www/charts.js", "text/javascript; charset=utf-8"},
     {"/dashboard.css", "www/dashboard.css", "text/css; charset=utf-8"},
     {"/icon.svg", "www/icon.svg", "image/svg+xml"},
 };

@@ -1,10 +1,11 @@
-/* What the dashboard reads from the watcher's file and writes to it: GET /api/v1/history, POST
- * /api/v1/silence and /api/v1/unsilence. The folder's thread does the work; the client may have
+/* What the dashboard reads from the watcher's file and writes to it: GET /api/v1/history and
+ * /api/v1/figures, POST /api/v1/silence and /api/v1/unsilence. The folder's thread does the work; the client may have
  * disconnected before it is done. */
 #include <string.h>
 
 #include "base/time.h"
 #include "health/checks/silence.h"
+#include "health/store/figures.h"
 #include "page_private.h"
 
 enum {
@@ -99,6 +100,21 @@ static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *er
 void watch_page_history(watch_page *page, cx_exchange *exchange)
 {
     begin_job(page, exchange, history_work, NULL, "");
+}
+
+static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *err)
+{
+    json_t *rows = NULL;
+
+    if (!watch_figures_read(store, json_string_value(job->asked), cx_wall_ms(), &rows, err))
+        return false;
+    job->answer = json_pack("{s:o}", "figures", rows);
+    return true;
+}
+
+void watch_page_figures(watch_page *page, cx_exchange *exchange)
+{
+    begin_job(page, exchange, figures_work, cx_json_text(cx_exchange_query(exchange, "node")), "");
 }
 
 /* ---- silences */

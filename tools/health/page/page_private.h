@@ -6,7 +6,7 @@
 #include "http/server.h"
 #include "page.h"
 
-enum { WATCH_PAGE_FILES = 4 };
+enum { WATCH_PAGE_FILES = 5 };
 
 struct watch_page {
     watch_page_options options;
@@ -43,5 +43,6 @@ bool watch_access_answer(const watch_page *page, cx_exchange *exchange);
 /* ---- page_change.c: what the dashboard asks of the watcher's file */
 
 void watch_page_history(watch_page *page, cx_exchange *exchange);
+void watch_page_figures(watch_page *page, cx_exchange *exchange); /* ?node=ID; else of all nodes */
 void watch_page_silence(watch_page *page, cx_exchange *exchange);
 void watch_page_unsilence(watch_page *page, cx_exchange *exchange);

@@ -308,6 +308,7 @@ static bool open_folder(watch_self *watch, cx_err *err)
     json_array_extend(watch->quiet, json_object_get(watch->saved, "quiet"));
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
     health_board_from_json(watch->board, json_object_get(watch->saved, "agents"));
+    watch->figures = watch_figures_open(watch->folder, &watch->log);
     watch->silences = watch_silences_open(&(watch_silences_options){
         .log = &watch->log, .folder = watch->folder, .changed = on_silences, .arg = watch});
     return true;
@@ -476,6 +477,8 @@ static void finish_watch(watch_self *watch)
         watch_outbox_finish(watch->outbox);
     if (watch->rounds != NULL)
         watch_rounds_finish(watch->rounds);
+    if (watch->figures != NULL)
+        watch_figures_flush(watch->figures);
     if (watch->folder != NULL)
         watch_folder_finish(watch->folder);
 }
@@ -493,6 +496,7 @@ void watch_close(watch_self **owner)
     watch_outbox_close(&watch->outbox);
     watch_rounds_close(&watch->rounds);
     watch_silences_close(&watch->silences);
+    watch_figures_close(&watch->figures);
     watch_folder_close(&watch->folder);
     if (watch->files_timer != NULL)
         event_free(watch->files_timer);

@@ -5,6 +5,7 @@
 #include "gossip_link.h"
 #include "health/page/board.h"
 #include "health/page/page.h"
+#include "health/store/figures.h"
 #include "health/store/outbox.h"
 #include "health/store/silences.h"
 #include "heartbeat.h"
@@ -36,6 +37,7 @@ struct watch_self {
 
     watch_folder *folder;
     watch_silences *silences;
+    watch_figures *figures;
     watch_outbox *outbox;
     watch_rounds *rounds;
     watch_peers *peers;

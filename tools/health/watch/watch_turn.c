@@ -145,6 +145,8 @@ void watch_take_found(watch_self *watch, watch_found *found)
         take_node_files(watch, node);
         health_board_see(watch->board, node->node_id, node->node, wall_ms);
         health_board_see_agents(watch->board, node->node_id, node->agents);
+        if (node->node != NULL)
+            watch_figures_see(watch->figures, node->node_id, node->node, wall_ms);
         if (node->is_judged && found->judges_nodes)
             cx_alerts_look_at_node(watch->alerts, rules, node->node_id, node->is_down,
                                    node->down_since_ms, node->why, wall_ms, changes);
