@@ -274,3 +274,36 @@ END
     run --separate-stderr cx-backup prune --repo "$repo" --name web --discard "$(jq -r '.backups[0].id' <<<"$output")"
     assert_error usage
 }
+
+@test "restore --service: the owner of a folder on the way can't lead root elsewhere, before or meanwhile" {
+    ((EUID == 0)) || skip "needs root"
+    local theirs=$BATS_TEST_TMPDIR/theirs victim=$BATS_TEST_TMPDIR/victim before
+    make_node
+    mkdir -p "$theirs/app/data" "$victim/data" "$node/etc/services"
+    echo theirs | tee "$theirs/app/data/file" >"$theirs/app/settings"
+    echo precious | tee "$victim/data/file" >"$victim/settings"
+    chown -R nobody "$theirs"
+    before=$(names "$victim" && grep -r . "$victim")
+    echo "backup: {paths: [$theirs/app/data, $theirs/app/settings]}" >"$node/etc/services/shop.yaml"
+    create --service shop
+
+    # The new folders become links just before the exchange.
+    run restore --service shop --stop-command "for new in $theirs/app/settings.new-*; do mv \$new $theirs/stage; ln -s $victim \$new; done"
+    assert_equal "$(<"$theirs/app/settings")" theirs
+    # So does a folder above.
+    echo changed >"$theirs/app/data/file"
+    run -0 restore --service shop --stop-command "mv $theirs/app $theirs/moved; ln -s $victim $theirs/app"
+    assert_json '.places[0].path' "$theirs/app/data"
+    assert_equal "$(<"$theirs/moved/data/file")" theirs
+    # The link is there from the start; also behind a link of root's.
+    run --separate-stderr restore --service shop
+    assert_error permission
+    ln -s theirs "$BATS_TEST_TMPDIR/link"
+    run --separate-stderr restore --service shop --target "$BATS_TEST_TMPDIR/link/app/data"
+    assert_error permission
+    assert_equal "$(names "$victim" && grep -r . "$victim")" "$before"
+
+    # Root's own links are followed, and missing folders are made.
+    restore --service shop --target "$BATS_TEST_TMPDIR/link/new/out"
+    assert_equal "$(<"$theirs/new/out$theirs/app/settings")" theirs
+}

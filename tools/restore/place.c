@@ -18,193 +18,11 @@ enum { SUFFIX_RANDOM_SIZE = 2 };
 
 const char restore_mark_name[] = ".cx-restore.json";
 
-static const char *const data_components[] = {"agent_registry", "agent_state", "message_queues",
-                                              NULL};
-
 static void close_directory(DIR **owner)
 {
     if (*owner != NULL)
         closedir(*owner);
     *owner = NULL;
-}
-
-/* ---- components and places */
-
-bool restore_is_data(const char *name)
-{
-    for (size_t i = 0; data_components[i] != NULL; i++)
-        if (strcmp(data_components[i], name) == 0)
-            return true;
-    return false;
-}
-
-static bool choose_components(restore_job *job, const cx_list *names, cx_err *err)
-{
-    const cx_manifest *manifest = job->backup->manifest;
-
-    for (size_t i = 0; i < names->count; i++) {
-        if (cx_manifest_find(manifest, names->items[i]) == NULL) {
-            cx_fail(err, CX_NOT_FOUND, "backup %s has no component %s", manifest->id,
-                    names->items[i]);
-            return cx_hint(err, "cx-backup show %s", manifest->id);
-        }
-        cx_list_add(&job->components, names->items[i]);
-    }
-    /* In place, configuration and certificates only when they are asked for: yesterday's would undo
-     * what was renewed or revoked since. */
-    for (size_t i = 0; names->count == 0 && i < manifest->component_count; i++)
-        if (job->target != NULL ||
-            (job->service != NULL ? strcmp(manifest->components[i].name, cx_manifest_files) == 0
-                                  : restore_is_data(manifest->components[i].name)))
-            cx_list_add(&job->components, manifest->components[i].name);
-    return true;
-}
-
-static void add_place(restore_job *job, const char *path, const char *prefix, bool is_file,
-                      bool is_data)
-{
-    char *end;
-    restore_place *place = &job->places[job->place_count++];
-
-    *place = (restore_place){
-        .path = cx_strdup(path), .prefix = prefix, .is_file = is_file, .is_data = is_data};
-    /* "/var/lib/caxton/" too has its folder beside it. */
-    for (end = place->path + strlen(place->path); end > place->path + 1 && end[-1] == '/'; end--)
-        end[-1] = '\0';
-}
-
-/* What is replaced is renamed: that takes a name. */
-static bool check_target(const restore_job *job, cx_err *err)
-{
-    const char *name = restore_name(job->places[0].path);
-
-    if (name[0] != '\0' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
-        return true;
-    cx_fail(err, CX_USAGE, "--target: '%s' does not name a folder", job->target);
-    return cx_hint(err, "the whole folder is replaced, so give its name, like /tmp/restored");
-}
-
-/* Refuses a place that holds what the next restore needs, such as backups or keys: what a
- * restore replaces is moved aside and deleted later. */
-static bool check_places(const restore_job *job, cx_err *err)
-{
-    const cx_list *needed = &job->backup->needed;
-
-    for (size_t i = 0; i < job->place_count; i++)
-        for (size_t j = 0; j < needed->count; j++) {
-            const restore_place *place = &job->places[i];
-
-            if (place->is_file || !cx_exists(needed->items[j]) || !cx_exists(place->path) ||
-                (!cx_path_is_within(needed->items[j], place->path) &&
-                 !cx_path_is_within(place->path, needed->items[j])))
-                continue;
-            cx_fail(err, CX_INVALID, "replacing %s would remove %s, which the next restore needs",
-                    place->path, needed->items[j]);
-            return cx_hint(
-                err, "move it to another place first, or restore into a new folder with --target");
-        }
-    return true;
-}
-
-static const cx_content_entry *find_file(const restore_job *job, const char *path)
-{
-    const cx_content_index *index = &job->backup->index;
-
-    for (size_t i = 0; i < index->count; i++)
-        if (strcmp(index->entries[i].path, path) == 0 &&
-            strcmp(index->entries[i].component, cx_manifest_files) == 0)
-            return &index->entries[i];
-    return NULL;
-}
-
-static bool path_is_below(const char *path, const char *folder)
-{
-    size_t size = strlen(folder);
-
-    return strncmp(path, folder, size) == 0 && (path[size] == '/' || path[size] == '\0');
-}
-
-static int compare_paths(const void *left, const void *right)
-{
-    return strcmp(*(char *const *)left, *(char *const *)right);
-}
-
-/* Sorted, so that a folder comes before what is in it. */
-static void list_service_paths(const json_t *service, cx_list *sorted)
-{
-    const json_t *path;
-    size_t i;
-
-    json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), i, path)
-        cx_list_add(sorted, json_string_value(path));
-    if (sorted->count > 0)
-        qsort(sorted->items, sorted->count, sizeof *sorted->items, compare_paths);
-}
-
-/* The folders that the description names, as far as the backup has them. One that is in another of them comes back with
- * that one. */
-static bool lay_out_service(restore_job *job, cx_err *err)
-{
-    CX_AUTO(cx_list_free) cx_list paths = {0};
-
-    list_service_paths(job->service, &paths);
-    for (size_t at = 0; at < paths.count; at++) {
-        const cx_content_entry *entry;
-        restore_place *place;
-        bool is_within = false;
-
-        if (job->place_count == RESTORE_PLACES_MAX)
-            return cx_fail(err, CX_TOO_LARGE, "more than %d folders", RESTORE_PLACES_MAX);
-        add_place(job, paths.items[at], "", false, false);
-        place = &job->places[job->place_count - 1];
-        place->prefix = place->path + 1;
-        entry = find_file(job, place->prefix);
-        for (size_t i = 0; i + 1 < job->place_count && !is_within; i++)
-            is_within = path_is_below(place->path, job->places[i].path);
-        if (entry == NULL || is_within) {
-            if (!is_within)
-                cx_list_add(&job->absent, place->path);
-            cx_free(&place->path);
-            job->place_count--;
-            continue;
-        }
-        place->is_file = entry->kind != CX_TAR_FOLDER;
-    }
-    return true;
-}
-
-bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
-{
-    const cx_config *config = job->config;
-
-    job->lock_fd = job->node_lock_fd = -1;
-    if (!choose_components(job, names, err))
-        return false;
-    if (job->target != NULL) {
-        add_place(job, job->target, "", false, false);
-        return check_target(job, err) && check_places(job, err);
-    }
-    if (job->service != NULL)
-        return lay_out_service(job, err) && check_places(job, err);
-    if (cx_list_has(&job->components, "configuration")) {
-        add_place(job, config->path[0] != '\0' ? config->path : "/etc/caxton/config.yaml",
-                  "config/config.yaml", true, false);
-        job->places[0].is_config = true;
-        add_place(job, config->policy_dir, "config/policies", false, false);
-    }
-    if (cx_list_has(&job->components, "certificates"))
-        add_place(job, config->cert_dir, "certs", false, false);
-    for (size_t i = 0; data_components[i] != NULL; i++)
-        if (cx_list_has(&job->components, data_components[i])) {
-            add_place(job, config->data_dir, "", false, true);
-            break;
-        }
-    if (job->place_count == 0) {
-        cx_fail(err, CX_USAGE, "--target is missing: backup %s has nothing of a node's data folder",
-                job->backup->manifest->id);
-        return cx_hint(err, "--target DIR brings all of it back in a new folder");
-    }
-    return check_places(job, err);
 }
 
 /* A process removes the lock file before it releases the lock, so that no file stays beside the
@@ -250,6 +68,9 @@ void restore_job_close(restore_job *job)
         cx_free(&place->path);
         cx_free(&place->stage);
         cx_free(&place->old);
+        cx_free(&place->named);
+        cx_free(&place->inside);
+        cx_fd_close(&place->stage_fd);
         cx_attributes_free(&place->attributes);
     }
     cx_list_free(&job->components);
@@ -260,7 +81,9 @@ void restore_job_close(restore_job *job)
     cx_faults_free(&job->withheld);
     cx_faults_free(&job->left);
     cx_fd_close(&job->node_lock_fd);
-    release_lock(job);
+    release_lock(job); /* its path may begin at a held folder */
+    for (size_t i = 0; i < job->place_count; i++)
+        cx_fd_close(&job->places[i].parent_fd);
 }
 
 /* ---- names beside a place */
@@ -330,13 +153,13 @@ static bool visit_siblings(const restore_place *place, const char *kind, each_si
 /* ---- marks: a folder that holds one with its own name is a stage that was not finished. Once it was
  * exchanged it has another name, and the mark tells where the data came from. */
 
-static bool write_mark(const restore_job *job, const char *stage, cx_err *err)
+static bool write_mark(const restore_job *job, const restore_place *place, cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = cx_path_join(stage, restore_mark_name);
+    CX_AUTO(cx_free) char *path = cx_path_join(place->inside, restore_mark_name);
     CX_AUTO(cx_json_free)
-    json_t *mark =
-        json_pack("{s:s, s:o, s:o}", "id", job->backup->manifest->id, "stage",
-                  cx_json_text(restore_name(stage)), "restored_at", cx_json_time(cx_wall_ms()));
+    json_t *mark = json_pack("{s:s, s:o, s:o}", "id", job->backup->manifest->id, "stage",
+                             cx_json_text(restore_name(place->stage)), "restored_at",
+                             cx_json_time(cx_wall_ms()));
     CX_AUTO(cx_free) char *line = cx_json_line(mark);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
 
@@ -383,16 +206,23 @@ static bool make_stage(const restore_job *job, restore_place *place, const char 
         return false;
     if (mkdir(stage, 0700) < 0)
         return cx_fail_errno(err, "make folder %s", stage);
+    if (!restore_hold_stage(place, stage, err))
+        return false;
     place->stage = CX_TAKE(stage);
-    return cx_sync_folder(parent, err) && write_mark(job, place->stage, err);
+    return cx_sync_folder(parent, err) && write_mark(job, place, err);
 }
 
 bool restore_make_stages(restore_job *job, cx_err *err)
 {
     CX_AUTO(cx_free) char *suffix = make_suffix();
     const restore_place *last = &job->places[job->place_count - 1];
-    CX_AUTO(cx_free) char *parent = restore_parent(last->path);
+    CX_AUTO(cx_free) char *parent = NULL;
 
+    /* The node's own folders are where its configuration says, which root trusts. */
+    for (size_t i = 0; i < job->place_count && (job->service != NULL || job->target != NULL); i++)
+        if (!restore_hold_parent(&job->places[i], err))
+            return false;
+    parent = restore_parent(last->path);
     job->lock = cx_format("%s/.%s.cx-restore.lock", parent, restore_name(last->path));
     if (!cx_make_folders(parent, 0755, NULL, err) || !take_lock(job, err))
         return false;
@@ -436,7 +266,7 @@ static bool move_path(const char *from, const char *to, cx_err *err)
 /* The old file keeps a second name until the new one has its place. */
 static bool swap_file(restore_place *place, const char *old, cx_err *err)
 {
-    CX_AUTO(cx_free) char *from = cx_path_join(place->stage, restore_name(place->path));
+    CX_AUTO(cx_free) char *from = cx_path_join(place->inside, restore_name(place->path));
 
     if (place->existed && link(place->path, old) < 0)
         return cx_fail_errno(err, "link %s to %s", place->path, old);
@@ -478,11 +308,13 @@ static bool swap_place(restore_place *place, cx_err *err)
     place->existed = cx_exists(place->path);
     if (place->is_file ? !swap_file(place, old, err) : !swap_folder(place, old, err))
         return false;
+    place->old = place->existed ? cx_format("%s.old-%s", place->named, suffix) : NULL;
     cx_free(&place->stage);
-    place->old = place->existed ? CX_TAKE(old) : NULL;
     /* A node's data remembers where it came from; elsewhere the mark has done its work. */
     if (!place->is_data && !place->is_file) {
-        CX_AUTO(cx_free) char *mark = cx_path_join(place->path, restore_mark_name);
+        CX_AUTO(cx_free)
+        char *mark =
+            cx_path_join(place->stage_fd >= 0 ? place->inside : place->path, restore_mark_name);
 
         return cx_remove_file(mark, err);
     }
@@ -505,11 +337,6 @@ bool restore_swap(restore_job *job, cx_err *err)
         if (job->places[i].is_used && !swap_place(&job->places[i], err))
             return false;
     return true;
-}
-
-void restore_add_place(restore_job *job, const char *path)
-{
-    add_place(job, path, "", false, false);
 }
 
 static bool note_path(const restore_place *place, const char *path, void *arg, cx_err *err)
@@ -565,14 +392,13 @@ static bool discard_old(const restore_place *place, const char *path, void *arg,
     struct discarding *discarding = arg;
     bool has = false;
 
-    (void)place;
     if (!has_backups(path, &has, err))
         return false;
     if (has) {
         cx_remark(discarding->run,
-                  "%s is kept: there are backups in it; move them to a place that "
+                  "%s%s is kept: there are backups in it; move them to a place that "
                   "no restore replaces",
-                  path);
+                  place->named, path + strlen(place->path));
         return true;
     }
     discarding->count++;

@@ -72,7 +72,9 @@ void restore_close(restore_backup *backup);
 
 /* A folder (or one file) that is replaced as a whole. */
 typedef struct restore_place {
-    char *path;         /* "/var/lib/caxton" */
+    char *named; /* "/var/lib/caxton" */
+    char *path;  /* the same, or after restore_hold_parent a path that begins at parent_fd */
+    int parent_fd, stage_fd; /* -1: not held */
     const char *prefix; /* of its entries' paths in the streams: "", "certs", "config/policies" */
     bool is_file;       /* the prefix is its whole path */
     bool is_config;     /* the configuration, whatever its name was */
@@ -88,7 +90,8 @@ typedef struct restore_place {
     cx_attributes attributes;
     char *
         stage; /* the new one, beside the old one: root's alone until it is exchanged, if root restores */
-    char *old; /* where the old one was moved; NULL: there was none */
+    char *inside; /* the path for work in the stage; it begins at stage_fd, if that is held */
+    char *old;    /* where the old one was moved; NULL: there was none */
 } restore_place;
 
 extern const char restore_mark_name[];
@@ -125,6 +128,13 @@ typedef struct restore_job {
  * has no name (USAGE), and on a place that holds what the next restore needs, or is in it (INVALID). */
 CX_MUST_CHECK bool restore_lay_out(restore_job *job, const cx_list *wanted, cx_err *err);
 void restore_job_close(restore_job *job);
+/* For root: makes the folder above the place, and holds it open if another user can change the way there. PERMISSION: the
+ * way leads through a link that such a user can change. */
+CX_MUST_CHECK bool restore_hold_parent(restore_place *place, cx_err *err);
+/* Sets place->inside for a stage that was made just now. PERMISSION: somebody has put another folder there. */
+CX_MUST_CHECK bool restore_hold_stage(restore_place *place, const char *stage, cx_err *err);
+/* Replaces the paths of held folders in a message by those that people know. */
+void restore_explain(const restore_job *job, cx_err *err);
 /* Locks, clears up what a crash left, makes the stages. Nothing that is in use is touched. */
 CX_MUST_CHECK bool restore_make_stages(restore_job *job, cx_err *err);
 /* Restores into the stages and checks what came. */

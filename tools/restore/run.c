@@ -161,7 +161,7 @@ static json_t *result_of(const cx_run *run, const restore_job *job, bool started
             continue;
         if (previous_of(place) != NULL) /* the data's is the last */
             previous = place->old;
-        json_array_append_new(places, json_pack("{s:o, s:o}", "path", cx_json_text(place->path),
+        json_array_append_new(places, json_pack("{s:o, s:o}", "path", cx_json_text(place->named),
                                                 "previous", cx_json_text(previous_of(place))));
     }
     return json_pack(
@@ -255,10 +255,16 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
         json_object_set_new(document, "verified", json_false());
         return cx_emit(run, document, err);
     }
-    if (job.place_count > 0 && !restore_folders(run, option, &job, &started, &discarded, err))
+    if (job.place_count > 0 && !restore_folders(run, option, &job, &started, &discarded, err)) {
+        restore_explain(&job, err);
         return false;
+    }
     if (job.service != NULL && job.glob == NULL &&
         !restore_load_streams(run, config, service, &backup, loaded, err))
+        return false;
+    /* A unit that could not start without its data can start now. */
+    if (json_array_size(loaded) > 0 && option->services.start_command == NULL &&
+        !restore_switch_units(run, service, "start", &option->services, err))
         return false;
     document = result_of(run, &job, started, discarded);
     json_object_set(document, "loaded", loaded);

@@ -158,7 +158,7 @@ static bool write_data(void *arg, cx_bytes piece, cx_err *err)
     if (restoring->is_at_start && strcmp(restoring->component, cx_manifest_files) != 0 &&
         cx_snapshot_is_header(piece))
         cx_list_take(&restoring->job->databases,
-                     cx_path_join(restoring->place->stage, restoring->path));
+                     cx_path_join(restoring->place->inside, restoring->path));
     restoring->is_at_start = false;
     return cx_extract_data(restoring->current, piece, err);
 }
@@ -274,7 +274,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
     bool any = false;
 
     for (size_t i = 0; i < job->place_count; i++) {
-        if (!cx_extract_open(job->places[i].stage, &restoring.extracts[i], err))
+        if (!cx_extract_open(job->places[i].inside, &restoring.extracts[i], err))
             return false;
         set_owner(job, &job->places[i], restoring.extracts[i]);
         if (job->gives_rights)
@@ -428,7 +428,7 @@ static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entr
 /* By what the backup has, even if that is nothing. */
 static bool is_replaced(const restore_job *job, const restore_place *place, const char *path)
 {
-    CX_AUTO(cx_free) char *staged = cx_path_join(place->stage, path);
+    CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
 
     return cx_exists(staged) ||
            (job->glob == NULL && is_selected(job, "agent_state") && belongs_to_agents(path));
@@ -438,7 +438,7 @@ static bool is_replaced(const restore_job *job, const restore_place *place, cons
  * of the old one. */
 static bool is_only_parent(const restore_job *job, const restore_place *place, const char *path)
 {
-    CX_AUTO(cx_free) char *staged = cx_path_join(place->stage, path);
+    CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
     struct stat info;
 
     return job->glob != NULL && lstat(staged, &info) == 0 && S_ISDIR(info.st_mode) &&
@@ -449,8 +449,8 @@ static bool is_only_parent(const restore_job *job, const restore_place *place, c
  * old copy. */
 static bool mark_leases(const restore_place *place, cx_err *err)
 {
-    CX_AUTO(cx_free) char *leases = cx_path_join(place->stage, "leases.db");
-    CX_AUTO(cx_free) char *mark = cx_path_join(place->stage, lease_mark_name);
+    CX_AUTO(cx_free) char *leases = cx_path_join(place->inside, "leases.db");
+    CX_AUTO(cx_free) char *mark = cx_path_join(place->inside, lease_mark_name);
 
     return !cx_exists(leases) || cx_replace(mark, 0600, (cx_bytes){0}, err);
 }
@@ -467,7 +467,7 @@ bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
     if (place->is_file || (!place->is_data && job->glob == NULL))
         return true;
     list_exceptions(job, except);
-    if (!cx_walk_run(&root, 1, &walk, err) || !cx_extract_open(place->stage, &extract, err))
+    if (!cx_walk_run(&root, 1, &walk, err) || !cx_extract_open(place->inside, &extract, err))
         return false;
     cx_extract_set_owner(extract, 0, 0); /* what is root's here is so in truth */
     for (size_t i = 0; i < walk.faults.count; i++)
@@ -515,7 +515,7 @@ bool restore_hand_over(restore_job *job, const restore_place *place, cx_err *err
     static const char *const ours[] = {restore_mark_name, lease_mark_name};
     restore_place access;
     CX_AUTO(cx_fd_close)
-    int fd = open(place->stage, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = open(place->inside, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     bool done = fd >= 0;
 
     choose_access(place, &access);
@@ -529,5 +529,5 @@ bool restore_hand_over(restore_job *job, const restore_place *place, cx_err *err
     if (done && access.has_mode)
         job->attributes_lost += cx_attributes_apply(&access.attributes, fd);
     cx_attributes_free(&access.attributes);
-    return done || cx_fail_errno(err, "give %s to its owner", place->stage);
+    return done || cx_fail_errno(err, "give %s to its owner", place->inside);
 }
