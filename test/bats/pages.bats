@@ -3,27 +3,16 @@
 
 load common
 load hosts
+load pages
 debian_jq
 
 # Pages that are read on servers, and the test that runs their commands.
 declare -gA run_elsewhere=(
     ["README.md"]=test/bats/pages.bats
     ["doc/install.md"]=test/hosts/hosts.bats
+    ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
 )
-
-setup() {
-    within=()         # what a page runs in
-    moved=""          # script for sed: paths of a host that are elsewhere here
-    on_error="set -e" # what the shell does when a command fails
-    unset CX_CLUSTER_WATCH
-    export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
-}
-
-teardown() {
-    end_daemons
-    [[ ! -e $CX_CLUSTER_DIR/cluster.json ]] || local-cluster down --timeout 5
-}
 
 # as_installed CMD…: runs it where node-1's configuration is /etc/caxton, as after an installation. What it changes in /etc and
 # /srv is gone afterwards. A stand-in for systemctl stops and starts the node.
@@ -52,39 +41,6 @@ need_installed() {
     as_installed true 2>/dev/null || skip "no namespaces with overlay mounts here"
     rm -r "$BATS_TEST_TMPDIR/cluster"
     within=(bash -c "$(declare -f as_installed); as_installed \"\$@\"" -)
-}
-
-# script_of PAGE: its ```sh blocks as one script. All other lines are empty, so that a line has the same number in both.
-script_of() {
-    awk '/^ *```/ {is_shell = !is_open && /^ *```sh$/; is_open = !is_open; print ""; next} {print is_shell ? $0 : ""}' "$1"
-}
-
-# run_page PAGE [OPTION…]: pastes the page's ```sh blocks into one shell, in a new folder that has the checkout's scripts,
-# runbooks and share. With OPTIONs, `local-cluster up OPTION…` has made a cluster before, and the tools talk to node-1;
-# without, the page makes its own. After need_installed the page finds an installed host. A command that fails or does not end fails the test, with page, line and output.
-run_page() {
-    local page=$1 folder=$BATS_TEST_TMPDIR/folder script=$BATS_TEST_TMPDIR/script log=$BATS_TEST_TMPDIR/page.log status=0
-    shift
-    script_of "$(cd "$CX_ROOT" && realpath "$page")" | sed "$moved" >"$script"
-    grep -q . "$script" || fail "$page has no \`\`\`sh block" || return
-    mkdir "$folder"
-    ln -s "$CX_ROOT"/{scripts,runbooks,share} "$folder"
-    if (($#)); then
-        local-cluster up "$@" >"$BATS_TEST_TMPDIR/up.log"
-        eval "$(local-cluster env node-1)"
-    fi
-    # Job control, as in a terminal: a page may end what it started by %1.
-    # shellcheck disable=SC2016 # the new shell expands them
-    start_daemon page env -C "$folder" HOME="$folder" BATS_TEST_TMPDIR="$BATS_TEST_TMPDIR" "${within[@]}" timeout "${PAGE_SECONDS:-$((300 * $(patience)))}" bash -c '
-        exec {BASH_XTRACEFD}>&2
-        PS4="+ $0:\$LINENO: "
-        sudo() { "$@"; }
-        set -mx -o pipefail
-        eval "$2"
-        source "$1"' "$page" "$script" "$on_error"
-    wait "$daemon_pid" || status=$?
-    ((status == 0)) || fail "$(grep "^+* $page:" "$log" | tail -n 1 | sed 's/^+* //'): exit status $status
-$(<"$log")"
 }
 
 @test "a page that fails is reported with page, line and output, and what runs on is ended" {
@@ -139,36 +95,12 @@ $(<"$log")"
     run_page doc/alerts.md --nodes 3
 }
 
-# move_host_folders: where node-1 has what a host has in /etc and /usr/local.
-move_host_folders() {
-    mkdir -p "$BATS_TEST_TMPDIR"/{bin,cron.d} "$CX_CLUSTER_DIR"/node-1/etc/{services,policies}
-    moved="s,/etc/caxton,$CX_CLUSTER_DIR/node-1/etc,g; s,/etc/cron\.d,$BATS_TEST_TMPDIR/cron.d,g; s,/usr/local/bin,$BATS_TEST_TMPDIR/bin,g"
-}
-
 @test "doc/services.md works as it stands" {
     move_host_folders
     on_error="trap '((\$? == 1)) || exit' ERR" # there is no shop: `no` is an answer
     run_page doc/services.md --nodes 1 --no-watch
     run cx-node status
     assert_json '[.beats[] | .name, .failed]' '["shop.import",false]'
-}
-
-@test "doc/recipes.md works as it stands" {
-    local node
-    move_host_folders
-    run_page doc/recipes.md --nodes 3 --no-watch
-    grep -q '"reply":"resized dog.jpg"' "$BATS_TEST_TMPDIR/page.log"
-    cx-config check
-
-    # As cron does it on each host: one of them runs the job, and its failure is known.
-    printf '#!/bin/sh\necho "$CX_NODE_ID" >>%s\nexit 3\n' "$BATS_TEST_TMPDIR/ran" >"$BATS_TEST_TMPDIR/bin/import"
-    chmod +x "$BATS_TEST_TMPDIR/bin/import"
-    for node in node-1 node-2 node-3; do
-        local-cluster exec "$node" -- sh -c "$(cut -d' ' -f7- "$BATS_TEST_TMPDIR/cron.d/import")" || [[ $? == 3 ]]
-    done
-    assert_equal "$(wc -l <"$BATS_TEST_TMPDIR/ran")" 1
-    run cx-node status
-    assert_json '[.beats[] | .name, .failed]' '["jobs.import",true]'
 }
 
 # scripts/demo is run by demo.bats, the rest here.
