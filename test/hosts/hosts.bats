@@ -133,8 +133,10 @@ services_are() {
 
 @test "hosts: PostgreSQL, nginx and Redis of Debian are watched once their descriptions are copied, and the runbook starts them again" {
     local number names=("" postgresql nginx redis) packages=("" postgresql nginx redis-server) well
-    well="nginx.page ok, nginx.unit ok, postgresql.sql ok, postgresql.unit ok, redis.port ok, redis.unit ok"
+    well="nginx.backup_age ok, nginx.page ok, nginx.unit ok, postgresql.backup_age ok, postgresql.sql ok, postgresql.unit ok"
+    well+=", redis.backup_age ok, redis.port ok, redis.unit ok"
     for number in 1 2 3; do
+        on "node-$number" systemctl stop cx-backup-services.timer # the next test says when
         on "node-$number" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-download "${packages[number]}" >&2
         on "node-$number" cp "/usr/share/cx/services/${names[number]}.yaml" /etc/caxton/services/
     done
@@ -147,6 +149,77 @@ services_are() {
     wait_until 60 services_are "$well"
     on node-1 cx-bundle collect --service postgresql --output /root/postgresql.tar.gz >&2
     on node-1 tar -tzf /root/postgresql.tar.gz | grep -q 'services/postgresql/logs/var/log/postgresql/.*\.log'
+}
+
+sql() {
+    on node-1 runuser -u postgres -- psql --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 "$@"
+}
+
+# dashboard_has FILTER: the state that node-2's dashboard draws.
+dashboard_has() {
+    on node-2 curl --silent --fail http://127.0.0.1:9180/api/v1/state | jq -e "$1"
+}
+
+@test "hosts: the timer's unit backs the services up, and the dashboard shows them" {
+    local number
+    sql <<'END'
+CREATE ROLE shop LOGIN PASSWORD 'Secret-1' CREATEDB;
+CREATE DATABASE shop OWNER shop ENCODING 'UTF8' TEMPLATE template0;
+\connect shop
+SET ROLE shop;
+CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id;
+END
+    on node-2 tee /var/www/html/index.html <<<shop >&2
+    on node-3 redis-cli <<<$'set basket full\nsave' >&2
+    for number in 1 2 3; do
+        on "node-$number" systemctl start cx-backup-services.service || fail "$(on "node-$number" journalctl -n 20 -u cx-backup-services)"
+    done
+    wait_until 90 dashboard_has '[.checks[] | select(.scope == "service" and (.message | startswith("last backup at")))] | length == 3'
+    dashboard_has '.services == {postgresql: {"node-1": true}, nginx: {"node-2": true}, redis: {"node-3": true}}'
+    run -0 on node-2 curl --silent --fail http://127.0.0.1:9180/api/v1/figures?node=node-1
+    assert_json '.figures | length > 0' true
+    run -0 on node-3 cx-config services --all --json
+    assert_json '[.services[].name] | sort' '["nginx","postgresql","redis"]'
+}
+
+@test "hosts: a PostgreSQL whose data folder was destroyed is back from its backup, with its roles" {
+    on node-1 pkill -KILL -u postgres
+    on node-1 bash -c 'rm -r /var/lib/postgresql/*/main'
+    run ! on node-1 cx-backup create --service postgresql
+    wait_until 90 dashboard_has 'any(.alerts[]; .name == "service_backup_failed" and .subject == "postgresql" and .told != null)'
+
+    on node-1 cx-restore run --service postgresql >&2
+
+    assert_equal "$(sql 'host=127.0.0.1 user=shop password=Secret-1 dbname=shop' <<<'SELECT sum(id) FROM orders')" 500500
+    assert_equal "$(sql <<<"SELECT rolcreatedb FROM pg_roles WHERE rolname = 'shop'")" t
+    # The server is systemd's again.
+    run -0 on node-1 bash -c 'cat "/proc/$(head -n 1 /var/lib/postgresql/*/main/postmaster.pid)/cgroup"'
+    assert_output --partial /postgresql@
+    # Also over a server that runs.
+    sql shop <<<'DELETE FROM orders'
+    on node-1 cx-restore run --service postgresql >&2
+    assert_equal "$(sql shop <<<'SELECT count(*) FROM orders')" 1000
+    on node-1 cx-backup create --service postgresql >&2
+}
+
+@test "hosts: nginx and Redis are back from their backups, and have bundles" {
+    on node-2 rm -r /var/www /etc/nginx
+    on node-3 redis-cli flushall >&2
+
+    on node-2 cx-restore run --service nginx >&2
+    on node-3 cx-restore run --service redis >&2
+
+    assert_equal "$(on node-1 curl --silent http://10.0.0.2/)" shop
+    assert_equal "$(on node-3 redis-cli get basket)" full
+    wait_until 90 is_well
+    local number names=([2]=nginx [3]=redis)
+    for number in 2 3; do
+        on "node-$number" cx-bundle collect --service "${names[number]}" --output /root/service.tar.gz >&2
+        run -0 on "node-$number" tar -tzf /root/service.tar.gz
+        assert_output --partial "services/${names[number]}/journal.log"
+        assert_output --partial "services/${names[number]}/checks.json"
+        assert_output --partial "services/${names[number]}/logs/var/log/"
+    done
 }
 
 @test "hosts: an upgrade and a restart keep the cluster, and a host that leaves is not missed" {
