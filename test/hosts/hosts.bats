@@ -184,7 +184,7 @@ END
 
 @test "hosts: a PostgreSQL whose data folder was destroyed is back from its backup, with its roles" {
     on node-1 pkill -KILL -u postgres
-    on node-1 bash -c 'rm -r /var/lib/postgresql/*/main'
+    on node-1 bash -c 'rm -rf /var/lib/postgresql/*/main'
     run ! on node-1 cx-backup create --service postgresql
     wait_until 90 dashboard_has 'any(.alerts[]; .name == "service_backup_failed" and .subject == "postgresql" and .told != null)'
 
