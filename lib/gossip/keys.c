@@ -436,7 +436,9 @@ static void answer_change(cx_gossip *core, const cx_gossip_event *change, cx_buf
     cx_err err = {0};
 
     if (core->keys_by_certificate)
-        cx_fail(&err, CX_PERMISSION, "keys are handed out by certificate: cx-gossip keys rotate");
+        cx_fail(&err, CX_PERMISSION,
+                "keys are handed out by certificate: cx-gossip keys rotate; serf needs "
+                "gossip_keys_by: gossip");
     else if (core->key_round.ticket != 0 && core->key_round.corrects)
         cx_fail(&err, CX_BUSY, "it changes the keys itself");
     else
@@ -556,6 +558,16 @@ int64_t cx_keys_next_ms(const cx_gossip *core)
     return core->key_round.ticket == 0 ? INT64_MAX : core->key_round.ask_ms;
 }
 
+bool cx_keys_is_open_query(const cx_gossip *core, const cx_wire_query *query)
+{
+    const char *const names[] = {LIST, INSTALL, USE, REMOVE};
+
+    for (size_t i = 0; i < CX_COUNT(names); i++)
+        if (cx_bytes_equal(query->name, cx_bytes_of(names[i])))
+            return core->ring != NULL && !core->keys_by_certificate;
+    return false;
+}
+
 bool cx_keys_answer(cx_gossip *core, const cx_wire_query *query, cx_member *asker,
                     cx_buffer *payload)
 {
@@ -576,7 +588,8 @@ bool cx_keys_answer(cx_gossip *core, const cx_wire_query *query, cx_member *aske
         at++;
     if (!is_list && !is_ids && at == CX_COUNT(changes))
         return false;
-    if (asker == NULL || query->payload.size < 2 || query->payload.data[0] != CX_SERF_KEY_REQUEST ||
+    if ((asker == NULL && !cx_keys_is_open_query(core, query)) || query->payload.size < 2 ||
+        query->payload.data[0] != CX_SERF_KEY_REQUEST ||
         !cx_wire_read((cx_bytes){query->payload.data + 1, query->payload.size - 1},
                       &cx_wire_key_request_record, &request, &err))
         return true;

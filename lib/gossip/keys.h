@@ -16,7 +16,9 @@ void cx_keys_take_ring(cx_gossip *core, const cx_gossip_event *event);
 void cx_keys_tick(cx_gossip *core);
 int64_t cx_keys_next_ms(const cx_gossip *core);
 
-/* Answers a query about keys with this payload. False: the query is about something else. */
+/* Whether it is one of Serf's queries about keys, and whoever has the gossip key may ask that here. */
+bool cx_keys_is_open_query(const cx_gossip *core, const cx_wire_query *query);
+/* Answers a query about keys with this payload. asker NULL: no member. False: the query is about something else. */
 bool cx_keys_answer(cx_gossip *core, const cx_wire_query *query, cx_member *asker,
                     cx_buffer *payload);
 void cx_keys_on_response(cx_gossip *core, const cx_wire_response *response);

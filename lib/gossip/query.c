@@ -8,6 +8,7 @@
 #include "gossip/spread.h"
 
 enum { FILTER_NODES, FILTER_TAG };
+enum { DIRECT_COPIES_MAX = 8, DIRECT_BYTES_MAX = 512 }; /* of a query about keys */
 
 /* ---- filters */
 
@@ -144,14 +145,22 @@ static bool is_new(cx_gossip *core, const cx_wire_query *query)
 
 /* ---- answering */
 
+static bool read_asker_addr(const cx_wire_query *query, cx_gossip_addr *addr)
+{
+    if (query->addr.size != 4 && query->addr.size != 16)
+        return false;
+    *addr = (cx_gossip_addr){.size = (uint8_t)query->addr.size, .port = query->port};
+    memcpy(addr->bytes, query->addr.data, query->addr.size);
+    return true;
+}
+
 /* Where answers go: the asker, if it is a member; else anybody could have us answer anybody. */
 static cx_member *asker_of(cx_gossip *core, const cx_wire_query *query)
 {
-    cx_gossip_addr addr = {.size = (uint8_t)query->addr.size, .port = query->port};
+    cx_gossip_addr addr;
 
-    if (query->addr.size != 4 && query->addr.size != 16)
+    if (!read_asker_addr(query, &addr))
         return NULL;
-    memcpy(addr.bytes, query->addr.data, query->addr.size);
 
     cx_member *named = cx_members_find_bytes(&core->members, query->source_node);
 
@@ -172,8 +181,12 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
         .flags = flags,
         .payload = payload,
     };
+    cx_gossip_addr to;
 
-    if (asker == NULL) {
+    /* We may not have heard yet of a member that changes the keys. It has the key, so it is no stranger. */
+    if (asker != NULL) {
+        to = asker->addr;
+    } else if (!cx_keys_is_open_query(core, query) || !read_asker_addr(query, &to)) {
         cx_out_refuse(core, "query_from_stranger", NULL, "a query whose sender is not a member");
         return;
     }
@@ -183,7 +196,7 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
 
     cx_bytes part = cx_buffer_bytes(&message);
 
-    cx_spread_send_bare(core, &asker->addr, NULL, &part, 1);
+    cx_spread_send_bare(core, &to, NULL, &part, 1);
 }
 
 /* Who do we believe has this name? */
@@ -231,6 +244,28 @@ static void answer_conflict(cx_gossip *core, const cx_wire_query *query)
     send_response(core, query, 0, cx_buffer_bytes(&payload));
 }
 
+static bool is_other_living(const cx_member *member, const void *self)
+{
+    return member != self && member->status == CX_GOSSIP_ALIVE;
+}
+
+/* Serf asks only once, and fails if gossip misses one member. So some members get a copy directly: in a small cluster, all. */
+static void send_copies(cx_gossip *core, const cx_wire_query *query)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    cx_member *members[DIRECT_COPIES_MAX];
+    size_t count = cx_members_pick(&core->members, &core->rng, DIRECT_COPIES_MAX, is_other_living,
+                                   core->self, members);
+
+    cx_wire_put_serf(&message, CX_SERF_QUERY, &cx_wire_query_record, query);
+
+    cx_bytes part = cx_buffer_bytes(&message);
+
+    for (size_t i = 0; i < count && part.size <= DIRECT_BYTES_MAX; i++)
+        cx_spread_send_bare(core, &members[i]->addr, members[i], &part, 1);
+    explicit_bzero(message.data, message.size);
+}
+
 /* ---- public */
 
 bool cx_query_take(cx_gossip *core, cx_bytes message, bool *is_news, cx_err *err)
@@ -247,6 +282,8 @@ bool cx_query_take(cx_gossip *core, cx_bytes message, bool *is_news, cx_err *err
     if (!is_new(core, &query))
         return true;
     *is_news = (query.flags & CX_SERF_FLAG_NO_BROADCAST) == 0;
+    if (*is_news && cx_keys_is_open_query(core, &query))
+        send_copies(core, &query);
     if (!takes_us)
         return true;
     if ((query.flags & CX_SERF_FLAG_ACK) != 0)

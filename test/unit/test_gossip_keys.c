@@ -10,6 +10,7 @@
 #include "gossip/wire/crypt.h"
 #include "gossip/wire/packet.h"
 #include "gossip/wire/wire.h"
+#include "gossip_puppet.h"
 #include "gossip_world.h"
 
 #define OLD_RING "[\"NUDi22rkoCPAR6/+UegZ+jSUFHKCAsr/PieKBk+sb2o=\"]"
@@ -310,6 +311,37 @@ static void keys_are_fetched_only_from_nodes_that_are_known(void **state)
     must(world, cx_gossip_look(world->cores[1]).keys == 2);
 }
 
+static void a_key_query_of_a_new_member_is_answered_and_sent_to_all_others(void **state)
+{
+    CX_AUTO(puppet_close) struct puppet puppet;
+    CX_AUTO(cx_buffer_free) cx_buffer payload = {0};
+    const cx_wire_key_request request = {.key = {new_key, sizeof(new_key)}};
+    const cx_gossip_addr asker = puppet_addr(99);
+    const uint8_t type = CX_SERF_KEY_REQUEST;
+    uint8_t got[100] = {0}; /* by the last byte of the address */
+
+    (void)state;
+    puppet_start(&puppet, OLD_RING);
+    for (uint8_t i = 0; i < 5; i++)
+        puppet_say_alive(&puppet, (char[]){(char)('a' + i), '\0'}, (uint8_t)(20 + i), 1);
+    cx_buffer_add(&payload, &type, 1);
+    cx_record_put(&payload, &cx_wire_key_request_record, &request);
+
+    puppet_say_serf(&puppet, asker, CX_SERF_QUERY,
+                    &(cx_wire_query){.ltime = 2,
+                                     .addr = {asker.bytes, 4},
+                                     .port = asker.port,
+                                     .name = cx_bytes_of("_serf_install-key"),
+                                     .payload = cx_buffer_bytes(&payload)});
+
+    for (size_t i = 0; i < puppet.sent_count; i++)
+        got[puppet.sent[i].to.bytes[3]] = puppet.sent[i].serf_type;
+    assert_int_equal(cx_gossip_look(puppet.core).keys, 2);
+    assert_int_equal(got[99], CX_SERF_RESPONSE);
+    for (size_t i = 0; i < 5; i++)
+        assert_int_equal(got[20 + i], CX_SERF_QUERY);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -320,6 +352,7 @@ int main(void)
         cmocka_unit_test(gossip_changes_no_key_where_certificates_do),
         cmocka_unit_test(a_hostile_asker_keeps_no_other_waiting),
         cmocka_unit_test(keys_are_fetched_only_from_nodes_that_are_known),
+        cmocka_unit_test(a_key_query_of_a_new_member_is_answered_and_sent_to_all_others),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
