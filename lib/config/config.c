@@ -24,6 +24,7 @@ enum kind {
     KIND_ID,       /* const char * */
     KIND_ADDRESS,  /* const char *, host:port */
     KIND_SEEDS,    /* cx_list of addresses */
+    KIND_COMMAND,  /* cx_list of words */
     KIND_FOLDER,   /* const char *, absolute */
     KIND_COUNT,    /* int64_t */
     KIND_DURATION, /* int64_t, milliseconds */
@@ -85,6 +86,12 @@ static const struct setting settings[] = {
      .doc = "agents that this node hosts at most"},
     {"gossip_profile", KIND_WORD, AT(gossip_profile), "lan", .choices = "lan|wan|local",
      .doc = "timing of the membership protocol"},
+    {"gossip_keys_by", KIND_WORD, AT(gossip_keys_by), "certificate",
+     .choices = "certificate|gossip",
+     .doc = "who may read and change the gossip keys: nodes with a certificate, or (gossip) "
+            "whoever has a key, as serf agents need it; the same on every node"},
+    {"on_members_change", KIND_COMMAND, AT(on_members_change), "",
+     .doc = "a command that the gossip agent runs when the members change, with JSON on its stdin"},
     {"log_level", KIND_WORD, AT(log_level), "info", .choices = "debug|info|warn|error",
      .doc = "the lowest level that is logged"},
     {"drain_timeout", KIND_DURATION, AT(drain_timeout_ms), "60s", .min = 0, .max = 86400000,
@@ -271,6 +278,7 @@ static bool set_from_text(cx_config *config, const struct setting *setting, cons
         return cx_check_id(setting->name, text, err);
     case KIND_ADDRESS: return set_address(config, setting, text, err);
     case KIND_SEEDS: return add_seed(config, setting, text, err);
+    case KIND_COMMAND: cx_list_add(field_of(config, setting), text); return true;
     case KIND_FOLDER: return set_folder(config, setting, text, err);
     case KIND_COUNT: return set_count(config, setting, text, err);
     case KIND_DURATION: return set_duration(config, setting, text, err);
@@ -289,6 +297,7 @@ static const char *kind_text(enum kind kind)
     case KIND_ID: return "a name";
     case KIND_ADDRESS: return "an address";
     case KIND_SEEDS: return "a list of addresses";
+    case KIND_COMMAND: return "a list of a program and its arguments";
     case KIND_FOLDER: return "a path";
     case KIND_COUNT: return "a whole number";
     case KIND_DURATION: return "a duration";
@@ -302,6 +311,7 @@ static const char *kind_text(enum kind kind)
 static bool has_kind(const struct setting *setting, cx_conf_kind kind)
 {
     switch (setting->kind) {
+    case KIND_COMMAND:
     case KIND_SEEDS: return kind == CX_CONF_LIST;
     case KIND_COUNT: return kind == CX_CONF_INT;
     case KIND_FLAG: return kind == CX_CONF_BOOL;
@@ -322,8 +332,8 @@ static void blame_kind(const cx_conf *conf, const cx_conf_node *node, const stru
                   kind_text(setting->kind), cx_conf_kind_word(node->kind));
 }
 
-static void set_seeds(cx_config *config, const struct setting *setting, const cx_conf *conf,
-                      const cx_conf_node *list, cx_conf_errors *errors)
+static void set_list(cx_config *config, const struct setting *setting, const cx_conf *conf,
+                     const cx_conf_node *list, cx_conf_errors *errors)
 {
     for (size_t i = 0; i < list->count; i++) {
         const cx_conf_node *item = &list->items[i];
@@ -331,9 +341,10 @@ static void set_seeds(cx_config *config, const struct setting *setting, const cx
         cx_err err = {0};
 
         if (item->kind != CX_CONF_TEXT)
-            cx_conf_blame(conf, item, NULL, where, NULL, errors, "must be an address, not %s",
+            cx_conf_blame(conf, item, NULL, where, NULL, errors, "must be %s, not %s",
+                          setting->kind == KIND_SEEDS ? "an address" : "a text",
                           cx_conf_kind_word(item->kind));
-        else if (!add_seed(config, setting, item->text, &err))
+        else if (!set_from_text(config, setting, item->text, &err))
             cx_conf_blame(conf, item, NULL, where, err.hint, errors, "%s", err.message);
     }
 }
@@ -355,8 +366,8 @@ static void read_setting(cx_config *config, const struct setting *setting, const
     *origin = (struct origin){FROM_FILE, node->line, node->column};
     if (!has_kind(setting, node->kind))
         blame_kind(conf, node, setting, setting->name, errors);
-    else if (setting->kind == KIND_SEEDS)
-        set_seeds(config, setting, conf, node, errors);
+    else if (node->kind == CX_CONF_LIST)
+        set_list(config, setting, conf, node, errors);
     else if (setting->kind == KIND_FLAG)
         *(bool *)field_of(config, setting) = node->text[0] == 't' || node->text[0] == 'T';
     else if (!set_from_text(config, setting, node->text, &err))
@@ -462,6 +473,7 @@ static json_t *to_json(const cx_config *config, const struct setting *setting)
     case KIND_COUNT: return json_integer(*(const int64_t *)value);
     case KIND_DURATION: return cx_json_text(cx_duration_text(*(const int64_t *)value, text));
     case KIND_FLAG: return json_boolean(*(const bool *)value);
+    case KIND_COMMAND:
     case KIND_SEEDS:
         list = json_array();
         for (size_t i = 0; i < ((const cx_list *)value)->count; i++)
@@ -565,6 +577,7 @@ void cx_config_free(cx_config **owner)
     if (*owner == NULL)
         return;
     cx_list_free(&(*owner)->seeds);
+    cx_list_free(&(*owner)->on_members_change);
     cx_list_free(&(*owner)->memory->texts);
     cx_free(&(*owner)->memory);
     cx_free(owner);
@@ -618,15 +631,27 @@ json_t *cx_config_to_json(const cx_config *config, bool with_origin)
     return document;
 }
 
+json_t *cx_config_differences(const cx_config *a, const cx_config *b, const char *const *keys)
+{
+    CX_AUTO(cx_json_free) json_t *of_a = cx_config_to_json(a, false);
+    CX_AUTO(cx_json_free) json_t *of_b = cx_config_to_json(b, false);
+    json_t *differences = json_array();
+
+    for (; *keys != NULL; keys++)
+        if (!json_equal(json_object_get(of_a, *keys), json_object_get(of_b, *keys)))
+            json_array_append_new(differences, json_string(*keys));
+    return differences;
+}
+
 json_t *cx_config_keys(void)
 {
     json_t *list = json_array();
 
     for (size_t i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings[i];
-        json_t *fallback = setting->fallback == NULL     ? json_null()
-                           : setting->kind == KIND_SEEDS ? json_array()
-                           : setting->kind == KIND_FLAG  ? json_true()
+        json_t *fallback = setting->fallback == NULL         ? json_null()
+                           : has_kind(setting, CX_CONF_LIST) ? json_array()
+                           : setting->kind == KIND_FLAG      ? json_true()
                            : setting->kind == KIND_COUNT ? json_integer(atoll(setting->fallback))
                                                          : json_string(setting->fallback);
 

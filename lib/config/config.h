@@ -30,6 +30,8 @@ typedef struct cx_config {
     cx_list seeds; /* host:port */
     int64_t max_agents;
     const char *gossip_profile; /* lan, wan, local */
+    const char *gossip_keys_by; /* certificate, gossip */
+    cx_list on_members_change;  /* a command and its arguments; empty: none */
     const char *log_level;
     int64_t drain_timeout_ms;
     int64_t message_retention_ms;    /* done and failed messages are kept this long, for tracing and
@@ -57,6 +59,8 @@ char *cx_config_results(const cx_config *config);
 char *cx_config_ca_dir(const char *cert_dir);
 /* The effective values in the table's order; with origins each is {"value","origin"}. */
 json_t *cx_config_to_json(const cx_config *config, bool with_origin);
+/* For a reload: the list of those keys whose values differ. `keys` ends with NULL. New reference. */
+json_t *cx_config_differences(const cx_config *a, const cx_config *b, const char *const *keys);
 /* The table of keys: a list of {"key","kind","default","help"}; default is null where the value is
  * derived from other keys or from the host. */
 json_t *cx_config_keys(void);

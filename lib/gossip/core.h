@@ -108,7 +108,7 @@ typedef enum cx_gossip_action_kind {
     CX_GOSSIP_WAKE,   /* wake_at_ms: replaces the one before; at most one per input, the last */
     CX_GOSSIP_EMIT,   /* notice: for monitors and the operator */
     CX_GOSSIP_ANSWER, /* ticket, err (CX_OK: done), joined, rtt_us, changed */
-    CX_GOSSIP_LEFT,   /* the leave is complete: end the process; nothing more is sent */
+    CX_GOSSIP_LEFT,   /* end the process; nothing more is sent. err: why; NULL after a leave */
     CX_GOSSIP_SAVE_KEYRING,  /* bytes: the whole key ring file (mode 0600) */
     CX_GOSSIP_FETCH_KEYRING, /* node, detail: the HOST:PORT of its node API. ON_KEYRING follows */
     CX_GOSSIP_SAVE_STATE,    /* bytes: the whole state file; comes back as options.state */
@@ -279,6 +279,7 @@ typedef struct cx_gossip_status {
     size_t streams;
     uint64_t packets_in, packets_out, bytes_in, bytes_out, refused;
     bool leaving_now, left_now;
+    const char *conflict, *unreached; /* sentences for the operator (doubts.h), or "" */
     uint8_t versions[6];
 } cx_gossip_status;
 

@@ -2,6 +2,7 @@
 
 #include <math.h>
 
+#include "gossip/doubts.h"
 #include "gossip/out.h"
 #include "gossip/probe.h"
 #include "gossip/rules.h"
@@ -296,7 +297,8 @@ static void merge_claim(cx_gossip *core, const cx_claim *claim)
 }
 
 /* One node of the list; false: it is none that we take. */
-static bool take_node(cx_gossip *core, const struct ranges *ranges, cx_bytes *rest, cx_err *err)
+static bool take_node(cx_gossip *core, const cx_stream *stream, const struct ranges *ranges,
+                      cx_bytes *rest, cx_err *err)
 {
     cx_wire_push_node node;
     cx_claim claim;
@@ -312,16 +314,21 @@ static bool take_node(cx_gossip *core, const struct ranges *ranges, cx_bytes *re
                        "%.*s speaks protocol versions that the other members don't",
                        (int)claim.name.size, (const char *)claim.name.data);
     merge_claim(core, &claim);
+    if (stream->purpose != CX_STREAM_INCOMING &&
+        cx_bytes_equal(claim.name, cx_bytes_of(core->self->name)) &&
+        !cx_gossip_addr_same(&claim.addr, &core->addr) && cx_doubts_on_rival(core, &claim.addr))
+        exchange_soon(core);
     return true;
 }
 
 /* The peer refuses all nodes for a bad one (12.7), and then nobody can join any more. We leave the bad
  * ones out; only when all are bad the exchange has failed. */
-static bool merge_state(cx_gossip *core, const cx_push_pull *push_pull, bool ignore_old_events,
+static bool merge_state(cx_gossip *core, const cx_stream *stream, const cx_push_pull *push_pull,
                         cx_err *err)
 {
     const struct ranges ranges = common_ranges(core);
     cx_bytes rest = push_pull->nodes;
+    bool ignore_old_events = stream->purpose == CX_STREAM_JOIN && !stream->replay;
     int64_t refused = 0;
     cx_err state_err;
 
@@ -330,7 +337,7 @@ static bool merge_state(cx_gossip *core, const cx_push_pull *push_pull, bool ign
         !cx_serf_merge_state(core, push_pull->state, ignore_old_events, &state_err))
         cx_out_refuse(core, "state_refused", NULL, "%s", state_err.message);
     for (int64_t i = 0; i < push_pull->header.nodes; i++) {
-        if (take_node(core, &ranges, &rest, err))
+        if (take_node(core, stream, &ranges, &rest, err))
             continue;
         cx_out_refuse(core, "node_refused", NULL, "%s", err->message);
         refused++;
@@ -351,7 +358,7 @@ static bool on_push_pull(cx_gossip *core, cx_stream *stream, cx_bytes body, cx_e
         put_push_pull(core, push_pull.header.join, &answer);
         write_message(core, stream, cx_buffer_bytes(&answer));
     }
-    return merge_state(core, &push_pull, stream->purpose == CX_STREAM_JOIN && !stream->replay, err);
+    return merge_state(core, stream, &push_pull, err);
 }
 
 static bool on_stream_ping(cx_gossip *core, const cx_stream *stream, cx_bytes body, cx_err *err)
@@ -366,6 +373,7 @@ static bool on_stream_ping(cx_gossip *core, const cx_stream *stream, cx_bytes bo
 
     const cx_wire_ack ack = {.seq_no = ping.seq_no};
 
+    cx_doubts_on_ping(core);
     cx_wire_put(&answer, CX_WIRE_ACK, &cx_wire_ack_record, &ack);
     write_message(core, stream, cx_buffer_bytes(&answer));
     return true;
@@ -403,6 +411,7 @@ static bool on_stream_ack(cx_gossip *core, const cx_stream *stream, cx_bytes bod
     if (ack.seq_no != stream->seq_no)
         return cx_fail(err, CX_PROTOCOL, "an ack of something else");
     cx_probe_on_stream_ack(core, ack.seq_no);
+    cx_doubts_on_stream_ack(core, ack.seq_no);
     return true;
 }
 

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "gossip/doubts.h"
 #include "gossip/out.h"
 #include "gossip/serf.h"
 #include "gossip/spread.h"
@@ -264,9 +265,12 @@ static void claim_about_self(cx_gossip *core, const cx_claim *claim)
     refute_accusation(core, claim->incarnation, "somebody", "something else");
 }
 
-static bool address_may_change(const cx_member *member)
+/* A member that is falsely called dead has two probe intervals to refute that. */
+static bool address_may_change(const cx_gossip *core, const cx_member *member)
 {
-    return !member->listed || member->state == CX_WIRE_STATE_LEFT;
+    return !member->listed || member->state == CX_WIRE_STATE_LEFT ||
+           (member->state == CX_WIRE_STATE_DEAD &&
+            core->now_ms - member->state_since_ms >= 2 * core->profile->probe_interval_ms);
 }
 
 /* How many names are kept of those that are gone, and which of them is the oldest. */
@@ -324,16 +328,6 @@ static cx_member *listed_for(cx_gossip *core, const cx_claim *claim)
         cx_members_list(&core->members, member, &core->rng);
     }
     return member;
-}
-
-static void report_conflict(cx_gossip *core, const cx_member *member, const cx_claim *claim)
-{
-    char ours[CX_GOSSIP_ADDR_TEXT_SIZE], theirs[CX_GOSSIP_ADDR_TEXT_SIZE];
-
-    cx_out_refuse(core, member == core->self ? "own_name_conflict" : "name_conflict", &claim->addr,
-                  "%s is at %s, and somebody claims the name from %s", member->name,
-                  cx_gossip_addr_text(&member->addr, ours),
-                  cx_gossip_addr_text(&claim->addr, theirs));
 }
 
 static void become_alive(cx_gossip *core, cx_member *member, const cx_claim *claim)
@@ -449,8 +443,8 @@ void cx_rules_alive(cx_gossip *core, const cx_claim *claim, bool bootstrap)
 
     if (member == NULL)
         return;
-    if (moved && !address_may_change(member)) {
-        report_conflict(core, member, claim);
+    if (moved && !address_may_change(core, member)) {
+        cx_doubts_on_conflict(core, member, &claim->addr);
         return;
     }
     if (is_self && !bootstrap) {

@@ -49,11 +49,12 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     struct census census = count_members(json_object_get(cluster, "members"), wall_ms);
     int64_t expected = json_integer_value(json_object_get(status, "expected"));
     int64_t up = census.alive + census.suspect; /* a suspect is alive until proven otherwise */
+    const json_t *warnings = json_object_get(status, "warnings");
     cx_health health = CX_HEALTH_OK;
     CX_AUTO(cx_free) char *threshold = cx_format(">= %" PRId64, expected);
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
 
-    if (census.failed > 0 || up < expected || census.suspect > 0)
+    if (census.failed > 0 || up < expected || census.suspect > 0 || json_array_size(warnings) > 0)
         health = CX_HEALTH_WARNING;
     if (census.longest_failed_seconds > policy->unreachable_seconds || up * 2 <= expected)
         health = CX_HEALTH_CRITICAL;
@@ -65,6 +66,13 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     if (census.failed > 0)
         cx_buffer_addf(&message, ", %" PRId64 " failed (%s%s)", census.failed, census.first_failed,
                        census.failed > 1 ? ", …" : "");
+    if (census.failed == 0 && up < expected &&
+        json_integer_value(json_object_get(status, "left")) > 0)
+        cx_buffer_add_text(&message, "; if the cluster stays smaller, lower bootstrap_expect on "
+                                     "every node and restart the nodes");
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        if (json_is_string(json_array_get(warnings, i)))
+            cx_buffer_addf(&message, "; %s", json_string_value(json_array_get(warnings, i)));
     cx_judge_as(policy, membership, json_integer(census.alive), threshold, health,
                 (const char *)message.data, checks);
 }

@@ -7,7 +7,6 @@
 
 #include <systemd/sd-daemon.h>
 
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -23,37 +22,6 @@ enum {
     RETRY_KNOWN_MS = 5 * 60 * 1000, /* once all seeds are members, or answer by another address */
     FLUSH_MS = 1000,                /* for answers to control clients at the end */
     FLUSH_TURN_MS = 20,
-};
-
-struct agent_options {
-    const char *bind, *advertise, *node_id, *keyring_file, *profile, *run_dir, *data_dir;
-    cx_list join, tags;
-    int64_t expect;
-    bool plain;
-};
-
-static const cx_option options[] = {
-    {"bind", CX_TEXT(struct agent_options, bind), "HOST:PORT", NULL,
-     "where to listen, UDP and TCP; default: bind_addr of the configuration"},
-    {"advertise", CX_TEXT(struct agent_options, advertise), "HOST:PORT", NULL,
-     "the address that other members use; default: the listening address"},
-    {"node-id", CX_TEXT(struct agent_options, node_id), "ID", NULL, "the member's name"},
-    {"join", CX_LIST(struct agent_options, join), "HOST:PORT", NULL,
-     "address of a seed; tried again until the seed is a member"},
-    {"keyring-file", CX_TEXT(struct agent_options, keyring_file), "FILE", NULL,
-     "encrypt with these keys; default: cert_dir/gossip.keys of the configuration"},
-    {"plain", CX_FLAG(struct agent_options, plain), NULL, NULL,
-     "do not encrypt, whatever the configuration says"},
-    {"tag", CX_LIST(struct agent_options, tags), "K=V", NULL, "a tag that others see"},
-    {"profile", CX_CHOICE(struct agent_options, profile), "lan|wan|local", NULL,
-     "timing; default: gossip_profile of the configuration"},
-    {"expect", CX_INT(struct agent_options, expect), "N", NULL,
-     "size of the cluster, for its partition state; default: bootstrap_expect"},
-    {"run-dir", CX_TEXT(struct agent_options, run_dir), "DIR", NULL,
-     "folder of the control socket; default: run_dir of the configuration"},
-    {"data-dir", CX_TEXT(struct agent_options, data_dir), "DIR", NULL,
-     "folder of the state that outlives a restart; default: data_dir, else --run-dir"},
-    {0},
 };
 
 /* ---- files, saved in the worker */
@@ -192,9 +160,14 @@ static void take_action(struct agent *agent, const cx_gossip_action *action)
     case CX_GOSSIP_EMIT:
         log_notice(agent, &action->notice);
         agent_control_notice(agent->control, &action->notice);
+        agent_hook_wake(agent->hook);
         break;
     case CX_GOSSIP_ANSWER: give_answer(agent, action); break;
-    case CX_GOSSIP_LEFT: end_soon(agent); break;
+    case CX_GOSSIP_LEFT:
+        if (action->err)
+            agent->failure = *action->err;
+        end_soon(agent);
+        break;
     case CX_GOSSIP_SAVE_KEYRING:
         save_file(agent, agent->settings->keyring_path, 0600, action->bytes);
         break;
@@ -331,6 +304,37 @@ static void on_interrupt(evutil_socket_t fd, short what, void *data)
     agent_leave(agent, 0);
 }
 
+/* config may be NULL. */
+static void choose_hook(struct agent *agent, const cx_config *config)
+{
+    const char *program = agent->settings->on_members_change;
+    CX_AUTO(cx_list_free) cx_list given = {0};
+
+    if (program)
+        cx_list_add(&given, program);
+    agent_hook_set_command(agent->hook, program || !config ? &given : &config->on_members_change);
+}
+
+static bool reload_config(struct agent *agent, cx_err *err)
+{
+    static const char *const fixed[] = {
+        "cluster",          "node_id",  "bind_addr",      "advertise_addr",
+        "api_addr",         "data_dir", "cert_dir",       "run_dir",
+        "bootstrap_expect", "seeds",    "gossip_profile", "gossip_keys_by",
+        "encrypt",          NULL};
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_json_free) json_t *keys = NULL;
+
+    if (!cx_config_load(agent->settings->config->path, false, &config, err) ||
+        !cx_level_parse(config->log_level, &agent->log.level, err))
+        return false;
+    choose_hook(agent, config);
+    keys = cx_config_differences(agent->settings->config, config, fixed);
+    if (json_array_size(keys) > 0)
+        cx_log_write(&agent->log, CX_WARN, "config_needs_restart", "{s:O}", "keys", keys);
+    return true;
+}
+
 static void on_hangup(evutil_socket_t fd, short what, void *data)
 {
     struct agent *agent = data;
@@ -339,6 +343,8 @@ static void on_hangup(evutil_socket_t fd, short what, void *data)
     (void)fd, (void)what;
     if (!cx_log_reopen(&agent->log, agent->log_place, &err))
         cx_log_error(&agent->log, CX_ERROR, "log_not_reopened", &err);
+    if (agent->settings->config && !reload_config(agent, &err))
+        cx_log_error(&agent->log, CX_ERROR, "config_bad", &err);
 }
 
 static void on_deadline(evutil_socket_t fd, short what, void *data)
@@ -402,7 +408,7 @@ static bool open_core(struct agent *agent, cx_err *err)
         !cx_read_file(settings->state_path, STATE_BYTES_MAX, &state, err))
         return false;
     core.state = cx_buffer_bytes(&state);
-    core.keys_by_certificate = agent->keys != NULL;
+    core.keys_by_certificate = settings->keys_by_certificate;
     cx_random(&core.rng, sizeof core.rng);
 
     return cx_gossip_open(&core, &agent->core, err);
@@ -415,6 +421,7 @@ static void agent_end(struct agent *agent)
 
     agent->ended = true;         /* what still comes back from the pool changes nothing */
     cx_pool_close(&agent->pool); /* joins: nobody writes any more */
+    agent_hook_close(&agent->hook);
     agent_keys_close(&agent->keys);
     agent_control_close(&agent->control);
     agent_net_close(&agent->net);
@@ -443,8 +450,10 @@ static bool agent_start(struct agent *agent, cx_err *err)
     if ((settings->certificates && !agent_keys_open(agent, &agent->keys, err)) ||
         !cx_pool_open(agent->loop, 1, JOBS_MAX, &agent->pool, err) ||
         !agent_net_open(agent, settings->bind, &agent->net, err) || !open_core(agent, err) ||
+        !agent_hook_open(agent, &agent->hook, err) ||
         !agent_control_open(agent, socket_path, &agent->control, err))
         return false;
+    choose_hook(agent, settings->config);
     evsignal_add(agent->terminate, NULL);
     evsignal_add(agent->interrupt, NULL);
     evsignal_add(agent->hangup, NULL);
@@ -454,12 +463,12 @@ static bool agent_start(struct agent *agent, cx_err *err)
     return true;
 }
 
-static bool run_loop(cx_run *run, const struct agent_settings *settings, cx_level level,
-                     cx_err *err)
+bool agent_run(const char *program, const struct agent_settings *settings, cx_level level,
+               cx_err *err)
 {
     struct agent agent = {
         .settings = settings,
-        .log = {.program = run->program, .level = level, .fd = cx_log_fd()},
+        .log = {.program = program, .level = level, .fd = cx_log_fd()},
     };
     bool started;
 
@@ -472,6 +481,10 @@ static bool run_loop(cx_run *run, const struct agent_settings *settings, cx_leve
         sd_notify(0, "READY=1");
         if (event_base_dispatch(agent.loop) < 0)
             started = cx_fail(err, CX_INTERNAL, "the event loop failed");
+        if (agent.failure.code != CX_OK) {
+            *err = agent.failure;
+            started = false;
+        }
         sd_notify(0, "STOPPING=1");
         cx_log_write(&agent.log, CX_INFO, "ended", NULL);
     }
@@ -479,93 +492,3 @@ static bool run_loop(cx_run *run, const struct agent_settings *settings, cx_leve
     cx_free(&agent.log_place);
     return started;
 }
-
-static bool choose_profile(const char *text, cx_gossip_profile *profile, cx_err *err)
-{
-    for (int i = 0; cx_gossip_profile_text((cx_gossip_profile)i); i++) {
-        if (strcmp(text, cx_gossip_profile_text((cx_gossip_profile)i)) != 0)
-            continue;
-        *profile = (cx_gossip_profile)i;
-        return true;
-    }
-    return cx_fail(err, CX_CONFIG, "gossip_profile '%s' is not one of lan, wan, local", text);
-}
-
-static bool has_certificate(const cx_config *config)
-{
-    CX_AUTO(cx_free) char *cert = cx_config_cert(config, "node.crt");
-
-    return cx_exists(cert);
-}
-
-static void close_lock(int *fd)
-{
-    cx_fd_close(fd);
-}
-
-/* Options win over the configuration, which is only needed for what they leave open. */
-static bool run_agent(cx_run *run, const void *parsed, cx_err *err)
-{
-    const struct agent_options *option = parsed;
-    bool self_contained = option->bind && option->node_id && option->run_dir;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_free) char *configured_keys = NULL;
-    CX_AUTO(cx_free) char *lock_path = NULL;
-    CX_AUTO(cx_free) char *state_path = NULL;
-    CX_AUTO(close_lock) int lock = -1;
-    struct agent_settings settings = {.tags = &option->tags};
-    cx_level level = CX_INFO;
-
-    if (!cx_config_load(run->config_path, self_contained, &config, err))
-        return false;
-
-    bool from_file = config->path[0] != '\0' && !self_contained;
-
-    settings.node_id = option->node_id ? option->node_id : config->node_id;
-    settings.bind = option->bind ? option->bind : config->bind_addr;
-    settings.advertise = option->advertise ? option->advertise
-                         : from_file       ? config->advertise_addr
-                                           : NULL;
-    if (settings.advertise && strncmp(settings.advertise, "0.0.0.0:", 8) == 0)
-        settings.advertise = NULL; /* not an address that anybody can send to */
-    settings.run_dir = option->run_dir ? option->run_dir : config->run_dir;
-    settings.join = option->join.count || !from_file ? &option->join : &config->seeds;
-    settings.expected = option->expect ? option->expect : from_file ? config->bootstrap_expect : 0;
-    settings.keyring_path = option->keyring_file;
-    if (!settings.keyring_path && !option->plain && from_file && config->encrypt)
-        settings.keyring_path = configured_keys = cx_config_cert(config, "gossip.keys");
-    if (configured_keys && has_certificate(config))
-        settings.certificates = config;
-    if (!choose_profile(option->profile ? option->profile : config->gossip_profile,
-                        &settings.profile, err) ||
-        !cx_check_id("node id", settings.node_id, err) ||
-        !cx_level_parse(run->verbose ? "debug" : config->log_level, &level, err))
-        return false;
-
-    const char *data_dir = option->data_dir ? option->data_dir
-                           : from_file      ? config->data_dir
-                                            : settings.run_dir;
-
-    settings.state_path = state_path = cx_path_join(data_dir, "gossip.state");
-    lock_path = cx_path_join(settings.run_dir, "gossip.lock");
-    if (!cx_make_folders(settings.run_dir, 0755, NULL, err) ||
-        !cx_make_folders(data_dir, 0750, NULL, err))
-        return false;
-    if (!cx_lock(lock_path, &lock, err))
-        return cx_advise_restart(err, settings.run_dir, "cx-gossip");
-    return run_loop(run, &settings, level, err);
-}
-
-const cx_command gossip_agent = {
-    .name = "agent",
-    .summary = "run the member of this host in the foreground",
-    .description =
-        "SIGINT leaves the cluster gracefully and ends; SIGTERM ends at once, and the others see "
-        "the member as failed unless it is started again soon. SIGHUP reopens its log file after "
-        "a rotation. The log is NDJSON on stderr.\nAn agent without a key ring trusts everything "
-        "that reaches its port.",
-    .options = options,
-    .options_size = sizeof(struct agent_options),
-    .is_daemon = true,
-    .run = run_agent,
-};

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "gossip/core.h"
 #include "loop/pool.h"
+#include "pki/tls.h"
 
 enum {
     CLIENTS_MAX = 64,                    /* of the control socket; more are closed */
@@ -28,9 +29,13 @@ struct agent_settings {
     const char *run_dir;
     const char *state_path;
     const char *keyring_path;             /* NULL: not encrypted */
-    const struct cx_config *certificates; /* that hand out key rings; NULL: this node has none */
-    const cx_list *join;                  /* host[:port] */
-    const cx_list *tags;                  /* K=V */
+    const struct cx_config *certificates; /* for key rings and farewells; NULL: none */
+    bool is_node;                         /* the configuration names a node's certificate */
+    bool keys_by_certificate;             /* see cx_gossip_options */
+    const struct cx_config *config;       /* as it was at the start; NULL: options alone count */
+    const char *on_members_change; /* the option, which wins over the configuration; or NULL */
+    const cx_list *join;           /* host[:port] */
+    const cx_list *tags;           /* K=V */
     cx_gossip_profile profile;
     int64_t expected;
 };
@@ -69,11 +74,39 @@ void agent_keys_close(struct agent_keys **owner);
 void agent_keys_fetch(struct agent_keys *keys, const char *node, const char *address);
 /* Tells all nodes, with a signature, that this one leaves, and waits for nobody. */
 void agent_keys_say_farewell(struct agent_keys *keys);
+/* The node's certificate, and whom it trusts. */
+CX_MUST_CHECK bool agent_open_tls(const struct cx_config *config, cx_tls **tls, cx_err *err);
+
+/* agent_proofs.c: which members have confirmed their address with a node's certificate. */
+struct agent_proofs;
+/* `confirmed` is called from the loop after each new proof. */
+struct agent_proofs *agent_proofs_open(struct agent *agent, void (*confirmed)(void *arg),
+                                       void *arg);
+void agent_proofs_close(struct agent_proofs **owner);
+/* Takes the living members, as agent_members_json lists them. Asks those without a proof, and forgets all others. */
+void agent_proofs_update(struct agent_proofs *proofs, const json_t *living);
+bool agent_proofs_has(const struct agent_proofs *proofs, const char *node);
+
+/* agent_hook.c: the command that runs when members change. */
+struct agent_hook;
+CX_MUST_CHECK bool agent_hook_open(struct agent *agent, struct agent_hook **hook, cx_err *err);
+/* Ends a command that still runs. */
+void agent_hook_close(struct agent_hook **owner);
+/* Copies the words; none: nothing runs. Another command than before runs soon, whether members changed or not. */
+void agent_hook_set_command(struct agent_hook *hook, const cx_list *command);
+/* The members may have changed. */
+void agent_hook_wake(struct agent_hook *hook);
+/* Why the last run failed, without the command's arguments and output; "": it did not. */
+const char *agent_hook_failure(const struct agent_hook *hook);
+
+/* agent_command.c reads options and configuration; agent.c runs until the agent ends. */
+CX_MUST_CHECK bool agent_run(const char *program, const struct agent_settings *settings,
+                             cx_level level, cx_err *err);
 
 /* agent_json.c: what the tools print. New references. since_offset_ms leads from the core's clock
  * to wall time. */
 json_t *agent_members_json(cx_gossip *core, int64_t since_offset_ms);
-json_t *agent_status_json(cx_gossip *core);
+json_t *agent_status_json(const struct agent *agent);
 json_t *agent_notice_json(const cx_gossip_notice *notice, int64_t since_offset_ms);
 /* MEMBER with its accusations, newest last; NULL when it is unknown. */
 json_t *agent_why_json(cx_gossip *core, const char *node, int64_t since_offset_ms);
@@ -101,6 +134,8 @@ struct agent {
     struct agent_net *net;
     struct agent_control *control;
     struct agent_keys *keys; /* NULL: without certificates */
+    struct agent_hook *hook;
+    cx_err failure; /* why the core gave up; CX_OK: it did not */
     struct event *wake, *terminate, *interrupt, *hangup, *retry, *deadline;
     const struct agent_settings *settings;
     uint16_t port; /* default for names without one */

@@ -27,7 +27,8 @@ struct client {
     TAILQ_ENTRY(client) next;
 };
 
-/* A request that waits for the core. A rejoin has two parts: the members known and the seeds. */
+/* A request that waits for the core. A rejoin has two parts: the members known and the seeds. A join has
+ * one part for each address, with tickets that follow each other. */
 struct pending {
     uint64_t client, ticket;
     size_t parts, joined;
@@ -36,7 +37,9 @@ struct pending {
     cx_err err;
     bool any_done, changed;
     int64_t rtt_us;
-    json_t *keys; /* ON_KEYS: the whole answer */
+    json_t *keys;      /* ON_KEYS: the whole answer */
+    json_t *addresses; /* ON_JOIN: the outcome of each part */
+    size_t living;     /* ON_JOIN: members before it */
     TAILQ_ENTRY(pending) next;
 };
 
@@ -147,16 +150,28 @@ static void pending_free(struct agent_control *control, struct pending *pending)
     control->pending_count--;
     cx_free(&pending->node);
     cx_json_free(&pending->keys);
+    cx_json_free(&pending->addresses);
     cx_free(&pending);
 }
 
-static json_t *pending_json(const struct pending *pending)
+static size_t count_living(const struct agent *agent)
+{
+    cx_gossip_status status = cx_gossip_look(agent->core);
+
+    return status.alive + status.suspect;
+}
+
+static json_t *pending_json(const struct agent *agent, const struct pending *pending)
 {
     json_t *json = json_object();
 
     switch (pending->kind) {
     case CX_GOSSIP_ON_KEYS: json_object_update(json, pending->keys); return json;
     case CX_GOSSIP_ON_JOIN:
+        json_object_set_new(json, "changed", json_boolean(count_living(agent) > pending->living));
+        json_object_set_new(json, "joined", json_integer((json_int_t)pending->joined));
+        json_object_set(json, "addresses", pending->addresses);
+        break;
     case CX_GOSSIP_ON_REJOIN:
         json_object_set_new(json, "changed", json_boolean(pending->joined > 0));
         json_object_set_new(json, "joined", json_integer((json_int_t)pending->joined));
@@ -174,8 +189,14 @@ static json_t *pending_json(const struct pending *pending)
 }
 
 static void pending_part_done(struct agent_control *control, struct pending *pending,
-                              const cx_err *err)
+                              uint64_t ticket, const cx_err *err)
 {
+    json_t *address = json_array_get(pending->addresses, ticket - pending->ticket);
+
+    if (address)
+        json_object_set_new(address, "joined", json_boolean(err->code == CX_OK));
+    if (address && err->code != CX_OK)
+        json_object_set_new(address, "reason", cx_json_text(err->message));
     if (err->code == CX_OK)
         pending->any_done = true;
     else
@@ -186,7 +207,7 @@ static void pending_part_done(struct agent_control *control, struct pending *pen
     struct client *client = find_client(control, pending->client);
 
     if (client && (pending->any_done || pending->err.code == CX_OK))
-        send_reply(client, pending_json(pending));
+        send_reply(client, pending_json(control->agent, pending));
     else if (client)
         reply_error(client, &pending->err);
     pending_free(control, pending);
@@ -197,7 +218,9 @@ static struct pending *find_pending(struct agent_control *control, uint64_t tick
     struct pending *pending;
 
     TAILQ_FOREACH (pending, &control->pending, next)
-        if (pending->ticket == ticket)
+        if (pending->ticket == ticket ||
+            (ticket > pending->ticket &&
+             ticket - pending->ticket < json_array_size(pending->addresses)))
             return pending;
     return NULL;
 }
@@ -212,8 +235,8 @@ void agent_control_answer(struct agent_control *control, const cx_gossip_action 
     pending->rtt_us = answer->rtt_us;
     pending->changed |= answer->changed;
     if (pending->kind == CX_GOSSIP_ON_KEYS && answer->err->code == CX_OK)
-        pending->keys = agent_keys_json(answer, control->agent->keys != NULL);
-    pending_part_done(control, pending, answer->err);
+        pending->keys = agent_keys_json(answer, control->agent->settings->keys_by_certificate);
+    pending_part_done(control, pending, answer->ticket, answer->err);
 }
 
 static struct pending *expect_answer(struct client *client, cx_gossip_event_kind kind,
@@ -252,7 +275,7 @@ static void joined_resolved(struct agent *agent, const struct agent_resolved *re
     cx_err err = {0};
 
     cx_fail(&err, CX_UNAVAILABLE, "%s", resolved->failed);
-    pending_part_done(agent->control, pending, &err);
+    pending_part_done(agent->control, pending, ticket, &err);
 }
 
 static bool read_names(const json_t *request, const char *key, cx_list *names, cx_err *err)
@@ -285,11 +308,21 @@ static bool on_join(struct client *client, const json_t *request, cx_err *err)
     }
 
     struct pending *pending = expect_answer(client, CX_GOSSIP_ON_JOIN, NULL);
+    uint64_t first = pending->ticket;
 
-    if (agent_resolve(agent, &names, pending->ticket, joined_resolved))
-        return true;
-    pending_free(client->control, pending);
-    return cx_fail(err, CX_BUSY, "too many joins are under way");
+    agent->next_ticket = first + names.count;
+    pending->parts = names.count;
+    pending->living = count_living(agent);
+    pending->addresses = json_array();
+    for (size_t i = 0; i < names.count; i++)
+        json_array_append_new(pending->addresses, json_pack("{s:s}", "address", names.items[i]));
+    for (size_t i = 0; i < names.count; i++)
+        if (!agent_resolve(agent, &(cx_list){.items = &names.items[i], .count = 1}, first + i,
+                           joined_resolved))
+            joined_resolved(agent,
+                            &(struct agent_resolved){.failed = "too many joins are under way"},
+                            first + i);
+    return true;
 }
 
 static bool on_rejoin(struct client *client, const json_t *request, cx_err *err)
@@ -562,7 +595,7 @@ static bool on_members(struct client *client, const json_t *request, cx_err *err
 static bool on_status(struct client *client, const json_t *request, cx_err *err)
 {
     (void)request, (void)err;
-    send_reply(client, agent_status_json(client->control->agent->core));
+    send_reply(client, agent_status_json(client->control->agent));
     return true;
 }
 

@@ -55,9 +55,22 @@ json_t *agent_members_json(cx_gossip *core, int64_t since_offset_ms)
                      gone, "digest", cx_gossip_look(core).digest);
 }
 
-json_t *agent_status_json(cx_gossip *core)
+static void add_warnings(const struct agent *agent, const cx_gossip_status *status, json_t *json)
 {
-    cx_gossip_status status = cx_gossip_look(core);
+    const char *const texts[] = {status->conflict, status->unreached,
+                                 agent_hook_failure(agent->hook)};
+    CX_AUTO(cx_json_free) json_t *warnings = json_array();
+
+    for (size_t i = 0; i < CX_COUNT(texts); i++)
+        if (texts[i][0] != '\0')
+            json_array_append_new(warnings, cx_json_text(texts[i]));
+    if (json_array_size(warnings) > 0)
+        json_object_set(json, "warnings", warnings);
+}
+
+json_t *agent_status_json(const struct agent *agent)
+{
+    cx_gossip_status status = cx_gossip_look(agent->core);
     char addr[CX_GOSSIP_ADDR_TEXT_SIZE];
     json_t *json =
         json_pack("{s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:s, s:i, s:b, s:s}", "node_id",
@@ -80,6 +93,7 @@ json_t *agent_status_json(cx_gossip *core)
         status.leaving_now);
 
     json_object_update_new(json, more);
+    add_warnings(agent, &status, json);
     return json;
 }
 
@@ -97,7 +111,9 @@ static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_ce
         return by_certificate ? "it is away, and fetches the keys when it is back"
                               : "it is away; copy the key ring file to it before it is back";
     if (!holder->answered)
-        return "no answer; a previous version does not support this request";
+        return by_certificate ? "no answer; it may be a previous version, or a serf agent, which "
+                                "needs gossip_keys_by: gossip on all nodes"
+                              : "no answer; it may run a previous version";
     return holder->reason[0] ? holder->reason : "it has other keys";
 }
 

@@ -104,7 +104,7 @@ static void on_answer(cx_http_answer *answer, void *data)
                                           .bytes = cx_bytes_of(ring ? ring : "")});
 }
 
-static bool open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
+bool agent_open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
 {
     CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
     CX_AUTO(cx_free) char *cert = cx_config_cert(config, "node.crt");
@@ -120,7 +120,7 @@ static bool prepare_tls(void *ssl_ctx, void *data, cx_err *err)
     struct fetch *fetch = data;
     struct agent_keys *keys = fetch->keys;
 
-    if (!keys->tls && !open_tls(keys->agent->settings->certificates, &keys->tls, err))
+    if (!keys->tls && !agent_open_tls(keys->agent->settings->certificates, &keys->tls, err))
         return false;
     fetch->peer.tls = keys->tls;
     return cx_tls_client_hook(ssl_ctx, &fetch->peer, err);
@@ -305,7 +305,8 @@ bool agent_keys_open(struct agent *agent, struct agent_keys **owner, cx_err *err
     keys->retry = evtimer_new(agent->loop, on_retry, keys);
     TAILQ_INIT(&keys->fetches);
     keys->http = cx_http_loop_open(agent->loop, FETCHES_MAX);
-    arm_retry(keys);
+    if (agent->settings->keys_by_certificate)
+        arm_retry(keys);
     return cx_parse_host_port(own, CX_API_PORT, &host, &keys->api_port, err);
 }
 

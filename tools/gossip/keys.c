@@ -367,7 +367,9 @@ const cx_command gossip_keys_rotate = {
         "with certificates fetch the new key from the API of this one, and a node that was away "
         "does so when it is back. Without certificates the members that are alive get it by "
         "gossip, encrypted with the old key; --without leaves out one that must not have it.\nIt "
-        "can be interrupted and run again at any time.",
+        "can be interrupted and run again at any time.\n"
+        "Serf agents take part when keys travel by gossip, and `serf keys` works too. Nodes allow "
+        "that only with gossip_keys_by: gossip in their configuration.",
     .options = rotate_options,
     .options_size = sizeof(struct keys_options),
     .changes = true,

@@ -32,7 +32,8 @@ static bool has_tags(const json_t *member, const json_t *wanted)
 /* What fits a terminal: where each member is and how it does. `--json` has the rest. */
 static void shorten_for_terminal(json_t *answer)
 {
-    static const char *const left_out[] = {"incarnation", "rtt_ms", "api_addr", "tags", "since"};
+    static const char *const left_out[] = {"incarnation", "rtt_ms",       "api_addr",
+                                           "tags",        "tags_are_old", "since"};
     static const char *const from_tags[] = {"state", "agents", "version"};
     json_t *run_members = json_object_get(answer, "members");
 
@@ -52,6 +53,9 @@ static void shorten_for_terminal(json_t *answer)
         for (size_t i = 0; i < CX_COUNT(from_tags); i++)
             json_object_set(row, from_tags[i],
                             json_object_get(json_object_get(copy, "tags"), from_tags[i]));
+        if (json_object_get(copy, "tags_are_old") && json_object_get(row, "state"))
+            json_object_set_new(row, "state",
+                                json_sprintf("was %s", cx_json_text_or_empty(row, "state")));
         json_object_set(row, "since", json_object_get(copy, "since"));
     }
 }
@@ -73,8 +77,11 @@ static bool run_members(cx_run *run, const void *parsed, cx_err *err)
 
     for (size_t i = 0; i < json_array_size(all); i++) {
         json_t *member = json_array_get(all, i);
+        const char *status = cx_json_text_or_empty(member, "status");
 
-        if (option->status && strcmp(cx_json_text_or_empty(member, "status"), option->status) != 0)
+        if (strcmp(status, "failed") == 0 || strcmp(status, "left") == 0)
+            json_object_set_new(member, "tags_are_old", json_true());
+        if (option->status && strcmp(status, option->status) != 0)
             continue;
         if (has_tags(member, wanted))
             json_array_append(chosen, member);

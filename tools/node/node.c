@@ -645,6 +645,18 @@ void node_self_end(node_self *node, const char *why)
     node_agents_drain(node->agents, on_idle, node);
 }
 
+/* Names the changed keys that the node reads only at its start. */
+static void log_fixed_keys(const node_self *node, const cx_config *config)
+{
+    static const char *const fixed[] = {
+        "cluster", "node_id", "api_addr",   "api_advertise_addr", "data_dir", "cert_dir", "ca_dir",
+        "log_dir", "run_dir", "policy_dir", "bootstrap_expect",   "seeds",    "encrypt",  NULL};
+    CX_AUTO(cx_json_free) json_t *keys = cx_config_differences(node->config, config, fixed);
+
+    if (json_array_size(keys) > 0)
+        cx_log_write(&node->log, CX_WARN, "config_needs_restart", "{s:O}", "keys", keys);
+}
+
 void node_self_reload(node_self *node)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -665,11 +677,7 @@ void node_self_reload(node_self *node)
         node->config->queue_max = config->queue_max;
         node_queue_set_limits(node->queue, config->queue_max, config->message_retention_ms);
         node_starts_set_retention(node->starts, config->message_retention_ms);
-        if (strcmp(config->api_addr, node->config->api_addr) != 0 ||
-            strcmp(config->data_dir, node->config->data_dir) != 0 ||
-            strcmp(config->node_id, node->config->node_id) != 0 ||
-            strcmp(config->cluster, node->config->cluster) != 0)
-            cx_log_write(&node->log, CX_WARN, "config_needs_restart", NULL);
+        log_fixed_keys(node, config);
         cx_log_write(&node->log, CX_INFO, "config_reloaded", "{s:s}", "path", node->config->path);
     }
     on_certs(-1, 0, node);
