@@ -142,7 +142,9 @@ check_host_identity() {
         elif .kind != "node" or (.uri | endswith("/node/" + $node) | not) then "its certificate is that of \(.uri)"
         else "" end' <<<"$verdict")
     [[ -z $problem ]] || return 0
-    [[ $(openssl req -in "$proof/csr" -verify -noout -subject -nameopt RFC2253 2>/dev/null) == "subject=CN=$2" &&
+    # OpenSSL 3.0 gives its verdict on stderr, with exit status 0 also for a wrong signature; later versions use stdout.
+    [[ $(openssl req -in "$proof/csr" -verify -noout 2>&1) == *"verify OK" &&
+    $(openssl req -in "$proof/csr" -noout -subject -nameopt RFC2253 2>/dev/null) == "subject=CN=$2" &&
     $(openssl req -in "$proof/csr" -noout -pubkey) == "$(openssl x509 -in "$proof/crt" -noout -pubkey)" ]] ||
         problem="it does not have the key of its certificate"
 }

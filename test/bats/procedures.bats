@@ -305,7 +305,18 @@ node_is_at() {
     assert_failure 69
     [[ ! -e $BATS_TEST_TMPDIR/got && ! -e $BATS_TEST_TMPDIR/known_hosts ]]
 
+    # Everybody can also make a request with the node's public key and the right number, but not its signature.
     node_is_at 10.0.0.2
+    install /dev/stdin "$BATS_TEST_TMPDIR/bin/openssl" <<'END'
+#!/bin/bash
+[[ $2 == -new ]] || exec /usr/bin/openssl "$@"
+{ /usr/bin/openssl "$@" -outform der | head -c -6 && printf forged; } | /usr/bin/openssl req -inform der
+END
+    run --separate-stderr on-node node-2 -- true
+    assert_failure 69
+    [[ $stderr == *"does not have the key"* ]]
+    rm "$BATS_TEST_TMPDIR/bin/openssl"
+
     run --separate-stderr on-node node-2 -- cat <<<identity
     assert_success
     assert_output identity
