@@ -21,8 +21,8 @@ KEPT = "build/programs.json"
 
 # Programs that a host has or has not: whoever starts one says so when it is missing, or does without.
 OPTIONAL = {
-    "systemctl", "journalctl",  # another service manager may run the host
-    "apt-get", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
+    "systemctl", "journalctl", "busctl",  # another service manager may run the host
+    "apt-get", "apt-cache", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
     "micromamba",  # scripts/test does without
     "psql", "pg_lsclusters", "pg_ctlcluster", "redis-cli",  # come with the services that share/services describes
 }

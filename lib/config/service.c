@@ -347,8 +347,8 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
 {
     static const char *const known[] = {
         "unit",   "user",   "package", "upgrade",     "ready_within", "primary", "drain",
-        "resume", "checks", "backup",  "certificate", "logs",         NULL};
-    static const char *const commands[] = {"upgrade", "primary", "drain", "resume"};
+        "resume", "checks", "backup",  "certificate", "logs",         "version", NULL};
+    static const char *const commands[] = {"upgrade", "version", "primary", "drain", "resume"};
     const cx_rules rules = {.conf = conf, .errors = errors};
     cx_rule_map map = cx_rule_enter(&rules, cx_conf_root(conf), "", known);
     CX_AUTO(cx_free) char *name = name_of(cx_conf_name(conf));

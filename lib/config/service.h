@@ -12,7 +12,7 @@ enum {
 /* Reads one description. It is complete, with defaults and with durations also as `_seconds`:
  * {"service","source","unit":[…],"user","ready_within","checks":{NAME:{"kind","interval","timeout",…}},
  *  "backup":{"paths","exclude","streams":{FILE:{"save","load"}}},"logs":[…]}, and where the file has them "package",
- * "upgrade", "primary", "drain", "resume" and "certificate". Commands are lists of words.
+ * "upgrade", "version", "primary", "drain", "resume" and "certificate". Commands are lists of words.
  *
  * CONFIG with file, line and column for what is wrong in it. PERMISSION when somebody else than root, or than the user of
  * this process, could change the file or a program that root runs for it. */

@@ -71,7 +71,7 @@ parse_options() {
         exit 0
     fi
     ! ${option[dry_run]} || dry=(--dry-run)
-    [[ -z ${option[config]} ]] || export CX_CONFIG=${option[config]}
+    [[ -z ${option[config]-} ]] || export CX_CONFIG=${option[config]}
 }
 
 # no_arguments: refuses what is no option.

@@ -1,5 +1,10 @@
-# version.bash: compares versions by the rules of semver.org; sourced by release and rolling-upgrade.
+# version.bash: compares versions by the rules of semver.org; sourced by release, rolling-upgrade and service-step.
 # shellcheck shell=bash
+
+# is_service_version TEXT: other software has its own rules, so its versions are only told apart, never compared.
+is_service_version() {
+    [[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9.+~:_-]{0,127}$ ]]
+}
 
 # split_version TEXT: sets version_parts: major, minor, patch, and the pre-release after a hyphen. False when TEXT is not a
 # version.

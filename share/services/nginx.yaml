@@ -1,6 +1,7 @@
 # nginx of Debian. Copy this file to /etc/caxton/services/.
 unit: nginx.service
 user: www-data
+package: nginx
 checks:
   page: {http: "http://127.0.0.1/"}   # with https, the certificate's end is checked, too
 backup:

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/service_command.h"
+#include "drained.h"
 #include "facts.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
@@ -109,6 +110,8 @@ static void keep_outcome(struct runner *runner, service_check *check, json_t *ou
 {
     json_t *now = cx_json_time(cx_wall_ms()), *since = now;
 
+    if (!runner->is_once && service_excuse_drained(runner->config, check->key, outcome))
+        check->due_ms = cx_now_ms() + DOUBT_MS;
     doubt_outcome(runner, check, outcome);
     if (strcmp(cx_json_text_or_empty(outcome, "status"),
                cx_json_text_or_empty(check->outcome, "status")) == 0)
@@ -418,6 +421,8 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
             json_array_append_new(checks, json_copy(check->outcome));
     }
     excuse_start(service, checks);
+    if (!runner->is_once)
+        service_warn_drained(runner->config, name, checks);
     entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
     service_add_facts(runner->config, service, entry);
     return entry;

@@ -1,0 +1,59 @@
+#include "drained.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/time.h"
+#include "outcome.h"
+
+enum { NOTE_MAX = 64 };
+
+static char *path_of_note(const cx_config *config, const char *service, const char *note)
+{
+    size_t size = strlen(config->data_dir);
+
+    while (size > 0 && config->data_dir[size - 1] == '/')
+        size--;
+    return cx_format("%.*s-services/%s/%s", (int)size, config->data_dir, service, note);
+}
+
+static bool is_quiet(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *path = path_of_note(config, service, "quiet-until");
+    CX_AUTO(cx_json_free) json_t *until_seconds = NULL;
+    cx_err ignored;
+
+    return cx_json_read_file(path, NOTE_MAX, &until_seconds, &ignored) &&
+           cx_wall_ms() / 1000 < json_integer_value(until_seconds);
+}
+
+bool service_excuse_drained(const cx_config *config, const char *check_key, json_t *outcome)
+{
+    CX_AUTO(cx_free) char *service = cx_strndup(check_key, strcspn(check_key, " "));
+    const char *ok = cx_health_word(CX_HEALTH_OK);
+
+    if (strcmp(cx_json_text_or_empty(outcome, "status"), ok) == 0 || !is_quiet(config, service))
+        return false;
+    json_object_set_new(outcome, "status", json_string(ok));
+    json_object_set_new(
+        outcome, "message",
+        json_sprintf("out of service on purpose: %s", cx_json_text_or_empty(outcome, "message")));
+    return true;
+}
+
+void service_warn_drained(const cx_config *config, const char *service, json_t *outcomes)
+{
+    CX_AUTO(cx_free) char *path = path_of_note(config, service, "state");
+    CX_AUTO(cx_free) char *message = NULL;
+    struct stat about;
+    json_t *outcome;
+
+    if (stat(path, &about) < 0 || is_quiet(config, service))
+        return;
+    message = cx_format("this copy is still out of service: caxton service resume %s", service);
+    outcome = service_outcome_of(CX_HEALTH_WARNING, message);
+    json_object_set_new(outcome, "name", json_string("in_service"));
+    json_object_set_new(outcome, "since", cx_json_time((int64_t)about.st_mtim.tv_sec * 1000));
+    json_object_set_new(outcome, "checked_at", cx_json_time(cx_wall_ms()));
+    json_array_append_new(outcomes, outcome);
+}

@@ -1,0 +1,14 @@
+/* Drained: a copy of a service that `caxton service drain` took out of service fails its checks on purpose, and nobody is
+ * told. That quiet time has an end, so that a procedure which was killed hides nothing for long.
+ *
+ * scripts/service-step keeps the notes, in DATA_DIR-services/SERVICE: `state` exists while the copy is out of service, and
+ * `quiet-until` has the seconds since 1970. */
+#pragma once
+
+#include "config/config.h"
+
+/* During the quiet time, turns an outcome that is not ok into one that is, and says why in its message. True when it did.
+ * check_key is "SERVICE CHECK". */
+bool service_excuse_drained(const cx_config *config, const char *check_key, json_t *outcome);
+/* Adds the warning `in_service` to the outcomes of a copy that is still out of service after its quiet time. */
+void service_warn_drained(const cx_config *config, const char *service, json_t *outcomes);
