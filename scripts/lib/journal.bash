@@ -153,6 +153,7 @@ current_user() {
 }
 
 # find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run, or to the one with this id; empty when there is none.
+# With --service, only runs for that service count.
 find_last_run() {
     local path
     find_runs_folder
@@ -161,6 +162,7 @@ find_last_run() {
         [[ -e $path && $path != *.new/run.json ]] || continue
         path=${path%/run.json}
         [[ -n ${2-} && ${path##*/} != "$2" ]] && continue
+        [[ -z ${option[service]-} || $(run_dir=$path parameter service) == "${option[service]}" ]] || continue
         [[ ${path##*/} < ${run_dir##*/} ]] || run_dir=$path # a name begins with the time
     done
 }
@@ -198,7 +200,13 @@ begin_run() {
 # resume_run: continues the run in $run_dir.
 resume_run() {
     run_id=${run_dir##*/}
-    journal=$run_dir/journal.ndjson
+    if ((${#dry[@]})); then # a dry run must not mark steps as done
+        mkdir "$scratch/run"
+        cp "$run_dir"/{run.json,journal.ndjson} "$scratch/run"
+        run_dir=$scratch/run
+    else
+        journal=$run_dir/journal.ndjson
+    fi
     # If a crash has cut off the last line, the next record must begin on a new one.
     [[ ! -s $journal || -z $(tail -c 1 "$journal") ]] || echo >>"$journal"
     open_run resumed
@@ -337,6 +345,14 @@ run_step() {
     "$run"
     record "$phase" "$step" "$outcome" "$detail"
     step=""
+}
+
+# step_progress KEY: prints this value of the last `progress` record of the step under way, also when the step was interrupted
+# since; nothing when there is none, or the step was undone.
+step_progress() {
+    records "$run_dir" | jq -rs --arg phase "$phase" --arg step "$step" --arg node "$node" --arg key "$1" '
+        map(select(.phase == $phase and (.node_id // "") == $node
+                   and (.status == "undone" or (.step == $step and .status == "progress")))) | last | .detail[$key] // ""'
 }
 
 # is_planned: true in a dry run. The step's record then says `planned`, and the step must change nothing.

@@ -8,7 +8,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 # an interrupted run, whose lock is released if nothing of that run is left. No lock is taken in a dry run, and when the
 # script that called us holds it.
 hold_lock() {
-    local name=$1 wait=${2:-0s} pid start
+    local name=$1 wait=${2:-0s} pid start reason="${0##*/} ${script_arguments[*]}"
     ((${#dry[@]} == 0)) || return 0
     if [[ ${CX_LOCK_HELD-} == "$name "* ]]; then
         read -r _ pid start <<<"$CX_LOCK_HELD"
@@ -17,9 +17,9 @@ hold_lock() {
     type -P cx-lock >/dev/null || give_up unavailable "cx-lock is missing: the cluster can't be locked"
     [[ -z ${3-} ]] || clear_dead_lease "$name" "$3"
     rm -rf "$scratch"
-    # exec keeps the process id, so $$ is that of cx-lock.
+    # exec keeps the process id, so $$ is that of cx-lock. Everybody sees the reason, so a command after `--` is left out.
     CX_LOCK_HELD="$name $$ $(start_time $$)" exec cx-lock run "$name" --ttl 30s --wait "$wait" \
-        --reason "$(cut -c1-200 <<<"${0##*/} ${script_arguments[*]}") by $(current_user)" -- "$script" "${script_arguments[@]}"
+        --reason "$(cut -c1-200 <<<"${reason%% -- *}") by $(current_user)" -- "$script" "${script_arguments[@]}"
 }
 
 # clear_dead_lease NAME FOLDER: releases the lock of an interrupted run, if its process and all commands that it started have

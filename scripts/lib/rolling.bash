@@ -1,24 +1,61 @@
-# rolling.bash: changes one node after another, and checks the health of the cluster after each; sourced by rolling-upgrade,
-# rolling-restart and rotate-certs. $node is the node whose turn it is.
+# rolling.bash: changes one host after another, and checks the health after each; sourced by rolling-upgrade, rolling-restart,
+# rolling-run and rotate-certs. $node is the node whose turn it is.
+#
+# The subject of a run is the node itself, or a service (--service). Each host has a copy of it. The procedures are the same
+# for both; copies-node.bash and copies-service.bash each have these functions:
+#
+#   plan_copies                         sets order_json and known_problems
+#   copy_versions                       prints {NODE: VERSION}
+#   copy_state NODE                     prints active, drained or another state; nothing without an answer
+#   copy_runs_version NODE VERSION      a condition for `await`
+#   copy_started_at NODE                prints a TIME for copy_restarted_since NODE TIME, another condition
+#   find_copy_problems                  sets problems and busy
+#   await_copies [EXCEPT]               waits until all copies are well and in service
+#   await_start_of_run, await_turn NODE wait until the run may begin, and until this copy may go out
+#   await_copy_ready NODE               waits until a changed copy may go back into service
+#   drain_copy, checkpoint_copy, restart_copy, restore_copy, test_copy NODE     fail the step when they fail
+#   try_restore_copy NODE               after a failure; false when the copy stays out
+#   check_restart, check_versions       refuse a run before it begins
+#   verify_version_compatibility, await_consistency                            before and after an upgrade
+#   choose_canary                       prints a node
+#   install_version NODE TO FROM NAME   installs and restarts; NAME is upgrade or rollback
+#   order_for_rollback NODES            prints the JSON array in the order for a rollback
+#   drain_for_rollback NODE             a broken copy may be impossible to drain; it is rolled back all the same
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-order=()            # names of the nodes, in this order
-order_json='[]'     # the same as JSON
-known_problems='[]' # problems from before the run, see find_problems
-saved_options=()    # names of the options that a run saves in run.json, for --resume; set by the script
-parameters='{}'     # of the run, JSON
-start_timeout=120   # seconds until a node must answer after its start
-export -n order saved_options parameters start_timeout
+# load_subject: defines those functions, as --service says.
+load_subject() {
+    local kind=node name
+    if [[ -n ${option[service]}${given[service]-} ]]; then
+        kind=service
+        is_id "${option[service]}" || give_up usage "not the name of a service: ${option[service]}"
+        for name in restart upgrade; do
+            [[ -z ${given[${name}_command]-} ]] ||
+                give_up usage "--$name-command does not go with --service" "the description on each host has the commands"
+        done
+    elif [[ -n ${option[without]} ]]; then
+        give_up usage "--without goes with --service"
+    fi
+    # shellcheck source=/dev/null # shellcheck reads each of them by itself
+    source "$lib/copies-$kind.bash"
+}
 
-# load_order: sets order and known_problems from run.json.
+# describe_order: prints the subject and the nodes of the planned run, for a question.
+describe_order() {
+    echo "${option[service]:+${option[service]} on }$(jq -r '.order | join(", ")' <<<"$parameters")"
+}
+
+# load_order: sets order, copies_json and known_problems from run.json.
 load_order() {
     local lines
-    lines=$(jq -r '(.order // [], .known // [] | tojson), (.order // [])[]' "$run_dir/run.json")
+    lines=$(jq -r --arg without "${option[without]-}" '.order |= (. // []) - ($without / ",")
+        | (.order, .known // [], .copies // .order | tojson), .order[]' "$run_dir/run.json")
     mapfile -t order <<<"$lines"
-    order_json=${order[0]} known_problems=${order[1]}
-    order=("${order[@]:2}")
+    order_json=${order[0]} known_problems=${order[1]} copies_json=${order[2]}
+    order=("${order[@]:3}")
+    [[ -z ${option[without]-} ]] || ((${#order[@]})) || give_up usage "--without leaves no host"
 }
 
 # upgrade_order: prints the names of the nodes as JSON. The node of this host comes last, because we watch the others through
@@ -38,14 +75,6 @@ only_nodes() {
     [[ -z $missing ]] || give_up invalid "no node has the name $missing" "$(jq -r 'join(", ")' <<<"$1")"
     jq -c --arg wanted "$2" 'if $wanted == "" then . else
         map(select(. as $name | any($wanted | split(",")[]; . == $name))) end' <<<"$1"
-}
-
-# list_known_problems: prints the checks of hosts that are critical before the run changes anything.
-list_known_problems() {
-    read_health
-    jq -c '[.checks[] | select(.status == "critical"
-            and (.name | . == "disk_usage" or . == "memory_usage" or . == "agent_count"))
-        | "\(.name)/\(.node_id // "")"]' "$scratch/health"
 }
 
 # ---- options that a run saves
@@ -103,29 +132,41 @@ load_timeouts() {
 
 # ---- steps on $node
 
+wait_for_turn() {
+    awaits_turn=true
+    await_turn "$node"
+    awaits_turn=false
+}
+
 drain_traffic() {
-    drain "$node"
+    wait_for_turn
+    drain_copy "$node"
+}
+
+# check_still_drained: for a resumed run that has drained the copy, but not yet changed it. Much may have happened since.
+check_still_drained() {
+    if [[ $(copy_state "$node") == drained ]]; then wait_for_turn; else still_holds=false; fi
 }
 
 checkpoint_state() {
-    checkpoint "$node"
+    checkpoint_copy "$node"
 }
 
-# health_check: the cluster is healthy, while this node is still out of service.
+# health_check: the copy is well, while it is still out of service.
 health_check() {
-    await_health "$order_json" "$node" "$known_problems"
+    await_copy_ready "$node"
 }
 
-# restore_traffic: puts the node back to work. The next node must wait until the whole cluster is healthy.
+# restore_traffic: puts the copy back to work. The next copy must wait until all are well.
 restore_traffic() {
-    restore "$node"
-    await_health "$order_json" "" "$known_problems"
+    restore_copy "$node"
+    await_copies
 }
 
 # ---- steps on the cluster
 
 verify_cluster_health() {
-    await_health "$order_json" "" "$known_problems"
+    if [[ $phase == @(before|pre_upgrade_validation) ]]; then await_start_of_run; else await_copies; fi
     detail=$(jq -nc --argjson nodes "$order_json" --argjson known "$known_problems" --argjson busy "$busy" \
         '{nodes: $nodes, known: $known, busy: $busy}')
 }

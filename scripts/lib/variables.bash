@@ -62,3 +62,17 @@ export -n command_timeout=600 # seconds that a command of the operator may take
 export -n health_timeout=120  # seconds until the cluster must be healthy after a change
 export -n problems='[]'       # JSON: what find_problems has found
 export -n busy='[]'           # JSON: checks that are critical for load only
+
+# ---- rolling procedures (rolling.bash)
+
+order=()                      # names of the nodes, in this order
+export -n order_json='[]'     # the same as JSON
+export -n copies_json='[]'    # all nodes that have the subject, also those that --nodes leaves alone
+export -n known_problems='[]' # problems from before the run, see find_problems
+saved_options=()              # names of the options that a run saves in run.json, for --resume; set by the script
+export -n parameters='{}'     # of the run, JSON
+export -n start_timeout=120   # seconds until a node must answer after its start
+export -n awaits_turn=false   # a copy waits for the other copies; a failure now leaves nothing to undo
+# shellcheck disable=SC2016 # expanded where it runs
+export -n release_command='on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart' # upgrades a node
+export -n order saved_options

@@ -12,6 +12,7 @@ declare -gA run_elsewhere=(
     ["doc/install.md"]=test/hosts/hosts.bats
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
+    ["doc/rolling.md"]=test/services/rolling.bats
 )
 
 # as_installed CMD…: runs it where node-1's configuration is /etc/caxton, as after an installation. What it changes in /etc and

@@ -45,7 +45,8 @@ was_paged() {
 @test "doc/recipes.md works as it stands" {
     local node
     move_host_folders
-    moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//" # members-recipe.bats runs these
+    moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                     # members-recipe.bats runs these
+    moved+="; /cp .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/hosts/rolling.bats these
     start_postgresql
     sql postgres 'CREATE DATABASE shop'
     sql shop 'CREATE TABLE orders AS SELECT 1 AS id'

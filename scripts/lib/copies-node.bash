@@ -1,0 +1,111 @@
+# copies-node.bash: what the rolling procedures do when their subject is the node itself. rolling.bash says what each function
+# is for; copies-service.bash has the same ones.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+# ---- looking
+
+# list_known_problems: prints the checks of hosts that are critical before the run changes anything.
+list_known_problems() {
+    read_health
+    jq -c '[.checks[] | select(.status == "critical"
+            and (.name | . == "disk_usage" or . == "memory_usage" or . == "agent_count"))
+        | "\(.name)/\(.node_id // "")"]' "$scratch/health"
+}
+
+plan_copies() {
+    order_json=$(upgrade_order)
+    known_problems=$(list_known_problems)
+}
+
+copy_versions() { node_versions; }
+copy_state() { node_state "$1"; }
+copy_runs_version() { runs_version "$1" "$2"; }
+copy_started_at() { node_document "$1" | jq -r .started_at; }
+copy_restarted_since() { restarted_since "$1" "$2"; }
+find_copy_problems() { find_problems "$order_json" "" "$known_problems"; }
+await_copies() { await_health "$order_json" "${1-}" "$known_problems"; }
+await_start_of_run() { await_copies; }
+await_turn() { :; } # cx-drain refuses while another node is out
+await_copy_ready() { await_copies "$1"; }
+
+# ---- changing
+
+drain_copy() { drain "$1"; }
+checkpoint_copy() { checkpoint "$1"; }
+restart_copy() { run_command "$1" restart "${option[restart_command]}"; }
+restore_copy() { restore "$1"; }
+check_restart() { :; } # every node can be restarted
+
+try_restore_copy() {
+    cx-drain exit "$1" --json >/dev/null 2>&1 || (($? == 1))
+}
+
+# ---- upgrades
+
+# check_versions: refuses a version to which one of the nodes can't be upgraded directly.
+check_versions() {
+    local versions name from problem
+    split_version "${option[to]}" || give_up usage "not a version: ${option[to]}" "--to MAJOR.MINOR.PATCH"
+    versions=$(node_versions)
+    [[ $versions != "{}" ]] || give_up unavailable "the cluster has no node"
+    while IFS=$'\t' read -r name from; do
+        problem=$(upgrade_problem "$from" "${option[to]}")
+        [[ -z $problem ]] || give_up invalid "$name: $problem" "nothing was changed"
+    done < <(jq -r 'to_entries[] | [.key, .value] | @tsv' <<<"$versions")
+}
+
+verify_version_compatibility() {
+    local versions name from problem
+    versions=$(node_versions)
+    while IFS=$'\t' read -r name from; do
+        problem=$(upgrade_problem "$from" "${option[to]}")
+        [[ -z $problem ]] || fail_step "$name: $problem"
+    done < <(jq -r 'to_entries[] | [.key, .value] | @tsv' <<<"$versions")
+    [[ ${option[upgrade_command]} != "$release_command" ]] || verify_releases
+    detail=$(jq -nc --argjson from "$versions" --arg to "${option[to]}" '{from: $from, to: $to}')
+}
+
+# verify_releases: checks that the new version is installed on every host, unchanged, and can read the data of the node.
+verify_releases() {
+    local name document status to=${option[to]}
+    for name in "${order[@]}"; do
+        status=0
+        document=$(on_node "$name" caxton release verify "$to") || status=$?
+        ((status <= 1)) || exit "$status"
+        [[ $(jq -r .ok <<<"$document") == true ]] ||
+            fail_step "$name: version $to: $(jq -r .reason <<<"$document")"
+    done
+}
+
+# choose_canary: the node with the fewest agents. The node of this host comes last, because we watch the others through it.
+choose_canary() {
+    tool list_members | jq -r --argjson order "$order_json" --arg here "$(local_node)" '
+        [.members[] | select(.node_id as $id | any($order[]; . == $id)) | select(.status == "alive")
+         | [(.node_id == $here), (.tags.agents // "0" | tonumber? // 0), .node_id]] | sort | .[0][2] // ""'
+}
+
+install_version() {
+    run_command "$1" "$4" "${option[upgrade_command]}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
+}
+
+is_consistent() {
+    read_health
+    blocker=$(jq -r '[.checks[] | select((.scope // "cluster") == "cluster" and .status != "ok")
+        | select(.name != "backup_age" and .name != "cert_expiry") | "\(.name): \(.message)"] | join("; ")' \
+        "$scratch/health") || blocker="the health checks can't be read"
+    [[ -z $blocker ]]
+}
+
+await_consistency() { await "$health_timeout" "the cluster to be consistent" is_consistent; }
+test_copy() { smoke "$1"; }
+order_for_rollback() { jq -c reverse <<<"$1"; }
+
+drain_for_rollback() {
+    if [[ $(node_state "$1") != @(active|draining) ]]; then
+        outcome=skipped
+    elif ! tool cx-drain enter "$1" --deadline "${option[drain_deadline]}" --reason "$run_id rollback" --json >/dev/null; then
+        outcome=skipped detail=$(<"$scratch/reason")
+    fi
+}

@@ -1,0 +1,65 @@
+# each-copy.bash: takes one copy after another out of service, does something with it, and puts it back; sourced by
+# rolling-restart and rolling-run.
+# shellcheck shell=bash
+# shellcheck source=rolling.bash
+source "${BASH_SOURCE[0]%/*}/rolling.bash"
+
+option+=([service]="" [without]="" [nodes]="" [batch_delay]=0s [drain_deadline]=60s [start_timeout]=2m [health_timeout]=2m
+    [command_timeout]=10m [resume]=false)
+saved_options=(service without nodes batch_delay drain_deadline start_timeout health_timeout command_timeout)
+
+# plan_run: sets parameters, which has all that a resumed run must know.
+plan_run() {
+    check_options
+    plan_copies
+    copies_json=$order_json
+    order_json=$(only_nodes "$copies_json" "${option[nodes]}")
+    parameters=$(jq -nc --argjson order "$order_json" --argjson copies "$copies_json" --argjson known "$known_problems" \
+        --argjson options "$(options_json)" '{order: $order, copies: $copies, known: $known} + $options')
+}
+
+drain_traffic_holds() {
+    step_is_done "$phase" "$action" "$node" || [[ -z $(copy_state "$node") ]] || check_still_drained
+}
+
+batch_delay() {
+    ((${#dry[@]})) || pause_for "$(duration_ms "${option[batch_delay]}")"
+}
+
+# after_copy: is called when the copy on $node is back in service, or has failed. A script may have its own.
+after_copy() { :; }
+
+# on_failure: puts the copy back into service, if it is fit for that. A resumed run begins with this copy again.
+on_failure() {
+    [[ -n $node ]] && ! $awaits_turn || return 0
+    after_copy
+    undo_steps "$phase" "$node"
+    if try_restore_copy "$node"; then
+        record rollback restore_traffic ok
+    else
+        record rollback restore_traffic failed
+    fi
+}
+
+# change_each_copy PHASE ACTION: the whole run. ACTION is the step that changes the copy on $node.
+change_each_copy() {
+    local name item action=$2
+    load_options
+    check_options
+    load_subject
+    load_order
+    load_timeouts
+    run_step before verify_cluster_health
+    for name in "${order[@]}"; do
+        ! step_is_done "$1" node "$name" || continue
+        for item in drain_traffic checkpoint_state "$action" health_check restore_traffic; do
+            run_step "$1" "$item" "$name"
+        done
+        after_copy
+        [[ $name == "${order[-1]}" ]] || run_step "$1" batch_delay "$name"
+        node=$name record "$1" node ok
+        node=""
+    done
+    run_step after verify_cluster_health
+    end_run 'done'
+}

@@ -1,0 +1,268 @@
+#!/usr/bin/env bats
+# Rolling procedures of a service on three real nodes: order, gates, failures. The service is a few files, and a stand-in for
+# systemctl restarts it; test/hosts/rolling.bats has real ones.
+# shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+
+load ../bats/common
+
+setup() {
+    local name
+    export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
+    shop=$BATS_TEST_TMPDIR/shop
+    mkdir -p "$shop"/{bin,node-{1,2,3}}
+    write_programs
+    PATH=$shop/bin:$PATH
+    local-cluster up --nodes 3 >/dev/null
+    eval "$(local-cluster env node-1)"
+    for name in node-{1,2,3}; do
+        echo 1.0 | tee "$shop/$name/installed" >"$shop/$name/running"
+        mkdir -p "$CX_CLUSTER_DIR/$name/etc/services"
+        cat >"$(description_of "$name")" <<END
+unit: shop
+user: $(id -un)
+ready_within: 1s
+checks: {page: {exec: [$shop/bin/shop, check], interval: 1s}}
+$(for key in primary version upgrade drain resume; do echo "$key: [$shop/bin/shop, $key]"; done)
+END
+    done
+    : >"$shop/log"
+    quick=(--service shop --canary-duration 0s --batch-delay 0s --backup-command none --health-timeout 1s)
+}
+
+teardown() {
+    end_daemons
+    rm -f "$shop"/node-*/hold-*
+    local-cluster down --timeout 5
+}
+
+# write_programs: a file in a node's folder changes its copy: down, primary, warns, fail-STEP, hold-STEP, bad-VERSION.
+write_programs() {
+    cat >"$shop/bin/shop" <<'END'
+#!/bin/bash
+cd "${0%/bin/*}/$CX_NODE" || exit 3
+case $1 in
+    check) [[ ! -e down && ! -e bad-$(<running) ]] || exit 2; [[ ! -e warns ]]; exit ;;
+    primary) [[ -e primary ]]; exit ;;
+    version) exec cat installed ;;
+esac
+echo "$1${CX_TO_VERSION:+:$CX_FROM_VERSION:$CX_TO_VERSION}@${CX_NODE#node-}" >>../log
+while [[ -e hold-$1 ]]; do sleep 0.1; done
+[[ ! -e fail-$1 ]] || { echo "no $1 today" >&2; exit 1; }
+case $1 in
+    upgrade) echo "$CX_TO_VERSION" >installed ;;
+    restart) cp installed running; rm -f down ;;
+esac
+END
+    cat >"$shop/bin/systemctl" <<'END'
+#!/bin/bash
+case $1 in
+    show) printf '%s\n' Id=shop.service LoadState=loaded ActiveState=active ;;
+    restart) CX_NODE=$(cx-config get node_id --raw) exec "${0%/*}/shop" restart ;;
+esac
+END
+    chmod 755 "$shop"/bin/*
+}
+
+description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
+assert_log() { assert_equal "$(xargs <"$shop/log")" "$*"; }
+assert_running() { assert_equal "$(cat "$shop"/node-*/running | xargs)" "$*"; }
+turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
+
+@test "restart: a copy that is down goes first, the primary last; a warning stops nothing; no command travels" {
+    touch "$shop"/{node-1/down,node-2/primary,node-3/warns}
+    printf '#!/bin/bash\necho "${*:3}" >>%s\nexec %s "$@"\n' "$shop/sent" "$CX_REMOTE" >"$shop/bin/remote"
+    chmod +x "$shop/bin/remote"
+    caxton rolling-restart --service shop --dry-run
+    assert_log
+
+    CX_REMOTE=remote run --separate-stderr caxton rolling-restart --service shop
+
+    assert_success
+    validate_schema --lines procedure-record
+    assert_log "$(turns 1 3 2)"
+    run -1 grep -vE '^caxton service [a-z]+ shop( --timeout [0-9]+s)?( --dry-run)?$' "$shop/sent"
+}
+
+@test "restart: no copy goes out while another is down or drained, also one that --nodes leaves alone" {
+    touch "$shop/node-3/down"
+    run -1 rolling-restart --service shop --nodes node-2 --health-timeout 1s
+    assert_output --partial "node-3: page"
+    rm "$shop/node-3/down"
+    caxton service drain shop
+    run -1 rolling-restart --resume
+    assert_output --partial "node-1: is drained"
+    caxton service resume shop
+    rolling-restart --resume
+    assert_log drain@1 resume@1 "$(turns 2)"
+}
+
+@test "restart: a host that is down, or has a bad description, stops all; one without the service does not" {
+    echo "drain: [/no/such/program]" >"$(description_of node-2)"
+    run --separate-stderr rolling-restart --service shop
+    assert_error unavailable
+    rm "$(description_of node-2)"
+    local-cluster kill node-3
+    printf '#!/bin/bash\n[[ $1 == node-1 ]] || exit 255\nexec %s "$@"\n' "$CX_REMOTE" >"$shop/bin/remote"
+    chmod +x "$shop/bin/remote"
+    CX_REMOTE=remote run --separate-stderr rolling-restart --service shop
+    assert_error unavailable
+    [[ $stderr == *"--without node-3"* ]]
+    assert_log
+
+    CX_REMOTE=remote rolling-restart --service shop --without node-3
+    assert_log "$(turns 1)"
+}
+
+@test "restart: --resume without any run begins one" {
+    run -66 rolling-restart --service shop --resume no-such-run
+    rolling-restart --service shop --nodes node-2 --resume
+    assert_log "$(turns 2)"
+}
+
+@test "restart: a drain that fails or hangs restarts nothing, and the copy goes back" {
+    touch "$shop/node-2/fail-drain"
+    run -1 rolling-restart --service shop
+    assert_output --partial "no drain today"
+    mv "$shop"/node-2/{fail,hold}-drain
+    run -1 rolling-restart --resume --drain-deadline 1s
+    assert_log drain@2 resume@2 drain@2 resume@2
+}
+
+@test "upgrade: a copy that fails gets its old version back; --rollback does the rest, and its dry run nothing" {
+    touch "$shop/node-3/bad-2.0"
+    run -1 rolling-upgrade "${quick[@]}" --to 2.0
+    assert_log {drain,upgrade:1.0:2.0,restart,resume}@2 {drain,upgrade:1.0:2.0,restart,upgrade:2.0:1.0,restart,resume}@3
+    : >"$shop/log"
+    rolling-upgrade --rollback --dry-run
+    assert_log
+    run --separate-stderr rolling-upgrade --status
+    validate_schema rolling-upgrade-status
+    assert_json '[.service, .state, .nodes[].version]' '["shop","failed","2.0","1.0","1.0"]'
+    run --separate-stderr rolling-upgrade --service other --rollback
+    assert_error not_found
+
+    rolling-upgrade --service shop --rollback
+    assert_log {drain,upgrade:2.0:1.0,restart,resume}@2
+}
+
+@test "upgrade: a version that breaks all copies later can still be rolled back, the primary last" {
+    touch "$shop/node-3/primary"
+    rolling-upgrade "${quick[@]}" --to 2.0
+    touch "$shop"/node-{1,2,3}/bad-2.0
+    rolling-upgrade --rollback
+    assert_running 1.0 1.0 1.0
+    assert_equal "$(tail -n 1 "$shop/log")" resume@3
+}
+
+@test "upgrade: when the canary breaks during the next copy's turn, that copy stays in service until the canary is back" {
+    touch "$shop/node-3/hold-resume"
+    start_daemon terminal rolling-upgrade "${quick[@]}" --to 2.0
+    wait_until 60 grep -q resume@3 "$shop/log"
+    : >"$shop/log"
+    mv "$shop"/{node-3/hold-resume,node-2/bad-2.0}
+    wait "$daemon_pid" || (($? == 1))
+    assert_log
+    rolling-upgrade --rollback
+    assert_log {drain,upgrade:2.0:1.0,restart,resume}@2 {drain,upgrade:2.0:1.0,restart,resume}@3
+}
+
+# kill_at STEP CMD…: kills all processes of its terminal while node-2 takes that step.
+kill_at() {
+    touch "$shop/node-2/hold-$1"
+    start_daemon terminal "${@:2}"
+    wait_until 60 grep -q "^$1.*@2" "$shop/log"
+    end_daemons
+    rm "$shop/node-2/hold-$1"
+}
+
+@test "upgrade: killed between installation and restart, --resume leaves no old version running" {
+    kill_at restart rolling-upgrade "${quick[@]}" --to 2.0
+    rolling-upgrade --resume
+    assert_running 2.0 2.0 2.0
+}
+
+@test "upgrade: killed in a drain, --resume looks at the other copies again, and --rollback puts the copy back" {
+    kill_at drain rolling-upgrade "${quick[@]}" --to 2.0
+    touch "$shop/node-3/down"
+    run -1 rolling-upgrade --resume
+    rm "$shop/node-3/down"
+    rolling-upgrade --rollback
+    assert_log drain@2 resume@2
+}
+
+@test "upgrade: without a known version it says that there is no way back, and remembers the new one" {
+    rm "$(description_of node-2)" "$(description_of node-3)"
+    sed -i /^version/d "$(description_of node-1)"
+    run -0 rolling-upgrade "${quick[@]}" --to 2.0
+    assert_output --partial '"no_rollback":["node-1"]'
+    run -1 rolling-upgrade --rollback
+    run --separate-stderr caxton service status shop
+    assert_json '[.version, .state]' '["2.0","active"]'
+}
+
+@test "run: the words arrive as they are; a command that breaks a copy stops the run, and the copy stays out" {
+    run -1 caxton rolling-run --service shop -- sh -c 'printf "[%s]" "$CX_SERVICE" "$@" >"$0/$CX_NODE/down"' "$shop" 'a b' '' --yes '$x' ''
+    assert_equal "$(<"$shop/node-2/down")" '[shop][a b][][--yes][$x][]'
+    assert_log drain@2
+    run --separate-stderr cx-health alerts --json
+    assert_json .silences '[]'
+    run --separate-stderr local-cluster exec node-2 -- caxton service check shop
+    assert_failure 1
+    validate_schema service-step
+    assert_json '[.state, .well]' '["drained",false]'
+}
+
+@test "run: a lost connection without a reboot is a failure; without --service the node is drained" {
+    run -1 caxton rolling-run --service shop -- sh -c 'exit 255'
+    assert_log drain@2 resume@2
+    rm "$CX_CLUSTER_DIR"/node-*/etc/services/*
+    caxton rolling-run --nodes node-3 -- sh -c 'cx-node status --json >"$0"' "$shop/seen"
+    assert_equal "$(jq -c '[.node_id, .state]' "$shop/seen")" '["node-3","drained"]'
+}
+
+is_published() { # CHECK STATUS TEXT
+    { cx-health services shop --json || true; } | jq -e --arg name "shop.$1" --arg status "$2" --arg text "${3-}" \
+        'any(.checks[]; .name == $name and .status == $status and (.message | contains($text)))'
+}
+
+@test "step: a drained copy calls nobody, until its quiet time is over" {
+    start_daemon checks cx-health run-checks
+    caxton service drain shop
+    touch "$shop/node-1/down"
+    wait_until 20 is_published page ok "on purpose"
+    echo "$EPOCHSECONDS" >"$CX_CLUSTER_DIR/node-1/data-services/shop/quiet-until"
+    wait_until 20 is_published page critical
+    is_published in_service warning "caxton service resume shop"
+}
+
+@test "step: each can be run twice, and what is wrong is refused before anything runs" {
+    local step
+    for step in drain "upgrade --to=1:2.0~rc+1" resume; do
+        # shellcheck disable=SC2086 # two words
+        assert_equal "$({ caxton service $step shop && caxton service $step shop; } | jq .changed | xargs)" "true false"
+    done
+    : >"$shop/log"
+    run -64 caxton service stop shop
+    run -64 caxton service drain ../shop
+    run -64 caxton service upgrade shop --to '-o x'
+    run -64 rolling-upgrade --service shop --to '1;id'
+    run -64 rolling-restart --service shop --restart-command true
+    run -64 rolling-restart --service ''
+    run -64 rolling-run --service shop
+    run -66 rolling-restart --service shoop
+    touch "$shop/node-2/primary"
+    run -65 rolling-upgrade --service shop --to 2 --canary node-2
+    sed -i /^unit/d "$(description_of node-3)"
+    run -65 rolling-restart --service shop
+    chmod g+w "$shop/bin/shop"
+    run -65 caxton service drain shop
+    assert_log
+}
+
+@test "doc/rolling.md works as it stands" {
+    debian_jq
+    rm "$(description_of node-3)"
+    bash -euc "sudo() { \"\$@\"; }; $(awk '/^```/ {inside = /sh$/; next} inside' "$CX_ROOT/doc/rolling.md")"
+    assert_equal "$(grep ^upgrade "$shop/log" | xargs)" "$(echo upgrade:1.0:2.0@{2,1} upgrade:2.0:1.0@{1,2})"
+    assert_running 1.0 1.0 1.0
+}
