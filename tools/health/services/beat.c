@@ -29,6 +29,12 @@ static const cx_option options[] = {
     {0},
 };
 
+/* The time that the job has taken does not count. */
+static int64_t call_ms(const cx_run *run)
+{
+    return run->timeout_ms > 0 ? run->timeout_ms : CALL_MS;
+}
+
 /* Adds SERVICE.KEY for each key of the object. */
 static void add_names(const json_t *service, json_t *object, cx_list *names)
 {
@@ -45,8 +51,7 @@ static bool list_expected(const cx_run *run, cx_api *api, const cx_api_nodes *no
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
     cx_err ignored;
 
-    if (!cx_api_gather(api, nodes, "/api/v1/node", cx_timeout_or(run, CALL_MS), &gathered,
-                       &ignored))
+    if (!cx_api_gather(api, nodes, "/api/v1/node", call_ms(run), &gathered, &ignored))
         return false;
     for (size_t i = 0; i < gathered.count; i++) {
         const json_t *results = json_object_get(gathered.answers[i], "services"), *service;
@@ -105,8 +110,7 @@ static bool tell_nodes(cx_run *run, const cx_config *config, cx_api *api, const 
         return false;
     answers = cx_alloc(nodes.count, sizeof *answers);
     errors = cx_alloc(nodes.count, sizeof *errors);
-    if (!cx_api_call_all(api, &nodes, "POST", path, body, cx_timeout_or(run, CALL_MS), answers,
-                         errors, err))
+    if (!cx_api_call_all(api, &nodes, "POST", path, body, call_ms(run), answers, errors, err))
         return false;
     for (size_t i = 0; i < nodes.count; i++) {
         told += answers[i] != NULL;
