@@ -406,7 +406,7 @@ END
     start_nodes 1
     mkdir -p "$BATS_TEST_TMPDIR/node-1/services" "$BATS_TEST_TMPDIR/shop"
     echo "started with --password hunter2hunter2" >"$BATS_TEST_TMPDIR/shop/a.log"
-    printf 'logs: [%s]\nchecks: {sql: {exec: [check_sql, --password, hunter2hunter2]}}\n' "$BATS_TEST_TMPDIR/shop/*.log" \
+    printf 'logs: [%s]\nchecks: {sql: {exec: [check_sql, --password, hunter2hunter2, -a, hunter2]}}\n' "$BATS_TEST_TMPDIR/shop/*.log" \
         >"$BATS_TEST_TMPDIR/node-1/services/shop.yaml"
 
     run --separate-stderr cx-bundle collect --service shop --output "$BUNDLE"

@@ -80,10 +80,6 @@ CX_MUST_CHECK bool bundle_add_log(bundle_source *source, bundle_collector *colle
 /* What systemd kept of these units (patterns), where there is a journal. */
 CX_MUST_CHECK bool bundle_add_journal(bundle_source *source, bundle_collector *collector,
                                       const cx_list *units, const char *path, cx_err *err);
-/* A small file of ours, if it is there. The folder may belong to a less privileged user than the one who collects, so a link
- * is not followed. */
-CX_MUST_CHECK bool bundle_add_own(bundle_collector *collector, const char *from, const char *path,
-                                  cx_err *err);
 
 /* secrets.c: teaches the redactor this host's keys and the secrets of our own environment. */
 void bundle_add_known_secrets(const cx_config *config, cx_redactor *redactor);

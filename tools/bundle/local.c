@@ -296,7 +296,10 @@ bool bundle_collect_logs(bundle_source *source, bundle_collector *collector, cx_
 
 /* ---- configuration */
 
-bool bundle_add_own(bundle_collector *collector, const char *from, const char *path, cx_err *err)
+/* A small file of ours, if it is there. The folder may belong to a less privileged user than the one who collects, so a link
+ * is not followed. */
+static bool add_own_file(bundle_collector *collector, const char *from, const char *path,
+                         cx_err *err)
 {
     CX_AUTO(cx_fd_close) int fd = open(from, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     CX_AUTO(cx_buffer_free) cx_buffer content = {0};
@@ -345,7 +348,7 @@ static bool add_policies(const bundle_source *source, bundle_collector *collecto
         CX_AUTO(cx_free) char *from = cx_path_join(source->config->policy_dir, names[i]);
         CX_AUTO(cx_free) char *path = cx_format("host/config/policies/%s", names[i]);
 
-        if (!bundle_add_own(collector, from, path, err))
+        if (!add_own_file(collector, from, path, err))
             return false;
     }
     return true;
@@ -377,7 +380,7 @@ bool bundle_collect_config(bundle_source *source, bundle_collector *collector, c
     if (source->config_error.code != CX_OK)
         bundle_failed(collector, source->config_path, &source->config_error);
     return bundle_add_json(collector, "host/config/effective.json", effective, err) &&
-           bundle_add_own(collector, source->config_path, "host/config/config.yaml", err) &&
+           add_own_file(collector, source->config_path, "host/config/config.yaml", err) &&
            add_policies(source, collector, err) && add_certificates(source, collector, err);
 }
 

@@ -46,6 +46,24 @@ static bool add_logs(bundle_source *source, bundle_collector *collector, const c
     return is_added;
 }
 
+/* Any argument of a command may be a password, so only its program stays. A list that is not known here counts as a command. */
+static void remove_arguments(json_t *object)
+{
+    static const char *const plain_lists[] = {"unit", "paths", "exclude", "logs", "names"};
+    const char *key;
+    json_t *value;
+
+    json_object_foreach (object, key, value) {
+        bool is_plain = false;
+
+        for (size_t i = 0; i < CX_COUNT(plain_lists); i++)
+            is_plain |= strcmp(key, plain_lists[i]) == 0;
+        for (size_t i = 1; !is_plain && i < json_array_size(value); i++)
+            json_array_set_new(value, i, json_string("<redacted:argument>"));
+        remove_arguments(value);
+    }
+}
+
 bool bundle_collect_service(bundle_source *source, bundle_collector *collector, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = cx_format("host/services/%s", source->service);
@@ -59,13 +77,15 @@ bool bundle_collect_service(bundle_source *source, bundle_collector *collector, 
     size_t i;
     cx_err why = {0};
 
-    if (!bundle_add_own(collector, from, description, err) ||
-        !add_checks(source, collector, folder, err))
+    if (!add_checks(source, collector, folder, err))
         return false;
     if (!cx_service_find(source->config, source->service, &service, &why)) {
         bundle_failed(collector, from, &why);
         return true;
     }
+    remove_arguments(service);
+    if (!bundle_add_json(collector, description, service, err)) /* JSON is YAML, too */
+        return false;
     json_array_foreach (json_object_get(service, "logs"), i, each)
         if (!add_logs(source, collector, json_string_value(each), folder, err))
             return false;
