@@ -1,5 +1,6 @@
 /* Root restores into folders below which another user may rename things and make links, such as /home/shop/data. A path
- * could then lead elsewhere each time that it is used. So the way is walked once, and the folders are held open. */
+ * could then lead elsewhere each time that it is used. So the path is walked once, and the folders are held open.
+ * cx_hold_folder is not enough here: it looks only at the last part of a path. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 
 enum { LINKS_MAX = 40 }; /* as the kernel's */
 
-struct way {
+struct walk {
     const char *goal; /* for messages */
     int fd;           /* the folder that is reached */
     int links;
@@ -29,44 +30,44 @@ static bool may_others_replace(const struct stat *folder, uid_t entry_owner)
 }
 
 /* Does not follow a link. A folder that is missing is made, for the owner of the folder above. */
-static bool open_part(const struct way *way, const char *name, int *fd, cx_err *err)
+static bool open_part(const struct walk *walk, const char *name, int *fd, cx_err *err)
 {
-    CX_AUTO(cx_free) char *held = cx_beneath_path(way->fd, name);
+    CX_AUTO(cx_free) char *held = cx_beneath_path(walk->fd, name);
 
     if (name[0] != '/' && !cx_exists(held) && !cx_make_folders(held, 0755, NULL, err)) {
         cx_beneath_explain(held, name, err);
-        return cx_wrap(err, "%s", way->goal);
+        return cx_wrap(err, "%s", walk->goal);
     }
-    *fd = openat(way->fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    return *fd >= 0 || cx_fail_errno(err, "open %s", way->goal);
+    *fd = openat(walk->fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    return *fd >= 0 || cx_fail_errno(err, "open %s", walk->goal);
 }
 
 /* Enters the folder `name`. If it is a link that only root can have made, `target` gets where it leads instead. */
-static bool take_step(struct way *way, const char *name, char target[PATH_MAX], cx_err *err)
+static bool take_step(struct walk *walk, const char *name, char target[PATH_MAX], cx_err *err)
 {
     CX_AUTO(cx_fd_close) int fd = -1;
     struct stat folder, entry;
 
-    if (!open_part(way, name, &fd, err))
+    if (!open_part(walk, name, &fd, err))
         return false;
-    if (fstat(way->fd, &folder) < 0 || fstat(fd, &entry) < 0)
-        return cx_fail_errno(err, "stat %s", way->goal);
+    if (fstat(walk->fd, &folder) < 0 || fstat(fd, &entry) < 0)
+        return cx_fail_errno(err, "stat %s", walk->goal);
     if (!S_ISLNK(entry.st_mode)) {
-        way->is_shared |= may_others_replace(&entry, 0);
-        return dup3(fd, way->fd, O_CLOEXEC) >= 0 || cx_fail_errno(err, "open %s", way->goal);
+        walk->is_shared |= may_others_replace(&entry, 0);
+        return dup3(fd, walk->fd, O_CLOEXEC) >= 0 || cx_fail_errno(err, "open %s", walk->goal);
     }
     if (may_others_replace(&folder, entry.st_uid)) {
         cx_fail(err, CX_PERMISSION, "%s leads through the link %s, which another user can change",
-                way->goal, name);
+                walk->goal, name);
         return cx_hint(err, "remove the link, or restore with --target and a path without it");
     }
-    if (++way->links > LINKS_MAX)
-        return cx_fail(err, CX_INVALID, "%s leads through too many links", way->goal);
+    if (++walk->links > LINKS_MAX)
+        return cx_fail(err, CX_INVALID, "%s leads through too many links", walk->goal);
     return readlinkat(fd, "", target, PATH_MAX - 1) > 0 ||
            cx_fail_errno(err, "read the link %s", name);
 }
 
-static bool walk_way(struct way *way, const char *path, cx_err *err)
+static bool walk_path(struct walk *walk, const char *path, cx_err *err)
 {
     CX_AUTO(cx_free) char *parts = cx_strdup(path);
     char *rest = parts;
@@ -74,9 +75,9 @@ static bool walk_way(struct way *way, const char *path, cx_err *err)
     for (const char *name = path[0] == '/' ? "/" : "."; name != NULL; name = strsep(&rest, "/")) {
         char target[PATH_MAX] = "";
 
-        if (name[0] != '\0' && !take_step(way, name, target, err))
+        if (name[0] != '\0' && !take_step(walk, name, target, err))
             return false;
-        if (target[0] != '\0' && !walk_way(way, target, err))
+        if (target[0] != '\0' && !walk_path(walk, target, err))
             return false;
     }
     return true;
@@ -121,16 +122,16 @@ static void explain_folder(int fd, const char *known_as, cx_err *err)
 bool restore_hold_parent(restore_place *place, cx_err *err)
 {
     CX_AUTO(cx_free) char *parent = restore_parent(place->named);
-    struct way way = {.goal = place->named};
+    struct walk walk = {.goal = place->named};
 
     if (geteuid() != 0)
         return true;
-    way.fd = place->parent_fd = open(".", O_PATH | O_CLOEXEC);
-    if (way.fd < 0)
+    walk.fd = place->parent_fd = open(".", O_PATH | O_CLOEXEC);
+    if (walk.fd < 0)
         return cx_fail_errno(err, "open the working folder");
-    if (!walk_way(&way, parent, err))
+    if (!walk_path(&walk, parent, err))
         return false;
-    if (!way.is_shared) {
+    if (!walk.is_shared) {
         cx_fd_close(&place->parent_fd);
         return true;
     }

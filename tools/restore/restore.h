@@ -180,6 +180,8 @@ typedef struct restore_services {
         "no-services", CX_FLAG(type, field.no_services), NULL, NULL, "neither stop nor start it" \
     }
 
+/* The time for one stop or start: --timeout, else the default. The time that reading the backup has taken does not count. */
+int64_t restore_step_ms(const cx_run *run, int64_t default_ms);
 /* Stops the node if it runs, and waits until its lock is free. *stopped tells whether it did. */
 CX_MUST_CHECK bool restore_stop(const cx_run *run, const cx_config *config,
                                 const restore_services *services, bool *stopped, cx_err *err);
@@ -192,7 +194,8 @@ CX_MUST_CHECK bool restore_start(const cx_run *run, const cx_config *config,
 /* verb: stop, start. */
 CX_MUST_CHECK bool restore_switch_units(const cx_run *run, const json_t *service, const char *verb,
                                         const restore_services *services, cx_err *err);
-/* Gives each stream of the backup to the command `load` of its description, and adds its name to the list. */
+/* Gives each stream of the backup to the command `load` of its description, and adds its name to the list. Then
+ * systemd starts the units once more: one that could not start without its data can start now. */
 CX_MUST_CHECK bool restore_load_streams(const cx_run *run, const cx_config *config,
-                                        const json_t *service, restore_backup *backup,
-                                        json_t *loaded, cx_err *err);
+                                        const json_t *service, const restore_services *services,
+                                        restore_backup *backup, json_t *loaded, cx_err *err);

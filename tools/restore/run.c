@@ -203,6 +203,10 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
                   "can't have them",
                   job->attributes_lost);
     remark_withheld(run, job);
+    if (job->target != NULL && previous_of(&job->places[0]) != NULL &&
+        cx_manifest_find(manifest, cx_manifest_files) != NULL)
+        cx_remark(run, "%s was replaced as a whole: what was in it is now in %s", job->target,
+                  job->places[0].old);
     return true;
 }
 
@@ -260,11 +264,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
         return false;
     }
     if (job.service != NULL && job.glob == NULL &&
-        !restore_load_streams(run, config, service, &backup, loaded, err))
-        return false;
-    /* A unit that could not start without its data can start now. */
-    if (json_array_size(loaded) > 0 && option->services.start_command == NULL &&
-        !restore_switch_units(run, service, "start", &option->services, err))
+        !restore_load_streams(run, config, service, &option->services, &backup, loaded, err))
         return false;
     document = result_of(run, &job, started, discarded);
     json_object_set(document, "loaded", loaded);

@@ -80,10 +80,15 @@ static bool wait_until_stopped(const cx_config *config, int64_t timeout_ms, cx_e
     }
 }
 
+int64_t restore_step_ms(const cx_run *run, int64_t default_ms)
+{
+    return run->timeout_ms > 0 ? run->timeout_ms : default_ms;
+}
+
 bool restore_stop(const cx_run *run, const cx_config *config, const restore_services *services,
                   bool *stopped, cx_err *err)
 {
-    int64_t timeout_ms = cx_timeout_or(run, STOP_TIMEOUT_MS);
+    int64_t timeout_ms = restore_step_ms(run, STOP_TIMEOUT_MS);
     bool runs = false;
 
     *stopped = false;
@@ -132,7 +137,7 @@ static bool wait_until_it_answers(const cx_config *config, int64_t timeout_ms, c
 bool restore_start(const cx_run *run, const cx_config *config, const restore_services *services,
                    bool stopped, bool *started, cx_err *err)
 {
-    int64_t timeout_ms = cx_timeout_or(run, START_TIMEOUT_MS);
+    int64_t timeout_ms = restore_step_ms(run, START_TIMEOUT_MS);
 
     *started = false;
     if (services->no_services)

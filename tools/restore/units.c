@@ -26,6 +26,12 @@ static bool run_command(const cx_proc_spec *spec, const char *what, cx_err *err)
                    result.errors.size > 0 ? (const char *)result.errors.data : "it says nothing");
 }
 
+static bool has_units(const json_t *service)
+{
+    return json_array_size(json_object_get(service, "unit")) > 0 &&
+           cx_exists("/run/systemd/system");
+}
+
 bool restore_switch_units(const cx_run *run, const json_t *service, const char *verb,
                           const restore_services *services, cx_err *err)
 {
@@ -42,7 +48,7 @@ bool restore_switch_units(const cx_run *run, const json_t *service, const char *
         cx_list_add(&argv, "/bin/sh");
         cx_list_add(&argv, "-c");
         cx_list_add(&argv, command);
-    } else if (json_array_size(units) > 0 && cx_exists("/run/systemd/system")) {
+    } else if (has_units(service)) {
         cx_list_add(&argv, "systemctl");
         cx_list_add(&argv, verb);
         cx_list_add(&argv, "--");
@@ -52,7 +58,7 @@ bool restore_switch_units(const cx_run *run, const json_t *service, const char *
         return true;
     }
     return run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .timeout_ms = cx_timeout_or(run, UNIT_TIMEOUT_MS),
+                                       .timeout_ms = restore_step_ms(run, UNIT_TIMEOUT_MS),
                                        .output_max = OUTPUT_MAX,
                                        .is_repair = strcmp(verb, "start") == 0},
                        what, err);
@@ -97,7 +103,7 @@ static bool extract_streams(const cx_config *config, restore_backup *backup, con
 }
 
 static bool load_stream(const cx_config *config, const json_t *service, const char *name,
-                        const json_t *words, const char *path, cx_err *err)
+                        const json_t *words, const char *path, bool starts_units, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
@@ -106,6 +112,7 @@ static bool load_stream(const cx_config *config, const json_t *service, const ch
 
     if (fd < 0)
         return cx_fail_errno(err, "open %s", path);
+    cx_list_add(&env, starts_units ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
     return cx_service_command(service, words, config->node_id, false, &argv, &env, err) &&
            run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,
                                        .env = (const char *const *)env.items,
@@ -115,12 +122,16 @@ static bool load_stream(const cx_config *config, const json_t *service, const ch
 }
 
 bool restore_load_streams(const cx_run *run, const cx_config *config, const json_t *service,
-                          restore_backup *backup, json_t *loaded, cx_err *err)
+                          const restore_services *services, restore_backup *backup, json_t *loaded,
+                          cx_err *err)
 {
     json_t *streams = json_object_get(json_object_get(service, "backup"), "streams"), *stream;
     CX_AUTO(remove_scratch) char *scratch = NULL;
     CX_AUTO(cx_free) char *folder = NULL;
+    bool starts_units =
+        !services->no_services && services->start_command == NULL && has_units(service);
     const char *name;
+    cx_err ignored;
 
     if (cx_manifest_find(backup->manifest, cx_manifest_streams) == NULL)
         return true;
@@ -139,10 +150,13 @@ bool restore_load_streams(const cx_run *run, const cx_config *config, const json
             cx_remark(run, "%s is not loaded: the description has no `load` for it", name);
             continue;
         }
-        if (!load_stream(config, service, name, words, path, err))
+        if (!load_stream(config, service, name, words, path, starts_units, err)) {
+            if (starts_units)
+                (void)!restore_switch_units(run, service, "start", services, &ignored);
             return cx_hint(err, "the folders of the service are restored; cx-restore run --target "
                                 "DIR brings the stream back as a file");
+        }
         json_array_append_new(loaded, json_string(name));
     }
-    return true;
+    return !starts_units || restore_switch_units(run, service, "start", services, err);
 }
