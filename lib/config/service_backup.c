@@ -45,7 +45,7 @@ json_t *cx_service_backup_read(const cx_config *config, const char *service)
 }
 
 bool cx_service_backup_write(const cx_config *config, const char *service, int64_t wall_ms,
-                             const char *failure, cx_err *err)
+                             const char *failure, bool with_streams, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = notes_folder(config);
     CX_AUTO(cx_free) char *path = note_path(config, service);
@@ -57,6 +57,8 @@ bool cx_service_backup_write(const cx_config *config, const char *service, int64
     } else {
         json_object_del(note, "failure");
         json_object_set_new(note, "last_success_at", cx_json_time(wall_ms));
+        if (with_streams)
+            json_object_set_new(note, "streams_saved_at", cx_json_time(wall_ms));
     }
     text = cx_json_line(note);
     return cx_make_folders(folder, 0750, NULL, err) &&

@@ -4,9 +4,11 @@
 
 #include "config/config.h"
 
-/* {"last_success_at","failure"}; "failure" only when the last attempt failed. Empty when there is no readable note. New
+/* {"last_success_at","streams_saved_at","failure"}; "failure" only when the last attempt failed. Empty when there is no readable note. New
  * reference. */
 json_t *cx_service_backup_read(const cx_config *config, const char *service);
-/* Notes an attempt that began at wall_ms. failure: the reason, of which one line is kept; NULL: the backup is complete. */
+/* Notes an attempt that began at wall_ms. failure: the reason, of which one line is kept; NULL: the backup is complete.
+ * with_streams: it has the output of commands, which only the host of the primary takes. */
 CX_MUST_CHECK bool cx_service_backup_write(const cx_config *config, const char *service,
-                                           int64_t wall_ms, const char *failure, cx_err *err);
+                                           int64_t wall_ms, const char *failure, bool with_streams,
+                                           cx_err *err);

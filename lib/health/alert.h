@@ -33,7 +33,7 @@ enum {
     CX_ALERT_KEEP_MS = 15 * 60 * 1000,  /* a resolved one is shown for so long */
     CX_ALERT_AGAIN_MS = 10 * 60 * 1000, /* what was given up is not told again before */
     CX_ALERT_SETTLE_MS = 5 * 60 * 1000, /* what comes and goes must be well for so long */
-    /* The all-clear for a node waits so many times as long as its page did, but at most so long. */
+    /* The all-clear for a node is delayed by FACTOR times the delay of its page, at most by MS. */
     CX_ALERT_ALL_CLEAR_FACTOR = 3,
     CX_ALERT_ALL_CLEAR_MS = 30 * 1000,
 };

@@ -53,37 +53,70 @@ static void add_service(const char *node_id, const json_t *service, json_t *chec
     }
 }
 
-/* Never critical: the service itself works. A service that is new has time for its first backup. */
-static void check_backup(const char *node_id, const json_t *service, int64_t wall_ms,
-                         json_t *checks)
+/* `key` names a time in the state of a service's backups. Without that time, the age counts from when backups became
+ * expected: a service that is new has time for its first one. */
+static bool is_overdue(const json_t *backup, const char *key, int64_t wall_ms)
+{
+    const char *time =
+        cx_json_text_or_empty(backup, json_object_get(backup, key) != NULL ? key : "since");
+    int64_t time_ms = 0;
+    cx_err ignored;
+
+    return !cx_time_parse(time, &time_ms, &ignored) || time_ms > wall_ms + AHEAD_MAX_MS ||
+           (double)(wall_ms - time_ms) / 1000 >
+               json_number_value(json_object_get(backup, "max_age_seconds"));
+}
+
+/* Whether every host leaves the service's streams to another one. That is only known when all hosts have answered. */
+static bool are_streams_forgotten(const cx_health_node *nodes, size_t count, const json_t *service,
+                                  int64_t wall_ms)
+{
+    const json_t *content = json_object_get(json_object_get(service, "outline"), "backup");
+
+    if (count < 2 || json_object_size(json_object_get(content, "streams")) == 0)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        const json_t *results = json_object_get(nodes[i].node, "services"), *copy;
+        size_t at;
+
+        if (results == NULL || json_object_get(results, "error") != NULL)
+            return false;
+        json_array_foreach (json_object_get(results, "services"), at, copy)
+            if (json_equal(json_object_get(copy, "service"), json_object_get(service, "service")) &&
+                !is_overdue(json_object_get(copy, "backup"), "streams_saved_at", wall_ms))
+                return false;
+    }
+    return true;
+}
+
+/* Never critical: the service itself works. */
+static void check_backup(const char *node_id, const json_t *service, bool lacks_streams,
+                         int64_t wall_ms, json_t *checks)
 {
     const json_t *backup = json_object_get(service, "backup");
     const char *last = cx_json_text_or_empty(backup, "last_success_at");
     const char *failure = json_string_value(json_object_get(backup, "failure"));
+    const char *trouble = "";
     CX_AUTO(cx_free) char *message = NULL;
-    int64_t since_ms = 0;
-    cx_err ignored;
 
     if (backup == NULL)
         return;
-
-    bool is_late = !cx_time_parse(last[0] != '\0' ? last : cx_json_text_or_empty(backup, "since"),
-                                  &since_ms, &ignored) ||
-                   since_ms > wall_ms + AHEAD_MAX_MS ||
-                   (double)(wall_ms - since_ms) / 1000 >
-                       json_number_value(json_object_get(backup, "max_age_seconds"));
-
+    if (is_overdue(backup, "last_success_at", wall_ms))
+        trouble = "; the next one is overdue";
+    else if (lacks_streams)
+        trouble = "; but no host saves the streams: which one has the primary?";
     if (failure != NULL)
         message = cx_format("the last backup failed: %s", failure);
     else
         message = cx_format("%s%s%s", last[0] != '\0' ? "last backup at " : "no backup yet", last,
-                            is_late ? "; the next one is overdue" : "");
-    add_check(node_id, cx_json_text_or_empty(service, "service"),
-              cx_check_name(CX_CHECK_BACKUP_AGE),
-              failure != NULL || is_late ? CX_HEALTH_WARNING : CX_HEALTH_OK, message, checks);
+                            trouble);
+    add_check(
+        node_id, cx_json_text_or_empty(service, "service"), cx_check_name(CX_CHECK_BACKUP_AGE),
+        failure != NULL || trouble[0] != '\0' ? CX_HEALTH_WARNING : CX_HEALTH_OK, message, checks);
 }
 
-static void add_results(const cx_health_node *node, int64_t wall_ms, json_t *checks)
+static void add_results(const cx_health_node *node, const cx_health_node *nodes, size_t count,
+                        int64_t wall_ms, json_t *checks)
 {
     const json_t *results = json_object_get(node->node, "services"), *service;
     const json_t *error = json_object_get(results, "error");
@@ -108,7 +141,8 @@ static void add_results(const cx_health_node *node, int64_t wall_ms, json_t *che
     }
     json_array_foreach (json_object_get(results, "services"), i, service) {
         add_service(node->node_id, service, checks);
-        check_backup(node->node_id, service, wall_ms, checks);
+        check_backup(node->node_id, service, are_streams_forgotten(nodes, count, service, wall_ms),
+                     wall_ms, checks);
     }
 }
 
@@ -199,7 +233,7 @@ void cx_health_check_services(const cx_health_node *nodes, size_t count, int64_t
     json_t *beat;
 
     for (size_t i = 0; i < count; i++) {
-        add_results(&nodes[i], wall_ms, checks);
+        add_results(&nodes[i], nodes, count, wall_ms, checks);
         collect_expected(json_object_get(nodes[i].node, "services"), expected);
     }
     json_object_foreach (expected, name, beat)

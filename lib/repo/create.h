@@ -18,6 +18,7 @@ enum { CX_CREATE_COMPONENTS_MAX = 16 };
 typedef struct cx_create_stream {
     const char *path;                     /* of the file, in the component */
     const char *const *argv, *const *env; /* as in cx_proc_spec */
+    int64_t timeout_ms;                   /* 0: none */
 } cx_create_stream;
 
 typedef struct cx_create_component {

@@ -427,12 +427,15 @@ static bool run_stream(const cx_create_stream *stream, struct printing *printing
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
     cx_proc_spec spec = {.argv = stream->argv,
                          .env = stream->env,
+                         .timeout_ms = stream->timeout_ms,
                          .output_max = ERRORS_MAX,
                          .take = take_output,
                          .arg = printing};
 
     if (!cx_proc_run(&spec, &result, err))
         return cx_wrap(err, "%s", stream->path);
+    if (result.timed_out)
+        return cx_fail(err, CX_TIMEOUT, "%s: its command has not ended in time", stream->path);
     return result.status == 0 ||
            cx_fail(err, CX_UNAVAILABLE, "%s: its command has failed with exit status %d: %.300s",
                    stream->path, result.status,

@@ -137,6 +137,12 @@ END
     assert_json '.services[0].checks[0] | .status, (.message | test("is not used"))' $'unknown\ntrue'
 }
 
+@test "check: a description whose name ends in .yml is not passed over in silence" {
+    echo 'unit: nginx' >"$BATS_TEST_TMPDIR/node-1/services/shop.yml"
+    run -1 cx-config check
+    assert_json '[.errors[].file | endswith("/shop.yml")]' '[true]'
+}
+
 @test "40 descriptions with one mistake each are refused with file, line and the likely word" {
     local word text count=0
     while read -r word text; do
@@ -375,7 +381,7 @@ END
     assert_failure 3
     assert_output out
     status_is critical shop.import
-    cx-health beat shop.import -- true
+    cx-health beat shop.import -- sleep 6 # longer than a call may take
     status_is ok shop.import
     # A job that somebody ends has failed, too.
     run timeout 2 cx-health beat shop.import -- sleep 60
@@ -390,9 +396,9 @@ END
     [[ $(cx-health services shop.import | jq -r '.checks[0].message') == "last report"* ]]
 }
 
-# backup_says TEXT: the status and message of the check of shop's backup begin so.
+# backup_says PATTERN: the status and message of the check of shop's backup begin so.
 backup_says() {
-    [[ $({ cx-health services shop.backup_age || true; } | jq -r '.checks[0] | "\(.status) \(.message)"') == "$1"* ]]
+    [[ $({ cx-health services shop.backup_age --all || true; } | jq -r '.checks[0] | "\(.status) \(.message)"') == $1* ]]
 }
 
 @test "a backup of a service that fails or gets old is an alert, until the next good one" {
@@ -418,10 +424,17 @@ END
     echo data >"$state"
     faketime -f -27h cx-backup create --service shop
     wait_until 20 backup_says "warning last backup at"
+    # A host that leaves the dump to the primary has done its part, but some host must be the primary.
+    echo 'primary: ["false"]' >>"$home/services/shop.yaml"
+    cx-backup run --services
+    wait_until 20 backup_says "warning*no host saves"
+    sed -i /^primary/d "$home/services/shop.yaml"
     cx-backup run --services
     wait_until 20 backup_says "ok last backup at"
     rm "$state"
-    run ! cx-backup create --service shop
+    mkfifo "$state" # the command hangs
+    run --separate-stderr cx-backup create --service shop --timeout 1s
+    assert_error timeout
     wait_until 20 backup_says "warning the last backup failed: "
 }
 

@@ -149,7 +149,7 @@ void backup_content_free(backup_content *content);
 const char *backup_failure_of(const json_t *result);
 /* Notes for the alerts how the backup of a service went. failure: the reason; NULL: it is complete. */
 void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
-                         const char *failure);
+                         const char *failure, bool with_streams);
 
 typedef struct backup_job {
     const char *type;              /* full, incremental, auto */

@@ -101,6 +101,8 @@ static bool read_content(const cx_run *run, const cx_config *config,
         return true;
     if (!backup_describe(config, service, content, err))
         return false;
+    for (size_t i = 0; i < content->stream_count; i++)
+        content->streams[i].timeout_ms = run->timeout_ms;
     if (content->is_elsewhere)
         cx_remark(run, "another host has the primary of %s: its streams are backed up there",
                   option->service);
@@ -152,10 +154,13 @@ static const char *find_failure(const json_t *document)
 }
 
 /* No alert when the backup is another host's job, another backup is under way, or a person has ended this one. */
-static bool is_worth_an_alert(const backup_content *content, const cx_err *err)
+static void note_error(const cx_run *run, const cx_config *config, const char *service,
+                       const backup_content *content, const cx_err *err)
 {
-    return !(content->is_elsewhere && content->paths.count == 0) && err->code != CX_BUSY &&
-           err->code != CX_INTERRUPTED && err->code != CX_USAGE;
+    if (content->is_elsewhere && content->paths.count == 0)
+        backup_note_service(run, config, service, NULL, false);
+    else if (err->code != CX_BUSY && err->code != CX_INTERRUPTED && err->code != CX_USAGE)
+        backup_note_service(run, config, service, err->message, false);
 }
 
 static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
@@ -171,12 +176,13 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (!read_content(run, config, option, service, &content, err) ||
         !store_content(run, config, option, &content, &document, err)) {
-        if (service != NULL && is_worth_an_alert(&content, err))
-            backup_note_service(run, config, option->service, err->message);
+        if (service != NULL)
+            note_error(run, config, option->service, &content, err);
         return false;
     }
     if (service != NULL)
-        backup_note_service(run, config, option->service, find_failure(document));
+        backup_note_service(run, config, option->service, find_failure(document),
+                            content.stream_count > 0);
     /* A backup that some destinations don't have, or that lacks files, must not count as a
      * success. */
     run->answer_no = !run->dry_run && !json_is_true(json_object_get(document, "verified"));
@@ -187,7 +193,8 @@ const cx_command backup_create = {
     .name = "create",
     .summary = "back up this node, a service, or any folders",
     .description =
-        "With --path it needs no configuration and no node: the keys are made by the first backup. "
+        "With --path it needs no configuration and no node: on such a host, the first backup "
+        "makes the keys. "
         "Databases are captured as consistent snapshots while the node runs. What is "
         "stored already is not stored again, and every backup can be restored without "
         "any other. A full backup also reads back the stored parts that it uses again, "

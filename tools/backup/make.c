@@ -405,6 +405,9 @@ static void remark_results(const cx_run *run, const cx_created *created)
     for (size_t i = 0; i < created->component_count; i++)
         if (created->components[i].files == 0)
             cx_remark(run, "component %s has no file", created->components[i].name);
+        else if (created->components[i].bytes == 0 && !run->dry_run &&
+                 strcmp(created->components[i].name, cx_manifest_streams) == 0)
+            cx_remark(run, "the commands `save` have printed nothing: is the dump really empty?");
 }
 
 struct cache { /* the folder of what is remembered */

@@ -353,7 +353,7 @@ static void add_failure(const struct session *like, struct outcome *outcome, con
     json_object_set(result, "error", (json_t *)(uintptr_t)error);
     json_array_append_new(outcome->destinations, result);
     outcome->ok = false;
-    backup_note_service(like->run, like->config, name, backup_failure_of(result));
+    backup_note_service(like->run, like->config, name, backup_failure_of(result), false);
 }
 
 /* When nothing was due and nothing failed, the note stays as it is. */
@@ -364,7 +364,8 @@ static void note_session(const struct session *session)
     for (size_t i = 0; i < session->count && failure == NULL; i++)
         failure = backup_failure_of(session->destinations[i].result);
     if (failure != NULL || session->changed)
-        backup_note_service(session->run, session->config, session->name, failure);
+        backup_note_service(session->run, session->config, session->name, failure,
+                            session->content->stream_count > 0);
 }
 
 static bool run_service(const struct session *like, const json_t *service, struct outcome *outcome,
@@ -395,7 +396,7 @@ static bool run_service(const struct session *like, const json_t *service, struc
     }
     if (content.paths.count == 0 && content.stream_count == 0) {
         if (content.is_elsewhere) /* this host has done its part */
-            backup_note_service(like->run, like->config, name, NULL);
+            backup_note_service(like->run, like->config, name, NULL, false);
         return true;
     }
     if (!run_session(&session, outcome, err))

@@ -111,11 +111,12 @@ const char *backup_failure_of(const json_t *result)
 }
 
 void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
-                         const char *failure)
+                         const char *failure, bool with_streams)
 {
     int64_t began_ms = cx_wall_ms() - (cx_now_ms() - run->started_ms);
     cx_err err;
 
-    if (!run->dry_run && !cx_service_backup_write(config, service, began_ms, failure, &err))
+    if (!run->dry_run &&
+        !cx_service_backup_write(config, service, began_ms, failure, with_streams, &err))
         cx_remark(run, "the alerts will not know of this backup of %s: %s", service, err.message);
 }

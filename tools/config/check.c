@@ -1,4 +1,6 @@
 /* check: everything that is wrong with configuration files and policies. */
+#include <glob.h>
+
 #include "base/io.h"
 #include "commands.h"
 #include "config/policy.h"
@@ -16,9 +18,22 @@ static void add_services(const cx_config *config, cx_list *files)
             cx_list_add(files, cx_json_text_or_empty(service, "source"));
 }
 
+/* No tool reads such a file, so its service would not be watched. */
+static void blame_yml_files(const cx_config *config, cx_conf_errors *errors)
+{
+    CX_AUTO(cx_free) char *pattern = cx_config_beside(config, "services/*.yml");
+    glob_t found = {0};
+
+    if (glob(pattern, 0, NULL, &found) == 0)
+        for (size_t i = 0; i < found.gl_pathc; i++)
+            cx_conf_errors_add(errors, found.gl_pathv[i], 0, 0, "", "rename it to NAME.yaml",
+                               "the file is not used, because its name ends in .yml");
+    globfree(&found);
+}
+
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
-static void add_own_files(const cx_run *run, cx_list *files)
+static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *errors)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     cx_err err = {0};
@@ -35,6 +50,7 @@ static void add_own_files(const cx_run *run, cx_list *files)
             cx_list_add(files, path);
     }
     add_services(config, files);
+    blame_yml_files(config, errors);
 }
 
 /* A description whose text is right is still not used if others may change it, or a program that root runs for it. */
@@ -63,7 +79,7 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     for (size_t i = 0; i < run->arg_count; i++)
         cx_list_add(&files, run->args[i]);
     if (run->arg_count == 0)
-        add_own_files(run, &files);
+        add_own_files(run, &files, &errors);
     for (size_t i = 0; i < files.count; i++)
         if (!check_file(files.items[i], &errors, err))
             return false;

@@ -176,8 +176,8 @@ const cx_command config_services = {
     .summary = "print what cx knows of the services of this host, or of all hosts",
     .description =
         "Each service has a description, services/NAME.yaml beside the configuration. Exit status "
-        "1: a description can't be used, and its entry says why; or a host does not tell its "
-        "services, and stands in `errors`.",
+        "1: a description can't be used, and its entry says why; or a host did not answer: "
+        "see `errors`.",
     .options = options,
     .options_size = sizeof(struct services_options),
     .run = run_services,

@@ -11,7 +11,7 @@
 
 enum {
     DAY_SECONDS = 86400,
-    SLACK_SECONDS = 2 * 3600, /* a backup may be so late, as the node's own may */
+    SLACK_SECONDS = 2 * 3600, /* the delay that is allowed, as for the node's backup */
 };
 
 /* Since when the file is as it is now. */

@@ -12,7 +12,7 @@ void watch_figures_close(watch_figures **owner); /* after watch_folder_finish */
 /* Takes what a node said of itself (GET /api/v1/node). It is saved with others, some seconds later. */
 void watch_figures_see(watch_figures *figures, const char *node_id, const json_t *node,
                        int64_t wall_ms);
-/* Gives what waits to the folder's thread now. What can't be saved is logged and dropped. */
+/* Gives the unsaved figures to the folder's thread now. What can't be saved is logged and dropped. */
 void watch_figures_flush(watch_figures *figures);
 
 /* In the folder's thread. [[UNIX_SECONDS,P50_MS,P99_MS,QUEUED,CPU_PERCENT,MEMORY_PERCENT,DISK_PERCENT,ERROR_PERCENT],…], a row a
