@@ -195,7 +195,7 @@ $(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wil
 SHARE       := $(PREFIX)/share/cx
 COMPLETIONS := $(PREFIX)/share/bash-completion/completions
 UNITS_DIR   ?= $(PREFIX)/lib/systemd/system
-UNIT_FILES  := $(wildcard share/systemd/*.service share/systemd/*.socket)
+UNIT_FILES  := $(wildcard share/systemd/*.service share/systemd/*.socket share/systemd/*.timer)
 FOLDERS     := $(filter-out man systemd debian logrotate,$(notdir $(wildcard share/*)))
 
 install: all manual

@@ -9,6 +9,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "pki/authority.h"
 #include "pki/cert.h"
 #include "pki/identity.h"
 #include "pki/key.h"
@@ -68,6 +69,28 @@ static char *home_folder(void)
     return home != NULL && home[0] == '/' ? cx_strdup(home) : home_of(getpwuid(geteuid()));
 }
 
+/* Whether the host's ca.crt has the authority of this certificate, and one that the file `own` lacks. Then
+ * the authority is being replaced, or was, and the person's copy is out of date. */
+static bool is_host_ahead(const cx_config *config, const char *own, const char *cert_path)
+{
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_buffer_free) cx_buffer own_text = {0}, host_text = {0};
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err ignored;
+
+    if (!cx_read_file(path, CX_CERTS_BYTES_MAX, &host_text, &ignored) ||
+        !cx_read_file(own, CX_CERTS_BYTES_MAX, &own_text, &ignored) ||
+        cx_bytes_equal(cx_buffer_bytes(&host_text), cx_buffer_bytes(&own_text)) ||
+        !cx_certs_from_pem(cx_buffer_bytes(&host_text), path, &certs, &ignored) ||
+        !cx_cert_read(cert_path, &cert, &ignored) || cx_authority_of(certs, cert) == NULL)
+        return false;
+    for (int i = 0; i < sk_X509_num(certs); i++)
+        if (!cx_certs_hold(own, sk_X509_value(certs, i)))
+            return true;
+    return false;
+}
+
 /* A person may work with several clusters, and two of them may have the same name. */
 static bool is_of_cluster(const char *folder, const cx_config *config)
 {
@@ -76,6 +99,7 @@ static bool is_of_cluster(const char *folder, const cx_config *config)
     CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *trusted = NULL;
     cx_identity identity;
     cx_err ignored;
 
@@ -83,7 +107,8 @@ static bool is_of_cluster(const char *folder, const cx_config *config)
         strcmp(identity.cluster, config->cluster) != 0)
         return false;
     return !is_readable(ca) || !cx_cert_read(own_ca, &authority, &ignored) ||
-           cx_certs_hold(ca, authority);
+           cx_certs_hold(ca, authority) ||
+           (cx_certs_read(ca, &trusted, &ignored) && cx_authority_of(trusted, cert) != NULL);
 }
 
 /* The folder of the person's certificate for this cluster; NULL when there is none. */
@@ -138,6 +163,18 @@ static bool fail_expired(const cx_identity *identity, const char *path, const cx
     return cx_identity_advise(err, identity->name, identity->role);
 }
 
+/* Whether the host trusts the certificate's authority, but another one signs now. */
+static bool has_old_authority(const cx_config *config, X509 *cert)
+{
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+    cx_err ignored;
+
+    return cx_certs_read(path, &certs, &ignored) && sk_X509_num(certs) > 1 &&
+           !cx_cert_is_signed_by(cert, sk_X509_value(certs, 0)) &&
+           cx_authority_of(certs, cert) != NULL;
+}
+
 /* Renews a person's certificate in time, so that nobody who uses the tools has to think of it. */
 static bool renew_in_time(const cx_config *config, const api_credentials *credentials, cx_err *err)
 {
@@ -156,7 +193,7 @@ static bool renew_in_time(const cx_config *config, const api_credentials *creden
     int64_t life_ms = end_ms - cx_cert_not_before_ms(cert);
     int64_t pause_ms = life_ms / TRIES_IN_A_LIFE;
 
-    if (left_ms > life_ms / 3)
+    if (left_ms > life_ms / 3 && !has_old_authority(config, cert))
         return true;
     if (pause_ms > PAUSE_MAX_MS)
         pause_ms = PAUSE_MAX_MS;
@@ -191,6 +228,11 @@ bool api_credentials_find(const cx_config *config, bool for_person, api_credenti
                        "--role operator --output NAME, and copy NAME here as ~/.config/caxton");
     }
     credentials->ca = choose_path(folder, config->cert_dir, "ca.crt");
+    if (is_host_ahead(config, credentials->ca, credentials->cert)) {
+        folder = config->cert_dir;
+        cx_free(&credentials->ca);
+        credentials->ca = cx_config_cert(config, "ca.crt");
+    }
     credentials->crl = choose_path(folder, config->cert_dir, "crl.pem");
     return !for_person || renew_in_time(config, credentials, err);
 }

@@ -260,6 +260,7 @@ static const struct {
     {"disk_usage", "caxton runbook disk-full {subject}"},
     {"disk_failures", "caxton runbook disk-full {subject}"},
     {"cert_expiry", "caxton runbook certificate-expiry {subject}"},
+    {"ca_expiry", "caxton security rotate-ca"},
     {"backup_age", "caxton runbook backup-failure"},
     {"service_critical", "caxton runbook service-down {subject}"},
     {"service_warning", "caxton runbook service-down {subject}"},
@@ -384,6 +385,8 @@ static const struct built_in {
     {"service_down", "critical", "service_critical", 0, "a check of a service is critical"},
     {"service_not_well", "warning", "service_warning", 300000,
      "a check of a service warns, or has no result"},
+    {"ca_expiring", "warning", "ca_expiry < 365d", 0,
+     "the certificate authority ends within a year, and all certificates end with it"},
     {"service_backup_failed", "warning", "service_backup", 0,
      "the last backup of a service has failed, or is too old"},
 };

@@ -29,6 +29,7 @@ static const struct subject {
     {"queue_depth", CX_SUBJECT_NODE, "messages", false},
     {"disk_failures", CX_SUBJECT_NODE, "folders", false},
     {"cert_expiry", CX_SUBJECT_NODE, "seconds", false},
+    {"ca_expiry", CX_SUBJECT_NODE, "seconds", false},
     {"backup_age", CX_SUBJECT_NODE, "seconds", false},
     {"configuration", CX_SUBJECT_NODE, "files", true},
     {"watcher", CX_SUBJECT_NODE, "", true},

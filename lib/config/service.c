@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -314,9 +315,34 @@ static void check_lengths(const cx_rules *rules, const cx_conf_node *root, const
     }
 }
 
+static void put_key_mode(const cx_rule_map *map, json_t *certificate)
+{
+    cx_rule_put_text(map, "mode", false, NULL, certificate);
+
+    const char *mode = cx_json_text_or_empty(certificate, "mode");
+
+    if (mode[0] != '\0' && fnmatch("[46][04]0", mode + (mode[0] == '0'), 0) != 0)
+        cx_rule_blame(map->rules, cx_conf_at(map->node, "mode"), "certificate.mode", NULL,
+                      "must be 0600, 0640, 0400 or 0440");
+}
+
+/* Such a file is replaced as a whole, so it can't be the key's as well. */
+static void put_trust_path(const cx_rule_map *map, const char *key, json_t *certificate)
+{
+    const char *other;
+    json_t *path;
+
+    cx_rule_put_path(map, key, false, certificate);
+    json_object_foreach (certificate, other, path)
+        if (strcmp(other, key) != 0 && json_equal(path, json_object_get(certificate, key)))
+            cx_rule_blame(map->rules, cx_conf_at(map->node, key), "certificate", NULL,
+                          "%s and %s must be different files", key, other);
+}
+
 static void put_certificate(const cx_rule_map *service, json_t *out)
 {
-    static const char *const known[] = {"names", "certificate", "key", "owner", NULL};
+    static const char *const known[] = {"names", "certificate", "key", "owner",  "group",
+                                        "mode",  "ca",          "crl", "reload", NULL};
     const cx_conf_node *node = cx_rule_at(service, "certificate", false);
     cx_rule_map map = cx_rule_enter(service->rules, node, "certificate", known);
     json_t *certificate = json_object();
@@ -329,6 +355,11 @@ static void put_certificate(const cx_rule_map *service, json_t *out)
     cx_rule_put_path(&map, "certificate", true, certificate);
     cx_rule_put_path(&map, "key", true, certificate);
     cx_rule_put_text(&map, "owner", false, "root", certificate);
+    cx_rule_put_text(&map, "group", false, NULL, certificate);
+    put_key_mode(&map, certificate);
+    put_trust_path(&map, "ca", certificate);
+    put_trust_path(&map, "crl", certificate);
+    put_command(&map, "reload", false, certificate);
     json_object_set_new(out, "certificate", certificate);
 }
 

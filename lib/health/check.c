@@ -260,6 +260,20 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
     check_isolation(policy, node, checks);
 }
 
+/* Nodes of earlier releases don't say when their CA ends. */
+static void check_ca_expiry(const cx_health_policy *policy, const cx_health_node *node,
+                            int64_t wall_ms, json_t *checks)
+{
+    const char *text =
+        cx_json_text_or_empty(json_object_get(node->node, "certificate"), "ca_not_after");
+    int64_t end_ms = 0;
+    cx_err ignored;
+
+    if (cx_time_parse(text, &end_ms, &ignored))
+        cx_judge(policy, (cx_judged){"node", node->node_id, CX_CHECK_CA_EXPIRY},
+                 ((double)end_ms - (double)wall_ms) / 1000, 0, text, checks);
+}
+
 void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node *node,
                            int64_t wall_ms, json_t *checks)
 {
@@ -276,6 +290,7 @@ void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node 
         cx_judge_unknown(policy, subject, error.message, checks);
     else
         cx_judge(policy, subject, ((double)not_after_ms - (double)wall_ms) / 1000, 0, text, checks);
+    check_ca_expiry(policy, node, wall_ms, checks);
 }
 
 void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, const json_t *files,

@@ -36,6 +36,7 @@ typedef enum cx_check_kind {
     CX_CHECK_ERROR_RATE,
     CX_CHECK_ISOLATION,
     CX_CHECK_CERT_EXPIRY,
+    CX_CHECK_CA_EXPIRY,
     CX_CHECK_BACKUP_AGE,
     CX_CHECK_CONFIGURATION,
     CX_CHECK_WATCHER,  /* of a host, by the watchers of others */

@@ -29,6 +29,7 @@ static const struct {
     [CX_CHECK_ISOLATION] = {"agent_isolation", NULL, NULL, false},
     /* Renewal begins with a third of 90 days left; the alert about 30 days makes the warning. */
     [CX_CHECK_CERT_EXPIRY] = {"cert_expiry", "> 7d", NULL, false},
+    [CX_CHECK_CA_EXPIRY] = {"ca_expiry", "> 365d", "> 7d", false},
     /* With a backup a day: a warning after one missed backup, critical after two. */
     [CX_CHECK_BACKUP_AGE] = {"backup_age", "< 26h", "< 50h", false},
     [CX_CHECK_CONFIGURATION] = {"configuration", NULL, NULL, false},

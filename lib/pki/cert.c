@@ -144,6 +144,43 @@ static bool read_pem(const char *path, cx_buffer *pem, cx_err *err)
     return cx_read_file(path, CX_CERTS_BYTES_MAX, pem, err);
 }
 
+static bool make_ca(EVP_PKEY *key, const char *name, const cx_ca_spec *spec, X509 **cert,
+                    cx_err *err)
+{
+    bool has_cluster = spec->cluster != NULL;
+    CX_AUTO(cx_cert_free) X509 *new_cert = X509_new();
+    CX_AUTO(cx_free)
+    char *uri = has_cluster ? cx_format("%s%s", TRUST_DOMAIN, spec->cluster) : NULL;
+    X509 *issuer = spec->issuer != NULL ? spec->issuer : new_cert;
+    static const cx_list no_names = {0};
+    int64_t end_ms;
+
+    if ((has_cluster && !cx_check_id("cluster", spec->cluster, err)) ||
+        !cx_cert_check_validity(spec->validity_ms, err))
+        return false;
+    end_ms = spec->now_ms + spec->validity_ms;
+    if (spec->issuer != NULL && end_ms > cx_cert_not_after_ms(issuer))
+        end_ms = cx_cert_not_after_ms(issuer);
+    if (new_cert == NULL || X509_set_version(new_cert, X509_VERSION_3) != 1 ||
+        !set_serial(new_cert) ||
+        !set_validity(new_cert, spec->now_ms - CX_CERT_BACKDATE_MS, end_ms) ||
+        !set_subject(new_cert, has_cluster ? spec->cluster : "Offline root", NULL, name) ||
+        X509_set_issuer_name(new_cert, X509_get_subject_name(issuer)) != 1 ||
+        X509_set_pubkey(new_cert, key) != 1 ||
+        !add_extension(new_cert, issuer, NID_basic_constraints,
+                       has_cluster ? "critical,CA:TRUE,pathlen:0" : "critical,CA:TRUE,pathlen:1") ||
+        !add_extension(new_cert, issuer, NID_key_usage, "critical,keyCertSign,cRLSign") ||
+        !add_extension(new_cert, issuer, NID_subject_key_identifier, "hash") ||
+        !add_extension(new_cert, issuer, NID_authority_key_identifier, "keyid:always"))
+        return cx_openssl_fail(err, CX_INTERNAL, "make the CA's certificate");
+    if (has_cluster && !add_sans(new_cert, &no_names, uri, err))
+        return false;
+    if (!sign_cert(new_cert, spec->issuer != NULL ? spec->issuer_key : key))
+        return cx_openssl_fail(err, CX_INTERNAL, "sign the CA's certificate");
+    *cert = CX_TAKE(new_cert);
+    return true;
+}
+
 bool cx_cert_check_validity(int64_t validity_ms, cx_err *err)
 {
     if (validity_ms < VALIDITY_MIN_MS || validity_ms > CX_CERT_VALIDITY_MAX_MS)
@@ -154,29 +191,28 @@ bool cx_cert_check_validity(int64_t validity_ms, cx_err *err)
 bool cx_cert_make_ca(EVP_PKEY *key, const char *cluster, int64_t now_ms, int64_t validity_ms,
                      X509 **cert, cx_err *err)
 {
-    CX_AUTO(cx_cert_free) X509 *new_cert = X509_new();
-    CX_AUTO(cx_free) char *uri = cx_format("%s%s", TRUST_DOMAIN, cluster);
-    static const cx_list no_names = {0};
+    const cx_ca_spec spec = {.cluster = cluster, .now_ms = now_ms, .validity_ms = validity_ms};
 
-    if (!cx_check_id("cluster", cluster, err) || !cx_cert_check_validity(validity_ms, err))
-        return false;
-    if (new_cert == NULL || X509_set_version(new_cert, X509_VERSION_3) != 1 ||
-        !set_serial(new_cert) ||
-        !set_validity(new_cert, now_ms - CX_CERT_BACKDATE_MS, now_ms + validity_ms) ||
-        !set_subject(new_cert, cluster, NULL, "Caxton CA") ||
-        X509_set_issuer_name(new_cert, X509_get_subject_name(new_cert)) != 1 ||
-        X509_set_pubkey(new_cert, key) != 1 ||
-        !add_extension(new_cert, new_cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") ||
-        !add_extension(new_cert, new_cert, NID_key_usage, "critical,keyCertSign,cRLSign") ||
-        !add_extension(new_cert, new_cert, NID_subject_key_identifier, "hash") ||
-        !add_extension(new_cert, new_cert, NID_authority_key_identifier, "keyid:always"))
-        return cx_openssl_fail(err, CX_INTERNAL, "make the CA's certificate");
-    if (!add_sans(new_cert, &no_names, uri, err))
-        return false;
-    if (!sign_cert(new_cert, key))
-        return cx_openssl_fail(err, CX_INTERNAL, "sign the CA's certificate");
-    *cert = CX_TAKE(new_cert);
-    return true;
+    return make_ca(key, "Caxton CA", &spec, cert, err);
+}
+
+bool cx_cert_issue_ca(EVP_PKEY *key, const cx_ca_spec *spec, X509 **cert, cx_err *err)
+{
+    CX_AUTO(cx_free) char *name = cx_cert_ca_name(key);
+
+    if (spec->issuer != NULL && (spec->now_ms < cx_cert_not_before_ms(spec->issuer) ||
+                                 spec->now_ms >= cx_cert_not_after_ms(spec->issuer)))
+        return cx_fail(err, CX_CERT_EXPIRED, "the root is not valid at this time") ||
+               cx_hint(err, "check the clock of this host");
+    return make_ca(key, name, spec, cert, err);
+}
+
+char *cx_cert_ca_name(const EVP_PKEY *key)
+{
+    char id[CX_KEY_ID_SIZE];
+
+    cx_key_id(key, id);
+    return cx_format("Caxton CA %.8s", id);
 }
 
 bool cx_cert_issue(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *key, const cx_cert_spec *spec, X509 **cert,
@@ -252,23 +288,34 @@ bool cx_cert_from_pem(cx_bytes pem, const char *name, X509 **cert, cx_err *err)
 bool cx_certs_read(const char *path, STACK_OF(X509) * *certs, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
-    CX_AUTO(cx_bio_free) BIO *bio = NULL;
+
+    return read_pem(path, &pem, err) && cx_certs_from_pem(cx_buffer_bytes(&pem), path, certs, err);
+}
+
+bool cx_certs_from_pem(cx_bytes pem, const char *name, STACK_OF(X509) * *certs, cx_err *err)
+{
+    CX_AUTO(cx_bio_free) BIO *bio = cx_bio_of(pem);
     CX_AUTO(cx_certs_free) STACK_OF(X509) *found = sk_X509_new_null();
     X509 *cert;
 
-    if (!read_pem(path, &pem, err))
-        return false;
-    bio = cx_bio_of(cx_buffer_bytes(&pem));
     while ((cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
         if (sk_X509_push(found, cert) > CERTS_MAX)
-            return cx_fail(err, CX_TOO_LARGE, "%s: more than %d certificates", path, CERTS_MAX);
+            return cx_fail(err, CX_TOO_LARGE, "%s: more than %d certificates", name, CERTS_MAX);
     if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
-        return cx_openssl_fail(err, CX_MALFORMED, "%s: a damaged certificate", path);
+        return cx_openssl_fail(err, CX_MALFORMED, "%s: a damaged certificate", name);
     ERR_clear_error();
     if (sk_X509_num(found) == 0)
-        return cx_fail(err, CX_MALFORMED, "%s: no certificate in PEM", path);
+        return cx_fail(err, CX_MALFORMED, "%s: no certificate in PEM", name);
     *certs = CX_TAKE(found);
     return true;
+}
+
+int cx_certs_find(STACK_OF(X509) * certs, const X509 *cert)
+{
+    for (int i = 0; i < sk_X509_num(certs); i++)
+        if (X509_cmp(sk_X509_value(certs, i), cert) == 0)
+            return i;
+    return -1;
 }
 
 bool cx_certs_hold(const char *path, X509 *ca)
@@ -276,12 +323,7 @@ bool cx_certs_hold(const char *path, X509 *ca)
     CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
     cx_err unused;
 
-    if (!cx_certs_read(path, &certs, &unused))
-        return false;
-    for (int i = 0; i < sk_X509_num(certs); i++)
-        if (X509_cmp(sk_X509_value(certs, i), ca) == 0)
-            return true;
-    return false;
+    return cx_certs_read(path, &certs, &unused) && cx_certs_find(certs, ca) >= 0;
 }
 
 /* The first certificate of a PEM text, from its BEGIN line to the end of its END line; empty when there is
@@ -367,7 +409,7 @@ bool cx_cert_cluster(X509 *ca, char cluster[CX_ID_SIZE], cx_err *err)
     if (X509_check_ca(ca) != 1)
         return cx_fail(err, CX_CERT_INVALID, "it is not a CA's certificate");
     if (!only_uri(ca, uri, err))
-        return false;
+        return cx_hint(err, "the CA of a cluster needs subjectAltName=URI:spiffe://CLUSTER");
     if (strncmp(uri, TRUST_DOMAIN, sizeof(TRUST_DOMAIN) - 1) != 0 ||
         !cx_check_id("cluster", name, err))
         return cx_fail(err, CX_CERT_INVALID, "its URI names no cluster (spiffe://CLUSTER)");

@@ -26,6 +26,20 @@ CX_MUST_CHECK bool cx_cert_check_validity(int64_t validity_ms, cx_err *err);
 CX_MUST_CHECK bool cx_cert_make_ca(EVP_PKEY *key, const char *cluster, int64_t now_ms,
                                    int64_t validity_ms, X509 **cert, cx_err *err);
 
+typedef struct cx_ca_spec {
+    const char *cluster; /* NULL: a root above the authorities of clusters, with path length 1 */
+    X509 *issuer;        /* NULL together with its key: it signs itself */
+    EVP_PKEY *issuer_key;
+    int64_t now_ms;
+    int64_t validity_ms; /* cut to the issuer's end */
+} cx_ca_spec;
+
+/* A CA for `key` that is not a cluster's first one. */
+CX_MUST_CHECK bool cx_cert_issue_ca(EVP_PKEY *key, const cx_ca_spec *spec, X509 **cert,
+                                    cx_err *err);
+/* The common name of such a CA. It has a part of the key's id, so no two are alike. Caller owns. */
+char *cx_cert_ca_name(const EVP_PKEY *key);
+
 typedef struct cx_cert_spec {
     cx_identity identity; /* its cluster must be the CA's */
     const cx_list *sans;  /* as of cx_sans_add */
@@ -43,6 +57,9 @@ CX_MUST_CHECK bool cx_cert_read(const char *path, X509 **cert, cx_err *err);
 CX_MUST_CHECK bool cx_cert_from_pem(cx_bytes pem, const char *name, X509 **cert, cx_err *err);
 /* All of them, in order; at least one, at most 64. */
 CX_MUST_CHECK bool cx_certs_read(const char *path, STACK_OF(X509) * *certs, cx_err *err);
+CX_MUST_CHECK bool cx_certs_from_pem(cx_bytes pem, const char *name, STACK_OF(X509) * *certs,
+                                     cx_err *err);
+int cx_certs_find(STACK_OF(X509) * certs, const X509 *cert); /* its position; -1: not there */
 void cx_certs_free(STACK_OF(X509) * *owner);
 /* Whether ca is one of the certificates in a PEM file: there are two roots while a CA is replaced. */
 bool cx_certs_hold(const char *path, X509 *ca);

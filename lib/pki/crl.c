@@ -175,6 +175,18 @@ bool cx_crl_from_pem(cx_bytes pem, const char *name, X509_CRL **crl, cx_err *err
     return true;
 }
 
+X509_CRL *cx_crl_find(cx_bytes pem, X509 *ca)
+{
+    CX_AUTO(cx_bio_free) BIO *bio = cx_bio_of(pem);
+    X509_CRL *crl;
+
+    while ((crl = PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL)) != NULL &&
+           !cx_crl_is_signed_by(crl, ca))
+        X509_CRL_free(crl);
+    ERR_clear_error();
+    return crl;
+}
+
 bool cx_crl_is_signed_by(X509_CRL *crl, X509 *ca)
 {
     bool is_signed = X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_get_subject_name(ca)) == 0 &&

@@ -33,6 +33,8 @@ CX_MUST_CHECK bool cx_crl_to_pem(X509_CRL *crl, cx_buffer *pem, cx_err *err);
 /* The first list of a PEM file. NOT_FOUND, MALFORMED. */
 CX_MUST_CHECK bool cx_crl_read(const char *path, X509_CRL **crl, cx_err *err);
 CX_MUST_CHECK bool cx_crl_from_pem(cx_bytes pem, const char *name, X509_CRL **crl, cx_err *err);
+/* The first list of a PEM text that ca has signed; NULL: none. Caller owns. */
+X509_CRL *cx_crl_find(cx_bytes pem, X509 *ca);
 /* Whether ca signed it. */
 bool cx_crl_is_signed_by(X509_CRL *crl, X509 *ca);
 int64_t cx_crl_number(const X509_CRL *crl); /* -1: it has none */

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "pki/key.h"
 #include "pki/openssl.h"
+#include "pki/san.h"
 
 static void request_free(X509_REQ **owner)
 {
@@ -37,20 +38,44 @@ static void name_of(const X509_REQ *request, char name[CX_ID_SIZE])
         name[0] = '\0';
 }
 
-bool cx_csr_make(EVP_PKEY *key, const char *name, cx_buffer *pem, cx_err *err)
+static void extensions_free(STACK_OF(X509_EXTENSION) * *owner)
 {
-    CX_AUTO(request_free) X509_REQ *request = X509_REQ_new();
+    sk_X509_EXTENSION_pop_free(*owner, X509_EXTENSION_free);
+    *owner = NULL;
+}
+
+static bool add_extension(STACK_OF(X509_EXTENSION) * extensions, int nid, const char *value)
+{
+    X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, NULL, nid, value);
+
+    return extension != NULL && sk_X509_EXTENSION_push(extensions, extension) > 0;
+}
+
+static bool add_to_subject(X509_REQ *request, const char *field, const char *text)
+{
+    return X509_NAME_add_entry_by_txt(X509_REQ_get_subject_name(request), field, MBSTRING_UTF8,
+                                      (const unsigned char *)text, -1, -1, 0) == 1;
+}
+
+static bool sign_request(X509_REQ *request, EVP_PKEY *key, const char *name, cx_buffer *pem,
+                         cx_err *err)
+{
     CX_AUTO(cx_bio_free) BIO *bio = cx_bio_new();
 
     if (request == NULL || X509_REQ_set_version(request, X509_REQ_VERSION_1) != 1 ||
-        X509_NAME_add_entry_by_txt(X509_REQ_get_subject_name(request), "CN", MBSTRING_UTF8,
-                                   (const unsigned char *)name, -1, -1, 0) != 1 ||
-        X509_REQ_set_pubkey(request, key) != 1 ||
+        !add_to_subject(request, "CN", name) || X509_REQ_set_pubkey(request, key) != 1 ||
         X509_REQ_sign(request, key, cx_digest_for(key)) <= 0 ||
         PEM_write_bio_X509_REQ(bio, request) != 1)
         return cx_openssl_fail(err, CX_INTERNAL, "make a signing request");
     cx_bio_take(bio, pem);
     return true;
+}
+
+bool cx_csr_make(EVP_PKEY *key, const char *name, cx_buffer *pem, cx_err *err)
+{
+    CX_AUTO(request_free) X509_REQ *request = X509_REQ_new();
+
+    return sign_request(request, key, name, pem, err);
 }
 
 bool cx_csr_parse(cx_bytes pem, const char *from, EVP_PKEY **key, char name[CX_ID_SIZE],
@@ -78,4 +103,43 @@ bool cx_csr_parse(cx_bytes pem, const char *from, EVP_PKEY **key, char name[CX_I
     name_of(request, name);
     *key = CX_TAKE(found);
     return true;
+}
+
+bool cx_csr_make_ca(EVP_PKEY *key, const char *cluster, cx_buffer *pem, cx_err *err)
+{
+    CX_AUTO(request_free) X509_REQ *request = X509_REQ_new();
+    CX_AUTO(extensions_free) STACK_OF(X509_EXTENSION) *extensions = sk_X509_EXTENSION_new_null();
+    CX_AUTO(cx_free) char *uri = cx_format("URI:spiffe://%s", cluster);
+    CX_AUTO(cx_free) char *name = cx_cert_ca_name(key);
+
+    if (request == NULL || !add_to_subject(request, "O", cluster) ||
+        !add_extension(extensions, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") ||
+        !add_extension(extensions, NID_key_usage, "critical,keyCertSign,cRLSign") ||
+        !add_extension(extensions, NID_subject_alt_name, uri) ||
+        X509_REQ_add_extensions(request, extensions) != 1)
+        return cx_openssl_fail(err, CX_INTERNAL, "make a signing request");
+    return sign_request(request, key, name, pem, err);
+}
+
+size_t cx_csr_names(cx_bytes pem, cx_list *sans)
+{
+    CX_AUTO(cx_bio_free) BIO *bio = cx_bio_of(pem);
+    CX_AUTO(request_free) X509_REQ *request = PEM_read_bio_X509_REQ(bio, NULL, NULL, NULL);
+    CX_AUTO(extensions_free)
+    STACK_OF(X509_EXTENSION) *extensions =
+        request != NULL ? X509_REQ_get_extensions(request) : NULL;
+    CX_AUTO(cx_names_free)
+    GENERAL_NAMES *names = X509V3_get_d2i(extensions, NID_subject_alt_name, NULL, NULL);
+    CX_AUTO(cx_list_free) cx_list proposed = {0};
+    size_t others = names != NULL ? (size_t)sk_GENERAL_NAME_num(names) : 0;
+    cx_err ignored;
+
+    ERR_clear_error();
+    cx_sans_from_names(names, &proposed);
+    /* A comma would make two names of one. */
+    for (size_t i = 0; i < proposed.count; i++)
+        if (strchr(proposed.items[i], ',') == NULL &&
+            cx_sans_add(sans, proposed.items[i], &ignored))
+            others--;
+    return others;
 }

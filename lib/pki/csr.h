@@ -13,3 +13,8 @@ CX_MUST_CHECK bool cx_csr_make(EVP_PKEY *key, const char *name, cx_buffer *pem, 
  * use. `from` says in errors where the request is from. */
 CX_MUST_CHECK bool cx_csr_parse(cx_bytes pem, const char *from, EVP_PKEY **key,
                                 char name[CX_ID_SIZE], cx_err *err);
+/* Appends a request for the authority of a cluster, with the extensions that it needs. */
+CX_MUST_CHECK bool cx_csr_make_ca(EVP_PKEY *key, const char *cluster, cx_buffer *pem, cx_err *err);
+/* Adds the host names and addresses that a request proposes, as of cx_sans_add. Returns how many other
+ * alternative names it has: malformed ones, URIs, mail addresses. */
+size_t cx_csr_names(cx_bytes pem, cx_list *sans);

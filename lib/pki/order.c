@@ -123,3 +123,12 @@ bool cx_order_text(const json_t *order, const char **text, cx_err *err)
     return strlen(*text) <= CX_ORDER_TEXT_MAX ||
            cx_fail(err, CX_TOO_LARGE, "order: more than %d bytes", CX_ORDER_TEXT_MAX);
 }
+
+bool cx_order_is_under(const json_t *order, X509 *authority)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err ignored;
+
+    return json_is_object(order) && read_certificate(order, &cert, &ignored) &&
+           cx_cert_is_signed_by(cert, authority);
+}

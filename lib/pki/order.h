@@ -22,3 +22,5 @@ CX_MUST_CHECK bool cx_order_check(const json_t *order, const cx_trust *trust, in
                                   bool was_kept, cx_identity *who, cx_err *err);
 /* The text, not yet checked. INVALID: it is no order. */
 CX_MUST_CHECK bool cx_order_text(const json_t *order, const char **text, cx_err *err);
+/* Whether this authority has issued the certificate in the order. The order itself is not checked. */
+bool cx_order_is_under(const json_t *order, X509 *authority);

@@ -15,3 +15,7 @@ typedef struct cx_peer {
  * certificate was the reason that no answer came, the answer's error says so. */
 void cx_peer_ask(cx_http_loop *http, const cx_peer *peer, const cx_http_request *request,
                  cx_http_done *done, void *arg);
+/* For a command, without a loop: POSTs the body, or GETs when it is NULL. Gives the answer's document, or
+ * fails with its error. */
+CX_MUST_CHECK bool cx_peer_call(const cx_peer *peer, const json_t *body, int64_t timeout_ms,
+                                json_t **document, cx_err *err);

@@ -7,7 +7,7 @@
 typedef struct cx_renewal {
     const char *url;  /* of cx-ca serve */
     const char *cert; /* files: the old certificate, its key, the CA's certificate */
-    const char *key;
+    const char *key;  /* NULL together with cert: no certificate is shown in the handshake */
     const char *ca;
     bool force;          /* a new one though a newer one than `old` is recorded */
     int64_t validity_ms; /* 0: what the CA gives */

@@ -149,6 +149,24 @@ bool cx_sans_equal(const cx_list *a, const cx_list *b)
     return true;
 }
 
+const char *cx_sans_missing(const cx_list *wanted, const cx_list *sans)
+{
+    for (size_t i = 0; i < wanted->count; i++)
+        if (!cx_list_has(sans, wanted->items[i]))
+            return wanted->items[i];
+    return NULL;
+}
+
+char *cx_sans_text(const cx_list *sans)
+{
+    cx_buffer text = {0};
+
+    cx_buffer_add_text(&text, "");
+    for (size_t i = 0; i < sans->count; i++)
+        cx_buffer_addf(&text, "%s%s", i > 0 ? "," : "", sans->items[i]);
+    return cx_buffer_take_text(&text);
+}
+
 bool cx_sans_to_names(const cx_list *sans, const char *uri, GENERAL_NAMES **names, cx_err *err)
 {
     CX_AUTO(cx_names_free) GENERAL_NAMES *new_names = sk_GENERAL_NAME_new_null();

@@ -17,6 +17,10 @@ bool cx_is_dns_name(const char *text);
 /* Both hold the same names, in whatever order. */
 bool cx_sans_equal(const cx_list *a, const cx_list *b);
 
+/* The first name of `wanted` that `sans` lacks; NULL: none. */
+const char *cx_sans_missing(const cx_list *wanted, const cx_list *sans);
+char *cx_sans_text(const cx_list *sans); /* with commas between; caller owns */
+
 /* Between lists and OpenSSL's. uri may be NULL. Names of other kinds are left out of the list. */
 CX_MUST_CHECK bool cx_sans_to_names(const cx_list *sans, const char *uri, GENERAL_NAMES **names,
                                     cx_err *err);

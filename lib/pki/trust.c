@@ -10,6 +10,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "pki/authority.h"
 #include "pki/crl.h"
 #include "pki/openssl.h"
 
@@ -19,6 +20,8 @@ struct cx_trust {
     atomic_int owners;
     X509_STORE *store;
     char cluster[CX_ID_SIZE];
+    int authority_count;
+    int64_t end_ms;
     int64_t crl_next_update_ms; /* of the list that ends first; 0: no list */
 };
 
@@ -36,6 +39,9 @@ static bool add_roots(cx_trust *trust, STACK_OF(X509) * roots, const char *path,
         X509 *root = sk_X509_value(roots, i);
         char cluster[CX_ID_SIZE];
 
+        if (i > 0 && !cx_is_authority(root) &&
+            cx_cert_is_signed_by(sk_X509_value(roots, i - 1), root))
+            continue; /* part of a chain, and not trusted itself */
         if (!cx_cert_cluster(root, cluster, err))
             return cx_wrap(err, "%s", path);
         if (trust->cluster[0] == '\0')
@@ -43,6 +49,7 @@ static bool add_roots(cx_trust *trust, STACK_OF(X509) * roots, const char *path,
         if (strcmp(cluster, trust->cluster) != 0)
             return cx_fail(err, CX_CERT_INVALID, "%s: the CA of cluster %s, not %s", path, cluster,
                            trust->cluster);
+        trust->authority_count++;
         if (X509_STORE_add_cert(trust->store, root) != 1)
             return cx_openssl_fail(err, CX_INTERNAL, "%s", path);
     }
@@ -52,20 +59,16 @@ static bool add_roots(cx_trust *trust, STACK_OF(X509) * roots, const char *path,
 static bool is_signed_by_one_of(X509_CRL *crl, STACK_OF(X509) * roots)
 {
     for (int i = 0; i < sk_X509_num(roots); i++)
-        if (cx_crl_is_signed_by(crl, sk_X509_value(roots, i)))
+        if (cx_is_authority(sk_X509_value(roots, i)) &&
+            cx_crl_is_signed_by(crl, sk_X509_value(roots, i)))
             return true;
     return false;
 }
 
-static bool add_crl(cx_trust *trust, X509_CRL *crl, STACK_OF(X509) * roots, const char *path,
-                    cx_err *err)
+static bool add_crl(cx_trust *trust, X509_CRL *crl, const char *path, cx_err *err)
 {
     int64_t next_ms = cx_crl_next_update_ms(crl);
 
-    if (!is_signed_by_one_of(crl, roots)) {
-        cx_fail(err, CX_CERT_INVALID, "%s: a revocation list that is not signed by the CA", path);
-        return cx_hint(err, "copy the CA's own crl.pem, or remove the file");
-    }
     if (X509_STORE_add_crl(trust->store, crl) != 1)
         return cx_openssl_fail(err, CX_INTERNAL, "%s", path);
     if (next_ms != 0 && (trust->crl_next_update_ms == 0 || next_ms < trust->crl_next_update_ms))
@@ -79,6 +82,7 @@ static bool add_crls(cx_trust *trust, STACK_OF(X509) * roots, const char *path, 
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
     CX_AUTO(cx_bio_free) BIO *bio = NULL;
     int count = 0;
+    bool has_own = false;
 
     if (!cx_read_file(path, CX_CERTS_BYTES_MAX, &pem, err))
         return err->code == CX_NOT_FOUND;
@@ -88,7 +92,10 @@ static bool add_crls(cx_trust *trust, STACK_OF(X509) * roots, const char *path, 
 
         if (crl == NULL)
             break;
-        if (!add_crl(trust, crl, roots, path, err))
+        if (!is_signed_by_one_of(crl, roots))
+            continue;
+        has_own = true;
+        if (!add_crl(trust, crl, path, err))
             return false;
     }
     if (count == 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
@@ -96,6 +103,10 @@ static bool add_crls(cx_trust *trust, STACK_OF(X509) * roots, const char *path, 
         return cx_fail(err, CX_MALFORMED, "%s: a damaged revocation list", path);
     }
     ERR_clear_error();
+    if (!has_own) {
+        cx_fail(err, CX_CERT_INVALID, "%s: a revocation list that is not signed by the CA", path);
+        return cx_hint(err, "copy the CA's own crl.pem, or remove the file");
+    }
     return true;
 }
 
@@ -207,6 +218,8 @@ bool cx_trust_open(const char *ca, const char *crl, const char *cluster, cx_trus
     if (!add_roots(new_trust, roots, ca, err) ||
         (crl != NULL && !add_crls(new_trust, roots, crl, err)))
         return false;
+    X509_STORE_set_flags(new_trust->store, X509_V_FLAG_PARTIAL_CHAIN);
+    new_trust->end_ms = cx_authority_end_ms(roots);
     *trust = CX_TAKE(new_trust);
     return true;
 }
@@ -230,21 +243,36 @@ bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem, boo
                            cx_err *err)
 {
     CX_AUTO(cx_certs_free) STACK_OF(X509) *roots = NULL;
-    CX_AUTO(cx_crl_free) X509_CRL *list = NULL;
-    CX_AUTO(cx_crl_free) X509_CRL *present = NULL;
-    X509 *signer = NULL;
-    cx_err ignored = {0};
+    CX_AUTO(cx_crl_free) X509_CRL *first = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer file = {0};
+    bool is_signed = false, has_newer = false, has_older = false, lacks_one = false;
+    cx_err ignored;
 
-    if (!cx_crl_from_pem(cx_bytes_of(pem), "crl_pem", &list, err) ||
+    if (!cx_crl_from_pem(cx_bytes_of(pem), "crl_pem", &first, err) ||
         !cx_certs_read(ca, &roots, err))
         return false;
-    for (int i = 0; i < sk_X509_num(roots) && signer == NULL; i++)
-        if (cx_crl_is_signed_by(list, sk_X509_value(roots, i)))
-            signer = sk_X509_value(roots, i);
-    if (signer == NULL)
+    (void)!cx_read_file(crl, CX_CERTS_BYTES_MAX, &file, &ignored);
+    for (int i = 0; i < sk_X509_num(roots); i++) {
+        X509 *root = sk_X509_value(roots, i);
+        CX_AUTO(cx_crl_free) X509_CRL *offered = cx_crl_find(cx_bytes_of(pem), root);
+        CX_AUTO(cx_crl_free) X509_CRL *present = cx_crl_find(cx_buffer_bytes(&file), root);
+
+        if (!cx_is_authority(root))
+            continue;
+        if (offered == NULL) {
+            lacks_one |= present != NULL;
+            continue;
+        }
+        is_signed = true;
+        has_newer |= present == NULL || cx_crl_number(present) < cx_crl_number(offered);
+        has_older |= present != NULL && cx_crl_number(present) > cx_crl_number(offered);
+    }
+    if (!is_signed)
         return cx_fail(err, CX_CERT_INVALID, "the revocation list is not signed by a CA in %s", ca);
-    *is_newer = !cx_crl_read(crl, &present, &ignored) || !cx_crl_is_signed_by(present, signer) ||
-                cx_crl_number(present) < cx_crl_number(list);
+    *is_newer = has_newer && !has_older;
+    if (*is_newer && lacks_one)
+        return cx_fail(err, CX_CERT_INVALID, "one of the CAs in %s would have no list", ca) ||
+               cx_hint(err, "if that CA is retired, run cx-ca refresh on this host");
     return true;
 }
 
@@ -267,6 +295,16 @@ void cx_trust_close(cx_trust **owner)
 X509_STORE *cx_trust_store(const cx_trust *trust)
 {
     return trust->store;
+}
+
+int cx_trust_authority_count(const cx_trust *trust)
+{
+    return trust->authority_count;
+}
+
+int64_t cx_trust_end_ms(const cx_trust *trust)
+{
+    return trust->end_ms;
 }
 
 int64_t cx_trust_crl_stale_since(const cx_trust *trust, int64_t now_ms)

@@ -3,7 +3,8 @@
  * A revocation list still counts after its next update was due: the certificates on it stay
  * refused, and no others. Refusing every certificate because a new list was not signed in time
  * has taken down whole fleets (easy-rsa#1231). cx_trust_crl_stale_since reports an old list, so
- * that a check can warn. A list that is damaged or not the CA's is an error when it is loaded. */
+ * that a check can warn. A list that is damaged or not the CA's is an error when it is loaded.
+ * Beside a list of the CA, that of another one is ignored: it is of the next or the last authority. */
 #pragma once
 
 #include <openssl/x509.h>
@@ -14,7 +15,7 @@ typedef struct cx_trust cx_trust;
 
 typedef enum cx_purpose { CX_PURPOSE_ANY, CX_PURPOSE_SERVER, CX_PURPOSE_CLIENT } cx_purpose;
 
-/* ca: PEM of one or more roots. crl: PEM, NULL or a missing file: nothing is revoked. cluster: what
+/* ca: PEM as authority.h says. crl: PEM, NULL or a missing file: nothing is revoked. cluster: what
  * the roots and every certificate must belong to; NULL: the roots' own. NOT_FOUND, MALFORMED,
  * CERT_INVALID. */
 CX_MUST_CHECK bool cx_trust_open(const char *ca, const char *crl, const char *cluster,
@@ -24,13 +25,15 @@ CX_MUST_CHECK bool cx_trust_open(const char *ca, const char *crl, const char *cl
 CX_MUST_CHECK bool cx_trust_drop_foreign_crl(const char *ca, const char *crl, bool *dropped,
                                              cx_err *err);
 /* Whether pem is a revocation list that a CA of the file ca has signed and that is newer than the one in the file
- * crl. CERT_INVALID when no CA there signed it. */
+ * crl. CERT_INVALID when no CA there signed it, or when it lacks the list of one of two authorities. */
 CX_MUST_CHECK bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem,
                                          bool *is_newer, cx_err *err);
 /* Another owner of the same trust; each closes it. */
 cx_trust *cx_trust_keep(cx_trust *trust);
 void cx_trust_close(cx_trust **owner);
 X509_STORE *cx_trust_store(const cx_trust *trust); /* borrowed */
+int cx_trust_authority_count(const cx_trust *trust);
+int64_t cx_trust_end_ms(const cx_trust *trust); /* see cx_authority_end_ms */
 /* When the revocation list should have been replaced, if that is past; 0: it is fresh, or there is
  * none. */
 int64_t cx_trust_crl_stale_since(const cx_trust *trust, int64_t now_ms);

@@ -95,6 +95,13 @@ groups:
           summary: "service_not_well on {{ $labels.service }}"
           description: "a check of a service warns, or has no result"
           runbook: "caxton runbook service-down {{ $labels.service }}"
+      - alert: ca_expiring
+        expr: "max by (job, node_id) (cx_check_value{name=\"ca_expiry\"} < 31536000) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "ca_expiring on {{ $labels.node_id }}"
+          description: "the certificate authority ends within a year, and all certificates end with it"
+          runbook: "caxton security rotate-ca"
       - alert: service_backup_failed
         expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\",name=~\".*[.]backup_age\"} > 0), \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
         labels: {severity: warning, action: "send_alert"}

@@ -5,7 +5,7 @@
 #include "command/ask.h"
 
 extern const cx_command agents_list, agents_count, agents_show, agents_slow, agents_deploy,
-    agents_remove, agents_suspend, agents_resume, agents_restart;
+    agents_endorse, agents_remove, agents_suspend, agents_resume, agents_restart;
 
 /* The agents of all answers that the selection names. New reference. */
 json_t *agents_selected(const cx_gathered *gathered, const cx_api_nodes *nodes,

@@ -3,7 +3,8 @@
 
 static const cx_command *const commands[] = {
     &agents_list,   &agents_count,   &agents_show,   &agents_slow,    &agents_deploy,
-    &agents_remove, &agents_suspend, &agents_resume, &agents_restart, NULL,
+    &agents_remove, &agents_suspend, &agents_resume, &agents_restart, &agents_endorse,
+    NULL,
 };
 
 int main(int argc, char **argv)

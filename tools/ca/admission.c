@@ -5,6 +5,7 @@
 #include "api/client.h"
 #include "base/io.h"
 #include "gossip/wire/crypt.h"
+#include "revocation.h"
 
 enum { ASK_MS = 5000 };
 
@@ -93,4 +94,18 @@ bool ca_admission_add_gossip(const cx_config *config, const ca_store *store, jso
         return true;
     add_seeds(config, document);
     return add_keyring(config, store, document, err);
+}
+
+bool ca_admission_trust(ca_store *store, bool wants_crl, json_t **document, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *trust = json_object();
+    ca_crl_result unused;
+
+    if (!(wants_crl ? ca_crl_update(store, CA_CRL_LIFE_MS, false, &unused, err)
+                    : ca_crl_keep_up(store, err)) ||
+        !add_file(trust, "ca_certificate_pem", store->place.cert, err) ||
+        !add_file(trust, "crl_pem", store->place.crl, err))
+        return false;
+    *document = CX_TAKE(trust);
+    return true;
 }

@@ -7,6 +7,8 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
+#include "pki/authority.h"
+#include "pki/trust.h"
 #include "store.h"
 
 struct init_options {
@@ -47,6 +49,16 @@ static bool find_cluster(const cx_run *run, const struct init_options *option, c
     return true;
 }
 
+/* An intermediate CA is accepted only if nodes can work with it. */
+static bool check_intermediate(const ca_store *store, cx_err *err)
+{
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+
+    return cx_cert_is_signed_by(store->cert, store->cert) ||
+           (cx_trust_open(store->place.cert, NULL, NULL, &trust, err) &&
+            cx_authority_check(store->cert, store->key, store->now_ms, err));
+}
+
 /* A CA that is there already is left as it is; what only its record lacks is added. */
 static bool accept_existing(ca_store *store, const struct init_options *option, cx_err *err)
 {
@@ -61,7 +73,8 @@ static bool accept_existing(ca_store *store, const struct init_options *option, 
     if (option->cluster != NULL && strcmp(option->cluster, store->cluster) != 0)
         return cx_fail(err, CX_EXISTS, "%s is the CA of cluster %s, not %s", store->place.cert,
                        store->cluster, option->cluster);
-    return ca_store_open_db(store, err) && ca_store_record_ca(store, err);
+    return check_intermediate(store, err) && ca_store_open_db(store, err) &&
+           ca_store_record_ca(store, err);
 }
 
 /* The CA's own folder is closed to other users. A folder that --ca-key names keeps its mode,

@@ -55,7 +55,7 @@ static bool check_owner(const ca_store *store, const struct issue_options *optio
                 identity.name[0] != '\0' ? identity.name : "somebody else");
         return cx_hint(err, "choose another --output; --force replaces it");
     }
-    if (!cx_cert_is_signed_by(cert, store->cert)) {
+    if (!ca_store_has_signed(store, cert)) {
         cx_fail(err, CX_EXISTS, "%s is signed by another CA", files->cert);
         return cx_hint(err, "--force replaces it");
     }

@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "pki/authority.h"
 #include "pki/san.h"
 #include "pki/trust.h"
 
@@ -162,6 +163,15 @@ static bool check_clock(const ca_store *store, cx_err *err)
     return cx_hint(err, "check the clock of this host");
 }
 
+/* A company may have limited the names that its intermediate CA signs. */
+static bool issue_leaf(const ca_store *store, EVP_PKEY *key, const cx_cert_spec *spec, X509 **cert,
+                       cx_err *err)
+{
+    return cx_cert_issue(store->cert, store->key, key, spec, cert, err) &&
+           (X509_get_ext_by_NID(store->cert, NID_name_constraints, -1) < 0 ||
+            cx_authority_allows(store->cert, *cert, err));
+}
+
 bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, const char *how,
                   bool anew, X509 **cert, bool *changed, cx_err *err)
 {
@@ -177,7 +187,7 @@ bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, cons
         return false;
     *changed = new_cert == NULL;
     if (new_cert == NULL &&
-        (!cx_cert_issue(store->cert, store->key, key, &spec, &new_cert, err) ||
+        (!issue_leaf(store, key, &spec, &new_cert, err) ||
          (!store->dry_run && !ca_store_record(store, new_cert, how, NULL, err))))
         return false;
     *cert = CX_TAKE(new_cert);
@@ -213,12 +223,27 @@ static bool ends_with_ca(const ca_store *store, X509 *cert)
            cx_cert_is_signed_by(cert, store->cert);
 }
 
+/* The old authority may be replaced because its key was stolen. What the thief has signed must not
+ * become a certificate of the new one. */
+static bool check_recorded(ca_store *store, X509 *cert, const cx_identity *identity, cx_err *err)
+{
+    bool is_recorded;
+
+    if (store->state == CA_SINGLE)
+        return true;
+    if (!ca_store_is_recorded(store, cert, identity, &is_recorded, err))
+        return false;
+    return is_recorded || cx_fail(err, CX_PERMISSION, "the CA has no record of this certificate") ||
+           cx_hint(err, "while the authority is replaced, only cx-ca issue or sign replaces it");
+}
+
 bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X509 *old, bool anew,
                    X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *found = NULL;
 
-    if (!check_role(store, &wish->identity, err))
+    if (!check_role(store, &wish->identity, err) ||
+        !check_recorded(store, old, &wish->identity, err))
         return false;
     if (!anew && ends_with_ca(store, old)) {
         X509_up_ref(old);
@@ -246,7 +271,7 @@ bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *
                          .validity_ms = wish->validity_ms};
 
     if (!check_clock(store, err) || !check_key(store, key, err) ||
-        !cx_cert_issue(store->cert, store->key, key, &spec, &new_cert, err) ||
+        !issue_leaf(store, key, &spec, &new_cert, err) ||
         !ca_store_record(store, new_cert, "token", token_id, err))
         return false;
     *cert = CX_TAKE(new_cert);
@@ -348,7 +373,7 @@ bool ca_leaf_check_ca_file(const ca_store *store, const ca_leaf_files *files, cx
         return true;
     if (!cx_certs_read(files->ca, &certs, err))
         return false;
-    if (!cx_certs_hold(files->ca, store->cert)) {
+    if (cx_certs_find(certs, store->cert) < 0 && cx_certs_find(certs, ca_store_older(store)) < 0) {
         cx_fail(err, CX_EXISTS, "%s is the certificate of another CA", files->ca);
         return cx_hint(err, "--force replaces it, and %s", files->cert);
     }
@@ -373,9 +398,10 @@ static bool publish_ca(const ca_store *store, const ca_leaf_files *files, bool *
 {
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
 
-    if (is_same_file(files->ca, store->place.cert) || cx_certs_hold(files->ca, store->cert))
+    if (is_same_file(files->ca, store->place.cert) ||
+        (store->other_cert == NULL && cx_certs_hold(files->ca, store->cert)))
         return true;
-    return cx_cert_to_pem(store->cert, &pem, err) &&
+    return cx_read_file(store->place.cert, CX_CERTS_BYTES_MAX, &pem, err) &&
            write_if_changed(files->ca, cx_buffer_bytes(&pem), changed, err);
 }
 

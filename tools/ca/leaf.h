@@ -8,6 +8,8 @@
 #include "cli/cli.h"
 #include "store.h"
 
+#define CA_LEAF_VALIDITY_MS (INT64_C(90) * 24 * 60 * 60 * 1000) /* unless an option says else */
+
 /* What is wanted. */
 typedef struct ca_leaf_wish {
     cx_identity identity;

@@ -18,6 +18,16 @@ int main(int argc, char **argv)
         &ca_token_list_command,
         &ca_token_revoke_command,
         &ca_serve,
+        &ca_certify,
+        &ca_refresh,
+        &ca_authority_status,
+        &ca_authority_request,
+        &ca_authority_add,
+        &ca_authority_switch,
+        &ca_authority_retire,
+        &ca_authority_cancel,
+        &ca_root_init,
+        &ca_root_sign,
         NULL,
     };
 

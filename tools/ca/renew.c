@@ -14,8 +14,6 @@
 
 enum { CALL_MS = 15000 };
 
-#define VALIDITY_MS (INT64_C(90) * 24 * 60 * 60 * 1000)
-
 struct renew_options {
     ca_key_options ca;
     const char *cert;
@@ -50,7 +48,7 @@ static bool check_old(const ca_store *store, const char *path, X509 *cert, cx_er
     bool revoked;
 
     cx_cert_serial(cert, serial);
-    if (!cx_cert_is_signed_by(cert, store->cert))
+    if (!ca_store_has_signed(store, cert))
         return cx_fail(err, CX_CERT_INVALID, "%s is signed by another CA", path);
     if (!ca_db_is_revoked(store->db, serial, &revoked, err))
         return false;
@@ -191,7 +189,8 @@ static bool renew_certificate(cx_run *run, const void *parsed, cx_err *err)
     if (!check_url(option, err) || !find_url(run, option, &url, err) ||
         !cx_cert_read(option->cert, &cert, err) || !cx_key_read(option->key, NULL, &key, err) ||
         !cx_cert_check_key(cert, option->cert, key, option->key, err) ||
-        !make_wish(cert, option->validity_ms != 0 ? option->validity_ms : VALIDITY_MS, &wish, err))
+        !make_wish(cert, option->validity_ms != 0 ? option->validity_ms : CA_LEAF_VALIDITY_MS,
+                   &wish, err))
         return false;
     changed = is_due(option, cert);
     cx_cert_serial(cert, before);

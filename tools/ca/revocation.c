@@ -125,15 +125,37 @@ static bool record_crl(ca_store *store, const ca_crl_result *result, int64_t kno
 static bool sign_crl(ca_store *store, const struct entries *entries, const ca_crl_result *result,
                      char **pem, cx_err *err)
 {
-    CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
+    X509 *const certs[] = {store->cert, store->other_cert};
+    EVP_PKEY *const keys[] = {store->key, store->other_key};
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-    if (!cx_crl_make(store->cert, store->key, entries->items, entries->count, result->number,
-                     store->now_ms, result->next_update_ms, &crl, err) ||
-        !cx_crl_to_pem(crl, &text, err))
-        return false;
+    for (size_t i = 0; i < CX_COUNT(certs) && certs[i] != NULL; i++) {
+        CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
+
+        if (!cx_crl_make(certs[i], keys[i], entries->items, entries->count, result->number,
+                         store->now_ms, result->next_update_ms, &crl, err) ||
+            !cx_crl_to_pem(crl, &text, err))
+            return false;
+    }
     *pem = cx_buffer_take_text(&text);
     return true;
+}
+
+/* Whether the text has a list of each authority, in their order, and no other. */
+static bool has_right_signers(const ca_store *store, const char *pem)
+{
+    X509 *const certs[] = {store->cert, store->other_cert};
+    cx_err ignored;
+
+    for (size_t i = 0; i < CX_COUNT(certs) && certs[i] != NULL; i++) {
+        CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
+
+        if (pem == NULL || !cx_crl_from_pem(cx_bytes_of(pem), "ca.db", &crl, &ignored) ||
+            !cx_crl_is_signed_by(crl, certs[i]))
+            return false;
+        pem = strstr(pem + 1, "-----BEGIN ");
+    }
+    return pem == NULL;
 }
 
 /* Records revocations that only the published list has. *number becomes at least the list's
@@ -227,8 +249,8 @@ bool ca_crl_update(ca_store *store, int64_t life_ms, bool anew, ca_crl_result *r
         !count_known(store, &known, err) || !read_entries(store, &entries, err))
         return false;
     result->count = entries.count;
-    if ((anew || pem == NULL || number > result->number || known != known_to_last ||
-         !is_fresh(store, result, life_ms)) &&
+    if ((anew || !has_right_signers(store, pem) || number > result->number ||
+         known != known_to_last || !is_fresh(store, result, life_ms)) &&
         !make_new(store, &entries, known, number + 1, life_ms, result, &pem, err))
         return false;
     return store->dry_run || publish_crl(store, pem, &result->changed, err);
@@ -244,10 +266,10 @@ bool ca_crl_keep_up(ca_store *store, cx_err *err)
             ca_crl_update(store, CA_CRL_LIFE_MS, false, &unused, err));
 }
 
-json_t *ca_crl_describe(const ca_store *store, const ca_crl_result *result)
+json_t *ca_crl_describe(const char *path, const ca_crl_result *result)
 {
     return json_pack("{s:b, s:o, s:I, s:o, s:o, s:I}", "changed", result->changed, "crl",
-                     cx_json_text(store->place.crl), "number", (json_int_t)result->number,
-                     "this_update", cx_json_time(result->this_update_ms), "next_update",
+                     cx_json_text(path), "number", (json_int_t)result->number, "this_update",
+                     cx_json_time(result->this_update_ms), "next_update",
                      cx_json_time(result->next_update_ms), "count", (json_int_t)result->count);
 }

@@ -22,4 +22,4 @@ CX_MUST_CHECK bool ca_crl_update(ca_store *store, int64_t life_ms, bool anew, ca
 /* The same where there is a list or something to put on it: where nothing was ever revoked there is no
  * list, and none that could become old. */
 CX_MUST_CHECK bool ca_crl_keep_up(ca_store *store, cx_err *err);
-json_t *ca_crl_describe(const ca_store *store, const ca_crl_result *result);
+json_t *ca_crl_describe(const char *path, const ca_crl_result *result);

@@ -113,6 +113,16 @@ static bool open_tls(serve_self *self, cx_err *err)
         &self->tls, err);
 }
 
+/* Looks at the files for each connection: right after the old authority is retired, hosts come that no
+ * longer trust it. The upkeep logs files that can't be loaded. */
+static void *get_server_context(void *tls)
+{
+    cx_err ignored;
+
+    (void)!cx_tls_reload(tls, NULL, &ignored);
+    return cx_tls_server_optional(tls);
+}
+
 static bool open_server(serve_self *self, cx_err *err)
 {
     self->loop = event_base_new();
@@ -122,7 +132,7 @@ static bool open_server(serve_self *self, cx_err *err)
     return cx_pool_open(self->loop, 1, JOBS_MAX, &self->pool, err) &&
            cx_httpd_open(self->loop,
                          &(cx_httpd_options){.address = self->option->listen,
-                                             .tls = cx_tls_server_optional,
+                                             .tls = get_server_context,
                                              .tls_arg = self->tls,
                                              .body_max = BODY_MAX,
                                              .connections_max = CONNECTIONS_MAX,
@@ -207,7 +217,8 @@ static bool serve_ca(cx_run *run, const void *parsed, cx_err *err)
 const cx_command ca_serve = {
     .name = "serve",
     .summary = "let hosts join by token and renew their certificates, over TLS 1.3",
-    .description = "POST /join, POST /renew, GET /ca.crt, GET /crl.pem. Runs in the foreground; "
+    .description = "POST /join, /renew, /certify and /trust; "
+                   "GET /ca.crt, GET /crl.pem. Runs in the foreground; "
                    "logs NDJSON on stderr. The CA's key stays on this host. SIGTERM and SIGINT end "
                    "it; SIGHUP reopens its log file after a rotation.",
     .options = options,

@@ -42,5 +42,14 @@ CX_MUST_CHECK bool serve_join(const serve_self *self, ca_store *store, const jso
  * the client is by TLS, NULL when it showed no certificate (an expired one can't be shown). */
 CX_MUST_CHECK bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who,
                                const json_t *body, json_t **answer, cx_err *err);
+/* What a host posts for its service: {"token_id","secret","service","names","csr_pem"}. */
+CX_MUST_CHECK bool serve_certify(const serve_self *self, ca_store *store, const json_t *body,
+                                 json_t **answer, cx_err *err);
+/* {"crl"}: see ca_admission_trust. */
+CX_MUST_CHECK bool serve_trust(ca_store *store, const json_t *body, json_t **answer, cx_err *err);
+/* For a command that changes the authorities: gives the server, if there is one, the new ca.crt and a
+ * certificate of `authority`. */
+CX_MUST_CHECK bool serve_follow(const cx_run *run, const ca_store *store, const X509 *authority,
+                                cx_err *err);
 /* The server's own certificate and the revocation list, made anew in good time. */
 CX_MUST_CHECK bool serve_keep_up(const cx_run *run, const serve_options *option, cx_err *err);

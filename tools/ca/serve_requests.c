@@ -6,7 +6,7 @@
 #include "base/time.h"
 #include "serve.h"
 
-enum serve_work { JOIN, RENEW };
+enum serve_work { JOIN, RENEW, CERTIFY, TRUST };
 
 /* One request on its way through the worker. */
 struct job {
@@ -26,6 +26,8 @@ static const char *work_word(enum serve_work work)
     switch (work) {
     case JOIN: return "join";
     case RENEW: return "renew";
+    case CERTIFY: return "certify";
+    case TRUST: return "trust";
     }
     return NULL;
 }
@@ -62,6 +64,14 @@ static void do_work(void *arg)
         if (!serve_join(self, store, job->body, &job->answer, &job->err))
             job->answer = NULL;
         return;
+    case CERTIFY:
+        if (!serve_certify(self, store, job->body, &job->answer, &job->err))
+            job->answer = NULL;
+        return;
+    case TRUST:
+        if (!serve_trust(store, job->body, &job->answer, &job->err))
+            job->answer = NULL;
+        return;
     case RENEW:
         if (!serve_renew(self, store, job->has_who ? &job->who : NULL, job->body, &job->answer,
                          &job->err))
@@ -93,7 +103,7 @@ static void answer_job(void *arg)
 
     if (job->answer == NULL)
         hide_own_fault(job);
-    if (job->answer != NULL)
+    if (job->answer != NULL && job->work != TRUST)
         cx_log_write(&job->self->log, CX_INFO, work_word(job->work), "{s:s, s:O?, s:O?, s:O?}",
                      "from", job->from, "uri", json_object_get(job->answer, "uri"), "serial",
                      json_object_get(job->answer, "serial"), "changed",
@@ -198,10 +208,14 @@ void serve_on_request(cx_exchange *exchange, void *arg)
         answer_file(self, exchange, self->place.crl);
     } else if (is_post && strcmp(path, "/join") == 0) {
         start_job(self, exchange, JOIN);
+    } else if (is_post && strcmp(path, "/certify") == 0) {
+        start_job(self, exchange, CERTIFY);
+    } else if (is_post && strcmp(path, "/trust") == 0) {
+        start_job(self, exchange, TRUST);
     } else {
         cx_fail(&err, CX_NOT_FOUND,
                 "no such request (GET /ca.crt, GET /crl.pem, POST /join, POST "
-                "/renew)");
+                "/renew, POST /certify, POST /trust)");
         refuse_request(self, exchange, "unknown", &err);
     }
 }

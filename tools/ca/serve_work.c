@@ -66,7 +66,7 @@ bool serve_join(const serve_self *self, ca_store *store, const json_t *body, jso
     static const char *const keys[] = {"token_id", "secret", "node_id", "csr_pem", NULL};
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
-    ca_token_claim claim;
+    ca_token_claim claim = {0};
     const char *csr;
     char unused_name[CX_ID_SIZE];
     bool changed;
@@ -85,6 +85,45 @@ bool serve_join(const serve_self *self, ca_store *store, const json_t *body, jso
     return make_answer(self, store, cert, true, changed, answer, err);
 }
 
+bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, json_t **answer,
+                   cx_err *err)
+{
+    static const char *const keys[] = {"token_id", "secret", "service", "names", "csr_pem", NULL};
+    CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    CX_AUTO(cx_list_free) cx_list sans = {0};
+    ca_token_claim claim = {.sans = &sans};
+    const char *csr, *names = "";
+    char unused_name[CX_ID_SIZE];
+    bool changed;
+
+    if (!cx_json_only_keys(body, "certify", keys, err) ||
+        !cx_json_need_text(body, "certify", "token_id", &claim.id, err) ||
+        !cx_json_need_text(body, "certify", "secret", &claim.secret, err) ||
+        !cx_json_need_text(body, "certify", "service", &claim.service, err) ||
+        !cx_json_get_text(body, "certify", "names", &names, err) ||
+        !cx_json_need_text(body, "certify", "csr_pem", &csr, err) ||
+        !cx_check_id("service", claim.service, err) ||
+        (names[0] != '\0' && !cx_sans_add(&sans, names, err)) ||
+        !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, unused_name, err))
+        return false;
+    if (!ca_token_spend(store, &claim, key, self->option->validity_ms, &cert, &changed, err)) {
+        audit_refusal(store, "certify_refused", claim.service, err);
+        return false;
+    }
+    return make_answer(self, store, cert, false, changed, answer, err);
+}
+
+bool serve_trust(ca_store *store, const json_t *body, json_t **answer, cx_err *err)
+{
+    static const char *const keys[] = {"crl", NULL};
+    bool wants_crl = false;
+
+    return cx_json_only_keys(body, "trust", keys, err) &&
+           cx_json_get_bool(body, "trust", "crl", &wants_crl, err) &&
+           ca_admission_trust(store, wants_crl, answer, err);
+}
+
 /* The old certificate may be renewed: ours, its holder asks, not revoked, not over for too long. */
 static bool check_old(const serve_self *self, const ca_store *store, const cx_identity *who,
                       const cx_identity *identity, X509 *old, cx_err *err)
@@ -94,7 +133,7 @@ static bool check_old(const serve_self *self, const ca_store *store, const cx_id
     bool revoked;
 
     cx_cert_serial(old, serial);
-    if (!cx_cert_is_signed_by(old, store->cert))
+    if (!ca_store_has_signed(store, old))
         return cx_fail(err, CX_CERT_INVALID, "certificate is signed by another CA");
     if (who != NULL && (who->kind != identity->kind || strcmp(who->name, identity->name) != 0))
         return cx_fail(err, CX_PERMISSION, "%s may not renew the certificate of %s", who->name,
@@ -191,8 +230,22 @@ static void add_own_names(const cx_run *run, const char *listen, cx_list *sans)
         add_host(config->ca_url + strlen("https://"), sans);
 }
 
+/* A view of the store in which `authority` signs. It owns nothing. */
+static ca_store view_signed_by(const ca_store *store, const X509 *authority)
+{
+    ca_store view = *store;
+
+    if (authority == store->other_cert) {
+        view.cert = store->other_cert;
+        view.key = store->other_key;
+        view.other_cert = store->cert;
+        view.other_key = store->key;
+    }
+    return view;
+}
+
 /* The certificate that this server shows: of the reserved name, so that no node can pose as the CA. */
-static bool keep_own_certificate(const cx_run *run, const char *listen, ca_store *store,
+static bool keep_own_certificate(const cx_run *run, const cx_list *names, ca_store *store,
                                  cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = cx_path_join(store->place.folder, "serve");
@@ -206,7 +259,8 @@ static bool keep_own_certificate(const cx_run *run, const char *listen, ca_store
 
     wish.identity = (cx_identity){.kind = CX_IDENTITY_NODE, .name = CX_CA_SERVER_NAME};
     ca_leaf_wish_bind(&wish, store);
-    add_own_names(run, listen, &wish.sans);
+    for (size_t i = 0; i < names->count; i++)
+        cx_list_add(&wish.sans, names->items[i]);
     if (!cx_sans_add(&wish.sans, CX_CA_SERVER_NAME, err) ||
         !ca_leaf_files_open(run, folder, CX_IDENTITY_NODE, &files, err) ||
         !ca_leaf_take_key(store, &files, CX_KEY_P256, false, &key, &changed, err))
@@ -220,10 +274,37 @@ static bool keep_own_certificate(const cx_run *run, const char *listen, ca_store
            ca_leaf_publish(store, &files, cert, &changed, err);
 }
 
+bool serve_follow(const cx_run *run, const ca_store *store, const X509 *authority, cx_err *err)
+{
+    CX_AUTO(cx_free) char *cert_path = cx_path_join(store->place.folder, "serve/node.crt");
+    CX_AUTO(cx_free) char *ca_path = cx_path_join(store->place.folder, "serve/ca.crt");
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    ca_store view = view_signed_by(store, authority);
+
+    if (!cx_cert_read(cert_path, &cert, err))
+        return err->code == CX_NOT_FOUND;
+    if (ca_store_has_signed(store, cert))
+        cx_cert_sans(cert, &names);
+    return keep_own_certificate(run, &names, &view, err) &&
+           cx_read_file(store->place.cert, CX_CERTS_BYTES_MAX, &pem, err) &&
+           cx_replace(ca_path, 0644, cx_buffer_bytes(&pem), err);
+}
+
 bool serve_keep_up(const cx_run *run, const serve_options *option, cx_err *err)
 {
     CX_AUTO(ca_store_close) ca_store *store = NULL;
+    CX_AUTO(cx_list_free) cx_list names = {0};
 
-    return ca_store_open(run, &option->ca, &store, err) && ca_crl_keep_up(store, err) &&
-           keep_own_certificate(run, option->listen, store, err);
+    if (!ca_store_open(run, &option->ca, &store, err) || !ca_crl_keep_up(store, err))
+        return false;
+
+    /* A host that has not heard of the new authority must still be able to ask for it. */
+    X509 *older = ca_store_older(store);
+    ca_store view =
+        view_signed_by(store, cx_cert_not_after_ms(older) > store->now_ms ? older : store->cert);
+
+    add_own_names(run, option->listen, &names);
+    return keep_own_certificate(run, &names, &view, err);
 }

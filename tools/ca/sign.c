@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "pki/csr.h"
+#include "pki/san.h"
 #include "withdraw.h"
 
 struct sign_options {
@@ -15,6 +16,7 @@ struct sign_options {
     ca_leaf_subject subject;
     cx_list sans;
     int64_t validity_ms;
+    bool accept_names;
     bool pem;
     bool no_gossip;
     bool force;
@@ -24,6 +26,8 @@ static const cx_option options[] = {
     CA_LEAF_SUBJECT_OPTIONS(struct sign_options, subject),
     {"san", CX_LIST(struct sign_options, sans), "DNS:NAME|IP:ADDR", NULL,
      "more alternative names; a node has its own name anyway"},
+    {"accept-names", CX_FLAG(struct sign_options, accept_names), NULL, NULL,
+     "also the host names and addresses that the request asks for; --dry-run shows them"},
     {"validity", CX_DURATION(struct sign_options, validity_ms), "DUR", "90d",
      "how long it is valid, at most as long as the CA"},
     {"pem", CX_FLAG(struct sign_options, pem), NULL, NULL, "print only the certificate"},
@@ -54,6 +58,33 @@ static bool check_proposed(ca_store *store, const ca_leaf_wish *wish, const EVP_
                    "--node-id %s signs it all the same; cx-ca revoke --node-id %s if the old "
                    "host is gone",
                    wish->identity.name, wish->identity.name);
+}
+
+/* The request's names count only with the operator's consent. Remarks say what became of them. */
+static bool take_names(const cx_run *run, const struct sign_options *option, cx_bytes request,
+                       ca_leaf_wish *wish, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list asked = {0}, more = {0};
+    size_t others = cx_csr_names(request, &asked);
+
+    if (others > 0)
+        cx_remark(run, "left out: %zu names of the request that are no host name or address",
+                  others);
+    for (size_t i = 0; i < asked.count; i++)
+        if (!cx_list_has(&wish->sans, asked.items[i]))
+            cx_list_add(&more, asked.items[i]);
+    if (more.count == 0)
+        return true;
+
+    CX_AUTO(cx_free) char *names = cx_sans_text(&more);
+
+    if (!option->accept_names) {
+        cx_remark(run, "names of the request are left out; --accept-names adds them, or --san %s",
+                  names);
+        return true;
+    }
+    cx_remark(run, "names taken from the request: %s", names);
+    return cx_sans_add(&wish->sans, names, err);
 }
 
 /* Adds the gossip key ring and the seeds for a node, but does not print the secret on a
@@ -122,6 +153,7 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
     if (is_proposed)
         subject.node_id = name;
     if (!ca_leaf_wish_make(&subject, &option->sans, option->validity_ms, &wish, err) ||
+        !take_names(run, option, cx_buffer_bytes(&request), &wish, err) ||
         !ca_store_open(run, &option->ca, &store, err))
         return false;
     ca_leaf_wish_bind(&wish, store);

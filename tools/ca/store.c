@@ -215,21 +215,6 @@ static bool record_ca_in_transaction(ca_store *store, cx_err *err)
            cx_db_commit(store->db, err);
 }
 
-/* "no CA here" with what to do, in place of "no such file". */
-static bool explain_missing(const ca_store *store, const char *path, cx_err *err)
-{
-    if (err->code != CX_NOT_FOUND)
-        return false;
-    if (strcmp(path, store->place.key) == 0 && cx_exists(store->place.cert)) {
-        cx_fail(err, CX_NOT_FOUND, "%s: no CA key here, only its certificate", path);
-        return cx_hint(err, "sign on the CA's host: cx-join csr | ssh HOST cx-ca sign --node-id "
-                            "ID, or name the key with --ca-key");
-    }
-    cx_fail(err, CX_NOT_FOUND, "%s: no CA here", path);
-    return cx_hint(err,
-                   "cx-ca init makes one; --ca-dir, --ca-cert and --ca-key name another place");
-}
-
 static bool check_in_date(const ca_store *store, cx_err *err)
 {
     int64_t end_ms = cx_cert_not_after_ms(store->cert);
@@ -259,29 +244,6 @@ bool ca_store_begin(const cx_run *run, const ca_key_options *options, ca_store *
     }
     *store = CX_TAKE(new_store);
     return true;
-}
-
-bool ca_store_read_key(ca_store *store, const ca_key_options *options, cx_err *err)
-{
-    CX_AUTO(cx_passphrase_free) char *passphrase = NULL;
-    CX_AUTO(cx_secret_free) cx_buffer pem = {0};
-
-    if (options->passphrase_file != NULL &&
-        !cx_passphrase_read(options->passphrase_file, &passphrase, err))
-        return cx_wrap(err, "--passphrase-file");
-    /* Stricter than cx_key_read: no group may read the CA's key. */
-    return (cx_read_secret_file(store->place.key, CX_KEY_BYTES_MAX, &pem, err) &&
-            cx_key_from_pem(cx_buffer_bytes(&pem), store->place.key, passphrase, &store->key,
-                            err)) ||
-           explain_missing(store, store->place.key, err);
-}
-
-bool ca_store_read_cert(ca_store *store, cx_err *err)
-{
-    if (!cx_cert_read(store->place.cert, &store->cert, err))
-        return explain_missing(store, store->place.cert, err);
-    return cx_cert_cluster(store->cert, store->cluster, err) ||
-           cx_wrap(err, "%s", store->place.cert);
 }
 
 bool ca_store_open_db(ca_store *store, cx_err *err)
@@ -319,6 +281,9 @@ void ca_store_close(ca_store **owner)
         return;
     cx_db_close(&store->db);
     cx_key_free(&store->key);
+    cx_key_free(&store->other_key);
+    cx_passphrase_free(&store->passphrase);
+    cx_certs_free(&store->certs);
     cx_cert_free(&store->cert);
     ca_place_free(&store->place);
     cx_fd_close(&store->lock);
@@ -406,6 +371,31 @@ bool ca_store_newest(ca_store *store, const char *uri, X509 **cert, cx_err *err)
     if (!row || cx_column_is_null(statement, 0))
         return true;
     return cx_cert_from_pem(cx_bytes_of(cx_column_text(statement, 0)), "ca.db", cert, err);
+}
+
+bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
+                          bool *is_recorded, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+    CX_AUTO(cx_free) char *pem = pem_of(cert);
+    char serial[CX_SERIAL_SIZE], uri[CX_URI_SIZE], key_id[CX_KEY_ID_SIZE];
+
+    *is_recorded = false;
+    if (store->db == NULL)
+        return true;
+    if (!cx_db_prepare(store->db,
+                       "SELECT 1 FROM issued WHERE serial = ? AND uri = ? AND key_sha256 = ? "
+                       "AND (certificate_pem IS NULL OR certificate_pem = ?)",
+                       &statement, err))
+        return false;
+    cx_cert_serial(cert, serial);
+    cx_identity_uri(identity, uri);
+    cx_key_id(X509_get0_pubkey(cert), key_id);
+    cx_bind_text(statement, 1, serial);
+    cx_bind_text(statement, 2, uri);
+    cx_bind_text(statement, 3, key_id);
+    cx_bind_text(statement, 4, pem);
+    return cx_step(statement, is_recorded, err);
 }
 
 bool ca_store_latest_role(ca_store *store, const cx_identity *identity, char role[CA_ROLE_SIZE],

@@ -11,11 +11,19 @@
 #include "pki/key.h"
 #include "place.h"
 
+/* How far the replacement of the authority is: see change.h. */
+typedef enum ca_change_state { CA_SINGLE, CA_REQUESTED, CA_ADDED, CA_SWITCHED } ca_change_state;
+
 typedef struct ca_store {
     ca_place place;
-    X509 *cert;
+    X509 *cert; /* of the authority that signs */
     EVP_PKEY *key;
-    cx_db *db; /* NULL in a dry run where there is none yet */
+    STACK_OF(X509) * certs; /* all of ca.crt */
+    ca_change_state state;
+    X509 *other_cert; /* the next or the last authority, one of certs; NULL: none */
+    EVP_PKEY *other_key;
+    char *passphrase; /* of both keys; NULL: none */
+    cx_db *db;        /* NULL in a dry run where there is none yet */
     char cluster[CX_ID_SIZE];
     int64_t now_ms; /* read once, so that all of a command has one time */
     bool dry_run;
@@ -47,6 +55,14 @@ CX_MUST_CHECK bool ca_store_read_cert(ca_store *store, cx_err *err);
 CX_MUST_CHECK bool ca_store_open_db(ca_store *store, cx_err *err); /* and repairs */
 void ca_store_close(ca_store **owner);
 
+/* Makes other_key, or forgets it; both replace ca.key. */
+CX_MUST_CHECK bool ca_store_add_key(ca_store *store, cx_key_type type, cx_err *err);
+CX_MUST_CHECK bool ca_store_drop_other_key(ca_store *store, cx_err *err);
+/* The older one of two authorities, which every host trusts; else the only one. */
+X509 *ca_store_older(const ca_store *store);
+/* Whether one of the authorities has signed the certificate. */
+bool ca_store_has_signed(const ca_store *store, X509 *cert);
+
 /* Only to read; fails with NOT_FOUND when there is no database. */
 CX_MUST_CHECK bool ca_db_open_read(const ca_place *place, cx_db **db, cx_err *err);
 
@@ -64,6 +80,9 @@ CX_MUST_CHECK bool ca_store_record(ca_store *store, X509 *cert, const char *how,
                                    const char *token_id, cx_err *err);
 /* The newest certificate recorded for the URI, if it is not revoked; else NULL. */
 CX_MUST_CHECK bool ca_store_newest(ca_store *store, const char *uri, X509 **cert, cx_err *err);
+/* Whether the record has this very certificate. */
+CX_MUST_CHECK bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
+                                        bool *is_recorded, cx_err *err);
 /* The role in the certificate that an operator got last, revoked or not; "" when there is none. */
 enum { CA_ROLE_SIZE = 16 };
 CX_MUST_CHECK bool ca_store_latest_role(ca_store *store, const cx_identity *identity,

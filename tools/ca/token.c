@@ -19,6 +19,8 @@ enum { HOSTS_DEFAULT = 2, HOSTS_MAX = 1000 };
 struct create_options {
     ca_key_options ca;
     const char *node_id;
+    const char *service;
+    cx_list sans;
     int64_t hosts;
     int64_t ttl_ms;
     const char *url;
@@ -27,9 +29,13 @@ struct create_options {
 static const cx_option create_table[] = {
     {"node-id", CX_TEXT(struct create_options, node_id), "ID", NULL,
      "only this node may join, once"},
+    {"service", CX_TEXT(struct create_options, service), "NAME", NULL,
+     "not for a node: for the certificate of this service (cx-ca certify)"},
+    {"san", CX_LIST(struct create_options, sans), "DNS:NAME|IP:ADDR", NULL,
+     "the names that you approve for the service"},
     {"hosts", CX_INT(struct create_options, hosts), "N", NULL,
      "how many hosts may join, each with a name that the CA has never given to a node "
-     "(default: 2)"},
+     "(default: 2); or how many may certify the service (default: 1)"},
     {"ttl", CX_DURATION(struct create_options, ttl_ms), "DUR", "1h", "how long the token is valid"},
     {"url", CX_TEXT(struct create_options, url), "https://HOST:PORT", NULL,
      "where cx-ca serve is reached (default: ca_url of the configuration, else its own address, "
@@ -84,7 +90,7 @@ static bool fill_token(cx_run *run, const struct create_options *option, const c
     memcpy(token->cluster, store->cluster, CX_ID_SIZE);
     if (option->node_id != NULL)
         memcpy(token->node_id, option->node_id, strlen(option->node_id) + 1);
-    cx_cert_fingerprint(store->cert, token->ca_sha256);
+    cx_cert_fingerprint(ca_store_older(store), token->ca_sha256);
     return set_url(run, option->url, token, err);
 }
 
@@ -95,11 +101,18 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_token_wipe) cx_token token = {0};
     CX_AUTO(cx_free_secret) char *text = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish service = {0};
+    bool is_for_service = option->service != NULL;
     int64_t expires_at_ms, hosts = option->hosts != 0 ? option->hosts : HOSTS_DEFAULT;
 
     if (option->node_id != NULL && option->hosts != 0)
         return cx_fail(err, CX_USAGE, "--node-id is for one host: leave --hosts out");
-    if (option->node_id != NULL)
+    if (is_for_service ? option->node_id != NULL : option->sans.count > 0)
+        return cx_fail(err, CX_USAGE, "--san goes with --service, and --node-id does not");
+    if (is_for_service && !ca_leaf_wish_make(&(ca_leaf_subject){.service = option->service},
+                                             &option->sans, CA_LEAF_VALIDITY_MS, &service, err))
+        return false;
+    if (option->node_id != NULL || (is_for_service && option->hosts == 0))
         hosts = 1;
     if (hosts < 1 || hosts > HOSTS_MAX)
         return cx_fail(err, CX_USAGE, "--hosts: must be from 1 to %d", HOSTS_MAX);
@@ -110,7 +123,8 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
         !fill_token(run, option, store, &token, err))
         return false;
     expires_at_ms = store->now_ms + option->ttl_ms;
-    if (!run->dry_run && !ca_token_add(store, &token, hosts, expires_at_ms, err))
+    if (!run->dry_run &&
+        !ca_token_add(store, &token, is_for_service ? &service : NULL, hosts, expires_at_ms, err))
         return false;
     text = cx_token_text(&token);
     document = json_pack("{s:b, s:o, s:o, s:s?, s:I, s:s, s:o}", "changed", true, "token",
@@ -118,12 +132,15 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
                          run->dry_run ? json_null() : json_string(token.id), "node_id",
                          option->node_id, "hosts", (json_int_t)hosts, "url", token.url,
                          "expires_at", cx_json_time(expires_at_ms));
+    if (is_for_service)
+        json_object_update_new(document, json_pack("{s:s, s:o}", "service", option->service,
+                                                   "names", cx_json_texts(&service.sans)));
     return cx_emit(run, document, err);
 }
 
 const cx_command ca_token_create = {
     .name = "token create",
-    .summary = "make a token with which hosts join the cluster",
+    .summary = "make a token with which hosts join the cluster, or certify a service",
     .description = "The token contains the CA's address and the hash of its certificate, so that "
                    "the new host can check the CA before it sends anything. On the new host, with "
                    "the token on standard input: caxton bootstrap --token-file -",

@@ -1,15 +1,22 @@
 #include "tokens.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include <sodium.h>
 
 #include "base/text.h"
 #include "base/time.h"
+#include "pki/san.h"
+
+/* For a service, the column node_id has "SERVICE/NAME,NAME". So the previous release can still open ca.db,
+ * and lets no node in with such a token. */
 
 /* A token as it is recorded. */
 struct record {
     char node_id[CX_ID_SIZE]; /* "": for any host with a new name */
+    char service[CX_ID_SIZE]; /* "": for nodes */
+    cx_list sans;             /* approved for the service */
     char secret_sha256[CX_FINGERPRINT_SIZE];
     char serial[CX_SERIAL_SIZE]; /* of the last certificate that it was spent on, "" */
     int64_t expires_at_ms;
@@ -22,6 +29,20 @@ static void copy_column(cx_statement *row, int at, char *to, size_t size)
     const char *text = cx_column_text(row, at);
 
     strncpy(to, text != NULL ? text : "", size - 1);
+}
+
+static void free_record(struct record *record)
+{
+    cx_list_free(&record->sans);
+}
+
+static bool parse_subject(const char *text, struct record *record, cx_err *err)
+{
+    const char *slash = strchr(text, '/');
+
+    snprintf(slash != NULL ? record->service : record->node_id, CX_ID_SIZE, "%.*s",
+             (int)strcspn(text, "/"), text);
+    return slash == NULL || slash[1] == '\0' || cx_sans_add(&record->sans, slash + 1, err);
 }
 
 static bool read_record(cx_db *db, const char *id, struct record *record, bool *found, cx_err *err)
@@ -38,14 +59,13 @@ static bool read_record(cx_db *db, const char *id, struct record *record, bool *
     if (!cx_step(row, found, err))
         return false;
     if (*found) {
-        copy_column(row, 0, record->node_id, sizeof(record->node_id));
         copy_column(row, 1, record->secret_sha256, sizeof(record->secret_sha256));
         copy_column(row, 2, record->serial, sizeof(record->serial));
         record->expires_at_ms = cx_column_int(row, 3);
         record->is_revoked = !cx_column_is_null(row, 4);
         record->is_used = !cx_column_is_null(row, 5);
     }
-    return true;
+    return !*found || parse_subject(cx_column_text(row, 0), record, err);
 }
 
 static json_t *node_id_json(const char *node_id)
@@ -53,10 +73,15 @@ static json_t *node_id_json(const char *node_id)
     return node_id[0] != '\0' ? cx_json_text(node_id) : json_null();
 }
 
-static bool insert_token(ca_store *store, const cx_token *token, int64_t hosts,
-                         int64_t expires_at_ms, cx_err *err)
+static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
+                         int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+    CX_AUTO(cx_free) char *names = service != NULL ? cx_sans_text(&service->sans) : NULL;
+    const char *service_name = service != NULL ? service->identity.name : NULL;
+    CX_AUTO(cx_free)
+    char *subject =
+        service != NULL ? cx_format("%s/%s", service_name, names) : cx_strdup(token->node_id);
     char hash[CX_FINGERPRINT_SIZE];
 
     if (!cx_db_prepare(store->db,
@@ -66,7 +91,7 @@ static bool insert_token(ca_store *store, const cx_token *token, int64_t hosts,
         return false;
     cx_token_secret_hash(token->secret, hash);
     cx_bind_text(statement, 1, token->id);
-    cx_bind_text(statement, 2, token->node_id);
+    cx_bind_text(statement, 2, subject);
     cx_bind_text(statement, 3, hash);
     cx_bind_text(statement, 4, token->url);
     cx_bind_int(statement, 5, store->now_ms);
@@ -74,9 +99,10 @@ static bool insert_token(ca_store *store, const cx_token *token, int64_t hosts,
     cx_bind_int(statement, 7, hosts);
     return cx_run_statement(statement, err) &&
            audit_add(store->db, "token_created",
-                     json_pack("{s:s, s:o, s:I, s:o}", "token_id", token->id, "node_id",
+                     json_pack("{s:s, s:o, s:I, s:o, s:s*, s:s*}", "token_id", token->id, "node_id",
                                node_id_json(token->node_id), "hosts", (json_int_t)hosts,
-                               "expires_at", cx_json_time(expires_at_ms)),
+                               "expires_at", cx_json_time(expires_at_ms), "service", service_name,
+                               "names", names),
                      store->now_ms, err) &&
            cx_db_commit(store->db, err);
 }
@@ -132,6 +158,12 @@ static bool check_claim(const ca_store *store, const ca_token_claim *claim,
         cx_fail(err, CX_TOKEN_INVALID, "the token is not one of this CA's");
         return cx_hint(err, "cx-ca token create makes one, on the CA's host");
     }
+    if (strcmp(record->service, claim->service != NULL ? claim->service : "") != 0)
+        return cx_fail(err, CX_TOKEN_INVALID, "the token is for %s%s",
+                       record->service[0] != '\0' ? "the service " : "a node", record->service);
+    if (claim->service != NULL && cx_sans_missing(claim->sans, &record->sans) != NULL)
+        return cx_fail(err, CX_PERMISSION, "the token does not approve the name %s",
+                       cx_sans_missing(claim->sans, &record->sans));
     if (record->node_id[0] != '\0' && strcmp(record->node_id, claim->node_id) != 0)
         return cx_fail(err, CX_TOKEN_INVALID, "the token is for node %s, not for %s",
                        record->node_id, claim->node_id);
@@ -156,15 +188,23 @@ static bool find_given(ca_store *store, const ca_token_claim *claim, const EVP_P
     if (!cx_db_prepare(store->db,
                        "SELECT certificate_pem FROM issued WHERE token_id = ? AND key_sha256 = ? "
                        "AND name = ? AND certificate_pem IS NOT NULL "
-                       "AND serial NOT IN (SELECT serial FROM revoked)",
+                       "AND serial NOT IN (SELECT serial FROM revoked) ORDER BY rowid DESC",
                        &row, err))
         return false;
     cx_key_id(key, key_id);
     cx_bind_text(row, 1, claim->id);
     cx_bind_text(row, 2, key_id);
-    cx_bind_text(row, 3, claim->node_id);
+    cx_bind_text(row, 3, claim->service != NULL ? claim->service : claim->node_id);
     return cx_step(row, &found, err) &&
            (!found || cx_cert_from_pem(cx_bytes_of(cx_column_text(row, 0)), "ca.db", cert, err));
+}
+
+static bool has_names(X509 *cert, const cx_list *wanted)
+{
+    CX_AUTO(cx_list_free) cx_list sans = {0};
+
+    cx_cert_sans(cert, &sans);
+    return cx_sans_equal(&sans, wanted);
 }
 
 static bool refuse_used(const struct record *record, cx_err *err)
@@ -203,12 +243,12 @@ static bool check_new_name(ca_store *store, const char *node_id, cx_err *err)
                    node_id);
 }
 
-bool ca_token_add(ca_store *store, const cx_token *token, int64_t hosts, int64_t expires_at_ms,
-                  cx_err *err)
+bool ca_token_add(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
+                  int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
     if (!cx_db_begin(store->db, err))
         return false;
-    if (insert_token(store, token, hosts, expires_at_ms, err))
+    if (insert_token(store, token, service, hosts, expires_at_ms, err))
         return audit_flush(store->db, store->place.audit, err);
     cx_db_rollback(store->db);
     return false;
@@ -216,7 +256,7 @@ bool ca_token_add(ca_store *store, const cx_token *token, int64_t hosts, int64_t
 
 bool ca_token_revoke(ca_store *store, const char *id, bool *changed, cx_err *err)
 {
-    struct record record;
+    CX_AUTO(free_record) struct record record = {0};
     bool found = false;
 
     *changed = false;
@@ -246,6 +286,7 @@ bool ca_token_list(cx_db *db, int64_t now_ms, bool all, json_t *tokens, cx_err *
                        &row, err))
         return false;
     for (bool is_there = true;;) {
+        CX_AUTO(free_record) struct record record = {0};
         const char *status;
         json_t *token;
 
@@ -256,11 +297,15 @@ bool ca_token_list(cx_db *db, int64_t now_ms, bool all, json_t *tokens, cx_err *
         status = status_of(row, now_ms);
         if (!all && strcmp(status, "active") != 0)
             continue;
+        if (!parse_subject(cx_column_text(row, 1), &record, err))
+            return false;
         token = json_pack("{s:s, s:o, s:I, s:I, s:s, s:s}", "id", cx_column_text(row, 0), "node_id",
-                          node_id_json(cx_column_text(row, 1)), "hosts",
-                          (json_int_t)cx_column_int(row, 8), "joined",
-                          (json_int_t)cx_column_int(row, 9), "status", status, "url",
+                          node_id_json(record.node_id), "hosts", (json_int_t)cx_column_int(row, 8),
+                          "joined", (json_int_t)cx_column_int(row, 9), "status", status, "url",
                           cx_column_text(row, 7));
+        if (record.service[0] != '\0')
+            json_object_update_new(token, json_pack("{s:s, s:o}", "service", record.service,
+                                                    "names", cx_json_texts(&record.sans)));
         set_time_or_null(token, "created_at", row, 2);
         set_time_or_null(token, "expires_at", row, 3);
         set_time_or_null(token, "used_at", row, 4);
@@ -276,7 +321,7 @@ bool ca_token_spend(ca_store *store, const ca_token_claim *claim, EVP_PKEY *key,
                     int64_t validity_ms, X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
-    struct record record;
+    CX_AUTO(free_record) struct record record = {0};
     bool found;
 
     *changed = false;
@@ -284,13 +329,16 @@ bool ca_token_spend(ca_store *store, const ca_token_claim *claim, EVP_PKEY *key,
         !check_claim(store, claim, &record, found, err) ||
         !find_given(store, claim, key, cert, err))
         return false;
-    if (*cert != NULL)
+    if (*cert != NULL && (claim->service == NULL || has_names(*cert, claim->sans)))
         return true;
+    cx_cert_free(cert);
     if (record.is_used)
         return refuse_used(&record, err);
-    if ((record.node_id[0] == '\0' && !check_new_name(store, claim->node_id, err)) ||
-        !ca_leaf_wish_make(&(ca_leaf_subject){.node_id = claim->node_id}, &(cx_list){0},
-                           validity_ms, &wish, err))
+    if ((claim->service == NULL && record.node_id[0] == '\0' &&
+         !check_new_name(store, claim->node_id, err)) ||
+        !ca_leaf_wish_make(&(ca_leaf_subject){.node_id = claim->node_id, .service = claim->service},
+                           claim->service != NULL ? claim->sans : &(cx_list){0}, validity_ms, &wish,
+                           err))
         return false;
     ca_leaf_wish_bind(&wish, store);
     *changed = true;

@@ -103,8 +103,9 @@ static bool fetch_ca(const cx_run *run, cx_http *http, const cx_token *token, cx
 {
     CX_AUTO(cx_free) char *url = cx_format("%s/ca.crt", token->url);
     CX_AUTO(cx_http_answer_free) cx_http_answer answer = {0};
-    CX_AUTO(cx_cert_free) X509 *ca = NULL;
-    char fingerprint[CX_FINGERPRINT_SIZE];
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+    X509 *ca = NULL;
+    char fingerprint[CX_FINGERPRINT_SIZE] = "";
     cx_http_request request = {.url = url,
                                .answer_max = CX_CERTS_BYTES_MAX,
                                .timeout_ms = cx_timeout_within(run, JOIN_CALL_MS),
@@ -119,9 +120,13 @@ static bool fetch_ca(const cx_run *run, cx_http *http, const cx_token *token, cx
     }
     if (answer.status != 200)
         return cx_fail(err, CX_UNAVAILABLE, "CA: %s answered with status %d", url, answer.status);
-    if (!cx_cert_from_pem(cx_buffer_bytes(&answer.body), url, &ca, err))
+    if (!cx_certs_from_pem(cx_buffer_bytes(&answer.body), url, &certs, err))
         return false;
-    cx_cert_fingerprint(ca, fingerprint);
+    /* There are two while the authority is replaced. */
+    for (int i = 0; i < sk_X509_num(certs) && strcmp(fingerprint, token->ca_sha256) != 0; i++) {
+        ca = sk_X509_value(certs, i);
+        cx_cert_fingerprint(ca, fingerprint);
+    }
     if (strcmp(fingerprint, token->ca_sha256) != 0) {
         cx_fail(err, CX_CERT_INVALID,
                 "the CA at %s does not match the token: its certificate has SHA-256 %.16s…, the "

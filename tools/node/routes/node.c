@@ -144,6 +144,10 @@ static json_t *node_figures(const node_self *node)
                   cx_json_time(cx_tls_not_after_ms(node->tls)), "serial", cx_tls_serial(node->tls),
                   "backup", backup_figures(node), "bad_files", node_files_bad(node->files),
                   "gossip", "connected", node_gossip_is_connected(node->gossip)));
+    json_object_set_new(json_object_get(json, "certificate"), "ca_not_after",
+                        cx_json_time(cx_trust_end_ms(cx_tls_trust(node->tls))));
+    json_object_set_new(json_object_get(json, "certificate"), "authorities",
+                        json_integer(cx_trust_authority_count(cx_tls_trust(node->tls))));
     json_object_set_new(json, "services", node_services_results(node->services));
     json_object_set_new(json, "beats", node_services_beats(node->services));
     return json;

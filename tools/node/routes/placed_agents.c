@@ -151,9 +151,14 @@ void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
     node_registry *registry = call->node->registry;
     const node_placed *known = node_registry_placed(registry, spec->id);
 
+    bool is_same =
+        node_placed_is_there(known) && known->is_signed && node_spec_equal(known->spec, spec);
+    bool is_endorsement = cx_exchange_query(call->exchange, "endorse") != NULL;
+
     if (!is_operator(call))
         return;
-    if (node_placed_is_there(known) && known->is_signed && node_spec_equal(known->spec, spec)) {
+    /* An endorsement signs the same spec again. It must not undo a change that came in between. */
+    if (is_endorsement ? !is_same : is_same) {
         answer_placed(call, false, false);
         return;
     }

@@ -331,10 +331,11 @@ static bool read_placed(const node_registry *registry, cx_statement *row, int64_
     if (!node_placed_check_version(plain.version, now_ms, err) ||
         (spec != NULL && !read_spec(spec, id, &plain.spec, err)))
         return false;
-    if (orders != NULL)
-        return node_orders_read(orders, &plain, &check, placed, &ignored, err) &&
-               (strcmp(placed->id, id) == 0 ||
-                cx_fail(err, CX_CORRUPT, "its order is not its own"));
+    if (orders != NULL && node_orders_read(orders, &plain, &check, placed, &ignored, err))
+        return strcmp(placed->id, id) == 0 || cx_fail(err, CX_CORRUPT, "its order is not its own");
+    /* A removal stays valid after its signer's authority was retired. */
+    if (orders != NULL && (spec != NULL || err->code != CX_CERT_INVALID))
+        return false;
     *placed = plain;
     plain = (node_placed){0};
     return true;

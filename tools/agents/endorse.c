@@ -1,0 +1,106 @@
+/* endorse: signs the specs of agents with placement any again, while the cluster's authority is replaced.
+ * Once the old authority is retired, nodes refuse what was signed with its certificates. */
+#include <string.h>
+
+#include "agents.h"
+#include "base/text.h"
+#include "pki/order.h"
+#include "pki/peer.h"
+
+/* Only a node's certificate may read whole specs. */
+static bool open_node_tls(const cx_config *config, cx_tls **tls, X509 **authority, cx_err *err)
+{
+    CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_free) char *cert = cx_config_cert(config, "node.crt");
+    CX_AUTO(cx_free) char *key = cx_config_cert(config, "node.key");
+    CX_AUTO(cx_free) char *crl = cx_config_cert(config, "crl.pem");
+
+    return cx_tls_open(&(cx_tls_files){ca, cert, key, crl, config->cluster}, tls, err) &&
+           cx_cert_read(ca, authority, err);
+}
+
+/* The node's word is not enough: a spec is signed again only if an administrator has signed it. */
+static bool check_deploy(const json_t *order, const json_t *words, const char *id, cx_tls *tls,
+                         cx_err *err)
+{
+    int64_t version = json_integer_value(json_object_get(words, "version"));
+    cx_identity who;
+
+    if (!cx_check_id("agent", id, err) ||
+        !cx_order_check(order, cx_tls_trust(tls), version, false, &who, err))
+        return cx_hint(err, "if its spec is right: cx-agents remove, then cx-agents deploy");
+    return (who.role == CX_ROLE_ADMIN && strcmp(cx_json_text_or_empty(words, "agent"), id) == 0) ||
+           cx_fail(err, CX_PERMISSION, "no administrator has signed the spec of %s", id);
+}
+
+static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
+                          cx_tls *tls, const char *id, const json_t *order, agents_change *change)
+{
+    CX_AUTO(cx_json_free) json_t *words = json_loads(cx_json_text_or_empty(order, "text"), 0, NULL);
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    CX_AUTO(cx_free) char *path = cx_format("/api/v1/agents/%s?endorse=1", id);
+    const cx_api_change deploy = {id, json_object_get(words, "spec"), CX_API_DEPLOY};
+    cx_err error = {0};
+
+    if (!json_is_object(deploy.spec))
+        return; /* the agent was removed */
+    if (check_deploy(order, words, id, tls, &error) &&
+        (run->dry_run || cx_api_change_agent(scope->api, node, &deploy, "PUT", path,
+                                             scope->timeout_ms, &answer, &error))) {
+        agents_change_add(change, node, id, json_object_get(answer, "agent"), true);
+        return;
+    }
+    cx_wrap(&error, "agent %s", id);
+    agents_change_fail(change, node, id, &error);
+}
+
+static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
+                         cx_tls *tls, X509 *authority, agents_change *change, cx_err *err)
+{
+    const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
+                          "/api/v1/registry"};
+    CX_AUTO(cx_json_free) json_t *registry = NULL;
+    const char *id;
+    json_t *text;
+
+    if (!cx_peer_call(&peer, NULL, scope->timeout_ms, &registry, err))
+        return cx_api_wrap(err, node);
+    json_object_foreach (json_object_get(registry, "orders"), id, text) {
+        CX_AUTO(cx_json_free) json_t *orders = json_loads(json_string_value(text), 0, NULL);
+        const json_t *deploy = json_object_get(orders, "deploy");
+        const json_t *suspend = json_object_get(orders, "suspend");
+
+        if (!cx_order_is_under(deploy, authority) ||
+            (suspend != NULL && !cx_order_is_under(suspend, authority)))
+            endorse_agent(run, scope, node, tls, id, deploy, change);
+    }
+    return true;
+}
+
+static bool endorse_agents(cx_run *run, const void *target, cx_err *err)
+{
+    CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
+    CX_AUTO(agents_change_free) agents_change change = {0};
+    CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
+    CX_AUTO(cx_cert_free) X509 *authority = NULL;
+
+    if (!cx_api_scope_open(run, target, false, &scope, err) ||
+        !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
+        return false;
+    for (size_t i = 0; i < scope.nodes.count; i++)
+        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, &change, err))
+            return false;
+    return agents_change_emit(run, &change, err);
+}
+
+const cx_command agents_endorse = {
+    .name = "endorse",
+    .summary = "sign the specs of agents again, after the cluster got a new authority",
+    .description = "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
+                   "is restarted. It needs the key of this host's node, and your certificate, "
+                   "which must be an administrator's and of the new authority.",
+    .options = cx_target_options,
+    .options_size = sizeof(cx_target),
+    .changes = true,
+    .run = endorse_agents,
+};

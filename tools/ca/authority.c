@@ -1,0 +1,267 @@
+/* authority status, request, add, switch, retire, cancel: the steps of change.h as commands. */
+#include "pki/authority.h"
+
+#include "change.h"
+#include "commands.h"
+#include "pki/csr.h"
+#include "revocation.h"
+#include "serve.h"
+
+struct authority_options {
+    ca_key_options ca;
+    const char *key_type;
+    int64_t validity_ms;
+    bool force;
+};
+
+static const cx_option plain_options[] = {
+    CA_KEY_OPTIONS(struct authority_options, ca),
+    {0},
+};
+
+static const cx_option request_options[] = {
+    {"key-type", CX_CHOICE(struct authority_options, key_type), "p256|p384|ed25519", "p256",
+     "kind of the new key"},
+    CA_KEY_OPTIONS(struct authority_options, ca),
+    {0},
+};
+
+static const cx_option add_options[] = {
+    {"validity", CX_DURATION(struct authority_options, validity_ms), "DUR", "3650d",
+     "without FILE: how long the new root is valid"},
+    {"key-type", CX_CHOICE(struct authority_options, key_type), "p256|p384|ed25519", "p256",
+     "without FILE: kind of the new key"},
+    CA_KEY_OPTIONS(struct authority_options, ca),
+    {0},
+};
+
+static const cx_option retire_options[] = {
+    {"force", CX_FLAG(struct authority_options, force), NULL, NULL,
+     "even if some certificates were not replaced: they stop working"},
+    CA_KEY_OPTIONS(struct authority_options, ca),
+    {0},
+};
+
+static json_t *describe_authority(X509 *cert, bool signs)
+{
+    CX_AUTO(cx_free) char *subject = cx_cert_name_text(X509_get_subject_name(cert));
+    CX_AUTO(cx_free) char *issuer = cx_cert_name_text(X509_get_issuer_name(cert));
+    char fingerprint[CX_FINGERPRINT_SIZE];
+
+    cx_cert_fingerprint(cert, fingerprint);
+    return json_pack("{s:o, s:b, s:o, s:o, s:s}", "subject", cx_json_text(subject), "signs", signs,
+                     "not_after", cx_json_time(cx_cert_not_after_ms(cert)), "issuer",
+                     cx_json_text(issuer), "fingerprint_sha256", fingerprint);
+}
+
+static bool print_state(cx_run *run, ca_store *store, bool changed, cx_err *err)
+{
+    json_t *authorities = json_array(), *remaining = json_array();
+    CX_AUTO(cx_json_free)
+    json_t *document = json_pack("{s:s, s:o, s:o}", "state", ca_change_word(store->state),
+                                 "authorities", authorities, "remaining", remaining);
+
+    if (run->command->changes)
+        json_object_set_new(document, "changed", json_boolean(changed));
+    json_array_append_new(authorities, describe_authority(store->cert, true));
+    if (store->other_cert != NULL)
+        json_array_append_new(authorities, describe_authority(store->other_cert, false));
+    return ca_change_list_remaining(store, remaining, err) && cx_emit(run, document, err);
+}
+
+/* The revocation list and the files of cx-ca serve follow each step, also a repeated one. */
+static bool finish_step(cx_run *run, ca_store *store, bool changed, cx_err *err)
+{
+    if (!run->dry_run &&
+        (!ca_crl_keep_up(store, err) || !serve_follow(run, store, ca_store_older(store), err)))
+        return false;
+    return print_state(run, store, changed, err);
+}
+
+static bool show_status(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+
+    return ca_store_open(run, &option->ca, &store, err) && print_state(run, store, false, err);
+}
+
+static bool print_request(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    bool changed = false;
+    cx_key_type type;
+
+    if (!cx_key_type_parse(option->key_type, &type, err) ||
+        !ca_store_open(run, &option->ca, &store, err) ||
+        !ca_change_request(store, type, &changed, err))
+        return false;
+    if (run->dry_run)
+        return print_state(run, store, changed, err);
+    return cx_csr_make_ca(store->other_key, store->cluster, &pem, err) &&
+           cx_emit_text(run, (const char *)pem.data, err);
+}
+
+static bool add_own_root(ca_store *store, const struct authority_options *option, bool *changed,
+                         cx_err *err)
+{
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = sk_X509_new_null();
+    const cx_ca_spec spec = {
+        .cluster = store->cluster, .now_ms = store->now_ms, .validity_ms = option->validity_ms};
+    X509 *root = NULL;
+    cx_key_type type;
+
+    if (store->state == CA_ADDED || store->state == CA_SWITCHED)
+        return true;
+    if (!cx_cert_check_validity(option->validity_ms, err) ||
+        !cx_key_type_parse(option->key_type, &type, err) ||
+        !ca_change_request(store, type, changed, err) ||
+        !cx_cert_issue_ca(store->other_key, &spec, &root, err))
+        return false;
+    sk_X509_push(certs, root);
+    return ca_change_add(store, certs, changed, err);
+}
+
+static bool add_authority(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+    bool changed = false;
+
+    if ((run->arg_count > 0 && !cx_certs_read(run->args[0], &certs, err)) ||
+        !ca_store_open(run, &option->ca, &store, err))
+        return false;
+    if (certs != NULL && !ca_change_add(store, certs, &changed, err))
+        return cx_wrap(err, "%s", run->args[0]);
+    return (certs != NULL || add_own_root(store, option, &changed, err)) &&
+           finish_step(run, store, changed, err);
+}
+
+static bool switch_authority(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+    bool changed = false;
+
+    return ca_store_open(run, &option->ca, &store, err) && ca_change_switch(store, &changed, err) &&
+           finish_step(run, store, changed, err);
+}
+
+static bool check_none_remains(ca_store *store, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *remaining = json_array();
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    json_t *holder;
+    size_t i;
+
+    if (!ca_change_list_remaining(store, remaining, err))
+        return false;
+    json_array_foreach (remaining, i, holder)
+        cx_buffer_addf(&names, "%s%s %s", i > 0 ? ", " : "", cx_json_text_or_empty(holder, "kind"),
+                       cx_json_text_or_empty(holder, "name"));
+    if (names.size == 0)
+        return true;
+    cx_fail(err, CX_BUSY, "certificates of the old authority are still in use: %s",
+            (const char *)names.data);
+    return cx_hint(err, "run cx-ca refresh where they are, or revoke them; --force locks them out");
+}
+
+static bool retire_authority(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+    bool changed = false;
+
+    if (!ca_store_open(run, &option->ca, &store, err))
+        return false;
+    if (store->state == CA_REQUESTED || store->state == CA_ADDED)
+        return cx_fail(err, CX_INVALID, "the old authority still signs") ||
+               cx_hint(err, "cx-ca authority switch comes first");
+    return (option->force || check_none_remains(store, err)) &&
+           ca_change_drop(run, store, &changed, err) && finish_step(run, store, changed, err);
+}
+
+static bool cancel_change(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct authority_options *option = parsed;
+    CX_AUTO(ca_store_close) ca_store *store = NULL;
+    bool changed = false;
+
+    if (!ca_store_open(run, &option->ca, &store, err))
+        return false;
+    if (store->state == CA_SWITCHED)
+        return cx_fail(err, CX_INVALID, "the new authority signs already") ||
+               cx_hint(err, "finish the change: caxton security rotate-ca");
+    return ca_change_drop(run, store, &changed, err) && finish_step(run, store, changed, err);
+}
+
+const cx_command ca_authority_status = {
+    .name = "authority status",
+    .summary = "show the authority, and how far its replacement is",
+    .description =
+        "`remaining` lists the certificates of the old authority that were not replaced yet. "
+        "`caxton security rotate-ca` does all steps of a replacement, on all hosts.",
+    .options = plain_options,
+    .options_size = sizeof(struct authority_options),
+    .run = show_status,
+};
+
+const cx_command ca_authority_request = {
+    .name = "authority request",
+    .summary = "make the key of a new authority, and print a request for a CA above it",
+    .description = "Prints PEM. The CA of your company, or `cx-ca root sign`, signs it. Run again, "
+                   "it prints a request for the same key.",
+    .options = request_options,
+    .options_size = sizeof(struct authority_options),
+    .changes = true,
+    .run = print_request,
+};
+
+const cx_command ca_authority_add = {
+    .name = "authority add",
+    .arguments = "[FILE]",
+    .arguments_max = 1,
+    .summary = "add a new authority, which does not sign yet",
+    .description =
+        "FILE: the certificate for `authority request`, then the CAs above it. Without FILE the "
+        "new authority is a root of its own. Next: `cx-ca refresh` on every host.",
+    .options = add_options,
+    .options_size = sizeof(struct authority_options),
+    .changes = true,
+    .run = add_authority,
+};
+
+const cx_command ca_authority_switch = {
+    .name = "authority switch",
+    .summary = "let the new authority sign",
+    .description = "Every host must trust the new authority before this step. Next: `cx-ca "
+                   "refresh` on every host, and `cx-agents endorse`.",
+    .options = plain_options,
+    .options_size = sizeof(struct authority_options),
+    .changes = true,
+    .run = switch_authority,
+};
+
+const cx_command ca_authority_retire = {
+    .name = "authority retire",
+    .summary = "remove the old authority and its key",
+    .description =
+        "Next: `cx-ca refresh` on every host, which ends its trust in the old authority.",
+    .options = retire_options,
+    .options_size = sizeof(struct authority_options),
+    .changes = true,
+    .run = retire_authority,
+};
+
+const cx_command ca_authority_cancel = {
+    .name = "authority cancel",
+    .summary = "remove a new authority that does not sign yet",
+    .description = "Next: `cx-ca refresh` on the hosts that trust it already.",
+    .options = plain_options,
+    .options_size = sizeof(struct authority_options),
+    .changes = true,
+    .run = cancel_change,
+};
