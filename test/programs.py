@@ -37,6 +37,8 @@ BUILTINS = set(subprocess.run(["bash", "-c", "compgen -b; compgen -k"], capture_
 
 def groups_of(path):
     """What scripts/setup has installed where the file runs."""
+    if path.startswith("test/services/"):
+        return ("build", "runtime", "test", "services")
     if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/packages", "scripts/shell-files"):
         return ("build", "runtime", "test")
     if path in ("scripts/demo", "scripts/manual", "scripts/release", "scripts/setup"):
@@ -163,7 +165,7 @@ def main():
     essential = {line.split()[0] for line in lines_of("dpkg-query", "-W", "-f", "${Package} ${Essential}\n") if line.endswith(" yes")}
     ours = {"caxton"} | {os.path.basename(path) for path in sources if path.startswith(("scripts/", "runbooks/"))}
     ours.update(name for functions, _ in found.values() for name in functions)
-    installed = {group: set(lines_of("scripts/setup", "--list", group)) for group in ("build", "runtime", "test")}
+    installed = {group: set(lines_of("scripts/setup", "--list", group)) for group in ("build", "runtime", "test", "services")}
     packages = packages_of({name for _, commands in found.values() for name in commands})
     known = BUILTINS | ours | OPTIONAL
     missing = {}
@@ -172,7 +174,7 @@ def main():
         for name in commands:
             if not re.fullmatch(r"[a-z][\w.+-]*", name) or BATS.fullmatch(name) or name in known or name.startswith("cx-"):
                 continue
-            if not packages.get(name, set()) & there:
+            if not packages.get(name, {name}) & there:  # the group services may not be installed yet
                 missing.setdefault((name, groups_of(path)[-1]), []).append(path)
     for (name, group), paths in sorted(missing.items()):
         package = " or ".join(sorted(packages.get(name, []))) or "no package that is installed here"
