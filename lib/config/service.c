@@ -420,11 +420,13 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
 /* What root runs for the service: nobody else may have a say in it. */
 static bool check_programs(const json_t *service, cx_err *err)
 {
-    static const char *const commands[] = {"upgrade", "drain", "resume"};
+    static const char *const commands[] = {"upgrade", "drain", "resume", "reload"};
+    const json_t *certificate = json_object_get(service, "certificate");
 
     for (size_t i = 0; i < CX_COUNT(commands); i++) {
+        const json_t *map = strcmp(commands[i], "reload") == 0 ? certificate : service;
         const char *program =
-            json_string_value(json_array_get(json_object_get(service, commands[i]), 0));
+            json_string_value(json_array_get(json_object_get(map, commands[i]), 0));
         CX_AUTO(cx_free) char *path = NULL;
 
         if (program == NULL)

@@ -132,3 +132,15 @@ bool cx_order_is_under(const json_t *order, X509 *authority)
     return json_is_object(order) && read_certificate(order, &cert, &ignored) &&
            cx_cert_is_signed_by(cert, authority);
 }
+
+bool cx_order_has_key(const json_t *order, const cx_list *key_ids)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    char id[CX_KEY_ID_SIZE];
+    cx_err ignored;
+
+    if (!read_certificate(order, &cert, &ignored) || X509_get0_pubkey(cert) == NULL)
+        return false;
+    cx_key_id(X509_get0_pubkey(cert), id);
+    return cx_list_has(key_ids, id);
+}

@@ -24,3 +24,5 @@ CX_MUST_CHECK bool cx_order_check(const json_t *order, const cx_trust *trust, in
 CX_MUST_CHECK bool cx_order_text(const json_t *order, const char **text, cx_err *err);
 /* Whether this authority has issued the certificate in the order. The order itself is not checked. */
 bool cx_order_is_under(const json_t *order, X509 *authority);
+/* Whether the key of the certificate in the order is one of these (cx_key_id). */
+bool cx_order_has_key(const json_t *order, const cx_list *key_ids);

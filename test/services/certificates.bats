@@ -60,7 +60,7 @@ company_signs() {
     assert_json '[.changed, .reloaded, .names]' '[true,true,["DNS:shop.internal"]]'
     openssl verify -CAfile certs/ca.crt -verify_hostname shop.internal shop/tls.crt
     assert_equal "$(stat -c '%U:%G %a' shop/tls.{key,crt} | xargs)" "nobody:daemon 640 nobody:daemon 644"
-    run cx-ca certify shop --token-file shop.token
+    run --separate-stderr cx-ca certify shop --token-file shop.token
     assert_json .changed false
     assert_equal "$(<reloads)" shop.service
 
@@ -103,14 +103,47 @@ company_signs() {
     install -d -o nobody shop
     describe shop.internal "ca: $PWD/shop/ca.crt"
     cx-ca certify shop --approve
-    echo precious >victim
+    cx-ca init --ca-dir other
+    cp other/ca.crt victim
     ln -sf ../victim shop/ca.crt
     run -1 cx-ca refresh --services
-    assert_equal "$(<victim)" precious
+    cmp other/ca.crt victim
     rm shop/*
-    ln -s ../ca/ca.key shop/tls.key
+    ln -s ../other/ca.key shop/tls.key
     run --separate-stderr cx-ca certify shop --approve
     assert_error permission
+    [[ $stderr != *chown* ]]
+    install -d -o root -g daemon -m 775 shop
+    run --separate-stderr cx-ca certify shop --approve
+    assert_error permission
+}
+
+@test "refresh: renews neither a name that was taken away, nor somebody else's certificate" {
+    describe "shop.internal, pay.internal"
+    cx-ca certify shop --approve
+    cp shop/tls.crt both.crt
+    describe shop.internal
+    cx-ca certify shop --approve
+    cp both.crt shop/tls.crt
+    run -1 --separate-stderr cx-ca refresh --services --force
+    assert_json '.certificates[0] | [.renewed, .error.code]' '[false,"permission"]'
+
+    cp certs/node.crt shop/tls.crt
+    cp certs/node.key shop/tls.key
+    run -1 --separate-stderr cx-ca refresh --services --force
+    assert_json '.certificates[0] | [.renewed, .error.code]' '[false,"exists"]'
+    run --separate-stderr cx-ca certify shop --approve
+    assert_error exists
+}
+
+@test "certify: a description can't take the CA's key, or overwrite other CAs" {
+    sed -i s,shop/tls.key,ca/ca.key, etc/services/shop.yaml
+    run --separate-stderr cx-ca certify shop --approve
+    assert_error config
+    cx-ca root init --dir root
+    describe shop.internal "ca: $PWD/root/root.crt"
+    run --separate-stderr cx-ca certify shop --approve
+    assert_error exists
 }
 
 @test "other programs get a revocation list, also an empty one, and only from their CA" {

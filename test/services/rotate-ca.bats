@@ -143,6 +143,17 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cx-ca verify --cert bob/.config/caxton/operator.crt
 }
 
+@test "an agent that a thief of the old key has deployed is not signed again" {
+    up 1
+    cp -r c/node-1/certs/ca stolen
+    cx-ca issue --ca-dir stolen --operator thief --role admin --output thief
+    CX_CERT_DIR=$PWD/thief cx-agents deploy - <<<'{"id": "spy", "command": ["cat"], "protocol": "lines", "placement": "any"}'
+    run -1 --separate-stderr rotate-ca --reload-delay 0s
+    [[ $stderr == *spy*thief* ]]
+    cx-agents remove --force spy
+    rotate-ca --resume
+}
+
 @test "a root that ends within a year is a warning, and an alert" {
     CX_CLUSTER_WATCH=yes up 1
     run cx-health certs
@@ -167,6 +178,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     PATH=$PWD/bin:$PATH bash -ex -o pipefail page
 
     openssl verify -CAfile root/root.crt -untrusted shop/tls.crt -verify_hostname shop.internal shop/tls.crt
+    run -64 rotate-ca --dry-run # that would leave the offline root
     local-cluster restart node-2
     local-cluster up --nodes 3
     cx-health certs --all

@@ -7,6 +7,19 @@
 #include "pki/order.h"
 #include "pki/peer.h"
 
+struct endorse_options {
+    cx_target target;
+    cx_list signers;
+};
+
+static const cx_option options[] = {
+    CX_TARGET_OPTIONS(struct endorse_options, target),
+    {"signer", CX_LIST(struct endorse_options, signers), "KEY_SHA256", NULL,
+     "refuse specs that none of these keys has signed: administrator_keys of cx-ca authority "
+     "status"},
+    {0},
+};
+
 /* Only a node's certificate may read whole specs. */
 static bool open_node_tls(const cx_config *config, cx_tls **tls, X509 **authority, cx_err *err)
 {
@@ -21,7 +34,7 @@ static bool open_node_tls(const cx_config *config, cx_tls **tls, X509 **authorit
 
 /* The node's word is not enough: a spec is signed again only if an administrator has signed it. */
 static bool check_deploy(const json_t *order, const json_t *words, const char *id, cx_tls *tls,
-                         cx_err *err)
+                         const cx_list *signers, cx_err *err)
 {
     int64_t version = json_integer_value(json_object_get(words, "version"));
     cx_identity who;
@@ -29,12 +42,18 @@ static bool check_deploy(const json_t *order, const json_t *words, const char *i
     if (!cx_check_id("agent", id, err) ||
         !cx_order_check(order, cx_tls_trust(tls), version, false, &who, err))
         return cx_hint(err, "if its spec is right: cx-agents remove, then cx-agents deploy");
+    if (signers->count > 0 && !cx_order_has_key(order, signers)) {
+        cx_fail(err, CX_PERMISSION, "the CA has no record of its signer, %s", who.name);
+        return cx_hint(err,
+                       "somebody else may have the CA's key: look at the agent, and remove it");
+    }
     return (who.role == CX_ROLE_ADMIN && strcmp(cx_json_text_or_empty(words, "agent"), id) == 0) ||
            cx_fail(err, CX_PERMISSION, "no administrator has signed the spec of %s", id);
 }
 
 static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                          cx_tls *tls, const char *id, const json_t *order, agents_change *change)
+                          cx_tls *tls, const cx_list *signers, const char *id, const json_t *order,
+                          agents_change *change)
 {
     CX_AUTO(cx_json_free) json_t *words = json_loads(cx_json_text_or_empty(order, "text"), 0, NULL);
     CX_AUTO(cx_json_free) json_t *answer = NULL;
@@ -44,7 +63,7 @@ static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_n
 
     if (!json_is_object(deploy.spec))
         return; /* the agent was removed */
-    if (check_deploy(order, words, id, tls, &error) &&
+    if (check_deploy(order, words, id, tls, signers, &error) &&
         (run->dry_run || cx_api_change_agent(scope->api, node, &deploy, "PUT", path,
                                              scope->timeout_ms, &answer, &error))) {
         agents_change_add(change, node, id, json_object_get(answer, "agent"), true);
@@ -55,7 +74,8 @@ static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_n
 }
 
 static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                         cx_tls *tls, X509 *authority, agents_change *change, cx_err *err)
+                         cx_tls *tls, X509 *authority, const cx_list *signers,
+                         agents_change *change, cx_err *err)
 {
     const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
                           "/api/v1/registry"};
@@ -72,23 +92,25 @@ static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_no
 
         if (!cx_order_is_under(deploy, authority) ||
             (suspend != NULL && !cx_order_is_under(suspend, authority)))
-            endorse_agent(run, scope, node, tls, id, deploy, change);
+            endorse_agent(run, scope, node, tls, signers, id, deploy, change);
     }
     return true;
 }
 
-static bool endorse_agents(cx_run *run, const void *target, cx_err *err)
+static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
 {
+    const struct endorse_options *option = parsed;
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(agents_change_free) agents_change change = {0};
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
 
-    if (!cx_api_scope_open(run, target, false, &scope, err) ||
+    if (!cx_api_scope_open(run, &option->target, false, &scope, err) ||
         !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
         return false;
     for (size_t i = 0; i < scope.nodes.count; i++)
-        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, &change, err))
+        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, &option->signers,
+                          &change, err))
             return false;
     return agents_change_emit(run, &change, err);
 }
@@ -99,8 +121,8 @@ const cx_command agents_endorse = {
     .description = "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
                    "is restarted. It needs the key of this host's node, and your certificate, "
                    "which must be an administrator's and of the new authority.",
-    .options = cx_target_options,
-    .options_size = sizeof(cx_target),
+    .options = options,
+    .options_size = sizeof(struct endorse_options),
     .changes = true,
     .run = endorse_agents,
 };

@@ -66,6 +66,13 @@ static bool print_state(cx_run *run, ca_store *store, bool changed, cx_err *err)
     json_array_append_new(authorities, describe_authority(store->cert, true));
     if (store->other_cert != NULL)
         json_array_append_new(authorities, describe_authority(store->other_cert, false));
+    if (store->state == CA_SWITCHED) {
+        json_t *keys = json_array();
+
+        json_object_set_new(document, "administrator_keys", keys);
+        if (!ca_change_list_administrators(store, keys, err))
+            return false;
+    }
     return ca_change_list_remaining(store, remaining, err) && cx_emit(run, document, err);
 }
 

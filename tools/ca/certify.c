@@ -25,7 +25,7 @@ static const cx_option options[] = {
     {"approve", CX_FLAG(struct certify_options, approve), NULL, NULL,
      "on the CA's host: you approve the names of the description"},
     {"force", CX_FLAG(struct certify_options, force), NULL, NULL,
-     "replace a certificate of another CA"},
+     "replace a certificate of another CA, or of another service"},
     CA_KEY_OPTIONS(struct certify_options, ca),
     {0},
 };
@@ -79,18 +79,15 @@ static bool sign_here(const ca_source *source, const char *service, ca_holder *h
     return ca_leaf_make(store, holder->key, &wish, "issued", false, &holder->cert, &is_new, err);
 }
 
-static bool is_certified(const ca_source *source, const char *service, const ca_holder *holder)
+static bool is_certified(const ca_source *source, const ca_holder *holder)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
-    cx_identity identity;
     cx_err ignored;
 
     if (holder->cert == NULL || holder->key == NULL)
         return false;
     cx_cert_sans(holder->cert, &names);
-    return cx_sans_equal(&names, &holder->names) &&
-           cx_cert_identity(holder->cert, &identity, &ignored) &&
-           identity.kind == CX_IDENTITY_SERVICE && strcmp(identity.name, service) == 0 &&
+    return cx_sans_equal(&names, &holder->names) && ca_holder_check_identity(holder, &ignored) &&
            cx_cert_check_key(holder->cert, "", holder->key, "", &ignored) &&
            ca_source_check(source, holder->cert, &ignored) &&
            !ca_source_is_due(source, holder->cert);
@@ -100,7 +97,7 @@ static bool is_certified(const ca_source *source, const char *service, const ca_
 static bool get_certificate(const ca_source *source, const cx_token *token, const char *service,
                             ca_holder *holder, cx_err *err)
 {
-    if (is_certified(source, service, holder))
+    if (is_certified(source, holder))
         return true;
     cx_cert_free(&holder->cert);
     holder->renewed = true;
@@ -110,8 +107,9 @@ static bool get_certificate(const ca_source *source, const cx_token *token, cons
         (source->url != NULL ? ask_with_token(source, token, service, holder, err)
                              : sign_here(source, service, holder, err)))
         return true;
-    return err->code == CX_REVOKED &&
-           cx_hint(err, "remove %s and run this again: it makes a new key", holder->key_path);
+    if (err->code == CX_REVOKED)
+        cx_hint(err, "remove %s and run this again: it makes a new key", holder->key_path);
+    return false;
 }
 
 static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
@@ -127,23 +125,29 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
     if ((option->token_file != NULL && !read_token(option->token_file, &token, err)) ||
         !cx_config_load(run->config_path, run->config_is_default, &config, err) ||
         !cx_service_find(config, name, &service, err) ||
-        !ca_holder_open_service(run, service, &holder, err))
+        !ca_holder_open_service(run, config, service, &holder, err))
         return false;
     if (option->approve == (option->token_file != NULL))
         return fail_unapproved(name, &holder, err);
     if (!option->approve)
         ca_source_choose(run, &option->ca, config, token.url, config->cert_dir, &source);
-    if (!ca_source_fetch(&source, holder.crl_path != NULL, err))
-        return option->approve && err->code == CX_NOT_FOUND &&
-               cx_hint(err, "--approve is for the CA's host; other hosts need --token-file");
+    if (!ca_source_fetch(&source, holder.crl_path != NULL, err)) {
+        if (option->approve && err->code == CX_NOT_FOUND)
+            cx_hint(err, "--approve is for the CA's host; other hosts need --token-file");
+        return false;
+    }
     if (holder.cert != NULL && !option->force && cx_authority_of(source.certs, holder.cert) == NULL)
         return cx_fail(err, CX_EXISTS, "%s is signed by another CA", holder.cert_path) ||
                cx_hint(err, "--force replaces it");
+    if (holder.cert != NULL && !option->force && !ca_holder_check_identity(&holder, err))
+        return false;
     if (!get_certificate(&source, &token, name, &holder, err) ||
         !ca_holder_write_trust(&holder, &source, err) ||
         (holder.cert != NULL && !ca_holder_write_cert(&holder, &source, err)) ||
         !ca_holder_reload(&holder, config->node_id, err))
         return cx_wrap(err, "%s", name);
+    if (config->ca_url[0] == '\0' && (!option->approve || option->ca.passphrase_file != NULL))
+        cx_remark(run, "the timer needs ca_url in %s to renew this certificate", config->path);
     document = ca_holder_describe(&holder);
     json_object_set_new(document, "name", json_string(name));
     return cx_emit(run, document, err);

@@ -80,7 +80,7 @@ static bool check_new_authority(const ca_store *store, STACK_OF(X509) * certs, c
 
 static bool fail_out_of_turn(const ca_store *store, cx_err *err)
 {
-    cx_fail(err, CX_INVALID, "this step does not fit: the authority's state is \"%s\"",
+    cx_fail(err, CX_INVALID, "this is not the next step for an authority in the state \"%s\"",
             ca_change_word(store->state));
     return cx_hint(err,
                    "the steps of cx-ca authority are: request (optional), add, switch, retire");
@@ -178,6 +178,24 @@ bool ca_change_list_remaining(ca_store *store, json_t *remaining, cx_err *err)
                           cx_column_text(row, NAME), "serial", cx_column_text(row, SERIAL),
                           "key_sha256", cx_column_text(row, KEY), "not_after",
                           cx_json_time(cx_column_int(row, NOT_AFTER))));
+    }
+    return false;
+}
+
+bool ca_change_list_administrators(ca_store *store, json_t *keys, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *row = NULL;
+    bool has_row = false;
+
+    if (store->db == NULL)
+        return true;
+    if (!cx_db_prepare(store->db, "SELECT DISTINCT key_sha256 FROM issued WHERE role = 'admin'",
+                       &row, err))
+        return false;
+    while (cx_step(row, &has_row, err)) {
+        if (!has_row)
+            return true;
+        json_array_append_new(keys, cx_json_text(cx_column_text(row, 0)));
     }
     return false;
 }

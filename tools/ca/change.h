@@ -30,3 +30,5 @@ CX_MUST_CHECK bool ca_change_drop(const cx_run *run, ca_store *store, bool *chan
 /* Appends the valid certificates of the older authority that have no successor:
  * {"kind","name","serial","key_sha256","not_after"}. */
 CX_MUST_CHECK bool ca_change_list_remaining(ca_store *store, json_t *remaining, cx_err *err);
+/* Appends the ids of all keys that the CA has given the role admin. */
+CX_MUST_CHECK bool ca_change_list_administrators(ca_store *store, json_t *keys, cx_err *err);

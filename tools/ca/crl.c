@@ -19,8 +19,8 @@ static const cx_option options[] = {
     {"next-update", CX_DURATION(struct crl_options, next_update_ms), "DUR", "7d",
      "how long the list counts as up to date"},
     {"url", CX_TEXT(struct crl_options, url), "https://HOST:PORT", NULL,
-     "fetch the list from this cx-ca serve into --output. Its CA is --ca-cert, else ca.crt in "
-     "--ca-dir, beside --output, or of this host"},
+     "fetch the list from this cx-ca serve into --output. Its CA is --ca-cert, else the first "
+     "ca.crt of: --ca-dir, this host, the folder of --output"},
     {"force", CX_FLAG(struct crl_options, force), NULL, NULL,
      "make a new list even if nothing changed"},
     CA_KEY_OPTIONS(struct crl_options, ca),
@@ -66,7 +66,7 @@ static bool fetch_crl(cx_run *run, const struct crl_options *option, cx_err *err
                        "--url needs --output, and takes no --force or --next-update");
 
     CX_AUTO(cx_free) char *beside = ca_folder_of(option->output);
-    CX_AUTO(cx_free) char *sibling = cx_path_join(beside, "ca.crt");
+    CX_AUTO(cx_free) char *host_ca = NULL;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(ca_source_free) ca_source source = {0};
     CX_AUTO(cx_buffer_free) cx_buffer present = {0};
@@ -74,8 +74,9 @@ static bool fetch_crl(cx_run *run, const struct crl_options *option, cx_err *err
 
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err))
         return false;
+    host_ca = cx_config_cert(config, "ca.crt");
     if (folder == NULL)
-        folder = cx_exists(sibling) ? beside : config->cert_dir;
+        folder = cx_exists(host_ca) ? config->cert_dir : beside;
     ca_source_choose(run, &option->ca, config, option->url, folder, &source);
     if (!ca_source_fetch(&source, true, err) || !ca_owned_read(option->output, &present, err))
         return false;

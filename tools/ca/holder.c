@@ -67,6 +67,52 @@ static bool find_rights(const json_t *settings, ca_rights *rights, cx_err *err)
     return true;
 }
 
+static bool is_in_folder(const char *path, const char *folder)
+{
+    CX_AUTO(cx_free) char *file = cx_follow_own_links(path);
+    CX_AUTO(cx_free) char *parent = ca_folder_of(file);
+    CX_AUTO(cx_free) char *real_parent = realpath(parent, NULL);
+    CX_AUTO(cx_free) char *real_folder = realpath(folder, NULL);
+
+    return real_parent != NULL && real_folder != NULL && strcmp(real_parent, real_folder) == 0;
+}
+
+/* The keys of the node and the CA must not be given to a service's user. */
+static bool check_paths(const ca_holder *holder, const cx_config *config, cx_err *err)
+{
+    const char *const paths[] = {holder->cert_path, holder->key_path, holder->ca_path,
+                                 holder->crl_path};
+
+    for (size_t i = 0; i < CX_COUNT(paths); i++)
+        if (paths[i] != NULL &&
+            (is_in_folder(paths[i], config->cert_dir) || is_in_folder(paths[i], config->ca_dir))) {
+            cx_fail(err, CX_CONFIG, "%s is in the folder of the node or the CA", paths[i]);
+            return cx_hint(err, "give the service a folder of its own: cx makes the files");
+        }
+    return true;
+}
+
+/* `ca` is written by us. Somebody may have taken it for a list of CAs to read. */
+static bool check_ca_file(const char *path, cx_err *err)
+{
+    CX_AUTO(cx_secret_free) cx_buffer text = {0};
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+
+    if (!ca_owned_read(path, &text, err) ||
+        (text.size > 0 && !cx_certs_from_pem(cx_buffer_bytes(&text), path, &certs, err)))
+        return false;
+    for (int i = 0; i < sk_X509_num(certs); i++) {
+        X509 *cert = sk_X509_value(certs, i);
+
+        if (!cx_is_authority(cert) &&
+            (i == 0 || !cx_cert_is_signed_by(sk_X509_value(certs, i - 1), cert))) {
+            cx_fail(err, CX_EXISTS, "%s holds other CAs, which would be lost", path);
+            return cx_hint(err, "set certificate.ca to a new file: cx writes it");
+        }
+    }
+    return true;
+}
+
 /* ---- writing */
 
 static bool write_file(ca_holder *holder, const char *path, cx_bytes text, const ca_rights *rights,
@@ -122,14 +168,16 @@ static bool run_reload(ca_holder *holder, const char *const *argv, const char *c
     holder->reloaded = result.status == 0;
     if (holder->reloaded)
         return true;
-    cx_buffer_add_text(&result.errors, "");
+    if (result.errors.size == 0)
+        cx_buffer_add_text(&result.errors, "no message");
 
     const char *reason = (const char *)result.errors.data;
 
     cx_fail(err, CX_UNAVAILABLE,
             "the files are written, but the reload failed with status %d: %.*s", result.status,
             (int)strcspn(reason, "\n"), reason);
-    return cx_hint(err, "cx-ca refresh tries again; certificate.reload names another command");
+    return cx_hint(err,
+                   "if the unit has no reload, set certificate.reload; then run cx-ca refresh");
 }
 
 /* A unit that does not run reads the files when it starts. */
@@ -166,8 +214,8 @@ static bool reload_service(ca_holder *holder, const char *node_id, cx_err *err)
 
 /* ---- public */
 
-bool ca_holder_open_service(const cx_run *run, const json_t *service, ca_holder *holder,
-                            cx_err *err)
+bool ca_holder_open_service(const cx_run *run, const cx_config *config, const json_t *service,
+                            ca_holder *holder, cx_err *err)
 {
     const json_t *settings = json_object_get(service, "certificate"), *name;
     const char *service_name = cx_json_text_or_empty(service, "service");
@@ -192,7 +240,9 @@ bool ca_holder_open_service(const cx_run *run, const json_t *service, ca_holder 
     CX_AUTO(cx_free) char *lock_path = cx_format("%s/.cx-%s.lock", folder, service_name);
 
     holder->mark_path = cx_format("%s/.cx-%s.reload", folder, service_name);
-    return find_rights(settings, &holder->key_rights, err) && read_files(holder, lock_path, err);
+    return check_paths(holder, config, err) &&
+           (holder->ca_path == NULL || check_ca_file(holder->ca_path, err)) &&
+           find_rights(settings, &holder->key_rights, err) && read_files(holder, lock_path, err);
 }
 
 bool ca_holder_open_folder(const cx_run *run, const char *folder, cx_identity_kind kind,
@@ -229,6 +279,18 @@ bool ca_holder_make_key(ca_holder *holder, cx_err *err)
            (cx_key_generate(CX_KEY_P256, &holder->key, err) &&
             cx_key_to_pem(holder->key, NULL, &pem, err) &&
             write_file(holder, holder->key_path, cx_buffer_bytes(&pem), &holder->key_rights, err));
+}
+
+bool ca_holder_check_identity(const ca_holder *holder, cx_err *err)
+{
+    const char *name = cx_json_text_or_empty(holder->service, "service");
+    cx_identity identity;
+
+    if (cx_cert_identity(holder->cert, &identity, err) && identity.kind == CX_IDENTITY_SERVICE &&
+        strcmp(identity.name, name) == 0)
+        return true;
+    cx_fail(err, CX_EXISTS, "%s is not a certificate of the service %s", holder->cert_path, name);
+    return cx_hint(err, "name another file, or replace it with cx-ca certify --force");
 }
 
 const char *ca_holder_missing_name(const ca_holder *holder)

@@ -22,14 +22,16 @@ typedef struct ca_holder {
 } ca_holder;
 
 /* Both lock the files and read them. The description outlives the holder. */
-CX_MUST_CHECK bool ca_holder_open_service(const cx_run *run, const json_t *service,
-                                          ca_holder *holder, cx_err *err);
+CX_MUST_CHECK bool ca_holder_open_service(const cx_run *run, const cx_config *config,
+                                          const json_t *service, ca_holder *holder, cx_err *err);
 CX_MUST_CHECK bool ca_holder_open_folder(const cx_run *run, const char *folder,
                                          cx_identity_kind kind, ca_holder *holder, cx_err *err);
 void ca_holder_close(ca_holder *holder);
 
 /* Makes and writes a key, unless there is one. */
 CX_MUST_CHECK bool ca_holder_make_key(ca_holder *holder, cx_err *err);
+/* EXISTS unless holder->cert is for the described service. */
+CX_MUST_CHECK bool ca_holder_check_identity(const ca_holder *holder, cx_err *err);
 /* The first name that the description wants and the certificate lacks; NULL: none. */
 const char *ca_holder_missing_name(const ca_holder *holder);
 /* Writes the source's authorities and revocation list. */

@@ -141,6 +141,11 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *revoked = json_array();
     bool changed = false;
 
+    if (option->output == NULL && option->subject.service != NULL) {
+        cx_fail(err, CX_USAGE, "--output DIR is needed");
+        return cx_hint(err, "for the files that its description names: cx-ca certify %s --approve",
+                       option->subject.service);
+    }
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");
     if (!ca_leaf_wish_make(&option->subject, &option->sans, option->validity_ms, &wish, err) ||

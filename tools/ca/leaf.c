@@ -223,6 +223,24 @@ static bool ends_with_ca(const ca_store *store, X509 *cert)
            cx_cert_is_signed_by(cert, store->cert);
 }
 
+/* A service keeps the names that were approved last: an older certificate brings none back. */
+static bool check_names(ca_store *store, const EVP_PKEY *key, const ca_leaf_wish *wish, cx_err *err)
+{
+    CX_AUTO(cx_cert_free) X509 *latest = NULL;
+    CX_AUTO(cx_list_free) cx_list approved = {0};
+    const char *missing;
+
+    if (wish->identity.kind == CX_IDENTITY_SERVICE &&
+        !ca_store_latest_of_key(store, &wish->identity, key, &latest, err))
+        return false;
+    if (latest == NULL)
+        return true;
+    cx_cert_sans(latest, &approved);
+    missing = cx_sans_missing(&wish->sans, &approved);
+    return missing == NULL ||
+           cx_fail(err, CX_PERMISSION, "%s is no longer approved for this key", missing);
+}
+
 /* The old authority may be replaced because its key was stolen. What the thief has signed must not
  * become a certificate of the new one. */
 static bool check_recorded(ca_store *store, X509 *cert, const cx_identity *identity, cx_err *err)
@@ -242,7 +260,7 @@ bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X50
 {
     CX_AUTO(cx_cert_free) X509 *found = NULL;
 
-    if (!check_role(store, &wish->identity, err) ||
+    if (!check_role(store, &wish->identity, err) || !check_names(store, key, wish, err) ||
         !check_recorded(store, old, &wish->identity, err))
         return false;
     if (!anew && ends_with_ca(store, old)) {

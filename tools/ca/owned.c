@@ -15,8 +15,9 @@
 
 enum { LOCK_WAIT_MS = 30000, LINKS_MAX = 40 };
 
-/* Finds the first folder or link on the way to an absolute path that does not belong to root. */
-static bool find_owner(const char *absolute, struct stat *info)
+/* Finds the first folder or link on the way to an absolute path that does not belong to root.
+ * *is_shared is set when other users can replace files in a folder on that way. */
+static bool find_owner(const char *absolute, struct stat *info, bool *is_shared)
 {
     CX_AUTO(cx_free) char *path = cx_strdup(absolute);
     size_t size = 0;
@@ -33,6 +34,8 @@ static bool find_owner(const char *absolute, struct stat *info)
             return false;
         if (info->st_uid != 0)
             return true;
+        if (S_ISDIR(info->st_mode) && (info->st_mode & S_ISVTX) == 0)
+            *is_shared |= (info->st_mode & (info->st_gid != 0 ? S_IWGRP | S_IWOTH : S_IWOTH)) != 0;
         if (readlink(part, target, sizeof target - 1) > 0) {
             CX_AUTO(cx_free) char *before = path;
 
@@ -58,9 +61,16 @@ static bool become_owner(const char *path, bool *was_root, cx_err *err)
     CX_AUTO(cx_free)
     char *absolute = path[0] == '/' || here == NULL ? cx_strdup(path) : cx_path_join(here, path);
     struct stat info;
+    bool is_shared = false;
 
-    if (geteuid() != 0 || !find_owner(absolute, &info))
+    if (geteuid() != 0)
         return true;
+    if (!find_owner(absolute, &info, &is_shared)) {
+        if (!is_shared)
+            return true;
+        cx_fail(err, CX_PERMISSION, "%s: others may write a folder of root on this path", path);
+        return cx_hint(err, "chmod go-w that folder, or give it to one user");
+    }
 
     const struct passwd *user = getpwuid(info.st_uid);
     gid_t group = user != NULL ? user->pw_gid : info.st_gid;
@@ -68,6 +78,14 @@ static bool become_owner(const char *path, bool *was_root, cx_err *err)
     *was_root = (user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL)) == 0;
     return (*was_root && setegid(group) == 0 && seteuid(info.st_uid) == 0) ||
            cx_fail_errno(err, "become the owner of the folder of %s", path);
+}
+
+/* Replaces the usual advice, chown, which would follow a link of that user. Returns false. */
+static bool advise_on_owner(bool was_root, cx_err *err)
+{
+    if (was_root && err->code == CX_PERMISSION)
+        cx_hint(err, "this is done as the owner of the folder; if the file is a link, remove it");
+    return false;
 }
 
 static bool make_folder_of(const char *path, cx_err *err)
@@ -90,7 +108,9 @@ bool ca_owned_read(const char *path, cx_buffer *text, cx_err *err)
         return false;
     if (stat(path, &info) == 0 && !S_ISREG(info.st_mode))
         return cx_fail(err, CX_INVALID, "%s is not a regular file", path);
-    return cx_read_file(path, CX_CERTS_BYTES_MAX, text, err) || err->code == CX_NOT_FOUND;
+    if (cx_read_file(path, CX_CERTS_BYTES_MAX, text, err) || err->code == CX_NOT_FOUND)
+        return true;
+    return advise_on_owner(was_root, err);
 }
 
 bool ca_owned_is(const char *path, cx_bytes text, const ca_rights *rights)
@@ -113,11 +133,13 @@ bool ca_owned_write(const char *path, cx_bytes text, const ca_rights *rights, cx
 
     if (!become_owner(path, &was_root, err) || !make_folder_of(path, err))
         return false;
-    target = realpath(path, NULL); /* a link stays a link */
+    target = cx_follow_own_links(path); /* a link stays a link */
     if (rights == NULL)
-        return target != NULL ? cx_rewrite(target, text, err) : cx_replace(path, 0644, text, err);
-    if (!cx_stage_open(target != NULL ? target : path, 0600, &stage, err))
-        return false;
+        return (cx_exists(target) ? cx_rewrite(target, text, err)
+                                  : cx_replace(target, 0644, text, err)) ||
+               advise_on_owner(was_root, err);
+    if (!cx_stage_open(target, 0600, &stage, err))
+        return advise_on_owner(was_root, err);
     if (fchown(stage->fd, rights->owner, rights->group) < 0 || fchmod(stage->fd, rights->mode) < 0)
         return cx_fail_errno(err, "give %s to its owner", path) ||
                cx_hint(err, "run this as root; the folder must belong to root or to `owner`");

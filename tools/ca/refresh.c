@@ -58,6 +58,8 @@ static bool refresh_holder(const struct refresh *refresh, ca_holder *holder, cx_
     if (holder->cert == NULL || holder->key == NULL)
         return cx_fail(err, CX_NOT_FOUND, "%s is missing or empty",
                        holder->cert == NULL ? holder->cert_path : holder->key_path);
+    if (holder->service != NULL && !ca_holder_check_identity(holder, err))
+        return false;
     /* The files of another CA stay as they are. */
     if (cx_authority_of(refresh->source->certs, holder->cert) == NULL)
         return ca_source_check(refresh->source, holder->cert, err);
@@ -114,7 +116,7 @@ static bool check_approved(const ca_holder *holder, const char *service, cx_err 
     if (missing == NULL)
         return true;
     cx_fail(err, CX_PERMISSION, "nobody has approved %s for this service", missing);
-    return cx_hint(err, "cx-ca certify %s says how", service);
+    return cx_hint(err, "run cx-ca certify %s with --approve or --token-file", service);
 }
 
 static void refresh_service(struct refresh *refresh, const json_t *service)
@@ -126,7 +128,7 @@ static void refresh_service(struct refresh *refresh, const json_t *service)
     if (json_object_get(service, "error") != NULL)
         cx_err_from_json(service, &problem);
     if (problem.code != CX_OK ||
-        !ca_holder_open_service(refresh->run, service, &holder, &problem) ||
+        !ca_holder_open_service(refresh->run, refresh->config, service, &holder, &problem) ||
         (holder.cert != NULL && !refresh_holder(refresh, &holder, &problem)))
         add_result(refresh, name, &holder, "failed", &problem);
     else if (!check_approved(&holder, name, &problem))

@@ -158,7 +158,10 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
         json_pack("{s:b, s:O, s:I, s:s, s:o, s:I}", "changed", changed || list.changed, "revoked",
                   revoked, "count", (json_int_t)serials.count, "reason", option->reason, "crl",
                   cx_json_text(store->place.crl), "crl_number", (json_int_t)list.number);
-    if (changed && !run->dry_run)
+    if (changed && !run->dry_run && option->service != NULL)
+        cx_remark(run,
+                  "services with a `crl` get the new list within an hour, or by cx-ca refresh");
+    else if (changed && !run->dry_run)
         cx_remark(run, "run caxton security distribute-crl, which copies the new list to every "
                        "node: until then, nodes still accept the certificate");
     return cx_emit(run, document, err);

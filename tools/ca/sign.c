@@ -68,7 +68,7 @@ static bool take_names(const cx_run *run, const struct sign_options *option, cx_
     size_t others = cx_csr_names(request, &asked);
 
     if (others > 0)
-        cx_remark(run, "left out: %zu names of the request that are no host name or address",
+        cx_remark(run, "names of the request that are no host name or address are left out: %zu",
                   others);
     for (size_t i = 0; i < asked.count; i++)
         if (!cx_list_has(&wish->sans, asked.items[i]))

@@ -28,8 +28,9 @@ static bool ask_for_trust(ca_source *source, bool wants_crl, cx_err *err)
         return ca_source_call(source, "/trust", body, &source->answer, err);
     if (ca_store_open(source->run, source->options, &store, err))
         return ca_admission_trust(store, wants_crl, &source->answer, err);
-    return err->code == CX_NOT_FOUND &&
-           cx_hint(err, "for a CA on another host: --url, or ca_url in the configuration");
+    if (err->code == CX_NOT_FOUND)
+        cx_hint(err, "for a CA on another host: --url, or ca_url in the configuration");
+    return false;
 }
 
 static bool renew_here(const ca_source *source, EVP_PKEY *key, X509 *old, X509 **cert, cx_err *err)

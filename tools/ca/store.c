@@ -373,6 +373,29 @@ bool ca_store_newest(ca_store *store, const char *uri, X509 **cert, cx_err *err)
     return cx_cert_from_pem(cx_bytes_of(cx_column_text(statement, 0)), "ca.db", cert, err);
 }
 
+bool ca_store_latest_of_key(ca_store *store, const cx_identity *identity, const EVP_PKEY *key,
+                            X509 **cert, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+    char uri[CX_URI_SIZE], key_id[CX_KEY_ID_SIZE];
+    bool row = false;
+
+    if (store->db == NULL)
+        return true;
+    if (!cx_db_prepare(store->db,
+                       "SELECT certificate_pem FROM issued WHERE uri = ? AND key_sha256 = ? "
+                       "ORDER BY rowid DESC LIMIT 1",
+                       &statement, err))
+        return false;
+    cx_identity_uri(identity, uri);
+    cx_key_id(key, key_id);
+    cx_bind_text(statement, 1, uri);
+    cx_bind_text(statement, 2, key_id);
+    return cx_step(statement, &row, err) &&
+           (!row || cx_column_is_null(statement, 0) ||
+            cx_cert_from_pem(cx_bytes_of(cx_column_text(statement, 0)), "ca.db", cert, err));
+}
+
 bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
                           bool *is_recorded, cx_err *err)
 {

@@ -80,6 +80,9 @@ CX_MUST_CHECK bool ca_store_record(ca_store *store, X509 *cert, const char *how,
                                    const char *token_id, cx_err *err);
 /* The newest certificate recorded for the URI, if it is not revoked; else NULL. */
 CX_MUST_CHECK bool ca_store_newest(ca_store *store, const char *uri, X509 **cert, cx_err *err);
+/* The certificate that was recorded last for this identity and key, revoked or not; NULL: none is kept. */
+CX_MUST_CHECK bool ca_store_latest_of_key(ca_store *store, const cx_identity *identity,
+                                          const EVP_PKEY *key, X509 **cert, cx_err *err);
 /* Whether the record has this very certificate. */
 CX_MUST_CHECK bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
                                         bool *is_recorded, cx_err *err);
