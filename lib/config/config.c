@@ -41,6 +41,7 @@ struct setting {
     const char *choices;  /* KIND_WORD: "a|b" */
     int64_t min, max;     /* KIND_COUNT, KIND_DURATION (ms) and the size of KIND_FOLDER */
     uint16_t port;        /* KIND_ADDRESS: where the text has none */
+    bool reloads;         /* a change needs no restart */
     const char *doc;
 };
 
@@ -69,7 +70,7 @@ static const struct setting settings[] = {
     {"ca_dir", KIND_FOLDER, AT(ca_dir), NULL, .max = PATH_MAX / 2,
      .doc = "folder of the certificate authority; default: whichever has a CA of: ca beside "
             "cert_dir, cert_dir/ca, the parent of cert_dir"},
-    {"ca_url", KIND_URL, AT(ca_url), "",
+    {"ca_url", KIND_URL, AT(ca_url), "", .reloads = true,
      .doc = "address of cx-ca serve, where certificates are renewed"},
     {"log_dir", KIND_FOLDER, AT(log_dir), "/var/log/caxton", .max = PATH_MAX / 2,
      .doc = "logs of the node and its agents"},
@@ -82,7 +83,7 @@ static const struct setting settings[] = {
      .doc = "expected number of nodes in the cluster; a majority is more than half of it"},
     {"seeds", KIND_SEEDS, AT(seeds), "", .port = CX_CONFIG_GOSSIP_PORT,
      .doc = "gossip addresses of nodes to join through"},
-    {"max_agents", KIND_COUNT, AT(max_agents), "10000", .min = 1, .max = 1000000,
+    {"max_agents", KIND_COUNT, AT(max_agents), "10000", .min = 1, .max = 1000000, .reloads = true,
      .doc = "agents that this node hosts at most"},
     {"gossip_profile", KIND_WORD, AT(gossip_profile), "lan", .choices = "lan|wan|local",
      .doc = "timing of the membership protocol"},
@@ -90,16 +91,16 @@ static const struct setting settings[] = {
      .choices = "certificate|gossip",
      .doc = "who may read and change the gossip keys: nodes with a certificate, or (gossip) "
             "whoever has a key, as serf agents need it; the same on every node"},
-    {"on_members_change", KIND_COMMAND, AT(on_members_change), "",
+    {"on_members_change", KIND_COMMAND, AT(on_members_change), "", .reloads = true,
      .doc = "a command that the gossip agent runs when the members change, with JSON on its stdin"},
     {"log_level", KIND_WORD, AT(log_level), "info", .choices = "debug|info|warn|error",
-     .doc = "the lowest level that is logged"},
+     .reloads = true, .doc = "the lowest level that is logged"},
     {"drain_timeout", KIND_DURATION, AT(drain_timeout_ms), "60s", .min = 0, .max = 86400000,
-     .doc = "how long a stopping node waits for work in flight"},
+     .reloads = true, .doc = "how long a stopping node waits for work in flight"},
     {"message_retention", KIND_DURATION, AT(message_retention_ms), "24h", .min = 60000,
-     .max = INT64_C(366) * 86400000,
+     .max = INT64_C(366) * 86400000, .reloads = true,
      .doc = "done and failed messages are kept this long, for tracing and deduplication"},
-    {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000,
+    {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000, .reloads = true,
      .doc = "how many messages may wait for one agent; more are refused"},
     {"encrypt", KIND_FLAG, AT(encrypt), "true",
      .doc = "encrypt gossip with the keys of cert_dir/gossip.keys"},
@@ -631,16 +632,18 @@ json_t *cx_config_to_json(const cx_config *config, bool with_origin)
     return document;
 }
 
-json_t *cx_config_differences(const cx_config *a, const cx_config *b, const char *const *keys)
+json_t *cx_config_needs_restart(const cx_config *running, const cx_config *read)
 {
-    CX_AUTO(cx_json_free) json_t *of_a = cx_config_to_json(a, false);
-    CX_AUTO(cx_json_free) json_t *of_b = cx_config_to_json(b, false);
-    json_t *differences = json_array();
+    json_t *keys = json_array();
 
-    for (; *keys != NULL; keys++)
-        if (!json_equal(json_object_get(of_a, *keys), json_object_get(of_b, *keys)))
-            json_array_append_new(differences, json_string(*keys));
-    return differences;
+    for (size_t i = 0; i < SETTING_COUNT; i++) {
+        CX_AUTO(cx_json_free) json_t *before = to_json(running, &settings[i]);
+        CX_AUTO(cx_json_free) json_t *after = to_json(read, &settings[i]);
+
+        if (!settings[i].reloads && !json_equal(before, after))
+            json_array_append_new(keys, json_string(settings[i].name));
+    }
+    return keys;
 }
 
 json_t *cx_config_keys(void)

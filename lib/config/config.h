@@ -59,8 +59,8 @@ char *cx_config_results(const cx_config *config);
 char *cx_config_ca_dir(const char *cert_dir);
 /* The effective values in the table's order; with origins each is {"value","origin"}. */
 json_t *cx_config_to_json(const cx_config *config, bool with_origin);
-/* For a reload: the list of those keys whose values differ. `keys` ends with NULL. New reference. */
-json_t *cx_config_differences(const cx_config *a, const cx_config *b, const char *const *keys);
+/* The list of keys whose values differ, without those that a reload puts in force. New reference. */
+json_t *cx_config_needs_restart(const cx_config *running, const cx_config *read);
 /* The table of keys: a list of {"key","kind","default","help"}; default is null where the value is
  * derived from other keys or from the host. */
 json_t *cx_config_keys(void);

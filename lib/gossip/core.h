@@ -191,6 +191,7 @@ typedef struct cx_gossip_action {
     cx_gossip_action_kind kind;
     cx_gossip_addr to;
     cx_bytes bytes;
+    bool confirms_keys; /* SEND: only once the last SAVE_KEYRING is on disk */
     uint64_t stream;
     int64_t wake_at_ms;
     cx_gossip_notice notice;
@@ -279,7 +280,7 @@ typedef struct cx_gossip_status {
     size_t streams;
     uint64_t packets_in, packets_out, bytes_in, bytes_out, refused;
     bool leaving_now, left_now;
-    const char *conflict, *unreached; /* sentences for the operator (doubts.h), or "" */
+    const char *conflict, *unreached; /* sentences for the operator (reachability.h), or "" */
     uint8_t versions[6];
 } cx_gossip_status;
 

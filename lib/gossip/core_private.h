@@ -7,7 +7,7 @@
  *   leave.c     graceful leave (15.4)         serf.c    statuses and intents (15.4)
  *   events.c    user events (15.5)            query.c   queries (15.7 to 15.10)
  *   keys.c      key rings of all (15.9)   clock.c   Lamport clocks (15.3)
- *   doubts.c    conflicts of names, a wrong own address */
+ *   reachability.c conflicts of names, a wrong own address */
 #pragma once
 
 #include "base/map.h"
@@ -138,17 +138,17 @@ typedef struct cx_key_round {
     size_t count;
 } cx_key_round;
 
-typedef struct cx_doubts {
+typedef struct cx_reachability {
     bool was_pinged;      /* since the start: the cluster has our name at our address */
     unsigned lost_probes; /* answered only on a stream, since the last ping came */
     char unreached[64 + CX_GOSSIP_ADDR_TEXT_SIZE];
     cx_gossip_addr rival;  /* where others have our name */
     uint32_t rival_seq_no; /* of the ping to it */
-    int64_t rival_until_ms;
+    int64_t rival_until_ms, rival_answered_ms;
     char conflict[64 + CX_GOSSIP_NAME_MAX + 2 * CX_GOSSIP_ADDR_TEXT_SIZE]; /* the last one */
     cx_gossip_addr contested; /* of the member whose name was claimed */
     int64_t conflict_until_ms;
-} cx_doubts;
+} cx_reachability;
 
 typedef struct cx_refusal {
     const char *event; /* a literal */
@@ -214,7 +214,7 @@ struct cx_gossip {
     size_t events_bytes;
     cx_query_slot queries[CX_SLOTS];
     cx_leave leave;
-    cx_doubts doubts;
+    cx_reachability reachability;
 
     int64_t save_ms; /* when the state is to be saved; INT64_MAX: as it is */
     bool partition_stale;

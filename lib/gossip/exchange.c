@@ -2,9 +2,9 @@
 
 #include <math.h>
 
-#include "gossip/doubts.h"
 #include "gossip/out.h"
 #include "gossip/probe.h"
+#include "gossip/reachability.h"
 #include "gossip/rules.h"
 #include "gossip/serf.h"
 
@@ -316,7 +316,8 @@ static bool take_node(cx_gossip *core, const cx_stream *stream, const struct ran
     merge_claim(core, &claim);
     if (stream->purpose != CX_STREAM_INCOMING &&
         cx_bytes_equal(claim.name, cx_bytes_of(core->self->name)) &&
-        !cx_gossip_addr_same(&claim.addr, &core->addr) && cx_doubts_on_rival(core, &claim.addr))
+        !cx_gossip_addr_same(&claim.addr, &core->addr) &&
+        cx_reachability_on_rival(core, &claim.addr))
         exchange_soon(core);
     return true;
 }
@@ -373,7 +374,7 @@ static bool on_stream_ping(cx_gossip *core, const cx_stream *stream, cx_bytes bo
 
     const cx_wire_ack ack = {.seq_no = ping.seq_no};
 
-    cx_doubts_on_ping(core);
+    cx_reachability_on_ping(core);
     cx_wire_put(&answer, CX_WIRE_ACK, &cx_wire_ack_record, &ack);
     write_message(core, stream, cx_buffer_bytes(&answer));
     return true;
@@ -411,7 +412,7 @@ static bool on_stream_ack(cx_gossip *core, const cx_stream *stream, cx_bytes bod
     if (ack.seq_no != stream->seq_no)
         return cx_fail(err, CX_PROTOCOL, "an ack of something else");
     cx_probe_on_stream_ack(core, ack.seq_no);
-    cx_doubts_on_stream_ack(core, ack.seq_no);
+    cx_reachability_on_stream_ack(core, ack.seq_no);
     return true;
 }
 

@@ -34,7 +34,8 @@ static void wipe_buffer(cx_buffer *buffer)
 
 /* ---- the own key ring */
 
-static void save_ring(cx_gossip *core)
+/* by: the member that asked for the change; NULL: unknown. */
+static void save_ring(cx_gossip *core, const char *by)
 {
     cx_buffer text = {0};
 
@@ -48,6 +49,8 @@ static void save_ring(cx_gossip *core)
         if (core->actions[i].kind == CX_GOSSIP_SAVE_KEYRING)
             core->actions[i].bytes = cx_buffer_bytes(&core->secret);
     cx_out_add(core, CX_GOSSIP_SAVE_KEYRING)->bytes = cx_buffer_bytes(&core->secret);
+    cx_out_log(core, CX_INFO, "keys_changed", by, NULL, "%zu keys, the first is %016" PRIx64,
+               cx_keyring_count(core->ring), cx_keyring_id(cx_keyring_key(core->ring, 0)));
 }
 
 /* The place of the key in the own ring; the ring's size: it is not there. */
@@ -378,7 +381,7 @@ static void fetch_ring(cx_gossip *core, cx_member *asker)
         /* Else invented members could keep all places for fetching, and with them the key that throws them out. */
         note_refusal(asker, "the node that asks has not shown its certificate here");
     } else if (core->key_round.ticket != 0 && core->key_round.corrects) {
-        note_refusal(asker, "it changes the keys itself");
+        note_refusal(asker, "another change of keys runs there");
     } else if (core->now_ms < core->key_leader_ms && strcmp(core->key_leader, asker->name) != 0) {
         note_refusal(asker, "another node changes the keys");
     } else if (api == NULL) {
@@ -437,14 +440,13 @@ static void answer_change(cx_gossip *core, const cx_gossip_event *change, cx_buf
 
     if (core->keys_by_certificate)
         cx_fail(&err, CX_PERMISSION,
-                "keys are handed out by certificate: cx-gossip keys rotate; serf needs "
-                "gossip_keys_by: gossip");
+                "this node takes keys from gossip only with gossip_keys_by: gossip");
     else if (core->key_round.ticket != 0 && core->key_round.corrects)
-        cx_fail(&err, CX_BUSY, "it changes the keys itself");
+        cx_fail(&err, CX_BUSY, "another change of keys runs there");
     else
         response.result = change_ring(core, change, &changed, &err);
     if (changed)
-        save_ring(core);
+        save_ring(core, change->node);
     response.message = cx_bytes_of(response.result ? "" : err.message);
     put_response(payload, &response);
 }
@@ -487,7 +489,7 @@ void cx_keys_change(cx_gossip *core, const cx_gossip_event *event)
         return;
     }
     if (changed)
-        save_ring(core);
+        save_ring(core, core->self->name);
     if (event->ticket != 0)
         start_round(core, event, changed);
 }
@@ -523,10 +525,7 @@ void cx_keys_take_ring(cx_gossip *core, const cx_gossip_event *event)
             cx_store_retire_key(core, cx_keyring_id(cx_keyring_key(core->ring, i)));
     cx_keyring_close(&core->ring);
     core->ring = CX_TAKE(wanted);
-    save_ring(core);
-    cx_out_log(core, CX_INFO, "keys_changed", event->node, NULL,
-               "%zu keys, the first is %016" PRIx64, cx_keyring_count(core->ring),
-               cx_keyring_id(cx_keyring_key(core->ring, 0)));
+    save_ring(core, event->node);
     core->reconnect_ms = core->now_ms; /* others may understand us only now */
 }
 
@@ -602,6 +601,7 @@ bool cx_keys_answer(cx_gossip *core, const cx_wire_query *query, cx_member *aske
     } else if (request.key.size > 0) {
         change.key_change = changes[at].change;
         change.bytes = request.key;
+        change.node = asker != NULL ? asker->name : NULL;
         answer_change(core, &change, payload);
     }
     return true;

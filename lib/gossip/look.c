@@ -5,7 +5,7 @@
 
 #include "base/map.h"
 #include "base/text.h"
-#include "gossip/doubts.h"
+#include "gossip/reachability.h"
 
 enum { NODE_STARTS_MS = 60000 };
 
@@ -255,7 +255,7 @@ cx_gossip_status cx_gossip_look(cx_gossip *core)
     for (size_t i = 0; i < CX_QUEUES; i++)
         status.queued += core->queues[i].count;
     digest_of(core, status.digest);
-    cx_doubts_look(core, &status);
+    cx_reachability_look(core, &status);
     return status;
 }
 

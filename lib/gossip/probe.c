@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "gossip/doubts.h"
 #include "gossip/exchange.h"
 #include "gossip/out.h"
+#include "gossip/reachability.h"
 #include "gossip/rules.h"
 #include "gossip/spread.h"
 
@@ -183,7 +183,7 @@ static void end_probe_badly(cx_gossip *core)
     probe->phase = CX_PROBE_IDLE;
     if (probe->stream_answered) {
         add_score(core, -1);
-        cx_doubts_on_packets_lost(core, probe->target);
+        cx_reachability_on_packets_lost(core, probe->target);
         return;
     }
     if (probe->nacks_wanted > 0)
@@ -346,7 +346,7 @@ void cx_probe_on_ping(cx_gossip *core, const cx_wire_ping *ping, const cx_gossip
         cx_out_refuse(core, "ping_for_stranger", from, "a ping with somebody else's address");
         return;
     }
-    cx_doubts_on_ping(core);
+    cx_reachability_on_ping(core);
     cx_coordinate_put(&core->place.at, &payload);
 
     const cx_wire_ack ack = {.seq_no = ping->seq_no, .payload = cx_buffer_bytes(&payload)};

@@ -197,6 +197,8 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
     cx_bytes part = cx_buffer_bytes(&message);
 
     cx_spread_send_bare(core, &to, NULL, &part, 1);
+    if (!core->left && payload.size > 0 && payload.data[0] == CX_SERF_KEY_RESPONSE)
+        core->actions[core->action_count - 1].confirms_keys = true;
 }
 
 /* Who do we believe has this name? */

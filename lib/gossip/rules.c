@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "gossip/doubts.h"
 #include "gossip/out.h"
+#include "gossip/reachability.h"
 #include "gossip/serf.h"
 #include "gossip/spread.h"
 
@@ -444,7 +444,7 @@ void cx_rules_alive(cx_gossip *core, const cx_claim *claim, bool bootstrap)
     if (member == NULL)
         return;
     if (moved && !address_may_change(core, member)) {
-        cx_doubts_on_conflict(core, member, &claim->addr);
+        cx_reachability_on_conflict(core, member, &claim->addr);
         return;
     }
     if (is_self && !bootstrap) {

@@ -54,7 +54,7 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     CX_AUTO(cx_free) char *threshold = cx_format(">= %" PRId64, expected);
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
 
-    if (census.failed > 0 || up < expected || census.suspect > 0 || json_array_size(warnings) > 0)
+    if (census.failed > 0 || up < expected || census.suspect > 0)
         health = CX_HEALTH_WARNING;
     if (census.longest_failed_seconds > policy->unreachable_seconds || up * 2 <= expected)
         health = CX_HEALTH_CRITICAL;
@@ -73,8 +73,15 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     for (size_t i = 0; i < json_array_size(warnings); i++)
         if (json_is_string(json_array_get(warnings, i)))
             cx_buffer_addf(&message, "; %s", json_string_value(json_array_get(warnings, i)));
-    cx_judge_as(policy, membership, json_integer(census.alive), threshold, health,
-                (const char *)message.data, checks);
+
+    /* All members are there: people should look, but no procedure has to wait. */
+    bool is_advisory = health == CX_HEALTH_OK && json_array_size(warnings) > 0;
+    size_t at = json_array_size(checks);
+
+    cx_judge_as(policy, membership, json_integer(census.alive), threshold,
+                is_advisory ? CX_HEALTH_WARNING : health, (const char *)message.data, checks);
+    if (is_advisory && at < json_array_size(checks))
+        json_object_set_new(json_array_get(checks, at), "advisory", json_true());
 }
 
 /* Nodes are missing, and none was lost: they have not joined yet. */

@@ -100,6 +100,15 @@ start_as() {
     api=$(tail -n 1 runs | jq -r '.members[2].tags.api')
     cp -p cluster/node-1/certs/gossip.keys stolen
 
+    # A proof outlasts a stop of that node, and a restart of our agent.
+    local-cluster stop node-2 node
+    kill "$(cut -d' ' -f1 cluster/node-1/run/gossip.pid)"
+    wait_until 10 test ! -S cluster/node-1/run/gossip.sock
+    rm runs
+    local-cluster restart node-1 gossip
+    wait_until 20 told "$lists" '[["node-1","node-2","node-3"],[]]'
+    local-cluster start node-2 node
+
     # The real node-3 is cut off from gossip, and its API answers with its certificate.
     local-cluster kill node-3 gossip
     start_daemon alone cx-gossip agent --plain --node-id node-3 --bind "$(free_loopback):7946" --run-dir "$PWD/cluster/node-3/run"
@@ -130,7 +139,8 @@ start_as() {
     done
     wait_until 10 grep members_command_failed cluster/node-1/log/gossip.log
     run --separate-stderr on node-1 cx-health cluster
-    assert_json '.checks[] | select(.name == "cluster_membership") | [.status, (.message | test("/no/such/program"))]' '["warning",true]'
+    assert_json '.checks[] | select(.name == "cluster_membership") | [.status, .advisory, (.message | test("/no/such/program"))]' '["warning",true,true]'
+    validate_schema cx-health
 }
 
 @test "a second host with the name of a living member ends, and a warning names both addresses" {
@@ -144,6 +154,45 @@ start_as() {
     assert_equal "$status" 78
     warns a "$(<web/address):.*$(<copy/address):"
     ask a ping web
+}
+
+@test "a node whose name was taken while it was away warns, and does not end" {
+    local-cluster up --base "$CX_NETWORK" --nodes 2 --no-watch
+    local-cluster kill node-2
+    cp -p cluster/node-1/certs/gossip.keys stolen
+    start_as thief node-2 --keyring-file stolen --join "$CX_NETWORK.11:7946" --tag who=thief
+    is_taken() { ask cluster/node-1/run members --tag who=thief | jq -e '.count == 1'; }
+    wait_until 40 is_taken
+    local-cluster start node-2 gossip
+    wait_until 20 warns cluster/node-2/run "$(<thief/address):"
+}
+
+@test "a rotation goes on only when each member has the new key on disk, and no error shows a key" {
+    local old
+    mkdir disk
+    (umask 077 && cx-gossip keys generate --raw | tee a.keys >disk/b.keys)
+    old=$(jq -r '.[0]' a.keys)
+    start_member a --keyring-file a.keys
+    join_a b --keyring-file disk/b.keys
+    wait_until 10 sees a 2 alive
+    mv disk away
+    run --separate-stderr ask a keys rotate
+    assert_error busy
+    assert_equal "$(jq -r '.[0]' a.keys)" "$old"
+    warns b b.keys
+
+    mv away disk
+    ask a keys rotate
+    cmp a.keys disk/b.keys
+    jq -e --arg old "$old" 'length == 1 and .[0] != $old' a.keys
+    is_quiet b
+    grep 'keys_changed.*"node_id":"a"' b.log
+
+    run ask a keys use "$old"
+    assert_failure
+    refute_output --partial "${old::8}"
+    run ask a keys rotate --without a
+    assert_failure 64
 }
 
 @test "a host that crashed and has another address is a member again within seconds" {

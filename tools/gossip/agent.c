@@ -13,6 +13,7 @@
 #include "config/config.h"
 #include "gossip.h"
 #include "gossip/wire/crypt.h"
+#include "pki/key.h"
 
 enum {
     STATE_BYTES_MAX = 16 * 1024 * 1024,
@@ -23,57 +24,6 @@ enum {
     FLUSH_MS = 1000,                /* for answers to control clients at the end */
     FLUSH_TURN_MS = 20,
 };
-
-/* ---- files, saved in the worker */
-
-struct save_job {
-    struct agent *agent;
-    char *path;
-    mode_t mode;
-    cx_buffer bytes;
-    bool failed;
-    cx_err err;
-};
-
-static void wipe_buffer(cx_buffer *buffer)
-{
-    if (buffer->data)
-        explicit_bzero(buffer->data, buffer->capacity);
-    cx_buffer_free(buffer);
-}
-
-static void save_work(void *data)
-{
-    struct save_job *job = data;
-
-    job->failed = !cx_replace(job->path, job->mode, cx_buffer_bytes(&job->bytes), &job->err);
-}
-
-static void save_done(void *data)
-{
-    struct save_job *job = data;
-
-    if (job->failed)
-        cx_log_error(&job->agent->log, CX_ERROR, "save_failed", &job->err);
-    wipe_buffer(&job->bytes); /* it may be the key ring */
-    cx_free(&job->path);
-    cx_free(&job);
-}
-
-static void save_file(struct agent *agent, const char *path, mode_t mode, cx_bytes bytes)
-{
-    struct save_job *job = cx_alloc(1, sizeof *job);
-
-    job->agent = agent;
-    job->path = cx_strdup(path);
-    job->mode = mode;
-    cx_buffer_add(&job->bytes, bytes.data, bytes.size);
-    if (!cx_pool_add(agent->pool, save_work, save_done, job)) {
-        cx_fail(&job->err, CX_BUSY, "%s: too many files wait to be saved", path);
-        job->failed = true;
-        save_done(job);
-    }
-}
 
 /* ---- the door */
 
@@ -145,10 +95,39 @@ static void give_answer(struct agent *agent, const cx_gossip_action *action)
         agent_control_answer(agent->control, action);
 }
 
+struct held_packet {
+    cx_gossip_addr to;
+    cx_buffer bytes;
+};
+
+static void send_held(struct agent *agent, const cx_err *err, void *data)
+{
+    struct held_packet *packet = data;
+
+    if (err->code == CX_OK)
+        agent_net_send(agent->net, &packet->to, cx_buffer_bytes(&packet->bytes));
+    cx_buffer_free(&packet->bytes);
+    cx_free(&packet);
+}
+
+static void send_packet(struct agent *agent, const cx_gossip_action *action)
+{
+    if (!action->confirms_keys) {
+        agent_net_send(agent->net, &action->to, action->bytes);
+        return;
+    }
+
+    struct held_packet *packet = cx_alloc(1, sizeof *packet);
+
+    packet->to = action->to;
+    cx_buffer_add(&packet->bytes, action->bytes.data, action->bytes.size);
+    agent_when_ring_saved(agent, send_held, packet);
+}
+
 static void take_action(struct agent *agent, const cx_gossip_action *action)
 {
     switch (action->kind) { /* no default: the compiler names a kind that we forgot */
-    case CX_GOSSIP_SEND: agent_net_send(agent->net, &action->to, action->bytes); break;
+    case CX_GOSSIP_SEND: send_packet(agent, action); break;
     case CX_GOSSIP_STREAM_OPEN:
         agent_net_stream_open(agent->net, action->stream, &action->to, action->bytes);
         break;
@@ -168,15 +147,11 @@ static void take_action(struct agent *agent, const cx_gossip_action *action)
             agent->failure = *action->err;
         end_soon(agent);
         break;
-    case CX_GOSSIP_SAVE_KEYRING:
-        save_file(agent, agent->settings->keyring_path, 0600, action->bytes);
-        break;
+    case CX_GOSSIP_SAVE_KEYRING: agent_save_ring(agent, action->bytes); break;
     case CX_GOSSIP_FETCH_KEYRING:
         agent_keys_fetch(agent->keys, action->node, action->detail);
         break;
-    case CX_GOSSIP_SAVE_STATE:
-        save_file(agent, agent->settings->state_path, 0600, action->bytes);
-        break;
+    case CX_GOSSIP_SAVE_STATE: agent_save_state(agent, action->bytes); break;
     case CX_GOSSIP_LOG: log_action(agent, action); break;
     }
 }
@@ -317,19 +292,15 @@ static void choose_hook(struct agent *agent, const cx_config *config)
 
 static bool reload_config(struct agent *agent, cx_err *err)
 {
-    static const char *const fixed[] = {
-        "cluster",          "node_id",  "bind_addr",      "advertise_addr",
-        "api_addr",         "data_dir", "cert_dir",       "run_dir",
-        "bootstrap_expect", "seeds",    "gossip_profile", "gossip_keys_by",
-        "encrypt",          NULL};
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *keys = NULL;
 
     if (!cx_config_load(agent->settings->config->path, false, &config, err) ||
-        !cx_level_parse(config->log_level, &agent->log.level, err))
+        !cx_level_parse(agent->settings->is_verbose ? "debug" : config->log_level,
+                        &agent->log.level, err))
         return false;
     choose_hook(agent, config);
-    keys = cx_config_differences(agent->settings->config, config, fixed);
+    keys = cx_config_needs_restart(agent->settings->config, config);
     if (json_array_size(keys) > 0)
         cx_log_write(&agent->log, CX_WARN, "config_needs_restart", "{s:O}", "keys", keys);
     return true;
@@ -381,7 +352,7 @@ static bool open_core(struct agent *agent, cx_err *err)
     const struct agent_settings *settings = agent->settings;
     CX_AUTO(cx_json_free) json_t *object = json_object();
     CX_AUTO(cx_free) cx_gossip_tag *tags = NULL;
-    CX_AUTO(wipe_buffer) cx_buffer keyring = {0};
+    CX_AUTO(cx_secret_free) cx_buffer keyring = {0};
     CX_AUTO(cx_buffer_free) cx_buffer state = {0};
     cx_gossip_options core = {
         .name = settings->node_id,
@@ -421,6 +392,7 @@ static void agent_end(struct agent *agent)
 
     agent->ended = true;         /* what still comes back from the pool changes nothing */
     cx_pool_close(&agent->pool); /* joins: nobody writes any more */
+    cx_secret_free(&agent->ring);
     agent_hook_close(&agent->hook);
     agent_keys_close(&agent->keys);
     agent_control_close(&agent->control);

@@ -30,12 +30,13 @@ struct agent_settings {
     const char *state_path;
     const char *keyring_path;             /* NULL: not encrypted */
     const struct cx_config *certificates; /* for key rings and farewells; NULL: none */
-    bool is_node;                         /* the configuration names a node's certificate */
-    bool keys_by_certificate;             /* see cx_gossip_options */
-    const struct cx_config *config;       /* as it was at the start; NULL: options alone count */
-    const char *on_members_change; /* the option, which wins over the configuration; or NULL */
-    const cx_list *join;           /* host[:port] */
-    const cx_list *tags;           /* K=V */
+    bool is_verbose;
+    bool is_node;                   /* the configuration names a node's certificate */
+    bool keys_by_certificate;       /* see cx_gossip_options */
+    const struct cx_config *config; /* as it was at the start; NULL: options alone count */
+    const char *on_members_change;  /* the option, which wins over the configuration; or NULL */
+    const cx_list *join;            /* host[:port] */
+    const cx_list *tags;            /* K=V */
     cx_gossip_profile profile;
     int64_t expected;
 };
@@ -76,6 +77,13 @@ void agent_keys_fetch(struct agent_keys *keys, const char *node, const char *add
 void agent_keys_say_farewell(struct agent_keys *keys);
 /* The node's certificate, and whom it trusts. */
 CX_MUST_CHECK bool agent_open_tls(const struct cx_config *config, cx_tls **tls, cx_err *err);
+
+/* agent_files.c: files, saved in the worker. The bytes are copied. */
+void agent_save_state(struct agent *agent, cx_bytes bytes);
+void agent_save_ring(struct agent *agent, cx_bytes bytes);
+/* Calls `saved` once, now or later. err is CX_OK if the key ring is on disk. A save that failed before is tried again. */
+typedef void agent_saved_function(struct agent *agent, const cx_err *err, void *arg);
+void agent_when_ring_saved(struct agent *agent, agent_saved_function *saved, void *arg);
 
 /* agent_proofs.c: which members have confirmed their address with a node's certificate. */
 struct agent_proofs;
@@ -135,7 +143,10 @@ struct agent {
     struct agent_control *control;
     struct agent_keys *keys; /* NULL: without certificates */
     struct agent_hook *hook;
-    cx_err failure; /* why the core gave up; CX_OK: it did not */
+    cx_buffer ring;      /* the text of the last changed key ring */
+    size_t ring_saves;   /* under way */
+    cx_err ring_failure; /* why that text is not on disk; CX_OK: no save failed */
+    cx_err failure;      /* why the core gave up; CX_OK: it did not */
     struct event *wake, *terminate, *interrupt, *hangup, *retry, *deadline;
     const struct agent_settings *settings;
     uint16_t port; /* default for names without one */

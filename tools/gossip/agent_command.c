@@ -34,7 +34,8 @@ static const cx_option options[] = {
     {"expect", CX_INT(struct agent_options, expect), "N", NULL,
      "size of the cluster, for its partition state; default: bootstrap_expect"},
     {"on-members-change", CX_TEXT(struct agent_options, on_members_change), "PROGRAM", NULL,
-     "run it when members change, with JSON on its stdin; default: on_members_change of the "
+     "a program without arguments, run when members change, with JSON on its stdin; default: "
+     "on_members_change of the "
      "configuration"},
     {"run-dir", CX_TEXT(struct agent_options, run_dir), "DIR", NULL,
      "folder of the control socket; default: run_dir of the configuration"},
@@ -97,6 +98,7 @@ static bool run_agent(cx_run *run, const void *parsed, cx_err *err)
     settings.keyring_path = option->keyring_file;
     if (!settings.keyring_path && !option->plain && from_file && config->encrypt)
         settings.keyring_path = configured_keys = cx_config_cert(config, "gossip.keys");
+    settings.is_verbose = run->verbose;
     settings.is_node = from_file && has_certificate(config);
     if (configured_keys && settings.is_node)
         settings.certificates = config;
@@ -138,7 +140,8 @@ const cx_command gossip_agent = {
         "their address with a certificate are in `unconfirmed` instead. One command runs at a "
         "time, as the agent's user, for at most 30 s. If it fails, it is tried again, and `status` "
         "has a warning.\n"
-        "An agent that starts with the name of a living member ends with an error.\n"
+        "An agent that starts with the name of a living member ends with an error; on a node it "
+        "only warns.\n"
         "An agent without a key ring trusts everything that reaches its port.",
     .options = options,
     .options_size = sizeof(struct agent_options),

@@ -225,6 +225,13 @@ static struct pending *find_pending(struct agent_control *control, uint64_t tick
     return NULL;
 }
 
+static void on_ring_saved(struct agent *agent, const cx_err *err, void *data)
+{
+    struct pending *pending = data;
+
+    pending_part_done(agent->control, pending, pending->ticket, err);
+}
+
 void agent_control_answer(struct agent_control *control, const cx_gossip_action *answer)
 {
     struct pending *pending = control ? find_pending(control, answer->ticket) : NULL;
@@ -234,8 +241,11 @@ void agent_control_answer(struct agent_control *control, const cx_gossip_action 
     pending->joined += answer->joined;
     pending->rtt_us = answer->rtt_us;
     pending->changed |= answer->changed;
-    if (pending->kind == CX_GOSSIP_ON_KEYS && answer->err->code == CX_OK)
+    if (pending->kind == CX_GOSSIP_ON_KEYS && answer->err->code == CX_OK) {
         pending->keys = agent_keys_json(answer, control->agent->settings->keys_by_certificate);
+        agent_when_ring_saved(control->agent, on_ring_saved, pending);
+        return;
+    }
     pending_part_done(control, pending, answer->ticket, answer->err);
 }
 
@@ -511,7 +521,7 @@ static bool read_key_id(const json_t *request, uint64_t *id, cx_err *err)
     if (!cx_json_need_text(request, "request", "key_id", &text, err))
         return false;
     if (!cx_from_hex(text, bytes, sizeof bytes, err)) {
-        cx_fail(err, CX_INVALID, "'%.40s' is not a key id: 16 hex digits", text);
+        cx_fail(err, CX_INVALID, "that is not a key id: 16 hex digits"); /* it may be a key */
         return cx_hint(err, "cx-gossip keys list shows them");
     }
     for (size_t i = 0; i < sizeof bytes; i++)
@@ -545,6 +555,9 @@ static bool on_keys(struct client *client, const json_t *request, cx_err *err)
     for (size_t i = 0; i < except.count; i++) /* a typing error would hand out the keys */
         if (!cx_gossip_find(client->control->agent->core, except.items[i]))
             return cx_fail(err, CX_NOT_FOUND, "no member is named %s", except.items[i]);
+    if (cx_list_has(&except, client->control->agent->settings->node_id))
+        return cx_fail(err, CX_USAGE,
+                       "--without names this member: run the command on another one");
     if ((event.key_change == CX_GOSSIP_KEY_INSTALL && !read_key(request, &key, err)) ||
         ((event.key_change == CX_GOSSIP_KEY_USE || event.key_change == CX_GOSSIP_KEY_REMOVE) &&
          !read_key_id(request, &event.key_id, err)))

@@ -27,13 +27,13 @@ struct agent_hook {
     struct agent_proofs *proofs; /* NULL: this host is no node, and believes gossip */
     cx_pool *pool;
     struct event *timer;
-    json_t *command; /* a list of words */
-    json_t *told;    /* the view of the last run that succeeded; NULL: there was none */
-    cx_err failure;  /* of the last run */
+    json_t *command;   /* a list of words */
+    json_t *last_view; /* the view of the last run that succeeded; NULL: there was none */
+    cx_err failure;    /* of the last run */
     cx_backoff backoff;
-    int64_t patient_until_ms;
+    int64_t first_run_by_ms;
     bool is_running;
-    atomic_bool is_closing; /* all that the thread reads of this struct */
+    atomic_bool is_closing; /* the only field that the worker reads */
 };
 
 struct run {
@@ -62,23 +62,23 @@ static json_t *describe_member(const json_t *member)
                      addr, "tags", tags);
 }
 
-/* The view: {"members": {NODE: MEMBER}, "unconfirmed": {NODE: MEMBER}}. *is_whole: no member of the agent's last run and no
- * proof is missing. */
-static json_t *make_view(struct agent_hook *hook, bool *is_whole)
+/* The view: {"partition", "members": {NODE: MEMBER}, "unconfirmed": {NODE: MEMBER}}.
+ * *is_complete is false while a member known before the restart, or a proof, is missing. */
+static json_t *make_view(struct agent_hook *hook, bool *is_complete)
 {
     CX_AUTO(cx_json_free) json_t *all = agent_members_json(hook->agent->core, 0);
     CX_AUTO(cx_json_free) json_t *living = json_array();
     json_t *members = json_object(), *unconfirmed = json_object(), *member;
     size_t i;
 
-    *is_whole = true;
+    *is_complete = true;
     json_array_foreach (json_object_get(all, "members"), i, member) {
         const char *status = cx_json_text_or_empty(member, "status");
 
         if (strcmp(status, "alive") == 0 || strcmp(status, "suspect") == 0)
             json_array_append(living, member);
         else if (json_object_get(member, "remembered"))
-            *is_whole = false;
+            *is_complete = false;
     }
     if (hook->proofs)
         agent_proofs_update(hook->proofs, living);
@@ -88,9 +88,11 @@ static json_t *make_view(struct agent_hook *hook, bool *is_whole)
 
         json_object_set_new(is_confirmed ? members : unconfirmed, node, describe_member(member));
         if (hook->proofs && (!is_confirmed || json_is_null(json_object_get(member, "api_addr"))))
-            *is_whole = false;
+            *is_complete = false;
     }
-    return json_pack("{s:o, s:o}", "members", members, "unconfirmed", unconfirmed);
+    return json_pack("{s:s, s:o, s:o}", "partition",
+                     cx_gossip_partition_text(cx_gossip_look(hook->agent->core).partition),
+                     "members", members, "unconfirmed", unconfirmed);
 }
 
 static void add_change(json_t *changes, cx_gossip_notice_kind kind, const char *node)
@@ -134,11 +136,11 @@ static char *make_input(const struct agent_hook *hook, const json_t *view)
 {
     json_t *members = json_object_get(view, "members");
     CX_AUTO(cx_json_free)
-    json_t *input =
-        json_pack("{s:s, s:o, s:o, s:o}", "node_id", hook->agent->settings->node_id, "members",
-                  list_values(members), "unconfirmed",
-                  list_values(json_object_get(view, "unconfirmed")), "changes",
-                  list_changes(hook->agent->core, json_object_get(hook->told, "members"), members));
+    json_t *input = json_pack(
+        "{s:s, s:O, s:o, s:o, s:o}", "node_id", hook->agent->settings->node_id, "partition",
+        json_object_get(view, "partition"), "members", list_values(members), "unconfirmed",
+        list_values(json_object_get(view, "unconfirmed")), "changes",
+        list_changes(hook->agent->core, json_object_get(hook->last_view, "members"), members));
     CX_AUTO(cx_free) char *line = cx_json_line(input);
 
     return cx_format("%s\n", line);
@@ -185,8 +187,8 @@ static void note_outcome(struct agent_hook *hook, struct run *run)
 
     if (run->err.code == CX_OK) {
         cx_log_write(&hook->agent->log, CX_INFO, "members_command_ran", NULL);
-        cx_json_free(&hook->told);
-        hook->told = CX_TAKE(run->view);
+        cx_json_free(&hook->last_view);
+        hook->last_view = CX_TAKE(run->view);
         cx_backoff_reset(&hook->backoff);
     } else {
         cx_wrap(&run->err, "on_members_change");
@@ -224,7 +226,7 @@ static void start_run(struct agent_hook *hook, json_t *view)
                         .view = json_incref(view),
                         .input = make_input(hook, view)};
     hook->is_running = true;
-    hook->patient_until_ms = 0;
+    hook->first_run_by_ms = 0;
     if (cx_pool_add(hook->pool, run_work, run_done, run))
         return;
     cx_fail(&run->err, CX_BUSY, "no thread is free");
@@ -234,17 +236,18 @@ static void start_run(struct agent_hook *hook, json_t *view)
 static void on_timer(evutil_socket_t fd, short what, void *data)
 {
     struct agent_hook *hook = data;
-    bool is_whole;
+    bool is_complete;
 
     (void)fd, (void)what;
     if (hook->is_running || hook->agent->leaving || hook->agent->ended)
         return;
 
-    CX_AUTO(cx_json_free) json_t *view = make_view(hook, &is_whole);
+    CX_AUTO(cx_json_free) json_t *view = make_view(hook, &is_complete);
 
-    if (cx_now_ms() < hook->patient_until_ms && (!is_whole || agent_unseen_seeds(hook->agent) > 0))
+    if (cx_now_ms() < hook->first_run_by_ms &&
+        (!is_complete || agent_unseen_seeds(hook->agent) > 0))
         cx_timer_set(hook->timer, SETTLE_MS);
-    else if (hook->failure.code != CX_OK || !json_equal(view, hook->told))
+    else if (hook->failure.code != CX_OK || !json_equal(view, hook->last_view))
         start_run(hook, view);
     else if (json_object_size(json_object_get(view, "unconfirmed")) > 0)
         cx_timer_set(hook->timer, LOOK_AGAIN_MS);
@@ -280,7 +283,7 @@ void agent_hook_close(struct agent_hook **owner)
     agent_proofs_close(&hook->proofs);
     event_free(hook->timer);
     cx_json_free(&hook->command);
-    cx_json_free(&hook->told);
+    cx_json_free(&hook->last_view);
     cx_free(owner);
 }
 
@@ -292,9 +295,9 @@ void agent_hook_set_command(struct agent_hook *hook, const cx_list *command)
         return;
     cx_json_free(&hook->command);
     hook->command = CX_TAKE(words);
-    cx_json_free(&hook->told);
+    cx_json_free(&hook->last_view);
     hook->failure = (cx_err){0};
-    hook->patient_until_ms = cx_now_ms() + START_MS;
+    hook->first_run_by_ms = cx_now_ms() + START_MS;
     agent_proofs_close(&hook->proofs);
     if (command->count > 0 && hook->agent->settings->is_node)
         hook->proofs = agent_proofs_open(hook->agent, on_confirmed, hook);

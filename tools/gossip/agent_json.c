@@ -58,6 +58,8 @@ json_t *agent_members_json(cx_gossip *core, int64_t since_offset_ms)
 static void add_warnings(const struct agent *agent, const cx_gossip_status *status, json_t *json)
 {
     const char *const texts[] = {status->conflict, status->unreached,
+                                 agent->ring_failure.code != CX_OK ? agent->ring_failure.message
+                                                                   : "",
                                  agent_hook_failure(agent->hook)};
     CX_AUTO(cx_json_free) json_t *warnings = json_array();
 
@@ -113,7 +115,7 @@ static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_ce
     if (!holder->answered)
         return by_certificate ? "no answer; it may be a previous version, or a serf agent, which "
                                 "needs gossip_keys_by: gossip on all nodes"
-                              : "no answer; it may run a previous version";
+                              : "no answer; cx-gossip status on that member may say why";
     return holder->reason[0] ? holder->reason : "it has other keys";
 }
 

@@ -1,11 +1,13 @@
 /* Proofs of addresses. Whoever has the gossip key can invent members, and give a node's name another address. So
  * each member is asked for its gossip address at its node API, where it must show the certificate of its name.
- * The answer counts, not the place where it came from: anybody can pass a connection on.
+ * The address in the answer is compared, because an attacker could forward the connection to the real node.
  *
- * A proof holds for as long as the member lives at that address, also while its node restarts. */
+ * A proof holds for as long as the member lives at that address, also while its node is stopped. An agent that ends
+ * leaves its proofs in run_dir, for a restart within a minute. */
 #include <string.h>
 
 #include "agent.h"
+#include "base/io.h"
 #include "base/time.h"
 #include "pki/peer.h"
 
@@ -13,6 +15,7 @@ enum {
     QUESTIONS_MAX = 64, /* at once; further members are asked at a later update */
     QUESTION_TIMEOUT_MS = 3000,
     ASK_AGAIN_MS = QUESTION_TIMEOUT_MS + 1000,
+    INHERITED_MS = 60000,
     ANSWER_BYTES_MAX = 8 * 1024 * 1024,
 };
 
@@ -24,6 +27,8 @@ struct agent_proofs {
     cx_http_loop *http;
     json_t *by_node; /* {NODE: {"addr", "confirmed", "ask_at_ms", "logged"}} */
     size_t question_count;
+    char *path;
+    json_t *inherited; /* {"until_ms", "by_node"} of the agent before; each proof is taken once */
 };
 
 struct question {
@@ -38,7 +43,7 @@ static void log_once(struct agent_proofs *proofs, const char *node, json_t *proo
     if (json_object_get(proof, "logged") || err->code == CX_INTERRUPTED)
         return;
     json_object_set_new(proof, "logged", json_true());
-    cx_log_write(&proofs->agent->log, CX_INFO, "member_unconfirmed", "{s:s, s:o}", "node_id", node,
+    cx_log_write(&proofs->agent->log, CX_WARN, "member_unconfirmed", "{s:s, s:o}", "node_id", node,
                  "detail", cx_json_text(err->message));
 }
 
@@ -85,7 +90,7 @@ static void ask_member(struct agent_proofs *proofs, const json_t *member, json_t
     const char *api = cx_json_text_or_empty(member, "api_addr");
     cx_err err;
 
-    /* Members that our node does not count are not asked: invented ones would take all places. */
+    /* Members that our node does not count are not asked: invented ones would use up QUESTIONS_MAX. */
     if (api[0] == '\0' || json_is_false(json_object_get(member, "counted")) ||
         proofs->question_count >= QUESTIONS_MAX ||
         cx_now_ms() < json_integer_value(json_object_get(proof, "ask_at_ms")))
@@ -106,6 +111,44 @@ static void ask_member(struct agent_proofs *proofs, const json_t *member, json_t
         on_answer, question);
 }
 
+static void inherit_proofs(struct agent_proofs *proofs)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    cx_err err;
+
+    if (cx_exists(proofs->path) && (!cx_read_file(proofs->path, ANSWER_BYTES_MAX, &text, &err) ||
+                                    !cx_remove_file(proofs->path, &err) ||
+                                    !cx_json_parse(cx_buffer_bytes(&text), ANSWER_BYTES_MAX,
+                                                   proofs->path, &proofs->inherited, &err)))
+        cx_log_error(&proofs->agent->log, CX_WARN, "proofs_ignored", &err);
+}
+
+static void leave_proofs(const struct agent_proofs *proofs)
+{
+    CX_AUTO(cx_json_free)
+    json_t *document =
+        json_pack("{s:I, s:O}", "until_ms", (json_int_t)(cx_wall_ms() + INHERITED_MS), "by_node",
+                  proofs->by_node);
+    CX_AUTO(cx_free) char *text = cx_json_line(document);
+    cx_err err;
+
+    if (!cx_replace(proofs->path, 0600, cx_bytes_of(text), &err))
+        cx_log_error(&proofs->agent->log, CX_WARN, "save_failed", &err);
+}
+
+static json_t *new_proof(struct agent_proofs *proofs, const char *node, json_t *addr)
+{
+    json_t *by_node = json_object_get(proofs->inherited, "by_node");
+    const json_t *old = json_object_get(by_node, node);
+    bool is_confirmed =
+        json_is_true(json_object_get(old, "confirmed")) &&
+        json_equal(json_object_get(old, "addr"), addr) &&
+        cx_wall_ms() < json_integer_value(json_object_get(proofs->inherited, "until_ms"));
+
+    json_object_del(by_node, node);
+    return json_pack("{s:O, s:b}", "addr", addr, "confirmed", is_confirmed);
+}
+
 struct agent_proofs *agent_proofs_open(struct agent *agent, void (*confirmed)(void *arg), void *arg)
 {
     struct agent_proofs *proofs = cx_alloc(1, sizeof *proofs);
@@ -115,6 +158,8 @@ struct agent_proofs *agent_proofs_open(struct agent *agent, void (*confirmed)(vo
                                     .arg = arg,
                                     .http = cx_http_loop_open(agent->loop, QUESTIONS_MAX),
                                     .by_node = json_object()};
+    proofs->path = cx_path_join(agent->settings->run_dir, "gossip.proofs");
+    inherit_proofs(proofs);
     return proofs;
 }
 
@@ -126,6 +171,9 @@ void agent_proofs_close(struct agent_proofs **owner)
         return;
     cx_http_loop_close(&proofs->http);
     cx_tls_close(&proofs->tls);
+    leave_proofs(proofs);
+    cx_free(&proofs->path);
+    cx_json_free(&proofs->inherited);
     cx_json_free(&proofs->by_node);
     cx_free(owner);
 }
@@ -142,7 +190,7 @@ void agent_proofs_update(struct agent_proofs *proofs, const json_t *living)
         json_t *addr = json_object_get(member, "addr"), *proof = json_object_get(before, node);
 
         proof = json_equal(json_object_get(proof, "addr"), addr) ? json_incref(proof)
-                                                                 : json_pack("{s:O}", "addr", addr);
+                                                                 : new_proof(proofs, node, addr);
         json_object_set_new(proofs->by_node, node, proof);
         if (!agent_proofs_has(proofs, node))
             ask_member(proofs, member, proof);

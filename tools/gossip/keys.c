@@ -202,7 +202,8 @@ static bool may_go_on(const struct keys_options *option, const json_t *answer, c
         cx_fail(err, CX_BUSY, "%s does not have the new key: %s", node,
                 cx_json_text_or_empty(member, "reason"));
         return cx_hint(
-            err, "the old keys are still in use; run it again, or go on with --without %s", node);
+            err, "the old keys are still in use; run it again. --without %s shuts that member out",
+            node);
     }
     if (option->force || 2 * done > done + count_owing(answer))
         return true;
@@ -230,7 +231,7 @@ static bool has_majority(cx_run *run, const struct keys_options *option, cx_err 
     /* Of members that were invented and failed any number can be made. */
     if (here > failed || strcmp(cx_json_text_or_empty(status, "partition"), "majority") == 0)
         return true;
-    cx_fail(err, CX_NO_MAJORITY, "%d members are alive here, and %d failed", (int)here,
+    cx_fail(err, CX_NO_MAJORITY, "members seen from here: %d alive, %d failed", (int)here,
             (int)failed);
     return cx_hint(err, "cx-gossip remove NODE for those that are gone for good, or --force");
 }
@@ -302,6 +303,11 @@ static bool run_rotate(cx_run *run, const void *parsed, cx_err *err)
                                "expected", done + (json_int_t)json_array_size(missing), "done",
                                done, "steps", steps, "missing", missing);
 
+    for (size_t i = 0; i < json_array_size(missing); i++)
+        cx_remark(run, "not done on %s: %s",
+                  cx_json_text_or_empty(json_array_get(missing, i), "node_id"),
+                  cx_json_text_or_empty(json_array_get(missing, i), "reason"));
+    run->answer_no = !option->force && count_owing(kept) > 0;
     return cx_emit(run, result, err);
 }
 

@@ -645,13 +645,10 @@ void node_self_end(node_self *node, const char *why)
     node_agents_drain(node->agents, on_idle, node);
 }
 
-/* Names the changed keys that the node reads only at its start. */
+/* Names the changed keys that are read only at the start. */
 static void log_fixed_keys(const node_self *node, const cx_config *config)
 {
-    static const char *const fixed[] = {
-        "cluster", "node_id", "api_addr",   "api_advertise_addr", "data_dir", "cert_dir", "ca_dir",
-        "log_dir", "run_dir", "policy_dir", "bootstrap_expect",   "seeds",    "encrypt",  NULL};
-    CX_AUTO(cx_json_free) json_t *keys = cx_config_differences(node->config, config, fixed);
+    CX_AUTO(cx_json_free) json_t *keys = cx_config_needs_restart(node->config, config);
 
     if (json_array_size(keys) > 0)
         cx_log_write(&node->log, CX_WARN, "config_needs_restart", "{s:O}", "keys", keys);
