@@ -261,10 +261,11 @@ static bool is_service_name(const char *name)
     return is_id(name) && strchr(name, '.') == NULL;
 }
 
-/* `unit` and `backup_age` are checks that a service has by itself. */
+/* `unit`, `backup_age` and `in_service` are checks that a service has by itself. */
 static bool is_check_name(const char *name)
 {
-    return is_service_name(name) && strcmp(name, "unit") != 0 && strcmp(name, "backup_age") != 0;
+    return is_service_name(name) && strcmp(name, "unit") != 0 && strcmp(name, "in_service") != 0 &&
+           strcmp(name, "backup_age") != 0;
 }
 
 /* ---- backups, certificate */
@@ -403,12 +404,11 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
     cx_rule_put_duration(&map, "ready_within", "1m", 0, day_ms, service);
     for (size_t i = 0; i < CX_COUNT(commands); i++)
         put_command(&map, commands[i], false, service);
-    json_object_set_new(
-        service, "checks",
-        read_named(
-            &map, "checks", CX_SERVICE_CHECKS_MAX,
-            "letters, digits, _ and -, first a letter or digit; `unit` and `backup_age` are taken",
-            is_check_name, read_check));
+    json_object_set_new(service, "checks",
+                        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX,
+                                   "letters, digits, _ and -, first a letter or digit; `unit`, "
+                                   "`backup_age` and `in_service` are taken",
+                                   is_check_name, read_check));
     check_lengths(&rules, cx_conf_root(conf), name, json_object_get(service, "checks"));
     json_object_set_new(service, "backup", read_backup(&map));
     put_certificate(&map, service);

@@ -19,6 +19,7 @@ plan_copies() {
     known_problems=$(list_known_problems)
 }
 
+refresh_order() { :; }
 copy_versions() { node_versions; }
 copy_state() { node_state "$1"; }
 copy_runs_version() { runs_version "$1" "$2"; }
@@ -79,6 +80,27 @@ verify_releases() {
     done
 }
 
+# find_backups NODE: sets has_backups to true when backups are set up there: the node has keys, and a destination that works.
+find_backups() {
+    local status=0 document
+    document=$(on_node "$1" cx-backup run --dry-run --json 2>/dev/null) || status=$? # fails where no backups are set up
+    ((status != 69 && status != 75)) || fail_step "$1 can't be reached for its backup"
+    has_backups=false
+    if ((status <= 1)) && jq -e 'any(.destinations[]?; .id != null)' <<<"$document" >/dev/null 2>&1; then
+        has_backups=true
+    fi
+}
+
+# back_up_copy: one verified copy is enough; other destinations may fail.
+back_up_copy() {
+    local status=0 document
+    find_backups "$1"
+    $has_backups || return 0
+    document=$(CX_REMOTE_TIMEOUT=$command_timeout on_node "$1" cx-backup run --json) || status=$?
+    ((status <= 1)) || return "$status"
+    jq -e 'any(.destinations[]?; .verified)' <<<"$document" >/dev/null || fail_step "$1 has no verified backup"
+}
+
 # choose_canary: the node with the fewest agents. The node of this host comes last, because we watch the others through it.
 choose_canary() {
     tool list_members | jq -r --argjson order "$order_json" --arg here "$(local_node)" '
@@ -93,7 +115,7 @@ install_version() {
 is_consistent() {
     read_health
     blocker=$(jq -r '[.checks[] | select((.scope // "cluster") == "cluster" and .status != "ok")
-        | select(.name != "backup_age" and .name != "cert_expiry") | "\(.name): \(.message)"] | join("; ")' \
+        | select(.name != "backup_age" and .name != "cert_expiry" and .name != "ca_expiry") | "\(.name): \(.message)"] | join("; ")' \
         "$scratch/health") || blocker="the health checks can't be read"
     [[ -z $blocker ]]
 }

@@ -6,38 +6,39 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 service=${option[service]}
-looks='[]'        # see look_at_copies
-looks_at_once=16  # hosts
+answers='[]'     # see ask_copies
+asked_at_once=16 # hosts
+second_check_seconds=5
 margin_seconds=60 # for the connection, and the work around the commands of a step
 
 # ---- asking hosts
 
-# look_at_copy STEP NODE: prints the answer to `status` or `check`, or {node_id, exit, problem}. Looks are many, so the run's
-# folder does not keep them.
-look_at_copy() {
+# ask_copy STEP NODE: prints the answer to `status` or `check`, or {node_id, exit, problem}. Hosts are asked often, so the run's
+# folder does not keep these answers.
+ask_copy() {
     local status=0 run_dir="" scratch=$scratch/look-$2
     mkdir -p "$scratch"
     : >"$scratch/reason"
     on_node "$2" caxton service "$1" "$service" >"$scratch/answer" 2>/dev/null || status=$?
     jq -Rsc --arg node "$2" --argjson status "$status" --rawfile reason "$scratch/reason" '
         ((fromjson? | objects | select($status <= 1 and .state != null))
-         // {exit: $status, problem: ($reason | ltrimstr($node + ": ") | rtrimstr("\n") | if . == "" then "its answer is no status" else . end)})
+         // {exit: $status, problem: ($reason | ltrimstr($node + ": ") | rtrimstr("\n") | if . == "" then "its answer is unreadable" else . end)})
         | map_values(if type == "string" then .[:500] | gsub("[[:cntrl:]]"; " ") else scalars end) + {node_id: $node}' "$scratch/answer"
     rm -rf "$scratch"
 }
 
-# look_at_copies STEP NODES: sets looks, a JSON array with the answers of these hosts, except those of --without.
-look_at_copies() {
+# ask_copies STEP NODES: sets answers, a JSON array with the answers of these hosts, except those of --without.
+ask_copies() {
     local name names pids=() files=()
     mapfile -t names < <(jq -r --arg without "${option[without]}" '(. - ($without / ","))[]' <<<"$2")
     for name in "${names[@]}"; do
         files+=("$scratch/copy-$name")
-        look_at_copy "$1" "$name" >"${files[-1]}" 7>&- 8>&- &
+        ask_copy "$1" "$name" >"${files[-1]}" 7>&- 8>&- &
         pids+=($!)
-        ((${#pids[@]} < looks_at_once)) || wait "${pids[-looks_at_once]}" || true
+        ((${#pids[@]} < asked_at_once)) || wait "${pids[-asked_at_once]}" || true
     done
-    ((${#pids[@]} == 0)) || wait "${pids[@]}" || true # a look that failed is missed below
-    looks=$(jq -sce --argjson count "${#names[@]}" 'select(length == $count)' /dev/null "${files[@]}") ||
+    ((${#pids[@]} == 0)) || wait "${pids[@]}" || true # a missing answer is noticed below
+    answers=$(jq -sce --argjson count "${#names[@]}" 'select(length == $count)' /dev/null "${files[@]}") ||
         fail_step "the answers of the hosts can't be read"
 }
 
@@ -60,9 +61,9 @@ lacks_service() {
         or (.error == null and all(.services[]; .service != $service)))' <<<"$document" >/dev/null
 }
 
-# order_looks: prints the nodes of looks. A copy that is down or out comes first, since no other may go before it is back.
-order_looks() {
-    jq -c '[to_entries | sort_by([.value.well == true and .value.state == "active", .value.primary == true, .key])[].value.node_id]' <<<"$looks"
+# order_answers: prints the nodes of answers. A copy that is down or out comes first, since no other may go before it is back.
+order_answers() {
+    jq -c '[to_entries | sort_by([.value.well == true and .value.state == "active", .value.primary == true, .key])[].value.node_id]' <<<"$answers"
 }
 
 # plan_copies: a host that does not answer may have the service, and then counts as a copy that is down.
@@ -70,33 +71,50 @@ plan_copies() {
     local nodes name problem
     nodes=$(upgrade_order)
     only_nodes "$nodes" "${option[without]}" >/dev/null
-    look_at_copies check "$nodes"
+    ask_copies check "$nodes"
     while IFS=$'\t' read -r name problem; do
         lacks_service "$name" || give_up unavailable "$name may have $service, but does not say how it is: $problem" \
             "nothing was changed; --without $name leaves this host out"
-    done < <(jq -r '.[] | select(.state == null and .exit != 66) | [.node_id, .problem] | @tsv' <<<"$looks")
-    looks=$(jq -c 'map(select(.state != null))' <<<"$looks")
-    [[ $looks != "[]" ]] || give_up not_found "no host has the service $service" "cx-health services --all lists the services"
-    order_json=$(order_looks)
+    done < <(jq -r '.[] | select(.state == null and .exit != 66) | [.node_id, .problem] | @tsv' <<<"$answers")
+    answers=$(jq -c 'map(select(.state != null))' <<<"$answers")
+    [[ $answers != "[]" ]] || give_up not_found "no host has the service $service" "cx-health services --all lists the services"
+    order_json=$(order_answers)
     copies_json=$order_json
     if [[ $order_json != *,* ]]; then
         say "only one host has $service: nobody serves while that copy is out"
-    elif jq -e --arg canary "${option[canary]-}" 'any(.[]; .node_id == $canary and .primary == true)' <<<"$looks" >/dev/null; then
+    elif jq -e --arg canary "${option[canary]-}" 'any(.[]; .node_id == $canary and .primary == true)' <<<"$answers" >/dev/null; then
         give_up invalid "${option[canary]} has the primary, which goes last" "choose another canary"
+    elif [[ -n ${option[to]-} ]] && jq -e 'any(.[]; .primary == true and .well != true)' <<<"$answers" >/dev/null; then
+        give_up unavailable "the primary is not well, and must not be upgraded first" "cx-health services $service --all"
     fi
+    for name in $(jq -r '.[] | select(.state != "active").node_id' <<<"$answers"); do
+        say "the copy on $name is out of service; its turn puts it back"
+    done
+}
+
+# refresh_order: the primary may be on another host by now.
+refresh_order() {
+    ask_copies check "$order_json"
+    order_json=$(order_answers)
+    mapfile -t order < <(jq -r '.[]' <<<"$order_json")
+}
+
+# all_copies_serve VERSION: as plan_copies has found them.
+all_copies_serve() {
+    jq -e --arg version "$1" 'all(.[]; .version == $version and .upgrading_to == null and .state == "active")' <<<"$answers" >/dev/null
 }
 
 copy_versions() {
-    look_at_copies status "$order_json"
-    jq -c 'map({key: .node_id, value: (.version // "" | tostring)}) | sort_by(.key) | from_entries' <<<"$looks"
+    ask_copies status "$order_json"
+    jq -c 'map({key: .node_id, value: (.version // "" | tostring)}) | sort_by(.key) | from_entries' <<<"$answers"
 }
 
 copy_state() {
-    look_at_copy status "$1" | jq -r '.state // ""'
+    ask_copy status "$1" | jq -r '.state // ""'
 }
 
 copy_runs_version() {
-    blocker=$(look_at_copy status "$1" | jq -r --arg version "$2" '.problem
+    blocker=$(ask_copy status "$1" | jq -r --arg version "$2" '.problem
         // if .upgrading_to then "its upgrade to \(.upgrading_to) is not finished"
            elif .version != $version then "its version is \(.version // "unknown")" else "" end') || blocker="no answer"
     [[ -z $blocker ]]
@@ -107,17 +125,25 @@ copy_started_at() {
 }
 
 copy_restarted_since() {
-    look_at_copy status "$1" | jq -e --arg before "$2" '.restarted_at | . != null and . != $before' >/dev/null
+    ask_copy status "$1" | jq -e --arg before "$2" '.restarted_at | . != null and . != $before' >/dev/null
 }
 
-find_copy_problems() { # [EXCEPT]
-    look_at_copies check "$(jq -c --arg except "${1-}" '. - [$except]' <<<"$copies_json")"
+read_problems() { # [EXCEPT]
+    ask_copies check "$(jq -c --arg except "${1-}" '. - [$except]' <<<"$copies_json")"
     problems=$(jq -c --arg service "$service" 'map(select(.well != true or .state != "active") | {check: $service, node_id,
-        status: (if .state then "critical" else "unknown" end), message: (.problem // "is \(.state)")})' <<<"$looks")
+        status: (if .state then "critical" else "unknown" end), message: (.problem // "is \(.state)")})' <<<"$answers")
+}
+
+# find_copy_problems: a canary is checked thousands of times, so a problem counts when a second check finds it, too.
+find_copy_problems() {
+    read_problems ""
+    [[ $problems != "[]" ]] || return 0
+    nap "$second_check_seconds"
+    read_problems ""
 }
 
 copies_are_well() {
-    find_copy_problems "$1"
+    read_problems "$1"
     blocker=$(problems_text)
     [[ $problems == "[]" ]]
 }
@@ -136,7 +162,7 @@ await_turn() { await_copies "$1"; }
 await_copy_ready() {
     local seconds answer
     ! is_planned || return 0
-    seconds=$(look_at_copy status "$1" | jq '[(.ready_within_seconds | numbers | floor), 0] | [max, 86400] | min')
+    seconds=$(ask_copy status "$1" | jq '[(.ready_within_seconds | numbers | floor), 0] | [max, 86400] | min')
     answer=$(CX_REMOTE_TIMEOUT=$((seconds + command_timeout)) on_node "$1" caxton service wait "$service" 2>/dev/null) && return
     [[ -n $answer ]] || fail_step "$(<"$scratch/reason")"
     fail_step "$1: $service is not well after $seconds s: $(jq -r '.problem | tostring | .[:500] | gsub("[[:cntrl:]]"; " ")' <<<"$answer")"
@@ -181,7 +207,12 @@ verify_version_compatibility() {
     detail=$(jq -c '{from, to, no_rollback: $ARGS.positional}' --args "${no_rollback[@]}" <"$run_dir/run.json")
 }
 
-# choose_canary: the first copy that has something to show: one with another version.
+back_up_copy() {
+    take_step "$1" backup "$command_timeout"
+    has_backups=$(jq -s '.[0].changed == true' <<<"$detail")
+}
+
+# choose_canary: the first copy that does not have the new version yet.
 choose_canary() {
     jq -r '. as $run | first((.order[] | select($run.from[.] != $run.to)), .order[0])' "$run_dir/run.json"
 }
@@ -191,14 +222,14 @@ await_consistency() { :; } # the checks of the description say all that is known
 test_copy() { await_copy_ready "$1"; }
 
 order_for_rollback() {
-    look_at_copies check "$(jq -c reverse <<<"$1")"
-    order_looks
+    ask_copies check "$(jq -c reverse <<<"$1")"
+    order_answers
 }
 
 # drain_for_rollback: a copy that still serves goes out with the usual care. A broken one does not wait for the other copies,
 # which the new version may have broken as well.
 drain_for_rollback() {
-    if look_at_copy check "$1" | jq -e '.state == null or (.well == true and .state == "active")' >/dev/null; then
+    if ask_copy check "$1" | jq -e '.state == null or (.well == true and .state == "active")' >/dev/null; then
         drain_traffic
     elif ! drain_copy "$1"; then
         outcome=skipped detail=$(<"$scratch/reason")

@@ -49,6 +49,7 @@ change_each_copy() {
     load_subject
     load_order
     load_timeouts
+    ! ${option[resume]} || refresh_order
     run_step before verify_cluster_health
     for name in "${order[@]}"; do
         ! step_is_done "$1" node "$name" || continue

@@ -1,4 +1,4 @@
-# package.bash: installs a given version of a Debian package, newer or older; sourced by service-step, which has `must`.
+# package.bash: installs a given version of a Debian package, newer or older; sourced by service-step, which has `run_or_fail`.
 # shellcheck shell=bash
 
 # Nobody is asked, changed configuration files stay, and no other service is restarted or removed on the way.
@@ -30,7 +30,7 @@ is_package_offered() { # PACKAGE VERSION
 choose_packages() {
     local source relatives
     [[ -n $(package_version "$1") ]] || give_up invalid "the package $1 is not installed"
-    is_package_offered "$1" "$2" || must "apt-get update" apt-get update -q
+    is_package_offered "$1" "$2" || run_or_fail "apt-get update" apt-get update -q
     is_package_offered "$1" "$2" || give_up invalid "apt has no version $2 of $1" "apt-cache madison $1 lists the versions"
     source=$(dpkg-query -W -f '${source:Package}\n' "$1")
     mapfile -t relatives < <(dpkg-query -W -f '${db:Status-Status} ${source:Package} ${binary:Package}\n' |
@@ -41,7 +41,7 @@ choose_packages() {
 fetch_package() { # PACKAGE VERSION
     local packages
     choose_packages "$1" "$2"
-    must "the download of $1 $2" "${apt_install[@]}" --download-only --reinstall "${packages[@]}"
+    run_or_fail "the download of $1 $2" "${apt_install[@]}" --download-only --reinstall "${packages[@]}"
 }
 
 install_package() { # PACKAGE VERSION
@@ -49,7 +49,7 @@ install_package() { # PACKAGE VERSION
     choose_packages "$1" "$2"
     # After a power failure apt wants this first. It fails for a broken version, which the next command replaces.
     if compgen -G '/var/lib/dpkg/updates/*' >/dev/null; then
-        (must dpkg "${apt_environment[@]}" dpkg --force-confdef --force-confold --configure -a) || true
+        (run_or_fail dpkg "${apt_environment[@]}" dpkg --force-confdef --force-confold --configure -a) || true
     fi
-    must "the installation of $1 $2" "${apt_install[@]}" "${packages[@]}"
+    run_or_fail "the installation of $1 $2" "${apt_install[@]}" "${packages[@]}"
 }

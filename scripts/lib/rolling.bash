@@ -5,6 +5,7 @@
 # for both; copies-node.bash and copies-service.bash each have these functions:
 #
 #   plan_copies                         sets order_json and known_problems
+#   refresh_order                       sorts order again, after time has passed
 #   copy_versions                       prints {NODE: VERSION}
 #   copy_state NODE                     prints active, drained or another state; nothing without an answer
 #   copy_runs_version NODE VERSION      a condition for `await`
@@ -17,6 +18,7 @@
 #   try_restore_copy NODE               after a failure; false when the copy stays out
 #   check_restart, check_versions       refuse a run before it begins
 #   verify_version_compatibility, await_consistency                            before and after an upgrade
+#   back_up_copy NODE                   makes a backup where backups are set up, and sets has_backups
 #   choose_canary                       prints a node
 #   install_version NODE TO FROM NAME   installs and restarts; NAME is upgrade or rollback
 #   order_for_rollback NODES            prints the JSON array in the order for a rollback

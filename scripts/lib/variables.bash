@@ -72,6 +72,7 @@ export -n known_problems='[]' # problems from before the run, see find_problems
 saved_options=()              # names of the options that a run saves in run.json, for --resume; set by the script
 export -n parameters='{}'     # of the run, JSON
 export -n start_timeout=120   # seconds until a node must answer after its start
+export -n has_backups=false   # see back_up_copy
 export -n awaits_turn=false   # a copy waits for the other copies; a failure now leaves nothing to undo
 # shellcheck disable=SC2016 # expanded where it runs
 export -n release_command='on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart' # upgrades a node

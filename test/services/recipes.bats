@@ -53,6 +53,7 @@ was_paged() {
     new_receiver
     start_receiver
     moved+="; s,https://ntfy.sh,http://$RECEIVER,; s,127.0.0.1:3000,$CX_NETWORK.99:3000,"
+    run -1 grep reboot <(script_of "$CX_ROOT/doc/recipes.md" | sed "$moved") # never on this machine
     run_page doc/recipes.md --nodes 3 --no-watch
     grep -q '"reply":"resized dog.jpg"' "$BATS_TEST_TMPDIR/page.log"
     cx-config check

@@ -148,6 +148,9 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
 @test "upgrade: a version that breaks all copies later can still be rolled back, the primary last" {
     touch "$shop/node-3/primary"
     rolling-upgrade "${quick[@]}" --to 2.0
+    : >"$shop/log"
+    rolling-upgrade "${quick[@]}" --to 2.0 # changes nothing, and is not the run to roll back
+    assert_log
     touch "$shop"/node-{1,2,3}/bad-2.0
     rolling-upgrade --rollback
     assert_running 1.0 1.0 1.0
@@ -175,10 +178,12 @@ kill_at() {
     rm "$shop/node-2/hold-$1"
 }
 
-@test "upgrade: killed between installation and restart, --resume leaves no old version running" {
+@test "upgrade: killed between installation and restart, --resume leaves no old version running, and a new primary to the end" {
     kill_at restart rolling-upgrade "${quick[@]}" --to 2.0
+    touch "$shop/node-3/primary"
     rolling-upgrade --resume
     assert_running 2.0 2.0 2.0
+    assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
 
 @test "upgrade: killed in a drain, --resume looks at the other copies again, and --rollback puts the copy back" {
@@ -225,7 +230,7 @@ is_published() { # CHECK STATUS TEXT
         'any(.checks[]; .name == $name and .status == $status and (.message | contains($text)))'
 }
 
-@test "step: a drained copy calls nobody, until its quiet time is over" {
+@test "step: a drained copy raises no alert, until its quiet time is over" {
     start_daemon checks cx-health run-checks
     caxton service drain shop
     touch "$shop/node-1/down"
@@ -233,6 +238,23 @@ is_published() { # CHECK STATUS TEXT
     echo "$EPOCHSECONDS" >"$CX_CLUSTER_DIR/node-1/data-services/shop/quiet-until"
     wait_until 20 is_published page critical
     is_published in_service warning "caxton service resume shop"
+}
+
+@test "upgrade: the service is backed up first where backups are set up; when that fails, no copy goes out" {
+    rm "$(description_of node-2)" "$(description_of node-3)"
+    echo "backup: {streams: {dump: {save: [cat, $shop/dump]}}}" >>"$(description_of node-1)"
+    touch "$shop"/{dump,node-1/primary}
+    run --separate-stderr caxton service backup shop
+    assert_json .changed false
+    cx-backup keygen
+    install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-1/etc/policies/backup.yaml" \
+        < <(sed "/type: s3/,/region/d; s,/backup/caxton,$shop/backups," "$CX_ROOT/share/policies/backup.yaml")
+    run --separate-stderr caxton service backup shop
+    assert_json .changed true
+    rm "$shop/dump"
+    run -1 rolling-upgrade "${quick[@]}" --backup-command auto --to 2.0
+    assert_output --partial "no verified backup"
+    assert_log
 }
 
 @test "step: each can be run twice, and what is wrong is refused before anything runs" {
@@ -249,9 +271,13 @@ is_published() { # CHECK STATUS TEXT
     run -64 rolling-restart --service shop --restart-command true
     run -64 rolling-restart --service ''
     run -64 rolling-run --service shop
+    run -64 rolling-run shop -- true
+    run -64 rolling-run --service shop -- 'echo a; echo b'
     run -66 rolling-restart --service shoop
     touch "$shop/node-2/primary"
     run -65 rolling-upgrade --service shop --to 2 --canary node-2
+    touch "$shop/node-2/down"
+    run -69 rolling-upgrade --service shop --to 2
     sed -i /^unit/d "$(description_of node-3)"
     run -65 rolling-restart --service shop
     chmod g+w "$shop/bin/shop"

@@ -1,3 +1,4 @@
+/* Reads the notes of a drained copy, and changes the outcomes of its checks. */
 #include "drained.h"
 
 #include <string.h>
