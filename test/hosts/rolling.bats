@@ -209,8 +209,8 @@ has_started_steps() { # LOG COUNT
         start_on terminal node-1 setsid --wait bash -c 'echo $$ >/run/terminal; exec "$@"' - "${command[@]}"
         # The run has 24 steps, and the kills are spread over them.
         wait_until 120 eval '(($(grep -cE "\"phase\":\"run\".*(started|resumed)" "$log") == kill))'
-        wait_until 120 has_started_steps "$log" $((2 * kill + RANDOM % 2))
-        sleep "$((RANDOM % 2)).$((RANDOM % 10))"
+        wait_until 120 has_started_steps "$log" $((2 * kill - RANDOM % 2))
+        sleep "0.$((RANDOM % 10))"
         on node-1 bash -c 'pkill "-$0" -s "$(</run/terminal)"' "${signals[kill % 2]}"
         wait "$daemon_pid" || true
         places+=" $(grep '"status":"started"' "$log" | tail -n 1 | jq -r '"\(.step)/\(.node_id // "")"')"
@@ -241,7 +241,8 @@ power_on() {
 
 @test "rolling: the hosts reboot one after another, the operator's own last; no request fails, nobody is paged" {
     start_requests
-    start_on terminal node-1 bash -euc "$(recipe "Reboot the web servers" 1)"
+    # A machine can't end while a process of it has its parent outside.
+    start_on terminal node-1 setsid --fork bash -euc "$(recipe "Reboot the web servers" 1)"
     power_on 2
     power_on 3
     power_on 1
