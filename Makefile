@@ -208,7 +208,7 @@ install: all manual
 	install -m 0755 $$(scripts/manual scripts | grep ^scripts/) scripts/caxton $(DESTDIR)$(SHARE)/scripts
 	install -m 0755 scripts/tasks/* $(DESTDIR)$(SHARE)/scripts/tasks
 	install -m 0644 scripts/common.sh $(DESTDIR)$(SHARE)/scripts
-	cp $(filter-out %/manual.jq %/completion.bash,$(wildcard scripts/lib/*)) $(DESTDIR)$(SHARE)/scripts/lib
+	cp -R $(filter-out %/manual.jq %/completion.bash,$(wildcard scripts/lib/*)) $(DESTDIR)$(SHARE)/scripts/lib
 	chmod -R u+rwX,go+rX,go-w $(DESTDIR)$(SHARE)
 	ln -sfn ../share/cx/scripts/caxton $(DESTDIR)$(PREFIX)/bin/caxton
 	install -m 0644 $(filter %.1,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man1

@@ -236,21 +236,7 @@ count_messages() {
 # a node could not be read. Lost are messages that a node had accepted, but that it has neither kept nor purged, and messages
 # that are missing in its total.
 judge_messages() {
-    verdict=$(jq -nc --argjson before "$1" --argjson after "$2" '
-        ($before.nodes | keys) as $seen
-        | ([$after.nodes | to_entries[] | {key, lost: ([.value.lost, 0] | max),
-              gone: ([(($before.nodes[.key].accepted_total // 0) - .value.accepted_total), 0] | max)}]) as $rows
-        | ($seen - ($after.nodes | keys) + $after.unknown | unique) as $dark
-        | ([$before.unknown[] | select(. as $n | $after.nodes | has($n))]) as $new
-        | ([$rows[] | .lost + .gone] | add // 0) as $lost
-        | {lost: (if $dark != [] and $lost == 0 then null else $lost end),
-           nodes: [$rows[] | select(.lost + .gone > 0) | {node_id: .key, lost: (.lost + .gone)}],
-           unknown: $dark, before_unknown: $new,
-           text: ((if $lost > 0 then "\($lost) acknowledged messages are lost: \([$rows[] | select(.lost + .gone > 0) | "\(.key) \(.lost + .gone)"] | join(", "))"
-                   elif $dark != [] then "it is unknown whether messages are lost: \($dark | join(", ")) cannot be read"
-                   else "no acknowledged message is lost" end)
-                  + (if $dark != [] and $lost > 0 then "; \($dark | join(", ")) cannot be read" else "" end)
-                  + (if $new != [] then "; the earlier messages of \($new | join(", ")) could not be counted" else "" end))}')
+    verdict=$(jq -nc --argjson before "$1" --argjson after "$2" -f "$lib/jq/lost_messages.jq")
 }
 
 recover_messages() {
@@ -486,20 +472,7 @@ write_incident() {
         --argjson before "${messages_before:-null}" --argjson after "${messages_after:-null}" \
         --argjson verdict "${verdict:-null}" --argjson wrong "$(json_list "${first_wrong[@]}")" \
         --argjson texts "$(action_texts)" --argjson unresolved "$(json_list "${unresolved[@]}")" \
-        --argjson follow_up "$(json_list "${follow_up[@]}")" '
-        [.[] | select(.status != "started" and .status != "resumed" and .phase != "run")] as $steps
-        | {incident_id: $run[0].run_id, runbook: $runbook, cluster: $cluster, node_id: (if $node == "" then null else $node end),
-           outcome: $outcome, text: $text, started_at: $run[0].started_at, written_at: $now, by: $run[0].by,
-           symptoms: $wrong, cause: (if $cause == "" then null else $cause end), explanation: $explained,
-           changes: [$steps[] | select(.phase == "mitigate" and (.status == "ok" or .status == "failed"))
-               | {time, step, node_id, status, text: ($texts[.step] // .step), detail}],
-           messages: {lost: ($verdict.lost // (if $verdict == null then null else $verdict.lost end)),
-               text: ($verdict.text // "not compared"), before: $before, after: $after},
-           unresolved: $unresolved, follow_up: $follow_up,
-           timeline: [$steps[] | {time, phase, step, node_id, status}],
-           evidence: [$steps[] | select(.phase == "detect" or .phase == "diagnose" or .phase == "recover")
-               | {phase, step, node_id, detail}],
-           run: $run_dir}' >"$scratch/incident" || return
+        --argjson follow_up "$(json_list "${follow_up[@]}")" -f "$lib/jq/incident.jq" >"$scratch/incident" || return
     incident_page "$scratch/incident" >"$scratch/page" || return
     # When the folder can't be written, as on a full disk, the record goes into the folder of the run.
     save_incident "$folder" 2>/dev/null || save_incident "$run_dir"
@@ -520,22 +493,7 @@ action_texts() {
 
 # incident_page FILE: prints the incident record in Markdown.
 incident_page() {
-    jq -r '
-        def list($empty): if length == 0 then "- \($empty)" else map("- \(.)") | join("\n") end;
-        def short: if . == null then "" elif type == "string" then . else tojson end | .[:400];
-        "# \(.runbook)\(if .node_id then " \(.node_id)" else "" end): \(.outcome | gsub("_"; " "))",
-        "", .text, "",
-        "| | |", "|---|---|", "| incident | \(.incident_id) |", "| cluster | \(.cluster) |",
-        "| from, to | \(.started_at), \(.written_at) |", "| by | \(.by) |",
-        "| cause | \(.cause // "unknown") |", "| messages | \(.messages.text) |",
-        "", "## Symptoms", "", (.symptoms | list("none")), "", "## Cause", "", (.explanation | if . == "" then "unknown" else . end),
-        "", "## What was changed", "", ([.changes[] | "\(.time) \(.text)\(if .status == "failed" then ": failed" else "" end)"] | list("nothing")),
-        "", "## Still to do", "", (.unresolved | list("nothing")), "", "## Advice for afterwards", "", (.follow_up | list("none")),
-        "", "## Timeline", "", "| time | phase | step | |", "|---|---|---|---|",
-        (.timeline[] | "| \(.time) | \(.phase) | \(.step)\(if .node_id then " \(.node_id)" else "" end) | \(.status) |"),
-        "", "## Evidence", "",
-        (.evidence[] | "- \(.phase) \(.step): `\(.detail | short | gsub("[`\n]"; " "))`"),
-        "", "The file of the same name with .json has everything; \(.run) has the output of the hosts."' "$1"
+    jq -r -f "$lib/jq/incident_page.jq" "$1"
 }
 
 # ---- main
