@@ -113,7 +113,7 @@ FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c
 SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(SIMULATED:%=$(FUZZ)/%): FUZZ_OPT = -O1
 
-# What guides a fuzzer only slows a unit test down.
+# Coverage counters guide a fuzzer. They only slow a unit test down.
 COVERAGE := -fsanitize=fuzzer-no-link
 $(FUZZ)/test/unit/%.o: COVERAGE :=
 

@@ -117,9 +117,12 @@ def is_copy(pid):
 
 while True:
     count = sum(is_copy(pid) for pid in os.listdir("/proc") if pid.isdigit())
+    if count == 1:
+        open(sys.argv[3], "a").close()
     if count > 1:
         print(count, "copies", flush=True)
-    time.sleep(0.02)' "$CX_CLUSTER_DIR/" "python3 $CX_ROOT/share/agents/counter"
+    time.sleep(0.02)' "$CX_CLUSTER_DIR/" "python3 $CX_ROOT/share/agents/counter" "$BATS_TEST_TMPDIR/saw-one"
+    wait_until 20 test -e "$BATS_TEST_TMPDIR/saw-one"
 }
 
 @test "a node hangs, its host does not: its copy ends before another one starts, and gets nothing from it" {
