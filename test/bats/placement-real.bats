@@ -105,7 +105,7 @@ deploy_any() {
 
 # watch_processes: counts the copies all the time; more than one at a time is a line of two.log.
 watch_processes() {
-    start_daemon two python3 -c '
+    start_daemon two /usr/bin/python3 -c '
 import os, sys, time
 
 def is_copy(pid):
