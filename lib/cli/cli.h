@@ -103,6 +103,8 @@ void cx_remark(const cx_run *run, const char *format, ...) CX_PRINTF(2, 3);
 /* Milliseconds left of --timeout, or of fallback_ms when it was not given, counted from the start of
  * the program. Never less than 1, because 0 often means 'no time-out'. */
 int64_t cx_timeout_or(const cx_run *run, int64_t fallback_ms);
+/* For a step that may begin late: what is left of --timeout, or all of step_ms when it was not given. */
+int64_t cx_timeout_for(const cx_run *run, int64_t step_ms);
 /* For one call of several: call_ms, or what is left of --timeout when that is less. Never less than 1. */
 int64_t cx_timeout_within(const cx_run *run, int64_t call_ms);
 

@@ -334,7 +334,7 @@ bool ca_leaf_files_open(const cx_run *run, const char *folder, cx_identity_kind 
     if (run->dry_run)
         return true;
     return (cx_make_folders(folder, 0700, NULL, err) &&
-            cx_lock_wait(lock, cx_timeout_or(run, LOCK_WAIT_MS), &files->lock, err) &&
+            cx_lock_wait(lock, cx_timeout_for(run, LOCK_WAIT_MS), &files->lock, err) &&
             cx_sweep_stages(folder, err)) ||
            fail_unwritable(folder, err);
 }

@@ -127,7 +127,7 @@ static bool renew_there(cx_run *run, const struct renew_options *option, const c
         .cert = option->cert,
         .key = option->key,
         .ca = option->ca.place.ca_cert != NULL ? option->ca.place.ca_cert : sibling,
-        .timeout_ms = cx_timeout_or(run, CALL_MS),
+        .timeout_ms = cx_timeout_for(run, CALL_MS),
     };
 
     if (!is_due(option, *cert) || run->dry_run)

@@ -237,8 +237,8 @@ bool ca_store_begin(const cx_run *run, const ca_key_options *options, ca_store *
     if (!ca_place_find(run, &options->place, &new_store->place, err))
         return false;
     if (!new_store->dry_run && cx_exists(new_store->place.folder)) {
-        if (!cx_lock_wait(new_store->place.lock, cx_timeout_or(run, LOCK_WAIT_MS), &new_store->lock,
-                          err) ||
+        if (!cx_lock_wait(new_store->place.lock, cx_timeout_for(run, LOCK_WAIT_MS),
+                          &new_store->lock, err) ||
             !cx_sweep_stages(new_store->place.folder, err))
             return cx_wrap(err, "the CA in %s", new_store->place.folder);
     }

@@ -30,7 +30,7 @@ static bool ping_once(cx_run *run, cx_control *control, const char *node, json_t
     CX_AUTO(cx_json_free) json_t *answer = NULL;
     cx_err failed = {0};
 
-    if (cx_control_ask(control, request, cx_timeout_or(run, GOSSIP_ASK_TIMEOUT_MS), &answer,
+    if (cx_control_ask(control, request, cx_timeout_for(run, GOSSIP_ASK_TIMEOUT_MS), &answer,
                        &failed)) {
         json_object_set_new(answer, "ok", json_true());
         json_array_append(pings, answer);

@@ -81,7 +81,7 @@ static bool clear_lease(struct sweep *sweep, json_t *lease, cx_err *err)
     CX_AUTO(cx_json_free)
     json_t *body = json_pack("{s:O, s:b}", "owner", json_object_get(lease, "owner"), "force", 1);
     bool done = cx_api_call_all(scope->api, &scope->nodes, "DELETE", path, body,
-                                cx_timeout_or(sweep->run, CX_LEASE_CALL_MS), answers, errors, err);
+                                cx_timeout_for(sweep->run, CX_LEASE_CALL_MS), answers, errors, err);
     const cx_err *first = NULL;
 
     for (size_t i = 0; i < scope->nodes.count; i++) {
@@ -102,7 +102,8 @@ static bool sweep_leases(struct sweep *sweep, cx_err *err)
     size_t at;
     json_t *lease;
 
-    if (!lock_gather(sweep->scope, cx_timeout_or(sweep->run, CX_LEASE_CALL_MS), &leases, NULL, err))
+    if (!lock_gather(sweep->scope, cx_timeout_for(sweep->run, CX_LEASE_CALL_MS), &leases, NULL,
+                     err))
         return false;
     json_array_foreach (leases, at, lease) {
         if (!is_wanted(sweep, lease))
@@ -165,7 +166,8 @@ static bool verify_cleared(const struct sweep *sweep, cx_err *err)
 
     if (sweep->run->dry_run || json_array_size(sweep->cleared) == 0)
         return true;
-    if (!lock_gather(sweep->scope, cx_timeout_or(sweep->run, CX_LEASE_CALL_MS), &leases, NULL, err))
+    if (!lock_gather(sweep->scope, cx_timeout_for(sweep->run, CX_LEASE_CALL_MS), &leases, NULL,
+                     err))
         return false;
     json_array_foreach (sweep->cleared, at, mark)
         if (is_listed(leases, mark))

@@ -37,7 +37,7 @@ bool lock_open(const cx_run *run, const lock_place *place, lock_scope *scope, cx
     if (!cx_api_start(run->config_path, &scope->config, &scope->api, err))
         return false;
     if (place->nodes.count == 0)
-        return cx_lease_granters(scope->api, cx_timeout_or(run, CX_LEASE_CALL_MS), &scope->nodes,
+        return cx_lease_granters(scope->api, cx_timeout_for(run, CX_LEASE_CALL_MS), &scope->nodes,
                                  &scope->expected, err);
     if (!named_nodes(scope, place, err))
         return cx_wrap(err, "--node");
@@ -274,7 +274,7 @@ bool lock_peek(cx_run *run, lock_scope *scope, const char *name, const char *own
     size_t at, silent;
     json_t *lease;
 
-    if (!lock_gather(scope, cx_timeout_or(run, CX_LEASE_CALL_MS), &leases, &errors, err))
+    if (!lock_gather(scope, cx_timeout_for(run, CX_LEASE_CALL_MS), &leases, &errors, err))
         return false;
     silent = json_array_size(errors);
     json_array_foreach (leases, at, lease) {

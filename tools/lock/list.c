@@ -54,7 +54,7 @@ static json_t *make_tables(const json_t *leases, const json_t *marks)
 
 static json_t *all_marks(const cx_run *run, lock_scope *scope, cx_err *err)
 {
-    json_t *marks = lock_node_marks(scope, cx_timeout_or(run, CX_LEASE_CALL_MS));
+    json_t *marks = lock_node_marks(scope, cx_timeout_for(run, CX_LEASE_CALL_MS));
     CX_AUTO(cx_json_free) json_t *files = lock_file_marks(scope->config);
     CX_AUTO(cx_json_free) json_t *silences = lock_silence_marks(scope->config, err);
 
@@ -77,7 +77,7 @@ static bool list_locks(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
     if (!lock_open(run, &option->place, &scope, err) ||
-        !lock_gather(&scope, cx_timeout_or(run, CX_LEASE_CALL_MS), &leases, &errors, err))
+        !lock_gather(&scope, cx_timeout_for(run, CX_LEASE_CALL_MS), &leases, &errors, err))
         return false;
     if (option->all_marks) {
         marks = all_marks(run, &scope, err);

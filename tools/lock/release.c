@@ -56,7 +56,7 @@ static bool tell_nodes(const cx_run *run, lock_scope *scope, const char *name, c
     CX_AUTO(cx_json_free)
     json_t *body = json_pack("{s:s, s:I}", "owner", owner, "fence", (json_int_t)fence);
     bool done = cx_api_call_all(scope->api, &scope->nodes, "DELETE", path, body,
-                                cx_timeout_or(run, CX_LEASE_CALL_MS), answers, errors, err);
+                                cx_timeout_for(run, CX_LEASE_CALL_MS), answers, errors, err);
     const cx_err *first = NULL;
     int64_t answered = 0;
 
@@ -100,7 +100,7 @@ static bool release_lock(cx_run *run, const void *parsed, cx_err *err)
     if (owner == NULL)
         owner = cx_mark_owner(&mark);
     if (!lock_open(run, &option->place, &scope, err) ||
-        !lock_gather(&scope, cx_timeout_or(run, CX_LEASE_CALL_MS), &leases, NULL, err))
+        !lock_gather(&scope, cx_timeout_for(run, CX_LEASE_CALL_MS), &leases, NULL, err))
         return false;
     fence = find_fence(leases, name, owner, &other);
     if (fence == 0 && other != NULL)

@@ -314,7 +314,7 @@ static void run_node(struct drill *drill, const cx_run *run, const cx_config *co
 
     if (!note_step(drill, "start", started, &err) ||
         !note_step(drill, "answer",
-                   wait_for_answer(drill, scratch_config, cx_timeout_or(run, START_TIMEOUT_MS),
+                   wait_for_answer(drill, scratch_config, cx_timeout_for(run, START_TIMEOUT_MS),
                                    answer, &err),
                    &err))
         return;
