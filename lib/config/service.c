@@ -86,10 +86,26 @@ static void put_command(const cx_rule_map *map, const char *key, bool required, 
 
     json_t *words =
         read_words(map->rules, node, where, WORDS_MAX, "as in [/usr/bin/program, argument]");
+    const char *program = json_string_value(json_array_get(words, 0));
 
-    if (json_array_size(words) > 0 && json_string_value(json_array_get(words, 0))[0] == '\0')
+    if (program != NULL && program[0] == '\0')
         cx_rule_blame(map->rules, node, where, NULL, "the program has no name");
+    if (program != NULL && strstr(program, " -") != NULL)
+        cx_rule_blame(map->rules, node, where, "as in [/usr/bin/program, -x]",
+                      "a comma is missing between the program and its option");
     json_object_set_new(out, key, words);
+}
+
+/* Debian Policy 5.6.1; an architecture may follow after a colon. */
+static void put_package(const cx_rule_map *map, json_t *out)
+{
+    const char *name;
+
+    cx_rule_put_text(map, "package", false, NULL, out);
+    name = cx_json_text_or_empty(out, "package");
+    if (name[0] == '-' || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789+-.:")] != '\0')
+        cx_rule_blame(map->rules, cx_rule_at(map, "package", false), "package", NULL,
+                      "\"%s\" can't be the name of a package", name);
 }
 
 /* A list, or a single text where one is enough. */
@@ -400,7 +416,7 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
     if (user[0] != '\0' && !is_user(user))
         cx_rule_blame(&rules, cx_rule_at(&map, "user", false), "user", NULL,
                       "\"%s\" can't be the name of a user", user);
-    cx_rule_put_text(&map, "package", false, NULL, service);
+    put_package(&map, service);
     cx_rule_put_duration(&map, "ready_within", "1m", 0, day_ms, service);
     for (size_t i = 0; i < CX_COUNT(commands); i++)
         put_command(&map, commands[i], false, service);

@@ -41,6 +41,7 @@ static void a_mistake_is_named_with_its_place(void **state)
         {"unit: {name: nginx}\n", "1:7 unit: must be text, not a group of keys\n"},
         {"unit: []\n", "1:7 unit: must be a list of 1 to 100 words\n"},
         {"user: [www-data]\n", "1:7 user: must be text, not a list\n"},
+        {"package: -o x\n", "1:10 package: \"-o x\" can't be the name of a package\n"},
         {"user: no such user\n", "1:7 user: \"no such user\" can't be the name of a user\n"},
         {"ready_within: soon\n", "1:15 ready_within: 'soon' is not a duration [a number and one of "
                                  "ms s m h d w, as in 5m]\n"},
