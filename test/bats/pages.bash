@@ -27,6 +27,7 @@ run_page() {
     shift
     script_of "$(cd "$CX_ROOT" && realpath "$page")" | sed "$moved" >"$script"
     grep -q . "$script" || fail "$page has no \`\`\`sh block" || return
+    ! grep -E 'systemctl (reboot|poweroff)' "$script" || fail "$page: that line is for the machines of test/hosts" || return
     mkdir "$folder"
     ln -s "$CX_ROOT"/{scripts,runbooks,share} "$folder"
     if (($#)); then

@@ -6,7 +6,7 @@ load ../bats/pages
 debian_jq
 
 setup_file() {
-    type -P dnsmasq haproxy >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -qq -y dnsmasq-base haproxy
+    need dnsmasq haproxy
 }
 
 # balanced_to NODES: these answer twelve requests.

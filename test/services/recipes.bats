@@ -10,7 +10,6 @@ debian_jq
 setup_file() {
     ((EUID == 0)) || skip "the dump runs as the user postgres: needs root"
     need radosgw
-    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || DEBIAN_FRONTEND=noninteractive apt-get install -qq -y postgresql
     local port
     port=$(free_port)
     export AWS_ENDPOINT_URL=http://127.0.0.1:$port AWS_ACCESS_KEY_ID=testkey AWS_SECRET_ACCESS_KEY=testsecret
