@@ -26,9 +26,12 @@ static char *note_path(const cx_config *config, const char *service)
 /* The text may quote what a command has printed: it ends at the first control character. */
 static json_t *first_line(const char *text)
 {
+    /* What a command has printed follows its exit status. It may have a password, and viewers read the note. */
+    const char *status = strstr(text, "exit status ");
+    const char *end = status != NULL ? strchr(status, ':') : NULL;
     size_t size = 0;
 
-    while (size < FAILURE_MAX && (unsigned char)text[size] >= ' ')
+    while (size < FAILURE_MAX && text + size != end && (unsigned char)text[size] >= ' ')
         size++;
     return cx_json_text_n(text, size);
 }

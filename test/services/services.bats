@@ -416,6 +416,7 @@ END
 
     run -1 cx-backup run --services
     wait_until 20 backup_says "warning the last backup failed: "
+    run ! backup_says "*No such file" # what a command prints is not published
     run -1 --separate-stderr cx-health watch --once
     assert_json '[.alerts[] | select(.subject == "shop") | .name, .state]' '["service_backup_failed","firing"]'
     run -0 cx-health run-checks --once # the service itself is well
