@@ -174,7 +174,9 @@ def main():
         for name in commands:
             if not re.fullmatch(r"[a-z][\w.+-]*", name) or BATS.fullmatch(name) or name in known or name.startswith("cx-"):
                 continue
-            if not packages.get(name, {name}) & there:  # the group services may not be installed yet
+            if name not in packages and "services" in groups_of(path):  # only their own stage installs that group
+                continue
+            if not packages.get(name, set()) & there:
                 missing.setdefault((name, groups_of(path)[-1]), []).append(path)
     for (name, group), paths in sorted(missing.items()):
         package = " or ".join(sorted(packages.get(name, []))) or "no package that is installed here"
