@@ -385,9 +385,10 @@ hostile=('../../victim' '../../../victim' '/tmp/victim' '..' '.' '-oProxyCommand
 
 # look_by PROGRAM: runs it while it sees them. What changes agents does so; the others only plan.
 look_by() {
-    local words=(--dry-run) quick=(--recover-timeout 1s --incident-dir "$BATS_TEST_TMPDIR/incidents")
+    local turn=() words=(--dry-run) quick=(--recover-timeout 1s --incident-dir "$BATS_TEST_TMPDIR/incidents")
     case ${1##*/} in
         rolling-upgrade) words+=(--to 0.1.1) ;;
+        rolling-restart) words+=(--health-timeout 1s) ;;
         add-node) words+=(node-8 --url https://127.0.0.1:1) ;;
         maintenance) words+=(quarterly) ;;
         maintenance-mode) words+=(enter node-2) ;;
@@ -400,7 +401,9 @@ look_by() {
         performance-degradation) words=("${quick[@]}") ;;
     esac
     [[ ${1##*/} == on-node || $1 == */tasks/* ]] || words+=(--yes)
-    timeout 60 "$1" "${words[@]}" </dev/null >"$BATS_TEST_TMPDIR/out-${1##*/}" 2>&1 || true
+    # Runbooks that act take turns: all but one would find the cluster locked, and do nothing.
+    [[ ${words[*]} != *--incident-dir* ]] || turn=(flock -o "$BATS_TEST_TMPDIR/turn")
+    "${turn[@]}" timeout 60 "$1" "${words[@]}" </dev/null >"$BATS_TEST_TMPDIR/out-${1##*/}" 2>&1 || true
 }
 
 @test "no script or runbook takes a name, tag or address that others choose for a path, an option or a command" {
