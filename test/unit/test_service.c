@@ -94,13 +94,13 @@ static void a_mistake_is_named_with_its_place(void **state)
          "1:29 checks.import.interval: unknown key \"interval\"\n"},
         {"checks: {a.b: {beat: 1d}}\n",
          "1:15 checks.a.b: \"a.b\" can't be a name [letters, digits, _ and -, first a letter or "
-         "digit; `unit` and `backup_age` are taken]\n"},
+         "digit; `unit`, `backup_age` and `in_service` are taken]\n"},
         {"checks: {unit: {beat: 1d}}\n",
          "1:16 checks.unit: \"unit\" can't be a name [letters, digits, _ and -, first a letter or "
-         "digit; `unit` and `backup_age` are taken]\n"},
+         "digit; `unit`, `backup_age` and `in_service` are taken]\n"},
         {"checks: {_a: {beat: 1d}}\n",
          "1:14 checks._a: \"_a\" can't be a name [letters, digits, _ "
-         "and -, first a letter or digit; `unit` and `backup_age` are taken]\n"},
+         "and -, first a letter or digit; `unit`, `backup_age` and `in_service` are taken]\n"},
         {"checks: {abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyzabcdefghi: {beat: 1d}}\n",
          "1:73 checks.abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyzabcdefghi: the check's "
          "whole name, shop.abcdefghijklmnopqrstuvwxyzabcdefghijklmnopqrstuvwxyzabcdefghi, is too "
