@@ -10,8 +10,13 @@ boot_name() {
 # is_going_down: true when the host shuts down, or will: `reboot` returns before anything has stopped.
 is_going_down() {
     [[ -d /run/systemd/system ]] || return 1
-    [[ -e /run/systemd/shutdown/scheduled ||
-        $(busctl --auto-start=no --timeout=5 get-property org.freedesktop.login1 /org/freedesktop/login1 \
-            org.freedesktop.login1.Manager PreparingForShutdown 2>/dev/null) == "b true" ||
-        $(systemctl is-system-running 2>/dev/null) == @(stopping|offline) ]]
+    [[ ! -e /run/systemd/shutdown/scheduled ]] || return 0
+    [[ $(busctl --auto-start=no --timeout=5 get-property org.freedesktop.login1 /org/freedesktop/login1 \
+        org.freedesktop.login1.Manager PreparingForShutdown 2>/dev/null) != "b true" ]] || return 0
+    case $(systemctl is-system-running 2>/dev/null) in
+        initializing | starting | running | degraded | maintenance) return 1 ;;
+        stopping | offline) return 0 ;;
+        # Late in a shutdown, systemd does not answer any more. Others than root never get an answer without D-Bus.
+        *) ((EUID == 0)) ;;
+    esac
 }
