@@ -26,7 +26,8 @@ stop() {
 }
 
 # ms mon client mode: radosgw asks for a secure connection by default, which hangs without
-# authentication. The paxos intervals: start in 2 s instead of 11.
+# authentication. The paxos intervals: start in 2 s instead of 11. osd class dir: the default of
+# Debian 13 is a relative path.
 write_conf() {
     local port=$1
     cat >"$conf" <<CONF
@@ -53,6 +54,7 @@ mon data avail crit = 1
 paxos propose interval = 0.05
 paxos min wait = 0.01
 osd data = $dir/osd
+osd class dir = $(dirname "$(dpkg-query -S rados-classes/libcls_rgw.so | awk 'END {print $NF}')")
 osd objectstore = memstore
 memstore device bytes = 4294967296
 osd crush chooseleaf type = 0

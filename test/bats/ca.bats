@@ -170,7 +170,7 @@ mode_of() {
     openssl verify -purpose sslclient -CAfile ca/ca.crt out/operator.crt
     run openssl verify -purpose sslserver -CAfile ca/ca.crt out/operator.crt
     assert_failure
-    run openssl x509 -in out/operator.crt -noout -subject
+    run openssl x509 -in out/operator.crt -noout -subject -nameopt oneline
     assert_output --partial 'OU = viewer, CN = alice'
 }
 

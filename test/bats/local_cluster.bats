@@ -264,6 +264,7 @@ counts() {
     wait_until 10 counts 4 node-1 node-2 node-3
     local-cluster kill node-4
     wait_until 30 sees node-1 node-4 failed
+    wait_until 30 sees node-2 node-4 failed
     # Who has a node's certificate only removes the member, and learns that the nodes count it on.
     run -0 --separate-stderr on node-2 env CX_CERT_DIR="$CX_CLUSTER_DIR/node-2/certs" cx-gossip remove node-4
     assert_json '[.changed, .counted]' '[true,true]'
