@@ -262,11 +262,22 @@ static void set_limits(cx_transfer *transfer, int64_t timeout_ms)
         curl_easy_setopt(handle, CURLOPT_PROXY, ""); /* peers are reached directly */
 }
 
-static void set_signature(CURL *handle, const cx_http_aws *aws)
+/* Whether a part of the path is "." or ".." (RFC 3986, 3.3). */
+static bool has_dot_segment(const char *url)
+{
+    for (const char *at = strstr(url, "/."); at != NULL; at = strstr(at + 1, "/."))
+        if (strcspn(at + (at[2] == '.' ? 3 : 2), "/?") == 0)
+            return true;
+    return false;
+}
+
+static void set_signature(CURL *handle, const char *url, const cx_http_aws *aws)
 {
     CX_AUTO(cx_free) char *provider = cx_format("aws:amz:%s:s3", aws->region);
 
-    curl_easy_setopt(handle, CURLOPT_PATH_AS_IS, 1L);
+    /* A key with ".." must not lead to another object. Only such keys get the option, because
+     * the libcurl of Debian 13 refuses to sign with it. */
+    curl_easy_setopt(handle, CURLOPT_PATH_AS_IS, (long)has_dot_segment(url));
     curl_easy_setopt(handle, CURLOPT_AWS_SIGV4, provider);
     curl_easy_setopt(handle, CURLOPT_USERNAME, aws->access_key);
     curl_easy_setopt(handle, CURLOPT_PASSWORD, aws->secret_key);
@@ -386,6 +397,9 @@ static void tell_fault(cx_transfer *transfer, CURLcode result, cx_err *err)
         cx_fail(err, CX_CONFIG, "read CA certificates of %s: %s",
                 transfer->request->ca_file ? transfer->request->ca_file : "the system", detail);
         return;
+#if CURL_AT_LEAST_VERSION(8, 6, 0)
+    case CURLE_TOO_LARGE:
+#endif
     case CURLE_OUT_OF_MEMORY: /* also a header line above libcurl's own bound of 100 KB */
         cx_fail(err, CX_TOO_LARGE, "%s: the header of its answer is too large", peer);
         return;
@@ -426,7 +440,7 @@ bool cx_transfer_open(const cx_http_request *request, int64_t timeout_ms, cx_htt
     set_method(transfer);
     set_headers(transfer);
     if (request->aws)
-        set_signature(transfer->handle, request->aws);
+        set_signature(transfer->handle, request->url, request->aws);
     curl_easy_setopt(transfer->handle, CURLOPT_CERTINFO, (long)request->wants_certificate);
     if (request->verify_by_name)
         set_web_trust(transfer);
