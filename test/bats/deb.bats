@@ -14,6 +14,7 @@ setup_file() {
     PACKAGE=$(echo "$CX_ROOT"/build/cx_*.deb)
     export TREE=$BATS_FILE_TMPDIR/root
     dpkg-deb -x "$PACKAGE" "$TREE"
+    [[ -e $TREE/lib ]] || ln -s usr/lib "$TREE/lib" # Debian 13
 }
 
 # installed CMD…: with nothing of the sources in the environment.
