@@ -38,6 +38,20 @@ debian_jq() {
     PATH=${PATH/"$CX_ROOT/build/quick/lib:"/}
 }
 
+# share_programs FOLDER: for tests that act as another user. If others can't enter the checkout, the programs are copied to
+# FOLDER, once, and run from there.
+share_programs() {
+    ((EUID == 0)) && ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$CX_BUILD/cx-node" || return 0
+    if [[ ! -d $1 ]]; then
+        mkdir -p "$1/build"
+        cp -R "$CX_ROOT"/{scripts,runbooks,share} "$1"
+        cp "$CX_BUILD"/cx-* "$1/build"
+        chmod -R a+rX "$1"
+    fi
+    CX_BUILD=$1/build
+    PATH=$1/build:$1/scripts:$PATH
+}
+
 # long_test: its first line, for a test that takes long and whose like is in others too: it runs with
 # $CX_TEST_LONG (scripts/test long).
 long_test() {

@@ -118,6 +118,7 @@ make_host() {
     echo "caxton:x:4320:caxton" >>"$HOST/etc/group"
     printf '%s\n' "caxton:x:432:4320::/var/lib/caxton:/bin/false" "alice:x:4321:4321::$HOST/home:/bin/bash" >>"$HOST/etc/passwd"
     chmod 755 "$BATS_RUN_TMPDIR" "$BATS_TEST_TMPDIR" 2>/dev/null || true
+    share_programs "$BATS_FILE_TMPDIR/cx"
 }
 
 # configure_host: it is a node, whose daemons are down.

@@ -17,6 +17,10 @@ setup_file() {
     install -m 0755 "$CX_ROOT/test/hostile_agent.py" "$PLACE/hostile"
 }
 
+setup() {
+    share_programs "$PLACE/cx"
+}
+
 teardown_file() {
     rm -rf "$PLACE"
 }

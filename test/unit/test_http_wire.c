@@ -160,7 +160,7 @@ static void chunks_give_the_same_body_however_they_are_cut(void **state)
 
         assert_int_equal(take(with_more, step, 19, &body, &used), 0);
         assert_int_equal(used, strlen(text));
-        assert_string_equal(body.data, "Wikipedia0123456789");
+        assert_string_equal((const char *)body.data, "Wikipedia0123456789");
         cx_buffer_free(&body);
     }
 }
