@@ -175,7 +175,7 @@ $(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard scripts/*.sh scripts/lib/*.bas
 
 lint:
 	cppcheck --quiet --error-exitcode=1 --std=c11 --inline-suppr -Ilib -Itools --library=test/cppcheck.cfg \
-	  --enable=warning,performance,portability lib tools
+	  --enable=warning,performance,portability --suppress=normalCheckLevelMaxBranches lib tools
 	test/programs.py
 
 # ---- manual: what the programs say of themselves

@@ -23,6 +23,7 @@ KEPT = "build/programs.json"
 OPTIONAL = {
     "systemctl", "journalctl", "busctl",  # another service manager may run the host
     "apt-get", "apt-cache", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
+    "promtool",  # part of prometheus in Debian 12, a package that it depends on in Debian 13
     "micromamba",  # scripts/test does without
     "psql", "pg_lsclusters", "pg_ctlcluster", "redis-cli",  # come with the services that share/services describes
 }

@@ -76,7 +76,7 @@ static void draw_bar(const cx_progress *progress, int64_t now_ms)
 
 static void draw_json(const cx_progress *progress, int64_t now_ms)
 {
-    char line[LINE_SIZE], total[24] = "null";
+    char line[LINE_SIZE] = "", total[24] = "null";
 
     if (progress->total > 0)
         snprintf(total, sizeof(total), "%" PRId64, progress->total);

@@ -397,7 +397,7 @@ static void tell_fault(cx_transfer *transfer, CURLcode result, cx_err *err)
         cx_fail(err, CX_CONFIG, "read CA certificates of %s: %s",
                 transfer->request->ca_file ? transfer->request->ca_file : "the system", detail);
         return;
-#if CURL_AT_LEAST_VERSION(8, 6, 0)
+#if LIBCURL_VERSION_NUM >= 0x080600
     case CURLE_TOO_LARGE:
 #endif
     case CURLE_OUT_OF_MEMORY: /* also a header line above libcurl's own bound of 100 KB */

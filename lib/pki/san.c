@@ -101,7 +101,7 @@ static ASN1_STRING *string_of(int type, const void *data, size_t size)
 static GENERAL_NAME *to_name(const char *san)
 {
     const char *dns = san + sizeof(DNS) - 1;
-    uint8_t bytes[16];
+    uint8_t bytes[16] = {0};
 
     if (!has_prefix(san, IP))
         return name_of(GEN_DNS, string_of(V_ASN1_IA5STRING, dns, strlen(dns)));

@@ -263,7 +263,7 @@ static bool sounds_like_password(const char *name, size_t count)
     static const word ends[] = {WORD("pswrd"), WORD("pswd"), WORD("pswrt"),
                                 WORD("psrd"),  WORD("pwrd"), WORD("psphrs"),
                                 WORD("psfrs"), WORD("pscd"), WORD("psk")};
-    char sound[REDACT_NAME_MAX + 32];
+    char sound[REDACT_NAME_MAX + 32] = "";
     size_t size = 0;
 
     for (size_t i = 0; i < count; i++)
