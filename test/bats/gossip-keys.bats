@@ -72,7 +72,7 @@ refusals() {
     is_refused_again() { (($(refusals node-4) > refused)); }
     wait_until 20 is_refused_again
     for node in 1 2 3; do
-        sees_member "node-$node" node-4 left
+        wait_until 20 sees_member "node-$node" node-4 left
         ! sees_member node-4 "node-$node" alive
     done
 }
