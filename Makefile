@@ -5,6 +5,7 @@
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
+#   make bench                        speed beside peers, as a table; bench-doc writes it into doc/performance.md
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
@@ -66,7 +67,7 @@ FORCE:
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
-.PHONY: FORCE all unit fuzz fuzz-run layers style lint manual install uninstall deb release clean
+.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc layers style lint manual install uninstall deb release clean
 .SECONDARY:
 .SECONDEXPANSION:
 .DELETE_ON_ERROR:
@@ -156,6 +157,13 @@ fuzz-run: $(FUZZERS)
 # Each prints cmocka's own closing lines; the first failure ends it.
 unit: $(UNITS)
 	@for test in $(UNITS); do echo "$$test" && CX_SHARE=$(CURDIR)/share "$$test" || exit 1; done
+
+# BENCH="backup gossip" runs only these.
+bench: all
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
+
+bench-doc: all
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
 
 layers:
 	@scripts/layers
