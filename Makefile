@@ -6,6 +6,7 @@
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
 #   make bench                        speed beside peers, as a table; bench-doc writes it into doc/performance.md
+#   make curves                       cost against size; curves-doc writes tables and pictures into that page
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
@@ -67,7 +68,7 @@ FORCE:
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
-.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc layers style lint manual install uninstall deb release clean
+.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc curves curves-doc layers style lint manual install uninstall deb release clean
 .SECONDARY:
 .SECONDEXPANSION:
 .DELETE_ON_ERROR:
@@ -111,7 +112,8 @@ FUZZ_FLAGS    = -std=gnu11 $(FUZZ_OPT) -gline-tables-only -fno-omit-frame-pointe
 FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c))
 
 # What simulations run takes longer to run than to build.
-SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
+SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
+                test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(SIMULATED:%=$(FUZZ)/%): FUZZ_OPT = -O1
 
 # Coverage counters guide a fuzzer. They only slow a unit test down.
@@ -164,6 +166,13 @@ bench: all
 
 bench-doc: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
+
+# CURVES="members files" runs only these.
+curves: all
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves $(CURVES)
+
+curves-doc: all
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/performance.md $(CURVES)
 
 layers:
 	@scripts/layers
