@@ -199,7 +199,8 @@ static int64_t valid_until_ms(const cx_claim *claim)
 static cx_claim_verdict advance_claim(cx_claim *claim, const struct tally *tally, int64_t now_ms)
 {
     if (claim->phase == CX_CLAIM_ASKING) {
-        claim->fence = tally->last_fence + 1;
+        claim->fence =
+            (tally->last_fence > claim->fence_floor ? tally->last_fence : claim->fence_floor) + 1;
         claim->phase = CX_CLAIM_CONFIRMING;
         return (cx_claim_verdict){.kind = CX_CLAIM_CONFIRM, .wake_at_ms = now_ms};
     }

@@ -50,6 +50,7 @@ typedef struct cx_claim {
     int64_t known;    /* nodes of the cluster as the caller knows it; granters may know of more */
     int64_t expected; /* by what the granters of this round say */
     int64_t fence;    /* to send; 0: ask */
+    int64_t fence_floor; /* the caller may set it: the fence is chosen above it */
     bool had_tenure;  /* some granter had it for the owner: an earlier claim of the same owner may
                          still count on it, so a claim that fails must not give it back */
     int64_t round_ms; /* when this round was sent */

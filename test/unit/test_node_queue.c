@@ -12,7 +12,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
-#include "node/store/queue.h"
+#include "node/store/queue_embedded.h"
 
 /* A queue on a database of its own, driven by a loop that runs until what was asked for came. */
 typedef struct world {
@@ -29,6 +29,8 @@ typedef struct world {
     node_acceptance *accepted;
     size_t accepted_count;
     int64_t lost;
+    int64_t fence;  /* of takes and finishes */
+    int64_t newest; /* the fence for which the last take was refused */
     char told[256]; /* lanes that have something */
 } world;
 
@@ -42,6 +44,13 @@ static void on_queued(const char *lane, void *arg)
     snprintf(w->told + strlen(w->told), sizeof w->told - strlen(w->told), "%s ", lane);
 }
 
+static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg)
+{
+    (void)lane;
+    (void)fence;
+    ((world *)arg)->newest = newest;
+}
+
 static void open_queue(world *w, int64_t queue_max, int64_t retention_ms)
 {
     cx_err err;
@@ -53,6 +62,7 @@ static void open_queue(world *w, int64_t queue_max, int64_t retention_ms)
                          &(node_queue_options){.queue_max = queue_max,
                                                .retention_ms = retention_ms,
                                                .queued = on_queued,
+                                               .fenced = on_fenced,
                                                .arg = w},
                          &w->queue, &err))
         fail_msg("%s", err.message);
@@ -184,17 +194,19 @@ static void accept_messages(world *w, const char *lane, const char *prefix, size
 static void take(world *w, const char *lane, size_t limit)
 {
     forget(w);
-    node_queue_take(w->queue, lane, limit, on_taken, w);
+    node_queue_take(w->queue, lane, w->fence, limit, on_taken, w);
     wait_for(w, w->answers + 1);
 }
 
 static void finish(world *w, const char *lane, const char *id, node_message_state to)
 {
-    node_queue_finish(
-        w->queue,
-        &(node_outcome){
-            .id = id, .lane = lane, .state = to, .reply = to == NODE_DONE ? "\"yes\"" : NULL},
-        on_changed, w);
+    node_queue_finish(w->queue,
+                      &(node_outcome){.id = id,
+                                      .lane = lane,
+                                      .fence = w->fence,
+                                      .state = to,
+                                      .reply = to == NODE_DONE ? "\"yes\"" : NULL},
+                      on_changed, w);
     wait_for(w, w->answers + 1);
 }
 
@@ -240,6 +252,32 @@ static void one_that_goes_back_keeps_its_place(void **state)
     assert_int_equal(w->taken[0].attempts, 2);
     expect_counts(w, "a", 1, 2, 0, 0);
     assert_int_equal(node_queue_totals(w->queue).retried, 1);
+}
+
+static void an_older_fence_takes_and_finishes_nothing(void **state)
+{
+    world *w = *state;
+
+    accept_messages(w, "a", "a", 3);
+    w->fence = 7;
+    take(w, "a", 2);
+    w->fence = 8;
+    take(w, "a", 1);
+    assert_string_equal(w->taken[0].id, "a0");
+    assert_int_equal(w->taken[0].attempts, 2);
+
+    w->fence = 7;
+    finish(w, "a", "a0", NODE_DONE);
+    assert_false(w->changed);
+    take(w, "a", 1);
+    assert_int_equal(w->err.code, CX_BUSY);
+    assert_int_equal(w->newest, 8);
+    expect_counts(w, "a", 2, 1, 0, 0);
+
+    w->fence = 8;
+    finish(w, "a", "a0", NODE_DONE);
+    assert_true(w->changed);
+    expect_counts(w, "a", 2, 0, 1, 0);
 }
 
 static void the_same_id_is_accepted_once(void **state)
@@ -395,7 +433,7 @@ static void what_one_database_committed_is_not_repeated_because_another_failed(v
     forget(w);
     node_storage_add(w->storage, &hold);
     node_storage_add(w->storage, &lease);
-    node_queue_take(w->queue, "a", 1, on_taken, w);
+    node_queue_take(w->queue, "a", 0, 1, on_taken, w);
     sem_post(&gate);
     wait_for(w, w->answers + 1);
     assert_int_equal(job_answers, 101); /* the lease alone failed */
@@ -682,6 +720,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         QUEUE_TEST(a_lane_gives_its_messages_in_the_order_of_acceptance),
         QUEUE_TEST(one_that_goes_back_keeps_its_place),
+        QUEUE_TEST(an_older_fence_takes_and_finishes_nothing),
         QUEUE_TEST(the_same_id_is_accepted_once),
         QUEUE_TEST(what_is_not_in_flight_can_not_be_finished),
         QUEUE_TEST(what_was_in_flight_at_the_end_is_taken_again_and_done_is_not),

@@ -19,6 +19,7 @@
 #include "node/cluster/hosting.h"
 #include "node/routes/drain.h"
 #include "node/routes/routes.h"
+#include "node/store/queue_embedded.h"
 
 enum {
     LATENCIES_MAX = 8192,
@@ -134,6 +135,18 @@ static bool may_take(const node_spec *spec, void *arg)
 {
     return spec->placement == NODE_PINNED ||
            node_tenures_is_valid(((node_self *)arg)->tenures, spec->id);
+}
+
+static int64_t fence_of(const node_spec *spec, void *arg)
+{
+    return spec->placement == NODE_PINNED
+               ? 0
+               : node_tenures_fence(((node_self *)arg)->tenures, spec->id);
+}
+
+static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg)
+{
+    node_tenures_outdate(((node_self *)arg)->tenures, lane, fence, newest);
 }
 
 static void on_start(const node_spec *spec, const node_message *messages, size_t count,
@@ -321,6 +334,7 @@ static bool open_storage(node_self *node, cx_err *err)
                            &(node_queue_options){.queue_max = node->config->queue_max,
                                                  .retention_ms = node->config->message_retention_ms,
                                                  .queued = on_queued,
+                                                 .fenced = on_fenced,
                                                  .arg = node},
                            &node->queue, err) &&
            node_leases_open(
@@ -393,6 +407,7 @@ static bool open_agents(node_self *node, cx_err *err)
                                                            .guard = node->guard,
                                                            .until_ms = until_ms,
                                                            .may_take = may_take,
+                                                           .fence_of = fence_of,
                                                            .start = on_start,
                                                            .finished = on_finished,
                                                            .send = on_send,

@@ -74,6 +74,7 @@ static void finish_flight(node_agent *agent, size_t at, node_message_state state
 {
     const node_agents_options *options = &agent->agents->options;
     finishing *done = cx_alloc(1, sizeof *done);
+    int64_t fence = agent->flights[at].fence;
     bool undelivered;
 
     done->agent = agent;
@@ -93,6 +94,7 @@ static void finish_flight(node_agent *agent, size_t at, node_message_state state
         options->queue,
         &(node_outcome){.id = done->message.id,
                         .lane = agent->spec->id,
+                        .fence = fence,
                         .state = state,
                         .reply = reply,
                         .error = error,
@@ -178,8 +180,8 @@ static void deliver_message(node_agent *agent, node_message *message, int64_t at
         can_deliver = node_message_deliver_text(message, &line, &err);
     else
         node_message_deliver(message, attempt, cx_wall_ms() + timeout_ms, &line);
-    agent->flights[agent->flight_count++] =
-        (flight){.message = *message, .deadline_ms = cx_now_ms() + timeout_ms};
+    agent->flights[agent->flight_count++] = (flight){
+        .message = *message, .fence = agent->fence, .deadline_ms = cx_now_ms() + timeout_ms};
     *message = (node_message){0};
     if (can_deliver)
         node_process_write(agent->process, cx_buffer_bytes(&line));
@@ -233,8 +235,10 @@ static void finish_undelivered(node_agent *agent, node_message *message, bool do
     node_message_state state =
         agent->wish == REMOVE && !agent->retiring ? NODE_FAILED : NODE_QUEUED;
 
-    agent->flights[agent->flight_count++] =
-        (flight){.message = *message, .done_before = done_before, .undelivered = !done_before};
+    agent->flights[agent->flight_count++] = (flight){.message = *message,
+                                                     .fence = agent->fence,
+                                                     .done_before = done_before,
+                                                     .undelivered = !done_before};
     *message = (node_message){0};
     finish_flight(agent, agent->flight_count - 1, done_before ? NODE_DONE : state, NULL,
                   done_before ? NULL : "the agent ended before it was asked");
@@ -334,8 +338,9 @@ void agent_pump(node_agent *agent)
     agent->taking = true;
     agent->agents->taking++;
     agent->pending++;
-    node_queue_take(agent->agents->options.queue, agent->spec->id, limit - agent->flight_count,
-                    on_taken, agent);
+    agent->fence = agent->agents->options.fence_of(agent->spec, agent->agents->options.arg);
+    node_queue_take(agent->agents->options.queue, agent->spec->id, agent->fence,
+                    limit - agent->flight_count, on_taken, agent);
 }
 
 /* ---- what the process says */

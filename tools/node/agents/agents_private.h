@@ -16,6 +16,7 @@ typedef enum wish { RUN, SUSPEND, REMOVE } wish;
 
 typedef struct flight {
     node_message message;
+    int64_t fence; /* with which it was taken */
     int64_t deadline_ms;
     bool done_before; /* by another node: the agent does not get it */
     bool undelivered; /* it goes back, and the agent has not seen it */
@@ -50,6 +51,7 @@ struct node_agent {
     flight *flights;
     size_t flight_count, flight_capacity;
     bool taking;
+    int64_t fence;    /* of the last take */
     bool takes_later; /* a take failed: the next one is due soon */
     size_t pending;   /* callbacks under way that hold this agent */
     size_t finishing; /* of these: messages whose end is on its way to the queue */

@@ -5,6 +5,7 @@
 #include "base/time.h"
 #include "hosting_private.h"
 #include "node/agents/program.h"
+#include "node/store/queue_embedded.h"
 #include "placement.h"
 
 enum {

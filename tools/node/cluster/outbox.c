@@ -8,6 +8,7 @@
 #include "loop/backoff.h"
 #include "loop/lines.h"
 #include "loop/timer.h"
+#include "node/store/queue_embedded.h"
 
 enum {
     BATCH_MAX = 50, /* messages of one lane in one request: at most 13 MiB, usually some kB */
@@ -360,7 +361,7 @@ static void send_next(lane_out *lane)
     }
     lane->busy = true;
     /* Messages to a capability may go to different agents: each finds its own way. */
-    node_queue_take(outbox->options.queue, lane->lane,
+    node_queue_take(outbox->options.queue, lane->lane, 0,
                     node_capability_of(lane->receiver) == NULL ? BATCH_MAX : 1, on_taken, lane);
 }
 

@@ -322,6 +322,7 @@ void node_tenures_claim(node_tenures *tenures, const char *agent)
     added->state = NODE_TENURE_ASKED;
     added->claim = cx_claim_new(NODE_TENURE_TTL_MS, node_leases_expected(tenures->options.leases),
                                 cx_rng_fork(&tenures->rng));
+    added->claim.fence_floor = tenures->fence_floor;
     added->begins = true;
     cx_map_put(tenures->by_agent, agent, added);
     wake_soon(tenures);
@@ -374,6 +375,19 @@ int64_t node_tenures_fence(const node_tenures *tenures, const char *agent)
     const tenure *held = cx_map_get(tenures->by_agent, agent);
 
     return held != NULL && held->state == NODE_TENURE_HELD ? held->claim.fence : 0;
+}
+
+void node_tenures_outdate(node_tenures *tenures, const char *agent, int64_t fence, int64_t newest)
+{
+    tenure *held = cx_map_get(tenures->by_agent, agent);
+
+    if (newest > tenures->fence_floor && newest < cx_lease_fence_limit(cx_wall_ms()))
+        tenures->fence_floor = newest;
+    if (held == NULL || held->state != NODE_TENURE_HELD || held->claim.fence != fence)
+        return;
+    held->begins = false;
+    held->wake_ms = INT64_MAX;
+    set_state(held, NODE_TENURE_LOST);
 }
 
 size_t node_tenures_count(const node_tenures *tenures)

@@ -52,6 +52,9 @@ bool node_tenures_is_valid(const node_tenures *tenures, const char *agent);
 /* Until when the agent's processes may run at the most; 0: its lease is not held. As cx_boot_ms(). */
 int64_t node_tenures_until_ms(const node_tenures *tenures, const char *agent);
 int64_t node_tenures_fence(const node_tenures *tenures, const char *agent); /* 0: not held */
+/* The queue has refused `fence`, because it has seen `newest`. A lease with that fence is lost, and later claims
+ * get a fence above `newest`: so the agent also runs again when the granters have forgotten their fences. */
+void node_tenures_outdate(node_tenures *tenures, const char *agent, int64_t fence, int64_t newest);
 size_t node_tenures_count(const node_tenures *tenures);
 /* At the end: gives all back; done is called when the others know, at the latest after a moment. */
 void node_tenures_end(node_tenures *tenures, void (*done)(void *arg), void *arg);

@@ -47,6 +47,7 @@ struct node_tenures {
     bool watch, ending, closing;
     size_t calls; /* to others, under way */
     uint64_t rounds;
+    int64_t fence_floor; /* see node_tenures_outdate */
     cx_rng rng;
     void (*ended)(void *arg);
     void *ended_arg;

@@ -1,10 +1,13 @@
 /* Queue: what was accepted and not yet purged, in order for each lane, deduplicated by message id.
- * The embedded engine (queue_sqlite.c, SQLite through the storage thread) stands behind this header;
- * a distributed one can stand beside it.
+ * A store stands behind this header (queue_engine.h), and has its own call to open it: queue_embedded.h.
  *
  * A lane is whose turn decides the order: an agent's id, or `to:RECEIVER` for what an agent here
  * sends to another node (ids hold no colon). Within a lane messages are taken in the order in which
  * they were accepted; one that goes back keeps its place.
+ *
+ * Who takes and finishes for an agent with placement any names the fence of the agent's lease. A take with a
+ * newer fence returns what is in flight to the lane. From then on an older fence takes nothing (BUSY) and
+ * finishes nothing (not changed). Fence 0 is for lanes without a lease, and is never refused.
  *
  * Calls return at once. Answers come from the loop, exactly once, after what they tell is durable;
  * arguments of a callback are the queue's and are freed after it, unless it says otherwise. */
@@ -34,13 +37,11 @@ typedef struct node_queue_options {
     int64_t retention_ms; /* done and failed messages are kept this long */
     /* Told in the loop when a lane has something to take. */
     void (*queued)(const char *lane, void *arg);
+    /* Told in the loop when `fence` was refused, because the lane has seen `newest`. */
+    void (*fenced)(const char *lane, int64_t fence, int64_t newest, void *arg);
     void *arg;
 } node_queue_options;
 
-/* Returns what was in flight when the last process ended to its lanes. Blocks: before the loop. */
-CX_MUST_CHECK bool node_queue_open(struct event_base *loop, node_storage *storage,
-                                   const node_queue_options *options, node_queue **queue,
-                                   cx_err *err);
 void node_queue_close(node_queue **owner); /* after the storage is closed */
 void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retention_ms);
 
@@ -61,13 +62,14 @@ void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
 typedef void node_queue_taken(node_message *messages, size_t count, const cx_err *err, void *arg);
 /* The next queued messages of a lane become in flight, each with one attempt more. err is NULL on
  * success; `done` may take the messages away. */
-void node_queue_take(node_queue *queue, const char *lane, size_t limit, node_queue_taken *done,
-                     void *arg);
+void node_queue_take(node_queue *queue, const char *lane, int64_t fence, size_t limit,
+                     node_queue_taken *done, void *arg);
 
 typedef void node_queue_changed(bool changed, const cx_err *err, void *arg);
 /* How a message that was in flight ended. */
 typedef struct node_outcome {
     const char *id, *lane;
+    int64_t fence;            /* with which it was taken */
     node_message_state state; /* DONE, FAILED, or QUEUED: back to its place, for another attempt */
     const char *reply;        /* JSON text, or NULL */
     const char *error;        /* FAILED: why; QUEUED: why the attempt failed; else NULL */
@@ -83,19 +85,6 @@ void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queu
 
 /* A failed message is queued again, with its attempts forgotten. NOT_FOUND: no such message. */
 void node_queue_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
-/* One that is in flight goes to another lane, queued, with its attempts forgotten. Tried again as
- * node_queue_finish is. */
-void node_queue_move(node_queue *queue, const char *id, const char *from, const char *to,
-                     node_queue_changed *done, void *arg);
-/* All queued messages of a lane go to another one, in their order, with their attempts forgotten. */
-void node_queue_hand_over(node_queue *queue, const char *from, const char *to,
-                          node_queue_changed *done, void *arg);
-/* Before they are sent: messages in flight will have gone to this node. Durable. Copies ids. */
-void node_queue_aim(node_queue *queue, const char *const *ids, size_t count, const char *node,
-                    node_queue_changed *done, void *arg);
-/* Another node has it after all (NULL: none has it). */
-void node_queue_redirect(node_queue *queue, const char *id, const char *node,
-                         node_queue_changed *done, void *arg);
 /* All queued messages of a lane fail with this error. */
 void node_queue_drop(node_queue *queue, const char *lane, const char *error,
                      node_queue_changed *done, void *arg);

@@ -181,7 +181,7 @@ static change_job *new_change(node_queue *queue, change_work *work, node_message
     return job;
 }
 
-void node_queue_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+void embedded_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     change_job *job = new_change(queue, retry_work, NODE_FAILED, NODE_QUEUED, done, arg);
 
@@ -228,8 +228,8 @@ void node_queue_redirect(node_queue *queue, const char *id, const char *node,
     node_queue_aim(queue, &id, 1, node, done, arg);
 }
 
-void node_queue_drop(node_queue *queue, const char *lane_name, const char *error,
-                     node_queue_changed *done, void *arg)
+void embedded_drop(node_queue *queue, const char *lane_name, const char *error,
+                   node_queue_changed *done, void *arg)
 {
     change_job *job = new_change(queue, drop_work, NODE_QUEUED, NODE_FAILED, done, arg);
 

@@ -1,22 +1,8 @@
-/* What the files of the SQLite queue share: the loop's side (counts) and the reading of a row. */
+/* What the files of the SQLite queue share: its calls, and the reading of a row. */
 #pragma once
 
-#include "base/map.h"
-#include "queue.h"
-
-typedef struct lane {
-    node_counts counts;
-    int64_t accepting; /* on their way to the storage thread */
-} lane;
-
-struct node_queue {
-    node_storage *storage;
-    node_queue_options options;
-    cx_map *lanes;
-    node_counts sum;
-    node_totals totals;
-    struct event *purge_timer;
-};
+#include "queue_embedded.h"
+#include "queue_engine.h"
 
 #define QUEUE_COLUMNS                                                                          \
     "id, lane, state, receiver, sender, conversation_id, performative, content, reply, error," \
@@ -24,13 +10,15 @@ struct node_queue {
 
 enum { QUEUE_PURGE_AGAIN_MS = 100 };
 
-/* The counts, in the loop. */
-void queue_add(node_queue *queue, const char *lane, node_message_state state, int64_t number);
+/* In the loop. */
 void queue_add_totals(node_queue *queue, node_totals *delta);
-void queue_tell(node_queue *queue, const char *lane); /* it has something to take */
-/* Lanes `to:` are named by agents, so that an empty one must not stay for ever. */
-void queue_forget_empty(node_queue *queue, const char *lane);
 void queue_on_purge(evutil_socket_t fd, short what, void *arg);
+void embedded_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+void embedded_drop(node_queue *queue, const char *lane_name, const char *error,
+                   node_queue_changed *done, void *arg);
+void embedded_find(node_queue *queue, const char *id, node_queue_found *done, void *arg);
+void embedded_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
+void embedded_measure(node_queue *queue, node_queue_measured *done, void *arg);
 
 /* In the storage thread. */
 CX_MUST_CHECK bool queue_write_totals(cx_db *db, node_totals *delta, cx_err *err);

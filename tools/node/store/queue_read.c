@@ -96,7 +96,7 @@ static read_job *new_read(int64_t limit, node_queue_found *done, void *arg)
     return job;
 }
 
-void node_queue_find(node_queue *queue, const char *id, node_queue_found *done, void *arg)
+void embedded_find(node_queue *queue, const char *id, node_queue_found *done, void *arg)
 {
     read_job *job = new_read(1, done, arg);
 
@@ -104,7 +104,7 @@ void node_queue_find(node_queue *queue, const char *id, node_queue_found *done, 
     node_storage_add(queue->storage, &job->job);
 }
 
-void node_queue_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg)
+void embedded_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg)
 {
     read_job *job = new_read(query->limit, done, arg);
 
@@ -178,7 +178,7 @@ static void measure_done(node_job *base)
     cx_free(&job);
 }
 
-void node_queue_measure(node_queue *queue, node_queue_measured *done, void *arg)
+void embedded_measure(node_queue *queue, node_queue_measured *done, void *arg)
 {
     measure_job *job = cx_alloc(1, sizeof *job);
     size_t cursor = 0;

@@ -10,58 +10,11 @@
 
 /* ---- counts, in the loop */
 
-static lane *lane_of(node_queue *queue, const char *name)
-{
-    lane *found = cx_map_get(queue->lanes, name);
-
-    if (found == NULL) {
-        found = cx_alloc(1, sizeof *found);
-        cx_map_put(queue->lanes, name, found);
-    }
-    return found;
-}
-
-/* Lanes `to:` are named by agents, so that an empty one must not stay for ever. */
-void queue_forget_empty(node_queue *queue, const char *name)
-{
-    lane *found = cx_map_get(queue->lanes, name);
-    const node_counts *counts = found == NULL ? NULL : &found->counts;
-
-    if (counts == NULL || found->accepting != 0 || counts->queued != 0 || counts->in_flight != 0 ||
-        counts->done != 0 || counts->failed != 0)
-        return;
-    cx_map_remove(queue->lanes, name);
-    cx_free(&found);
-}
-
-static int64_t *count_of(node_counts *counts, node_message_state state)
-{
-    switch (state) {
-    case NODE_QUEUED: return &counts->queued;
-    case NODE_IN_FLIGHT: return &counts->in_flight;
-    case NODE_DONE: return &counts->done;
-    case NODE_FAILED: return &counts->failed;
-    }
-    return NULL;
-}
-
-void queue_add(node_queue *queue, const char *name, node_message_state state, int64_t number)
-{
-    *count_of(&lane_of(queue, name)->counts, state) += number;
-    *count_of(&queue->sum, state) += number;
-}
-
 static void move_count(node_queue *queue, const char *name, node_message_state from,
                        node_message_state to, int64_t number)
 {
     queue_add(queue, name, from, -number);
     queue_add(queue, name, to, number);
-}
-
-void queue_tell(node_queue *queue, const char *name)
-{
-    if (queue->options.queued != NULL)
-        queue->options.queued(name, queue->options.arg);
 }
 
 /* ---- totals, in the storage thread and mirrored in the loop */
@@ -280,7 +233,7 @@ static void accept_done(node_job *base)
 
         if (result->err.code != CX_OK)
             continue;
-        lane_of(queue, name)->accepting--;
+        queue_lane(queue, name)->accepting--;
         if (!base->ok)
             result->err = base->err;
         else if (!result->duplicate)
@@ -310,8 +263,8 @@ static void accept_done(node_job *base)
     cx_free(&job);
 }
 
-void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
-                       node_queue_accepted *done, void *arg)
+static void embedded_accept(node_queue *queue, node_message *messages, size_t count,
+                            node_queue_accepted *done, void *arg)
 {
     accept_job *job = cx_alloc(1, sizeof *job);
 
@@ -325,7 +278,7 @@ void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
     job->done = done;
     job->arg = arg;
     for (size_t i = 0; i < count; i++) {
-        lane *target = lane_of(queue, messages[i].lane);
+        lane *target = queue_lane(queue, messages[i].lane);
 
         if (target->counts.queued + target->accepting >= queue->options.queue_max) {
             cx_fail(&job->results[i].err, CX_BUSY, "%s: %lld messages are queued",
@@ -340,10 +293,23 @@ void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
 
 /* ---- take */
 
+/* The fences are kept in memory: this process alone uses the database, and the next one begins with nothing
+ * in flight. */
+static bool is_outdated(const node_queue *queue, const char *lane_name, int64_t fence)
+{
+    const lane *found = fence == 0 ? NULL : cx_map_get(queue->lanes, lane_name);
+
+    return found != NULL && fence < found->fence;
+}
+
 typedef struct take_job {
     node_job job;
     node_queue *queue;
     char *lane;
+    int64_t fence;
+    bool is_refused;  /* the lane knows a newer fence */
+    bool takes_over;  /* the first take with this fence: what is in flight comes again */
+    int64_t returned; /* so many were in flight */
     size_t limit;
     int64_t now_ms;
     node_message *messages;
@@ -367,6 +333,21 @@ static bool mark_taken(cx_db *db, const node_message *message, cx_err *err)
     return cx_run_statement(statement, err);
 }
 
+static bool return_in_flight(cx_db *db, take_job *job, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+
+    if (!cx_db_prepare(db,
+                       "UPDATE message SET state = 'queued' WHERE lane = ? AND state = 'in_flight'",
+                       &statement, err))
+        return false;
+    cx_bind_text(statement, 1, job->lane);
+    if (!cx_run_statement(statement, err))
+        return false;
+    job->returned = cx_db_changes(db);
+    return true;
+}
+
 static bool take_work(node_storage *storage, node_job *base, cx_err *err)
 {
     take_job *job = (take_job *)base;
@@ -377,6 +358,10 @@ static bool take_work(node_storage *storage, node_job *base, cx_err *err)
     for (size_t i = 0; i < job->count; i++)
         node_message_free(&job->messages[i]);
     job->count = 0;
+    if (job->is_refused)
+        return true;
+    if (job->takes_over && !return_in_flight(db, job, err))
+        return false;
     if (!cx_db_prepare(db,
                        "SELECT " QUEUE_COLUMNS " FROM message"
                        " WHERE lane = ? AND state = 'queued' ORDER BY seq LIMIT ?",
@@ -409,6 +394,13 @@ static void take_done(node_job *base)
 {
     take_job *job = (take_job *)base;
 
+    if (job->is_refused)
+        base->ok = queue_refuse_fence(job->queue, job->lane, job->fence,
+                                      queue_lane(job->queue, job->lane)->fence, &base->err);
+    if (base->ok && job->takes_over) {
+        queue_lane(job->queue, job->lane)->taken_over_by = job->fence;
+        move_count(job->queue, job->lane, NODE_IN_FLIGHT, NODE_QUEUED, job->returned);
+    }
     if (base->ok && job->count > 0)
         move_count(job->queue, job->lane, NODE_QUEUED, NODE_IN_FLIGHT, (int64_t)job->count);
     job->done(job->messages, base->ok ? job->count : 0, base->ok ? NULL : &base->err, job->arg);
@@ -417,14 +409,25 @@ static void take_done(node_job *base)
     cx_free(&job);
 }
 
-void node_queue_take(node_queue *queue, const char *lane_name, size_t limit, node_queue_taken *done,
-                     void *arg)
+static void embedded_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
+                          node_queue_taken *done, void *arg)
 {
     take_job *job = cx_alloc(1, sizeof *job);
 
     job->job = (node_job){.work = take_work, .done = take_done, .database = NODE_QUEUES_DB};
     job->queue = queue;
     job->lane = cx_strdup(lane_name);
+    job->fence = fence;
+    job->is_refused = is_outdated(queue, lane_name, fence);
+    if (fence != 0 && !job->is_refused) {
+        lane *from = queue_lane(queue, lane_name);
+
+        /* At the first fence nothing is in flight but what a pinned copy still finishes. */
+        if (from->fence == 0)
+            from->taken_over_by = fence;
+        from->fence = fence;
+        job->takes_over = from->taken_over_by != fence;
+    }
     job->limit = limit;
     job->now_ms = cx_wall_ms();
     job->messages = cx_alloc(limit, sizeof *job->messages);
@@ -440,6 +443,7 @@ typedef struct finish_job {
     node_queue *queue;
     node_message_state state;
     bool forwarded, aimed, done_before, undelivered;
+    bool is_refused; /* the lane knows a newer fence */
     char *id, *lane, *reply, *error;
     int64_t now_ms;
     bool changed;
@@ -456,6 +460,8 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
     bool row = false, handed = false;
 
     job->delta = (node_totals){0};
+    if (job->is_refused)
+        return true;
     if (!cx_db_prepare(db,
                        "UPDATE message SET state = ?, reply = ?, error = ?, done_at = ?,"
                        " node = CASE WHEN ? THEN node END, attempts = attempts - ?"
@@ -511,8 +517,8 @@ static void finish_done(node_job *base)
     cx_free(&job);
 }
 
-void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
-                       void *arg)
+static void embedded_finish(node_queue *queue, const node_outcome *outcome,
+                            node_queue_changed *done, void *arg)
 {
     finish_job *job = cx_alloc(1, sizeof *job);
 
@@ -524,6 +530,7 @@ void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queu
                           .lasting = true};
     job->queue = queue;
     job->state = outcome->state;
+    job->is_refused = is_outdated(queue, outcome->lane, outcome->fence);
     job->forwarded = outcome->forwarded && outcome->state == NODE_DONE;
     job->aimed = outcome->aimed;
     job->done_before = outcome->done_before;
@@ -578,12 +585,31 @@ static bool load_totals(node_queue *queue, cx_db *db, cx_err *err)
     }
 }
 
+static void embedded_close(node_queue *queue)
+{
+    if (queue->purge_timer != NULL)
+        event_free(queue->purge_timer);
+}
+
+static const queue_engine engine = {
+    .accept = embedded_accept,
+    .take = embedded_take,
+    .finish = embedded_finish,
+    .retry = embedded_retry,
+    .drop = embedded_drop,
+    .find = embedded_find,
+    .list = embedded_list,
+    .measure = embedded_measure,
+    .close = embedded_close,
+};
+
 bool node_queue_open(struct event_base *loop, node_storage *storage,
                      const node_queue_options *options, node_queue **result, cx_err *err)
 {
     CX_AUTO(node_queue_close) node_queue *queue = cx_alloc(1, sizeof *queue);
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
 
+    queue->engine = &engine;
     queue->storage = storage;
     queue->options = *options;
     queue->lanes = cx_map_open();
@@ -595,65 +621,5 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
         return false;
     cx_timer_set(queue->purge_timer, QUEUE_PURGE_AGAIN_MS);
     *result = CX_TAKE(queue);
-    return true;
-}
-
-void node_queue_close(node_queue **owner)
-{
-    node_queue *queue = *owner;
-    size_t cursor = 0;
-    void *value = NULL;
-
-    if (queue == NULL)
-        return;
-    if (queue->purge_timer != NULL)
-        event_free(queue->purge_timer);
-    while (cx_map_next(queue->lanes, &cursor, NULL, &value))
-        cx_free(&value);
-    cx_map_close(&queue->lanes);
-    cx_free(owner);
-}
-
-void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retention_ms)
-{
-    queue->options.queue_max = queue_max;
-    queue->options.retention_ms = retention_ms;
-}
-
-node_counts node_queue_counts(const node_queue *queue, const char *lane_name)
-{
-    const lane *found = cx_map_get(queue->lanes, lane_name);
-
-    if (found == NULL)
-        return (node_counts){0};
-    return found->counts;
-}
-
-bool node_queue_is_empty(const node_queue *queue, const char *lane_name)
-{
-    const lane *found = cx_map_get(queue->lanes, lane_name);
-
-    return found == NULL ||
-           (found->accepting == 0 && found->counts.queued == 0 && found->counts.in_flight == 0);
-}
-
-node_counts node_queue_sum(const node_queue *queue)
-{
-    return queue->sum;
-}
-
-node_totals node_queue_totals(const node_queue *queue)
-{
-    return queue->totals;
-}
-
-bool node_queue_next(const node_queue *queue, size_t *cursor, const char **lane_name,
-                     node_counts *counts)
-{
-    void *value = NULL;
-
-    if (!cx_map_next(queue->lanes, cursor, lane_name, &value))
-        return false;
-    *counts = ((const lane *)value)->counts;
     return true;
 }

@@ -1,0 +1,25 @@
+/* The embedded store: the queue (queue.h) in queues.db, by SQLite through the storage thread. A message is on
+ * this node's disk alone. So it is forwarded to the node of its receiver, and handed over when the receiver
+ * moves: the calls for that stand here, and work only on a queue that was opened here. */
+#pragma once
+
+#include "queue.h"
+
+/* Returns what was in flight when the last process ended to its lanes. Blocks: before the loop. */
+CX_MUST_CHECK bool node_queue_open(struct event_base *loop, node_storage *storage,
+                                   const node_queue_options *options, node_queue **queue,
+                                   cx_err *err);
+
+/* One that is in flight goes to another lane, queued, with its attempts forgotten. Tried again as
+ * node_queue_finish is. */
+void node_queue_move(node_queue *queue, const char *id, const char *from, const char *to,
+                     node_queue_changed *done, void *arg);
+/* All queued messages of a lane go to another one, in their order, with their attempts forgotten. */
+void node_queue_hand_over(node_queue *queue, const char *from, const char *to,
+                          node_queue_changed *done, void *arg);
+/* Before they are sent: messages in flight will have gone to this node. Durable. Copies ids. */
+void node_queue_aim(node_queue *queue, const char *const *ids, size_t count, const char *node,
+                    node_queue_changed *done, void *arg);
+/* Another node has it after all (NULL: none has it). */
+void node_queue_redirect(node_queue *queue, const char *id, const char *node,
+                         node_queue_changed *done, void *arg);
