@@ -3,10 +3,9 @@
 #include <string.h>
 #include <time.h>
 
-#include <curl/curl.h>
-
 #include "base/text.h"
 #include "health/action_words.h"
+#include "http/curl.h"
 
 /* The tls words of the policy. */
 static const struct mode {
@@ -88,7 +87,7 @@ static struct curl_slist *recipients_of(const json_t *definition)
     json_array_foreach (json_object_get(definition, "to"), at, address) {
         CX_AUTO(cx_free) char *text = cx_format("<%s>", json_string_value(address));
 
-        list = curl_slist_append(list, text);
+        list = cx_curl->slist_append(list, text);
     }
     return list;
 }
@@ -98,20 +97,20 @@ static void set_options(CURL *curl, const json_t *definition, const char *url, c
 {
     const char *username = cx_json_text_or_empty(definition, "username");
 
-    curl_easy_setopt(curl, CURLOPT_URL, url);
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
-    curl_easy_setopt(curl, CURLOPT_USE_SSL, mode_of(definition)->use_ssl);
-    curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-    curl_easy_setopt(curl, CURLOPT_PROXY, "");
-    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
-    curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from);
-    curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_output);
+    cx_curl->easy_setopt(curl, CURLOPT_URL, url);
+    cx_curl->easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
+    cx_curl->easy_setopt(curl, CURLOPT_USE_SSL, mode_of(definition)->use_ssl);
+    cx_curl->easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    cx_curl->easy_setopt(curl, CURLOPT_PROXY, "");
+    cx_curl->easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    cx_curl->easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
+    cx_curl->easy_setopt(curl, CURLOPT_MAIL_FROM, from);
+    cx_curl->easy_setopt(curl, CURLOPT_UPLOAD, 1L);
+    cx_curl->easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_output);
     if (username[0] != '\0')
-        curl_easy_setopt(curl, CURLOPT_USERNAME, username);
+        cx_curl->easy_setopt(curl, CURLOPT_USERNAME, username);
     if (password != NULL)
-        curl_easy_setopt(curl, CURLOPT_PASSWORD, password);
+        cx_curl->easy_setopt(curl, CURLOPT_PASSWORD, password);
 }
 
 static bool explain_failure(CURL *curl, CURLcode code, const char *server, const char *detail,
@@ -119,12 +118,13 @@ static bool explain_failure(CURL *curl, CURLcode code, const char *server, const
 {
     long status = 0;
 
-    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    cx_curl->easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     outcome->status = (int)status;
     outcome->passing = code != CURLE_LOGIN_DENIED && code != CURLE_PEER_FAILED_VERIFICATION &&
                        code != CURLE_USE_SSL_FAILED && status < 500;
     return cx_fail(err, code == CURLE_OPERATION_TIMEDOUT ? CX_TIMEOUT : CX_UNAVAILABLE,
-                   "mail by %s: %s", server, detail[0] != '\0' ? detail : curl_easy_strerror(code));
+                   "mail by %s: %s", server,
+                   detail[0] != '\0' ? detail : cx_curl->easy_strerror(code));
 }
 
 static bool deliver_mail(CURL *curl, const json_t *definition, cx_bytes mail,
@@ -134,15 +134,15 @@ static bool deliver_mail(CURL *curl, const json_t *definition, cx_bytes mail,
     struct curl_slist *to = recipients_of(definition);
     CURLcode code;
 
-    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
-    curl_easy_setopt(curl, CURLOPT_MAIL_RCPT, to);
-    curl_easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
-    curl_easy_setopt(curl, CURLOPT_READDATA, &mail);
-    curl_easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
-    curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
-    curl_easy_setopt(curl, CURLOPT_HEADERDATA, outcome);
-    code = curl_easy_perform(curl);
-    curl_slist_free_all(to);
+    cx_curl->easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
+    cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT, to);
+    cx_curl->easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
+    cx_curl->easy_setopt(curl, CURLOPT_READDATA, &mail);
+    cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
+    cx_curl->easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
+    cx_curl->easy_setopt(curl, CURLOPT_HEADERDATA, outcome);
+    code = cx_curl->easy_perform(curl);
+    cx_curl->slist_free_all(to);
     if (code == CURLE_OK)
         return true;
     outcome->refused[0] = '\0'; /* every recipient was refused: the error says so */
@@ -171,11 +171,13 @@ bool cx_action_mail(const json_t *definition, const json_t *notices, const char 
         return false;
     url = cx_format(strchr(host, ':') != NULL ? "%s://[%s]:%u" : "%s://%s:%u", mode->scheme, host,
                     port);
-    curl = curl_easy_init();
+    if (!cx_curl_load(err))
+        return false;
+    curl = cx_curl->easy_init();
     if (curl == NULL)
         return cx_fail(err, CX_INTERNAL, "libcurl can't be initialised");
     set_options(curl, definition, url, sender, password, timeout_ms);
     sent = deliver_mail(curl, definition, cx_buffer_bytes(&mail), outcome, err);
-    curl_easy_cleanup(curl);
+    cx_curl->easy_cleanup(curl);
     return sent;
 }

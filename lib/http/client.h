@@ -1,4 +1,7 @@
-/* HTTP client: libcurl, one request or many at once, each with a deadline and a bounded answer.
+/* HTTP client: one request or many at once, each with a deadline and a bounded answer.
+ *
+ * A request with a TLS hook goes to a member of the cluster, by OpenSSL alone. All others go through
+ * libcurl, which is loaded only then (http/curl.h). The process must ignore SIGPIPE.
  *
  * TLS identity is checked by whoever owns the policy (pki: a peer is accepted by its SPIFFE URI):
  * the owner passes a hook that prepares the SSL_CTX; base knows nothing of it. The same address may be
@@ -30,10 +33,8 @@ typedef struct cx_http_request {
     const char *const *headers; /* "Name: value", NULL-terminated; NULL: none */
     cx_bytes body;              /* lives until the request is done */
     size_t answer_max;          /* bytes of the answer's body; more fails with TOO_LARGE */
-    bool answer_cut;            /* more is left unread, and no failure: who asks needs the status */
     int64_t timeout_ms;         /* the whole exchange; 0: 30 s */
     int64_t connect_timeout_ms; /* 0: timeout_ms */
-    int stall_seconds;          /* lost when less than 1 KiB a second moves for so long; 0: never */
     cx_http_tls_hook *tls_hook; /* required for https unless verify_by_name */
     void *tls_arg;
     /* Names which peer the hook accepts, and by which trust; the text changes with either of
@@ -42,6 +43,10 @@ typedef struct cx_http_request {
      * so the peer must be able to take a request twice. NULL: the connection serves this request
      * only. */
     const char *tls_identity;
+
+    /* The rest is for requests without a hook. */
+    bool answer_cut; /* a longer body is left unread, and no failure: the caller needs the status */
+    int stall_seconds; /* lost when less than 1 KiB a second moves for so long; 0: never */
     /* Verify as browsers do, by the system's CA store and the host name (webhooks, S3). */
     bool verify_by_name;
     const char *ca_file;    /* with verify_by_name: this CA instead of the system's */
@@ -80,7 +85,7 @@ char *cx_http_header(const cx_http_answer *answer, const char *name);
 /* Wall time that a header tells, 0 without one. */
 int64_t cx_http_header_ms(const cx_http_answer *answer, const char *name);
 
-/* For daemons: the same transfers driven by a libevent loop (curl_multi_socket_action). */
+/* For daemons: the same transfers driven by a libevent loop. */
 struct event_base;
 typedef struct cx_http_loop cx_http_loop;
 typedef void cx_http_done(cx_http_answer *answer, void *arg); /* takes nothing: freed after it */

@@ -4,6 +4,8 @@
 #include <strings.h>
 
 enum {
+    NO_CONTENT = 204,
+    NOT_MODIFIED = 304,
     BAD_REQUEST = 400,
     METHOD_NOT_ALLOWED = 405,
     TOO_LARGE = 413,
@@ -204,22 +206,31 @@ static bool parse_length(const char *text, uint64_t *length)
     return true;
 }
 
+/* How the body of a request or of an answer ends. */
+static int judge_body(cx_httpwire_head *head)
+{
+    const char *length, *encoding;
+
+    if (!find_single(head, "Content-Length", &length) ||
+        !find_single(head, "Transfer-Encoding", &encoding) || (length && encoding) ||
+        (encoding && head->minor == 0) || (length && !parse_length(length, &head->content_length)))
+        return BAD_REQUEST;
+    head->is_chunked = encoding != NULL;
+    return encoding && strcasecmp(encoding, "chunked") != 0 ? NOT_IMPLEMENTED : 0;
+}
+
 static int judge_framing(cx_httpwire_head *head)
 {
-    const char *host, *length, *encoding, *expect;
+    const char *host, *expect;
+    int status;
 
-    if (!find_single(head, "Host", &host) || !find_single(head, "Content-Length", &length) ||
-        !find_single(head, "Transfer-Encoding", &encoding) || !find_single(head, "Expect", &expect))
+    if (!find_single(head, "Host", &host) || !find_single(head, "Expect", &expect) ||
+        (!host && head->minor == 1))
         return BAD_REQUEST;
-    if ((!host && head->minor == 1) || (length && encoding) || (encoding && head->minor == 0))
-        return BAD_REQUEST;
-    if (length && !parse_length(length, &head->content_length))
-        return BAD_REQUEST;
-    if (encoding && strcasecmp(encoding, "chunked") != 0)
-        return NOT_IMPLEMENTED;
+    if ((status = judge_body(head)) != 0)
+        return status;
     if (expect && strcasecmp(expect, "100-continue") != 0)
         return EXPECTATION_FAILED;
-    head->is_chunked = encoding != NULL;
     head->wants_continue = expect && head->minor == 1;
     return 0;
 }
@@ -249,26 +260,32 @@ static char *take_line(char **rest)
     return line;
 }
 
+/* rest: the lines after the first one, with the closing blank line. */
+static int parse_fields(cx_httpwire_head *head, char *rest)
+{
+    char *line;
+
+    while ((line = take_line(&rest)) != NULL && *line) {
+        int status = parse_field(head, line);
+
+        if (status != 0)
+            return status;
+    }
+    if (!line || *rest)
+        return BAD_REQUEST;
+    judge_connection(head);
+    return 0;
+}
+
 static int parse_head(cx_httpwire_head *head)
 {
     char *rest = head->text;
     char *line = take_line(&rest);
     int status = line ? parse_request_line(head, line) : BAD_REQUEST;
 
-    while (status == 0) {
-        line = take_line(&rest);
-        if (!line)
-            return BAD_REQUEST;
-        if (!*line)
-            break;
-        status = parse_field(head, line);
-    }
-    if (status != 0)
-        return status;
-    if (*rest)
-        return BAD_REQUEST;
-    judge_connection(head);
-    return judge_framing(head);
+    if (status == 0)
+        status = parse_fields(head, rest);
+    return status != 0 ? status : judge_framing(head);
 }
 
 int cx_httpwire_parse(cx_bytes text, cx_httpwire_head *head)
@@ -351,12 +368,17 @@ static int parse_size(cx_httpwire_chunked *chunked, size_t body_left)
     return 0;
 }
 
+static void move_bytes(cx_bytes *input, size_t size, cx_buffer *to)
+{
+    cx_buffer_add(to, input->data, size);
+    *input = (cx_bytes){input->data + size, input->size - size};
+}
+
 static void take_data(cx_httpwire_chunked *chunked, cx_bytes *input, cx_buffer *body)
 {
     size_t size = chunked->left < input->size ? (size_t)chunked->left : input->size;
 
-    cx_buffer_add(body, input->data, size);
-    *input = (cx_bytes){input->data + size, input->size - size};
+    move_bytes(input, size, body);
     chunked->left -= size;
     if (chunked->left == 0)
         chunked->state = CX_CHUNKED_DATA_END;
@@ -389,4 +411,116 @@ int cx_httpwire_chunked_take(cx_httpwire_chunked *chunked, cx_bytes *input, size
                                                        : end_line(chunked);
     }
     return status;
+}
+
+/* ---- answers */
+
+/* "HTTP/1.1 200 OK"; the words after the number mean nothing. */
+static bool parse_status_line(cx_httpwire_head *head, char *line, int *status)
+{
+    const char *version = strsep(&line, " ");
+    const char *digits = strsep(&line, " ");
+    uint64_t number;
+
+    if (parse_version(head, version) != 0 || !digits || !parse_length(digits, &number) ||
+        number < 100 || number > 599)
+        return false;
+    *status = (int)number;
+    return true;
+}
+
+/* The head is complete: decides what follows it (RFC 9112, 6.3). */
+static cx_httpwire_fault begin_body(cx_httpwire_reader *reader, cx_buffer *text)
+{
+    CX_AUTO(cx_httpwire_head_free)
+    cx_httpwire_head head = {.text = cx_strndup((const char *)text->data, text->size)};
+    char *rest = head.text;
+    char *line = take_line(&rest);
+
+    if (!line || !parse_status_line(&head, line, &reader->status) ||
+        parse_fields(&head, rest) != 0 || judge_body(&head) != 0)
+        return CX_HTTPWIRE_MALFORMED;
+    reader->keep_alive = head.keep_alive;
+    reader->left = head.content_length;
+    if (reader->status < 200) {
+        reader->head_max -= text->size; /* so that interim answers can't come for ever */
+        cx_buffer_clear(text);
+    } else if (reader->is_for_head || reader->status == NO_CONTENT ||
+               reader->status == NOT_MODIFIED) {
+        reader->state = CX_READER_DONE;
+    } else if (head.is_chunked) {
+        reader->state = CX_READER_CHUNKS;
+    } else if (!cx_httpwire_header(&head, "Content-Length")) {
+        reader->state = CX_READER_UNTIL_CLOSE;
+        reader->keep_alive = false;
+    } else if (reader->left > reader->body_max) {
+        return CX_HTTPWIRE_BODY_TOO_LARGE;
+    } else {
+        reader->state = reader->left > 0 ? CX_READER_LENGTH : CX_READER_DONE;
+    }
+    return CX_HTTPWIRE_FINE;
+}
+
+/* Takes one line, or as much of it as there is. */
+static cx_httpwire_fault read_head(cx_httpwire_reader *reader, cx_bytes *input, cx_buffer *head)
+{
+    static const char start[] = "HTTP/", end[] = "\r\n\r\n";
+    const uint8_t *line_end = memchr(input->data, '\n', input->size);
+    size_t size = line_end ? (size_t)(line_end - input->data) + 1 : input->size;
+
+    if (size > reader->head_max - head->size)
+        return CX_HTTPWIRE_HEAD_TOO_LARGE;
+    if (memchr(input->data, '\0', size))
+        return CX_HTTPWIRE_MALFORMED;
+    move_bytes(input, size, head);
+    if (memcmp(head->data, start, head->size < strlen(start) ? head->size : strlen(start)) != 0 ||
+        (line_end && head->data[head->size - 2] != '\r'))
+        return CX_HTTPWIRE_MALFORMED;
+    if (line_end && memcmp(head->data + head->size - strlen(end), end, strlen(end)) == 0)
+        return begin_body(reader, head);
+    return CX_HTTPWIRE_FINE;
+}
+
+static cx_httpwire_fault read_chunks(cx_httpwire_reader *reader, cx_bytes *input, cx_buffer *body)
+{
+    int status = cx_httpwire_chunked_take(&reader->chunked, input, reader->body_max, body);
+
+    if (status != 0)
+        return status == TOO_LARGE ? CX_HTTPWIRE_BODY_TOO_LARGE : CX_HTTPWIRE_MALFORMED;
+    if (reader->chunked.state == CX_CHUNKED_DONE)
+        reader->state = CX_READER_DONE;
+    return CX_HTTPWIRE_FINE;
+}
+
+static void read_length(cx_httpwire_reader *reader, cx_bytes *input, cx_buffer *body)
+{
+    size_t size = reader->left < input->size ? (size_t)reader->left : input->size;
+
+    move_bytes(input, size, body);
+    reader->left -= size;
+    if (reader->left == 0)
+        reader->state = CX_READER_DONE;
+}
+
+cx_httpwire_fault cx_httpwire_read(cx_httpwire_reader *reader, cx_bytes input, cx_buffer *head,
+                                   cx_buffer *body)
+{
+    cx_httpwire_fault fault = CX_HTTPWIRE_FINE;
+
+    while (fault == CX_HTTPWIRE_FINE && input.size > 0) {
+        switch (reader->state) {
+        case CX_READER_HEAD: fault = read_head(reader, &input, head); break;
+        case CX_READER_LENGTH: read_length(reader, &input, body); break;
+        case CX_READER_CHUNKS: fault = read_chunks(reader, &input, body); break;
+        case CX_READER_UNTIL_CLOSE:
+            if (input.size > reader->body_max - body->size)
+                return CX_HTTPWIRE_BODY_TOO_LARGE;
+            move_bytes(&input, input.size, body);
+            break;
+        case CX_READER_DONE:
+            reader->keep_alive = false; /* these bytes would be taken for the next answer */
+            return CX_HTTPWIRE_FINE;
+        }
+    }
+    return fault;
 }

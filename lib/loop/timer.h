@@ -10,5 +10,5 @@ static inline void cx_timer_set(struct event *timer, int64_t after_ms)
 {
     struct timeval after = {after_ms / 1000, after_ms % 1000 * 1000};
 
-    event_add(timer, &after);
+    event_add(timer, after_ms > 0 ? &after : &(struct timeval){0});
 }

@@ -19,6 +19,28 @@
 
 enum { MANY = 200, TIMEOUT_MS = 10000 };
 
+/* The hook's view of one peer: whom it trusts and who it is. */
+struct identity {
+    const test_cert *own, *trusted;
+    bool refuses;
+    int calls;
+};
+
+static bool hook(void *ssl_ctx, void *arg, cx_err *err)
+{
+    struct identity *identity = arg;
+
+    identity->calls++;
+    if (identity->refuses)
+        return cx_fail(err, CX_CONFIG, "no key");
+    if (identity->own) {
+        SSL_CTX_use_certificate(ssl_ctx, identity->own->cert);
+        SSL_CTX_use_PrivateKey(ssl_ctx, identity->own->key);
+    }
+    X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl_ctx), identity->trusted->cert);
+    return true;
+}
+
 /* A peer that reads a request and then says a fixed text, over and over, or nothing, or just leaves. */
 struct liar {
     int fd;
@@ -27,24 +49,48 @@ struct liar {
     const char *text;  /* then this; NULL: closes at once */
     size_t times;      /* SIZE_MAX: until the client leaves */
     bool stays;        /* after it, until the client leaves */
+    SSL_CTX *tls;      /* NULL: plain HTTP */
+    bool comes_back;   /* leaves in the second request of a connection; then takes another one */
     pthread_t thread;
 };
 
-static void *lie(void *arg)
+static bool hears(int fd, SSL *ssl)
 {
-    struct liar *liar = arg;
-    CX_AUTO(cx_fd_close) int fd = accept(liar->fd, NULL, NULL);
     char block[4096];
 
-    if (!liar->text || read(fd, block, sizeof(block)) <= 0)
-        return NULL;
-    if (liar->first)
-        send(fd, liar->first, strlen(liar->first), MSG_NOSIGNAL);
-    for (size_t i = 0; i < liar->times; i++)
-        if (send(fd, liar->text, strlen(liar->text), MSG_NOSIGNAL) < 0)
-            break;
-    while (liar->stays && read(fd, block, sizeof(block)) > 0)
-        continue;
+    return (ssl ? SSL_read(ssl, block, sizeof(block)) : read(fd, block, sizeof(block))) > 0;
+}
+
+static bool says(int fd, SSL *ssl, const char *text)
+{
+    return !*text ||
+           (ssl ? SSL_write(ssl, text, (int)strlen(text)) : write(fd, text, strlen(text))) > 0;
+}
+
+static void lie_once(const struct liar *liar)
+{
+    CX_AUTO(cx_fd_close) int fd = accept(liar->fd, NULL, NULL);
+    SSL *ssl = liar->tls ? SSL_new(liar->tls) : NULL;
+
+    if (liar->text && (!ssl || (SSL_set_fd(ssl, fd) == 1 && SSL_accept(ssl) == 1)) &&
+        hears(fd, ssl) && (!liar->first || says(fd, ssl, liar->first))) {
+        for (size_t i = 0; i < liar->times && says(fd, ssl, liar->text); i++)
+            continue;
+        if (liar->comes_back)
+            hears(fd, ssl);
+        while (liar->stays && hears(fd, ssl))
+            continue;
+    }
+    SSL_free(ssl);
+}
+
+static void *lie(void *arg)
+{
+    const struct liar *liar = arg;
+
+    lie_once(liar);
+    if (liar->comes_back)
+        lie_once(liar);
     return NULL;
 }
 
@@ -198,16 +244,24 @@ static void what_goes_wrong_has_its_code(void **state)
          CX_TOO_LARGE},
     };
     CX_AUTO(cx_http_close) cx_http *http = cx_http_open();
+    test_cert cert = test_cert_make("both", -60, 3600);
+    SSL_CTX *context = test_context(TLS_server_method(), &cert, &cert);
+    struct identity identity = {.own = &cert, .trusted = &cert};
 
     (void)state;
-    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+    for (size_t run = 0; run < 2 * CX_COUNT(rows); run++) { /* by each of the two transports */
+        size_t i = run / 2;
         struct liar liar = rows[i].liar;
         cx_http_answer answer;
         cx_err err;
 
+        liar.tls = run % 2 == 1 ? context : NULL;
         liar_start(&liar);
-        CX_AUTO(cx_free) char *url = cx_format("http://127.0.0.1:%u/", liar.port);
+        CX_AUTO(cx_free)
+        char *url = cx_format("http%s://127.0.0.1:%u/", liar.tls ? "s" : "", liar.port);
         cx_http_request request = {.url = url,
+                                   .tls_hook = liar.tls ? hook : NULL,
+                                   .tls_arg = &identity,
                                    .answer_max = 100,
                                    .timeout_ms = rows[i].code == CX_TIMEOUT ? 200 : TIMEOUT_MS};
 
@@ -220,6 +274,85 @@ static void what_goes_wrong_has_its_code(void **state)
         cx_http_answer_free(&answer);
         liar_end(&liar);
     }
+    SSL_CTX_free(context);
+    test_cert_free(&cert);
+}
+
+static void a_request_is_sent_again_when_the_kept_connection_ends_under_it(void **state)
+{
+    test_cert cert = test_cert_make("both", -60, 3600);
+    struct identity identity = {.own = &cert, .trusted = &cert};
+    struct liar liar = {
+        .first = "HTTP/1.1 103 Early Hints\r\n\r\n",
+        .text = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+        .times = 1,
+        .tls = test_context(TLS_server_method(), &cert, &cert),
+        .comes_back = true};
+    cx_http *http = cx_http_open();
+    cx_err err;
+
+    (void)state;
+    liar_start(&liar);
+    for (int i = 0; i < 2; i++) {
+        CX_AUTO(cx_free) char *url = cx_format("https://127.0.0.1:%u", liar.port);
+        CX_AUTO(cx_http_answer_free) cx_http_answer answer = {0};
+        cx_http_request request = {.url = url,
+                                   .answer_max = 2,
+                                   .timeout_ms = TIMEOUT_MS,
+                                   .tls_hook = hook,
+                                   .tls_arg = &identity,
+                                   .tls_identity = "node-1"};
+
+        assert_true(cx_http_do(http, &request, &answer, &err));
+        assert_int_equal(answer.status, 200);
+        assert_string_equal((char *)answer.body.data, "ok");
+    }
+    assert_int_equal(identity.calls, 2);
+    cx_http_close(&http);
+    liar_end(&liar);
+    SSL_CTX_free(liar.tls);
+    test_cert_free(&cert);
+}
+
+static void a_member_is_found_by_name_and_takes_a_large_body(void **state)
+{
+    enum { LARGE = 8 * 1024 * 1024 }; /* more than a socket holds */
+    test_cert cert = test_cert_make("both", -60, 3600);
+    SSL_CTX *context = test_context(TLS_server_method(), &cert, &cert);
+    http_server *server = http_server_open(&(cx_httpd_options){.body_max = LARGE}, context);
+    CX_AUTO(cx_http_close) cx_http *http = cx_http_open();
+    CX_AUTO(cx_free) char *url = cx_format("https://localhost:%u/echo", http_server_port(server));
+    CX_AUTO(cx_free) uint8_t *body = cx_alloc(LARGE + 1, 1);
+    struct identity identity = {.own = &cert, .trusted = &cert};
+    cx_http_request request = {.url = url,
+                               .body = {body, LARGE},
+                               .answer_max = LARGE,
+                               .timeout_ms = 60000,
+                               .tls_hook = hook,
+                               .tls_arg = &identity};
+    cx_http_answer answer;
+    cx_err err;
+
+    (void)state;
+    for (size_t i = 0; i < LARGE; i++)
+        body[i] = (uint8_t)('a' + i % 23);
+    assert_true(cx_http_do(http, &request, &answer, &err));
+    assert_true(cx_bytes_equal(cx_buffer_bytes(&answer.body), request.body));
+    cx_http_answer_free(&answer);
+
+    request.body.size = LARGE + 1; /* the refusal comes while we still write */
+    assert_true(cx_http_do(http, &request, &answer, &err));
+    assert_int_equal(answer.status, 413);
+    cx_http_answer_free(&answer);
+
+    request.url = "https://no-such-host.invalid/";
+    assert_false(cx_http_do(http, &request, &answer, &err));
+    assert_non_null(strstr(err.message, "no-such-host.invalid:443"));
+    assert_false(answer.sent);
+    cx_http_answer_free(&answer);
+    http_server_close(&server);
+    SSL_CTX_free(context);
+    test_cert_free(&cert);
 }
 
 static void what_can_not_be_asked_is_said_in_words(void **state)
@@ -285,28 +418,6 @@ static void many_requests_run_side_by_side_and_keep_their_places(void **state)
         cx_free(&urls[i]);
     }
     assert_true(http_server_connections(server) <= 16);
-}
-
-/* The hook's view of one peer: whom it trusts and who it is. */
-struct identity {
-    const test_cert *own, *trusted;
-    bool refuses;
-    int calls;
-};
-
-static bool hook(void *ssl_ctx, void *arg, cx_err *err)
-{
-    struct identity *identity = arg;
-
-    identity->calls++;
-    if (identity->refuses)
-        return cx_fail(err, CX_CONFIG, "no key");
-    if (identity->own) {
-        SSL_CTX_use_certificate(ssl_ctx, identity->own->cert);
-        SSL_CTX_use_PrivateKey(ssl_ctx, identity->own->key);
-    }
-    X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl_ctx), identity->trusted->cert);
-    return true;
 }
 
 static void tls_knows_the_peer_by_the_hook_alone(void **state)
@@ -542,6 +653,8 @@ int main(void)
         cmocka_unit_test(methods_and_bodies_arrive),
         cmocka_unit_test(head_brings_no_body_and_a_refusal_is_an_answer),
         cmocka_unit_test(what_goes_wrong_has_its_code),
+        cmocka_unit_test(a_request_is_sent_again_when_the_kept_connection_ends_under_it),
+        cmocka_unit_test(a_member_is_found_by_name_and_takes_a_large_body),
         cmocka_unit_test(what_can_not_be_asked_is_said_in_words),
         cmocka_unit_test(many_requests_run_side_by_side_and_keep_their_places),
         cmocka_unit_test(tls_knows_the_peer_by_the_hook_alone),

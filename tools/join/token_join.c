@@ -83,8 +83,7 @@ static bool take_token(const cx_run *run, const struct join_options *option, cx_
 
 static int accept_certificate(X509_STORE_CTX *context, void *arg)
 {
-    (void)arg;
-    X509_STORE_CTX_set_error(context, X509_V_OK); /* libcurl asks for it too */
+    (void)context, (void)arg;
     return 1;
 }
 

@@ -1,0 +1,401 @@
+/* The transport for the world outside the cluster (S3, webhooks, pages of services): libcurl on
+ * the event loop. */
+#include <assert.h>
+#include <string.h>
+#include <strings.h>
+
+#include <openssl/err.h>
+#include <openssl/x509_vfy.h>
+
+#include "http/client_private.h"
+#include "http/curl.h"
+#include "loop/timer.h"
+
+enum { STALL_BYTES = 1024 }; /* a second: less for stall_seconds is a stall */
+
+struct cx_http_web {
+    struct event_base *loop;
+    CURLM *multi;
+    struct event *timer; /* libcurl's */
+};
+
+struct transfer {
+    cx_http_call *call;
+    const cx_http_request *request;
+    cx_http_answer *answer;
+    CURL *handle;
+    struct curl_slist *headers;
+    const char *too_large; /* "body" or "header" of the answer; NULL: within the limits */
+    bool is_cut;           /* of an answer_cut the body was larger */
+    char detail[CURL_ERROR_SIZE];
+};
+
+/* ---- the request */
+
+static size_t on_body(char *data, size_t size, size_t count, void *arg)
+{
+    struct transfer *transfer = arg;
+
+    (void)size; /* always 1 */
+    if (count > transfer->request->answer_max - transfer->answer->body.size) {
+        transfer->too_large = "body";
+        transfer->is_cut = transfer->request->answer_cut;
+        return 0;
+    }
+    cx_buffer_add(&transfer->answer->body, data, count);
+    return count;
+}
+
+static size_t on_header(char *data, size_t size, size_t count, void *arg)
+{
+    struct transfer *transfer = arg;
+    cx_buffer *headers = &transfer->answer->headers;
+
+    (void)size;
+    if (count >= 5 && strncasecmp(data, "HTTP/", 5) == 0)
+        cx_buffer_clear(headers); /* what came before was of a 100 Continue */
+    if (count > CX_HTTP_HEADERS_MAX - headers->size) {
+        transfer->too_large = "header";
+        return 0;
+    }
+    cx_buffer_add(headers, data, count);
+    return count;
+}
+
+static bool has_header(const cx_http_request *request, const char *name)
+{
+    size_t size = strlen(name);
+
+    for (const char *const *each = request->headers; each && *each; each++)
+        if (strncasecmp(*each, name, size) == 0 && (*each)[size] == ':')
+            return true;
+    return false;
+}
+
+static void set_headers(struct transfer *transfer)
+{
+    const cx_http_request *request = transfer->request;
+
+    for (const char *const *each = request->headers; each && *each; each++)
+        transfer->headers = cx_curl->slist_append(transfer->headers, *each);
+    /* Without a value libcurl leaves out what it would add by itself. It signs such a header all the same. */
+    if (!request->aws) {
+        transfer->headers = cx_curl->slist_append(transfer->headers, "Expect:");
+        if (!has_header(request, "Content-Type"))
+            transfer->headers = cx_curl->slist_append(transfer->headers, "Content-Type:");
+    }
+    cx_curl->easy_setopt(transfer->handle, CURLOPT_HTTPHEADER, transfer->headers);
+}
+
+static void set_method(struct transfer *transfer)
+{
+    const cx_http_request *request = transfer->request;
+    const char *method = transfer->call->method;
+
+    if (strcmp(method, "HEAD") == 0) {
+        cx_curl->easy_setopt(transfer->handle, CURLOPT_NOBODY, 1L);
+        /* The length that it tells is of what GET would bring. */
+        cx_curl->easy_setopt(transfer->handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)0);
+        return;
+    }
+    if (transfer->call->has_body) {
+        cx_curl->easy_setopt(transfer->handle, CURLOPT_POSTFIELDSIZE_LARGE,
+                             (curl_off_t)request->body.size);
+        cx_curl->easy_setopt(transfer->handle, CURLOPT_POSTFIELDS,
+                             request->body.data ? (const char *)request->body.data : "");
+    }
+    cx_curl->easy_setopt(transfer->handle, CURLOPT_CUSTOMREQUEST, method);
+}
+
+static void set_web_trust(struct transfer *transfer)
+{
+    CURL *handle = transfer->handle;
+
+    cx_curl->easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 1L);
+    cx_curl->easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 2L);
+    if (transfer->request->ca_file) {
+        cx_curl->easy_setopt(handle, CURLOPT_CAINFO, transfer->request->ca_file);
+        cx_curl->easy_setopt(handle, CURLOPT_CAPATH, NULL);
+    }
+}
+
+static void set_limits(struct transfer *transfer)
+{
+    const cx_http_request *request = transfer->request;
+    CURL *handle = transfer->handle;
+
+    cx_curl->easy_setopt(handle, CURLOPT_TIMEOUT_MS, (long)transfer->call->timeout_ms);
+    cx_curl->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS,
+                         (long)transfer->call->connect_timeout_ms);
+    /* 0 would be no limit here; on_body holds in any case. */
+    if (request->answer_max > 0 && !request->answer_cut)
+        cx_curl->easy_setopt(handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)request->answer_max);
+    if (request->stall_seconds > 0) {
+        cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, (long)STALL_BYTES);
+        cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)request->stall_seconds);
+    }
+    cx_curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
+    cx_curl->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L);
+    cx_curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+    cx_curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    if (!request->verify_by_name)
+        cx_curl->easy_setopt(handle, CURLOPT_PROXY, ""); /* reached directly */
+}
+
+/* Whether a part of the path is "." or ".." (RFC 3986, 3.3). */
+static bool has_dot_segment(const char *url)
+{
+    for (const char *at = strstr(url, "/."); at != NULL; at = strstr(at + 1, "/."))
+        if (strcspn(at + (at[2] == '.' ? 3 : 2), "/?") == 0)
+            return true;
+    return false;
+}
+
+static void set_signature(CURL *handle, const char *url, const cx_http_aws *aws)
+{
+    CX_AUTO(cx_free) char *provider = cx_format("aws:amz:%s:s3", aws->region);
+
+    /* A key with ".." must not lead to another object. Only such keys get the option, because
+     * the libcurl of Debian 13 refuses to sign with it. */
+    cx_curl->easy_setopt(handle, CURLOPT_PATH_AS_IS, (long)has_dot_segment(url));
+    cx_curl->easy_setopt(handle, CURLOPT_AWS_SIGV4, provider);
+    cx_curl->easy_setopt(handle, CURLOPT_USERNAME, aws->access_key);
+    cx_curl->easy_setopt(handle, CURLOPT_PASSWORD, aws->secret_key);
+}
+
+/* ---- the answer */
+
+static bool was_connected(const struct transfer *transfer)
+{
+    curl_off_t connected_us = 0;
+    long connections = 0;
+
+    cx_curl->easy_getinfo(transfer->handle,
+                          transfer->call->is_https ? CURLINFO_APPCONNECT_TIME_T
+                                                   : CURLINFO_CONNECT_TIME_T,
+                          &connected_us);
+    cx_curl->easy_getinfo(transfer->handle, CURLINFO_NUM_CONNECTS,
+                          &connections); /* 0: a kept one */
+    return connected_us > 0 || connections == 0;
+}
+
+static bool fail_transfer(const struct transfer *transfer, CURLcode result)
+{
+    cx_http_call *call = transfer->call;
+    cx_err *err = &transfer->answer->error;
+    const char *detail = transfer->detail[0] ? transfer->detail : cx_curl->easy_strerror(result);
+    const char *reason = NULL;
+    long number = 0;
+
+    if (transfer->too_large)
+        return cx_http_fail_too_large(call, transfer->too_large);
+    switch (result) {
+    case CURLE_FILESIZE_EXCEEDED: return cx_http_fail_too_large(call, "body");
+    case CURLE_OPERATION_TIMEDOUT: return cx_http_fail_timeout(call, was_connected(transfer));
+    case CURLE_COULDNT_CONNECT:
+        cx_curl->easy_getinfo(transfer->handle, CURLINFO_OS_ERRNO, &number);
+        reason = number != 0 ? strerrordesc_np((int)number) : NULL;
+        return cx_http_fail_connect(call, reason != NULL ? reason : detail);
+    case CURLE_COULDNT_RESOLVE_HOST:
+    case CURLE_COULDNT_RESOLVE_PROXY: return cx_http_fail_connect(call, detail);
+    case CURLE_URL_MALFORMAT: return cx_fail(err, CX_INVALID, "%s: %s", call->host_port, detail);
+    case CURLE_WEIRD_SERVER_REPLY:
+    case CURLE_UNSUPPORTED_PROTOCOL: /* HTTP/0.9, which is any garbage */
+    case CURLE_BAD_CONTENT_ENCODING: return cx_http_fail_not_http(call, detail);
+    case CURLE_SSL_CACERT_BADFILE:
+        return cx_fail(err, CX_CONFIG, "read CA certificates of %s: %s",
+                       transfer->request->ca_file ? transfer->request->ca_file : "the system",
+                       detail);
+#if LIBCURL_VERSION_NUM >= 0x080600
+    case CURLE_TOO_LARGE:
+#endif
+    case CURLE_OUT_OF_MEMORY: /* also a header line above libcurl's own bound of 100 KB */
+        return cx_http_fail_too_large(call, "header");
+    case CURLE_PEER_FAILED_VERIFICATION:
+        cx_curl->easy_getinfo(transfer->handle, CURLINFO_SSL_VERIFYRESULT, &number);
+        return cx_http_fail_certificate(call, number, detail);
+    default: return cx_http_fail_connection(call, result == CURLE_SSL_CONNECT_ERROR, detail);
+    }
+}
+
+/* When the peer's own certificate ends: libcurl tells it as text, of the first certificate first. */
+static int64_t certificate_ends_ms(CURL *handle)
+{
+    static const char name[] = "Expire date:";
+    struct curl_certinfo *chain = NULL;
+
+    cx_curl->easy_getinfo(handle, CURLINFO_CERTINFO, &chain);
+    if (chain == NULL || chain->num_of_certs < 1)
+        return 0;
+    for (struct curl_slist *field = chain->certinfo[0]; field != NULL; field = field->next)
+        if (strncmp(field->data, name, strlen(name)) == 0) {
+            time_t seconds = cx_curl->getdate(field->data + strlen(name), NULL);
+
+            return seconds > 0 ? (int64_t)seconds * 1000 : 0;
+        }
+    return 0;
+}
+
+static void fill_answer(const struct transfer *transfer, CURLcode result)
+{
+    cx_http_answer *answer = transfer->answer;
+    long status = 0, sent = 0;
+
+    cx_curl->easy_getinfo(transfer->handle, CURLINFO_REQUEST_SIZE, &sent);
+    answer->sent = sent > 0;
+    if (!transfer->is_cut && result != CURLE_OK) {
+        fail_transfer(transfer, result);
+        ERR_clear_error(); /* of this thread; others look at it after their own calls */
+        return;
+    }
+    cx_curl->easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &status);
+    answer->status = (int)status;
+    if (transfer->request->wants_certificate)
+        answer->certificate_ends_ms = certificate_ends_ms(transfer->handle);
+}
+
+static void free_transfer(cx_http_web *web, struct transfer *transfer)
+{
+    transfer->call->transfer = NULL;
+    cx_curl->multi_remove_handle(web->multi, transfer->handle);
+    cx_curl->easy_cleanup(transfer->handle);
+    cx_curl->slist_free_all(transfer->headers);
+    cx_free(&transfer);
+}
+
+/* ---- the loop */
+
+/* Lets libcurl work on a socket, or on its timers, and ends the transfers that it has finished. */
+static void run_transfers(cx_http_web *web, curl_socket_t fd, int action)
+{
+    CURLMsg *message;
+    int count;
+
+    cx_curl->multi_socket_action(web->multi, fd, action, &count);
+    while ((message = cx_curl->multi_info_read(web->multi, &count)) != NULL) {
+        cx_http_call *call = NULL;
+
+        if (message->msg != CURLMSG_DONE)
+            continue;
+        cx_curl->easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)&call);
+        fill_answer(call->transfer, message->data.result);
+        free_transfer(web, call->transfer);
+        call->ended(call);
+    }
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd, (void)what;
+    run_transfers(arg, CURL_SOCKET_TIMEOUT, 0);
+}
+
+static void on_ready(evutil_socket_t fd, short what, void *arg)
+{
+    run_transfers(arg, fd,
+                  ((what & EV_READ) ? CURL_CSELECT_IN : 0) |
+                      ((what & EV_WRITE) ? CURL_CSELECT_OUT : 0));
+}
+
+static int set_timer(CURLM *multi, long wait_ms, void *arg)
+{
+    cx_http_web *web = arg;
+
+    (void)multi;
+    if (wait_ms < 0)
+        event_del(web->timer);
+    else
+        cx_timer_set(web->timer, wait_ms);
+    return 0;
+}
+
+/* libcurl calls this when it begins or stops to wait for a socket. watched: the event of this
+ * socket, which libcurl keeps for us. */
+static int watch_socket(CURL *handle, curl_socket_t fd, int what, void *arg, void *watched)
+{
+    cx_http_web *web = arg;
+    struct event *event = watched;
+    short events = EV_PERSIST;
+
+    (void)handle;
+    if (event)
+        event_free(event);
+    event = NULL;
+    if (what != CURL_POLL_REMOVE) {
+        events |= (what & CURL_POLL_IN) ? EV_READ : 0;
+        events |= (what & CURL_POLL_OUT) ? EV_WRITE : 0;
+        event = event_new(web->loop, fd, events, on_ready, web);
+        event_add(event, NULL);
+    }
+    cx_curl->multi_assign(web->multi, fd, event);
+    return 0;
+}
+
+bool cx_http_web_open(struct event_base *loop, size_t kept_max, cx_http_web **web, cx_err *err)
+{
+    if (!cx_curl_load(err))
+        return false;
+
+    cx_http_web *new_web = cx_alloc(1, sizeof(*new_web));
+
+    *new_web = (cx_http_web){.loop = loop,
+                             .multi = cx_curl->multi_init(),
+                             .timer = evtimer_new(loop, on_timer, new_web)};
+    assert(new_web->multi && new_web->timer);
+    /* Else libcurl keeps four connections for each request that happens to be under way. */
+    cx_curl->multi_setopt(new_web->multi, CURLMOPT_MAXCONNECTS, (long)kept_max);
+    cx_curl->multi_setopt(new_web->multi, CURLMOPT_SOCKETFUNCTION, watch_socket);
+    cx_curl->multi_setopt(new_web->multi, CURLMOPT_SOCKETDATA, new_web);
+    cx_curl->multi_setopt(new_web->multi, CURLMOPT_TIMERFUNCTION, set_timer);
+    cx_curl->multi_setopt(new_web->multi, CURLMOPT_TIMERDATA, new_web);
+    *web = new_web;
+    return true;
+}
+
+void cx_http_web_close(cx_http_web **owner)
+{
+    if (*owner == NULL)
+        return;
+    cx_curl->multi_cleanup((*owner)->multi);
+    event_free((*owner)->timer);
+    cx_free(owner);
+}
+
+bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err)
+{
+    const cx_http_request *request = call->request;
+    CURL *handle = cx_curl->easy_init();
+
+    if (handle == NULL)
+        return cx_fail(err, CX_INTERNAL, "%s: no memory for a transfer", call->host_port);
+
+    struct transfer *transfer = cx_alloc(1, sizeof(*transfer));
+
+    *transfer = (struct transfer){
+        .call = call, .request = request, .answer = call->answer, .handle = handle};
+    call->transfer = transfer;
+    cx_curl->easy_setopt(handle, CURLOPT_PRIVATE, call);
+    cx_curl->easy_setopt(handle, CURLOPT_URL, request->url);
+    cx_curl->easy_setopt(handle, CURLOPT_USERAGENT, CX_HTTP_USER_AGENT);
+    cx_curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, transfer->detail);
+    cx_curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
+    cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, transfer);
+    cx_curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header);
+    cx_curl->easy_setopt(handle, CURLOPT_HEADERDATA, transfer);
+    cx_curl->easy_setopt(handle, CURLOPT_CERTINFO, (long)request->wants_certificate);
+    set_limits(transfer);
+    set_method(transfer);
+    set_headers(transfer);
+    if (request->aws)
+        set_signature(handle, request->url, request->aws);
+    if (request->verify_by_name)
+        set_web_trust(transfer);
+    cx_curl->multi_add_handle(web->multi, handle);
+    return true;
+}
+
+void cx_http_web_abort(cx_http_web *web, cx_http_call *call)
+{
+    free_transfer(web, call->transfer);
+}
