@@ -13,10 +13,13 @@ enum {
 
 queue_patience queue_patience_start(const cx_run *run)
 {
+    /* --timeout is for the whole command. Without it, a stream of messages may last for ever. */
+    int64_t patience_ms = run->timeout_ms > 0 ? cx_timeout_or(run, PATIENCE_MS) : PATIENCE_MS;
+
     return (queue_patience){
         .run = run,
         .remark_ms = cx_now_ms() + SILENCE_MS,
-        .deadline_ms = cx_now_ms() + cx_timeout_or(run, PATIENCE_MS),
+        .deadline_ms = cx_now_ms() + patience_ms,
         .through_outage = run->timeout_ms > 0,
         .pause_ms = PAUSE_MS,
     };

@@ -1,0 +1,37 @@
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#include "base/time.h"
+#include "queue/queue.h"
+
+enum { HOUR_MS = 3600 * 1000 };
+
+static void a_batch_of_a_long_stream_has_all_of_its_time(void **state)
+{
+    int64_t now_ms = cx_now_ms();
+    const cx_run run = {.started_ms = now_ms - HOUR_MS};
+
+    (void)state;
+    assert_true(queue_patience_start(&run).deadline_ms >= now_ms + 30000);
+}
+
+static void a_given_timeout_is_for_the_whole_command(void **state)
+{
+    const cx_run run = {.started_ms = cx_now_ms() - HOUR_MS, .timeout_ms = 2 * HOUR_MS};
+    int64_t deadline_ms = queue_patience_start(&run).deadline_ms;
+
+    (void)state;
+    assert_true(deadline_ms <= cx_now_ms() + HOUR_MS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_batch_of_a_long_stream_has_all_of_its_time),
+        cmocka_unit_test(a_given_timeout_is_for_the_whole_command),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
