@@ -1,4 +1,5 @@
 /* Changes of agents, signed where a node asks for it. */
+#include <assert.h>
 #include <string.h>
 
 #include "api/client_private.h"
@@ -64,23 +65,65 @@ static json_t *read_sign_request(const cx_api_answer *answer)
     return json_incref(json_object_get(document, "sign"));
 }
 
+/* Reads the node's first answer. If the node wants a signature, it is asked again. */
+static bool finish_change(cx_api *api, const cx_api_node *node, const cx_api_change *change,
+                          const char *method, const char *path, int64_t timeout_ms,
+                          const cx_api_answer *first, json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *sign = change->agent == NULL ? NULL : read_sign_request(first);
+    CX_AUTO(cx_json_free) json_t *body = NULL;
+
+    if (sign == NULL)
+        return cx_api_answer_json(first, answer, err) || cx_api_wrap(err, node);
+    return sign_change(api, change, sign, &body, err) &&
+           cx_api_call(api, node, method, path, body, timeout_ms, answer, err);
+}
+
 bool cx_api_change_agent(cx_api *api, const cx_api_node *node, const cx_api_change *change,
                          const char *method, const char *path, int64_t timeout_ms, json_t **answer,
                          cx_err *err)
 {
     CX_AUTO(cx_free) char *text = change->spec != NULL ? cx_json_line(change->spec) : NULL;
     CX_AUTO(cx_api_answer_free) cx_api_answer raw = {0};
-    CX_AUTO(cx_json_free) json_t *sign = NULL;
-    CX_AUTO(cx_json_free) json_t *body = NULL;
 
-    if (!cx_api_call_raw(api, node, method, path, text != NULL ? "application/json" : NULL,
-                         text != NULL ? cx_bytes_of(text) : (cx_bytes){0}, timeout_ms, &raw, err))
-        return false;
-    sign = change->agent == NULL ? NULL : read_sign_request(&raw);
-    if (sign == NULL)
-        return cx_api_answer_json(&raw, answer, err) || cx_api_wrap(err, node);
-    return sign_change(api, change, sign, &body, err) &&
-           cx_api_call(api, node, method, path, body, timeout_ms, answer, err);
+    return cx_api_call_raw(api, node, method, path, text != NULL ? "application/json" : NULL,
+                           cx_bytes_of(text), timeout_ms, &raw, err) &&
+           finish_change(api, node, change, method, path, timeout_ms, &raw, answer, err);
+}
+
+bool cx_api_deploy_all(cx_api *api, const cx_api_node *node, const json_t *const *specs,
+                       size_t count, bool dry_run, int64_t timeout_ms, json_t **answers,
+                       cx_err *errors, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+    CX_AUTO(cx_list_free) cx_list bodies = {0};
+    cx_api_question questions[CX_API_DEPLOYS_MAX] = {0};
+    cx_api_answer first[CX_API_DEPLOYS_MAX];
+
+    assert(count <= CX_API_DEPLOYS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        cx_list_take(&paths, cx_format("/api/v1/agents/%s%s", cx_json_text_or_empty(specs[i], "id"),
+                                       dry_run ? "?dry_run=1" : ""));
+        cx_list_take(&bodies, cx_json_line(specs[i]));
+        questions[i] = (cx_api_question){node, paths.items[i]};
+    }
+
+    bool done = api_put_all(api, questions, (const char *const *)bodies.items, count, timeout_ms,
+                            first, errors, err);
+
+    for (size_t i = 0; i < count; i++) {
+        const cx_api_change change = {.agent =
+                                          dry_run ? NULL : cx_json_text_or_empty(specs[i], "id"),
+                                      .spec = specs[i],
+                                      .kind = CX_API_DEPLOY};
+
+        if (!done || first[i].status == 0 ||
+            !finish_change(api, node, &change, "PUT", paths.items[i], timeout_ms, &first[i],
+                           &answers[i], &errors[i]))
+            answers[i] = NULL;
+        cx_api_answer_free(&first[i]);
+    }
+    return done;
 }
 
 bool cx_api_tell_removed(cx_api *api, const cx_api_nodes *nodes, const char *node_id,

@@ -31,6 +31,7 @@ struct cx_api {
     cx_http *http;
     api_credentials credentials;
     int64_t skew_ms;
+    bool keeps_connections;
 };
 
 /* One transfer; the request points into it. */
@@ -71,6 +72,7 @@ static void prepare_call(cx_api *api, const cx_api_node *node, const char *metho
         .timeout_ms = timeout_ms,
         .tls_hook = cx_tls_client_hook,
         .tls_arg = &call->peer,
+        .tls_identity = api->keeps_connections ? cx_tls_identity(&call->peer) : NULL,
     };
 }
 
@@ -161,8 +163,8 @@ static void on_answer(cx_http_answer *http_answer, void *arg)
 
 /* ---- many calls at once */
 
-/* answers[i].status is 0 where errors[i] says why no answer came. */
-static bool ask_all(cx_api *api, const char *method, cx_bytes body,
+/* bodies: NULL, or JSON text for each question. answers[i].status is 0 where errors[i] says why no answer came. */
+static bool ask_all(cx_api *api, const char *method, const char *const *bodies,
                     const cx_api_question *questions, size_t count, size_t parallel_max,
                     int64_t timeout_ms, cx_api_answer *answers, cx_err *errors, cx_err *err)
 {
@@ -173,6 +175,8 @@ static bool ask_all(cx_api *api, const char *method, cx_bytes body,
     size_t asked = 0;
 
     for (size_t i = 0; i < count; i++) {
+        cx_bytes body = cx_bytes_of(bodies != NULL ? bodies[i] : NULL);
+
         answers[i] = (cx_api_answer){0};
         if (!has_address(questions[i].node, &errors[i]))
             continue;
@@ -252,6 +256,11 @@ bool cx_api_start(const char *config_path, cx_config **config, cx_api **api, cx_
 const cx_config *cx_api_config(const cx_api *api)
 {
     return api->config;
+}
+
+void cx_api_keep_connections(cx_api *api)
+{
+    api->keeps_connections = true;
 }
 
 bool cx_api_wrap(cx_err *err, const cx_api_node *node)
@@ -335,12 +344,15 @@ bool cx_api_call_all(cx_api *api, const cx_api_nodes *nodes, const char *method,
     CX_AUTO(cx_free) char *text = body != NULL ? cx_json_line(body) : NULL;
     CX_AUTO(cx_free) cx_api_question *questions = cx_alloc(nodes->count, sizeof *questions);
     CX_AUTO(cx_free) cx_api_answer *raw_answers = cx_alloc(nodes->count, sizeof *raw_answers);
+    CX_AUTO(cx_free) const char **bodies = cx_alloc(nodes->count, sizeof *bodies);
     bool done;
 
-    for (size_t i = 0; i < nodes->count; i++)
+    for (size_t i = 0; i < nodes->count; i++) {
         questions[i] = (cx_api_question){&nodes->items[i], path};
-    done = ask_all(api, method, text != NULL ? cx_bytes_of(text) : (cx_bytes){0}, questions,
-                   nodes->count, PARALLEL_MAX, timeout_ms, raw_answers, errors, err);
+        bodies[i] = text;
+    }
+    done = ask_all(api, method, bodies, questions, nodes->count, PARALLEL_MAX, timeout_ms,
+                   raw_answers, errors, err);
     for (size_t i = 0; i < nodes->count; i++) {
         answers[i] = NULL;
         if (raw_answers[i].status != 0 &&
@@ -354,8 +366,16 @@ bool cx_api_call_all(cx_api *api, const cx_api_nodes *nodes, const char *method,
 bool cx_api_ask_all(cx_api *api, const cx_api_question *questions, size_t count, int64_t timeout_ms,
                     cx_api_answer *answers, cx_err *errors, cx_err *err)
 {
-    return ask_all(api, "GET", (cx_bytes){0}, questions, count, QUESTIONS_PARALLEL_MAX, timeout_ms,
-                   answers, errors, err);
+    return ask_all(api, "GET", NULL, questions, count, QUESTIONS_PARALLEL_MAX, timeout_ms, answers,
+                   errors, err);
+}
+
+bool api_put_all(cx_api *api, const cx_api_question *questions, const char *const *bodies,
+                 size_t count, int64_t timeout_ms, cx_api_answer *answers, cx_err *errors,
+                 cx_err *err)
+{
+    return ask_all(api, "PUT", bodies, questions, count, PARALLEL_MAX, timeout_ms, answers, errors,
+                   err);
 }
 
 void cx_api_call_on(cx_api *api, cx_http_loop *http, const cx_api_node *node, const char *method,

@@ -25,6 +25,9 @@ void cx_api_close(cx_api **owner);
 CX_MUST_CHECK bool cx_api_start(const char *config_path, cx_config **config, cx_api **api,
                                 cx_err *err);
 const cx_config *cx_api_config(const cx_api *api);
+/* From now on calls use their connections again, which saves a handshake each. A call is repeated if the node has closed
+ * its connection meanwhile: so this is only for calls that a node may get twice. */
+void cx_api_keep_connections(cx_api *api);
 
 /* The --node, --all options as fields of a command's options struct, and their table rows. */
 typedef struct cx_target {
@@ -82,6 +85,14 @@ CX_MUST_CHECK bool cx_api_change_agent(cx_api *api, const cx_api_node *node,
                                        const cx_api_change *change, const char *method,
                                        const char *path, int64_t timeout_ms, json_t **answer,
                                        cx_err *err);
+
+/* Deploys specs with different ids on one node, at the same time: a node answers only when the agent has started.
+ * answers[i] (NULL on failure, else the caller's) or errors[i] for specs[i]. False only when it was interrupted. */
+enum { CX_API_DEPLOYS_MAX = 8 };
+CX_MUST_CHECK bool cx_api_deploy_all(cx_api *api, const cx_api_node *node,
+                                     const json_t *const *specs, size_t count, bool dry_run,
+                                     int64_t timeout_ms, json_t **answers, cx_err *errors,
+                                     cx_err *err);
 
 /* Tells nodes that a node was removed from the cluster (pki/farewell.h), signed with the key that the client uses for TLS:
  * an operator's. See cx_api_call_all. */

@@ -43,24 +43,48 @@ static bool read_specs(const cx_run *run, json_t **specs, cx_err *err)
     return true;
 }
 
-static void deploy_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                       const json_t *spec, agents_change *change)
-{
-    const char *id = cx_json_text_or_empty(spec, "id");
-    CX_AUTO(cx_free)
-    char *path = cx_format("/api/v1/agents/%s%s", id, run->dry_run ? "?dry_run=1" : "");
-    CX_AUTO(cx_json_free) json_t *answer = NULL;
-    bool changed = false;
-    cx_err error = {0};
-    const cx_api_change api_change = {
-        .agent = run->dry_run ? NULL : id, .spec = spec, .kind = CX_API_DEPLOY};
+/* Specs that are deployed at the same time. */
+struct group {
+    const json_t *specs[CX_API_DEPLOYS_MAX];
+    size_t count;
+};
 
-    if (!cx_api_change_agent(scope->api, node, &api_change, "PUT", path, scope->timeout_ms, &answer,
-                             &error) ||
-        !cx_json_get_bool(answer, "answer", "changed", &changed, &error))
-        agents_change_fail(change, node, id, &error);
-    else
-        agents_change_add(change, node, id, json_object_get(answer, "agent"), changed);
+/* The next specs from `first` on. A second spec of the same agent waits for the next group: the later one counts. */
+static struct group next_group(const json_t *specs, size_t first)
+{
+    struct group group = {0};
+
+    while (group.count < CX_API_DEPLOYS_MAX && first + group.count < json_array_size(specs)) {
+        const json_t *spec = json_array_get(specs, first + group.count);
+
+        for (size_t i = 0; i < group.count; i++)
+            if (json_equal(json_object_get(group.specs[i], "id"), json_object_get(spec, "id")))
+                return group;
+        group.specs[group.count++] = spec;
+    }
+    return group;
+}
+
+static bool deploy_group(cx_run *run, cx_api_scope *scope, const cx_api_node *node,
+                         const struct group *group, agents_change *change, cx_err *err)
+{
+    json_t *answers[CX_API_DEPLOYS_MAX];
+    cx_err errors[CX_API_DEPLOYS_MAX];
+
+    if (!cx_api_deploy_all(scope->api, node, group->specs, group->count, run->dry_run,
+                           scope->timeout_ms, answers, errors, err))
+        return false;
+    for (size_t i = 0; i < group->count; i++) {
+        const char *id = cx_json_text_or_empty(group->specs[i], "id");
+        CX_AUTO(cx_json_free) json_t *answer = answers[i];
+        bool changed = false;
+
+        if (answer != NULL && cx_json_get_bool(answer, "answer", "changed", &changed, &errors[i]))
+            agents_change_add(change, node, id, json_object_get(answer, "agent"), changed);
+        else
+            agents_change_fail(change, node, id, &errors[i]);
+    }
+    return true;
 }
 
 static bool deploy_agents(cx_run *run, const void *parsed, cx_err *err)
@@ -69,15 +93,19 @@ static bool deploy_agents(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(agents_change_free) agents_change change = {0};
     CX_AUTO(cx_json_free) json_t *specs = NULL;
-    size_t at;
-    json_t *spec;
 
     if (!read_specs(run, &specs, err) ||
         !cx_api_scope_open(run, &option->target, false, &scope, err))
         return false;
-    json_array_foreach (specs, at, spec)
+    cx_api_keep_connections(scope.api);
+    for (size_t first = 0; first < json_array_size(specs);) {
+        struct group group = next_group(specs, first);
+
         for (size_t i = 0; i < scope.nodes.count; i++)
-            deploy_one(run, &scope, &scope.nodes.items[i], spec, &change);
+            if (!deploy_group(run, &scope, &scope.nodes.items[i], &group, &change, err))
+                return false;
+        first += group.count;
+    }
     if (!run->dry_run && !agents_wait(run, &scope, &change, "running", option->wait_ms, err))
         return false;
     return agents_change_emit(run, &change, err);

@@ -73,6 +73,7 @@ typedef struct node_self {
     node_rate rate;
     node_histogram histogram;
     uint64_t requests, refused;
+    size_t new_agents; /* whose specs are on their way to the disk: they count for max_agents */
 
     struct event *cert_timer, *drain_timer, *mode_timer;
     bool mode_saving;                        /* a change of mode is not on disk yet */

@@ -110,6 +110,7 @@ void node_get_agent(node_call *call)
 typedef struct deployment {
     node_call *call;
     node_spec *spec;
+    bool is_new;
     node_placed
         removal; /* of the agent with placement any that it replaces; id NULL: it replaces none */
 } deployment;
@@ -136,6 +137,7 @@ static void on_put(const cx_err *err, void *arg)
     node_call *call = ended->call;
     node_agent *agent;
 
+    call->node->new_agents -= ended->is_new;
     if (err != NULL) {
         node_spec_free(&ended->spec);
         node_answer_error(call, err);
@@ -175,7 +177,7 @@ static bool has_room(const node_self *node, const char *id, cx_err *err)
 {
     if (node_agents_is_leaving(node->agents, id))
         return cx_fail(err, CX_BUSY, "%s is being removed", id);
-    if ((int64_t)node_agents_count(node->agents) >= node->config->max_agents)
+    if ((int64_t)(node_agents_count(node->agents) + node->new_agents) >= node->config->max_agents)
         return cx_fail(err, CX_BUSY, "%s has %lld agents already", node->config->node_id,
                        (long long)node->config->max_agents) ||
                cx_hint(err, "the limit is max_agents of its config.yaml");
@@ -230,6 +232,8 @@ void node_put_agent(node_call *call)
     started = cx_alloc(1, sizeof *started);
     started->call = call;
     started->spec = CX_TAKE(spec);
+    started->is_new = agent == NULL;
+    node->new_agents += started->is_new;
     started->removal = removal;
     removal = (node_placed){0};
     node_registry_put(node->registry, started->spec, on_put, started);
