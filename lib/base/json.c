@@ -13,9 +13,7 @@ enum { REAL_DIGITS = 15 };
 
 static const char replacement[] = "\xEF\xBF\xBD"; /* U+FFFD */
 
-/* Bytes of the whole character that text begins with, 0 when it begins with none. NUL is none: it
- * would end a C text early, so our own parser refuses it. */
-static size_t character_size(const uint8_t *text, size_t size)
+size_t cx_json_character_size(const uint8_t *text, size_t size)
 {
     uint8_t lead = text[0];
     size_t expected = lead < 0x80   ? 1
@@ -168,7 +166,7 @@ json_t *cx_json_text_n(const char *text, size_t size)
     size_t left = size;
 
     while (left > 0) {
-        size_t character = character_size(rest, left);
+        size_t character = cx_json_character_size(rest, left);
         size_t step = character > 0 ? character : 1;
 
         if (character > 0)
@@ -179,6 +177,25 @@ json_t *cx_json_text_n(const char *text, size_t size)
         left -= step;
     }
     return json_stringn_nocheck(clean.size > 0 ? (const char *)clean.data : "", clean.size);
+}
+
+void cx_json_add_text(cx_buffer *json, const char *text)
+{
+    size_t size = 0;
+
+    while (text[size] >= ' ' && text[size] <= '~' && text[size] != '"' && text[size] != '\\')
+        size++;
+    if (text[size] == '\0') {
+        cx_buffer_add(json, "\"", 1);
+        cx_buffer_add(json, text, size);
+        cx_buffer_add(json, "\"", 1);
+        return;
+    }
+
+    CX_AUTO(cx_json_free) json_t *string = cx_json_text(text);
+    CX_AUTO(cx_free) char *escaped = cx_json_line(string);
+
+    cx_buffer_add_text(json, escaped);
 }
 
 json_t *cx_json_text_or_null(const char *text)

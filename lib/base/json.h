@@ -24,6 +24,11 @@ char *cx_json_line(const json_t *json);
  * null. Never NULL; new reference. */
 json_t *cx_json_text(const char *text);
 json_t *cx_json_text_n(const char *text, size_t size);
+/* Appends cx_json_text(text) as JSON, for lines that are written too often to build a tree for each. */
+void cx_json_add_text(cx_buffer *json, const char *text);
+/* Bytes of the UTF-8 character that text (size > 0) begins with, 0 when it begins with none. NUL is none: it
+ * would end a C text early, so our own parser refuses it. */
+size_t cx_json_character_size(const uint8_t *text, size_t size);
 json_t *cx_json_text_or_null(const char *text); /* null for "", too */
 json_t *cx_json_texts(const cx_list *texts);    /* an array of them; new reference */
 json_t *cx_json_time(int64_t wall_ms);          /* RFC 3339; new reference */

@@ -10,6 +10,10 @@
 #include <openssl/evp.h>
 #include <sodium.h>
 
+enum { ULID_TIME_DIGITS = 10, ULID_RANDOM_DIGITS = 16 };
+
+static const char ulid_digits[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+
 enum {
     NEAREST_SIZE_MAX = 64, /* longer words are not compared: nobody mistypes those */
     ID_SIZE_MAX = 64,
@@ -285,21 +289,41 @@ char *cx_percent_encoded(const char *text)
     return cx_buffer_take_text(&encoded);
 }
 
-void cx_ulid(int64_t wall_ms, char text[CX_ULID_SIZE])
+static void put_ulid_time(int64_t wall_ms, char text[ULID_TIME_DIGITS])
 {
-    static const char digits[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-    enum { TIME_DIGITS = 10, RANDOM_DIGITS = 16 };
     uint64_t time = wall_ms < 0 ? 0 : (uint64_t)wall_ms & ((UINT64_C(1) << 48) - 1);
-    uint8_t random[RANDOM_DIGITS];
 
-    cx_random(random, sizeof(random));
-    for (size_t i = TIME_DIGITS; i > 0; i--) {
-        text[i - 1] = digits[time % 32];
+    for (size_t i = ULID_TIME_DIGITS; i > 0; i--) {
+        text[i - 1] = ulid_digits[time % 32];
         time /= 32;
     }
-    for (size_t i = 0; i < RANDOM_DIGITS; i++) /* 5 bits of each byte */
-        text[TIME_DIGITS + i] = digits[random[i] % 32];
-    text[TIME_DIGITS + RANDOM_DIGITS] = '\0';
+}
+
+void cx_ulid(int64_t wall_ms, char text[CX_ULID_SIZE])
+{
+    uint8_t random[ULID_RANDOM_DIGITS];
+
+    cx_random(random, sizeof(random));
+    put_ulid_time(wall_ms, text);
+    for (size_t i = 0; i < ULID_RANDOM_DIGITS; i++) /* 5 bits of each byte */
+        text[ULID_TIME_DIGITS + i] = ulid_digits[random[i] % 32];
+    text[ULID_TIME_DIGITS + ULID_RANDOM_DIGITS] = '\0';
+}
+
+void cx_ulid_next(int64_t wall_ms, char text[CX_ULID_SIZE])
+{
+    char time[ULID_TIME_DIGITS];
+
+    put_ulid_time(wall_ms, time);
+    if (strncmp(text, time, sizeof(time)) == 0)
+        for (size_t i = CX_ULID_SIZE - 2; i >= ULID_TIME_DIGITS; i--) {
+            if (text[i] != 'Z') {
+                text[i] = strchr(ulid_digits, text[i])[1];
+                return;
+            }
+            text[i] = '0';
+        }
+    cx_ulid(wall_ms, text);
 }
 
 /* A kernel without getrandom can run nothing of ours. */

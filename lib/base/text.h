@@ -36,6 +36,10 @@ bool cx_is_mail_address(const char *text);
  * Crockford base32 (the ULID layout). Random bytes come from the kernel. */
 enum { CX_ULID_SIZE = 27 };
 void cx_ulid(int64_t wall_ms, char text[CX_ULID_SIZE]);
+/* For many ids in a row. text holds the last id, or "", and gets the next one. Within one millisecond that is the last
+ * id plus one (the ULID specification, "Monotonicity"): no system call, and an index grows at its end. One id tells
+ * the next, so two senders never share a row. */
+void cx_ulid_next(int64_t wall_ms, char text[CX_ULID_SIZE]);
 void cx_random(void *data, size_t size); /* from getrandom(2); never fails */
 
 /* SHA-256 (OpenSSL). */

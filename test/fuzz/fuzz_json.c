@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "base/json_scan.h"
 
 static void any_bytes_become_text(cx_bytes bytes)
 {
@@ -32,6 +33,27 @@ static bool has_reals(const json_t *json)
     return json_is_real(json);
 }
 
+/* What the scan accepts, the parser accepts too, and both find the same fields. */
+static void scan_agrees_with_parser(cx_bytes bytes)
+{
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    cx_json_fields fields;
+    cx_err err;
+
+    if (!cx_json_scan(bytes, &fields))
+        return;
+    assert(cx_json_parse(bytes, SIZE_MAX, "scanned", &json, &err));
+    assert(json_object_size(json) == fields.count);
+    for (size_t i = 0; i < fields.count; i++) {
+        cx_bytes key = fields.items[i].key;
+        CX_AUTO(cx_free) char *line = cx_json_scanned_line(fields.items[i].value);
+        CX_AUTO(cx_json_free) json_t *value = json_loads(line, JSON_DECODE_ANY, NULL);
+
+        assert(strchr(line, '\n') == NULL);
+        assert(json_equal(value, json_object_getn(json, (const char *)key.data, key.size)));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     cx_bytes bytes = {data, size};
@@ -42,6 +64,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     cx_err peer = {0};
 
     any_bytes_become_text(bytes);
+    scan_agrees_with_parser(bytes);
     if (!cx_json_parse(bytes, 4096, "input", &json, &err)) {
         assert(json == NULL && (err.code == CX_MALFORMED || err.code == CX_TOO_LARGE));
         return 0;

@@ -37,6 +37,33 @@ static void try_message(const json_t *json)
     assert(strcmp(message.content, again.content) == 0);
 }
 
+static bool is_same_text(const char *left, const char *right)
+{
+    return left == NULL || right == NULL ? left == right : strcmp(left, right) == 0;
+}
+
+/* A message that is read from its text is the one that its tree gives. */
+static void try_message_text(cx_bytes text, const json_t *json)
+{
+    CX_AUTO(node_message_free) node_message quick = {0};
+    CX_AUTO(node_message_free) node_message parsed = {0};
+    cx_err err;
+    bool is_taken = node_message_read(text, "fuzz", "operator/x", true, &quick, &err);
+
+    assert(is_taken == node_message_parse(json, "operator/x", true, &parsed, &err));
+    if (!is_taken)
+        return;
+
+    CX_AUTO(cx_json_free) json_t *content = json_loads(quick.content, JSON_DECODE_ANY, NULL);
+    const json_t *given = json_object_get(json, "content");
+
+    assert(json_equal(content, given != NULL ? given : json_null()));
+    assert(is_same_text(quick.id, parsed.id) && is_same_text(quick.receiver, parsed.receiver) &&
+           is_same_text(quick.sender, parsed.sender) && is_same_text(quick.hops, parsed.hops) &&
+           is_same_text(quick.conversation_id, parsed.conversation_id) &&
+           is_same_text(quick.performative, parsed.performative));
+}
+
 static void try_spec(const json_t *json)
 {
     CX_AUTO(node_spec_free) node_spec *spec = NULL;
@@ -128,5 +155,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_placed(json);
         try_claims(json);
     }
+    try_message_text(bytes, json);
     return 0;
 }

@@ -156,6 +156,40 @@ static void a_bad_message_is_refused(void **state)
             fail_msg("taken: %s", rows[i]);
         assert_int_equal(err.code, CX_INVALID);
         assert_null(message.receiver);
+
+        if (node_message_read(cx_bytes_of(rows[i]), "message", "me", false, &message, &err))
+            fail_msg("taken as text: %s", rows[i]);
+        assert_int_equal(err.code, CX_INVALID);
+        assert_null(message.receiver);
+        node_message_free(&message);
+    }
+}
+
+static void content_keeps_its_bytes_in_one_line(void **state)
+{
+    static const struct {
+        const char *content, *kept;
+    } rows[] = {
+        {"[1e2, 0.12345678901234567890]", "[1e2,0.12345678901234567890]"},
+        {"{ \"a b\" :\r\n\t\"\\u00e4 \\\" \\\\\" , \"c\": [ ] }",
+         "{\"a b\":\"\\u00e4 \\\" \\\\\",\"c\":[]}"},
+        {"{\"\\u0061\": 9223372036854775807}", "{\"a\":9223372036854775807}"}, /* by the parser */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_free)
+        char *text = cx_format("{\"receiver\":\"x\",\"content\": %s }", rows[i].content);
+        CX_AUTO(cx_free)
+        char *line = cx_format("{\"in_reply_to\":\"m\",\"content\": %s }", rows[i].content);
+        CX_AUTO(node_message_free) node_message message = {0};
+        CX_AUTO(node_output_free) node_output output = {0};
+        cx_err err;
+
+        assert_true(node_message_read(cx_bytes_of(text), "message", "me", false, &message, &err));
+        assert_true(node_output_parse(cx_bytes_of(line), "agent", &output, &err));
+        assert_string_equal(message.content, rows[i].kept);
+        assert_string_equal(output.content, rows[i].kept);
     }
 }
 
@@ -416,6 +450,7 @@ int main(void)
         cmocka_unit_test(a_bad_spec_is_refused_and_the_fault_is_named),
         cmocka_unit_test(a_message_gets_its_defaults),
         cmocka_unit_test(a_bad_message_is_refused),
+        cmocka_unit_test(content_keeps_its_bytes_in_one_line),
         cmocka_unit_test(content_over_its_limit_is_too_large),
         cmocka_unit_test(a_delivered_line_is_what_agents_expect),
         cmocka_unit_test(a_text_line_has_the_content_as_its_sender_wrote_it),

@@ -212,6 +212,21 @@ static void ids_sort_by_their_time(void **state)
     assert_int_equal(strspn(later, "0123456789ABCDEFGHJKMNPQRSTVWXYZ"), 26);
 }
 
+static void ids_in_a_row_count_up_within_a_millisecond(void **state)
+{
+    char id[CX_ULID_SIZE] = "01ARYZ6S41000000000000HZZY";
+
+    (void)state;
+    cx_ulid_next(1469918176385, id);
+    assert_string_equal(id, "01ARYZ6S41000000000000HZZZ");
+    cx_ulid_next(1469918176385, id);
+    assert_string_equal(id, "01ARYZ6S41000000000000J000");
+
+    cx_ulid_next(1469918176386, id);
+    assert_memory_equal(id, "01ARYZ6S42", 10);
+    assert_memory_not_equal(id + 10, "000000000000", 12);
+}
+
 static void the_digest_is_sha256(void **state)
 {
     uint8_t digest[CX_SHA256_SIZE];
@@ -253,6 +268,7 @@ int main(void)
         cmocka_unit_test(wrong_base64_is_refused_and_adds_nothing),
         cmocka_unit_test(hex_comes_back),
         cmocka_unit_test(ids_sort_by_their_time),
+        cmocka_unit_test(ids_in_a_row_count_up_within_a_millisecond),
         cmocka_unit_test(the_digest_is_sha256),
         cmocka_unit_test(a_part_of_a_url_is_encoded_as_its_rfc_says),
     };

@@ -394,26 +394,21 @@ static void route_items(sending *batch)
 
 /* ---- reading */
 
-static void read_item(const sending *batch, cx_bytes text, const char *where, send_item *item)
+static void read_item(sending *batch, cx_bytes text, const char *where, send_item *item)
 {
     const node_call *call = batch->call;
-    CX_AUTO(cx_json_free) json_t *json = NULL;
-    char id[CX_ULID_SIZE];
 
-    if (!cx_json_parse(text, NODE_MESSAGE_MAX, where, &json, &item->err) ||
-        !node_message_parse(json, call->who_text, call->is_peer, &item->message, &item->err)) {
-        const char *given = cx_json_text_or_empty(json, "message_id");
-
-        if (given[0] != '\0')
-            item->id = cx_strdup(given);
+    if (!node_message_read(text, where, call->who_text, call->is_peer, &item->message,
+                           &item->err)) {
+        item->id = CX_TAKE(item->message.id);
         return;
     }
     node_message_prove(&item->message, call->who_text, call->is_peer ? call->who.name : NULL,
                        call->node->config->node_id, cx_wall_ms());
     item->given = item->message.id != NULL;
     if (!item->given) {
-        cx_ulid(cx_wall_ms(), id);
-        item->message.id = cx_strdup(id);
+        cx_ulid_next(cx_wall_ms(), batch->last_id);
+        item->message.id = cx_strdup(batch->last_id);
     }
     item->id = cx_strdup(item->message.id);
     item->open = true;

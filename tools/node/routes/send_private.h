@@ -2,6 +2,7 @@
  * became of each message, waiting for the reply, and the answer. */
 #pragma once
 
+#include "base/text.h"
 #include "routes.h"
 
 typedef struct send_item {
@@ -9,6 +10,7 @@ typedef struct send_item {
     char *id, *agent; /* what is left of the message when it was handed on */
     cx_err err;
     json_t *result;
+    bool is_new;    /* the queue here has accepted it now: the usual result, which needs no JSON */
     char *moved_to; /* with err: the node that has it */
     bool open;      /* neither result nor error yet */
     bool moved;     /* a peer said that it is not there: look again, once */
@@ -25,8 +27,9 @@ typedef struct sending {
     int64_t wait_ms; /* of a single message; 0: don't */
     send_item *items;
     size_t count;
-    size_t outstanding; /* groups and looks under way */
-    cx_err closed;      /* why this node takes nothing new; code CX_OK: it does */
+    size_t outstanding;         /* groups and looks under way */
+    cx_err closed;              /* why this node takes nothing new; code CX_OK: it does */
+    char last_id[CX_ULID_SIZE]; /* that this node has given to a message of the request */
     bool refreshed;
     bool waiting;
 } sending;

@@ -36,40 +36,52 @@ static json_t *error_json(const sending *batch, const send_item *item)
     return json;
 }
 
+static void add_result(const sending *batch, const send_item *item, cx_buffer *body)
+{
+    if (item->is_new) {
+        cx_buffer_add_text(body, "{\"message_id\":");
+        cx_json_add_text(body, item->id);
+        cx_buffer_add_text(body, ",\"status\":\"accepted\",\"duplicate\":false}");
+        return;
+    }
+
+    CX_AUTO(cx_json_free)
+    json_t *result = item->result != NULL ? json_incref(item->result) : error_json(batch, item);
+    CX_AUTO(cx_free) char *text = cx_json_line(result);
+
+    cx_buffer_add_text(body, text);
+}
+
 static void answer_bulk(sending *batch)
 {
     CX_AUTO(cx_buffer_free) cx_buffer body = {0};
 
     for (size_t i = 0; i < batch->count; i++) {
-        send_item *item = &batch->items[i];
-        CX_AUTO(cx_json_free)
-        json_t *line = item->result != NULL ? json_incref(item->result) : error_json(batch, item);
-        CX_AUTO(cx_free) char *text = cx_json_line(line);
-
-        cx_buffer_add_text(&body, text);
+        add_result(batch, &batch->items[i], &body);
         cx_buffer_add_text(&body, "\n");
     }
     node_answer_bytes(batch->call, 200, "application/x-ndjson", cx_buffer_bytes(&body));
     send_free(batch);
 }
 
+static bool is_accepted(const send_item *item)
+{
+    return item->is_new || strcmp(cx_json_text_or_empty(item->result, "status"), "accepted") == 0;
+}
+
 static void answer_single(sending *batch)
 {
     send_item *item = &batch->items[0];
-    const char *status = cx_json_text_or_empty(item->result, "status");
+    CX_AUTO(cx_buffer_free) cx_buffer body = {0};
 
-    if (item->result == NULL)
+    if (item->is_new || item->result != NULL) {
+        add_result(batch, item, &body);
+        node_answer_bytes(batch->call, is_accepted(item) ? 202 : 200, "application/json",
+                          cx_buffer_bytes(&body));
+    } else {
         node_answer(batch->call, cx_code_to_http(item->err.code), error_json(batch, item));
-    else
-        node_answer(batch->call, strcmp(status, "accepted") == 0 ? 202 : 200,
-                    CX_TAKE(item->result));
+    }
     send_free(batch);
-}
-
-static json_t *accepted_json(const char *id, bool duplicate)
-{
-    return json_pack("{s:s, s:s, s:b}", "message_id", id, "status", "accepted", "duplicate",
-                     duplicate);
 }
 
 static json_t *finished_json(const char *id, node_message_state state, const char *reply,
@@ -134,8 +146,8 @@ void send_take_known(const sending *batch, send_item *item, const node_message *
                                      kept->done_at_ms - kept->accepted_at_ms, true);
         return;
     }
-    item->result = accepted_json(item->id, true);
-    json_object_set_new(item->result, "state", json_string(node_message_state_word(kept->state)));
+    item->result = json_pack("{s:s, s:s, s:b, s:s}", "message_id", item->id, "status", "accepted",
+                             "duplicate", true, "state", node_message_state_word(kept->state));
     cx_free(&item->agent);
     item->agent = cx_strdup(kept->lane); /* it will be finished here */
 }
@@ -148,7 +160,7 @@ void send_take_acceptance(const sending *batch, send_item *item, const node_acce
         send_take_known(batch, item, &accepted->message);
     } else {
         item->open = false;
-        item->result = accepted_json(item->id, false);
+        item->is_new = true;
     }
 }
 
@@ -211,6 +223,12 @@ void send_take_line(const sending *batch, send_item *item, const char *node, cx_
 
 /* ---- waiting for the reply */
 
+static void forget_result(send_item *item)
+{
+    item->is_new = false;
+    cx_json_free(&item->result);
+}
+
 static void on_waited(const node_finished *finished, void *arg)
 {
     sending *batch = arg;
@@ -220,12 +238,12 @@ static void on_waited(const node_finished *finished, void *arg)
 
     batch->waiting = false;
     if (finished != NULL && finished->moved_to == NULL) {
-        cx_json_free(&item->result);
+        forget_result(item);
         item->result = finished_json(finished->id, finished->state, finished->reply,
                                      finished->error, finished->latency_ms, duplicate);
     } else if (finished != NULL && item->given) {
         /* Who gave no id can't ask again: "accepted" is what is left to say. */
-        cx_json_free(&item->result);
+        forget_result(item);
         fail_moved(batch, item, finished->moved_to);
     }
     answer_single(batch);
@@ -250,9 +268,8 @@ void send_give_answer(sending *batch)
         return;
     }
     /* A peer that was asked to wait has waited; its answer is the result. */
-    if (batch->wait_ms == 0 || item->result == NULL || item->agent == NULL ||
-        batch->call->exchange == NULL ||
-        strcmp(cx_json_text_or_empty(item->result, "status"), "accepted") != 0) {
+    if (batch->wait_ms == 0 || !is_accepted(item) || item->agent == NULL ||
+        batch->call->exchange == NULL) {
         answer_single(batch);
         return;
     }

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "base/time.h"
 
@@ -12,7 +13,10 @@ static const char *const message_keys[] = {"message_id",      "receiver", "sende
 static const char *const peer_keys[] = {"message_id",      "receiver", "sender", "performative",
                                         "conversation_id", "content",  "hops",   NULL};
 
-enum { PERFORMATIVE_MAX = 32 };
+enum {
+    PERFORMATIVE_MAX = 32,
+    FIRST_HOPS_BYTES = 120, /* enough for usual names */
+};
 
 /* Letters, digits and marks that need no quoting in a shell, a URL's segment or JSON. */
 static bool check_token(const char *what, const char *text, const char *marks, cx_err *err)
@@ -76,15 +80,14 @@ static json_t *value_of(const char *text)
 
 static void add_json_text(cx_buffer *line, const char *key, const char *text)
 {
-    CX_AUTO(cx_json_free) json_t *value = cx_json_text(text);
-    CX_AUTO(cx_free) char *quoted = text_of(value);
-
-    cx_buffer_addf(line, "\"%s\":%s,", key, quoted);
+    cx_json_add_text(line, key);
+    cx_buffer_add_text(line, ":");
+    cx_json_add_text(line, text);
+    cx_buffer_add_text(line, ",");
 }
 
-static bool take_hops(const json_t *json, node_message *message, cx_err *err)
+static bool take_hops(const json_t *hops, node_message *message, cx_err *err)
 {
-    const json_t *hops = json_object_get(json, "hops");
     const json_t *hop;
     size_t i;
 
@@ -108,36 +111,98 @@ static bool take_hops(const json_t *json, node_message *message, cx_err *err)
     return true;
 }
 
-static bool take_message(const json_t *json, const char *default_sender, node_message *message,
-                         cx_err *err)
+/* Fills in what the sender left out, and checks the texts. */
+static bool complete_message(node_message *message, const char *default_sender, cx_err *err)
 {
-    const char *id = NULL, *receiver = NULL, *sender = default_sender, *conversation = NULL;
-    const char *performative = "request";
+    if (message->sender == NULL)
+        message->sender = cx_strdup(default_sender);
+    if (message->performative == NULL)
+        message->performative = cx_strdup("request");
+    if (!check_receiver(message->receiver, err) ||
+        (message->id != NULL && !node_check_message_id(message->id, err)) ||
+        !check_token("sender", message->sender, "._:/@-", err) ||
+        (message->conversation_id != NULL &&
+         !check_token("conversation_id", message->conversation_id, "._:/@-", err)) ||
+        !check_performative(message->performative, err))
+        return false;
+    return strlen(message->content) <= NODE_CONTENT_MAX ||
+           cx_fail(err, CX_TOO_LARGE, "content: more than %d bytes", NODE_CONTENT_MAX);
+}
+
+static bool take_message(const json_t *json, node_message *message, cx_err *err)
+{
+    const char *id = NULL, *receiver = NULL, *sender = NULL, *conversation = NULL;
+    const char *performative = NULL;
 
     if (!cx_json_need_text(json, "message", "receiver", &receiver, err) ||
-        !check_receiver(receiver, err) ||
         !cx_json_get_text(json, "message", "message_id", &id, err) ||
-        (id != NULL && !node_check_message_id(id, err)) ||
         !cx_json_get_text(json, "message", "sender", &sender, err) ||
-        !check_token("sender", sender, "._:/@-", err) ||
         !cx_json_get_text(json, "message", "conversation_id", &conversation, err) ||
-        (conversation != NULL && !check_token("conversation_id", conversation, "._:/@-", err)) ||
-        !cx_json_get_text(json, "message", "performative", &performative, err) ||
-        !check_performative(performative, err))
+        !cx_json_get_text(json, "message", "performative", &performative, err))
         return false;
-
-    CX_AUTO(cx_free) char *content = text_of(json_object_get(json, "content"));
-
-    if (strlen(content) > NODE_CONTENT_MAX)
-        return cx_fail(err, CX_TOO_LARGE, "content: more than %d bytes", NODE_CONTENT_MAX);
     message->id = cx_strdup(id);
     message->receiver = cx_strdup(receiver);
     message->sender = cx_strdup(sender);
     message->conversation_id = cx_strdup(conversation);
     message->performative = cx_strdup(performative);
-    message->content = CX_TAKE(content);
+    message->content = text_of(json_object_get(json, "content"));
     return true;
 }
+
+/* ---- the same without a tree of JSON. False means only that the parser has to look at the text. */
+
+/* *copy stays NULL for a field that is missing or null. *found counts the fields that are there. */
+static bool copy_scanned_text(const cx_json_fields *fields, const char *key, char **copy,
+                              size_t *found)
+{
+    cx_bytes value = cx_json_scanned_value(fields, key), text;
+
+    *found += value.size > 0;
+    if (!cx_json_scanned_text(value, &text))
+        return value.size == 0 || cx_bytes_equal(value, cx_bytes_of("null"));
+    *copy = cx_strndup((const char *)text.data, text.size);
+    return true;
+}
+
+static char *copy_scanned_content(const cx_json_fields *fields, size_t *found)
+{
+    cx_bytes value = cx_json_scanned_value(fields, "content");
+
+    *found += value.size > 0;
+    return value.size > 0 ? cx_json_scanned_line(value) : cx_strdup("null");
+}
+
+static bool take_scanned_hops(const cx_json_fields *fields, node_message *message, size_t *found)
+{
+    cx_bytes value = cx_json_scanned_value(fields, "hops");
+    CX_AUTO(cx_json_free) json_t *hops = NULL;
+    cx_err ignored;
+
+    *found += value.size > 0;
+    return value.size == 0 || (cx_json_parse(value, value.size, "hops", &hops, &ignored) &&
+                               take_hops(hops, message, &ignored));
+}
+
+static bool take_scanned_message(const cx_json_fields *fields, const char *default_sender,
+                                 bool with_hops, node_message *message)
+{
+    size_t found = 0;
+    cx_err ignored;
+
+    message->content = copy_scanned_content(fields, &found);
+    if (copy_scanned_text(fields, "receiver", &message->receiver, &found) &&
+        copy_scanned_text(fields, "message_id", &message->id, &found) &&
+        copy_scanned_text(fields, "sender", &message->sender, &found) &&
+        copy_scanned_text(fields, "conversation_id", &message->conversation_id, &found) &&
+        copy_scanned_text(fields, "performative", &message->performative, &found) &&
+        (!with_hops || take_scanned_hops(fields, message, &found)) && found == fields->count &&
+        message->receiver != NULL && complete_message(message, default_sender, &ignored))
+        return true;
+    node_message_free(message);
+    return false;
+}
+
+/* ---- hops */
 
 static void add_hop(json_t *hops, const char *node_id, const char *event, int64_t at_ms)
 {
@@ -168,6 +233,25 @@ static json_t *sent_hop(const json_t *hops)
     return first != NULL && is_hop(first, NULL, "sent") ? first : NULL;
 }
 
+/* The hops of a message that comes straight from its sender, as JSON text. */
+static char *first_hops(const char *who, const char *node_id, int64_t now_ms)
+{
+    cx_buffer hops = {0};
+    char at[CX_TIME_TEXT_SIZE];
+
+    cx_buffer_reserve(&hops, FIRST_HOPS_BYTES);
+    cx_buffer_add_text(&hops, "[{\"node_id\":");
+    cx_json_add_text(&hops, node_id);
+    cx_buffer_add_text(&hops, ",\"event\":\"sent\",\"at\":\"");
+    cx_buffer_add_text(&hops, cx_time_text(now_ms, at));
+    cx_buffer_add_text(&hops, "\",\"by\":");
+    cx_json_add_text(&hops, who);
+    cx_buffer_add_text(&hops, "}]");
+    return cx_buffer_take_text(&hops);
+}
+
+/* ---- lines of agents */
+
 static bool is_failure(const char *performative)
 {
     static const char *const failures[] = {"failure", "refuse", "not-understood"};
@@ -178,6 +262,37 @@ static bool is_failure(const char *performative)
     return false;
 }
 
+/* As take_scanned_message. */
+static bool take_scanned_output(const cx_json_fields *fields, const char *agent,
+                                node_output *output)
+{
+    CX_AUTO(cx_free) char *in_reply_to = NULL;
+    CX_AUTO(cx_free) char *performative = NULL;
+    size_t found = 0;
+    cx_err ignored;
+
+    if (!copy_scanned_text(fields, "in_reply_to", &in_reply_to, &found))
+        return false;
+    if (in_reply_to == NULL) {
+        *output = (node_output){.kind = NODE_OUTPUT_SEND};
+        return cx_json_scanned_value(fields, "sender").size == 0 &&
+               take_scanned_message(fields, agent, false, &output->message);
+    }
+    if (!node_check_message_id(in_reply_to, &ignored) ||
+        !copy_scanned_text(fields, "performative", &performative, &found) ||
+        (performative != NULL && !check_performative(performative, &ignored)))
+        return false;
+    *output = (node_output){
+        .kind = NODE_OUTPUT_REPLY,
+        .in_reply_to = CX_TAKE(in_reply_to),
+        .failure = performative != NULL && is_failure(performative),
+        .content = copy_scanned_content(fields, &found),
+    };
+    return true;
+}
+
+/* ---- public */
+
 bool node_message_parse(const json_t *json, const char *default_sender, bool with_hops,
                         node_message *message, cx_err *err)
 {
@@ -186,8 +301,8 @@ bool node_message_parse(const json_t *json, const char *default_sender, bool wit
     if (!json_is_object(json))
         return cx_fail(err, CX_INVALID, "message: not a JSON object");
     if (!cx_json_only_keys(json, "message", with_hops ? peer_keys : message_keys, err) ||
-        !take_message(json, default_sender, &parsed, err) ||
-        (with_hops && !take_hops(json, &parsed, err))) {
+        !take_message(json, &parsed, err) || !complete_message(&parsed, default_sender, err) ||
+        (with_hops && !take_hops(json_object_get(json, "hops"), &parsed, err))) {
         node_message_free(&parsed);
         return false;
     }
@@ -195,9 +310,32 @@ bool node_message_parse(const json_t *json, const char *default_sender, bool wit
     return true;
 }
 
+bool node_message_read(cx_bytes text, const char *where, const char *default_sender, bool with_hops,
+                       node_message *message, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    cx_json_fields fields;
+
+    *message = (node_message){0};
+    if (text.size <= NODE_MESSAGE_MAX && cx_json_scan(text, &fields) &&
+        take_scanned_message(&fields, default_sender, with_hops, message))
+        return true;
+    if (cx_json_parse(text, NODE_MESSAGE_MAX, where, &json, err) &&
+        node_message_parse(json, default_sender, with_hops, message, err))
+        return true;
+    if (cx_json_text_or_empty(json, "message_id")[0] != '\0')
+        message->id = cx_strdup(cx_json_text_or_empty(json, "message_id"));
+    return false;
+}
+
 void node_message_prove(node_message *message, const char *who, const char *peer,
                         const char *node_id, int64_t now_ms)
 {
+    if (message->hops == NULL && peer == NULL) {
+        message->hops = first_hops(who, node_id, now_ms);
+        return;
+    }
+
     CX_AUTO(cx_json_free) json_t *hops = hops_of(message);
 
     if (sent_hop(hops) == NULL) {
@@ -399,7 +537,11 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
 {
     CX_AUTO(cx_json_free) json_t *json = NULL;
     const char *in_reply_to = NULL, *performative = "inform";
+    cx_json_fields fields;
 
+    if (line.size <= NODE_REPLY_MAX && cx_json_scan(line, &fields) &&
+        take_scanned_output(&fields, agent, output))
+        return true;
     if (!cx_json_parse(line, NODE_REPLY_MAX, agent, &json, err))
         return false;
     if (!json_is_object(json))

@@ -51,6 +51,11 @@ typedef struct node_message {
  * default_sender. hops are read when with_hops (from peers), else refused. */
 CX_MUST_CHECK bool node_message_parse(const json_t *json, const char *default_sender,
                                       bool with_hops, node_message *message, cx_err *err);
+/* The same from text; `where` names the text in errors. The content keeps the bytes that its sender wrote, without
+ * blanks, unless it is of a rare form (base/json_scan.h). After a failure the message holds the id that the sender
+ * gave, if any, and nothing else. */
+CX_MUST_CHECK bool node_message_read(cx_bytes text, const char *where, const char *default_sender,
+                                     bool with_hops, node_message *message, cx_err *err);
 /* To be called for each message that comes from outside. who: whom the certificate or the pipe proves to have sent it;
  * peer: the other node that passes it on, or NULL; node_id: this node. */
 void node_message_prove(node_message *message, const char *who, const char *peer,
