@@ -2,9 +2,18 @@
 
 #include <string.h>
 
-static void settle_line(cx_batch *batch, cx_batch_line *line, json_t *result)
+#include "base/json_scan.h"
+
+/* Bytes. A longer line may fit the node's limit only when it is written without blanks and escapes. */
+enum { AS_IT_IS_MAX = 256 * 1024 };
+
+static const char id_characters[] =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:-";
+
+/* Takes the result. */
+static void settle_line(cx_batch *batch, cx_batch_line *line, char *result, bool is_accepted)
 {
-    if (json_object_get(result, "error") == NULL)
+    if (is_accepted)
         batch->accepted++;
     else
         batch->failed++;
@@ -14,13 +23,14 @@ static void settle_line(cx_batch *batch, cx_batch_line *line, json_t *result)
     line->result = result;
 }
 
-static json_t *make_failure(const char *message_id, const char *status, const cx_err *error)
+static char *make_failure(const char *message_id, const char *status, const cx_err *error)
 {
     CX_AUTO(cx_json_free) json_t *document = cx_err_to_json(error);
-    json_t *id = message_id != NULL ? cx_json_text(message_id) : json_null();
+    CX_AUTO(cx_json_free)
+    json_t *result = json_pack("{s:o, s:s, s:O}", "message_id", cx_json_text(message_id), "status",
+                               status, "error", json_object_get(document, "error"));
 
-    return json_pack("{s:o, s:s, s:O}", "message_id", id, "status", status, "error",
-                     json_object_get(document, "error"));
+    return cx_json_line(result);
 }
 
 static cx_batch_line *append_line(cx_batch *batch)
@@ -60,25 +70,65 @@ static bool parse_line(cx_bytes line, json_t **message, cx_err *err)
            cx_fail(err, CX_MALFORMED, "column %d: %s", error.column, error.text);
 }
 
+/* Takes both texts. */
+static void add_pending(cx_batch *batch, char *message_id, char *text)
+{
+    *append_line(batch) = (cx_batch_line){.message_id = message_id, .text = text};
+    batch->bytes += strlen(text) + 1;
+    batch->pending++;
+}
+
+static void add_field(cx_buffer *object, const char *key, const char *text)
+{
+    cx_buffer_add_text(object, ",");
+    cx_json_add_text(object, key);
+    cx_buffer_add_text(object, ":");
+    cx_json_add_text(object, text);
+}
+
+/* The usual line is sent as it is, with what it lacks after its last field. False: the parser has to look at it. */
+static bool add_scanned(cx_batch *batch, cx_bytes line, const char *receiver,
+                        const char *message_id)
+{
+    cx_json_fields fields;
+    cx_buffer text = {0};
+
+    if (line.size > AS_IT_IS_MAX || !cx_json_scan(line, &fields) || fields.count == 0)
+        return false;
+
+    cx_bytes last = fields.items[fields.count - 1].value, id = cx_bytes_of(message_id);
+    cx_bytes given_id = cx_json_scanned_value(&fields, "message_id");
+    bool has_receiver = cx_json_scanned_value(&fields, "receiver").size > 0;
+
+    if ((!has_receiver && receiver == NULL) ||
+        (given_id.size > 0 && !cx_json_scanned_text(given_id, &id)))
+        return false;
+    cx_buffer_reserve(&text, line.size + id.size + sizeof ",\"message_id\":\"\"");
+    cx_buffer_add(&text, line.data, (size_t)(last.data + last.size - line.data));
+    if (!has_receiver)
+        add_field(&text, "receiver", receiver);
+    if (given_id.size == 0)
+        add_field(&text, "message_id", message_id);
+    cx_buffer_add_text(&text, "}");
+    add_pending(batch, cx_strndup((const char *)id.data, id.size), cx_buffer_take_text(&text));
+    return true;
+}
+
 void cx_batch_add(cx_batch *batch, cx_bytes line, size_t number, const char *receiver,
                   const char *message_id)
 {
     CX_AUTO(cx_json_free) json_t *message = NULL;
     const char *id = NULL;
-    cx_err error = {0};
+    cx_err error;
 
+    if (add_scanned(batch, line, receiver, message_id))
+        return;
     if (!parse_line(line, &message, &error) ||
         !complete_message(message, receiver, message_id, &id, &error)) {
         cx_batch_add_error(batch, number, &error);
         return;
     }
-
-    cx_batch_line *added = append_line(batch);
-
-    added->message_id = cx_strdup(id);
-    added->text = cx_json_line(message);
-    batch->bytes += strlen(added->text) + 1;
-    batch->pending++;
+    add_pending(batch, cx_strdup(id), cx_json_line(message));
 }
 
 void cx_batch_add_error(cx_batch *batch, size_t number, const cx_err *error)
@@ -86,7 +136,7 @@ void cx_batch_add_error(cx_batch *batch, size_t number, const cx_err *error)
     cx_err numbered = *error;
 
     cx_wrap(&numbered, "line %zu", number);
-    settle_line(batch, append_line(batch), make_failure(NULL, "refused", &numbered));
+    settle_line(batch, append_line(batch), make_failure(NULL, "refused", &numbered), false);
 }
 
 bool cx_batch_is_full(const cx_batch *batch)
@@ -100,7 +150,7 @@ void cx_batch_free(cx_batch *batch)
     for (size_t i = 0; i < batch->count; i++) {
         cx_free(&batch->lines[i].message_id);
         cx_free(&batch->lines[i].text);
-        cx_json_free(&batch->lines[i].result);
+        cx_free(&batch->lines[i].result);
     }
     cx_free(&batch->lines);
     *batch = (cx_batch){0};
@@ -129,29 +179,50 @@ static bool take_line(cx_bytes *rest, cx_bytes *line)
     return true;
 }
 
-/* One result of the answer, checked against the message that it is about. */
-static bool read_result(cx_bytes *rest, const char *message_id, json_t **result, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *parsed = NULL;
-    cx_bytes line = {0};
+/* What the node says about one message. */
+struct result {
+    cx_bytes line;
+    json_t *parsed; /* NULL: the line is exactly the usual one, "accepted" */
+};
 
-    if (!take_line(rest, &line))
-        return cx_fail(err, CX_PROTOCOL, "the answer ends before message %s", message_id);
-    if (!cx_json_parse(line, CX_BATCH_LINE_MAX, "the node's answer", &parsed, err))
+static bool skip_text(cx_bytes *rest, const char *text)
+{
+    size_t size = strlen(text);
+
+    if (size > rest->size || memcmp(rest->data, text, size) != 0)
         return false;
-    if (strcmp(cx_json_text_or_empty(parsed, "message_id"), message_id) != 0)
-        return cx_fail(err, CX_PROTOCOL, "the answer is not about message %s", message_id);
-    if (json_object_get(parsed, "error") == NULL &&
-        cx_json_text_or_empty(parsed, "status")[0] == '\0')
-        return cx_fail(err, CX_PROTOCOL, "the answer about message %s is empty", message_id);
-    *result = CX_TAKE(parsed);
+    *rest = (cx_bytes){rest->data + size, rest->size - size};
     return true;
 }
 
-static void results_free(json_t ***owner)
+static bool is_usual_result(cx_bytes line, const char *message_id)
+{
+    return strspn(message_id, id_characters) == strlen(message_id) &&
+           skip_text(&line, "{\"message_id\":\"") && skip_text(&line, message_id) &&
+           skip_text(&line, "\",\"status\":\"accepted\",\"duplicate\":false}") && line.size == 0;
+}
+
+/* One result of the answer, checked against the message that it is about. */
+static bool read_result(cx_bytes *rest, const char *message_id, struct result *result, cx_err *err)
+{
+    if (!take_line(rest, &result->line))
+        return cx_fail(err, CX_PROTOCOL, "the answer ends before message %s", message_id);
+    if (is_usual_result(result->line, message_id))
+        return true;
+    if (!cx_json_parse(result->line, CX_BATCH_LINE_MAX, "the node's answer", &result->parsed, err))
+        return false;
+    if (strcmp(cx_json_text_or_empty(result->parsed, "message_id"), message_id) != 0)
+        return cx_fail(err, CX_PROTOCOL, "the answer is not about message %s", message_id);
+    if (json_object_get(result->parsed, "error") == NULL &&
+        cx_json_text_or_empty(result->parsed, "status")[0] == '\0')
+        return cx_fail(err, CX_PROTOCOL, "the answer about message %s is empty", message_id);
+    return true;
+}
+
+static void results_free(struct result **owner)
 {
     for (size_t i = 0; *owner != NULL && i < CX_BATCH_LINES_MAX; i++)
-        cx_json_free(&(*owner)[i]);
+        cx_json_free(&(*owner)[i].parsed);
     cx_free(owner);
 }
 
@@ -162,25 +233,31 @@ static bool is_passing(cx_code code)
            code == CX_INTERRUPTED;
 }
 
-static void apply_result(cx_batch *batch, cx_batch_line *line, json_t **result)
+static void apply_result(cx_batch *batch, cx_batch_line *line, const struct result *result)
 {
-    cx_err error = {0};
+    bool is_accepted = json_object_get(result->parsed, "error") == NULL;
+    cx_err error;
 
-    if (json_object_get(*result, "error") != NULL) {
-        (void)cx_err_from_json(*result, &error);
+    if (result->parsed == NULL) {
+        settle_line(batch, line, cx_strndup((const char *)result->line.data, result->line.size),
+                    true);
+        return;
+    }
+    if (!is_accepted) {
+        (void)cx_err_from_json(result->parsed, &error);
         if (is_passing(error.code)) {
             batch->busy = error;
             return;
         }
-        json_object_set_new(*result, "status", json_string("refused"));
+        json_object_set_new(result->parsed, "status", json_string("refused"));
     }
-    settle_line(batch, line, CX_TAKE(*result));
+    settle_line(batch, line, cx_json_line(result->parsed), is_accepted);
 }
 
 bool cx_batch_answer(cx_batch *batch, cx_bytes body, cx_err *err)
 {
     /* The whole answer is read before any result of it is used. */
-    CX_AUTO(results_free) json_t **results = cx_alloc(CX_BATCH_LINES_MAX, sizeof(json_t *));
+    CX_AUTO(results_free) struct result *results = cx_alloc(CX_BATCH_LINES_MAX, sizeof *results);
     cx_bytes rest = body, more = {0};
 
     for (size_t i = 0; i < batch->count; i++)
@@ -191,7 +268,7 @@ bool cx_batch_answer(cx_batch *batch, cx_bytes body, cx_err *err)
         return cx_fail(err, CX_PROTOCOL, "the answer has more lines than messages were sent");
     batch->busy = (cx_err){0};
     for (size_t i = 0; i < batch->count; i++)
-        if (results[i] != NULL)
+        if (batch->lines[i].result == NULL)
             apply_result(batch, &batch->lines[i], &results[i]);
     return true;
 }
@@ -201,5 +278,5 @@ void cx_batch_end(cx_batch *batch, const char *status, const cx_err *error)
     for (size_t i = 0; i < batch->count; i++)
         if (batch->lines[i].result == NULL)
             settle_line(batch, &batch->lines[i],
-                        make_failure(batch->lines[i].message_id, status, error));
+                        make_failure(batch->lines[i].message_id, status, error), false);
 }

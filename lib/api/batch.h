@@ -18,8 +18,8 @@ enum {
 
 typedef struct cx_batch_line {
     char *message_id;
-    char *text;     /* the message as sent, without a newline; NULL once it has a result */
-    json_t *result; /* NULL: pending */
+    char *text;   /* the message as sent, without a newline; NULL once it has a result */
+    char *result; /* JSON text without a newline; NULL: pending */
 } cx_batch_line;
 
 typedef struct cx_batch {

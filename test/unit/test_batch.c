@@ -18,9 +18,17 @@ static bool answer(cx_batch *batch, const char *text, cx_err *err)
 
 static const char *status_of(const cx_batch *batch, size_t at)
 {
-    return batch->lines[at].result != NULL
-               ? cx_json_text_or_empty(batch->lines[at].result, "status")
-               : "pending";
+    static const char *const words[] = {"accepted", "refused", "unacknowledged"};
+
+    if (batch->lines[at].result == NULL)
+        return "pending";
+
+    CX_AUTO(cx_json_free) json_t *result = json_loads(batch->lines[at].result, 0, NULL);
+
+    for (size_t i = 0; i < CX_COUNT(words); i++)
+        if (strcmp(cx_json_text_or_empty(result, "status"), words[i]) == 0)
+            return words[i];
+    return "unknown";
 }
 
 static void a_message_gets_the_receiver_and_the_id_that_it_lacks(void **state)
@@ -32,6 +40,11 @@ static void a_message_gets_the_receiver_and_the_id_that_it_lacks(void **state)
          "{\"content\":1,\"receiver\":\"echo\",\"message_id\":\"made-here\"}\n"},
         {"none", "{\"receiver\":\"x\",\"message_id\":\"m\",\"content\":1}",
          "{\"receiver\":\"x\",\"message_id\":\"m\",\"content\":1}\n"},
+        {"a number keeps its digits", "{\"content\": 0.12345678901234567 } \r",
+         "{\"content\": 0.12345678901234567,\"receiver\":\"echo\",\"message_id\":\"made-here\"}\n"},
+        {"no field", "{ }", "{\"receiver\":\"echo\",\"message_id\":\"made-here\"}\n"},
+        {"a key with an escape", "{\"r\\u0065ceiver\":\"x\"}",
+         "{\"receiver\":\"x\",\"message_id\":\"made-here\"}\n"},
     };
 
     (void)state;
@@ -122,6 +135,12 @@ static void nothing_is_believed_of_an_answer_that_is_not_about_the_lines(void **
                               "{\"message_id\":\"c\",\"status\":\"accepted\"}\n"},
         {"another order", "{\"message_id\":\"b\",\"status\":\"accepted\"}\n"
                           "{\"message_id\":\"a\",\"status\":\"accepted\"}\n"},
+        {"the usual words about another message",
+         "{\"message_id\":\"a\",\"status\":\"accepted\",\"duplicate\":false}\n"
+         "{\"message_id\":\"bb\",\"status\":\"accepted\",\"duplicate\":false}\n"},
+        {"the usual words, and more",
+         "{\"message_id\":\"a\",\"status\":\"accepted\",\"duplicate\":false}\n"
+         "{\"message_id\":\"b\",\"status\":\"accepted\",\"duplicate\":false}}\n"},
         {"no JSON", "accepted\naccepted\n"},
         {"cut off", "{\"message_id\":\"a\",\"status\":\"accepted\"}\n{\"message_id\":\"b\",\"sta"},
         {"neither status nor error",
@@ -154,7 +173,7 @@ static void what_was_never_answered_ends_with_its_id(void **state)
     assert_int_equal(batch.pending, 0);
     assert_int_equal(batch.failed, 1);
     assert_string_equal(status_of(&batch, 0), "unacknowledged");
-    assert_string_equal(cx_json_text_or_empty(batch.lines[0].result, "message_id"), "a");
+    assert_non_null(strstr(batch.lines[0].result, "\"message_id\":\"a\""));
 }
 
 static void a_batch_is_full_at_its_bounds(void **state)

@@ -23,6 +23,7 @@ struct input {
     size_t from;     /* what lies before it was taken */
     size_t searched; /* bytes after `from` that hold no newline */
     size_t lines;    /* taken so far, blank ones too */
+    char last_id[CX_ULID_SIZE];
     bool end;
     bool skipping; /* within a line that is too long */
 };
@@ -103,18 +104,17 @@ static bool is_blank(cx_bytes line)
     return true;
 }
 
-static void add_line(cx_batch *batch, enum found found, cx_bytes line, size_t number,
-                     const char *receiver)
+static void add_line(struct input *input, enum found found, cx_bytes line, const char *receiver,
+                     cx_batch *batch)
 {
-    char ulid[CX_ULID_SIZE];
-    cx_err error = {0};
+    cx_err error;
 
     if (found == FOUND_TOO_LONG) {
         cx_fail(&error, CX_TOO_LARGE, "more than %d bytes", CX_BATCH_LINE_MAX);
-        cx_batch_add_error(batch, number, &error);
+        cx_batch_add_error(batch, input->lines + 1, &error);
     } else if (!is_blank(line)) {
-        cx_ulid(cx_wall_ms(), ulid);
-        cx_batch_add(batch, line, number, receiver, ulid);
+        cx_ulid_next(cx_wall_ms(), input->last_id);
+        cx_batch_add(batch, line, input->lines + 1, receiver, input->last_id);
     }
 }
 
@@ -129,7 +129,7 @@ static bool fill_batch(struct input *input, cx_batch *batch, const char *receive
         enum found found = find_line(input, &line, &size);
 
         if (found != FOUND_NONE) {
-            add_line(batch, found, line, input->lines + 1, receiver);
+            add_line(input, found, line, receiver, batch);
             consume_line(input, size);
             continue;
         }
@@ -206,15 +206,16 @@ static bool print_results(cx_run *run, const cx_batch *batch, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
     for (size_t i = 0; i < batch->count; i++) {
-        if (run->table) {
-            if (!cx_emit_line(run, batch->lines[i].result, err))
-                return false;
-            continue;
+        cx_bytes line = cx_bytes_of(batch->lines[i].result);
+        CX_AUTO(cx_json_free) json_t *result = NULL;
+
+        if (!run->table) {
+            cx_buffer_add(&text, line.data, line.size);
+            cx_buffer_add_text(&text, "\n");
+        } else if (!cx_json_parse(line, line.size, "result", &result, err) ||
+                   !cx_emit_line(run, result, err)) {
+            return false;
         }
-
-        CX_AUTO(cx_free) char *line = cx_json_line(batch->lines[i].result);
-
-        cx_buffer_addf(&text, "%s\n", line);
     }
     return text.size == 0 || cx_emit_text(run, (const char *)text.data, err);
 }
@@ -230,6 +231,7 @@ bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const char *receiver, cx_
     size_t accepted = 0, failed = 0;
     bool going = true;
 
+    cx_api_keep_connections(scope->api);
     while (going && !(input.end && input.buffer.size == input.from)) {
         CX_AUTO(cx_batch_free) cx_batch batch = {0};
         cx_err why = {0};
