@@ -79,6 +79,14 @@ static bool run_sql(cx_db *db, const char *sql, cx_err *err)
     return fault == SQLITE_OK || fail_db(db, fault, err);
 }
 
+/* For a single statement that runs often. */
+static bool run_prepared(cx_db *db, const char *sql, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+
+    return cx_db_prepare(db, sql, &statement, err) && cx_run_statement(statement, err);
+}
+
 /* The file is made here and not by SQLite, whose mode would depend on the umask, and its name is on
  * disk before anything is committed to it. The -wal and -shm files take over its mode. */
 static bool make_file(const char *path, cx_err *err)
@@ -288,12 +296,12 @@ bool cx_db_exec(cx_db *db, const char *sql, cx_err *err)
 
 bool cx_db_begin(cx_db *db, cx_err *err)
 {
-    return run_sql(db, "BEGIN IMMEDIATE", err);
+    return run_prepared(db, "BEGIN IMMEDIATE", err);
 }
 
 bool cx_db_commit(cx_db *db, cx_err *err)
 {
-    return run_sql(db, "COMMIT", err);
+    return run_prepared(db, "COMMIT", err);
 }
 
 void cx_db_rollback(cx_db *db)
@@ -342,6 +350,11 @@ void cx_bind_text(cx_statement *statement, int at, const char *text)
     note_bind(statement, text ? sqlite3_bind_text64(statement->handle, at, text, strlen(text),
                                                     SQLITE_TRANSIENT, SQLITE_UTF8)
                               : sqlite3_bind_null(statement->handle, at));
+}
+
+void cx_bind_borrowed(cx_statement *statement, int at, const char *text)
+{
+    note_bind(statement, sqlite3_bind_text(statement->handle, at, text, -1, SQLITE_STATIC));
 }
 
 void cx_bind_int(cx_statement *statement, int at, int64_t value)

@@ -39,6 +39,8 @@ void cx_statement_done(cx_statement **owner);
 
 /* Parameters count from 1. Texts are copied. NULL text binds NULL. */
 void cx_bind_text(cx_statement *statement, int at, const char *text);
+/* The same without a copy: the text must stay as it is until cx_statement_done. */
+void cx_bind_borrowed(cx_statement *statement, int at, const char *text);
 void cx_bind_int(cx_statement *statement, int at, int64_t value);
 void cx_bind_null(cx_statement *statement, int at);
 

@@ -56,8 +56,11 @@ static int open_regular(const char *path, int flags, int mode)
     return fd;
 }
 
-static void guard_open(void)
+static void set_up_sqlite(void)
 {
+    /* Nobody reads these statistics, and they take a lock for each allocation. */
+    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+
     sqlite3_vfs *system = sqlite3_vfs_find("unix");
 
     system->xSetSystemCall(system, "open", (sqlite3_syscall_ptr)open_regular);
@@ -185,7 +188,7 @@ static bool open_files(const char *path, bool is_alone, struct files **opened, c
     CX_AUTO(close_files) struct files *files = cx_alloc(1, sizeof *files);
     const char *name;
 
-    pthread_once(&once, guard_open);
+    pthread_once(&once, set_up_sqlite);
     files->folder = -1;
     if (!open_folder(path, &files->folder, &name, err) ||
         !check_kinds(files->folder, name, path, is_alone, err))
@@ -209,7 +212,7 @@ bool cx_db_connect(const char *path, cx_db_access access, sqlite3 **database, cx
 {
     CX_AUTO(close_files) struct files *files = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer uri = {0};
-    int flags = SQLITE_OPEN_URI | SQLITE_OPEN_FULLMUTEX | SQLITE_OPEN_EXRESCODE;
+    int flags = SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE;
     sqlite3 *connection = NULL;
     int fault;
 

@@ -21,7 +21,8 @@ typedef enum cx_db_access {
 } cx_db_access;
 
 /* The file must be there (NOT_FOUND). A link is refused (PERMISSION); so is a file that is no regular one, or that has
- * such a companion (CORRUPT). Extended result codes are on, trusted_schema is off; a lock is waited for for 10 s. */
+ * such a companion (CORRUPT). Extended result codes are on, trusted_schema is off; a lock is waited for for 10 s.
+ * A connection belongs to one thread at a time. */
 CX_MUST_CHECK bool cx_db_connect(const char *path, cx_db_access access, sqlite3 **database,
                                  cx_err *err);
 /* All of its statements have been finalized. */

@@ -127,15 +127,15 @@ static bool insert_message(cx_db *db, const node_message *message, bool *inserte
                        " VALUES (?, ?, 'queued', ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
                        &statement, err))
         return false;
-    cx_bind_text(statement, 1, message->id);
-    cx_bind_text(statement, 2, message->lane);
-    cx_bind_text(statement, 3, message->receiver);
-    cx_bind_text(statement, 4, message->sender);
-    cx_bind_text(statement, 5, message->conversation_id);
-    cx_bind_text(statement, 6, message->performative);
-    cx_bind_text(statement, 7, message->content);
+    cx_bind_borrowed(statement, 1, message->id);
+    cx_bind_borrowed(statement, 2, message->lane);
+    cx_bind_borrowed(statement, 3, message->receiver);
+    cx_bind_borrowed(statement, 4, message->sender);
+    cx_bind_borrowed(statement, 5, message->conversation_id);
+    cx_bind_borrowed(statement, 6, message->performative);
+    cx_bind_borrowed(statement, 7, message->content);
     cx_bind_int(statement, 8, message->accepted_at_ms);
-    cx_bind_text(statement, 9, message->hops);
+    cx_bind_borrowed(statement, 9, message->hops);
     if (!cx_run_statement(statement, err))
         return false;
     *inserted = cx_db_changes(db) == 1;
@@ -616,7 +616,10 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
     queue->purge_timer = evtimer_new(loop, queue_on_purge, queue);
     if (queue->purge_timer == NULL)
         return cx_fail(err, CX_INTERNAL, "can't create a timer for the queue");
-    if (!cx_db_exec(db, "UPDATE message SET state = 'queued' WHERE state = 'in_flight'", err) ||
+    /* The table's only CHECK is of the state, which we write from literals and an enum, and check when we read it.
+     * SQLite builds a table of the four words for every statement: that was half of an insert. */
+    if (!cx_db_exec(db, "PRAGMA ignore_check_constraints = ON", err) ||
+        !cx_db_exec(db, "UPDATE message SET state = 'queued' WHERE state = 'in_flight'", err) ||
         !load_counts(queue, db, err) || !load_totals(queue, db, err))
         return false;
     cx_timer_set(queue->purge_timer, QUEUE_PURGE_AGAIN_MS);
