@@ -61,13 +61,13 @@ static struct task *pop_task(struct queue *queue)
     return task;
 }
 
+/* Called with the lock. It is let go meanwhile: else the loop would wake up only to wait for it. */
 static void tell_loop(cx_pool *pool)
 {
-    uint64_t one = 1;
+    pthread_mutex_unlock(&pool->lock);
     /* This fails only when the counter is full, and then the loop wakes up anyway. */
-    ssize_t ignored = write(pool->wake_fd, &one, sizeof(one));
-
-    (void)ignored;
+    eventfd_write(pool->wake_fd, 1);
+    pthread_mutex_lock(&pool->lock);
 }
 
 /* Waits for work; false when there is none left and the pool closes. Called with the lock. */
@@ -198,9 +198,9 @@ static bool add_task(cx_pool *pool, void (*work)(void *job), void (*done)(void *
         *task = (struct task){.job = job, .work = work, .done = done};
         push_task(&pool->todo, task);
         pool->waiting++;
-        pthread_cond_signal(&pool->wake);
     }
     pthread_mutex_unlock(&pool->lock);
+    pthread_cond_signal(&pool->wake); /* without the lock, as in tell_loop */
     return task != NULL;
 }
 

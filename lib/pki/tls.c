@@ -53,6 +53,12 @@ struct guard {
     cx_tls_peer *peer; /* a client's: told of the reason until the other side has answered */
 };
 
+/* What the peer's certificate says. It is read once for a connection: in TLS 1.3 the certificate never changes. */
+struct shown {
+    cx_identity identity;
+    int64_t not_after_ms;
+};
+
 /* ---- data on OpenSSL's objects
  *
  * OpenSSL gives out the slots for such data per process, so their numbers are the one thing here that
@@ -61,6 +67,7 @@ struct guard {
 struct get_slots {
     int guard;   /* of an SSL_CTX */
     int refusal; /* of an SSL: cx_err */
+    int shown;   /* of an SSL: struct shown */
 };
 
 static struct get_slots slots_;
@@ -79,8 +86,8 @@ static void guard_free(void *parent, void *value, CRYPTO_EX_DATA *data, int inde
     cx_free(&guard);
 }
 
-static void refusal_free(void *parent, void *value, CRYPTO_EX_DATA *data, int index, long number,
-                         void *arg)
+static void plain_free(void *parent, void *value, CRYPTO_EX_DATA *data, int index, long number,
+                       void *arg)
 {
     (void)parent, (void)data, (void)index, (void)number, (void)arg;
     cx_free(&value);
@@ -89,7 +96,8 @@ static void refusal_free(void *parent, void *value, CRYPTO_EX_DATA *data, int in
 static void make_slots(void)
 {
     slots_.guard = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, guard_free);
-    slots_.refusal = SSL_get_ex_new_index(0, NULL, NULL, NULL, refusal_free);
+    slots_.refusal = SSL_get_ex_new_index(0, NULL, NULL, NULL, plain_free);
+    slots_.shown = SSL_get_ex_new_index(0, NULL, NULL, NULL, plain_free);
 }
 
 static const struct get_slots *get_slots(void)
@@ -469,19 +477,30 @@ const char *cx_tls_identity(cx_tls_peer *peer)
     return peer->identity;
 }
 
-bool cx_tls_authenticate(cx_tls *tls, const SSL *ssl, cx_identity *identity, cx_err *err)
+bool cx_tls_authenticate(cx_tls *tls, SSL *ssl, cx_identity *identity, cx_err *err)
 {
     X509 *cert = SSL_get0_peer_certificate(ssl);
     const struct guard *guard = guard_of(ssl);
     cx_purpose purpose = SSL_is_server(ssl) ? CX_PURPOSE_CLIENT : CX_PURPOSE_SERVER;
+    struct shown *shown = SSL_get_ex_data(ssl, get_slots()->shown);
 
     if (cert == NULL)
         return cx_fail(err, CX_UNAUTHENTICATED, "no client certificate");
     if ((guard == NULL || guard->trust != get_fresh(tls)->trust ||
-         X509_cmp_current_time(X509_get0_notAfter(cert)) < 0) &&
+         cx_wall_ms() >= (shown != NULL ? shown->not_after_ms : cx_cert_not_after_ms(cert))) &&
         !cx_trust_verify(tls->loaded->trust, cert, purpose, NULL, err))
         return false;
-    return cx_cert_identity(cert, identity, err);
+    if (shown != NULL) {
+        *identity = shown->identity;
+        return true;
+    }
+    if (!cx_cert_identity(cert, identity, err))
+        return false;
+    shown = cx_alloc(1, sizeof(*shown));
+    *shown = (struct shown){*identity, cx_cert_not_after_ms(cert)};
+    if (SSL_set_ex_data(ssl, get_slots()->shown, shown) != 1)
+        cx_free(&shown);
+    return true;
 }
 
 const char *cx_tls_refusal(const SSL *ssl)

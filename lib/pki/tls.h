@@ -57,8 +57,7 @@ const char *cx_tls_identity(cx_tls_peer *peer);
  * revoked, or whose certificate ended, since the handshake is refused (REVOKED, CERT_EXPIRED,
  * CERT_INVALID); UNAUTHENTICATED when it showed none. Costs next to nothing while the files are those of
  * the handshake. */
-CX_MUST_CHECK bool cx_tls_authenticate(cx_tls *tls, const SSL *ssl, cx_identity *identity,
-                                       cx_err *err);
+CX_MUST_CHECK bool cx_tls_authenticate(cx_tls *tls, SSL *ssl, cx_identity *identity, cx_err *err);
 /* Why the handshake of this SSL failed, in words, or "": "no client certificate", "certificate has
  * expired: …", "certificate is signed by another CA", "certificate is revoked: …", "cluster other, not
  * prod", "TLS 1.3 is required". The text lives as long as the SSL. */

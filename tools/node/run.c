@@ -1,5 +1,6 @@
 /* run: run the node in the foreground. */
 #include <fcntl.h>
+#include <malloc.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -8,6 +9,8 @@
 
 #include "node.h"
 #include "node/commands/commands.h"
+
+enum { KEPT_MEMORY_BYTES = 8 * 1024 * 1024 };
 
 static void on_end(evutil_socket_t number, short what, void *arg)
 {
@@ -70,6 +73,9 @@ static bool run_node(cx_run *run, const void *parsed, cx_err *err)
     /* Its memory holds the node's key: neither a core file nor another process of this user gets it. */
     prctl(PR_SET_DUMPABLE, 0);
     signal(SIGXFSZ, SIG_IGN); /* a file at its limit is an error of the write, as on a full disk */
+    /* A request of 1000 messages takes a few MB. Given back after each request, every page would fault again. */
+    mallopt(M_MMAP_THRESHOLD, KEPT_MEMORY_BYTES / 2);
+    mallopt(M_TRIM_THRESHOLD, KEPT_MEMORY_BYTES);
     good = node_self_open(run->config_path, run->verbose, &node, err) && serve_node(&node, err);
     node_self_close(&node);
     return good;
