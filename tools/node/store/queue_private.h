@@ -8,7 +8,8 @@
     "id, lane, state, receiver, sender, conversation_id, performative, content, reply, error," \
     " attempts, accepted_at, started_at, done_at, hops, node"
 
-enum { QUEUE_PURGE_AGAIN_MS = 100 };
+/* Between two removals of old messages while more are due: short, so that they go faster than agents finish them. */
+enum { QUEUE_PURGE_AGAIN_MS = 5 };
 
 /* In the loop. */
 void queue_add_totals(node_queue *queue, node_totals *delta);
