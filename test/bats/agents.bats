@@ -192,6 +192,23 @@ three_agents() {
     validate_schema cx-agents-slow
 }
 
+@test "slow: a quick agent with a long queue is held back by limits.in_flight" {
+    start_fake "$(jq -n "$AGENT"'{"GET /api/v1/agents": {json: {agents: [
+        agent("long-queue"; {queued: 20000, limits: {in_flight: 1}}),
+        agent("long-wait"; {queued: 5, waited_seconds: 30, limits: {in_flight: 1}}),
+        agent("wide"; {queued: 20000, limits: {in_flight: 100}}),
+        agent("caught-up"; {waited_seconds: 30, limits: {in_flight: 1}}),
+        agent("suspended"; {queued: 20000, state: "suspended", limits: {in_flight: 1}})]}}}')"
+
+    run --separate-stderr cx-agents slow --threshold 10s
+
+    assert_success
+    assert_json .count 0
+    assert_json '.held_back | map([.id, .wait_seconds, .in_flight_limit])' '[["long-queue",20,1],["long-wait",30,1]]'
+    [[ $stderr == *long-queue*limits.in_flight* ]]
+    validate_schema cx-agents-slow
+}
+
 # ---- changing
 
 # start_with VERB STATE: a stand-in with three agents; VERB brings any of them to STATE, at the second

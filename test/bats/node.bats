@@ -150,6 +150,33 @@ END
     figure_is /api/v1/agents .count 1
 }
 
+@test "many specs at once: in their order, the later one of an agent counts, and max_agents holds" {
+    export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
+    write_node 1 'max_agents: 3'
+    start_node 1
+
+    run --separate-stderr cx-agents deploy - < <(jq -n '[{id: "twice", command: ["cat"]}, {id: "twice", command: ["cat", "-u"]},
+        (range(7) | {id: "cat-\(.)", command: ["cat"]})]')
+
+    assert_failure 1
+    assert_json '[.agents[:2][].id, .count, (.errors | map(.error.code) | unique[], length)]' '["twice","twice",4,"busy",5]'
+    figure_is /api/v1/node .agents.total 3
+    figure_is /api/v1/agents/twice '.command[1]' -u
+}
+
+@test "an agent tells how long its messages wait for their turn, until it has caught up" {
+    start_node 1
+    deploy slow
+    api olga POST /api/v1/agents/slow/suspend
+    send_message '{"receiver":"slow","content":{"sleep_ms":100}}'
+    send_message '{"receiver":"slow","content":{"sleep_ms":1500}}'
+    send_message '{"receiver":"slow","content":{"sleep_ms":1}}'
+    api olga POST /api/v1/agents/slow/resume
+
+    wait_until 10 figure_is /api/v1/agents/slow '.waited_seconds >= 0.1' true
+    wait_until 10 figure_is /api/v1/agents/slow '[.processed, .waited_seconds == 0] | @csv' 3,true
+}
+
 @test "remove: refused while messages wait, unless forced; twice without harm" {
     start_node 1
     deploy slow

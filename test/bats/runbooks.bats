@@ -187,6 +187,19 @@ message_is() {
     cx-agents remove hangs --node node-2 --force >/dev/null
 }
 
+@test "performance-degradation: names limits.in_flight when a quick agent has a long queue" {
+    jq '.id = "busy"' "$CX_ROOT/share/agents/slow.json" | cx-agents deploy - --node node-2 >/dev/null
+    jq -nc 'range(900) | {receiver: "busy", content: {sleep_ms: 200}}' | cx-queue send - --node node-2 >/dev/null
+    has_finished_some() { (($(cx-agents show busy --node node-2 | jq .processed) >= 2)); }
+    wait_until 20 has_finished_some
+
+    runbook not_ended 1 performance-degradation --slow-threshold 60s --recover-timeout 1s --yes
+
+    cause_is in_flight_limit
+    [[ $(jq -r '.unresolved[]' <<<"$incident") == *"limits.in_flight holds back busy"* ]]
+    cx-agents remove busy --node node-2 --force >/dev/null
+}
+
 @test "high-error-rate: an agent that fails is suspended and what comes waits; mended, all that failed is done" {
     odd fails node-3
     jq -nc 'range(9) | {message_id: "fail-\(.)", receiver: "fails", content: {fail: true}}' | cx-queue send - --node node-3 >/dev/null

@@ -1,5 +1,7 @@
 /* slow: agents that take long for a message, the slowest first. */
+#include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "agents.h"
 
@@ -40,6 +42,60 @@ static json_t *sort_agents(const json_t *agents)
     return list;
 }
 
+static json_int_t in_flight_limit(const json_t *agent)
+{
+    return cx_api_count(json_object_get(agent, "limits"), "in_flight");
+}
+
+/* How long a message waits for its turn: as the last one did, or longer if the queue has grown since. */
+static double wait_seconds(const json_t *agent)
+{
+    double waited = json_number_value(json_object_get(agent, "waited_seconds"));
+    double each_ms =
+        json_number_value(json_object_get(json_object_get(agent, "latency_ms"), "p50"));
+    json_int_t queued = cx_api_count(agent, "queued"), limit = in_flight_limit(agent);
+
+    if (queued == 0 || limit == 0 || strcmp(cx_json_text_or_empty(agent, "state"), "running") != 0)
+        return 0;
+    return fmax(waited, (double)queued * each_ms / 1000 / (double)limit);
+}
+
+static void remark_held_back(const cx_run *run, const json_t *agent)
+{
+    bool takes_lines = strcmp(cx_json_text_or_empty(agent, "protocol"), "lines") == 0;
+
+    cx_remark(run,
+              "%s on %s: %lld messages wait about %.0f s, because it gets only %lld at a time "
+              "(limits.in_flight). If their order does not matter, %s",
+              cx_json_text_or_empty(agent, "id"), cx_json_text_or_empty(agent, "node_id"),
+              cx_api_count(agent, "queued"), wait_seconds(agent), in_flight_limit(agent),
+              takes_lines ? "deploy more agents with the same capability"
+                          : "raise that limit in its spec");
+}
+
+/* Running agents whose messages wait too long for their turn. No restart helps them, so they have a list of their own. */
+static json_t *list_held_back(const cx_run *run, const cx_api_scope *scope,
+                              const cx_gathered *gathered, int64_t threshold_ms)
+{
+    CX_AUTO(cx_json_free) json_t *agents = cx_gathered_list(gathered, &scope->nodes, "agents");
+    json_t *list = json_array(), *agent;
+    size_t at;
+
+    json_array_foreach (agents, at, agent) {
+        double seconds = wait_seconds(agent);
+
+        if (seconds <= 0 || seconds * 1000 < (double)threshold_ms)
+            continue;
+        remark_held_back(run, agent);
+        json_array_append_new(
+            list, json_pack("{s:s, s:s, s:I, s:o, s:I}", "id", cx_json_text_or_empty(agent, "id"),
+                            "node_id", cx_json_text_or_empty(agent, "node_id"), "queued",
+                            cx_api_count(agent, "queued"), "wait_seconds", cx_json_figure(seconds),
+                            "in_flight_limit", in_flight_limit(agent)));
+    }
+    return list;
+}
+
 static json_t *view(const cx_run *run, const void *options_given, const cx_api_scope *scope,
                     const cx_gathered *gathered)
 {
@@ -48,9 +104,10 @@ static json_t *view(const cx_run *run, const void *options_given, const cx_api_s
     json_t *agents = agents_selected(
         gathered, &scope->nodes, &(cx_agent_selection){.slow_threshold_ms = option->threshold_ms});
 
-    return json_pack("{s:o, s:I, s:I}", "agents", agents_rows(run, sort_agents(agents)), "count",
-                     (json_int_t)json_array_size(agents), "threshold_ms",
-                     (json_int_t)option->threshold_ms);
+    return json_pack("{s:o, s:I, s:I, s:o}", "agents", agents_rows(run, sort_agents(agents)),
+                     "count", (json_int_t)json_array_size(agents), "threshold_ms",
+                     (json_int_t)option->threshold_ms, "held_back",
+                     list_held_back(run, scope, gathered, option->threshold_ms));
 }
 
 static bool list_slow_agents(cx_run *run, const void *parsed, cx_err *err)
@@ -67,7 +124,12 @@ const cx_command agents_slow = {
     .summary = "agents that take long for a message, the slowest first",
     .description =
         "An agent is slow if its p99 latency or the time of its oldest message in flight reaches "
-        "the threshold. So an agent that hangs counts as slow, although it completes no message.",
+        "the threshold. So an agent that hangs counts as slow, although it completes no message.\n"
+        "An agent is held back if its messages wait that long in the queue, however quick it is "
+        "with each. It "
+        "gets limits.in_flight messages at a time: by default 1, which keeps them in order. A "
+        "higher limit in its "
+        "spec lets it do several times as many.",
     .options = options,
     .options_size = sizeof(struct slow_options),
     .run = list_slow_agents,

@@ -180,6 +180,8 @@ static void deliver_message(node_agent *agent, node_message *message, int64_t at
         can_deliver = node_message_deliver_text(message, &line, &err);
     else
         node_message_deliver(message, attempt, cx_wall_ms() + timeout_ms, &line);
+    if (message->attempts == 1) /* the time before a later attempt was no wait for its turn */
+        agent->waited_ms = message->started_at_ms - message->accepted_at_ms;
     agent->flights[agent->flight_count++] = (flight){
         .message = *message, .fence = agent->fence, .deadline_ms = cx_now_ms() + timeout_ms};
     *message = (node_message){0};
@@ -333,8 +335,10 @@ void agent_pump(node_agent *agent)
     if (!can_take(agent) || agent->taking || agent->flight_count >= limit)
         return;
     counts = node_queue_counts(agent->agents->options.queue, agent->spec->id);
-    if (counts.queued <= 0)
+    if (counts.queued <= 0) {
+        agent->waited_ms = 0;
         return;
+    }
     agent->taking = true;
     agent->agents->taking++;
     agent->pending++;

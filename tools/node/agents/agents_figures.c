@@ -129,6 +129,8 @@ json_t *node_agent_to_json(const node_agent *agent)
                         "oldest_in_flight_seconds", cx_json_figure(oldest_in_flight_seconds(agent)),
                         "unanswered_seconds", cx_json_figure(unanswered_seconds(agent)), "read",
                         cx_json_texts(&spec->read), "write", cx_json_texts(&spec->write)));
+    json_object_set_new(json, "waited_seconds",
+                        cx_json_figure(agent->waited_ms > 0 ? (double)agent->waited_ms / 1000 : 0));
     json_object_update_new(json, describe_process(agent->process));
     return json;
 }

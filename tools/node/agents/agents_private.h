@@ -67,6 +67,8 @@ struct node_agent {
     /* figures */
     int64_t processed, failed, restarts, timeouts;
     int64_t failing_since_ms; /* it has ended, or was late, since it last answered; 0: neither */
+    int64_t
+        waited_ms; /* in the queue, of the message that was delivered last; 0 once the queue was empty */
     int64_t started_wall_ms, started_ms, active_wall_ms, deployed_wall_ms;
     char last_error[256];
     char last_exit[256];
