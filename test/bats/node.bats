@@ -308,10 +308,16 @@ END
     wait_until 5 figure_is /api/v1/messages/b .state 'done'
 }
 
+# agent_pid AGENT: waits for it, since the process id is known a moment after the start.
+agent_pid() {
+    wait_until 10 figure_is "/api/v1/agents/$1" '.pid | type' number
+    figure "/api/v1/agents/$1" .pid
+}
+
 @test "restart gives an agent a new process" {
     start_node 1
     deploy echo
-    pid=$(figure /api/v1/agents/echo .pid)
+    pid=$(agent_pid echo)
     run api olga POST /api/v1/agents/echo/restart
     assert_json '.changed, .agent.state' $'true\nrunning'
     refute [ "$(jq .agent.pid <<<"$output")" = "$pid" ]
@@ -355,7 +361,7 @@ END
     deploy parent "$(jq -nc --arg c "$BATS_TEST_TMPDIR/parent" '{command: [$c]}')"
     local pid child end
     for end in KILL TERM; do
-        pid=$(figure /api/v1/agents/parent .pid)
+        pid=$(agent_pid parent)
         wait_until 5 pgrep -P "$pid"
         child=$(pgrep -P "$pid")
         stop_daemon node-1 "$end"
