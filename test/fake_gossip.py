@@ -24,6 +24,14 @@ def read_members():
     return members
 
 
+def has_changed_since(moment):
+    """Far cheaper than to read the members. File times are coarse, so a change just before the moment counts, too."""
+    try:
+        return any(path.stat().st_ctime > moment - 0.1 for path in [FOLDER, *os.scandir(FOLDER)])
+    except FileNotFoundError:
+        return True
+
+
 def write_tags(tags):
     path = FOLDER / f"{NODE_ID}.json"
     member = {"node_id": NODE_ID, "addr": "127.0.0.1:1", "status": "alive", "tags": {}}
@@ -42,9 +50,13 @@ class Handler(socketserver.StreamRequestHandler):
 
     def monitor(self):
         self.say({"ok": True})
+        looked_at = time.time()
         before = read_members()
         while True:
             time.sleep(0.02)
+            if not has_changed_since(looked_at):
+                continue
+            looked_at = time.time()
             members = read_members()
             if members != before:
                 before = members
