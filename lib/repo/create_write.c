@@ -10,6 +10,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/proc.h"
+#include "base/room.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/create_private.h"
@@ -64,12 +65,8 @@ static bool open_file(struct create *create, const struct part *part, struct ite
         return true;
     }
     if (item->snapshot == NULL) {
-        cx_identity identity;
-
-        if (!cx_identity_of(new_fd, item->entry->path, &identity, err))
-            return false;
-        item->identity = identity;
-        item->content_bytes = identity.size;
+        item->identity = cx_identity_from(&info);
+        item->content_bytes = info.st_size;
     }
     *fd = new_fd;
     new_fd = -1;
@@ -140,7 +137,7 @@ static bool end_file(struct create *create, const struct part *part, struct item
 static bool read_more(int fd, const char *path, size_t size, cx_buffer *buffer, size_t *read_size,
                       cx_err *err)
 {
-    uint8_t *to = cx_buffer_reserve(buffer, size);
+    uint8_t *to = cx_room_reserve(buffer, size);
 
     *read_size = 0;
     while (*read_size < size) {
@@ -160,7 +157,7 @@ static bool read_more(int fd, const char *path, size_t size, cx_buffer *buffer, 
 
 static void add_zeros(cx_buffer *buffer, size_t size)
 {
-    memset(cx_buffer_reserve(buffer, size), 0, size);
+    memset(cx_room_reserve(buffer, size), 0, size);
     buffer->size += size;
 }
 
@@ -272,8 +269,11 @@ static bool add_group(struct create *create, struct part *part, size_t first, si
                       cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer group = {0};
-    size_t piece = cx_pieces_count(create->stream);
+    size_t piece = cx_pieces_count(create->stream), bytes = 0;
 
+    for (size_t i = first; i < first + count; i++)
+        bytes += cx_tar_size(part->items[i].content_bytes);
+    cx_room_reserve(&group, bytes);
     for (size_t i = first; i < first + count; i++) {
         struct item *item = &part->items[i];
 
@@ -298,49 +298,50 @@ static bool add_group(struct create *create, struct part *part, size_t first, si
 
 /* ---- large files */
 
-/* Where the first piece of the window ends. */
-static size_t cut_window(const struct create *create, const struct item *item)
-{
-    cx_bytes window = cx_buffer_bytes(&create->window);
-
-    if (!item->is_database)
-        return cx_cut_content(&create->cutter, window);
-    return window.size < CX_CUT_BLOCK ? window.size : CX_CUT_BLOCK;
-}
-
 /* A file that can't be read completely is left out of the backup. */
 static bool add_content(struct create *create, const struct part *part, struct item *item, int fd,
                         EVP_MD_CTX *digest, cx_err *err)
 {
+    /* Several pieces are read at once, so that little has to be moved to the window's start. */
+    const size_t piece_max = item->is_database ? CX_CUT_BLOCK : CX_CUT_MAX;
+    const size_t window_max = item->is_database ? CX_CUT_BLOCK : 3 * CX_CUT_MAX;
+    cx_buffer *window = &create->window;
     int64_t left = item->content_bytes; /* to read */
+    size_t used = 0;                    /* of the window */
 
-    cx_buffer_clear(&create->window);
-    while (left > 0 || create->window.size > 0) {
+    cx_buffer_clear(window);
+    while (left > 0 || used < window->size) {
         CX_AUTO(cx_buffer_free) cx_buffer piece = {0};
-        size_t read_max = CX_CUT_MAX - create->window.size;
-        size_t read_size = 0, size;
+        cx_bytes next;
 
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
-        if ((int64_t)read_max > left)
-            read_max = (size_t)left;
-        if (!read_more(fd, item->entry->path, read_max, &create->window, &read_size, err)) {
-            cx_pieces_forget(create->stream, item->first_piece);
-            return cx_create_leave_out(create, part, item, err);
-        }
-        add_zeros(&create->window, read_max - read_size); /* cut shorter while it was read */
-        left -= (int64_t)read_max;
+        if (left > 0 && window->size - used < piece_max) {
+            size_t wanted = window_max - (window->size - used), read_size = 0;
 
-        size = cut_window(create, item);
-        EVP_DigestUpdate(digest, create->window.data, size);
-        cx_buffer_reserve(&piece, size + CX_TAR_BLOCK);
-        cx_buffer_add(&piece, create->window.data, size);
-        cx_buffer_consume(&create->window, size);
-        if (left == 0 && create->window.size == 0)
+            if ((int64_t)wanted > left)
+                wanted = (size_t)left;
+            cx_buffer_consume(window, used);
+            used = 0;
+            if (!read_more(fd, item->entry->path, wanted, window, &read_size, err)) {
+                cx_pieces_forget(create->stream, item->first_piece);
+                return cx_create_leave_out(create, part, item, err);
+            }
+            add_zeros(window, wanted - read_size); /* cut shorter while it was read */
+            left -= (int64_t)wanted;
+        }
+        next = (cx_bytes){window->data + used, window->size - used};
+        if (!item->is_database)
+            next.size = cx_cut_content(&create->cutter, next);
+        used += next.size;
+        EVP_DigestUpdate(digest, next.data, next.size);
+        cx_room_reserve(&piece, next.size + CX_TAR_BLOCK);
+        cx_buffer_add(&piece, next.data, next.size);
+        if (left == 0 && used == window->size)
             cx_tar_add_padding(item->content_bytes, &piece);
         if (!cx_pieces_add(create->stream, &piece, err))
             return false;
-        add_progress(create, (int64_t)size);
+        add_progress(create, (int64_t)next.size);
         cx_targets_renew(&create->targets, cx_now_ms());
     }
     return true;

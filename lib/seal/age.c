@@ -3,12 +3,14 @@
 #include <string.h>
 
 #include <openssl/core_names.h>
+#include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/kdf.h>
 #include <openssl/params.h>
 #include <sodium.h>
 
 #include "base/io.h"
+#include "base/room.h"
 #include "base/text.h"
 #include "seal/bech32.h"
 
@@ -33,6 +35,7 @@ static const char scrypt_label[] = "age-encryption.org/v1/scrypt";
 
 struct cx_age_identities {
     uint8_t secret[CX_AGE_IDENTITIES_MAX][CX_AGE_KEY_SIZE];
+    uint8_t recipient[CX_AGE_IDENTITIES_MAX][CX_AGE_KEY_SIZE];
     size_t count;
 };
 
@@ -174,11 +177,69 @@ static void chunk_nonce(uint64_t counter, bool last, uint8_t nonce[12])
     nonce[11] = last;
 }
 
+/* The payload's cipher is OpenSSL's, which is twice as fast as libsodium's. Calls with these fixed
+ * sizes fail only when memory is exhausted. */
+static EVP_CIPHER_CTX *open_cipher(const uint8_t key[32], bool encrypts)
+{
+    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+
+    if (cipher == NULL ||
+        EVP_CipherInit_ex(cipher, EVP_chacha20_poly1305(), NULL, key, NULL, encrypts) != 1)
+        abort();
+    return cipher;
+}
+
+static void close_cipher(EVP_CIPHER_CTX **owner)
+{
+    EVP_CIPHER_CTX_free(CX_TAKE(*owner)); /* wipes the key */
+}
+
+static void run_cipher(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
+                       uint8_t *to)
+{
+    uint8_t nonce[12];
+    int size;
+
+    chunk_nonce(counter, last, nonce);
+    if (EVP_CipherInit_ex(cipher, NULL, NULL, NULL, nonce, -1) != 1 ||
+        (chunk.size > 0 && EVP_CipherUpdate(cipher, to, &size, chunk.data, (int)chunk.size) != 1))
+        abort();
+}
+
+/* Writes the chunk and its tag. */
+static void seal_chunk(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
+                       uint8_t *to)
+{
+    int size;
+
+    run_cipher(cipher, counter, last, chunk, to);
+    if (EVP_CipherFinal_ex(cipher, to + chunk.size, &size) != 1 ||
+        EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_GET_TAG, TAG_SIZE, to + chunk.size) != 1)
+        abort();
+}
+
+/* The tag follows the chunk. False when the tag is wrong. */
+static bool open_chunk(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
+                       uint8_t *to)
+{
+    uint8_t tag[TAG_SIZE];
+    int size;
+
+    memcpy(tag, chunk.data + chunk.size, sizeof tag);
+    run_cipher(cipher, counter, last, chunk, to);
+    if (EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_SET_TAG, TAG_SIZE, tag) == 1 &&
+        EVP_CipherFinal_ex(cipher, to + chunk.size, &size) == 1)
+        return true;
+    sodium_memzero(to, chunk.size);
+    return false;
+}
+
 /* Ends the header with its MAC and adds the payload (age.md, "Payload"). */
 static void add_mac_and_payload(cx_buffer *out, size_t header_at,
                                 const uint8_t file_key[FILE_KEY_SIZE], cx_bytes plain)
 {
-    uint8_t mac[MAC_SIZE], nonce[NONCE_SIZE], key[32], chunk_at[12];
+    uint8_t mac[MAC_SIZE], nonce[NONCE_SIZE], key[32];
+    CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = NULL;
 
     cx_buffer_add_text(out, "---");
     header_mac(file_key, (cx_bytes){out->data + header_at, out->size - header_at}, mac);
@@ -189,20 +250,20 @@ static void add_mac_and_payload(cx_buffer *out, size_t header_at,
     cx_buffer_add(out, nonce, sizeof nonce);
     derive_key((cx_bytes){file_key, FILE_KEY_SIZE}, (cx_bytes){nonce, sizeof nonce}, "payload",
                key);
+    cipher = open_cipher(key, true);
+    cx_room_reserve(out, plain.size + (plain.size / CHUNK_SIZE + 1) * TAG_SIZE);
     for (uint64_t counter = 0;; counter++) {
         size_t size = plain.size < CHUNK_SIZE ? plain.size : CHUNK_SIZE;
         bool last = size == plain.size;
-        uint8_t *to = cx_buffer_reserve(out, size + TAG_SIZE);
 
-        chunk_nonce(counter, last, chunk_at);
-        crypto_aead_chacha20poly1305_ietf_encrypt(to, NULL, plain.data, size, NULL, 0, NULL,
-                                                  chunk_at, key);
+        seal_chunk(cipher, counter, last, (cx_bytes){plain.data, size}, out->data + out->size);
         out->size += size + TAG_SIZE;
         if (last)
             break;
         plain.data += size;
         plain.size -= size;
     }
+    out->data[out->size] = '\0';
     sodium_memzero(key, sizeof key);
 }
 
@@ -282,15 +343,14 @@ static int open_x25519(const struct stanza *stanza, const void *with,
                        uint8_t file_key[FILE_KEY_SIZE], cx_err *err)
 {
     const cx_age_identities *identities = with;
-    uint8_t share[32], key[32], recipient[32];
+    uint8_t share[32], key[32];
 
     (void)err;
     if (!is_text(stanza->arguments[0], "X25519") || stanza->argument_count != 2 ||
         stanza->body_size != WRAPPED_SIZE || !from_base64(stanza->arguments[1], share, 32))
         return 0;
     for (size_t i = 0; i < identities->count; i++) {
-        crypto_scalarmult_base(recipient, identities->secret[i]);
-
+        const uint8_t *recipient = identities->recipient[i];
         bool opened = x25519_wrap_key(identities->secret[i], share, share, recipient, key) &&
                       unwrap_key(key, stanza->body, file_key);
 
@@ -389,9 +449,10 @@ static bool open_header(cx_bytes sealed, opener *open, const void *with,
 static bool open_payload(cx_bytes rest, const uint8_t key[32], size_t size_max, cx_buffer *plain,
                          cx_err *err)
 {
-    uint8_t nonce[12];
+    CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = open_cipher(key, false);
     size_t total = 0;
 
+    cx_room_reserve(plain, rest.size < size_max ? rest.size : size_max);
     for (uint64_t counter = 0;; counter++) {
         bool last = rest.size <= CHUNK_SIZE + TAG_SIZE;
         size_t size = last ? rest.size : CHUNK_SIZE + TAG_SIZE;
@@ -401,12 +462,8 @@ static bool open_payload(cx_bytes rest, const uint8_t key[32], size_t size_max, 
             return cx_fail(err, CX_CORRUPT, "age file: its end is missing");
         if (size - TAG_SIZE > size_max - total)
             return cx_fail(err, CX_TOO_LARGE, "age file: more than %zu bytes", size_max);
-        chunk_nonce(counter, last, nonce);
-
-        uint8_t *to = cx_buffer_reserve(plain, size);
-
-        if (crypto_aead_chacha20poly1305_ietf_decrypt(to, NULL, NULL, rest.data, size, NULL, 0,
-                                                      nonce, key) != 0)
+        if (!open_chunk(cipher, counter, last, (cx_bytes){rest.data, size - TAG_SIZE},
+                        plain->data + plain->size))
             return cx_fail(err, CX_CORRUPT, "age file: chunk %llu was changed or the file is cut",
                            (unsigned long long)counter);
         plain->size += size - TAG_SIZE;
@@ -435,8 +492,10 @@ static bool open_file(cx_bytes sealed, opener *open, const void *with, size_t si
         sodium_memzero(key, sizeof key);
     }
     sodium_memzero(file_key, sizeof file_key);
-    if (!opened && plain->data)
+    if (!opened)
         plain->size = before;
+    if (plain->data)
+        plain->data[plain->size] = '\0';
     return opened;
 }
 
@@ -484,6 +543,8 @@ static bool add_identity(void *to, const char *line, cx_err *err)
     if (!cx_from_bech32(line, "age-secret-key-", identities->secret[identities->count],
                         CX_AGE_KEY_SIZE, err))
         return cx_wrap(err, "age identity");
+    crypto_scalarmult_base(identities->recipient[identities->count],
+                           identities->secret[identities->count]);
     identities->count++;
     return true;
 }
@@ -575,7 +636,7 @@ void cx_age_recipients_of(const cx_age_identities *identities, cx_age_recipients
 {
     *recipients = (cx_age_recipients){0};
     for (size_t i = 0; i < identities->count && i < CX_AGE_RECIPIENTS_MAX; i++)
-        crypto_scalarmult_base(recipients->keys[recipients->count++], identities->secret[i]);
+        memcpy(recipients->keys[recipients->count++], identities->recipient[i], CX_AGE_KEY_SIZE);
 }
 
 void cx_age_generate(char **identity, char **recipient)

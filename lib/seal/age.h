@@ -2,8 +2,8 @@
  * readable by `age -d`, and what age writes, readable by us.
  *
  * Whole files in memory: what cx seals are segments of about 1 MiB, indexes and the recovery kit.
- * Keys come from cx_random and libsodium, HKDF and HMAC from OpenSSL. The secrets of identities live
- * in sodium_malloc memory and are wiped. */
+ * Keys come from cx_random and libsodium, HKDF, HMAC and the payload's cipher from OpenSSL. The secrets of
+ * identities live in sodium_malloc memory and are wiped. */
 #pragma once
 
 #include "base/err.h"

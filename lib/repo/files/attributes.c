@@ -238,7 +238,13 @@ static int compare_attributes(const void *a, const void *b)
     return strcmp(((const cx_attribute *)a)->key, ((const cx_attribute *)b)->key);
 }
 
-void cx_attributes_read(int fd, cx_attributes *attributes)
+/* Most files have no attributes, and one cheap call tells so. */
+static bool has_none(int fd)
+{
+    return flistxattr(fd, NULL, 0) == 0;
+}
+
+static void read_attributes(int fd, cx_attributes *attributes)
 {
     char names[XATTR_LIST_MAX];
     CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL); /* fgetxattr(2) refuses O_PATH */
@@ -246,7 +252,6 @@ void cx_attributes_read(int fd, cx_attributes *attributes)
     CX_AUTO(cx_free) uint8_t *value = size > 0 ? cx_alloc(XATTR_SIZE_MAX, 1) : NULL;
     size_t total = 0;
 
-    *attributes = (cx_attributes){0};
     if (size < 0)
         attributes->left_out = errno != ENOTSUP && errno != ENOENT;
     for (const char *name = names; size > 0 && name < names + size; name += strlen(name) + 1) {
@@ -265,6 +270,13 @@ void cx_attributes_read(int fd, cx_attributes *attributes)
     /* In one order, so that what did not change has the same bytes. */
     if (attributes->count > 1)
         qsort(attributes->items, attributes->count, sizeof *attributes->items, compare_attributes);
+}
+
+void cx_attributes_read(int fd, cx_attributes *attributes)
+{
+    *attributes = (cx_attributes){0};
+    if (!has_none(fd))
+        read_attributes(fd, attributes);
 }
 
 bool cx_attributes_has_key(const char *key, size_t size)
@@ -333,9 +345,12 @@ static bool set_attribute(const char *path, const cx_attribute *attribute)
 
 size_t cx_attributes_apply(const cx_attributes *attributes, int fd)
 {
-    CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
+    CX_AUTO(cx_free) char *path = NULL;
     size_t failed = 0;
 
+    if (attributes->count == 0 && has_none(fd))
+        return 0;
+    path = cx_beneath_path(fd, NULL);
     for (size_t i = 0; i < CX_COUNT(lists); i++)
         (void)removexattr(path, lists[i].name);
     for (size_t i = 0; i < attributes->count; i++)

@@ -36,7 +36,7 @@ static int64_t to_ns(struct timespec time)
     return ns;
 }
 
-static cx_identity identity_from(const struct stat *info)
+cx_identity cx_identity_from(const struct stat *info)
 {
     return (cx_identity){
         .device = info->st_dev,
@@ -81,7 +81,7 @@ bool cx_identity_of(int fd, const char *path, cx_identity *identity, cx_err *err
 
     if (fstat(fd, &info) < 0)
         return cx_fail_errno(err, "stat %s", path);
-    *identity = identity_from(&info);
+    *identity = cx_identity_from(&info);
     return true;
 }
 
@@ -175,6 +175,14 @@ static char *database_of(int folder, const cx_list *names, const char *name)
             return CX_TAKE(base);
     }
     return NULL;
+}
+
+/* Whether the name at this place begins a later one, as a database's name begins that of its -wal.
+ * The names are sorted, so the next name tells. */
+static bool begins_next_name(const cx_list *names, size_t at)
+{
+    return at + 1 < names->count &&
+           strncmp(names->items[at], names->items[at + 1], strlen(names->items[at])) == 0;
 }
 
 static void note_database(int folder, const cx_list *names, const char *name, cx_walk_entry *entry)
@@ -293,6 +301,7 @@ static bool note_hard_link(cx_walk *walk, const struct stat *info, cx_walk_entry
     return true;
 }
 
+/* names: those of the folder; NULL when no -wal or -journal can be among them. */
 static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_list *names,
                        const char *name, const char *path, cx_err *err)
 {
@@ -304,7 +313,7 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
                leave_out(walk, place, path, err);
     if (strcmp(path, place.root->name) != 0 && is_no_part(walk, place, path, &info))
         return true;
-    entry.identity = identity_from(&info);
+    entry.identity = cx_identity_from(&info);
     if (!kind_of(&info, place.root->every_kind, &entry.kind)) {
         walk->skipped++;
         return true;
@@ -315,7 +324,7 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
     entry.device = info.st_rdev;
     if (entry.kind == CX_TAR_FILE &&
         !(place.root->every_kind && info.st_nlink > 1 && note_hard_link(walk, &info, &entry)) &&
-        !place.root->raw)
+        !place.root->raw && names != NULL)
         note_database(folder, names, name, &entry);
     entry.path = cx_strdup(path);
     if (!add_entry(walk, entry, err)) {
@@ -342,7 +351,9 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
 static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *name, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer path = {0};
     const char *const *except = place.depth == 1 ? place.root->except : NULL;
+    size_t folder_size;
 
     if (place.depth > CX_WALK_DEPTH_MAX) {
         cx_fail(err, CX_TOO_LARGE, "folders are nested more than %d deep", CX_WALK_DEPTH_MAX);
@@ -351,14 +362,17 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
     if (!read_names(fd, name[0] == '\0' ? "." : name, except, &names, err) &&
         !leave_out(walk, place, name, err))
         return false;
+    cx_buffer_addf(&path, "%s%s", name, name[0] == '\0' ? "" : "/");
+    folder_size = path.size;
     for (size_t i = 0; i < names.count; i++) {
         CX_AUTO(cx_free)
         char *database = place.root->raw ? NULL : database_of(fd, &names, names.items[i]);
-        CX_AUTO(cx_free)
-        char *path =
-            name[0] == '\0' ? cx_strdup(names.items[i]) : cx_format("%s/%s", name, names.items[i]);
+        const cx_list *beside = begins_next_name(&names, i) ? &names : NULL;
 
-        if (database == NULL && !walk_entry(walk, place, fd, &names, names.items[i], path, err))
+        path.size = folder_size;
+        cx_buffer_add_text(&path, names.items[i]);
+        if (database == NULL &&
+            !walk_entry(walk, place, fd, beside, names.items[i], (const char *)path.data, err))
             return false;
     }
     return true;
@@ -415,7 +429,7 @@ static bool walk_root(cx_walk *walk, const cx_walk_root *root, uint32_t number, 
     if (root->name[0] != '\0') {
         cx_walk_entry entry = {.kind = CX_TAR_FOLDER,
                                .path = cx_strdup(root->name),
-                               .identity = identity_from(&info),
+                               .identity = cx_identity_from(&info),
                                .root = number};
 
         if (!add_entry(walk, entry, err))

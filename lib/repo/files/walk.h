@@ -11,7 +11,7 @@
  * cx_walk_open, which never leads out of them. */
 #pragma once
 
-#include <sys/types.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "base/err.h"
@@ -102,6 +102,7 @@ int cx_walk_open(const cx_walk *walk, const cx_walk_entry *entry, int flags);
 char *cx_walk_path(const cx_walk_root *roots, const cx_walk_entry *entry);
 /* The type in a file's mode that such an entry has (S_IFREG, …). */
 mode_t cx_walk_type(cx_tar_kind kind);
-/* Identity of an open file; the -wal's part is 0. */
+/* Identity of a file, and of an open file; the -wal's part is 0. */
+cx_identity cx_identity_from(const struct stat *info);
 CX_MUST_CHECK bool cx_identity_of(int fd, const char *path, cx_identity *identity, cx_err *err);
 bool cx_identity_equal(const cx_identity *a, const cx_identity *b);

@@ -8,9 +8,10 @@
 #include <sodium.h>
 #include <zstd.h>
 
+#include "base/room.h"
 #include "base/text.h"
 
-enum { LEVEL = 3 }; /* zstd's own default: the disk or the network is slower from here on */
+enum { LEVEL = 1 }; /* level 3 takes half as long again, and saves a few percent at best */
 
 static const char folder[] = "segments/";
 static const char ending[] = ".zst.age";
@@ -102,7 +103,7 @@ bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err
     size_t size;
 
     cx_buffer_clear(&sealer->compressed);
-    size = ZSTD_compress2(sealer->context, cx_buffer_reserve(&sealer->compressed, bound), bound,
+    size = ZSTD_compress2(sealer->context, cx_room_reserve(&sealer->compressed, bound), bound,
                           content.data, content.size);
     if (ZSTD_isError(size))
         return cx_fail(err, CX_INTERNAL, "zstd: %s", ZSTD_getErrorName(size));
@@ -125,10 +126,11 @@ bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size
     if (size > size_max)
         return cx_fail(err, CX_TOO_LARGE, "%llu bytes of content, at most %zu are allowed", size,
                        size_max);
-    content_size = ZSTD_decompress(cx_buffer_reserve(content, (size_t)size + 1), (size_t)size,
+    content_size = ZSTD_decompress(cx_room_reserve(content, (size_t)size + 1), (size_t)size,
                                    compressed.data, compressed.size);
     if (ZSTD_isError(content_size))
         return cx_fail(err, CX_CORRUPT, "zstd: %s", ZSTD_getErrorName(content_size));
     content->size += content_size;
+    content->data[content->size] = '\0';
     return true;
 }

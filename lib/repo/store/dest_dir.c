@@ -7,10 +7,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
+
+#include <openssl/evp.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -20,15 +23,21 @@
 enum {
     LATER_MAX = 128, /* files: two descriptors each */
     LATER_BYTES_MAX =
-        128 * 1024 * 1024, /* of which the digests are compared while they are cached */
+        128 * 1024 * 1024, /* of which the checksums are compared while they are cached */
     FOLDER_DEPTH_MAX = 8,  /* below a repository there are 5 levels */
     ROOM_MIN = 64 * 1024,  /* with less beside the object, the disk counts as full */
 };
 
+/* What was written to a file, for comparing when it is read back. Poly1305 with a random key misses
+ * a difference once in 2^80 times, and is ten times as fast as SHA-256. */
+struct checksum {
+    size_t size;
+    uint8_t key[32], tag[16];
+};
+
 struct pending {
     cx_stage *stage;
-    size_t size;
-    uint8_t sha256[CX_SHA256_SIZE];
+    struct checksum checksum;
 };
 
 struct dir {
@@ -186,18 +195,33 @@ static bool open_stage(const struct place *place, cx_stage **stage, cx_err *err)
     return true;
 }
 
+static void compute_tag(const uint8_t key[32], cx_bytes bytes, uint8_t tag[16])
+{
+    if (EVP_Q_mac(NULL, "POLY1305", NULL, NULL, NULL, key, 32, bytes.data, bytes.size, tag, 16,
+                  NULL) == NULL)
+        abort(); /* only out of memory: all sizes are constants */
+}
+
+static struct checksum make_checksum(cx_bytes bytes)
+{
+    struct checksum checksum = {.size = bytes.size};
+
+    cx_random(checksum.key, sizeof checksum.key);
+    compute_tag(checksum.key, bytes, checksum.tag);
+    return checksum;
+}
+
 /* Reads the file back and compares it, so that a bad disk or bad memory is found now and not at
  * the restore. */
-static bool check_file(const char *path, size_t size, const uint8_t sha256[CX_SHA256_SIZE],
-                       cx_err *err)
+static bool check_file(const char *path, const struct checksum *written, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer read = {0};
-    uint8_t digest[CX_SHA256_SIZE];
+    uint8_t tag[sizeof written->tag];
 
-    if (!cx_read_file(path, size, &read, err))
+    if (!cx_read_file(path, written->size, &read, err))
         return false;
-    cx_sha256(cx_buffer_bytes(&read), digest);
-    if (read.size != size || memcmp(digest, sha256, sizeof digest) != 0)
+    compute_tag(written->key, cx_buffer_bytes(&read), tag);
+    if (read.size != written->size || memcmp(tag, written->tag, sizeof tag) != 0)
         return cx_fail(err, CX_CORRUPT, "%s: the storage returns other data than was written",
                        path);
     return true;
@@ -215,7 +239,7 @@ static bool flush_locked(struct dir *dir, cx_err *err)
         struct pending *pending = &dir->pending[i];
         CX_AUTO(cx_free) char *path = cx_beneath_path(pending->stage->dir_fd, pending->stage->name);
 
-        if (done && !check_file(path, pending->size, pending->sha256, err)) {
+        if (done && !check_file(path, &pending->checksum, err)) {
             cx_beneath_explain(path, pending->stage->path, err);
             done = false;
         }
@@ -237,13 +261,12 @@ static bool flush_objects(void *self, cx_err *err)
 static bool put_later(struct dir *dir, const struct place *place, cx_bytes bytes, cx_err *err)
 {
     CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
-    struct pending pending = {.size = bytes.size};
+    struct pending pending = {.checksum = make_checksum(bytes)};
 
     if (!open_stage(place, &stage, err) || !cx_write_all(stage->fd, bytes, place->name, err))
         return false;
     /* Starts the writing now, so that the flush has less to wait for. */
     (void)sync_file_range(stage->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-    cx_sha256(bytes, pending.sha256);
     pending.stage = CX_TAKE(stage);
 
     CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &dir->mutex;
@@ -259,13 +282,13 @@ static bool put_later(struct dir *dir, const struct place *place, cx_bytes bytes
 static bool put_now(const struct place *place, cx_bytes bytes, cx_put how, cx_err *err)
 {
     CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
-    uint8_t sha256[CX_SHA256_SIZE];
+    struct checksum checksum;
 
     if (how == CX_PUT_NEW)
         return cx_create(place->path, 0600, bytes, err);
-    cx_sha256(bytes, sha256);
+    checksum = make_checksum(bytes);
     return open_stage(place, &stage, err) && cx_write_all(stage->fd, bytes, place->name, err) &&
-           cx_stage_commit(stage, err) && check_file(place->path, bytes.size, sha256, err);
+           cx_stage_commit(stage, err) && check_file(place->path, &checksum, err);
 }
 
 /* What is to be done when there is no room. */
@@ -411,7 +434,7 @@ static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err 
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
         struct stat info;
 
-        if (entry->d_name[0] != '.' &&
+        if (entry->d_name[0] != '.' && entry->d_type != DT_REG &&
             fstatat(dirfd(directory), entry->d_name, &info, AT_SYMLINK_NOFOLLOW) == 0 &&
             S_ISDIR(info.st_mode))
             cx_list_add(names, entry->d_name);
