@@ -46,6 +46,15 @@ static bool check_stored(const char *key, cx_bytes stored, const cx_segment *exp
     return true;
 }
 
+bool cx_content_stored_index(cx_repo *repo, const char *id, const cx_segment *expected,
+                             cx_buffer *stored, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "backups/%s/index.ndjson.zst.age", id);
+
+    return cx_dest_get(repo->dest, key, CX_INDEX_MAX, stored, err) &&
+           check_stored(key, cx_buffer_bytes(stored), expected, err);
+}
+
 bool cx_content_read_index(cx_repo *repo, const cx_manifest *manifest,
                            const cx_age_identities *identities, cx_buffer *lines, cx_err *err)
 {
@@ -53,8 +62,7 @@ bool cx_content_read_index(cx_repo *repo, const cx_manifest *manifest,
     char *key = cx_repo_key(repo, "backups/%s/index.ndjson.zst.age", manifest->id);
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
 
-    if (!cx_dest_get(repo->dest, key, CX_INDEX_MAX, &stored, err) ||
-        !check_stored(key, cx_buffer_bytes(&stored), &manifest->index, err))
+    if (!cx_content_stored_index(repo, manifest->id, &manifest->index, &stored, err))
         return false;
     /* Without an identity only the stored bytes can be checked. */
     return identities == NULL ||

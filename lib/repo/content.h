@@ -26,6 +26,10 @@ typedef struct cx_content_index {
 CX_MUST_CHECK bool cx_content_newest(cx_repo *repo, const cx_stored_backups *stored, bool full_only,
                                      const cx_minisign_public *key, cx_manifest **manifest,
                                      cx_err *err);
+/* Appends the stored bytes of a backup's index to an empty buffer. CORRUPT when they are not the expected ones. */
+CX_MUST_CHECK bool cx_content_stored_index(cx_repo *repo, const char *id,
+                                           const cx_segment *expected, cx_buffer *stored,
+                                           cx_err *err);
 /* Reads, checks and opens the index of a backup. CORRUPT when its bytes are not those the manifest
  * names. */
 CX_MUST_CHECK bool cx_content_read_index(cx_repo *repo, const cx_manifest *manifest,

@@ -14,15 +14,13 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/content.h"
 #include "repo/create_private.h"
 #include "repo/files/beneath.h"
 
 enum {
     COPY_TRIES = 3,
-    SETTLE_NS =
-        100 * 1000 * 1000, /* a file changed this shortly before it was read may change again
-                                      with the same time stamp: clocks of file systems are coarse */
-    MAGIC_SIZE = 16,
+    INDEX_BLOCK = 64 * 1024, /* bytes of lines that are compressed at once */
     DATABASE_PAGE_MIN = 512,
     STORE_THREADS = 4,
     SEAL_THREADS_MAX = 16,
@@ -32,9 +30,7 @@ static const int64_t file_bytes_max = INT64_C(1) << 40;  /* more than a manifest
 static const int64_t total_bytes_max = INT64_C(1) << 53; /* what a reader of JSON can hold */
 static const int64_t seconds_max = INT64_MAX / 1000;     /* 292 million years */
 
-static const char cache_file[] = "index.ndjson";
 static const char scratch_folder[] = "scratch";
-static const char naming_use[] = "cache";
 
 /* ---- owners' names */
 
@@ -69,7 +65,7 @@ static void free_names(struct owner_names *names)
 
 cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item)
 {
-    const cx_identity *identity = &item->identity;
+    const cx_identity *identity = &item->entry->identity;
     cx_tar_entry entry = {
         .kind = item->entry->kind,
         .path = item->entry->path,
@@ -97,36 +93,6 @@ cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item)
     if (entry.mtime_seconds > seconds_max || entry.mtime_seconds < -seconds_max)
         entry.mtime_seconds = entry.mtime_seconds < 0 ? -seconds_max : seconds_max;
     return entry;
-}
-
-/* ---- what did not change */
-
-static bool is_settled(const struct create *create, const cx_cache_entry *cached)
-{
-    int64_t limit_ns = create->cache->read_ms * 1000000 - SETTLE_NS;
-
-    return cached->identity.ctime_ns < limit_ns && cached->identity.wal_mtime_ns < limit_ns;
-}
-
-static void compare_with_cache(struct create *create, struct part *part)
-{
-    for (size_t i = 0; i < part->walk.count; i++) {
-        struct item *item = &part->items[i];
-        const cx_cache_entry *cached =
-            cx_cache_find(create->cache, part->component->name, item->entry->path);
-
-        if (cached == NULL || item->stream != NULL || cached->kind != item->entry->kind ||
-            cached->segment_count == 0 || !cx_identity_equal(&cached->identity, &item->identity) ||
-            !is_settled(create, cached))
-            continue;
-        if (item->entry->kind == CX_TAR_HARD_LINK && /* another of its names may be the first now */
-            memcmp(cached->sha256, item->sha256, sizeof item->sha256) != 0)
-            continue;
-        item->cached = cached;
-        item->content_bytes = cached->content_bytes;
-        item->is_database = cached->is_database;
-        memcpy(item->sha256, cached->sha256, sizeof item->sha256);
-    }
 }
 
 /* ---- what can't be read */
@@ -161,8 +127,9 @@ static bool is_database(int folder, const char *name, const struct item *item)
 {
     if (item->entry->is_database)
         return true;
-    return item->identity.size >= DATABASE_PAGE_MIN &&
-           item->identity.size % DATABASE_PAGE_MIN == 0 && cx_snapshot_is_database(folder, name);
+    return item->entry->identity.size >= DATABASE_PAGE_MIN &&
+           item->entry->identity.size % DATABASE_PAGE_MIN == 0 &&
+           cx_snapshot_is_database(folder, name);
 }
 
 static bool copy_file(const char *from, const char *to, cx_err *err)
@@ -298,7 +265,7 @@ static bool take_snapshots(struct create *create, struct part *part, cx_err *err
 
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
-        if (item->entry->kind == CX_TAR_FILE && item->cached == NULL && !item->vanished &&
+        if (item->entry->kind == CX_TAR_FILE && item->cached_count == 0 && !item->vanished &&
             item->stream == NULL && (!part->component->is_foreign || item->entry->is_database) &&
             !cx_create_snapshot(create, part, item, err) &&
             !cx_create_leave_out(create, part, item, err))
@@ -308,21 +275,6 @@ static bool take_snapshots(struct create *create, struct part *part, cx_err *err
 }
 
 /* ---- a component's files */
-
-static bool has_lost_all_files(const struct create *create, const struct part *part)
-{
-    bool had = false;
-
-    if (part->walk.faults.total > 0) /* what can't be read is named, and is not lost */
-        return false;
-    for (size_t i = 0; create->cache != NULL && i < create->cache->entry_count && !had; i++)
-        had = create->cache->entries[i].kind == CX_TAR_FILE &&
-              strcmp(create->cache->entries[i].component, part->component->name) == 0;
-    for (size_t i = 0; i < part->walk.count && had; i++)
-        if (part->walk.entries[i].kind == CX_TAR_FILE) /* each hard link has one */
-            return false;
-    return had;
-}
 
 /* A file can say that it has more bytes than any disk. */
 static bool check_sizes(struct create *create, struct part *part, cx_err *err)
@@ -380,21 +332,12 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
         *err = part->walk.faults.items[0].error; /* there is nothing to back up */
         return false;
     }
-    if (has_lost_all_files(create, part) && !create->spec->allow_missing) {
-        cx_fail(err, CX_CORRUPT, "component %s had files at the last backup and has none now",
-                component->name);
-        return cx_hint(err, "if this is intended, use --allow-missing");
-    }
-    if (create->cache != NULL && !create->spec->allow_missing)
-        cx_emptied_find(create->cache, component->name, &part->walk, &create->created->emptied,
-                        &part->unmounted);
     part->items = cx_alloc(part->walk.count + 1, sizeof *part->items);
     for (size_t i = 0; i < part->walk.count; i++) {
-        const cx_walk_entry *entry = &part->walk.entries[i];
+        cx_walk_entry *entry = &part->walk.entries[i];
 
         part->items[i] = (struct item){
             .entry = entry,
-            .identity = entry->identity,
             .mode = entry->identity.mode,
             .content_bytes = entry->kind == CX_TAR_FILE ? entry->identity.size : 0,
         };
@@ -406,11 +349,8 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
     }
     create->created->skipped += part->walk.skipped;
     cx_faults_add_all(&create->created->missing, component->name, &part->walk.faults);
-    if (!check_sizes(create, part, err))
-        return false;
-    if (create->takes_over)
-        compare_with_cache(create, part);
-    return take_snapshots(create, part, err);
+    return check_sizes(create, part, err) && cx_create_compare(create, part, err) &&
+           take_snapshots(create, part, err);
 }
 
 /* The queues are captured before the registry: an agent that gets its first message in between
@@ -460,8 +400,11 @@ static void count_part(const struct create *create, const struct part *part,
     create->created->bytes += counted->bytes;
 }
 
-static void make_index(struct create *create, cx_buffer *lines)
+/* Makes the lines of the index block by block. Adds their bytes to *size; with a sealer, compresses them. */
+static bool make_lines(struct create *create, cx_sealer *sealer, size_t *size, cx_err *err)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
+    CX_AUTO(cx_free)
     uint8_t(*ids)[CX_SEGMENT_ID_SIZE] = cx_alloc(cx_pieces_count(create->stream) + 1, sizeof *ids);
 
     for (size_t i = 0; i < cx_pieces_count(create->stream); i++)
@@ -479,23 +422,67 @@ static void make_index(struct create *create, cx_buffer *lines)
                 continue;
             entry.tar = cx_create_tar_entry(create, item);
             memcpy(entry.sha256, item->sha256, sizeof entry.sha256);
-            cx_index_add(&entry, lines);
+            cx_index_add(&entry, &lines);
+            if (lines.size < INDEX_BLOCK)
+                continue;
+            if (sealer != NULL && !cx_seal_add(sealer, cx_buffer_bytes(&lines), err))
+                return false;
+            *size += lines.size;
+            cx_buffer_clear(&lines);
         }
-    cx_free(&ids);
+    *size += lines.size;
+    return sealer == NULL || cx_seal_add(sealer, cx_buffer_bytes(&lines), err);
+}
+
+/* The lines are made twice, since the frame begins with their size and they would take more memory
+ * than all else. */
+static bool make_index(struct create *create, cx_segment *index, cx_buffer *stored, cx_err *err)
+{
+    CX_AUTO(cx_sealer_close) cx_sealer *sealer = cx_sealer_open(create->spec->recipients);
+    size_t size = 0, sealed_size = 0;
+
+    if (!make_lines(create, NULL, &size, err))
+        return false;
+    if (size > CX_INDEX_MAX) { /* nobody could read it */
+        cx_fail(err, CX_TOO_LARGE, "the backup is too large: its index has %zu bytes", size);
+        return cx_hint(err, "split the files into several backups");
+    }
+    cx_seal_begin(sealer, size);
+    if (!make_lines(create, sealer, &sealed_size, err) || !cx_seal_end(sealer, stored, err))
+        return false;
+    index->size = (int64_t)size;
+    index->stored_bytes = (int64_t)stored->size;
+    cx_sha256(cx_buffer_bytes(stored), index->sha256);
+    return true;
+}
+
+/* If nothing changed, the index is that of the last backup. False when no destination has it intact. */
+static bool copy_last_index(const struct create *create, cx_segment *index, cx_buffer *stored)
+{
+    const cx_cache_head *head;
+    cx_err ignored;
+
+    if (create->created->parent == NULL || !cx_create_is_unchanged(create))
+        return false;
+    head = cx_cache_get_head(create->cache);
+    *index = head->index;
+    for (size_t i = 0; i < create->targets.count && index->stored_bytes > 0; i++) {
+        const cx_target *target = &create->targets.items[i];
+
+        if (!target->failed &&
+            cx_content_stored_index(target->repo, create->created->parent, index, stored, &ignored))
+            return true;
+        cx_buffer_clear(stored);
+    }
+    return false;
 }
 
 static bool store_index(struct create *create, cx_segment *index, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
-    CX_AUTO(cx_sealer_close) cx_sealer *sealer = cx_sealer_open(create->spec->recipients);
 
-    make_index(create, &lines);
-    if (!cx_seal(sealer, cx_buffer_bytes(&lines), &stored, err))
+    if (!copy_last_index(create, index, &stored) && !make_index(create, index, &stored, err))
         return false;
-    index->size = (int64_t)lines.size;
-    index->stored_bytes = (int64_t)stored.size;
-    cx_sha256(cx_buffer_bytes(&stored), index->sha256);
     for (size_t i = 0; i < create->targets.count; i++) {
         cx_target *target = &create->targets.items[i];
         CX_AUTO(cx_free)
@@ -556,121 +543,22 @@ static cx_manifest *make_manifest(struct create *create, size_t at, const cx_seg
     return manifest;
 }
 
-static bool finish_targets(struct create *create, cx_err *err)
+static bool finish_targets(struct create *create, cx_segment *index, cx_err *err)
 {
-    cx_segment index = {0};
-
-    if (!store_index(create, &index, err))
+    if (!store_index(create, index, err))
         return false;
     for (size_t i = 0; i < create->targets.count; i++) {
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
 
         if (create->targets.items[i].failed)
             continue;
-        manifest = make_manifest(create, i, &index);
+        manifest = make_manifest(create, i, index);
         cx_targets_finish(&create->targets, i, manifest, create->spec->sign_key);
     }
     return cx_targets_alive(&create->targets, err);
 }
 
-/* Every backup reports a disk that is not mounted, until it is back or an operator confirms that
- * it is gone. So the files that were on it stay in the cache, without their segments. */
-static void remember_unmounted(const struct create *create, const struct part *part,
-                               cx_cache *cache)
-{
-    for (size_t i = 0; part->unmounted.count > 0 && i < cache->entry_count; i++) {
-        cx_cache_entry *entry = &cache->entries[i];
-
-        if (strcmp(entry->component, part->component->name) == 0 &&
-            cx_list_has(&part->unmounted, entry->path))
-            entry->identity.device =
-                cx_cache_find(create->cache, entry->component, entry->path)->identity.device;
-    }
-    for (size_t i = 0; part->unmounted.count > 0 && i < create->cache->entry_count; i++) {
-        const cx_cache_entry *before = &create->cache->entries[i];
-        cx_cache_entry *entry = &cache->entries[cache->entry_count];
-
-        if (before->kind != CX_TAR_FILE || strcmp(before->component, part->component->name) != 0 ||
-            !cx_emptied_has(&part->unmounted, before->path))
-            continue;
-        *entry = *before;
-        entry->path = cx_strdup(before->path);
-        entry->first_segment = entry->segment_count = 0;
-        cache->entry_count++;
-    }
-}
-
-static bool write_cache(struct create *create, cx_err *err)
-{
-    CX_AUTO(cx_free) char *path = cx_path_join(create->cache_dir, cache_file);
-    CX_AUTO(cx_cache_free) cx_cache *cache = cx_alloc(1, sizeof *cache);
-    size_t entries = create->cache != NULL ? create->cache->entry_count : 0;
-
-    for (size_t i = 0; i < create->part_count; i++)
-        entries += create->parts[i].walk.count;
-    cache->backup_id = cx_strdup(create->created->id);
-    cx_naming_derive(&create->naming, naming_use, cache->naming);
-    cache->read_ms = create->created->created_ms;
-    cache->segments = cx_alloc(cx_pieces_count(create->stream) + 1, sizeof *cache->segments);
-    for (; cache->segment_count < cx_pieces_count(create->stream); cache->segment_count++) {
-        const cx_piece *piece = cx_pieces_piece(create->stream, cache->segment_count);
-        cx_cache_segment *segment = &cache->segments[cache->segment_count];
-
-        memcpy(segment->id, piece->id, sizeof segment->id);
-        segment->size = piece->size;
-    }
-    cache->entries = cx_alloc(entries + 1, sizeof *cache->entries);
-    for (size_t i = 0; i < create->part_count; i++) {
-        const struct part *part = &create->parts[i];
-
-        cx_list_add(&cache->components, part->component->name);
-        for (size_t j = 0; j < part->walk.count; j++) {
-            const struct item *item = &part->items[j];
-            cx_cache_entry *entry = &cache->entries[cache->entry_count];
-
-            if (item->vanished)
-                continue;
-            *entry = (cx_cache_entry){
-                .component = part->component->name,
-                .path = cx_strdup(item->entry->path),
-                .kind = item->entry->kind,
-                .identity = item->identity,
-                .is_database = item->is_database,
-                .content_bytes = item->content_bytes,
-                .first_segment = (uint32_t)item->first_piece,
-                .segment_count = (uint32_t)item->piece_count,
-            };
-            memcpy(entry->sha256, item->sha256, sizeof entry->sha256);
-            if (item->is_unsettled)
-                entry->identity.ctime_ns = INT64_MAX;
-            cache->entry_count++;
-        }
-        remember_unmounted(create, part, cache);
-    }
-    return cx_cache_write(path, cache, err);
-}
-
 /* ---- the whole */
-
-/* If the recipients have changed, the cache still says which files there were, but its segments
- * can't be used again. */
-static void read_cache(struct create *create)
-{
-    CX_AUTO(cx_free) char *path = cx_path_join(create->cache_dir, cache_file);
-    bool is_incremental = strcmp(create->spec->type, "incremental") == 0;
-    uint8_t naming[CX_SEGMENT_ID_SIZE];
-    cx_err ignored;
-
-    cx_naming_derive(&create->naming, naming_use, naming);
-    if (!cx_cache_read(path, &create->cache, &ignored)) {
-        create->created->cache_missing = is_incremental;
-        return;
-    }
-    create->takes_over =
-        is_incremental && memcmp(create->cache->naming, naming, sizeof naming) == 0;
-    if (create->takes_over)
-        create->created->parent = cx_strdup(create->cache->backup_id);
-}
 
 static bool prepare_folders(struct create *create, cx_err *err)
 {
@@ -758,12 +646,13 @@ static bool make_backup(struct create *create, cx_err *err)
     cx_minisign_public sign_key;
     uint8_t seed[CX_CUT_SEED_SIZE];
     uint16_t random;
+    cx_segment index = {0};
     cx_err forgot;
 
     cx_minisign_public_of(spec->sign_key, &sign_key);
     cx_naming_derive(spec->naming, "cuts", seed);
     create->cutter = cx_cutter_from(seed);
-    read_cache(create);
+    cx_create_open_cache(create);
     cx_targets_open(&create->targets, &(cx_targets_spec){.repos = spec->repos,
                                                          .repo_count = spec->repo_count,
                                                          .naming = &create->naming,
@@ -799,10 +688,10 @@ static bool make_backup(struct create *create, cx_err *err)
     cx_progress_end(&create->progress, cx_now_ms());
     if (spec->dry_run)
         return true;
-    if (!finish_targets(create, err))
+    if (!finish_targets(create, &index, err))
         return false;
     /* The backup is complete. A cache that can't be written only makes the next one slower. */
-    if (!write_cache(create, &forgot))
+    if (!cx_create_write_cache(create, &index, &forgot))
         create->created->forgot = forgot;
     return true;
 }
@@ -853,7 +742,7 @@ static void close_create(struct create *create)
     cx_targets_close(&create->targets);
     free_parts(create);
     free_names(&create->names);
-    cx_cache_free(&create->cache);
+    cx_cache_close(&create->cache);
     if (scratch != NULL)
         (void)!cx_remove_tree(scratch, &ignored);
     cx_free(&create->scratch);

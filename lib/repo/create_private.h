@@ -1,4 +1,4 @@
-/* A backup under way: what repo/create.c and repo/create_write.c share. */
+/* A backup under way: what the files repo/create*.c share. */
 #pragma once
 
 #include "repo/create.h"
@@ -9,23 +9,24 @@
 #include "repo/format/index.h"
 #include "repo/pieces.h"
 
-struct item { /* an entry of the walk on its way into the stream */
-    const cx_walk_entry *entry;
-    const cx_cache_entry *cached;   /* it did not change since */
-    cx_identity identity;           /* as it was read */
+/* An entry of the walk on its way into the stream. There are millions, so its size matters. */
+struct item {
+    cx_walk_entry *entry;           /* its identity becomes that of the file as it was read */
     char *snapshot;                 /* of a database: the file to read */
     const cx_create_stream *stream; /* it is what a command prints; NULL: a file */
     int64_t content_bytes;
     uint8_t sha256[32];
     size_t first_piece, piece_count; /* of the stream */
-    uint32_t mode;                   /* for programs that know no ACLs */
+    /* Its segments in the cache. The count is 0 if the item is new or has changed. */
+    uint32_t first_cached, cached_count;
+    /* When the file is not in the backup under this name, or is another file by now: the item with its content under
+     * another of its names. 0: none. */
+    uint32_t stand_in;
+    uint32_t mode; /* for programs that know no ACLs */
     bool is_database;
     bool vanished;     /* it is not in the backup: it was removed meanwhile, or can't be read */
     bool is_unsettled; /* it changed while it was read */
     bool is_retried;   /* it was read once more, as a snapshot */
-    /* When the file is not in the backup under this name, or is another file by now: the item with its content under
-     * another of its names. 0: none. */
-    size_t stand_in;
 };
 
 struct part { /* a component */
@@ -81,3 +82,13 @@ CX_MUST_CHECK bool cx_create_snapshot(struct create *create, const struct part *
                                       struct item *item, cx_err *err);
 /* Puts a component's stream into pieces. */
 CX_MUST_CHECK bool cx_create_write_part(struct create *create, struct part *part, cx_err *err);
+
+/* Opens the cache, if there is a usable one. */
+void cx_create_open_cache(struct create *create);
+/* Marks the items that did not change since the last backup, and reports folders that lost their
+ * files. CORRUPT when the whole component lost them. */
+CX_MUST_CHECK bool cx_create_compare(struct create *create, struct part *part, cx_err *err);
+/* Whether the finished streams are those of the last backup. */
+bool cx_create_is_unchanged(const struct create *create);
+CX_MUST_CHECK bool cx_create_write_cache(struct create *create, const cx_segment *index,
+                                         cx_err *err);

@@ -65,7 +65,7 @@ static bool open_file(struct create *create, const struct part *part, struct ite
         return true;
     }
     if (item->snapshot == NULL) {
-        item->identity = cx_identity_from(&info);
+        item->entry->identity = cx_identity_from(&info);
         item->content_bytes = info.st_size;
     }
     *fd = new_fd;
@@ -96,9 +96,10 @@ static bool look_again(struct item *item, int fd, cx_err *err)
         return true;
     if (!cx_identity_of(fd, item->entry->path, &after, err))
         return false;
-    if (after.size == item->identity.size && after.mtime.tv_sec == item->identity.mtime.tv_sec &&
-        after.mtime.tv_nsec == item->identity.mtime.tv_nsec &&
-        item->content_bytes == item->identity.size)
+    if (after.size == item->entry->identity.size &&
+        after.mtime.tv_sec == item->entry->identity.mtime.tv_sec &&
+        after.mtime.tv_nsec == item->entry->identity.mtime.tv_nsec &&
+        item->content_bytes == item->entry->identity.size)
         return true;
     item->is_unsettled = true;
     return true;
@@ -171,9 +172,9 @@ static void read_attributes(const struct part *part, struct item *item, cx_attri
     if (fd < 0 || fstat(fd, &info) < 0 ||
         (info.st_mode & S_IFMT) != cx_walk_type(item->entry->kind))
         return;
-    item->identity.mode = info.st_mode & 07777;
-    item->identity.uid = info.st_uid;
-    item->identity.gid = info.st_gid;
+    item->entry->identity.mode = info.st_mode & 07777;
+    item->entry->identity.uid = info.st_uid;
+    item->entry->identity.gid = info.st_gid;
     cx_attributes_read(fd, attributes);
 }
 
@@ -189,7 +190,7 @@ static void add_header(struct create *create, const struct part *part, struct it
     else if (item->entry->kind != CX_TAR_LINK && item->entry->kind != CX_TAR_HARD_LINK &&
              item->stream == NULL)
         read_attributes(part, item, &attributes);
-    item->mode = cx_attributes_mode(&attributes, item->identity.mode);
+    item->mode = cx_attributes_mode(&attributes, item->entry->identity.mode);
     entry = cx_create_tar_entry(create, item);
     entry.attributes = &attributes;
     cx_tar_add_header(&entry, stream);
@@ -240,28 +241,28 @@ static bool add_small_file(struct create *create, const struct part *part, struc
  * another file, the content comes with this name. Tells whether it does. */
 static bool becomes_file(struct part *part, struct item *item)
 {
-    cx_walk_entry *entry = &part->walk.entries[item - part->items];
+    cx_walk_entry *entry = item->entry;
     struct item *file = &part->items[entry->file];
 
     if (entry->kind != CX_TAR_HARD_LINK)
         return false;
     if (file->stand_in != 0) {
         file = &part->items[file->stand_in];
-        entry->file = (size_t)(file - part->items);
+        entry->file = (uint32_t)(file - part->items);
         cx_free(&entry->target);
         entry->target = cx_strdup(file->entry->path);
         cx_sha256(cx_bytes_of(entry->target), item->sha256);
-        item->cached = NULL;
+        item->cached_count = 0;
         return becomes_file(part, item);
     }
-    if (!file->vanished && file->identity.inode == item->identity.inode &&
-        file->identity.device == item->identity.device)
+    if (!file->vanished && file->entry->identity.inode == item->entry->identity.inode &&
+        file->entry->identity.device == item->entry->identity.device)
         return false;
-    file->stand_in = (size_t)(item - part->items);
+    file->stand_in = (uint32_t)(item - part->items);
     cx_free(&entry->target);
     entry->kind = CX_TAR_FILE;
-    item->content_bytes = item->identity.size;
-    item->cached = NULL;
+    item->content_bytes = item->entry->identity.size;
+    item->cached_count = 0;
     return true;
 }
 
@@ -478,36 +479,38 @@ static bool add_stream(struct create *create, const struct part *part, struct it
  * holds nothing else, and every destination has it. */
 static bool can_take_over(struct create *create, const struct item *items, size_t count)
 {
-    const cx_cache_entry *first = items[0].cached;
+    const cx_cache_segment *segments;
 
-    if (first == NULL || create->cache->segments[first->first_segment].entries != count)
+    if (!create->takes_over || items->cached_count == 0)
+        return false;
+    segments = &cx_cache_get_head(create->cache)->segments[items->first_cached];
+    if (segments->entries != count)
         return false;
     for (size_t i = 0; i < count; i++)
-        if (items[i].cached == NULL || items[i].cached->first_segment != first->first_segment ||
-            items[i].cached->segment_count != first->segment_count)
+        if (items[i].first_cached != items->first_cached ||
+            items[i].cached_count != items->cached_count)
             return false;
-    for (size_t i = 0; i < first->segment_count; i++)
-        if (!cx_targets_have(&create->targets,
-                             create->cache->segments[first->first_segment + i].id))
+    for (size_t i = 0; i < items->cached_count; i++)
+        if (!cx_targets_have(&create->targets, segments[i].id))
             return false;
     return true;
 }
 
 static void take_over(struct create *create, struct item *items, size_t count)
 {
-    const cx_cache_entry *first = items[0].cached;
+    const cx_cache_segment *segments =
+        &cx_cache_get_head(create->cache)->segments[items->first_cached];
     size_t piece = cx_pieces_count(create->stream);
+    int64_t bytes = 0;
 
-    for (size_t i = 0; i < first->segment_count; i++) {
-        const cx_cache_segment *segment = &create->cache->segments[first->first_segment + i];
-
-        cx_pieces_take_over(create->stream, segment->id, segment->size);
-    }
+    for (size_t i = 0; i < items->cached_count; i++)
+        cx_pieces_take_over(create->stream, segments[i].id, segments[i].size);
     for (size_t i = 0; i < count; i++) {
         items[i].first_piece = piece;
-        items[i].piece_count = first->segment_count;
-        add_progress(create, items[i].content_bytes);
+        items[i].piece_count = items->cached_count;
+        bytes += items[i].content_bytes;
     }
+    add_progress(create, bytes);
 }
 
 /* ---- the component */

@@ -31,38 +31,55 @@ static char *find_missing(const cx_map *folders, const char *path)
     return NULL;
 }
 
-/* The folder is there, on another file system than before. */
-static bool was_unmounted(const cx_cache *cache, const char *component, const cx_walk *walk,
-                          const char *folder)
-{
-    const cx_cache_entry *before = cx_cache_find(cache, component, folder);
+struct search {
+    const char *component;
+    const cx_map *filled, *remounted;
+    cx_faults *emptied;
+    cx_list *unmounted;
+    char *folder; /* emptied, and its files are being counted; NULL: none */
+    size_t files;
+};
 
-    for (size_t i = 0; before != NULL && i < walk->count; i++)
-        if (walk->entries[i].kind == CX_TAR_FOLDER && strcmp(walk->entries[i].path, folder) == 0)
-            return walk->entries[i].identity.device != before->identity.device;
-    return false;
-}
-
-static void add_folder(const cx_cache *cache, const char *component, const cx_walk *walk,
-                       const char *folder, size_t files, cx_faults *emptied, cx_list *unmounted)
+static void end_folder(struct search *search)
 {
-    bool is_unmounted =
-        emptied->total < CX_FAULTS_MAX && was_unmounted(cache, component, walk, folder);
+    CX_AUTO(cx_free) char *folder = CX_TAKE(search->folder);
+    bool is_unmounted;
     cx_err reason;
 
-    cx_fail(&reason, CX_NOT_FOUND, "it had %zu files at the last backup and has none now%s", files,
-            is_unmounted ? ", and its disk is not mounted any more" : "");
-    cx_faults_add(emptied, component, folder, &reason);
+    if (folder == NULL)
+        return;
+    is_unmounted =
+        search->emptied->total < CX_FAULTS_MAX && cx_map_get(search->remounted, folder) != NULL;
+    cx_fail(&reason, CX_NOT_FOUND, "it had %zu files at the last backup and has none now%s",
+            search->files, is_unmounted ? ", and its disk is not mounted any more" : "");
+    cx_faults_add(search->emptied, search->component, folder, &reason);
     if (is_unmounted)
-        cx_list_add(unmounted, folder);
+        cx_list_add(search->unmounted, folder);
+    search->files = 0;
 }
 
-void cx_emptied_find(const cx_cache *cache, const char *component, const cx_walk *walk,
-                     cx_faults *emptied, cx_list *unmounted)
+/* The files of a folder stand together. */
+static void count_file(const cx_cache_entry *entry, void *arg)
+{
+    struct search *search = arg;
+    CX_AUTO(cx_free) char *missing = NULL;
+
+    if (cx_walk_type(entry->kind) != S_IFREG)
+        return;
+    missing = find_missing(search->filled, entry->path);
+    if (missing == NULL || (search->folder != NULL && strcmp(missing, search->folder) != 0))
+        end_folder(search);
+    search->files += missing != NULL;
+    if (search->folder == NULL)
+        search->folder = CX_TAKE(missing);
+}
+
+bool cx_emptied_find(cx_cache *cache, const char *component, const cx_walk *walk,
+                     const cx_map *remounted, cx_faults *emptied, cx_list *unmounted, cx_err *err)
 {
     CX_AUTO(cx_map_close) cx_map *filled = cx_map_open();
-    CX_AUTO(cx_free) char *folder = NULL;
-    size_t files = 0;
+    struct search search = {component, filled, remounted, emptied, unmounted, NULL, 0};
+    bool is_read;
 
     for (size_t i = 0; i < walk->count; i++)
         if (cx_walk_type(walk->entries[i].kind) == S_IFREG)
@@ -71,27 +88,9 @@ void cx_emptied_find(const cx_cache *cache, const char *component, const cx_walk
         note_folders(filled, walk->faults.items[i].path);
         cx_map_put(filled, walk->faults.items[i].path, filled);
     }
-    /* The files of a folder stand together. */
-    for (size_t i = 0; i < cache->entry_count; i++) {
-        const cx_cache_entry *entry = &cache->entries[i];
-        CX_AUTO(cx_free) char *missing = NULL;
-
-        if (cx_walk_type(entry->kind) != S_IFREG || strcmp(entry->component, component) != 0)
-            continue;
-        missing = find_missing(filled, entry->path);
-        if (folder != NULL && (missing == NULL || strcmp(missing, folder) != 0)) {
-            add_folder(cache, component, walk, folder, files, emptied, unmounted);
-            cx_free(&folder);
-            files = 0;
-        }
-        if (missing != NULL) {
-            files++;
-            if (folder == NULL)
-                folder = CX_TAKE(missing);
-        }
-    }
-    if (folder != NULL)
-        add_folder(cache, component, walk, folder, files, emptied, unmounted);
+    is_read = cx_cache_read(cache, component, count_file, &search, err);
+    end_folder(&search);
+    return is_read;
 }
 
 bool cx_emptied_has(const cx_list *folders, const char *path)

@@ -1,18 +1,18 @@
 #include "repo/target.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/content.h"
+#include "repo/format/line.h"
 
 enum {
     NAMES_MAX = 64,                             /* names that are tried for one segment */
     SAVE_CACHE_AFTER_BYTES = 256 * 1024 * 1024, /* at most this is stored again after a crash */
     CACHE_BYTES_MAX = 1024 * 1024 * 1024,
-    LINE_MAX_SIZE = 16 * 1024 * 1024,
+    HEAD_BYTES_MAX = 16 * 1024 * 1024,
     CACHE_FORMAT = 1,
 };
 
@@ -59,48 +59,37 @@ static void remember_manifest(cx_segments *known, const cx_manifest *manifest)
             remember_segment(known, &manifest->components[i].segments[j]);
 }
 
-static bool parse_cache_line(const json_t *line, cx_segment *segment)
-{
-    const char *id = json_string_value(json_array_get(line, 0));
-    const char *sha256 = json_string_value(json_array_get(line, 1));
-    cx_err ignored;
-
-    segment->size = json_integer_value(json_array_get(line, 2));
-    segment->stored_bytes = json_integer_value(json_array_get(line, 3));
-    return id != NULL && sha256 != NULL && cx_from_hex(id, segment->id, 32, &ignored) &&
-           cx_from_hex(sha256, segment->sha256, 32, &ignored);
-}
-
 /* False if the cache is missing or damaged. */
 static bool read_cache(cx_target *target, cx_segments *known)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    CX_AUTO(cx_json_free) json_t *head = NULL;
+    cx_scan scan = {0};
     cx_err ignored;
+    size_t at;
+    const json_t *id;
 
     if (!cx_read_file(target->cache_path, CACHE_BYTES_MAX, &text, &ignored))
         return false;
-    for (cx_bytes rest = cx_buffer_bytes(&text); rest.size > 0;) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.size);
-        size_t size = end == NULL ? rest.size : (size_t)(end - rest.data);
-        CX_AUTO(cx_json_free) json_t *line = NULL;
-        cx_segment segment = {0};
-        size_t at;
-        const json_t *id;
+    scan.at = strchrnul((const char *)text.data, '\n');
+    if (!cx_json_parse((cx_bytes){text.data, (size_t)(scan.at - (const char *)text.data)},
+                       HEAD_BYTES_MAX, "", &head, &ignored))
+        return false;
+    json_array_foreach (json_object_get(head, "backups"), at, id)
+        if (json_is_string(id))
+            cx_list_add(&target->backups, json_string_value(id));
+    cx_scan_text(&scan, "\n");
+    while (!scan.failed && scan.at < (const char *)text.data + text.size) {
+        cx_segment segment;
 
-        if (end == NULL ||
-            !cx_json_parse((cx_bytes){rest.data, size}, LINE_MAX_SIZE, "", &line, &ignored))
-            return false;
-        if (json_is_object(line)) {
-            json_array_foreach (json_object_get(line, "backups"), at, id)
-                cx_list_add(&target->backups, json_string_value(id));
-        } else if (parse_cache_line(line, &segment)) {
-            remember_segment(known, &segment);
-        } else {
-            return false;
-        }
-        rest = (cx_bytes){rest.data + size + 1, rest.size - size - 1};
+        cx_scan_hex(&scan, "[", segment.id, sizeof segment.id);
+        cx_scan_hex(&scan, ",", segment.sha256, sizeof segment.sha256);
+        segment.size = (int64_t)cx_scan_number(&scan, ",");
+        segment.stored_bytes = (int64_t)cx_scan_number(&scan, ",");
+        cx_scan_text(&scan, "]\n");
+        remember_segment(known, &segment);
     }
-    return true;
+    return !scan.failed;
 }
 
 static bool write_cache(cx_target *target, cx_err *err)
@@ -118,15 +107,15 @@ static bool write_cache(cx_target *target, cx_err *err)
     cx_buffer_addf(&text, "%s\n", line);
     for (size_t i = 0; i < cx_segments_count(target->segments); i++) {
         const cx_segment_slot *slot = cx_segments_at(target->segments, i);
-        CX_AUTO(cx_free) char *id = NULL;
-        CX_AUTO(cx_free) char *sha256 = NULL;
+        const cx_segment *segment = &slot->segment;
 
         if (slot->mark != PRESENT && slot->mark != VERIFIED)
             continue;
-        id = cx_hex((cx_bytes){slot->segment.id, 32});
-        sha256 = cx_hex((cx_bytes){slot->segment.sha256, 32});
-        cx_buffer_addf(&text, "[\"%s\",\"%s\",%" PRId64 ",%" PRId64 "]\n", id, sha256,
-                       slot->segment.size, slot->segment.stored_bytes);
+        cx_line_add_hex(&text, "[", (cx_bytes){segment->id, sizeof segment->id});
+        cx_line_add_hex(&text, ",", (cx_bytes){segment->sha256, sizeof segment->sha256});
+        cx_line_add_int(&text, ",", segment->size);
+        cx_line_add_int(&text, ",", segment->stored_bytes);
+        cx_buffer_add_text(&text, "]\n");
     }
     return cx_replace(target->cache_path, 0600, cx_buffer_bytes(&text), err);
 }

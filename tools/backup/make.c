@@ -10,6 +10,7 @@
 #include "backup.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "repo/content.h"
 #include "repo/home.h"
 
 enum { AUTO_FULL_MS = 24 * 60 * 60 * 1000, ROOTS_MAX = 6, REMARKS_MAX = 10, REMARK_PATH_MAX = 200 };
@@ -245,6 +246,7 @@ static const char *choose_type(const backup_repos *repos, const backup_keys *key
                                bool *recipients_changed)
 {
     const char *due = "incremental";
+    bool is_auto = strcmp(type, "auto") == 0;
     cx_minisign_public key;
 
     cx_minisign_public_of(keys->sign_key, &key);
@@ -254,7 +256,9 @@ static const char *choose_type(const backup_repos *repos, const backup_keys *key
         cx_err ignored;
 
         if (!cx_repo_backups(repos->items[i], &stored, &ignored) ||
-            !backup_read_newest(repos->items[i], &stored, &key, &newest, &ignored))
+            !cx_content_newest(repos->items[i], &stored, false, &key, &newest.last, &ignored) ||
+            (is_auto &&
+             !cx_content_newest(repos->items[i], &stored, true, &key, &newest.last_full, &ignored)))
             continue;
         if (newest.last != NULL && !backup_is_for(newest.last, &keys->recipients))
             *recipients_changed = true;
@@ -262,7 +266,7 @@ static const char *choose_type(const backup_repos *repos, const backup_keys *key
             cx_wall_ms() - newest.last_full->created_ms >= AUTO_FULL_MS)
             due = "full";
     }
-    return strcmp(type, "auto") == 0 ? due : type;
+    return is_auto ? due : type;
 }
 
 static json_t *components_to_json(const cx_created *created)

@@ -296,7 +296,7 @@ static bool note_hard_link(cx_walk *walk, const struct stat *info, cx_walk_entry
         return false;
     }
     entry->kind = CX_TAR_HARD_LINK;
-    entry->file = number - 1;
+    entry->file = (uint32_t)number - 1;
     entry->target = cx_strdup(walk->entries[entry->file].path);
     return true;
 }

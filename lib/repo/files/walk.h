@@ -37,13 +37,13 @@ typedef struct cx_identity {
 
 typedef struct cx_walk_entry {
     cx_tar_kind kind;
-    char *path;   /* in the tar stream */
-    char *target; /* of a link */
-    cx_identity identity;
     bool is_database; /* it has a -wal or -journal beside it; others are known by their content */
-    uint32_t root;    /* which of the walk's roots it is below */
-    size_t file;      /* of a hard link: the entry of the file */
-    uint64_t device;  /* that a device is */
+    char *path;       /* in the tar stream */
+    char *target;     /* of a link */
+    cx_identity identity;
+    uint32_t root;   /* which of the walk's roots it is below */
+    uint32_t file;   /* of a hard link: the entry of the file */
+    uint64_t device; /* that a device is */
 } cx_walk_entry;
 
 /* One place on disk and where it is in the stream. */

@@ -31,15 +31,19 @@ static uint64_t mix(uint64_t x) /* splitmix64's finaliser */
     return x ^ (x >> 31);
 }
 
-bool cx_cut_after(const cx_cutter *cutter, const char *path, size_t tar_size)
+uint64_t cx_cut_hash(const cx_cutter *cutter, const char *path)
 {
     uint64_t hash = cutter->salt;
 
-    if (tar_size >= CX_CUT_GROUP)
-        return true;
     for (; *path != '\0'; path++)
         hash = mix(hash + cutter->gear[(uint8_t)*path]);
-    return hash < tar_size * (UINT64_MAX / CX_CUT_GROUP);
+    return hash;
+}
+
+bool cx_cut_after(const cx_cutter *cutter, const char *path, size_t tar_size)
+{
+    return tar_size >= CX_CUT_GROUP ||
+           cx_cut_hash(cutter, path) < tar_size * (UINT64_MAX / CX_CUT_GROUP);
 }
 
 size_t cx_cut_content(const cx_cutter *cutter, cx_bytes data)

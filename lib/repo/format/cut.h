@@ -31,6 +31,8 @@ typedef struct cx_cutter {
 
 cx_cutter cx_cutter_from(const uint8_t seed[CX_CUT_SEED_SIZE]);
 
+/* A hash of the path that nobody can foresee without the seed. */
+uint64_t cx_cut_hash(const cx_cutter *cutter, const char *path);
 /* Whether a group ends after the entry of this path that takes tar_size bytes of the stream. */
 bool cx_cut_after(const cx_cutter *cutter, const char *path, size_t tar_size);
 /* The length of the first piece of data, which holds CX_CUT_MAX bytes or all the rest of the file. */

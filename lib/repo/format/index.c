@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/format/line.h"
 
 enum { SEGMENTS_MAX = 1024 * 1024 };
 
@@ -73,7 +74,9 @@ static bool add_text(const char *key, const char *text, cx_buffer *line)
 {
     bool is_exact;
 
-    cx_buffer_addf(line, "\"%s\":\"", key);
+    cx_buffer_add_text(line, "\"");
+    cx_buffer_add_text(line, key);
+    cx_buffer_add_text(line, "\":\"");
     is_exact = add_escaped(text, line);
     cx_buffer_add_text(line, "\",");
     return is_exact;
@@ -89,16 +92,19 @@ static void add_exact(const char *key, const char *text, cx_buffer *line)
     cx_buffer_addf(line, "\"%s_base64\":\"%s\",", key, base64);
 }
 
-static void add_hex(const uint8_t *bytes, size_t size, cx_buffer *line)
+static void add_mode(mode_t mode, cx_buffer *line)
 {
-    static const char digits[] = "0123456789abcdef";
-    uint8_t *to = cx_buffer_reserve(line, 2 * size);
+    char digits[] = "0000";
 
-    for (size_t i = 0; i < size; i++) {
-        *to++ = (uint8_t)digits[bytes[i] >> 4];
-        *to++ = (uint8_t)digits[bytes[i] & 15];
-    }
-    line->size += 2 * size;
+    for (size_t i = strlen(digits); i-- > 0; mode >>= 3)
+        digits[i] = (char)('0' | (mode & 7));
+    add_text("mode", digits, line);
+}
+
+static void add_number(const char *before, int64_t number, cx_buffer *line)
+{
+    cx_line_add_int(line, before, number);
+    cx_buffer_add_text(line, ",");
 }
 
 static const char *kind_word(cx_tar_kind kind)
@@ -129,20 +135,20 @@ void cx_index_add(const cx_index_entry *entry, cx_buffer *lines)
     add_text("component", entry->component, lines);
     add_exact("path", tar->path, lines);
     add_text("type", kind_word(tar->kind), lines);
-    cx_buffer_addf(lines, "\"mode\":\"%04o\",\"uid\":%" PRId64 ",\"gid\":%" PRId64 ",",
-                   (unsigned)tar->mode, tar->uid, tar->gid);
+    add_mode(tar->mode, lines);
+    add_number("\"uid\":", tar->uid, lines);
+    add_number("\"gid\":", tar->gid, lines);
     if (tar->user != NULL)
         add_text("user", tar->user, lines);
     if (tar->group != NULL)
         add_text("group", tar->group, lines);
-    cx_buffer_addf(lines, "\"size\":%" PRId64 ",\"mtime\":\"%s\",", tar->size,
-                   cx_time_text(tar->mtime_seconds * 1000, time));
+    add_number("\"size\":", tar->size, lines);
+    add_text("mtime", cx_time_text(tar->mtime_seconds * 1000, time), lines);
     if (tar->mtime_ns != 0)
-        cx_buffer_addf(lines, "\"mtime_ns\":%" PRId64 ",", tar->mtime_ns);
+        add_number("\"mtime_ns\":", tar->mtime_ns, lines);
     if (tar->kind == CX_TAR_FILE) {
-        cx_buffer_add_text(lines, "\"sha256\":\"");
-        add_hex(entry->sha256, sizeof entry->sha256, lines);
-        cx_buffer_add_text(lines, "\",");
+        cx_line_add_hex(lines, "\"sha256\":", (cx_bytes){entry->sha256, sizeof entry->sha256});
+        cx_buffer_add_text(lines, ",");
     }
     if (tar->kind == CX_TAR_LINK || tar->kind == CX_TAR_HARD_LINK)
         add_exact("target", tar->target, lines);
@@ -152,11 +158,9 @@ void cx_index_add(const cx_index_entry *entry, cx_buffer *lines)
     if (tar->is_sparse)
         cx_buffer_add_text(lines, "\"sparse\":true,");
     cx_buffer_add_text(lines, "\"segments\":[");
-    for (size_t i = 0; i < entry->segment_count; i++) {
-        cx_buffer_add_text(lines, i == 0 ? "\"" : ",\"");
-        add_hex(entry->segments[i], CX_SEGMENT_ID_SIZE, lines);
-        cx_buffer_add_text(lines, "\"");
-    }
+    for (size_t i = 0; i < entry->segment_count; i++)
+        cx_line_add_hex(lines, i == 0 ? "" : ",",
+                        (cx_bytes){entry->segments[i], CX_SEGMENT_ID_SIZE});
     cx_buffer_add_text(lines, "]}\n");
 }
 

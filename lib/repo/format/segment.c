@@ -110,6 +110,41 @@ bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err
     return cx_age_seal(sealer->recipients, (cx_bytes){sealer->compressed.data, size}, stored, err);
 }
 
+void cx_seal_begin(cx_sealer *sealer, size_t size)
+{
+    cx_buffer_clear(&sealer->compressed);
+    ZSTD_CCtx_reset(sealer->context, ZSTD_reset_session_only);
+    ZSTD_CCtx_setPledgedSrcSize(sealer->context, size);
+}
+
+static bool compress_more(cx_sealer *sealer, cx_bytes content, ZSTD_EndDirective how, cx_err *err)
+{
+    ZSTD_inBuffer in = {content.data, content.size, 0};
+    size_t left;
+
+    do {
+        size_t room = ZSTD_CStreamOutSize();
+        ZSTD_outBuffer out = {cx_room_reserve(&sealer->compressed, room), room, 0};
+
+        left = ZSTD_compressStream2(sealer->context, &out, &in, how);
+        if (ZSTD_isError(left))
+            return cx_fail(err, CX_INTERNAL, "zstd: %s", ZSTD_getErrorName(left));
+        sealer->compressed.size += out.pos;
+    } while (how == ZSTD_e_end ? left > 0 : in.pos < in.size);
+    return true;
+}
+
+bool cx_seal_add(cx_sealer *sealer, cx_bytes content, cx_err *err)
+{
+    return compress_more(sealer, content, ZSTD_e_continue, err);
+}
+
+bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err)
+{
+    return compress_more(sealer, (cx_bytes){0}, ZSTD_e_end, err) &&
+           cx_age_seal(sealer->recipients, cx_buffer_bytes(&sealer->compressed), stored, err);
+}
+
 bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
                cx_buffer *content, cx_err *err)
 {

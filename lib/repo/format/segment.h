@@ -44,6 +44,11 @@ cx_sealer *cx_sealer_open(const cx_age_recipients *recipients); /* borrows them 
 void cx_sealer_close(cx_sealer **owner);
 /* Appends the stored form of any bytes. */
 CX_MUST_CHECK bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err);
+/* The same for content that is too large to be in memory: begin with its size, add exactly so many
+ * bytes, end. */
+void cx_seal_begin(cx_sealer *sealer, size_t size);
+CX_MUST_CHECK bool cx_seal_add(cx_sealer *sealer, cx_bytes content, cx_err *err);
+CX_MUST_CHECK bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err);
 /* Appends the content of at most size_max bytes. As cx_age_open; CORRUPT also for what zstd refuses. */
 CX_MUST_CHECK bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
                              cx_buffer *content, cx_err *err);
