@@ -48,8 +48,9 @@ CX_MUST_CHECK bool cx_content_segment(cx_repo *repo, const cx_segment *segment,
                                       const cx_age_identities *identities, cx_buffer *content,
                                       cx_err *err);
 
-/* An entry of the stream with its content checked against the index. `begin` is called before the
- * content, `data` with it piece by piece, `end` when all of it was right. */
+/* Takes the entries of the stream: `begin` is called before the content, `data` with it piece by piece,
+ * then `end`. All bytes are those that the manifest names. A file's digest is compared with the index
+ * a little later: the content counts only when cx_content_read has succeeded. */
 typedef struct cx_content_sink {
     bool (*begin)(void *arg, const cx_tar_entry *entry, cx_err *err);
     bool (*data)(void *arg, cx_bytes piece, cx_err *err);

@@ -17,13 +17,13 @@
 #include "repo/content.h"
 #include "repo/create_private.h"
 #include "repo/files/beneath.h"
+#include "repo/flow.h"
 
 enum {
     COPY_TRIES = 3,
     INDEX_BLOCK = 64 * 1024, /* bytes of lines that are compressed at once */
     DATABASE_PAGE_MIN = 512,
     STORE_THREADS = 4,
-    SEAL_THREADS_MAX = 16,
 };
 
 static const int64_t file_bytes_max = INT64_C(1) << 40;  /* more than a manifest can describe */
@@ -579,14 +579,11 @@ static bool prepare_folders(struct create *create, cx_err *err)
 
 static bool open_stream(struct create *create, cx_err *err)
 {
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
     cx_pieces_spec spec = {
         .targets = &create->targets,
         .recipients = create->spec->recipients,
         .naming = &create->naming,
-        .seal_threads = processors < 1                  ? 1
-                        : processors > SEAL_THREADS_MAX ? SEAL_THREADS_MAX
-                                                        : (size_t)processors,
+        .seal_threads = cx_flow_processors(),
         .store_threads = STORE_THREADS,
         .dry_run = create->spec->dry_run,
     };

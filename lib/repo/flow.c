@@ -3,6 +3,9 @@
 #include <pthread.h>
 #include <signal.h>
 #include <string.h>
+#include <unistd.h>
+
+enum { PROCESSORS_MAX = 16 };
 
 struct cx_flow {
     cx_flow_spec spec;
@@ -82,6 +85,13 @@ static void join_threads(cx_flow *flow)
     pthread_mutex_unlock(&flow->mutex);
     while (flow->thread_count > 0)
         pthread_join(flow->threads[--flow->thread_count], NULL);
+}
+
+size_t cx_flow_processors(void)
+{
+    long count = sysconf(_SC_NPROCESSORS_ONLN);
+
+    return count < 1 ? 1 : count > PROCESSORS_MAX ? PROCESSORS_MAX : (size_t)count;
 }
 
 bool cx_flow_open(const cx_flow_spec *spec, cx_flow **flow, cx_err *err)

@@ -19,6 +19,8 @@ typedef struct cx_flow_spec {
     void *arg;
 } cx_flow_spec;
 
+/* How many threads a stage that computes should have: one for each processor, at most 16. */
+size_t cx_flow_processors(void);
 CX_MUST_CHECK bool cx_flow_open(const cx_flow_spec *spec, cx_flow **flow, cx_err *err);
 /* Waits while the queue is full. The job is the flow's in any case. From any thread. */
 CX_MUST_CHECK bool cx_flow_put(cx_flow *flow, void *job, cx_err *err);

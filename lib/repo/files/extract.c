@@ -13,7 +13,10 @@
 #include "repo/files/beneath.h"
 #include "repo/files/walk.h"
 
-enum { HOLE_SIZE = 4096 }; /* what a file system takes for a few bytes */
+enum {
+    HOLE_SIZE = 4096, /* what a file system takes for a few bytes */
+    WRITE_OUT_BYTES = 4 * 1024 * 1024,
+};
 
 struct folder { /* whose attributes come last: writing into it would change them */
     char *path;
@@ -22,6 +25,12 @@ struct folder { /* whose attributes come last: writing into it would change them
     gid_t gid;
     struct timespec mtime;
     cx_attributes attributes;
+};
+
+struct known_name { /* the user or group that was looked up last: each look-up reads a file */
+    char *name;
+    bool exists;
+    uint32_t id;
 };
 
 struct cx_extract {
@@ -38,11 +47,13 @@ struct cx_extract {
     char *parent_path;
     int file; /* the entry under way, when it is a file */
     bool is_sparse;
-    int64_t written; /* bytes of it, holes included */
+    int64_t written;        /* bytes of it, holes included */
+    size_t unstarted_bytes; /* of it, that the disk was not told to write yet */
     char *path;
     struct folder attributes; /* of the entry under way; its path is not used */
     size_t lost;              /* extended attributes */
     cx_faults withheld;
+    struct known_name user, group;
 };
 
 bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err)
@@ -78,6 +89,8 @@ void cx_extract_close(cx_extract **owner)
     cx_free(&extract->parent_path);
     cx_free(&extract->path);
     cx_free(&extract->name);
+    cx_free(&extract->user.name);
+    cx_free(&extract->group.name);
     cx_free(&extract);
 }
 
@@ -163,13 +176,27 @@ static bool open_parent(cx_extract *extract, const char *path, const char **name
 
 /* ---- attributes */
 
-static void find_owner(const cx_tar_entry *entry, struct folder *attributes)
+/* The number that the name has on this host; without such a name the number of the backup. */
+static uint32_t find_id(struct known_name *known, const char *name, bool is_group, int64_t id)
 {
-    const struct passwd *user = entry->user == NULL ? NULL : getpwnam(entry->user);
-    const struct group *group = entry->group == NULL ? NULL : getgrnam(entry->group);
+    if (name == NULL)
+        return (uint32_t)id;
+    if (known->name == NULL || strcmp(known->name, name) != 0) {
+        const struct passwd *user = is_group ? NULL : getpwnam(name);
+        const struct group *group = is_group ? getgrnam(name) : NULL;
 
-    attributes->uid = user != NULL ? user->pw_uid : (uid_t)entry->uid;
-    attributes->gid = group != NULL ? group->gr_gid : (gid_t)entry->gid;
+        cx_free(&known->name);
+        known->name = cx_strdup(name);
+        known->exists = user != NULL || group != NULL;
+        known->id = user != NULL ? user->pw_uid : group != NULL ? group->gr_gid : 0;
+    }
+    return known->exists ? known->id : (uint32_t)id;
+}
+
+static void find_owner(cx_extract *extract, const cx_tar_entry *entry, struct folder *attributes)
+{
+    attributes->uid = find_id(&extract->user, entry->user, false, entry->uid);
+    attributes->gid = find_id(&extract->group, entry->group, true, entry->gid);
     /* chown(2) takes this number as "no change", which would leave the entry to root. So it
      * counts as root. */
     if (attributes->uid == (uid_t)-1)
@@ -182,7 +209,7 @@ void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry)
 {
     struct folder attributes = {0};
 
-    find_owner(entry, &attributes);
+    find_owner(extract, entry, &attributes);
     if (!extract->has_owner)
         cx_extract_set_owner(extract, attributes.uid, attributes.gid);
 }
@@ -220,7 +247,7 @@ static struct folder attributes_of(cx_extract *extract, const cx_tar_entry *entr
         .mtime = {.tv_sec = (time_t)entry->mtime_seconds, .tv_nsec = (long)entry->mtime_ns}};
 
     if (extract->is_root)
-        find_owner(entry, &attributes);
+        find_owner(extract, entry, &attributes);
     if (extract->is_trusted) {
         if (entry->attributes != NULL)
             (void)cx_attributes_copy(entry->attributes, CX_RIGHTS_ALL, &attributes.attributes);
@@ -368,6 +395,7 @@ bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *er
         return begin_special(extract, entry, name, err);
     extract->is_sparse = entry->is_sparse;
     extract->written = 0;
+    extract->unstarted_bytes = 0;
     extract->file =
         openat(extract->parent, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     return extract->file >= 0 || fail_entry(extract, entry->path, err);
@@ -418,8 +446,16 @@ static bool write_sparse(cx_extract *extract, cx_bytes piece, cx_err *err)
 
 bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err)
 {
-    return extract->is_sparse ? write_sparse(extract, piece, err)
-                              : cx_write_all(extract->file, piece, extract->path, err);
+    if (extract->is_sparse ? !write_sparse(extract, piece, err)
+                           : !cx_write_all(extract->file, piece, extract->path, err))
+        return false;
+    /* The disk starts on a large file now, so that the flush in the end has less to wait for. */
+    extract->unstarted_bytes += piece.size;
+    if (extract->unstarted_bytes >= WRITE_OUT_BYTES) {
+        (void)sync_file_range(extract->file, 0, 0, SYNC_FILE_RANGE_WRITE);
+        extract->unstarted_bytes = 0;
+    }
+    return true;
 }
 
 bool cx_extract_hole(cx_extract *extract, int64_t size, cx_err *err)

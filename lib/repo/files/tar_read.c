@@ -140,7 +140,9 @@ static bool checksum_is_right(const uint8_t *block)
     unsigned sum = 0;
 
     for (size_t i = 0; i < CX_TAR_BLOCK; i++)
-        sum += i >= 148 && i < 156 ? ' ' : block[i];
+        sum += block[i];
+    for (size_t i = 148; i < 156; i++) /* the checksum's own field counts as blanks */
+        sum += (unsigned)' ' - block[i];
     return read_number(block + 148, 8, &expected) && expected == sum;
 }
 

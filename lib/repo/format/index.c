@@ -10,7 +10,7 @@
 #include "base/time.h"
 #include "repo/format/line.h"
 
-enum { SEGMENTS_MAX = 1024 * 1024 };
+enum { SEGMENTS_MAX = 1024 * 1024, USUAL_LINE_SIZE = 2048 };
 
 /* ---- writing, without a tree of objects: there is a line for each file of the node */
 
@@ -286,20 +286,103 @@ static bool parse_line(const json_t *json, struct line *line, cx_err *err)
     return parse_segments(json, line, err);
 }
 
+/* ---- reading the usual line: a small file with plain names, exactly as it is written above. The
+ * JSON parser takes ten times as long, and reads all other lines. */
+
+/* A string without escapes. Its closing quote becomes the NUL that ends it. */
+static const char *scan_plain(cx_scan *scan, const char *before, char *line)
+{
+    char *text, *end;
+
+    cx_scan_text(scan, before);
+    end = text = line + (scan->at - line);
+    while (*end >= 0x20 && *end < 0x7f && *end != '"' && *end != '\\')
+        end++;
+    scan->at = end;
+    cx_scan_text(scan, "\"");
+    if (!scan->failed)
+        *end = '\0';
+    return text;
+}
+
+static int64_t scan_int(cx_scan *scan, const char *before, uint64_t most)
+{
+    uint64_t number = cx_scan_number(scan, before);
+
+    scan->failed |= number > most;
+    return (int64_t)number;
+}
+
+static bool is_next(const cx_scan *scan, const char *text)
+{
+    return strncmp(scan->at, text, strlen(text)) == 0;
+}
+
+/* The entry points into line and to segment. */
+static bool scan_usual_line(char *line, cx_index_entry *entry, uint8_t segment[CX_SEGMENT_ID_SIZE])
+{
+    cx_tar_entry *tar = &entry->tar;
+    cx_scan scan = {.at = line};
+    const char *mode, *mtime;
+    int64_t mtime_ms = 0;
+    cx_err ignored;
+
+    entry->component = scan_plain(&scan, "{\"component\":\"", line);
+    tar->path = scan_plain(&scan, ",\"path\":\"", line);
+    tar->kind = CX_TAR_FILE;
+    mode = scan_plain(&scan, ",\"type\":\"file\",\"mode\":\"", line);
+    tar->uid = scan_int(&scan, ",\"uid\":", UINT32_MAX);
+    tar->gid = scan_int(&scan, ",\"gid\":", UINT32_MAX);
+    if (is_next(&scan, ",\"user\""))
+        tar->user = scan_plain(&scan, ",\"user\":\"", line);
+    if (is_next(&scan, ",\"group\""))
+        tar->group = scan_plain(&scan, ",\"group\":\"", line);
+    tar->size = scan_int(&scan, ",\"size\":", INT64_MAX);
+    mtime = scan_plain(&scan, ",\"mtime\":\"", line);
+    if (is_next(&scan, ",\"mtime_ns\""))
+        tar->mtime_ns = scan_int(&scan, ",\"mtime_ns\":", 999999999);
+    cx_scan_hex(&scan, ",\"sha256\":", entry->sha256, sizeof entry->sha256);
+    cx_scan_hex(&scan, ",\"segments\":[", segment, CX_SEGMENT_ID_SIZE);
+    cx_scan_text(&scan, "]}\n");
+    if (scan.failed || !cx_tar_check_path(tar->path, &ignored) || !parse_mode(mode, &tar->mode) ||
+        !cx_time_parse(mtime, &mtime_ms, &ignored))
+        return false;
+    tar->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
+    entry->segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])segment;
+    entry->segment_count = 1;
+    return true;
+}
+
+/* text: with its line break, if it has one. */
+static bool read_line(cx_bytes text, size_t number, cx_index_each *each, void *arg, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    CX_AUTO(free_line) struct line line = {0};
+
+    if (text.size < USUAL_LINE_SIZE) {
+        char copy[USUAL_LINE_SIZE];
+        uint8_t segment[CX_SEGMENT_ID_SIZE];
+        cx_index_entry entry = {0};
+
+        memcpy(copy, text.data, text.size);
+        copy[text.size] = '\0';
+        if (scan_usual_line(copy, &entry, segment))
+            return each(&entry, arg, err);
+    }
+    if (!cx_json_parse(text, CX_INDEX_LINE_MAX, "index", &json, err) ||
+        !parse_line(json, &line, err))
+        return cx_wrap(err, "index, line %zu", number);
+    return each(&line.entry, arg, err);
+}
+
 bool cx_index_read(cx_bytes lines, cx_index_each *each, void *arg, cx_err *err)
 {
     for (size_t number = 1; lines.size > 0; number++) {
         const uint8_t *end = memchr(lines.data, '\n', lines.size);
-        size_t size = end == NULL ? lines.size : (size_t)(end - lines.data);
-        CX_AUTO(cx_json_free) json_t *json = NULL;
-        CX_AUTO(free_line) struct line line = {0};
+        size_t size = end == NULL ? lines.size : (size_t)(end - lines.data) + 1;
 
-        if (!cx_json_parse((cx_bytes){lines.data, size}, CX_INDEX_LINE_MAX, "index", &json, err) ||
-            !parse_line(json, &line, err))
-            return cx_wrap(err, "index, line %zu", number);
-        if (!each(&line.entry, arg, err))
+        if (!read_line((cx_bytes){lines.data, size}, number, each, arg, err))
             return false;
-        size += end != NULL;
         lines = (cx_bytes){lines.data + size, lines.size - size};
     }
     return true;

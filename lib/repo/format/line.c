@@ -6,6 +6,8 @@
 
 enum { DIGITS_MAX = 20 }; /* of 2^64 */
 
+static const char number_max[] = "18446744073709551615";
+
 /* Writes the text, and returns room for size more bytes behind it. */
 static uint8_t *begin_value(cx_buffer *line, const char *before, size_t size)
 {
@@ -86,7 +88,9 @@ uint64_t cx_scan_number(cx_scan *scan, const char *before)
     for (; digits[count] >= '0' && digits[count] <= '9' && count < DIGITS_MAX; count++)
         number = number * 10 + (digits[count] & 15U);
     scan->at += is_negative + count;
-    scan->failed |= count == 0;
+    scan->failed |= count == 0 || (count > 1 && digits[0] == '0') ||
+                    (count == DIGITS_MAX && memcmp(digits, number_max, count) > 0) ||
+                    (is_negative && number > UINT64_C(1) << 63);
     return is_negative ? -number : number;
 }
 
