@@ -533,7 +533,8 @@ static size_t group_count(const struct create *create, const struct part *part, 
         size_t size = cx_tar_size(item->content_bytes);
 
         bytes += size;
-        if (bytes >= CX_CUT_GROUP_MAX || cx_cut_after(&create->cutter, item->entry->path, size))
+        if (bytes >= CX_CUT_GROUP_MAX || cx_cut_after(&create->cutter, item->entry->path, size) ||
+            cx_cut_splits(&create->cutter, item->entry->path, at - first, bytes))
             break;
     }
     return at - first;

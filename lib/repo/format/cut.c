@@ -46,6 +46,13 @@ bool cx_cut_after(const cx_cutter *cutter, const char *path, size_t tar_size)
            cx_cut_hash(cutter, path) < tar_size * (UINT64_MAX / CX_CUT_GROUP);
 }
 
+bool cx_cut_splits(const cx_cutter *cutter, const char *path, size_t count, size_t bytes)
+{
+    /* Only one path in eight ends a part, so that the cuts after an insert soon are the old ones. */
+    return count >= CX_CUT_SPLIT_FILES && bytes >= CX_CUT_SPLIT_BYTES &&
+           cx_cut_hash(cutter, path) % 8 == 0;
+}
+
 size_t cx_cut_content(const cx_cutter *cutter, cx_bytes data)
 {
     size_t end = data.size < CX_CUT_MAX ? data.size : CX_CUT_MAX;
