@@ -129,11 +129,26 @@ static bool enter_folder(struct place *place, const char *name, make_how how, cx
     return true;
 }
 
+/* Goes down all folders of the key in one call, if they exist and no link is among them. Returns
+ * what is left of the key. */
+static const char *enter_folders(struct place *place, const char *key)
+{
+    const char *slash = strrchr(key, '/');
+    CX_AUTO(cx_free) char *path = slash == NULL ? NULL : cx_strndup(key, (size_t)(slash - key));
+    int next = path == NULL ? -1 : cx_open_beneath(place->folder, path, O_PATH | O_DIRECTORY, 0);
+
+    if (next < 0)
+        return key;
+    cx_fd_close(&place->folder);
+    place->folder = next;
+    return slash + 1;
+}
+
 /* A key that ends with a slash is a folder, and "" the repository's own. */
 static bool open_place(const struct dir *dir, const char *key, make_how how, struct place *place,
                        cx_err *err)
 {
-    const char *at = key;
+    const char *at;
 
     place->name = key[0] == '\0' ? cx_strdup(dir->root) : cx_path_join(dir->root, key);
     place->folder = open(dir->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -144,6 +159,7 @@ static bool open_place(const struct dir *dir, const char *key, make_how how, str
     }
     if (place->folder < 0)
         return cx_fail_errno(err, "open folder %s", dir->root);
+    at = enter_folders(place, key);
     for (const char *slash; (slash = strchr(at, '/')) != NULL; at = slash + 1) {
         CX_AUTO(cx_free) char *name = cx_strndup(at, (size_t)(slash - at));
 
@@ -371,107 +387,141 @@ static bool remove_object(void *self, const char *key, cx_err *err)
     return true;
 }
 
-static bool list_folder(const struct dir *dir, const char *prefix, int depth, cx_object_each *each,
-                        void *arg, cx_err *err)
+/* A folder below one that is open, never by a link. *directory stays NULL when it is gone or no folder. */
+static bool open_below(DIR *above, const char *name, const char *path, DIR **directory, cx_err *err)
+{
+    CX_AUTO(cx_fd_close)
+    int fd = openat(dirfd(above), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+    if (fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
+        return true;
+    if (fd < 0 || (*directory = fdopendir(fd)) == NULL)
+        return cx_fail_errno(err, "open folder %s", path);
+    fd = -1;
+    return true;
+}
+
+/* *directory stays NULL when there is no such folder. */
+static bool open_prefix(const struct dir *dir, const char *prefix, DIR **directory, cx_err *err)
 {
     CX_AUTO(place_close) struct place place = {.folder = -1};
-    CX_AUTO(close_directory) DIR *directory = NULL;
-    const char *path;
 
     if (!open_place(dir, prefix, FIND, &place, err))
         return err->code == CX_NOT_FOUND;
-    path = place.name;
-    directory = opendir(place.path);
-    if (directory == NULL)
-        return cx_fail_errno(err, "open folder %s", path);
+    *directory = opendir(place.path);
+    return *directory != NULL || cx_fail_errno(err, "open folder %s", place.name);
+}
+
+struct listing {
+    const struct dir *dir;
+    cx_object_each *each;
+    void *arg;
+};
+
+static bool list_folder(const struct listing *listing, DIR *directory, const char *prefix,
+                        int depth, cx_err *err)
+{
+    const char *root = listing->dir->root;
+
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
-        struct stat info;
+        struct stat info = {.st_mode = S_IFDIR};
 
         if (entry->d_name[0] == '.') /* temporary names, too */
             continue;
-        if (fstatat(dirfd(directory), entry->d_name, &info, AT_SYMLINK_NOFOLLOW) < 0) {
+        if (entry->d_type != DT_DIR &&
+            fstatat(dirfd(directory), entry->d_name, &info, AT_SYMLINK_NOFOLLOW) < 0) {
             if (errno == ENOENT) /* removed meanwhile */
                 continue;
-            return cx_fail_errno(err, "stat %s/%s", path, entry->d_name);
+            return cx_fail_errno(err, "stat %s/%s%s", root, prefix, entry->d_name);
         }
 
         CX_AUTO(cx_free)
         char *key = cx_format("%s%s%s", prefix, entry->d_name, S_ISDIR(info.st_mode) ? "/" : "");
 
-        if (S_ISDIR(info.st_mode)) {
-            if (depth < FOLDER_DEPTH_MAX && !list_folder(dir, key, depth + 1, each, arg, err))
+        if (S_ISDIR(info.st_mode) && depth < FOLDER_DEPTH_MAX) {
+            CX_AUTO(close_directory) DIR *below = NULL;
+            CX_AUTO(cx_free) char *path = cx_path_join(root, key);
+
+            if (!open_below(directory, entry->d_name, path, &below, err) ||
+                (below != NULL && !list_folder(listing, below, key, depth + 1, err)))
                 return false;
         } else if (S_ISREG(info.st_mode)) {
             cx_object object = {key, info.st_size, to_ms(info.st_mtim)};
 
-            if (!each(&object, arg, err))
+            if (!listing->each(&object, listing->arg, err))
                 return false;
         }
     }
-    if (errno != 0)
-        return cx_fail_errno(err, "read folder %s", path);
-    return true;
+    return errno == 0 || cx_fail_errno(err, "read folder %s/%s", root, prefix);
 }
 
 static bool list_objects(void *self, const char *prefix, cx_object_each *each, void *arg,
                          cx_err *err)
 {
-    return list_folder(self, prefix, 1, each, arg, err);
+    CX_AUTO(close_directory) DIR *directory = NULL;
+
+    return open_prefix(self, prefix, &directory, err) &&
+           (directory == NULL ||
+            list_folder(&(struct listing){self, each, arg}, directory, prefix, 1, err));
 }
 
 static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err *err)
 {
-    CX_AUTO(place_close) struct place place = {.folder = -1};
+    const struct dir *dir = self;
     CX_AUTO(close_directory) DIR *directory = NULL;
-    const char *path;
 
-    if (!open_place(self, prefix, FIND, &place, err))
-        return err->code == CX_NOT_FOUND;
-    path = place.name;
-    directory = opendir(place.path);
+    if (!open_prefix(dir, prefix, &directory, err))
+        return false;
     if (directory == NULL)
-        return cx_fail_errno(err, "open folder %s", path);
+        return true;
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
         struct stat info;
 
-        if (entry->d_name[0] != '.' && entry->d_type != DT_REG &&
+        if (entry->d_name[0] != '.' &&
             fstatat(dirfd(directory), entry->d_name, &info, AT_SYMLINK_NOFOLLOW) == 0 &&
             S_ISDIR(info.st_mode))
             cx_list_add(names, entry->d_name);
     }
-    if (errno != 0)
-        return cx_fail_errno(err, "read folder %s", path);
-    return true;
+    return errno == 0 || cx_fail_errno(err, "read folder %s/%s", dir->root, prefix);
 }
 
-static bool sweep_folder(const struct dir *dir, const char *prefix, int depth, cx_err *err)
+/* path: of the folder, for people. */
+static bool sweep_folder(DIR *directory, const char *path, int depth, cx_err *err)
 {
-    CX_AUTO(place_close) struct place place = {.folder = -1};
-    CX_AUTO(cx_list_free) cx_list names = {0};
+    CX_AUTO(cx_free) char *held = NULL;
+    bool has_hidden = false; /* as temporary names are */
 
-    if (!open_place(dir, prefix, FIND, &place, err))
-        return err->code == CX_NOT_FOUND;
-    if (!explain_failure(cx_sweep_stages(place.path, err), &place, err))
-        return false;
-    if (depth == FOLDER_DEPTH_MAX)
-        return true;
-    if (!list_folders((void *)(uintptr_t)dir, prefix, &names, err))
-        return false;
-    for (size_t i = 0; i < names.count; i++) {
-        CX_AUTO(cx_free) char *below = cx_format("%s%s/", prefix, names.items[i]);
+    for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
+        CX_AUTO(close_directory) DIR *below = NULL;
+        CX_AUTO(cx_free) char *below_path = NULL;
+        const char *name = entry->d_name;
 
-        if (!sweep_folder(dir, below, depth + 1, err))
+        has_hidden |= name[0] == '.' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+        if (name[0] == '.' || entry->d_type == DT_REG || depth == FOLDER_DEPTH_MAX)
+            continue;
+        below_path = cx_path_join(path, name);
+        if (!open_below(directory, name, below_path, &below, err) ||
+            (below != NULL && !sweep_folder(below, below_path, depth + 1, err)))
             return false;
     }
-    return true;
+    if (errno != 0)
+        return cx_fail_errno(err, "read folder %s", path);
+    held = cx_beneath_path(dirfd(directory), NULL);
+    if (!has_hidden || cx_sweep_stages(held, err))
+        return true;
+    cx_beneath_explain(held, path, err);
+    return false;
 }
 
 /* At the top there is at most the file that was made to ask for the time. */
 static bool sweep_leftovers(void *self, const char *prefix, cx_err *err)
 {
     const struct dir *dir = self;
+    CX_AUTO(cx_free) char *path = cx_path_join(dir->root, prefix);
+    CX_AUTO(close_directory) DIR *directory = NULL;
 
-    return cx_sweep_stages(dir->root, err) && sweep_folder(dir, prefix, 1, err);
+    return cx_sweep_stages(dir->root, err) && open_prefix(dir, prefix, &directory, err) &&
+           (directory == NULL || sweep_folder(directory, path, 1, err));
 }
 
 /* Takes the time of a file that is made for this: the folder may be on another machine, whose
