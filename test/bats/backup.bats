@@ -133,6 +133,35 @@ END
     assert_json '[.new_segments, .read_bytes]' '[0,0]'
 }
 
+@test "create: among many small files a change costs a few of them, whatever came and went before it" {
+    local many=$BATS_TEST_TMPDIR/node/data/agents/many
+    mkdir -p "$many"
+    openssl rand 2400000 | split -b 4000 -d -a 3 - "$many/"
+    make_node
+    printf '%064d\n' 1 >"$keys/naming.key" # it decides where groups end
+    create --type full >/dev/null
+    rm "$many/001"
+    echo new >"$many/102-new"
+    echo changed | tee "$many/"{2,3,4,5}00 >/dev/null
+    run -0 create --type incremental
+    assert_json '.read_bytes < 1200000' true
+    restore --latest --target "$BATS_TEST_TMPDIR/out" >/dev/null
+    diff -r "$many" "$BATS_TEST_TMPDIR/out/agents/many"
+}
+
+@test "create: when nothing changed the last index is copied, unless it is damaged" {
+    index_of() { echo "$(here "$repo")/backups/$(jq -r .id <<<"$1")/index.ndjson.zst.age"; }
+    local first second
+    make_node
+    first=$(create --type full)
+    second=$(create --type incremental)
+    cmp "$(index_of "$first")" "$(index_of "$second")"
+    printf damage | dd of="$(index_of "$second")" bs=1 seek=300 conv=notrunc status=none
+    run -0 create --type incremental
+    assert_json .read_bytes 0
+    restore "$(jq -r .id <<<"$output")" --target "$BATS_TEST_TMPDIR/out" >/dev/null
+}
+
 @test "create: a full backup stores damage anew that it finds in what is stored; an incremental one does not look" {
     local objects first second
     make_node
@@ -424,6 +453,12 @@ END
         printf '%s' "$damage" >"$node/data/.cx-backup/index.ndjson"
         run -0 create --type incremental
         assert_json '[.new_segments, .read_bytes > 3000000]' '[0,true]'
+    done
+    # The last line is lost; the last line is damaged, which is found after the others were used.
+    for damage in '$d' '$s/]$/,]/'; do
+        sed -i "$damage" "$node/data/.cx-backup/index.ndjson"
+        run -0 create --type incremental
+        assert_json '[.new_segments, .parent, .read_bytes > 3000000]' '[0,null,true]'
     done
 }
 

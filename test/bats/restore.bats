@@ -143,6 +143,26 @@ setup_file() {
     [[ -z $(compgen -G "$node/data.*") ]]
 }
 
+@test "run: a file that is not what the signed index says fails the restore, be it the first or the last" {
+    local folder path
+    make_node
+    folder=$(here "$repo")/backups/$(create --type full --component agent_state | jq -r .id)
+    cd "$BATS_TEST_TMPDIR"
+    age -d -i "$identity" "$folder/index.ndjson.zst.age" | zstd -dc >right
+    cp "$folder/manifest.json" manifest
+    for path in agents/echo/large audit.log; do
+        jq -c --arg path "$path" 'if .path == $path then .sha256 = "0" * 64 else . end' right >wrong
+        zstd -c wrong | age -R "$keys/recipients.txt" >index
+        jq -c --arg sha256 "$(sha256sum <index)" --argjson size "$(stat -c %s index)" \
+            '.index += {sha256: $sha256[:64], stored_bytes: $size}' manifest >"$folder/manifest.json"
+        cp index "$folder/index.ndjson.zst.age"
+        minisign -S -W -s "$keys/sign.key" -m "$folder/manifest.json" >/dev/null
+        run --separate-stderr restore --latest --target "$BATS_TEST_TMPDIR/out"
+        assert_error corrupt
+        [[ $stderr == *"the content of $path is not what the index says"* && ! -e out ]]
+    done
+}
+
 @test "run: a node that runs is not touched; by commands it is stopped and started" {
     make_node
     create >/dev/null

@@ -13,6 +13,8 @@
 
 enum { FILE_SIZE = 24 * 1024 * 1024, CUTS_MAX = 128 };
 
+enum { FILES = 1000 };
+
 static cx_cutter make_cutter(uint8_t first)
 {
     uint8_t seed[CX_CUT_SEED_SIZE] = {first, 2, 3};
@@ -135,6 +137,42 @@ static void whether_a_group_ends_depends_on_this_file_alone(void **state)
     assert_true(cx_cut_after(&cutter, "anything", CX_CUT_GROUP));
 }
 
+/* Marks the files after which a group of files of 4 KiB is split, without the file `absent`. */
+static size_t split_files(const cx_cutter *cutter, int absent, bool splits[FILES])
+{
+    size_t count = 0, parts = 0;
+
+    for (int i = 0; i < FILES; i++) {
+        char path[64];
+
+        snprintf(path, sizeof path, "agents/file-%d", i);
+        count += i != absent;
+        splits[i] = i != absent && cx_cut_splits(cutter, path, count, count * 5632);
+        if (splits[i]) {
+            assert_true(count * 5632 >= CX_CUT_SPLIT_BYTES);
+            count = 0;
+            parts++;
+        }
+    }
+    return parts;
+}
+
+static void many_small_files_are_split_and_an_insert_moves_few_cuts(void **state)
+{
+    cx_cutter cutter = make_cutter(3);
+    bool before[FILES], after[FILES];
+    size_t moved = 0;
+
+    (void)state;
+    assert_in_range(split_files(&cutter, -1, after), FILES / 30, FILES / 20);
+    for (int inserted = 0; inserted < 100; inserted++) {
+        split_files(&cutter, inserted * 9, before);
+        for (size_t i = 0; i < FILES; i++)
+            moved += after[i] && !before[i];
+    }
+    assert_in_range(moved, 0, 100);
+}
+
 static void a_databases_block_holds_whole_pages(void **state)
 {
     (void)state;
@@ -149,6 +187,7 @@ int main(void)
         cmocka_unit_test(an_insert_in_a_file_changes_few_pieces),
         cmocka_unit_test(another_seed_cuts_elsewhere),
         cmocka_unit_test(whether_a_group_ends_depends_on_this_file_alone),
+        cmocka_unit_test(many_small_files_are_split_and_an_insert_moves_few_cuts),
         cmocka_unit_test(a_databases_block_holds_whole_pages),
     };
 

@@ -281,6 +281,59 @@ static void a_wrong_line_of_an_index_is_refused(void **state)
     }
 }
 
+static bool write_again(const cx_index_entry *entry, void *arg, cx_err *err)
+{
+    (void)err;
+    cx_index_add(entry, arg);
+    return true;
+}
+
+/* A blank before a line leaves it to the JSON parser. */
+static void assert_read_as_json(const char *line)
+{
+    CX_AUTO(cx_free) char *indented = cx_format(" %s", line);
+    CX_AUTO(cx_buffer_free) cx_buffer scanned = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer parsed = {0};
+    cx_err err;
+
+    if (cx_index_read(cx_bytes_of(line), write_again, &scanned, &err) !=
+            cx_index_read(cx_bytes_of(indented), write_again, &parsed, &err) ||
+        !cx_bytes_equal(cx_buffer_bytes(&scanned), cx_buffer_bytes(&parsed)))
+        fail_msg("%s", line);
+}
+
+static void the_usual_line_of_an_index_means_what_its_json_says(void **state)
+{
+    static const char replacements[] = "09-.a\"\\/\t\xff";
+    uint8_t segment[1][CX_SEGMENT_ID_SIZE] = {{0xab, 1}};
+    CX_AUTO(cx_buffer_free) cx_buffer line = {0};
+    cx_index_entry entry = {
+        .component = "files",
+        .tar = {.path = "a/b",
+                .mode = 04750,
+                .uid = UINT32_MAX,
+                .gid = 10,
+                .user = "u",
+                .group = "g",
+                .size = INT64_MAX,
+                .mtime_seconds = -1,
+                .mtime_ns = 999999999},
+        .sha256 = {0xcd},
+        .segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])segment,
+        .segment_count = 1,
+    };
+
+    (void)state;
+    cx_index_add(&entry, &line);
+    for (size_t at = 1; at < line.size; at++)
+        for (size_t i = 0; i < sizeof replacements; i++) {
+            CX_AUTO(cx_free) char *changed = cx_strdup((const char *)line.data);
+
+            changed[at] = replacements[i];
+            assert_read_as_json(changed);
+        }
+}
+
 /* ---- the set */
 
 static void a_set_holds_every_segment_once(void **state)
@@ -429,6 +482,7 @@ int main(void)
         cmocka_unit_test(a_manifest_with_a_wrong_field_is_refused),
         cmocka_unit_test(an_entry_of_the_index_comes_back_whatever_its_name),
         cmocka_unit_test(a_wrong_line_of_an_index_is_refused),
+        cmocka_unit_test(the_usual_line_of_an_index_means_what_its_json_says),
         cmocka_unit_test(a_set_holds_every_segment_once),
         cmocka_unit_test(a_segments_object_name_leads_back_to_it),
         cmocka_unit_test(elements_end_with_their_text),
