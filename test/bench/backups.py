@@ -1,0 +1,124 @@
+"""What the benchmarks of backups share: cx and restic behind the same calls, data, and what a command costs."""
+import collections
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BUILD = ROOT / os.environ.get("CX_BUILD", "build")
+MEGABYTE = 1000 * 1000
+
+Cost = collections.namedtuple("Cost", "seconds megabytes")
+
+# The peak memory of a child starts at that of its parent, so a small process starts the command.
+STARTER = """
+import os, sys, time
+started = time.perf_counter()
+quiet = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
+_, status, usage = os.wait4(os.posix_spawnp(sys.argv[1], sys.argv[1:], os.environ, file_actions=quiet), 0)
+print(time.perf_counter() - started, usage.ru_maxrss * 1024)
+sys.exit(status != 0)
+"""
+
+
+def measure(environment, *command):
+    """Runs the command; returns its time and its peak memory."""
+    done = subprocess.run([sys.executable, "-S", "-c", STARTER, *command], env=environment, capture_output=True,
+                          text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(f"{' '.join(map(str, command))}: {done.stderr}")
+    seconds, peak_bytes = done.stdout.split()
+    return Cost(float(seconds), int(peak_bytes) / MEGABYTE)
+
+
+def size_on_disk(folder):
+    return sum(file.lstat().st_blocks * 512 for file in folder.rglob("*")) / MEGABYTE
+
+
+class Words:
+    """Text that compresses as logs and JSON do."""
+
+    def __init__(self, source):
+        self.source = source
+        self.words = [f"{word}-{number}".encode() for word in ("agent", "message", "queued", "done", "node")
+                      for number in range(100000)]
+
+    def text(self, size):
+        return b" ".join(self.source.choices(self.words, k=size // 13))
+
+
+def make_many_files(data, count, words):
+    """Files of about 200 bytes, 1,000 in a folder."""
+    for number in range(count):
+        if number % 1000 == 0:
+            folder = data / "agents" / "worker" / f"{number // 1000:04}"
+            folder.mkdir(parents=True)
+        with open(f"{folder}/{number:07}.json", "wb", buffering=0) as file:
+            file.write(words.text(200))
+
+
+class Ours:
+    """Backs up scratch/data, and restores into scratch/restored."""
+
+    def __init__(self, scratch):
+        self.scratch, self.repo, self.data = scratch, scratch / "ours", scratch / "data"
+        config = scratch / "config.yaml"
+        config.write_text(f"cluster: bench\nnode_id: node-1\ndata_dir: {self.data}\n"
+                          f"cert_dir: {scratch}/certs\nrun_dir: {scratch}/run\nlog_dir: {scratch}/log\n")
+        self.environment = dict(os.environ, CX_CONFIG=str(config), PATH=f"{BUILD}:{os.environ['PATH']}")
+        measure(self.environment, "cx-backup", "keygen", "--output", scratch / "keys")
+
+    def clear(self):
+        shutil.rmtree(self.repo, ignore_errors=True)
+        shutil.rmtree(self.data / ".cx-backup", ignore_errors=True)
+
+    def create(self, kind):
+        return measure(self.environment, "cx-backup", "create", "--type", kind, "--repo", self.repo,
+                       "--component", "agent_state", "--component", "message_queues",
+                       "--recipients-file", self.scratch / "keys/recipients.txt",
+                       "--sign-key", self.scratch / "keys/sign.key")
+
+    def first(self):
+        return self.create("full")
+
+    def unchanged(self):
+        return self.create("incremental")
+
+    changed = unchanged
+
+    def restore(self):
+        return measure(self.environment, "cx-restore", "run", "--latest", "--repo", self.repo,
+                       "--identity", self.scratch / "keys/identity.txt",
+                       "--trusted-key", self.scratch / "keys/sign.pub", "--target", self.scratch / "restored")
+
+
+class Restic:
+    """The same as Ours."""
+
+    def __init__(self, scratch):
+        self.scratch, self.repo, self.data = scratch, scratch / "restic", scratch / "data"
+        self.environment = dict(os.environ, RESTIC_REPOSITORY=str(self.repo), RESTIC_PASSWORD="bench",
+                                RESTIC_CACHE_DIR=str(scratch / "restic-cache"))
+        measure(self.environment, "restic", "init", "--repository-version", "2")
+        shutil.copytree(self.repo, scratch / "restic-empty")
+
+    @staticmethod
+    def version():
+        said = subprocess.run(["restic", "version"], check=True, capture_output=True, text=True).stdout
+        return " ".join(said.split()[:2])
+
+    def clear(self):
+        shutil.rmtree(self.repo)
+        shutil.rmtree(self.scratch / "restic-cache", ignore_errors=True)
+        shutil.copytree(self.scratch / "restic-empty", self.repo)
+
+    def first(self):
+        return measure(self.environment, "restic", "backup", "--quiet", "--exclude", ".cx-backup", self.data)
+
+    unchanged = changed = first
+
+    def restore(self):
+        return measure(self.environment, "restic", "restore", "latest", "--quiet", "--target",
+                       self.scratch / "restored")
