@@ -164,6 +164,35 @@ END
     figure_is /api/v1/agents/twice '.command[1]' -u
 }
 
+@test "a node with many agents starts eight at a time, and all of them in the end" {
+    export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
+    start_node 1
+    jq -n '[range(10) | {id: "cat-\(.)", command: ["cat"]}]' | cx-agents deploy - --wait 60s >/dev/null
+    stop_daemon node-1
+    local starter=$BATS_TEST_TMPDIR/bin/cx-starter
+    mkdir "${starter%/*}"
+    cp "$CX_BUILD/cx-node" "${starter%/*}"
+    # Each start notes when it began, and hangs until the test lets it go on.
+    cat >"$starter" <<END
+#!/bin/bash
+[[ \$1 != start ]] || { echo "\$EPOCHREALTIME" >>"$starter.began"; flock --shared "$starter.gate" true; }
+exec "$CX_BUILD/cx-starter" "\$@"
+END
+    chmod +x "$starter"
+    exec 8>"$starter.gate"
+    flock 8
+    nine_began() { (($(wc -l <"$starter.began") >= 9)); }
+
+    local before=$EPOCHREALTIME
+    PATH=${starter%/*}:$PATH start_node 1 8>&-
+    wait_until 20 nine_began
+    flock --unlock 8
+
+    # The ninth had to wait until a start that hangs lost its turn, after 2 s.
+    jq -se --argjson before "$before" 'sort | .[8] - $before >= 2' "$starter.began"
+    wait_until 60 figure_is /api/v1/agents '[.agents[] | select(.state == "running")] | length' 10
+}
+
 @test "an agent tells how long its messages wait for their turn, until it has caught up" {
     start_node 1
     deploy slow

@@ -117,6 +117,7 @@ void agent_set_state(node_agent *agent, node_agent_state state)
 
 static void free_agent(node_agent *agent)
 {
+    agent_end_turn(agent);
     for (size_t i = 0; i < agent->flight_count; i++)
         node_message_free(&agent->flights[i].message);
     cx_free(&agent->flights);
@@ -188,8 +189,6 @@ void agent_leave_if_idle(node_agent *agent)
 
 /* ---- its life */
 
-static void start_agent(node_agent *agent);
-
 static void on_start_timer(evutil_socket_t fd, short what, void *arg)
 {
     node_agent *agent = arg;
@@ -199,7 +198,7 @@ static void on_start_timer(evutil_socket_t fd, short what, void *arg)
     if (agent->retiring)
         agent_end_process(agent, false); /* its patience is over */
     else
-        start_agent(agent);
+        agent_start(agent);
 }
 
 /* It doesn't run: when to try again, and what it counts as until then. */
@@ -242,6 +241,7 @@ static void on_started(void *arg)
 {
     node_agent *agent = arg;
 
+    agent_end_turn(agent);
     if (agent->ending)
         return;
     agent_set_state(agent, NODE_AGENT_RUNNING);
@@ -289,6 +289,7 @@ static void on_ended(const node_process_exit *how, void *arg)
     node_agents *agents = agent->agents;
     CX_AUTO(cx_free) char *why = NULL;
 
+    agent_end_turn(agent);
     describe_exit(agent, how);
     agent->unstartable = is_unstartable(agent, how);
     if (agent->unstartable) {
@@ -388,7 +389,7 @@ static bool start_process(node_agent *agent, int64_t until_ms, cx_err *err)
                               &agent->process, err);
 }
 
-static void start_agent(node_agent *agent)
+void agent_start(node_agent *agent)
 {
     const node_agents_options *options = &agent->agents->options;
     int64_t until_ms;
@@ -406,6 +407,8 @@ static void start_agent(node_agent *agent)
         schedule_start(agent, 0);
         return;
     }
+    if (!agent_take_turn(agent))
+        return;
     agent->garbage = 0;
     agent->protocol = agent->spec->protocol;
     agent->cpu_ms = 0;
@@ -413,6 +416,7 @@ static void start_agent(node_agent *agent)
     agent->started_ms = cx_now_ms();
     if (!start_process(agent, until_ms, &err)) {
         cx_log_error(agent->agents->options.log, CX_WARN, "agent_start_failed", &err);
+        agent_end_turn(agent);
         agent_set_error(agent, err.message);
         agent->backoff.failures = FAILURES_MAX;
         agent->unstartable = true;
@@ -440,6 +444,8 @@ node_agents *node_agents_open(const node_agents_options *options)
                                                                      .guard = options->guard,
                                                                      .hidden = options->hidden});
     agents->oom_kills[0] = agents->oom_kills[1] = node_cgroup_read("").oom_kills;
+    TAILQ_INIT(&agents->waiting);
+    agents->turn_timer = evtimer_new(options->loop, agents_on_turn, agents);
     agents->measure_timer = event_new(options->loop, -1, EV_PERSIST, agents_on_measure, agents);
     cx_timer_set(agents->measure_timer, MEASURE_MS);
     return agents;
@@ -473,6 +479,7 @@ void node_agents_close(node_agents **owner)
     event_free(agents->measure_timer);
     close_all(agents->by_id);
     close_all(agents->removed);
+    event_free(agents->turn_timer);
     cx_map_close(&agents->by_id);
     cx_map_close(&agents->removed);
     node_processes_close(&agents->children);
@@ -496,7 +503,7 @@ static node_agent *change_spec(node_agent *agent, node_spec *spec)
     if (agent->process != NULL)
         agent_end_process(agent, true);
     else if (agent->wish == RUN)
-        start_agent(agent);
+        agent_start(agent);
     return agent;
 }
 
@@ -524,7 +531,7 @@ node_agent *node_agents_put(node_agents *agents, node_spec *spec, bool suspended
     agent->deadline_timer = evtimer_new(agents->options.loop, agent_on_deadline, agent);
     agent->answer_timer = evtimer_new(agents->options.loop, agent_on_answer_timer, agent);
     cx_map_put(agents->by_id, spec->id, agent);
-    start_agent(agent);
+    agent_start(agent);
     return agent;
 }
 
@@ -613,7 +620,7 @@ void node_agent_resume(node_agent *agent, int64_t timeout_ms, node_agent_reached
     watch_agent(agent, UNTIL_RUNNING, timeout_ms, reached, arg);
     if (agent->process == NULL) {
         cx_backoff_reset(&agent->backoff);
-        start_agent(agent);
+        agent_start(agent);
         return;
     }
     if (agent->state == NODE_AGENT_SUSPENDED) {
@@ -696,7 +703,7 @@ void node_agent_set_room(node_agent *agent, bool is_near, const char *full)
         schedule_start(agent, 0);
     } else if (full == NULL && was_full) {
         cx_backoff_reset(&agent->backoff);
-        start_agent(agent);
+        agent_start(agent);
     }
 }
 

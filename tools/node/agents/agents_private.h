@@ -1,6 +1,9 @@
-/* What the files of the agents share. agents.c: their lives; agents_delivery.c: messages to and from
+/* What the files of the agents share. agents.c: their lives; agents_turns.c: when they may start;
+ * agents_delivery.c: messages to and from
  * them; agents_lines.c: answers of those with protocol lines; agents_figures.c: what is measured and told of them. */
 #pragma once
+
+#include <sys/queue.h>
 
 #include "agents.h"
 #include "base/map.h"
@@ -10,6 +13,8 @@
 
 /* Messages of one agent on their way to the queue: with so many it is held, and it goes on when half of them are there. */
 enum { SENDING_MAX = 64 };
+
+enum { STARTS_MAX = 8 }; /* agents that start at the same time */
 
 /* What the operator wants of it. */
 typedef enum wish { RUN, SUSPEND, REMOVE } wish;
@@ -47,6 +52,8 @@ struct node_agent {
     node_process *process;
     node_protocol protocol; /* of the process: the spec may be newer */
     struct event *start_timer, *deadline_timer;
+    bool waits_for_turn;
+    TAILQ_ENTRY(node_agent) waiting_link;
     cx_backoff backoff;
     flight *flights;
     size_t flight_count, flight_capacity;
@@ -90,6 +97,12 @@ struct node_agents {
     void *idle_arg;
     void (*ended)(void *arg);
     void *ended_arg;
+    struct start_turn {
+        const node_agent *agent; /* NULL: the turn is free */
+        int64_t since_ms;
+    } turns[STARTS_MAX];
+    TAILQ_HEAD(, node_agent) waiting; /* for a turn to start */
+    struct event *turn_timer;
     struct event *measure_timer;
     size_t measure_cursor;
     int64_t oom_kills[2]; /* of our control group, at the last two measurements, older first */
@@ -97,6 +110,8 @@ struct node_agents {
 
 /* ---- agents.c */
 
+/* Unless it runs, or is not to run. */
+void agent_start(node_agent *agent);
 void agent_set_error(node_agent *agent, const char *text);
 void agent_set_state(node_agent *agent, node_agent_state state);
 /* Calls those whose wish came true; with `all`, the others too, with false. */
@@ -108,6 +123,15 @@ void agent_leave_if_idle(node_agent *agent);
 void agents_tell_if_idle(node_agents *agents);
 /* restart: and it is to start again without waiting. */
 void agent_end_process(node_agent *agent, bool restart);
+
+/* ---- agents_turns.c */
+
+/* False: too many agents are starting; agent_start is called again when it is this agent's turn. Critical agents never
+ * wait, nor do those with placement any, whose lease runs already. */
+bool agent_take_turn(node_agent *agent);
+/* Its process has started or ended, or the agent goes. */
+void agent_end_turn(node_agent *agent);
+void agents_on_turn(evutil_socket_t fd, short what, void *arg);
 
 /* ---- agents_delivery.c */
 
