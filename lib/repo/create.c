@@ -17,7 +17,6 @@
 #include "repo/content.h"
 #include "repo/create_private.h"
 #include "repo/files/beneath.h"
-#include "repo/flow.h"
 
 enum {
     COPY_TRIES = 3,
@@ -498,7 +497,7 @@ static bool store_index(struct create *create, cx_segment *index, cx_err *err)
     return cx_targets_alive(&create->targets, err);
 }
 
-static cx_manifest *make_manifest(struct create *create, size_t at, const cx_segment *index)
+static cx_manifest *make_manifest(struct create *create, size_t at)
 {
     const cx_target *target = &create->targets.items[at];
     const cx_created *created = create->created;
@@ -520,7 +519,7 @@ static cx_manifest *make_manifest(struct create *create, size_t at, const cx_seg
         .recipients = *create->spec->recipients,
         .components = cx_alloc(create->part_count, sizeof *manifest->components),
         .component_count = create->part_count,
-        .index = *index,
+        .index = create->index,
     };
     for (size_t i = 0; i < create->part_count; i++) {
         const struct part *part = &create->parts[i];
@@ -543,19 +542,33 @@ static cx_manifest *make_manifest(struct create *create, size_t at, const cx_seg
     return manifest;
 }
 
-static bool finish_targets(struct create *create, cx_segment *index, cx_err *err)
+static bool finish_targets(struct create *create, cx_err *err)
 {
-    if (!store_index(create, index, err))
-        return false;
     for (size_t i = 0; i < create->targets.count; i++) {
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
 
         if (create->targets.items[i].failed)
             continue;
-        manifest = make_manifest(create, i, index);
+        manifest = make_manifest(create, i);
         cx_targets_finish(&create->targets, i, manifest, create->spec->sign_key);
     }
     return cx_targets_alive(&create->targets, err);
+}
+
+/* A cache that can't be written only makes the next backup slower. */
+static bool finish_backup(struct create *create, cx_err *err)
+{
+    cx_err forgot;
+    bool is_begun;
+
+    if (!store_index(create, &create->index, err))
+        return false;
+    is_begun = cx_create_begin_cache(create, &forgot);
+    if (!finish_targets(create, err))
+        return false;
+    if (!is_begun || !cx_create_commit_cache(create, &forgot))
+        create->created->forgot = forgot;
+    return true;
 }
 
 /* ---- the whole */
@@ -643,8 +656,6 @@ static bool make_backup(struct create *create, cx_err *err)
     cx_minisign_public sign_key;
     uint8_t seed[CX_CUT_SEED_SIZE];
     uint16_t random;
-    cx_segment index = {0};
-    cx_err forgot;
 
     cx_minisign_public_of(spec->sign_key, &sign_key);
     cx_naming_derive(spec->naming, "cuts", seed);
@@ -683,14 +694,7 @@ static bool make_backup(struct create *create, cx_err *err)
         count_part(create, &create->parts[i], &create->created->components[i]);
     create->created->component_count = create->part_count;
     cx_progress_end(&create->progress, cx_now_ms());
-    if (spec->dry_run)
-        return true;
-    if (!finish_targets(create, &index, err))
-        return false;
-    /* The backup is complete. A cache that can't be written only makes the next one slower. */
-    if (!cx_create_write_cache(create, &index, &forgot))
-        create->created->forgot = forgot;
-    return true;
+    return spec->dry_run || finish_backup(create, err);
 }
 
 /* Messages name the folders as people know them. */
@@ -734,6 +738,8 @@ static void close_create(struct create *create)
     char *scratch = create->lock_fd < 0 ? NULL : cx_path_join(create->cache_dir, scratch_folder);
     cx_err ignored;
 
+    cx_flow_close(&create->cache_thread);
+    cx_cache_writer_close(&create->next_cache);
     cx_pieces_close(&create->stream);
     cx_buffer_free(&create->window);
     cx_targets_close(&create->targets);

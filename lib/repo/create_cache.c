@@ -279,24 +279,44 @@ static void add_item(cx_cache_writer *writer, size_t component, const struct ite
     cx_cache_add(writer, component, &entry);
 }
 
-bool cx_create_write_cache(struct create *create, const cx_segment *index, cx_err *err)
+static bool write_cache(void *job, void *worker, cx_err *err)
 {
+    struct create *create = job;
     CX_AUTO(cx_free) char *path = cx_path_join(create->cache_dir, cache_file);
-    CX_AUTO(cx_cache_head_free) cx_cache_head head = {.index = *index};
-    CX_AUTO(cx_cache_writer_close) cx_cache_writer writer = {0};
+    CX_AUTO(cx_cache_head_free) cx_cache_head head = {.index = create->index};
+    cx_cache_writer *writer = &create->next_cache;
 
+    (void)worker;
     if (!make_head(create, &head, err))
         return false;
-    cx_cache_begin(&writer, path, &head);
+    cx_cache_begin(writer, path, &head);
     for (size_t i = 0; i < create->part_count; i++) {
         struct part *part = &create->parts[i];
-        struct unmounted unmounted = {.part = part, .component = i, .writer = &writer};
+        struct unmounted unmounted = {.part = part, .component = i, .writer = writer};
 
         for (size_t j = 0; j < part->walk.count; j++)
             if (!part->items[j].vanished)
-                add_item(&writer, i, &part->items[j]);
+                add_item(writer, i, &part->items[j]);
         if (!read_unmounted(create, keep_unmounted, &unmounted, err))
             return false;
     }
-    return cx_cache_commit(&writer, err);
+    return true;
+}
+
+static void keep_job(void *job)
+{
+    (void)job;
+}
+
+bool cx_create_begin_cache(struct create *create, cx_err *err)
+{
+    cx_flow_spec spec = {.threads = 1, .jobs_max = 1, .work = write_cache, .drop = keep_job};
+
+    return cx_flow_open(&spec, &create->cache_thread, err) &&
+           cx_flow_put(create->cache_thread, create, err);
+}
+
+bool cx_create_commit_cache(struct create *create, cx_err *err)
+{
+    return cx_flow_finish(create->cache_thread, err) && cx_cache_commit(&create->next_cache, err);
 }

@@ -4,6 +4,7 @@
 #include "repo/create.h"
 #include "repo/emptied.h"
 #include "repo/files/snapshot.h"
+#include "repo/flow.h"
 #include "repo/format/cache.h"
 #include "repo/format/cut.h"
 #include "repo/format/index.h"
@@ -55,8 +56,11 @@ struct create {
     cx_targets targets;
     cx_pieces *stream;
     cx_cutter cutter;
-    cx_cache *cache; /* of the last backup; NULL: none */
-    bool takes_over; /* what did not change since then */
+    cx_cache *cache;            /* of the last backup; NULL: none */
+    cx_segment index;           /* of this backup, once it is stored */
+    cx_flow *cache_thread;      /* writes the next cache, */
+    cx_cache_writer next_cache; /* into this */
+    bool takes_over;            /* what did not change since then */
     struct part parts[CX_CREATE_COMPONENTS_MAX];
     size_t part_count;
     struct owner_names names;
@@ -90,5 +94,7 @@ void cx_create_open_cache(struct create *create);
 CX_MUST_CHECK bool cx_create_compare(struct create *create, struct part *part, cx_err *err);
 /* Whether the finished streams are those of the last backup. */
 bool cx_create_is_unchanged(const struct create *create);
-CX_MUST_CHECK bool cx_create_write_cache(struct create *create, const cx_segment *index,
-                                         cx_err *err);
+/* A thread writes the next cache while the backup is finished. Items and pieces may not change until
+ * the commit, which replaces the cache. If either call fails, the old cache stays. */
+CX_MUST_CHECK bool cx_create_begin_cache(struct create *create, cx_err *err);
+CX_MUST_CHECK bool cx_create_commit_cache(struct create *create, cx_err *err);

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/format/line.h"
 
 enum { SEGMENTS_MAX = 4 * 1024 * 1024 };
 
@@ -154,13 +155,14 @@ json_t *cx_manifest_to_json(const cx_manifest *manifest)
 static bool need_hex(const json_t *object, const char *where, const char *key, uint8_t *bytes,
                      size_t size, cx_err *err)
 {
-    const char *text = NULL;
+    cx_scan scan = {0};
 
-    if (!cx_json_need_text(object, where, key, &text, err))
+    if (!cx_json_need_text(object, where, key, &scan.at, err))
         return false;
     /* Lower case only: it is a file's name. */
-    if (strlen(text) != 2 * size || strspn(text, "0123456789abcdef") != 2 * size ||
-        !cx_from_hex(text, bytes, size, err))
+    for (size_t i = 0; i < size; i++)
+        bytes[i] = cx_scan_byte(&scan);
+    if (scan.failed || *scan.at != '\0')
         return cx_fail(err, CX_INVALID, "%s.%s: not %zu lower-case hex digits", where, key,
                        2 * size);
     return true;
