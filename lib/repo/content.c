@@ -26,6 +26,11 @@ bool cx_content_newest(cx_repo *repo, const cx_stored_backups *stored, bool full
 
 /* ---- the index */
 
+static char *index_key(const cx_repo *repo, const char *id)
+{
+    return cx_repo_key(repo, "backups/%s/index.ndjson.zst.age", id);
+}
+
 static bool check_stored(const char *key, cx_bytes stored, const cx_segment *expected, cx_err *err)
 {
     uint8_t digest[CX_SHA256_SIZE];
@@ -40,7 +45,7 @@ static bool check_stored(const char *key, cx_bytes stored, const cx_segment *exp
 bool cx_content_stored_index(cx_repo *repo, const char *id, const cx_segment *expected,
                              cx_buffer *stored, cx_err *err)
 {
-    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "backups/%s/index.ndjson.zst.age", id);
+    CX_AUTO(cx_free) char *key = index_key(repo, id);
 
     return cx_dest_get(repo->dest, key, CX_INDEX_MAX, stored, err) &&
            check_stored(key, cx_buffer_bytes(stored), expected, err);
@@ -50,7 +55,7 @@ bool cx_content_read_index(cx_repo *repo, const cx_manifest *manifest,
                            const cx_age_identities *identities, cx_buffer *lines, cx_err *err)
 {
     CX_AUTO(cx_free)
-    char *key = cx_repo_key(repo, "backups/%s/index.ndjson.zst.age", manifest->id);
+    char *key = index_key(repo, manifest->id);
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
 
     if (!cx_content_stored_index(repo, manifest->id, &manifest->index, &stored, err))
@@ -68,13 +73,16 @@ static bool add_entry(const cx_index_entry *from, void *arg, cx_err *err)
     size_t size = from->segment_count * sizeof *from->segments;
 
     (void)err;
+    if (index->count == 0 ||
+        strcmp(index->entries[index->count - 1].component, from->component) != 0)
+        cx_list_add(&index->components, from->component);
     if (index->count == index->capacity) {
         index->capacity = index->capacity == 0 ? 256 : index->capacity * 2;
         index->entries = cx_realloc(index->entries, index->capacity, sizeof *index->entries);
     }
     entry = &index->entries[index->count++];
     *entry = (cx_content_entry){
-        .component = cx_strdup(from->component),
+        .component = index->components.items[index->components.count - 1],
         .path = cx_strdup(from->tar.path),
         .target = from->tar.kind == CX_TAR_HARD_LINK ? cx_strdup(from->tar.target) : NULL,
         .kind = from->tar.kind,
@@ -93,15 +101,36 @@ bool cx_content_parse_index(cx_bytes lines, cx_content_index *index, cx_err *err
     return cx_index_read(lines, add_entry, index, err);
 }
 
+static bool add_block(cx_bytes block, void *arg, cx_err *err)
+{
+    return cx_index_reader_add(arg, block, err);
+}
+
+bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
+                           const cx_age_identities *identities, cx_content_index *index,
+                           cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = index_key(repo, manifest->id);
+    CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
+    CX_AUTO(cx_index_reader_free) cx_index_reader reader = {.each = add_entry, .arg = index};
+
+    if (!cx_content_stored_index(repo, manifest->id, &manifest->index, &stored, err))
+        return false;
+    return (cx_unseal_blocks(identities, cx_buffer_bytes(&stored), CX_INDEX_MAX, add_block, &reader,
+                             err) &&
+            cx_index_reader_end(&reader, err)) ||
+           cx_wrap(err, "%s", key);
+}
+
 void cx_content_index_free(cx_content_index *index)
 {
     for (size_t i = 0; i < index->count; i++) {
-        cx_free(&index->entries[i].component);
         cx_free(&index->entries[i].path);
         cx_free(&index->entries[i].target);
         cx_free(&index->entries[i].segments);
     }
     cx_free(&index->entries);
+    cx_list_free(&index->components);
     *index = (cx_content_index){0};
 }
 

@@ -5,7 +5,8 @@
 #include "repo/repo.h"
 
 typedef struct cx_content_entry {
-    char *component, *path;
+    const char *component; /* borrowed from the index */
+    char *path;
     char *target; /* of a hard link: the path of the file; else NULL */
     cx_tar_kind kind;
     bool is_sparse;
@@ -19,6 +20,7 @@ typedef struct cx_content_entry {
 typedef struct cx_content_index {
     cx_content_entry *entries;
     size_t count, capacity;
+    cx_list components; /* a name for each run of entries */
 } cx_content_index;
 
 /* The newest complete backup (or the newest full one) whose manifest is there and signed by the key;
@@ -36,6 +38,10 @@ CX_MUST_CHECK bool cx_content_read_index(cx_repo *repo, const cx_manifest *manif
                                          const cx_age_identities *identities, cx_buffer *lines,
                                          cx_err *err);
 CX_MUST_CHECK bool cx_content_parse_index(cx_bytes lines, cx_content_index *index, cx_err *err);
+/* Reads and parses in one step, so that the lines are never all in memory. */
+CX_MUST_CHECK bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
+                                         const cx_age_identities *identities,
+                                         cx_content_index *index, cx_err *err);
 void cx_content_index_free(cx_content_index *index);
 
 /* Reads the stored bytes of a segment and checks their digest. CORRUPT names the object. */

@@ -159,7 +159,6 @@ static bool name_recipients(const cx_manifest *manifest, cx_err *err)
 bool restore_open(const cx_run *run, const cx_config *config, const restore_source *source,
                   bool restores, restore_backup *backup, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     CX_AUTO(cx_free) char *id = NULL;
     CX_AUTO(cx_free) char *folder = keys_folder(run);
     CX_AUTO(cx_free) char *own_identity = cx_path_join(folder, "identity.txt");
@@ -181,9 +180,10 @@ bool restore_open(const cx_run *run, const cx_config *config, const restore_sour
     list_needed(run, config, source, backup);
     if (backup->identities == NULL)
         return true;
-    if (!cx_content_read_index(backup->repo, backup->manifest, backup->identities, &lines, err))
+    if (!cx_content_load_index(backup->repo, backup->manifest, backup->identities, &backup->index,
+                               err))
         return err->code == CX_PERMISSION ? name_recipients(backup->manifest, err) : false;
-    return cx_content_parse_index(cx_buffer_bytes(&lines), &backup->index, err);
+    return true;
 }
 
 void restore_close(restore_backup *backup)

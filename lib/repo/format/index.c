@@ -354,11 +354,12 @@ static bool scan_usual_line(char *line, cx_index_entry *entry, uint8_t segment[C
 }
 
 /* text: with its line break, if it has one. */
-static bool read_line(cx_bytes text, size_t number, cx_index_each *each, void *arg, cx_err *err)
+static bool read_line(cx_index_reader *reader, cx_bytes text, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *json = NULL;
     CX_AUTO(free_line) struct line line = {0};
 
+    reader->lines++;
     if (text.size < USUAL_LINE_SIZE) {
         char copy[USUAL_LINE_SIZE];
         uint8_t segment[CX_SEGMENT_ID_SIZE];
@@ -367,23 +368,47 @@ static bool read_line(cx_bytes text, size_t number, cx_index_each *each, void *a
         memcpy(copy, text.data, text.size);
         copy[text.size] = '\0';
         if (scan_usual_line(copy, &entry, segment))
-            return each(&entry, arg, err);
+            return reader->each(&entry, reader->arg, err);
     }
     if (!cx_json_parse(text, CX_INDEX_LINE_MAX, "index", &json, err) ||
         !parse_line(json, &line, err))
-        return cx_wrap(err, "index, line %zu", number);
-    return each(&line.entry, arg, err);
+        return cx_wrap(err, "index, line %zu", reader->lines);
+    return reader->each(&line.entry, reader->arg, err);
 }
 
 bool cx_index_read(cx_bytes lines, cx_index_each *each, void *arg, cx_err *err)
 {
-    for (size_t number = 1; lines.size > 0; number++) {
-        const uint8_t *end = memchr(lines.data, '\n', lines.size);
-        size_t size = end == NULL ? lines.size : (size_t)(end - lines.data) + 1;
+    CX_AUTO(cx_index_reader_free) cx_index_reader reader = {.each = each, .arg = arg};
 
-        if (!read_line((cx_bytes){lines.data, size}, number, each, arg, err))
+    return cx_index_reader_add(&reader, lines, err) && cx_index_reader_end(&reader, err);
+}
+
+bool cx_index_reader_add(cx_index_reader *reader, cx_bytes block, cx_err *err)
+{
+    while (block.size > 0) {
+        const uint8_t *end = memchr(block.data, '\n', block.size);
+        size_t size = end == NULL ? block.size : (size_t)(end - block.data) + 1;
+
+        if (size > CX_INDEX_LINE_MAX - reader->rest.size)
+            return cx_fail(err, CX_TOO_LARGE, "index, line %zu: more than %d bytes",
+                           reader->lines + 1, CX_INDEX_LINE_MAX);
+        cx_buffer_add(&reader->rest, block.data, size);
+        if (end != NULL && !cx_index_reader_end(reader, err))
             return false;
-        lines = (cx_bytes){lines.data + size, lines.size - size};
+        block = (cx_bytes){block.data + size, block.size - size};
     }
     return true;
+}
+
+bool cx_index_reader_end(cx_index_reader *reader, cx_err *err)
+{
+    bool is_read = reader->rest.size == 0 || read_line(reader, cx_buffer_bytes(&reader->rest), err);
+
+    cx_buffer_clear(&reader->rest);
+    return is_read;
+}
+
+void cx_index_reader_free(cx_index_reader *reader)
+{
+    cx_buffer_free(&reader->rest);
 }

@@ -27,3 +27,16 @@ void cx_index_add(const cx_index_entry *entry, cx_buffer *lines);
 /* Calls `each` for every line; what the entry points to lives for the call. */
 typedef bool cx_index_each(const cx_index_entry *entry, void *arg, cx_err *err);
 CX_MUST_CHECK bool cx_index_read(cx_bytes lines, cx_index_each *each, void *arg, cx_err *err);
+
+/* The same for an index that comes in blocks, which may end within a line. The caller sets `each` and
+ * `arg`, adds the blocks, and calls end. */
+typedef struct cx_index_reader {
+    cx_index_each *each;
+    void *arg;
+    size_t lines;
+    cx_buffer rest; /* a line whose end has not come yet */
+} cx_index_reader;
+
+CX_MUST_CHECK bool cx_index_reader_add(cx_index_reader *reader, cx_bytes block, cx_err *err);
+CX_MUST_CHECK bool cx_index_reader_end(cx_index_reader *reader, cx_err *err);
+void cx_index_reader_free(cx_index_reader *reader);

@@ -145,27 +145,68 @@ bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err)
            cx_age_seal(sealer->recipients, cx_buffer_bytes(&sealer->compressed), stored, err);
 }
 
-bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
-               cx_buffer *content, cx_err *err)
+/* Decrypts. There is one frame that tells its size, so that nothing grows without a bound. */
+static bool open_frame(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
+                       cx_buffer *frame, size_t *content_size, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer compressed = {0};
     unsigned long long size;
-    size_t content_size;
 
-    if (!cx_age_open(identities, stored, ZSTD_compressBound(size_max), &compressed, err))
+    if (!cx_age_open(identities, stored, ZSTD_compressBound(size_max), frame, err))
         return false;
-    /* One frame that tells its size, so that nothing grows without a bound. */
-    size = ZSTD_getFrameContentSize(compressed.data, compressed.size);
+    size = ZSTD_getFrameContentSize(frame->data, frame->size);
     if (size == ZSTD_CONTENTSIZE_ERROR || size == ZSTD_CONTENTSIZE_UNKNOWN)
         return cx_fail(err, CX_CORRUPT, "it is not a zstd frame of a known size");
     if (size > size_max)
         return cx_fail(err, CX_TOO_LARGE, "%llu bytes of content, at most %zu are allowed", size,
                        size_max);
-    content_size = ZSTD_decompress(cx_room_reserve(content, (size_t)size + 1), (size_t)size,
-                                   compressed.data, compressed.size);
-    if (ZSTD_isError(content_size))
-        return cx_fail(err, CX_CORRUPT, "zstd: %s", ZSTD_getErrorName(content_size));
-    content->size += content_size;
+    *content_size = (size_t)size;
+    return true;
+}
+
+bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
+               cx_buffer *content, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer frame = {0};
+    size_t size = 0;
+
+    if (!open_frame(identities, stored, size_max, &frame, &size, err))
+        return false;
+    size = ZSTD_decompress(cx_room_reserve(content, size), size, frame.data, frame.size);
+    if (ZSTD_isError(size))
+        return cx_fail(err, CX_CORRUPT, "zstd: %s", ZSTD_getErrorName(size));
+    content->size += size;
     content->data[content->size] = '\0';
     return true;
+}
+
+static void free_decompressor(ZSTD_DCtx **owner)
+{
+    ZSTD_freeDCtx(CX_TAKE(*owner));
+}
+
+bool cx_unseal_blocks(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
+                      cx_unseal_take *take, void *arg, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer frame = {0};
+    CX_AUTO(free_decompressor) ZSTD_DCtx *context = ZSTD_createDCtx();
+    CX_AUTO(cx_free) uint8_t *block = cx_alloc(ZSTD_DStreamOutSize(), 1);
+    size_t left = 0; /* of the content */
+
+    if (!open_frame(identities, stored, size_max, &frame, &left, err))
+        return false;
+    for (ZSTD_inBuffer in = {frame.data, frame.size, 0};;) {
+        ZSTD_outBuffer out = {block, ZSTD_DStreamOutSize(), 0};
+        size_t result = ZSTD_decompressStream(context, &out, &in);
+        bool has_ended = result == 0, has_input = in.pos < in.size;
+
+        if (ZSTD_isError(result))
+            return cx_fail(err, CX_CORRUPT, "zstd: %s", ZSTD_getErrorName(result));
+        if (out.pos > left || (has_ended ? has_input : !has_input && out.pos == 0))
+            return cx_fail(err, CX_CORRUPT, "it is not exactly one zstd frame");
+        left -= out.pos;
+        if (out.pos > 0 && !take((cx_bytes){block, out.pos}, arg, err))
+            return false;
+        if (has_ended)
+            return true;
+    }
 }

@@ -52,3 +52,8 @@ CX_MUST_CHECK bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err
 /* Appends the content of at most size_max bytes. As cx_age_open; CORRUPT also for what zstd refuses. */
 CX_MUST_CHECK bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
                              cx_buffer *content, cx_err *err);
+/* The same for content that is too large to be in memory: `take` gets it block by block. The blocks
+ * count only when the call has succeeded. */
+typedef bool cx_unseal_take(cx_bytes block, void *arg, cx_err *err);
+CX_MUST_CHECK bool cx_unseal_blocks(const cx_age_identities *identities, cx_bytes stored,
+                                    size_t size_max, cx_unseal_take *take, void *arg, cx_err *err);
