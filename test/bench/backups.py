@@ -10,7 +10,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = ROOT / os.environ.get("CX_BUILD", "build")
 MEGABYTE = 1000 * 1000
 
-Cost = collections.namedtuple("Cost", "seconds megabytes")
+Cost = collections.namedtuple("Cost", "seconds processor_seconds megabytes")
 
 # The peak memory of a child starts at that of its parent, so a small process starts the command.
 STARTER = """
@@ -18,19 +18,19 @@ import os, sys, time
 started = time.perf_counter()
 quiet = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
 _, status, usage = os.wait4(os.posix_spawnp(sys.argv[1], sys.argv[1:], os.environ, file_actions=quiet), 0)
-print(time.perf_counter() - started, usage.ru_maxrss * 1024)
+print(time.perf_counter() - started, usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024)
 sys.exit(status != 0)
 """
 
 
 def measure(environment, *command):
-    """Runs the command; returns its time and its peak memory."""
+    """Runs the command; returns its time, its processor time and its peak memory."""
     done = subprocess.run([sys.executable, "-S", "-c", STARTER, *command], env=environment, capture_output=True,
                           text=True, check=False)
     if done.returncode != 0:
         sys.exit(f"{' '.join(map(str, command))}: {done.stderr}")
-    seconds, peak_bytes = done.stdout.split()
-    return Cost(float(seconds), int(peak_bytes) / MEGABYTE)
+    seconds, processor_seconds, peak_bytes = map(float, done.stdout.split())
+    return Cost(seconds, processor_seconds, peak_bytes / MEGABYTE)
 
 
 def size_on_disk(folder):
