@@ -68,7 +68,8 @@ static bool take_bytes(cx_tar_reader *reader, size_t size, cx_bytes *taken, cx_e
     if (size > reader->piece.size)
         size = reader->piece.size;
     *taken = (cx_bytes){reader->piece.data, size};
-    reader->piece = (cx_bytes){reader->piece.data + size, reader->piece.size - size};
+    if (size > 0) /* at the end the piece is NULL, to which nothing may be added */
+        reader->piece = (cx_bytes){reader->piece.data + size, reader->piece.size - size};
     reader->position += size;
     return true;
 }
