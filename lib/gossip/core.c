@@ -251,7 +251,7 @@ static bool is_unset(const cx_gossip_event *event, const char *key)
 
 static void on_tags(cx_gossip *core, const cx_gossip_event *event)
 {
-    const cx_tags *old = &core->self->tags;
+    const cx_tags *old = cx_member_tags(core->self);
     CX_AUTO(cx_buffer_free) cx_buffer meta = {0};
     CX_AUTO(cx_free)
     cx_gossip_tag *tags = cx_alloc(old->count + event->set_count + 1, sizeof(*tags));
@@ -268,8 +268,7 @@ static void on_tags(cx_gossip *core, const cx_gossip_event *event)
         cx_out_answer(core, event->ticket, &err);
         return;
     }
-    changed = !cx_bytes_equal(cx_buffer_bytes(&meta),
-                              (cx_bytes){core->self->meta, core->self->meta_size});
+    changed = !cx_bytes_equal(cx_buffer_bytes(&meta), cx_member_meta(core->self));
     if (changed)
         cx_rules_announce(core, cx_buffer_bytes(&meta));
     cx_out_answer(core, event->ticket, NULL)->changed = changed;
@@ -287,8 +286,6 @@ static void on_user_event(cx_gossip *core, const cx_gossip_event *event)
 
 static void on_start(cx_gossip *core)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer meta = {0};
-
     if (core->started)
         return;
     core->started = true;
@@ -299,8 +296,7 @@ static void on_start(cx_gossip *core)
     core->reconnect_ms = core->now_ms + RECONNECT_INTERVAL_MS;
     for (size_t i = 0; i < core->members.count; i++)
         core->members.all[i]->since_ms = core->now_ms;
-    cx_buffer_add(&meta, core->self->meta, core->self->meta_size);
-    cx_rules_announce(core, cx_buffer_bytes(&meta));
+    cx_rules_announce(core, cx_member_meta(core->self));
     cx_store_save(core); /* the incarnation is on disk before others hear of it */
     join_the_past(core);
 }
@@ -446,8 +442,7 @@ static bool set_up_self(cx_gossip *core, const cx_gossip_options *options, cx_er
     }
     self = cx_members_add(&core->members, cx_bytes_of(options->name));
     self->addr = options->advertise;
-    self->meta_size = meta.size;
-    memcpy(self->meta, meta.data, meta.size);
+    cx_member_set_meta(self, cx_buffer_bytes(&meta));
     memcpy(self->versions, OWN_VERSIONS, CX_VERSIONS);
     core->self = self;
     return true;
@@ -464,6 +459,7 @@ bool cx_gossip_open(const cx_gossip_options *options, cx_gossip **core, cx_err *
     new_core->addr = options->advertise;
     new_core->expected = options->expected;
     new_core->compress = options->compress;
+    new_core->keeps_no_records = options->keeps_no_records;
     new_core->keys_by_certificate = options->keys_by_certificate;
     new_core->rng = options->rng;
     new_core->nonces = cx_rng_fork(&new_core->rng);
@@ -517,4 +513,28 @@ cx_gossip_actions cx_gossip_input(cx_gossip *core, const cx_gossip_event *event,
     run_timers(core);
     finish_input(core);
     return (cx_gossip_actions){core->actions, core->action_count};
+}
+
+void cx_gossip_settle(cx_gossip *core, cx_gossip *const *cluster, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const cx_member *other = cluster[i]->self;
+
+        if (cluster[i] == core)
+            continue;
+
+        cx_member *member = cx_members_add(&core->members, cx_bytes_of(other->name));
+
+        cx_member_share_meta(member, other);
+        memcpy(member->versions, other->versions, CX_VERSIONS);
+        member->addr = other->addr;
+        member->incarnation = other->incarnation;
+        member->is_node = other->is_node;
+        member->state = CX_WIRE_STATE_ALIVE;
+        member->status = CX_GOSSIP_ALIVE;
+        cx_members_list(&core->members, member, &core->rng);
+    }
+    cx_broadcasts_forget(&core->queues[CX_QUEUE_MEMBERS], &core->self->broadcast);
+    core->push_pull_ms = core->now_ms + cx_out_jitter(core, cx_exchange_interval_ms(core));
+    cx_look_partition(core);
 }

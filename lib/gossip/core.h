@@ -240,6 +240,9 @@ typedef struct cx_gossip_options {
     bool keys_by_certificate;
     bool
         compress; /* packets, when they get shorter (streams never are); receiving needs no option */
+    /* No SAVE_STATE and no cx_gossip_accusations. The protocol needs neither, and in a large simulation they
+     * would take most of the time and the memory. */
+    bool keeps_no_records;
 } cx_gossip_options;
 
 /* Copies all that it needs of the options. CONFIG when a name, a tag or a key is not acceptable; a
@@ -248,6 +251,11 @@ CX_MUST_CHECK bool cx_gossip_open(const cx_gossip_options *options, cx_gossip **
 void cx_gossip_close(cx_gossip **owner);
 
 cx_gossip_actions cx_gossip_input(cx_gossip *core, const cx_gossip_event *event, int64_t now_us);
+
+/* For simulations: the core knows the others as alive, as if all had joined long ago. The cores of the cluster, this one
+ * among them, have just started and know nobody. They share memory from now on, so one thread runs them all.
+ * Give the core an ON_WAKE afterwards. */
+void cx_gossip_settle(cx_gossip *core, cx_gossip *const *cluster, size_t count);
 
 /* ---- looking in: all results live until the next input */
 

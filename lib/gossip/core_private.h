@@ -162,7 +162,7 @@ struct cx_gossip {
     size_t expected;
     cx_map *nodes; /* names that the host's node knows by their certificates; NULL: it told none */
     size_t expected_nodes; /* how many it expects */
-    bool compress;
+    bool compress, keeps_no_records;
     cx_rng rng, nonces;
     cx_keyring *ring; /* NULL: not encrypted */
     bool keys_by_certificate;

@@ -577,8 +577,7 @@ void cx_exchange_on_end(cx_gossip *core, uint64_t id, const char *reason)
     end_stream(core, stream, said_nothing ? NULL : &err);
 }
 
-/* When the next periodic one is to be, from now. */
-static int64_t interval_ms(const cx_gossip *core)
+int64_t cx_exchange_interval_ms(const cx_gossip *core)
 {
     size_t count = core->members.listed_count;
     double times = count <= SCALE_FROM ? 1 : ceil(log2((double)count) - log2(SCALE_FROM)) + 1;
@@ -593,7 +592,7 @@ void cx_exchange_tick(cx_gossip *core)
     end_late_streams(core);
     if (core->now_ms < core->push_pull_ms)
         return;
-    core->push_pull_ms = core->now_ms + interval_ms(core);
+    core->push_pull_ms = core->now_ms + cx_exchange_interval_ms(core);
     if (core->leave.phase == CX_LEAVE_NO &&
         cx_members_pick(&core->members, &core->rng, 1, is_alive, core, &with) == 1)
         open_push_pull(core, CX_STREAM_PUSH_PULL, &with->addr);

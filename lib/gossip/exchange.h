@@ -7,6 +7,8 @@ void cx_exchange_on_accept(cx_gossip *core, uint64_t id, const cx_gossip_addr *f
 void cx_exchange_on_bytes(cx_gossip *core, uint64_t id, cx_bytes bytes);
 void cx_exchange_on_end(cx_gossip *core, uint64_t id, const char *reason);
 
+/* Between two periodic exchanges; it grows with the cluster. */
+int64_t cx_exchange_interval_ms(const cx_gossip *core);
 /* The periodic exchange with a random member, and the end of streams that take too long. */
 void cx_exchange_tick(cx_gossip *core);
 int64_t cx_exchange_next_ms(const cx_gossip *core);

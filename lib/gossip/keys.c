@@ -365,15 +365,17 @@ static void put_response(cx_buffer *payload, const cx_wire_key_response *respons
 
 static void note_refusal(cx_member *member, const char *why)
 {
-    cx_free(&member->key_refusal);
-    member->key_refusal = why == NULL ? NULL : cx_format("%.120s", why);
+    cx_dealings *dealings = cx_member_dealings(member);
+
+    cx_free(&dealings->key_refusal);
+    dealings->key_refusal = why == NULL ? NULL : cx_format("%.120s", why);
 }
 
 /* Has the asker's key ring fetched, unless somebody else changes the keys. Each asker has its own turn: one
  * that only wants to be asked keeps no other waiting. */
 static void fetch_ring(cx_gossip *core, cx_member *asker)
 {
-    const char *api = cx_tags_find(&asker->tags, "api");
+    const char *api = cx_tags_find(cx_member_tags(asker), "api");
 
     if (!core->keys_by_certificate) {
         note_refusal(asker, "it has no certificate");
@@ -386,10 +388,10 @@ static void fetch_ring(cx_gossip *core, cx_member *asker)
         note_refusal(asker, "another node changes the keys");
     } else if (api == NULL) {
         note_refusal(asker, "the node that asks serves no API: does cx-node run there?");
-    } else if (core->now_ms >= asker->fetch_ms) {
+    } else if (core->now_ms >= cx_member_dealings(asker)->fetch_ms) {
         cx_gossip_action *action = cx_out_add(core, CX_GOSSIP_FETCH_KEYRING);
 
-        asker->fetch_ms = core->now_ms + FETCH_INTERVAL_MS;
+        cx_member_dealings(asker)->fetch_ms = core->now_ms + FETCH_INTERVAL_MS;
         action->node = cx_out_keep_text(core, cx_bytes_of(asker->name));
         action->detail = cx_out_keep_text(core, cx_bytes_of(api));
     }
@@ -407,7 +409,10 @@ static void answer_ids(cx_gossip *core, cx_bytes wanted, cx_member *asker, cx_bu
         fetch_ring(core, asker);
     else
         note_refusal(asker, NULL);
-    response.message = cx_bytes_of(asker->key_refusal != NULL ? asker->key_refusal : "");
+
+    const char *refusal = cx_member_dealings(asker)->key_refusal;
+
+    response.message = cx_bytes_of(refusal != NULL ? refusal : "");
     put_response(payload, &response);
 }
 

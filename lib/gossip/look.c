@@ -33,8 +33,8 @@ static double rtt_ms(const cx_gossip *core, const cx_member *member)
 {
     double rtt = member == core->self ? 0 : cx_member_rtt(member);
 
-    if (rtt < 0 && member->has_coordinate)
-        rtt = cx_coordinate_distance(&core->place.at, &member->coordinate);
+    if (rtt < 0 && member->dealings != NULL && member->dealings->has_coordinate)
+        rtt = cx_coordinate_distance(&core->place.at, &member->dealings->coordinate);
     return rtt < 0 ? -1 : rtt * 1000;
 }
 
@@ -149,8 +149,8 @@ cx_gossip_member cx_look_at(const cx_gossip *core, const cx_member *member)
         .name = member->name,
         .addr = member->addr,
         .status = status_of(member),
-        .tags = member->tags.items,
-        .tag_count = member->tags.count,
+        .tags = cx_member_tags(member)->items,
+        .tag_count = cx_member_tags(member)->count,
         .incarnation = member->incarnation,
         .since_ms = since_ms(member),
         .rtt_ms = rtt_ms(core, member),
@@ -263,8 +263,8 @@ const cx_gossip_accusation *cx_gossip_accusations(cx_gossip *core, const char *n
 {
     const cx_member *member = cx_members_find(&core->members, name);
 
-    *count = member == NULL ? 0 : member->accusation_count;
-    return *count == 0 ? NULL : member->accusations;
+    *count = member == NULL || member->dealings == NULL ? 0 : member->dealings->accusation_count;
+    return *count == 0 ? NULL : member->dealings->accusations;
 }
 
 const char *cx_gossip_status_text(cx_gossip_status_word status)

@@ -8,6 +8,8 @@
 
 enum { BUCKETS_MIN = 64, TAGS_MAGIC = 0xff };
 
+_Static_assert(CX_MEMBERS_MAX <= UINT16_MAX, "a member keeps its places in 16 bits");
+
 enum { INCARNATION_FREE_MAX = 1 << 24, INCARNATION_STEP = 256 };
 
 static size_t hash_of(cx_bytes name)
@@ -76,9 +78,9 @@ static void swap_listed(cx_members *members, size_t a, size_t b)
     cx_member *at_a = members->listed[a], *at_b = members->listed[b];
 
     members->listed[a] = at_b;
-    at_b->list_at = a;
+    at_b->list_at = (uint16_t)a;
     members->listed[b] = at_a;
-    at_a->list_at = b;
+    at_a->list_at = (uint16_t)b;
 }
 
 /* Of ASCII, whatever the locale says. */
@@ -93,6 +95,15 @@ static size_t control_size(const uint8_t *at, size_t left)
     if (at[0] < ' ' || at[0] == 0x7f)
         return 1;
     return left > 1 && at[0] == 0xc2 && at[1] < 0xa0 ? 2 : 0;
+}
+
+static void release_meta(cx_member *member)
+{
+    if (member->meta != NULL && --member->meta->users == 0) {
+        cx_tags_free(&member->meta->tags);
+        cx_free(&member->meta);
+    }
+    member->meta = NULL;
 }
 
 /* ---- public */
@@ -150,13 +161,13 @@ cx_member *cx_members_add(cx_members *members, cx_bytes name)
     grow_members(members);
 
     size_t at = bucket_of(members, name);
-    cx_member *member = cx_alloc(1, sizeof(*member));
+    cx_member *member = cx_alloc(1, sizeof(*member) + name.size + 1);
 
     assert(members->buckets[at] == NULL);
-    member->name = cx_strndup((const char *)name.data, name.size);
+    memcpy(member->name, name.data, name.size);
     member->state = CX_WIRE_STATE_DEAD;
     member->status = CX_GOSSIP_UNKNOWN;
-    member->all_at = members->count;
+    member->all_at = (uint16_t)members->count;
     members->all[members->count++] = member;
     members->buckets[at] = member;
     return member;
@@ -175,10 +186,12 @@ void cx_member_free(cx_member **owner)
 {
     if (*owner == NULL)
         return;
-    cx_free(&(*owner)->name);
-    cx_free(&(*owner)->accusations);
-    cx_free(&(*owner)->key_refusal);
-    cx_tags_free(&(*owner)->tags);
+    if ((*owner)->dealings != NULL) {
+        cx_free(&(*owner)->dealings->accusations);
+        cx_free(&(*owner)->dealings->key_refusal);
+        cx_free(&(*owner)->dealings);
+    }
+    release_meta(*owner);
     cx_free(owner);
 }
 
@@ -202,7 +215,7 @@ void cx_members_list(cx_members *members, cx_member *member, cx_rng *rng)
     if (member->listed)
         return;
     member->listed = true;
-    member->list_at = members->listed_count;
+    member->list_at = (uint16_t)members->listed_count;
     members->listed[members->listed_count++] = member;
     swap_listed(members, member->list_at, (size_t)cx_rng_below(rng, members->listed_count));
 }
@@ -261,11 +274,56 @@ size_t cx_members_pick(const cx_members *members, cx_rng *rng, size_t wanted,
     return found;
 }
 
+cx_bytes cx_member_meta(const cx_member *member)
+{
+    return member->meta == NULL ? cx_bytes_of("")
+                                : (cx_bytes){member->meta->bytes, member->meta->size};
+}
+
+const cx_tags *cx_member_tags(const cx_member *member)
+{
+    static const cx_tags none = {0};
+
+    return member->meta == NULL ? &none : &member->meta->tags;
+}
+
+void cx_member_set_meta(cx_member *member, cx_bytes meta)
+{
+    cx_meta *copy = cx_alloc(1, sizeof(*copy) + meta.size);
+
+    copy->users = 1;
+    copy->tags = cx_tags_read(meta);
+    copy->size = meta.size;
+    if (meta.size > 0)
+        memcpy(copy->bytes, meta.data, meta.size);
+    release_meta(member);
+    member->meta = copy;
+}
+
+void cx_member_share_meta(cx_member *member, const cx_member *other)
+{
+    cx_meta *meta = other->meta;
+
+    meta->users++;
+    release_meta(member);
+    member->meta = meta;
+}
+
+cx_dealings *cx_member_dealings(cx_member *member)
+{
+    if (member->dealings == NULL)
+        member->dealings = cx_alloc(1, sizeof(*member->dealings));
+    return member->dealings;
+}
+
 double cx_member_rtt(const cx_member *member)
 {
-    const double *r = member->rtts;
+    if (member->dealings == NULL)
+        return -1;
 
-    switch (member->rtt_count) {
+    const double *r = member->dealings->rtts;
+
+    switch (member->dealings->rtt_count) {
     case 0: return -1;
     case 1: return r[0];
     case 2: return r[0] > r[1] ? r[0] : r[1]; /* sorted[count / 2], as the peer takes it */
@@ -278,7 +336,9 @@ double cx_member_rtt(const cx_member *member)
 
 void cx_member_add_rtt(cx_member *member, double rtt)
 {
-    member->rtts[member->rtt_count++ % CX_RTT_SAMPLES] = rtt;
+    cx_dealings *dealings = cx_member_dealings(member);
+
+    dealings->rtts[dealings->rtt_count++ % CX_RTT_SAMPLES] = rtt;
 }
 
 static int by_key(const void *a, const void *b)

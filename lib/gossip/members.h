@@ -22,29 +22,19 @@ typedef struct cx_tags {
     size_t count;
 } cx_tags;
 
-typedef struct cx_member {
-    char *name;
-    cx_gossip_addr addr;
-    uint8_t meta[CX_META_MAX];
-    size_t meta_size;
+/* The tags of a member, as they came and decoded. They never change, so the cores of a simulation share them. */
+typedef struct cx_meta {
+    size_t users;
     cx_tags tags;
-    uint8_t versions[CX_VERSIONS];
-    uint32_t incarnation;
-    cx_wire_state state;
-    int64_t state_since_ms;
-    bool listed;
-    size_t list_at, all_at; /* places in the lists of cx_members */
+    size_t size;
+    uint8_t bytes[];
+} cx_meta;
 
-    bool suspected; /* a suspicion runs */
+/* What there is only of a member that this node has probed, suspected or asked for keys. */
+typedef struct cx_dealings {
     cx_suspicion suspicion;
-    cx_broadcast *broadcast; /* the message about it that waits */
-
-    int status; /* cx_gossip_status_word, or CX_GOSSIP_UNKNOWN */
-    int64_t since_ms;
-    uint64_t status_ltime;
-    bool prune;      /* not to be shown any more as soon as it has left */
-    bool remembered; /* of the last run; nothing was heard of it since */
-    bool is_node;    /* it has, or had, the API of a node */
+    cx_gossip_accusation *accusations;
+    size_t accusation_count;
 
     double rtts[CX_RTT_SAMPLES]; /* seconds, the last ones */
     size_t rtt_count;            /* that there ever were */
@@ -53,9 +43,27 @@ typedef struct cx_member {
 
     int64_t fetch_ms;  /* until then its key ring is not fetched again */
     char *key_refusal; /* why that failed; NULL: it did not */
+} cx_dealings;
 
-    cx_gossip_accusation *accusations;
-    size_t accusation_count;
+/* Kept small: a simulation of 5,000 nodes has 25 million of them. */
+typedef struct cx_member {
+    cx_meta *meta;                    /* NULL: none is known */
+    cx_dealings *dealings;            /* NULL: none so far */
+    cx_broadcast *broadcast;          /* the message about it that waits */
+    int64_t state_since_ms, since_ms; /* of state and of status */
+    uint64_t status_ltime;
+    cx_wire_state state;
+    int status; /* cx_gossip_status_word, or CX_GOSSIP_UNKNOWN */
+    uint32_t incarnation;
+    cx_gossip_addr addr;
+    uint16_t list_at, all_at; /* places in the lists of cx_members */
+    uint8_t versions[CX_VERSIONS];
+    bool listed : 1;
+    bool suspected : 1;  /* a suspicion runs: that of its dealings */
+    bool prune : 1;      /* not to be shown any more as soon as it has left */
+    bool remembered : 1; /* of the last run; nothing was heard of it since */
+    bool is_node : 1;    /* it has, or had, the API of a node */
+    char name[];
 } cx_member;
 
 typedef struct cx_members {
@@ -104,6 +112,16 @@ typedef bool cx_member_filter(const cx_member *member, const void *context);
 /* Up to `wanted` random listed members that the filter takes, each once; returns how many. */
 size_t cx_members_pick(const cx_members *members, cx_rng *rng, size_t wanted,
                        cx_member_filter *filter, const void *context, cx_member **picked);
+
+/* Both are empty when none is known. */
+cx_bytes cx_member_meta(const cx_member *member);
+const cx_tags *cx_member_tags(const cx_member *member);
+/* Copies the bytes. The tags that the member had are freed, unless another member shares them. */
+void cx_member_set_meta(cx_member *member, cx_bytes meta);
+/* The member uses the meta of the other one, which has one, from now on. */
+void cx_member_share_meta(cx_member *member, const cx_member *other);
+/* Made by the first call. */
+cx_dealings *cx_member_dealings(cx_member *member);
 
 /* Estimated round trip from the member's own samples in seconds; < 0 without samples. */
 double cx_member_rtt(const cx_member *member);

@@ -326,7 +326,8 @@ void cx_probe_overslept(cx_gossip *core, int64_t slept_ms)
     core->probe.phase = CX_PROBE_IDLE;
     add_score(core, 1);
     for (size_t i = 0; i < core->members.listed_count; i++)
-        core->members.listed[i]->suspicion.started_ms += slept_ms;
+        if (core->members.listed[i]->suspected)
+            core->members.listed[i]->dealings->suspicion.started_ms += slept_ms;
     if (core->suspicion_ms != INT64_MAX)
         core->suspicion_ms += slept_ms;
 }
@@ -402,8 +403,8 @@ static void learn_round_trip(cx_gossip *core, const char *name, int64_t sent_us,
     cx_member_add_rtt(member, (double)(core->now_us - sent_us) / 1e6);
     if (payload.size == 0 || !cx_coordinate_read(payload, &coordinate, &err))
         return;
-    member->coordinate = coordinate;
-    member->has_coordinate = true;
+    member->dealings->coordinate = coordinate;
+    member->dealings->has_coordinate = true;
     cx_place_update(&core->place, &coordinate, cx_member_rtt(member), &core->rng);
 }
 

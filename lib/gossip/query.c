@@ -29,9 +29,9 @@ static bool names_us(const cx_gossip *core, cx_bytes list)
 
 static cx_bytes own_tag(const cx_gossip *core, cx_bytes key)
 {
-    for (size_t i = 0; i < core->self->tags.count; i++)
-        if (cx_bytes_equal(cx_bytes_of(core->self->tags.items[i].key), key))
-            return cx_bytes_of(core->self->tags.items[i].value);
+    for (size_t i = 0; i < cx_member_tags(core->self)->count; i++)
+        if (cx_bytes_equal(cx_bytes_of(cx_member_tags(core->self)->items[i].key), key))
+            return cx_bytes_of(cx_member_tags(core->self)->items[i].value);
     return cx_bytes_of("");
 }
 
@@ -216,10 +216,10 @@ static void answer_conflict(cx_gossip *core, const cx_wire_query *query)
         send_response(core, query, 0, cx_buffer_bytes(&payload));
         return;
     }
-    cx_msgpack_put_map(&tags, member->tags.count);
-    for (size_t i = 0; i < member->tags.count; i++) {
-        cx_msgpack_put_text(&tags, member->tags.items[i].key);
-        cx_msgpack_put_text(&tags, member->tags.items[i].value);
+    cx_msgpack_put_map(&tags, cx_member_tags(member)->count);
+    for (size_t i = 0; i < cx_member_tags(member)->count; i++) {
+        cx_msgpack_put_text(&tags, cx_member_tags(member)->items[i].key);
+        cx_msgpack_put_text(&tags, cx_member_tags(member)->items[i].value);
     }
 
     /* Serf's own numbers of a status: none, alive, leaving, left, failed. */

@@ -50,11 +50,6 @@ static bool check_claim(const cx_gossip *core, cx_claim *claim, cx_bytes addr, c
 
 /* ---- telling others */
 
-static cx_bytes meta_of(const cx_member *member)
-{
-    return (cx_bytes){member->meta, member->meta_size};
-}
-
 static void put_alive(const cx_member *member, cx_buffer *message)
 {
     const cx_wire_alive alive = {
@@ -62,7 +57,7 @@ static void put_alive(const cx_member *member, cx_buffer *message)
         .node = cx_bytes_of(member->name),
         .addr = {member->addr.bytes, member->addr.size},
         .port = member->addr.port,
-        .meta = meta_of(member),
+        .meta = cx_member_meta(member),
         .vsn = {member->versions, CX_VERSIONS},
     };
 
@@ -94,8 +89,11 @@ static void spread_charge(cx_gossip *core, cx_wire_type type, const cx_charge *c
 
 static cx_gossip_accusation *last_accusation(const cx_member *member)
 {
-    return member->accusation_count == 0 ? NULL
-                                         : &member->accusations[member->accusation_count - 1];
+    const cx_dealings *dealings = member->dealings;
+
+    if (dealings == NULL || dealings->accusation_count == 0)
+        return NULL;
+    return &dealings->accusations[dealings->accusation_count - 1];
 }
 
 static cx_gossip_accusation *open_accusation(const cx_member *member)
@@ -119,18 +117,18 @@ static void close_accusation(const cx_gossip *core, const cx_member *member,
 }
 
 /* Keeps the newest ones. */
-static cx_gossip_accusation *new_accusation(cx_member *member)
+static cx_gossip_accusation *new_accusation(cx_dealings *dealings)
 {
-    if (member->accusation_count == CX_GOSSIP_ACCUSATIONS_MAX) {
-        member->accusation_count--;
-        memmove(&member->accusations[0], &member->accusations[1],
-                member->accusation_count * sizeof(*member->accusations));
+    if (dealings->accusation_count == CX_GOSSIP_ACCUSATIONS_MAX) {
+        dealings->accusation_count--;
+        memmove(&dealings->accusations[0], &dealings->accusations[1],
+                dealings->accusation_count * sizeof(*dealings->accusations));
     } else {
-        member->accusations = cx_realloc(member->accusations, member->accusation_count + 1,
-                                         sizeof(*member->accusations));
+        dealings->accusations = cx_realloc(dealings->accusations, dealings->accusation_count + 1,
+                                           sizeof(*dealings->accusations));
     }
 
-    cx_gossip_accusation *accusation = &member->accusations[member->accusation_count++];
+    cx_gossip_accusation *accusation = &dealings->accusations[dealings->accusation_count++];
 
     *accusation = (cx_gossip_accusation){0};
     return accusation;
@@ -138,7 +136,10 @@ static cx_gossip_accusation *new_accusation(cx_member *member)
 
 static void note_accusation(const cx_gossip *core, const cx_charge *charge)
 {
-    cx_gossip_accusation *accusation = new_accusation(charge->member);
+    if (core->keeps_no_records)
+        return;
+
+    cx_gossip_accusation *accusation = new_accusation(cx_member_dealings(charge->member));
     const cx_probe *probe = &core->probe;
 
     accusation->incarnation = charge->incarnation;
@@ -175,7 +176,6 @@ static void set_state(cx_gossip *core, cx_member *member, cx_wire_state state)
         return;
     member->state = state;
     member->state_since_ms = core->now_ms;
-    core->partition_stale = true;
 }
 
 static void store_claim(cx_member *member, const cx_claim *claim, cx_gossip *core)
@@ -183,16 +183,13 @@ static void store_claim(cx_member *member, const cx_claim *claim, cx_gossip *cor
     member->addr = claim->addr;
     member->incarnation = claim->incarnation;
     memcpy(member->versions, claim->versions, CX_VERSIONS);
-    if (cx_bytes_equal(meta_of(member), claim->meta) && member->tags.items != NULL)
-        return;
-    if (claim->meta.size > 0)
-        memcpy(member->meta, claim->meta.data, claim->meta.size);
-    member->meta_size = claim->meta.size;
-    /* Notices of this input may still show the old ones. */
-    if (member->tags.items != NULL)
-        cx_out_keep(core, member->tags.items);
-    member->tags = cx_tags_read(meta_of(member));
-    member->is_node |= cx_tags_find(&member->tags, "api") != NULL;
+    if (member->meta == NULL || !cx_bytes_equal(cx_member_meta(member), claim->meta)) {
+        /* Notices of this input may still show the old tags. */
+        if (member->meta != NULL && member->meta->users == 1)
+            cx_out_keep(core, CX_TAKE(member->meta->tags.items));
+        cx_member_set_meta(member, claim->meta);
+    }
+    member->is_node |= cx_tags_find(cx_member_tags(member), "api") != NULL;
 }
 
 /* Our answer to an accusation: alive, with a higher incarnation (13.4). */
@@ -257,7 +254,7 @@ static bool is_stale(cx_gossip *core, const cx_charge *charge)
 static void claim_about_self(cx_gossip *core, const cx_claim *claim)
 {
     const cx_member *self = core->self;
-    bool same = cx_bytes_equal(meta_of(self), claim->meta) &&
+    bool same = cx_bytes_equal(cx_member_meta(self), claim->meta) &&
                 memcmp(self->versions, claim->versions, CX_VERSIONS) == 0;
 
     if (claim->incarnation < self->incarnation || (claim->incarnation == self->incarnation && same))
@@ -334,7 +331,7 @@ static void become_alive(cx_gossip *core, cx_member *member, const cx_claim *cla
 {
     bool was_gone = member->state == CX_WIRE_STATE_DEAD || member->state == CX_WIRE_STATE_LEFT;
     bool was_suspect = member->suspected;
-    bool changed = !cx_bytes_equal(meta_of(member), claim->meta) ||
+    bool changed = !cx_bytes_equal(cx_member_meta(member), claim->meta) ||
                    !cx_gossip_addr_same(&member->addr, &claim->addr) ||
                    memcmp(member->versions, claim->versions, CX_VERSIONS) != 0;
 
@@ -362,7 +359,7 @@ static void confirm_suspicion(cx_gossip *core, const cx_charge *charge)
 {
     const cx_suspicion_event event = {CX_SUSPICION_CONFIRMED, cx_suspicion_voice(charge->from)};
     cx_suspicion_action action =
-        cx_suspicion_input(&charge->member->suspicion, event, core->now_ms);
+        cx_suspicion_input(&charge->member->dealings->suspicion, event, core->now_ms);
 
     expect_end(core, &action);
     if (!action.is_news)
@@ -390,11 +387,12 @@ static void start_suspicion(cx_gossip *core, const cx_charge *charge)
     member->incarnation = charge->incarnation;
     set_state(core, member, CX_WIRE_STATE_SUSPECT);
     member->suspected = true;
-    member->suspicion = cx_suspicion_start(
+    cx_member_dealings(member)->suspicion = cx_suspicion_start(
         count_living(core), core->profile->suspicion_mult, core->profile->suspicion_max_mult,
         core->profile->probe_interval_ms, cx_suspicion_voice(charge->from), core->now_ms);
-    cx_suspicion_action action = cx_suspicion_input(
-        &member->suspicion, (cx_suspicion_event){.kind = CX_SUSPICION_TICK}, core->now_ms);
+    cx_suspicion_action action =
+        cx_suspicion_input(&member->dealings->suspicion,
+                           (cx_suspicion_event){.kind = CX_SUSPICION_TICK}, core->now_ms);
 
     expect_end(core, &action);
     note_accusation(core, charge);
@@ -509,8 +507,9 @@ void cx_rules_tick(cx_gossip *core)
         if (!member->suspected)
             continue;
 
-        cx_suspicion_action action = cx_suspicion_input(
-            &member->suspicion, (cx_suspicion_event){.kind = CX_SUSPICION_TICK}, core->now_ms);
+        cx_suspicion_action action =
+            cx_suspicion_input(&member->dealings->suspicion,
+                               (cx_suspicion_event){.kind = CX_SUSPICION_TICK}, core->now_ms);
 
         if (action.verdict == CX_SUSPICION_WAIT)
             expect_end(core, &action);
@@ -559,7 +558,7 @@ void cx_rules_put_node(const cx_member *member, cx_buffer *message)
         .name = cx_bytes_of(member->name),
         .addr = {member->addr.bytes, member->addr.size},
         .port = member->addr.port,
-        .meta = meta_of(member),
+        .meta = cx_member_meta(member),
         .incarnation = member->incarnation,
         .state = member->state,
         .vsn = {member->versions, CX_VERSIONS},
@@ -575,7 +574,7 @@ void cx_rules_put_absent(const cx_member *member, cx_buffer *message)
         .name = cx_bytes_of(member->name),
         .addr = {member->addr.bytes, member->addr.size},
         .port = member->addr.port,
-        .meta = {member->meta, has_left ? 0 : member->meta_size},
+        .meta = has_left ? cx_bytes_of("") : cx_member_meta(member),
         .state = has_left ? CX_WIRE_STATE_LEFT : CX_WIRE_STATE_DEAD,
         .vsn = {member->versions, CX_VERSIONS},
     };

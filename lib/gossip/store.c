@@ -77,6 +77,7 @@ static bool read_member(cx_gossip *core, const char *value, cx_gossip_status_wor
 static bool read_details(cx_gossip *core, const char *value)
 {
     char ltime[21], kind[5], tags[2 * CX_META_MAX + 2];
+    uint8_t meta[CX_META_MAX];
     cx_member *member;
     size_t size;
     int used = 0;
@@ -88,14 +89,12 @@ static bool read_details(cx_gossip *core, const char *value)
     if (member == NULL || !member->remembered)
         return true;
     size = (strlen(tags) - 1) / 2; /* after an x: there may be none */
-    if (size > CX_META_MAX || !cx_from_hex(tags + 1, member->meta, size, &err) ||
+    if (size > CX_META_MAX || !cx_from_hex(tags + 1, meta, size, &err) ||
         !read_number(ltime, LTIME_MAX, &member->status_ltime))
         return false;
     cx_clock_witness(&core->member_clock, member->status_ltime);
-    member->meta_size = size;
     member->is_node = strcmp(kind, "node") == 0;
-    cx_tags_free(&member->tags);
-    member->tags = cx_tags_read((cx_bytes){member->meta, size});
+    cx_member_set_meta(member, (cx_bytes){meta, size});
     return true;
 }
 
@@ -186,7 +185,7 @@ static const char *word_of(const cx_member *member)
 
 static void put_member(const cx_member *member, cx_buffer *text)
 {
-    CX_AUTO(cx_free) char *tags = cx_hex((cx_bytes){member->meta, member->meta_size});
+    CX_AUTO(cx_free) char *tags = cx_hex(cx_member_meta(member));
     char addr[CX_GOSSIP_ADDR_TEXT_SIZE];
 
     cx_buffer_addf(text, "%s: %s %s\ndetails: %llu %s x%s %s\n", word_of(member), member->name,
@@ -200,6 +199,8 @@ void cx_store_save(cx_gossip *core)
     cx_buffer text = {0};
 
     core->save_ms = INT64_MAX;
+    if (core->keeps_no_records)
+        return;
     cx_buffer_addf(&text, "incarnation: %u\nclock: %llu\nevent-clock: %llu\nquery-clock: %llu\n",
                    core->self->incarnation, (unsigned long long)core->member_clock - 1,
                    (unsigned long long)core->event_clock - 1,

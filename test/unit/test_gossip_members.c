@@ -190,11 +190,11 @@ static void the_round_trip_is_a_median(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        cx_member member = {0};
+        CX_AUTO(cx_member_free) cx_member *member = cx_alloc(1, sizeof(*member));
 
         for (size_t j = 0; j < rows[i].count; j++)
-            cx_member_add_rtt(&member, rows[i].samples[j]);
-        assert_float_equal(cx_member_rtt(&member), rows[i].rtt, 1e-9);
+            cx_member_add_rtt(member, rows[i].samples[j]);
+        assert_float_equal(cx_member_rtt(member), rows[i].rtt, 1e-9);
     }
 }
 
