@@ -21,7 +21,7 @@
 static size_t count_of(struct world *world, size_t at, cx_gossip_status_word status)
 {
     size_t count = 0, found = 0;
-    const cx_gossip_member *members = cx_gossip_members(world->cores[at], &count);
+    const cx_gossip_member *members = cx_gossip_members(world->nodes[at].core, &count);
 
     for (size_t i = 0; i < count; i++)
         found += members[i].status == status;
@@ -83,7 +83,7 @@ static void a_cluster_comes_together(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(rows[i].count, 100 + i);
+        CX_AUTO(world_close) struct world *world = world_new(rows[i].count, 100 + i);
 
         world->loss_percent = rows[i].loss_percent;
         world->keyring = rows[i].keyring;
@@ -92,13 +92,13 @@ static void a_cluster_comes_together(void **state)
         if (!world_wait(world, rows[i].within_ms, world_agrees))
             fail_msg("%s: no agreement (CX_SEED=%" PRIu64 ")", rows[i].name, world->seed);
         for (size_t j = 1; j < world->count; j++)
-            must(world, world->answered[j] == j && world->joined[j] == 1);
+            must(world, world->nodes[j].answer.ticket == j && world->nodes[j].answer.joined == 1);
     }
 }
 
 static void tags_arrive_and_change(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(3, 2);
+    CX_AUTO(world_close) struct world *world = world_new(3, 2);
     const cx_gossip_tag set[] = {{"version", "2.0"}};
     const char *const unset[] = {"number"};
     const cx_gossip_member *member;
@@ -106,7 +106,7 @@ static void tags_arrive_and_change(void **state)
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
-    member = cx_gossip_find(world->cores[2], "node-1");
+    member = cx_gossip_find(world->nodes[2].core, "node-1");
     must(world, member->tag_count == 2 && strcmp(member->tags[0].key, "number") == 0 &&
                     strcmp(member->tags[0].value, "1") == 0);
 
@@ -117,9 +117,9 @@ static void tags_arrive_and_change(void **state)
                                    .unset = unset,
                                    .unset_count = 1,
                                    .ticket = 9});
-    must(world, world->answered[1] == 9 && world->changed[1]);
+    must(world, world->nodes[1].answer.ticket == 9 && world->nodes[1].answer.changed);
     must(world, world_wait(world, 8000, world_agrees));
-    member = cx_gossip_find(world->cores[2], "node-1");
+    member = cx_gossip_find(world->nodes[2].core, "node-1");
     must(world, member->tag_count == 2 && strcmp(member->tags[1].key, "version") == 0 &&
                     member->incarnation == 2);
 }
@@ -134,7 +134,7 @@ static void a_killed_node_is_seen_by_all_and_nobody_else_is_accused(void **state
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(rows[i].count, 200 + i);
+        CX_AUTO(world_close) struct world *world = world_new(rows[i].count, 200 + i);
         struct tally count = {0};
 
         world->loss_percent = rows[i].loss_percent;
@@ -154,32 +154,32 @@ static void a_killed_node_is_seen_by_all_and_nobody_else_is_accused(void **state
 
 static void a_killed_node_comes_back_with_a_higher_incarnation(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(5, 3);
+    CX_AUTO(world_close) struct world *world = world_new(5, 3);
     uint32_t before;
 
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
     world_run(world, 1000); /* the state is saved */
-    before = cx_gossip_find(world->cores[0], "node-4")->incarnation;
+    before = cx_gossip_find(world->nodes[0].core, "node-4")->incarnation;
     world_kill(world, 4);
     must(world, world_wait(world, 16000, all_see_the_last_one_failed));
     /* It joins nobody: the saved state knows the others. */
     world_start(world, 4);
     must(world, world_wait(world, 8000, world_agrees));
-    must(world, cx_gossip_find(world->cores[0], "node-4")->incarnation > before);
+    must(world, cx_gossip_find(world->nodes[0].core, "node-4")->incarnation > before);
 }
 
 static void a_node_without_its_state_comes_back_too(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(5, 4);
+    CX_AUTO(world_close) struct world *world = world_new(5, 4);
 
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
     world_kill(world, 4);
     must(world, world_wait(world, 16000, all_see_the_last_one_failed));
-    cx_buffer_clear(&world->state[4]);
+    cx_buffer_clear(&world->nodes[4].state);
     world_start(world, 4);
     world_join(world, 4, 1, 77);
     must(world, world_wait(world, 8000, world_agrees));
@@ -192,17 +192,17 @@ static void a_paused_node_refutes_and_accuses_nobody(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(pauses_ms); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(5, 300 + i);
+        CX_AUTO(world_close) struct world *world = world_new(5, 300 + i);
         struct tally count = {0};
 
         world_start_all(world);
         must(world, world_wait(world, 8000, world_agrees));
         world->watcher = &count;
         world->on_notice = tally;
-        world->paused[4] = true;
+        world->nodes[4].is_paused = true;
         world_run(world, pauses_ms[i]);
         must(world, pauses_ms[i] < 10000 || all_see_the_last_one_failed(world));
-        world->paused[4] = false;
+        world->nodes[4].is_paused = false;
         must(world, world_wait(world, 15000, world_agrees));
         world_run(world, 20000);
         must(world, world_agrees(world));
@@ -210,8 +210,8 @@ static void a_paused_node_refutes_and_accuses_nobody(void **state)
             must(world, count.failed[j] == 0);
         /* Two seconds are not enough to be declared dead. */
         must(world, pauses_ms[i] > 2000 || count.failed[4] == 0);
-        must(world,
-             pauses_ms[i] == 2000 || cx_gossip_find(world->cores[0], "node-4")->incarnation > 1);
+        must(world, pauses_ms[i] == 2000 ||
+                        cx_gossip_find(world->nodes[0].core, "node-4")->incarnation > 1);
     }
 }
 
@@ -221,7 +221,7 @@ static void a_leaving_node_shows_as_left_not_as_failed(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(counts); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(counts[i], 400 + i);
+        CX_AUTO(world_close) struct world *world = world_new(counts[i], 400 + i);
         struct tally count = {0};
         size_t last = counts[i] - 1;
 
@@ -231,8 +231,8 @@ static void a_leaving_node_shows_as_left_not_as_failed(void **state)
         world->on_notice = tally;
         world_input(world, last, &(cx_gossip_event){.kind = CX_GOSSIP_ON_LEAVE, .ticket = 5});
         world_run(world, 12000);
-        must(world, world->has_left[last] && world->answered[last] == 5);
-        must(world, world->answer[last].code == CX_OK);
+        must(world, world->nodes[last].has_left && world->nodes[last].answer.ticket == 5);
+        must(world, world->nodes[last].answer.err.code == CX_OK);
         world_kill(world, last);
         must(world, all_see_the_last_one_left(world));
         world_run(world, 60000);
@@ -244,14 +244,14 @@ static void a_leaving_node_shows_as_left_not_as_failed(void **state)
 
 static void who_left_may_come_back(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(3, 5);
+    CX_AUTO(world_close) struct world *world = world_new(3, 5);
 
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
     world_input(world, 2, &(cx_gossip_event){.kind = CX_GOSSIP_ON_LEAVE, .ticket = 5});
     world_run(world, 8000);
-    must(world, world->has_left[2] && all_see_the_last_one_left(world));
+    must(world, world->nodes[2].has_left && all_see_the_last_one_left(world));
     world_start(world, 2);
     world_run(world, 3000);
     must(world, count_of(world, 2, CX_GOSSIP_ALIVE) == 1); /* it forgot whom it left */
@@ -261,51 +261,53 @@ static void who_left_may_come_back(void **state)
 
 static void leaving_alone_takes_no_time(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(1, 6);
+    CX_AUTO(world_close) struct world *world = world_new(1, 6);
 
     (void)state;
     world_start_all(world);
     world_input(world, 0, &(cx_gossip_event){.kind = CX_GOSSIP_ON_LEAVE, .ticket = 5});
-    must(world, world->has_left[0] && world->answered[0] == 5);
+    must(world, world->nodes[0].has_left && world->nodes[0].answer.ticket == 5);
     world_input(world, 0, &(cx_gossip_event){.kind = CX_GOSSIP_ON_REJOIN, .ticket = 6});
-    must(world, world->answered[0] == 6 && world->answer[0].code == CX_UNAVAILABLE);
+    must(world,
+         world->nodes[0].answer.ticket == 6 && world->nodes[0].answer.err.code == CX_UNAVAILABLE);
 }
 
 static bool halves_have_lost_each_other(struct world *world)
 {
     for (size_t i = 0; i < world->count; i++)
         for (size_t j = 0; j < world->count; j++)
-            if (world->group[i] != world->group[j] && !world_sees(world, i, j, CX_GOSSIP_FAILED))
+            if (world->nodes[i].group != world->nodes[j].group &&
+                !world_sees(world, i, j, CX_GOSSIP_FAILED))
                 return false;
     return true;
 }
 
 static void a_partition_has_a_majority_and_heals(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(5, 7);
+    CX_AUTO(world_close) struct world *world = world_new(5, 7);
 
     (void)state;
     world->expected = 5;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
-    must(world, cx_gossip_look(world->cores[0]).partition == CX_GOSSIP_MAJORITY);
-    world->group[3] = world->group[4] = 1;
+    must(world, cx_gossip_look(world->nodes[0].core).partition == CX_GOSSIP_MAJORITY);
+    world->nodes[3].group = world->nodes[4].group = 1;
     must(world, world_wait(world, 60000, halves_have_lost_each_other));
-    must(world, cx_gossip_look(world->cores[0]).partition == CX_GOSSIP_MAJORITY);
-    must(world, cx_gossip_look(world->cores[3]).partition == CX_GOSSIP_MINORITY);
-    world->group[4] = 2;
+    must(world, cx_gossip_look(world->nodes[0].core).partition == CX_GOSSIP_MAJORITY);
+    must(world, cx_gossip_look(world->nodes[3].core).partition == CX_GOSSIP_MINORITY);
+    world->nodes[4].group = 2;
     world_run(world, 60000);
-    must(world, cx_gossip_look(world->cores[4]).partition == CX_GOSSIP_ISOLATED);
+    must(world, cx_gossip_look(world->nodes[4].core).partition == CX_GOSSIP_ISOLATED);
 
-    world->group[3] = world->group[4] = 0;
+    world->nodes[3].group = world->nodes[4].group = 0;
     must(world, world_wait(world, 30000, world_agrees));
     for (size_t i = 0; i < 5; i++)
-        must(world, cx_gossip_look(world->cores[i]).partition == CX_GOSSIP_MAJORITY);
+        must(world, cx_gossip_look(world->nodes[i].core).partition == CX_GOSSIP_MAJORITY);
 }
 
 static size_t expected_by(struct world *world, size_t node)
 {
-    return cx_gossip_look(world->cores[node]).expected;
+    return cx_gossip_look(world->nodes[node].core).expected;
 }
 
 /* Nodes join, leave and are removed, agents start again, the network is cut and heals: whatever the order,
@@ -314,7 +316,7 @@ static void only_one_side_has_a_majority_whatever_restarts(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
-        CX_AUTO(world_free) struct world *world = world_new(7, 900 + seed);
+        CX_AUTO(world_close) struct world *world = world_new(7, 900 + seed);
         size_t small = 1 + (size_t)cx_rng_below(&world->rng, 3);
 
         world->expected = 3;
@@ -322,7 +324,7 @@ static void only_one_side_has_a_majority_whatever_restarts(void **state)
         must(world, world_wait(world, 8000, world_agrees));
         world_run(world, 1000); /* the state is saved */
         for (size_t i = 0; i < small; i++)
-            world->group[i] = 1;
+            world->nodes[i].group = 1;
         must(world, world_wait(world, 180000, halves_have_lost_each_other));
         for (int turn = 0; turn < 12; turn++) {
             size_t node = (size_t)cx_rng_below(&world->rng, 7);
@@ -335,10 +337,11 @@ static void only_one_side_has_a_majority_whatever_restarts(void **state)
             world_run(world, (int64_t)cx_rng_below(&world->rng, 40000));
             for (size_t i = 0; i < small; i++) {
                 must(world, expected_by(world, i) == 7);
-                must(world, cx_gossip_look(world->cores[i]).partition != CX_GOSSIP_MAJORITY);
+                must(world, cx_gossip_look(world->nodes[i].core).partition != CX_GOSSIP_MAJORITY);
             }
         }
-        memset(world->group, 0, sizeof world->group);
+        for (size_t i = 0; i < world->count; i++)
+            world->nodes[i].group = 0;
         must(world, world_wait(world, 30000, world_agrees));
     }
 }
@@ -346,7 +349,7 @@ static void only_one_side_has_a_majority_whatever_restarts(void **state)
 /* A newcomer is told of those that are away by whoever lets it in. */
 static void a_node_that_joins_the_small_side_counts_the_others_too(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(6, 11);
+    CX_AUTO(world_close) struct world *world = world_new(6, 11);
 
     (void)state;
     for (size_t i = 0; i < 5; i++)
@@ -354,19 +357,19 @@ static void a_node_that_joins_the_small_side_counts_the_others_too(void **state)
     for (size_t i = 1; i < 5; i++)
         world_join(world, i, 0, i);
     must(world, world_wait(world, 8000, world_agrees));
-    world->group[0] = world->group[1] = world->group[5] = 1;
+    world->nodes[0].group = world->nodes[1].group = world->nodes[5].group = 1;
     world_run(world, 90000); /* memberlist has forgotten the dead */
     world_start(world, 5);
     world_join(world, 5, 0, 7);
     must(world, world_wait(world, 8000, world_agrees));
     must(world, expected_by(world, 5) == 6);
-    must(world, cx_gossip_look(world->cores[5]).partition == CX_GOSSIP_MINORITY);
+    must(world, cx_gossip_look(world->nodes[5].core).partition == CX_GOSSIP_MINORITY);
 }
 
 static bool all_expect_three(struct world *world)
 {
     for (size_t i = 0; i < world->count; i++)
-        if (world->up[i] && expected_by(world, i) != 3)
+        if (world->nodes[i].is_up && expected_by(world, i) != 3)
             return false;
     return true;
 }
@@ -374,7 +377,7 @@ static bool all_expect_three(struct world *world)
 /* One leaves, one is removed and one pruned while node-0 is away, for longer than they are shown. */
 static void who_was_away_hears_of_those_that_left(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(6, 12);
+    CX_AUTO(world_close) struct world *world = world_new(6, 12);
     static const cx_gossip_event events[] = {
         {.kind = CX_GOSSIP_ON_REMOVE, .node = "node-4", .ticket = 1},
         {.kind = CX_GOSSIP_ON_REMOVE, .node = "node-5", .prune = true, .ticket = 2}};
@@ -408,53 +411,53 @@ static void who_was_away_hears_of_those_that_left(void **state)
 
 static void rejoin_heals_at_once(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(4, 8);
+    CX_AUTO(world_close) struct world *world = world_new(4, 8);
 
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
-    world->group[2] = world->group[3] = 1;
+    world->nodes[2].group = world->nodes[3].group = 1;
     must(world, world_wait(world, 60000, halves_have_lost_each_other));
     world_run(world, 60000); /* memberlist has forgotten the dead, Serf has not */
-    world->group[2] = world->group[3] = 0;
+    world->nodes[2].group = world->nodes[3].group = 0;
     world_input(world, 0, &(cx_gossip_event){.kind = CX_GOSSIP_ON_REJOIN, .ticket = 3});
     must(world, world_wait(world, 4000, world_agrees));
-    must(world, world->answered[0] == 3 && world->joined[0] >= 2);
+    must(world, world->nodes[0].answer.ticket == 3 && world->nodes[0].answer.joined >= 2);
 }
 
 static void a_failed_node_can_be_removed(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(4, 9);
+    CX_AUTO(world_close) struct world *world = world_new(4, 9);
 
     (void)state;
     world_start_all(world);
     must(world, world_wait(world, 8000, world_agrees));
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_REMOVE, .node = "node-3", .ticket = 1});
-    must(world, world->answer[0].code == CX_BUSY);
+    must(world, world->nodes[0].answer.err.code == CX_BUSY);
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_REMOVE, .node = "node-9", .ticket = 2});
-    must(world, world->answer[0].code == CX_NOT_FOUND);
+    must(world, world->nodes[0].answer.err.code == CX_NOT_FOUND);
     world_kill(world, 3);
     must(world, world_wait(world, 16000, all_see_the_last_one_failed));
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_REMOVE, .node = "node-3", .ticket = 3});
-    must(world, world->answer[0].code == CX_OK && world->changed[0]);
+    must(world, world->nodes[0].answer.err.code == CX_OK && world->nodes[0].answer.changed);
     must(world, world_wait(world, 3000, all_see_the_last_one_left));
     world_input(world, 1,
                 &(cx_gossip_event){
                     .kind = CX_GOSSIP_ON_REMOVE, .node = "node-3", .prune = true, .ticket = 4});
-    must(world, world->answer[1].code == CX_OK && world->changed[1]);
+    must(world, world->nodes[1].answer.err.code == CX_OK && world->nodes[1].answer.changed);
     world_run(world, 3000);
     for (size_t i = 0; i < 3; i++)
-        must(world, cx_gossip_find(world->cores[i], "node-3") == NULL);
+        must(world, cx_gossip_find(world->nodes[i].core, "node-3") == NULL);
 }
 
 /* The host's node knows the others by their certificates: neither those that gossip says have left, nor those that it
  * invents, change what a majority is counted of. */
 static void the_word_of_the_node_decides_what_a_majority_is(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(4, 10);
+    CX_AUTO(world_close) struct world *world = world_new(4, 10);
     CX_AUTO(cx_list_free) cx_list nodes = {0};
 
     (void)state;
@@ -465,17 +468,17 @@ static void the_word_of_the_node_decides_what_a_majority_is(void **state)
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_REMOVE, .node = "node-3", .ticket = 1});
     must(world, world_wait(world, 3000, all_see_the_last_one_left));
-    must(world, cx_gossip_look(world->cores[1]).expected == 3);
+    must(world, cx_gossip_look(world->nodes[1].core).expected == 3);
     cx_list_add(&nodes, "node-0");
     cx_list_add(&nodes, "node-3"); /* node-2 is invented */
-    cx_gossip_set_nodes(world->cores[1], &nodes, 4);
+    cx_gossip_set_nodes(world->nodes[1].core, &nodes, 4);
     world_run(world, 1000);
-    must(world, cx_gossip_look(world->cores[1]).expected == 4);
-    must(world, cx_gossip_look(world->cores[1]).partition == CX_GOSSIP_MINORITY);
+    must(world, cx_gossip_look(world->nodes[1].core).expected == 4);
+    must(world, cx_gossip_look(world->nodes[1].core).partition == CX_GOSSIP_MINORITY);
     cx_list_add(&nodes, "node-2");
-    cx_gossip_set_nodes(world->cores[1], &nodes, 4);
+    cx_gossip_set_nodes(world->nodes[1].core, &nodes, 4);
     world_run(world, 1000);
-    must(world, cx_gossip_look(world->cores[1]).partition == CX_GOSSIP_MAJORITY);
+    must(world, cx_gossip_look(world->nodes[1].core).partition == CX_GOSSIP_MAJORITY);
 }
 
 /* What a holder of the key can send to node-0 with the highest times there are: intents, an event, a query,
@@ -542,7 +545,7 @@ static void after_the_highest_times_a_member_can_still_be_removed(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(4, 40 + i);
+        CX_AUTO(world_close) struct world *world = world_new(4, 40 + i);
 
         world_start_all(world);
         must(world, world_wait(world, 8000, world_agrees));
@@ -558,7 +561,7 @@ static void after_the_highest_times_a_member_can_still_be_removed(void **state)
             must(world, world_wait(world, 8000, all_see_the_last_one_failed));
         world_input(world, rows[i].remover,
                     &(cx_gossip_event){.kind = CX_GOSSIP_ON_REMOVE, .node = "node-3", .ticket = 3});
-        must(world, world->answer[rows[i].remover].code == CX_OK);
+        must(world, world->nodes[rows[i].remover].answer.err.code == CX_OK);
         must(world, world_wait(world, 5000, all_see_the_last_one_left));
     }
 }
@@ -570,15 +573,16 @@ static void a_new_agent_learns_the_times_of_an_old_cluster(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(clocks); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(4, 60 + i);
+        CX_AUTO(world_close) struct world *world = world_new(4, 60 + i);
 
         for (size_t node = 0; node < 2; node++)
-            cx_buffer_addf(&world->state[node], "clock: %" PRIu64 "\nevent-clock: %" PRIu64 "\n",
-                           clocks[i] - 2, clocks[i] - 2);
+            cx_buffer_addf(&world->nodes[node].state,
+                           "clock: %" PRIu64 "\nevent-clock: %" PRIu64 "\n", clocks[i] - 2,
+                           clocks[i] - 2);
         world_start_all(world);
         must(world, world_wait(world, 8000, world_agrees));
-        must(world, cx_gossip_look(world->cores[2]).member_clock >= clocks[i] - 1);
-        must(world, cx_gossip_look(world->cores[2]).event_clock >= clocks[i] - 1);
+        must(world, cx_gossip_look(world->nodes[2].core).member_clock >= clocks[i] - 1);
+        must(world, cx_gossip_look(world->nodes[2].core).event_clock >= clocks[i] - 1);
         world_kill(world, 3);
         must(world, world_wait(world, 16000, all_see_the_last_one_failed));
         world_input(world, 2,
@@ -589,7 +593,7 @@ static void a_new_agent_learns_the_times_of_an_old_cluster(void **state)
 
 static void accusations_are_kept(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(5, 10);
+    CX_AUTO(world_close) struct world *world = world_new(5, 10);
     const cx_gossip_accusation *accusations;
     size_t count = 0, confirmers = 0, by_probe = 0;
 
@@ -599,7 +603,7 @@ static void accusations_are_kept(void **state)
     world_kill(world, 4);
     must(world, world_wait(world, 16000, all_see_the_last_one_failed));
     for (size_t i = 0; i < 4; i++) {
-        accusations = cx_gossip_accusations(world->cores[i], "node-4", &count);
+        accusations = cx_gossip_accusations(world->nodes[i].core, "node-4", &count);
         must(world, count >= 1);
         must(world, accusations[count - 1].verdict == CX_GOSSIP_CONVICTED);
         must(world, accusations[count - 1].by[0] != '\0');
@@ -612,12 +616,13 @@ static void accusations_are_kept(void **state)
         }
     }
     must(world, by_probe >= 1 && confirmers >= 1);
-    must(world, cx_gossip_accusations(world->cores[0], "node-1", &count) == NULL && count == 0);
+    must(world,
+         cx_gossip_accusations(world->nodes[0].core, "node-1", &count) == NULL && count == 0);
 }
 
 static void a_ping_tells_the_round_trip(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(3, 11);
+    CX_AUTO(world_close) struct world *world = world_new(3, 11);
 
     (void)state;
     world_start_all(world);
@@ -625,16 +630,17 @@ static void a_ping_tells_the_round_trip(void **state)
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_PING, .node = "node-2", .ticket = 21});
     world_run(world, 100);
-    must(world, world->answered[0] == 21 && world->answer[0].code == CX_OK);
-    must(world, world->rtt_us[0] >= 200 && world->rtt_us[0] < 4100);
+    must(world, world->nodes[0].answer.ticket == 21 && world->nodes[0].answer.err.code == CX_OK);
+    must(world, world->nodes[0].answer.rtt_us >= 200 && world->nodes[0].answer.rtt_us < 4100);
     world_run(world, 20000);
-    must(world, cx_gossip_find(world->cores[0], "node-1")->rtt_ms > 0.1 &&
-                    cx_gossip_find(world->cores[0], "node-1")->rtt_ms < 5);
+    must(world, cx_gossip_find(world->nodes[0].core, "node-1")->rtt_ms > 0.1 &&
+                    cx_gossip_find(world->nodes[0].core, "node-1")->rtt_ms < 5);
     world_kill(world, 2);
     world_input(world, 0,
                 &(cx_gossip_event){.kind = CX_GOSSIP_ON_PING, .node = "node-2", .ticket = 22});
     world_run(world, 1500);
-    must(world, world->answered[0] == 22 && world->answer[0].code == CX_TIMEOUT);
+    must(world,
+         world->nodes[0].answer.ticket == 22 && world->nodes[0].answer.err.code == CX_TIMEOUT);
 }
 
 static void count_event(void *watcher, size_t at, const cx_gossip_notice *notice)
@@ -648,7 +654,7 @@ static void count_event(void *watcher, size_t at, const cx_gossip_notice *notice
 
 static void a_user_event_arrives_once_everywhere(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(10, 12);
+    CX_AUTO(world_close) struct world *world = world_new(10, 12);
     size_t counts[WORLD_NODES_MAX] = {0};
 
     (void)state;
@@ -670,7 +676,7 @@ static void a_user_event_arrives_once_everywhere(void **state)
 
 static void without_the_key_nobody_joins(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(3, 13);
+    CX_AUTO(world_close) struct world *world = world_new(3, 13);
 
     (void)state;
     world->keyring = KEYRING;
@@ -681,15 +687,16 @@ static void without_the_key_nobody_joins(void **state)
     world_start(world, 2);
     world_join(world, 2, 0, 2);
     world_run(world, 5000);
-    must(world, world->joined[1] == 1);
-    must(world, world->answered[2] == 2 && world->answer[2].code == CX_PROTOCOL);
+    must(world, world->nodes[1].answer.joined == 1);
+    must(world,
+         world->nodes[2].answer.ticket == 2 && world->nodes[2].answer.err.code == CX_PROTOCOL);
     must(world, count_of(world, 2, CX_GOSSIP_ALIVE) == 1);
     must(world, count_of(world, 0, CX_GOSSIP_ALIVE) == 2);
 }
 
 static void joining_nobody_fails_and_says_so(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(3, 14);
+    CX_AUTO(world_close) struct world *world = world_new(3, 14);
     cx_gossip_addr addrs[] = {world_addr(1), world_addr(2)};
 
     (void)state;
@@ -698,14 +705,17 @@ static void joining_nobody_fails_and_says_so(void **state)
                 &(cx_gossip_event){
                     .kind = CX_GOSSIP_ON_JOIN, .addrs = addrs, .addr_count = 2, .ticket = 1});
     world_run(world, 1000);
-    must(world, world->answered[0] == 1 && world->answer[0].code == CX_UNAVAILABLE);
-    world->group[0] = 1; /* behind a cut cable it takes the deadline */
+    must(world,
+         world->nodes[0].answer.ticket == 1 && world->nodes[0].answer.err.code == CX_UNAVAILABLE);
+    world->nodes[0].group = 1; /* behind a cut cable it takes the deadline */
     world_start(world, 1);
     world_join(world, 0, 1, 2);
     world_run(world, 11000);
-    must(world, world->answered[0] == 2 && world->answer[0].code == CX_TIMEOUT);
+    must(world,
+         world->nodes[0].answer.ticket == 2 && world->nodes[0].answer.err.code == CX_TIMEOUT);
     world_input(world, 0, &(cx_gossip_event){.kind = CX_GOSSIP_ON_REJOIN, .ticket = 3});
-    must(world, world->answered[0] == 3 && world->answer[0].code == CX_NOT_FOUND);
+    must(world,
+         world->nodes[0].answer.ticket == 3 && world->nodes[0].answer.err.code == CX_NOT_FOUND);
 }
 
 static void the_same_seed_gives_the_same_history(void **state)
@@ -715,7 +725,7 @@ static void the_same_seed_gives_the_same_history(void **state)
 
     (void)state;
     for (size_t i = 0; i < 2; i++) {
-        CX_AUTO(world_free) struct world *world = world_new(10, 15);
+        CX_AUTO(world_close) struct world *world = world_new(10, 15);
 
         world->loss_percent = 10;
         world->keyring = KEYRING;
@@ -723,9 +733,9 @@ static void the_same_seed_gives_the_same_history(void **state)
         world_run(world, 20000);
         world_kill(world, 9);
         world_run(world, 20000);
-        sent[i] = world->sent;
+        sent[i] = world->sent_packets;
         bytes[i] = world->sent_bytes;
-        memcpy(digests[i], cx_gossip_look(world->cores[0]).digest, CX_GOSSIP_DIGEST_SIZE);
+        memcpy(digests[i], cx_gossip_look(world->nodes[0].core).digest, CX_GOSSIP_DIGEST_SIZE);
     }
     assert_int_equal(sent[0], sent[1]);
     assert_int_equal(bytes[0], bytes[1]);
@@ -734,7 +744,7 @@ static void the_same_seed_gives_the_same_history(void **state)
 
 static void nobody_is_accused_in_a_healthy_cluster(void **state)
 {
-    CX_AUTO(world_free) struct world *world = world_new(20, 16);
+    CX_AUTO(world_close) struct world *world = world_new(20, 16);
     struct tally count = {0};
 
     (void)state;
@@ -745,9 +755,9 @@ static void nobody_is_accused_in_a_healthy_cluster(void **state)
     must(world, world_agrees(world));
     must(world, count.by_kind[CX_GOSSIP_MEMBER_SUSPECT] == 0);
     must(world, count.by_kind[CX_GOSSIP_MEMBER_FAILED] == 0);
-    must(world, cx_gossip_look(world->cores[0]).refused == 0);
-    must(world, cx_gossip_look(world->cores[0]).queued == 0);
-    must(world, cx_gossip_look(world->cores[0]).health_score == 0);
+    must(world, cx_gossip_look(world->nodes[0].core).refused == 0);
+    must(world, cx_gossip_look(world->nodes[0].core).queued == 0);
+    must(world, cx_gossip_look(world->nodes[0].core).health_score == 0);
 }
 
 int main(void)

@@ -37,7 +37,7 @@ static struct world *encrypted_world(size_t count, uint64_t seed, bool by_certif
 
 static bool has_answer(struct world *world)
 {
-    return world->answered[0] == 77;
+    return world->nodes[0].answer.ticket == 77;
 }
 
 /* One step, asked of node-0; says how many members have its key ring afterwards. */
@@ -53,11 +53,11 @@ static size_t change_keys(struct world *world, cx_gossip_key_change change, cons
         .except = &except,
         .except_count = except != NULL};
 
-    world->answered[0] = 0;
+    world->nodes[0].answer.ticket = 0;
     world_input(world, 0, &event);
     must(world, world_wait(world, 6000, has_answer));
-    must(world, world->answer[0].code == CX_OK);
-    return world->keys_done[0];
+    must(world, world->nodes[0].answer.err.code == CX_OK);
+    return world->nodes[0].answer.keys_done;
 }
 
 /* The node's key ring file holds the new key and no other. */
@@ -66,7 +66,7 @@ static bool has_new_key_only(const struct world *world, size_t node)
     CX_AUTO(cx_keyring_close) cx_keyring *ring = NULL;
     cx_err err;
 
-    return cx_keyring_parse(cx_buffer_bytes(&world->rings[node]), &ring, &err) &&
+    return cx_keyring_parse(cx_buffer_bytes(&world->nodes[node].ring), &ring, &err) &&
            cx_keyring_count(ring) == 1 &&
            cx_bytes_equal(cx_keyring_key(ring, 0), (cx_bytes){new_key, sizeof(new_key)});
 }
@@ -81,7 +81,7 @@ static void all_members_change_their_key_without_a_failure(void **state)
 {
     (void)state;
     for (int by_certificate = 0; by_certificate <= 1; by_certificate++) {
-        CX_AUTO(world_free) struct world *world = encrypted_world(5, 3, by_certificate);
+        CX_AUTO(world_close) struct world *world = encrypted_world(5, 3, by_certificate);
         size_t failed = 0;
 
         world->watcher = &failed;
@@ -128,7 +128,7 @@ static void a_hostile_member_is_out_and_learns_nothing(void **state)
 {
     (void)state;
     for (int by_certificate = 0; by_certificate <= 1; by_certificate++) {
-        CX_AUTO(world_free) struct world *world = encrypted_world(4, 4, by_certificate);
+        CX_AUTO(world_close) struct world *world = encrypted_world(4, 4, by_certificate);
         const char *except = by_certificate ? NULL : "node-3";
         struct spy spy = {0};
         cx_err err;
@@ -136,7 +136,7 @@ static void a_hostile_member_is_out_and_learns_nothing(void **state)
         assert_true(cx_keyring_parse(cx_bytes_of(OLD_RING), &spy.old, &err));
         world->watcher = &spy;
         world->on_packet = by_certificate ? spy_on : NULL;
-        world->revoked[3] = true;
+        world->nodes[3].is_revoked = true;
         must(world, change_keys(world, CX_GOSSIP_KEY_INSTALL, except) == 3);
         must(world, change_keys(world, CX_GOSSIP_KEY_USE, except) == 3);
         must(world, change_keys(world, CX_GOSSIP_KEY_KEEP, except) == 3);
@@ -162,7 +162,7 @@ static void what_was_interrupted_is_finished_by_the_next_change(void **state)
         for (size_t steps = 0; steps < 3; steps++) {
             static const cx_gossip_key_change changes[] = {CX_GOSSIP_KEY_INSTALL,
                                                            CX_GOSSIP_KEY_USE};
-            CX_AUTO(world_free) struct world *world = encrypted_world(3, 5, by_certificate);
+            CX_AUTO(world_close) struct world *world = encrypted_world(3, 5, by_certificate);
             static const uint8_t lost[32] = "the key of an interrupted change";
 
             /* Another key was given to some, used by some, and forgotten. */
@@ -190,7 +190,7 @@ static void take_ring(struct world *world, size_t node, cx_bytes ring)
 
 static void who_was_away_takes_the_new_ring_and_nobody_the_old_one(void **state)
 {
-    CX_AUTO(world_free) struct world *world = encrypted_world(4, 6, true);
+    CX_AUTO(world_close) struct world *world = encrypted_world(4, 6, true);
 
     (void)state;
     world_kill(world, 3);
@@ -208,7 +208,7 @@ static void who_was_away_takes_the_new_ring_and_nobody_the_old_one(void **state)
         world_run(world, 1000);
         world_start(world, 1);
     }
-    take_ring(world, 3, cx_buffer_bytes(&world->rings[0]));
+    take_ring(world, 3, cx_buffer_bytes(&world->nodes[0].ring));
     must(world, has_new_key_only(world, 3));
     must(world, world_wait(world, 8000, world_agrees));
 }
@@ -254,42 +254,42 @@ static void gossip_changes_no_key_where_certificates_do(void **state)
 {
     static const char *const names[] = {"_serf_install-key", "_serf_use-key", "_serf_remove-key",
                                         "_serf_list-keys"};
-    CX_AUTO(world_free) struct world *world = encrypted_world(3, 7, true);
+    CX_AUTO(world_close) struct world *world = encrypted_world(3, 7, true);
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(names); i++) {
         say_query(world, 0, names[i], 2 + i);
         world_run(world, 1000);
         for (size_t node = 0; node < 3; node++)
-            must(world, cx_gossip_look(world->cores[node]).keys == 1);
+            must(world, cx_gossip_look(world->nodes[node].core).keys == 1);
     }
-    must(world, world->rings[0].size == strlen(OLD_RING)); /* never saved anew */
+    must(world, world->nodes[0].ring.size == strlen(OLD_RING)); /* never saved anew */
 }
 
 /* It asks all the time to have its own key ring fetched. */
 static void a_hostile_asker_keeps_no_other_waiting(void **state)
 {
-    CX_AUTO(world_free) struct world *world = encrypted_world(4, 8, true);
+    CX_AUTO(world_close) struct world *world = encrypted_world(4, 8, true);
     const cx_gossip_event event = {.kind = CX_GOSSIP_ON_KEYS,
                                    .ticket = 77,
                                    .key_change = CX_GOSSIP_KEY_INSTALL,
                                    .bytes = {new_key, sizeof(new_key)}};
 
     (void)state;
-    world->revoked[3] = true;
+    world->nodes[3].is_revoked = true;
     world_input(world, 0, &event);
     for (uint64_t turn = 0; turn < 60; turn++) {
         say_query(world, 1 + turn % 2, "_cx_same-keys", 2 + turn);
         world_run(world, 25);
     }
     for (size_t node = 0; node < 3; node++)
-        must(world, cx_gossip_look(world->cores[node]).keys == 2);
+        must(world, cx_gossip_look(world->nodes[node].core).keys == 2);
 }
 
 /* The node of this host tells who has shown a certificate. */
 static void keys_are_fetched_only_from_nodes_that_are_known(void **state)
 {
-    CX_AUTO(world_free) struct world *world = encrypted_world(4, 9, true);
+    CX_AUTO(world_close) struct world *world = encrypted_world(4, 9, true);
     CX_AUTO(cx_list_free) cx_list nodes = {0};
     const cx_gossip_event event = {.kind = CX_GOSSIP_ON_KEYS,
                                    .ticket = 77,
@@ -299,16 +299,16 @@ static void keys_are_fetched_only_from_nodes_that_are_known(void **state)
     (void)state;
     cx_list_add(&nodes, "node-0");
     cx_list_add(&nodes, "node-2");
-    cx_gossip_set_nodes(world->cores[1], &nodes, 3);
+    cx_gossip_set_nodes(world->nodes[1].core, &nodes, 3);
     world_input(world, 3, &event);
     world_run(world, 6000);
-    must(world, cx_gossip_look(world->cores[0]).keys == 2);
-    must(world, cx_gossip_look(world->cores[1]).keys == 1);
+    must(world, cx_gossip_look(world->nodes[0].core).keys == 2);
+    must(world, cx_gossip_look(world->nodes[1].core).keys == 1);
     cx_list_add(&nodes, "node-3");
-    cx_gossip_set_nodes(world->cores[1], &nodes, 4);
+    cx_gossip_set_nodes(world->nodes[1].core, &nodes, 4);
     world_input(world, 3, &event);
     world_run(world, 6000);
-    must(world, cx_gossip_look(world->cores[1]).keys == 2);
+    must(world, cx_gossip_look(world->nodes[1].core).keys == 2);
 }
 
 static void a_key_query_of_a_new_member_is_answered_and_sent_to_all_others(void **state)

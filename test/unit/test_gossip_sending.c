@@ -282,7 +282,7 @@ static void attack(struct world *world, const struct hostile *hostile, const cx_
         message.data[cx_rng_below(rng, message.size)] = (uint8_t)cx_rng_next(rng);
     part = cx_buffer_bytes(&message);
     cx_packet_write(&part, 1, &options, &datagram);
-    if (world->up[target])
+    if (world->nodes[target].is_up)
         world_input(world, target,
                     &(cx_gossip_event){.kind = CX_GOSSIP_ON_PACKET,
                                        .from = world_addr((size_t)cx_rng_below(rng, world->count)),
@@ -299,7 +299,7 @@ static void operate(struct world *world, cx_rng *rng)
     char value[16], name[32];
     cx_gossip_tag number[] = {{"number", value}};
 
-    if (!world->up[node]) {
+    if (!world->nodes[node].is_up) {
         world_start(world, node);
         world_join(world, node, (node + 1) % world->count, 1);
         return;
@@ -334,7 +334,7 @@ static void operate(struct world *world, cx_rng *rng)
         break;
     default: world_input(world, node, &(cx_gossip_event){.kind = CX_GOSSIP_ON_REJOIN}); break;
     }
-    if (world->has_left[node])
+    if (world->nodes[node].has_left)
         world_kill(world, node);
 }
 
@@ -367,7 +367,7 @@ static void nothing_is_sent_that_harms_a_real_peer(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(world_free) struct world *world = world_new(12, 500 + i);
+        CX_AUTO(world_close) struct world *world = world_new(12, 500 + i);
         CX_AUTO(cx_keyring_close) cx_keyring *ring = NULL;
         struct reader reader = {.world = world};
         cx_err err;

@@ -17,4 +17,4 @@ CX_MUST_CHECK bool gossip_parse_tag(const char *text, json_t *tags, cx_err *err)
 extern const cx_command gossip_agent, gossip_members, gossip_status, gossip_join, gossip_leave,
     gossip_rejoin, gossip_remove, gossip_ping, gossip_monitor, gossip_tags_set, gossip_tags_unset,
     gossip_keys_generate, gossip_keys_list, gossip_keys_install, gossip_keys_use,
-    gossip_keys_remove, gossip_keys_rotate;
+    gossip_keys_remove, gossip_keys_rotate, gossip_sim;
