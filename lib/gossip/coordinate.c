@@ -1,5 +1,6 @@
 #include "gossip/coordinate.h"
 
+#include <float.h>
 #include <math.h>
 #include <string.h>
 
@@ -95,6 +96,12 @@ static void pull_to_origin(cx_coordinate *c, cx_rng *rng)
     push_away(c, &origin, -pull * pull, rng);
 }
 
+/* Seven digits are more than a round trip tells. Doubles would add 44 bytes to every ack. */
+static void put_number(cx_buffer *payload, double number)
+{
+    cx_msgpack_put_float(payload, (float)fmax(-FLT_MAX, fmin(FLT_MAX, number)));
+}
+
 cx_place cx_place_start(void)
 {
     return (cx_place){.at = new_coordinate()};
@@ -120,22 +127,20 @@ double cx_coordinate_distance(const cx_coordinate *a, const cx_coordinate *b)
 
 void cx_coordinate_put(const cx_coordinate *coordinate, cx_buffer *payload)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer vec = {0};
     const uint8_t version = CX_COORDINATE_VERSION;
 
-    cx_msgpack_put_array(&vec, CX_COORDINATE_DIMENSIONS);
-    for (size_t i = 0; i < CX_COORDINATE_DIMENSIONS; i++)
-        cx_msgpack_put_double(&vec, coordinate->vec[i]);
-
-    cx_wire_coordinate record = {
-        .vec = cx_buffer_bytes(&vec),
-        .error = coordinate->error,
-        .adjustment = coordinate->adjustment,
-        .height = coordinate->height,
-    };
-
     cx_buffer_add(payload, &version, 1);
-    cx_record_put(payload, &cx_wire_coordinate_record, &record);
+    cx_msgpack_put_map(payload, 4);
+    cx_msgpack_put_text(payload, "Adjustment");
+    put_number(payload, coordinate->adjustment);
+    cx_msgpack_put_text(payload, "Error");
+    put_number(payload, coordinate->error);
+    cx_msgpack_put_text(payload, "Height");
+    put_number(payload, coordinate->height);
+    cx_msgpack_put_text(payload, "Vec");
+    cx_msgpack_put_array(payload, CX_COORDINATE_DIMENSIONS);
+    for (size_t i = 0; i < CX_COORDINATE_DIMENSIONS; i++)
+        put_number(payload, coordinate->vec[i]);
 }
 
 bool cx_coordinate_read(cx_bytes payload, cx_coordinate *coordinate, cx_err *err)

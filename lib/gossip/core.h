@@ -238,8 +238,7 @@ typedef struct cx_gossip_options {
      * tells that there is another one: who holds an old key can't read the new one, nor change the keys of
      * others. Without it they travel as Serf's do: sealed with the key before. */
     bool keys_by_certificate;
-    bool
-        compress; /* packets, when they get shorter (streams never are); receiving needs no option */
+    bool compress; /* what gets shorter by it; receiving needs no option */
     /* No SAVE_STATE and no cx_gossip_accusations. The protocol needs neither, and in a large simulation they
      * would take most of the time and the memory. */
     bool keeps_no_records;

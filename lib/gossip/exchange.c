@@ -13,6 +13,7 @@ enum {
     BUFFERS_MAX = HOST_SHARE * CX_GOSSIP_STREAM_MAX, /* bytes, of all streams together */
     SCALE_FROM = 32,                                 /* members: above, exchanges get rarer */
     CATCH_UP_INTERVAL_MS = 1000,
+    COMPRESS_FROM = 256, /* bytes: a shorter message, such as a ping, would get longer */
 };
 
 /* ---- the list of streams */
@@ -156,7 +157,9 @@ static void close_stream(cx_gossip *core, cx_stream *stream, const cx_err *err)
 static cx_bytes wrap_message(cx_gossip *core, cx_bytes message)
 {
     cx_buffer bytes = {0};
-    const cx_packet_options options = {.ring = core->ring, .nonces = &core->nonces};
+    const cx_packet_options options = {.ring = core->ring,
+                                       .nonces = &core->nonces,
+                                       .compress = core->compress && message.size >= COMPRESS_FROM};
 
     cx_stream_write(message, &options, &bytes);
     core->bytes_out += bytes.size;

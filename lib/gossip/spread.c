@@ -75,7 +75,8 @@ void cx_spread_send_bare(cx_gossip *core, const cx_gossip_addr *to, const cx_mem
         .ring = core->ring,
         .nonces = &core->nonces,
         .compress = core->compress,
-        .crc = to_member != NULL && to_member->versions[1] >= CRC_SINCE,
+        /* The seal of an encrypted packet finds all damage that a checksum would. */
+        .crc = core->ring == NULL && to_member != NULL && to_member->versions[1] >= CRC_SINCE,
     };
 
     if (core->left)

@@ -39,6 +39,9 @@ lives_with_serf() {
     wait_until 10 sees ours 4 alive
     [[ $(ask ours members | jq -r '.members[] | select(.node_id == "s2").tags.who') == s2 ]]
 
+    # serf has read the coordinate in our acks.
+    wait_until 20 serf rtt -rpc-addr "$serf_address:7373" ours
+
     # Tags of ours that change are seen there, with spaces and all.
     ask ours tags set 'zone=b c'
     wait_until 5 serf_lists s3 "ours alive role=node,zone=b c"

@@ -249,12 +249,13 @@ static void nonsense_does_not_move_us(void **state)
 static void a_coordinate_comes_back(void **state)
 {
     CX_AUTO(cx_buffer_free) cx_buffer payload = {0};
-    cx_coordinate sent = {.vec = {1, -2, 3}, .error = 0.5, .adjustment = -0.1, .height = 0.2}, got;
+    cx_coordinate sent = {.vec = {1, -2, 3}, .error = 0.5, .adjustment = -0.125, .height = 0.25},
+                  got;
     cx_err err;
 
     (void)state;
     cx_coordinate_put(&sent, &payload);
-    assert_int_equal(payload.size, 130);
+    assert_int_equal(payload.size, 86);
     assert_true(cx_coordinate_read(cx_buffer_bytes(&payload), &got, &err));
     assert_memory_equal(&sent, &got, sizeof(sent));
     payload.data[0] = 2;

@@ -190,6 +190,7 @@ static void on_stream(void *watcher, size_t from, cx_bytes bytes)
     reader->streams++;
     must(reader, cx_stream_open(bytes, reader->ring, &message, &err));
     if (message.type == CX_WIRE_PUSH_PULL) {
+        must(reader, message.compressed == reader->world->compress || message.body.size < 256);
         check_push_pull(reader, message.body);
         return;
     }
@@ -381,7 +382,8 @@ static void nothing_is_sent_that_harms_a_real_peer(void **state)
         live(&reader, rows[i].attack);
         /* The reader has seen something of everything. */
         must(&reader, reader.packets > 1000 && reader.streams > 50 && reader.compounds > 100);
-        must(&reader, reader.checksums > 100 && (!rows[i].compress || reader.compressed > 10));
+        must(&reader, ring == NULL ? reader.checksums > 100 : reader.checksums == 0);
+        must(&reader, !rows[i].compress || reader.compressed > 10);
         must(&reader, reader.types[CX_WIRE_ALIVE] > 10 && reader.types[CX_WIRE_SUSPECT] > 10);
         must(&reader, reader.types[CX_WIRE_NACK] > 10 && reader.types[CX_WIRE_INDIRECT] > 10);
         must(&reader, reader.serf_types[CX_SERF_LEAVE] > 10);

@@ -9,7 +9,7 @@ enum {
     CODE_NONE = 0xffff,
     WIDTH_MIN = 9,
     WIDTH_MAX = 12,
-    SLOTS = 16384, /* of the encoder's hash table: a power of two, four times what it holds */
+    SLOTS_MAX = 16384, /* of the encoder's hash table: four times what it holds */
 };
 
 /* ---- encoder */
@@ -19,8 +19,9 @@ struct encoder {
     uint32_t bits; /* not yet written, from the lowest */
     unsigned bit_count;
     unsigned width;
-    uint32_t high;         /* the last code given out */
-    uint32_t slots[SLOTS]; /* key (code, byte) in the upper 20 bits, its code below; 0: free */
+    uint32_t high;       /* the last code given out */
+    uint32_t slot_count; /* a power of two */
+    uint32_t *slots;     /* key (code, byte) in the upper 20 bits, its code below; 0: free */
 };
 
 static void write_code(struct encoder *encoder, uint32_t code)
@@ -40,7 +41,7 @@ static void restart_encoder(struct encoder *encoder)
 {
     encoder->width = WIDTH_MIN;
     encoder->high = CODE_END;
-    memset(encoder->slots, 0, sizeof(encoder->slots));
+    memset(encoder->slots, 0, encoder->slot_count * sizeof(*encoder->slots));
 }
 
 /* Takes the next code; false when the table was full and is empty again. */
@@ -59,10 +60,10 @@ static bool next_code(struct encoder *encoder)
 /* The slot of (code, byte), or the free one where it belongs. */
 static uint32_t *slot_of(struct encoder *encoder, uint32_t key)
 {
-    uint32_t at = (key * 2654435761U) >> 18;
+    uint32_t at = ((key * 2654435761U) >> 18) & (encoder->slot_count - 1);
 
     while (encoder->slots[at] != 0 && encoder->slots[at] >> 12 != key)
-        at = (at + 1) & (SLOTS - 1);
+        at = (at + 1) & (encoder->slot_count - 1);
     return &encoder->slots[at];
 }
 
@@ -133,9 +134,13 @@ static void learn_code(struct decoder *decoder, uint32_t code, uint8_t first)
 
 void cx_lzw_encode(cx_bytes plain, cx_buffer *compressed)
 {
-    struct encoder encoder = {.out = compressed};
+    uint32_t slots[SLOTS_MAX];
+    struct encoder encoder = {.out = compressed, .slots = slots, .slot_count = 1};
     uint32_t code = CODE_NONE;
 
+    /* Each byte takes at most one slot. For a packet, clearing the full table would cost more than encoding. */
+    while (encoder.slot_count < SLOTS_MAX && encoder.slot_count / 4 < plain.size)
+        encoder.slot_count *= 2;
     restart_encoder(&encoder);
     write_code(&encoder, CODE_CLEAR);
     for (size_t i = 0; i < plain.size; i++) {

@@ -210,6 +210,13 @@ void cx_msgpack_put_int(cx_buffer *buffer, int64_t value)
     msgpack_pack_int64(&out, value);
 }
 
+void cx_msgpack_put_float(cx_buffer *buffer, float value)
+{
+    msgpack_packer out = new_packer(buffer);
+
+    msgpack_pack_float(&out, value);
+}
+
 void cx_msgpack_put_double(cx_buffer *buffer, double value)
 {
     msgpack_packer out = new_packer(buffer);

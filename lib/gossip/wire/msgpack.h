@@ -16,6 +16,7 @@ void cx_msgpack_put_nil(cx_buffer *buffer);
 void cx_msgpack_put_bool(cx_buffer *buffer, bool value);
 void cx_msgpack_put_uint(cx_buffer *buffer, uint64_t value);
 void cx_msgpack_put_int(cx_buffer *buffer, int64_t value);
+void cx_msgpack_put_float(cx_buffer *buffer, float value);
 void cx_msgpack_put_double(cx_buffer *buffer, double value);
 void cx_msgpack_put_raw(cx_buffer *buffer, cx_bytes value);
 void cx_msgpack_put_text(cx_buffer *buffer, const char *text);
