@@ -71,7 +71,7 @@ class Handler(socketserver.StreamRequestHandler):
                 members = read_members()
                 self.say({"members": members, "count": len(members), "digest": "0"})
             elif request["command"] == "status":
-                self.say({"node_id": NODE_ID, "partition": "majority"})
+                self.say({"node_id": NODE_ID, "partition": "majority", "digest": "0"})
             elif request["command"] == "tags_set":
                 write_tags(request["tags"])
                 self.say({"changed": True})

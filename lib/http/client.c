@@ -16,7 +16,7 @@
 enum {
     TIMEOUT_DEFAULT_MS = 30000, /* every wait has an end */
     LOOK_MS = 100, /* how soon an interruption is noticed: the loop waits on through a signal */
-    BLOCKING_KEPT_MAX = 64, /* connections */
+    BLOCKING_KEPT_MAX = 256, /* connections: a watcher has one to every node */
 };
 
 /* A request in the queue or under way. */

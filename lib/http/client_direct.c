@@ -19,7 +19,7 @@
 #include "loop/timer.h"
 
 enum {
-    KEPT_IDLE_MS = 10000,       /* below the server's 15 s, so that it rarely closes first */
+    KEPT_IDLE_MS = 12000,       /* above a watcher's 10 s, below the server's 15 s */
     KEPT_MS = 60000,            /* then the peer shows its certificate again: it may have ended */
     KEPT_UNCONFIRMED_MS = 3000, /* a host that vanished does not say so: sent bytes that nobody
                                    confirms for so long end a kept connection */

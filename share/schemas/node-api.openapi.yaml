@@ -406,6 +406,8 @@ paths:
   /api/v1/cluster:
     get:
       summary: What the gossip agent of the host knows, as cx-gossip members and status print it.
+      parameters:
+        - {name: members, in: query, schema: {type: boolean, default: true}, description: "false: the list is empty; digest and status are the same"}
       responses:
         "200":
           description: Members and status.

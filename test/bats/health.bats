@@ -331,6 +331,22 @@ END
     validate_schema cx-health-all
 }
 
+@test "all --all: nodes that hang take no time from a node that answers" {
+    local silent
+    silent=$(free_loopback)
+    start_daemon silent socat -u "TCP-LISTEN:$PORT,bind=$silent,fork" /dev/null
+    wait_until 10 listens "$silent" "$PORT"
+    start_healthy . ".members[1:][].tags.api = \"$silent:$PORT\""
+
+    run --separate-stderr cx-health all --all --timeout 6s
+
+    assert_failure 1
+    assert_json '[.checks[] | select(.name == "node_reachable") | .node_id] | unique' '["node-2","node-3"]'
+    assert_json '[.checks[] | select(.node_id == "node-1") | .status] | unique' '["ok"]'
+    assert_equal "$(status_of agent_responsiveness | head -1)" ok
+    grep -q 'members=false' "$FAKE/requests"
+}
+
 @test "--all asks failed members too" {
     start_healthy . '.members[1] += {status: "failed", tags: {api: "127.0.0.1:1"}}'
 

@@ -210,6 +210,8 @@ END
     nodes_up 1 2
     run on 1 api vic GET /api/v1/cluster
     assert_json '[.count, .status.partition] | @csv' '2,"majority"'
+    run on 1 api vic GET '/api/v1/cluster?members=false'
+    assert_json '[.members, .digest, .status.partition]' '[[],"0","majority"]'
     stop_daemon gossip-1 KILL
     wait_until 5 figure_is /api/v1/node .gossip.connected false
     on 2 deploy echo

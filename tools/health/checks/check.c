@@ -180,13 +180,20 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     if (!cx_api_start(run->config_path, &session->config, &session->api, err) ||
         !load_policy(session, option, err))
         return false;
+    cx_api_keep_connections(session->api);
     session->ask = (health_session){.api = session->api,
                                     .policy = &session->policy,
                                     .deadline_ms = cx_now_ms() + cx_timeout_or(run, CALL_MS)};
-    if ((parts.cluster && !check_cluster(session, option->settle_ms, err)))
-        return false;
     if (!parts.node && !parts.agents && !parts.certs && !parts.services)
-        return true;
+        return check_cluster(session, option->settle_ms, err);
+    if (parts.cluster) {
+        /* A node that hangs uses up the time of the cluster's checks. Those of the nodes need their own. */
+        if (run->timeout_ms > 0)
+            session->ask.deadline_ms -= cx_timeout_or(run, CALL_MS) / 2;
+        if (!check_cluster(session, option->settle_ms, err))
+            return false;
+        session->ask.deadline_ms = cx_now_ms() + cx_timeout_for(run, CALL_MS);
+    }
     return find_nodes(session, run, option, is_about_service, &nodes, err) &&
            check_nodes(session, &nodes, parts, err) &&
            (!is_about_service || run->arg_count == 0 ||

@@ -16,12 +16,12 @@ static int64_t left_ms(const health_session *session)
 /* ---- nodes */
 
 static bool ask_nodes(health_session *session, const cx_api_nodes *nodes, const char *path,
-                      json_t ***documents, cx_err **errors, cx_err *err)
+                      int64_t timeout_ms, json_t ***documents, cx_err **errors, cx_err *err)
 {
     *documents = cx_alloc(nodes->count + 1, sizeof(json_t *));
     *errors = cx_alloc(nodes->count + 1, sizeof(cx_err));
-    return nodes->count == 0 || cx_api_call_all(session->api, nodes, "GET", path, NULL,
-                                                left_ms(session), *documents, *errors, err);
+    return nodes->count == 0 || cx_api_call_all(session->api, nodes, "GET", path, NULL, timeout_ms,
+                                                *documents, *errors, err);
 }
 
 static void free_documents(json_t ***documents, size_t count)
@@ -42,14 +42,44 @@ void health_answers_free(health_answers *answers)
     answers->nodes = NULL;
 }
 
+/* Asks only the nodes that have just answered. */
+static bool ask_agents(health_session *session, health_answers *answers, int64_t timeout_ms,
+                       cx_err *err)
+{
+    const cx_api_nodes *nodes = answers->nodes;
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes answering = {0};
+    CX_AUTO(cx_free) json_t **documents = NULL;
+    CX_AUTO(cx_free) cx_err *errors = NULL;
+
+    for (size_t i = 0; i < nodes->count; i++)
+        if (answers->node_documents[i] != NULL)
+            cx_api_nodes_add(&answering, nodes->items[i].node_id, nodes->items[i].api_addr,
+                             nodes->items[i].status);
+
+    bool done =
+        ask_nodes(session, &answering, "/api/v1/agents", timeout_ms, &documents, &errors, err);
+
+    answers->agent_documents = cx_alloc(nodes->count + 1, sizeof(json_t *));
+    answers->agent_errors = cx_alloc(nodes->count + 1, sizeof(cx_err));
+    for (size_t i = 0, at = 0; i < nodes->count; i++) {
+        if (answers->node_documents[i] == NULL)
+            continue;
+        answers->agent_documents[i] = documents[at];
+        answers->agent_errors[i] = errors[at++];
+    }
+    return done;
+}
+
 bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                 health_answers *answers, cx_err *err)
 {
+    /* Each question gets this time. A single node that hangs uses up all of it in the first one. */
+    int64_t timeout_ms = left_ms(session);
+
     *answers = (health_answers){.nodes = nodes};
-    return ask_nodes(session, nodes, "/api/v1/node", &answers->node_documents,
+    return ask_nodes(session, nodes, "/api/v1/node", timeout_ms, &answers->node_documents,
                      &answers->node_errors, err) &&
-           (!agents || ask_nodes(session, nodes, "/api/v1/agents", &answers->agent_documents,
-                                 &answers->agent_errors, err));
+           (!agents || ask_agents(session, answers, timeout_ms, err));
 }
 
 cx_health_node health_answer(const health_answers *answers, size_t at)
@@ -153,8 +183,9 @@ bool health_check_cluster(health_session *session, int64_t settle_ms, json_t **c
         if (!cx_api_cluster(session->api, left_ms(session), &views.cluster, &error))
             break;
         alive_nodes(views.cluster, &views.nodes);
-        if (!ask_nodes(session, &views.nodes, "/api/v1/cluster", &views.documents, &views.errors,
-                       err))
+        /* The digests are enough. The lists of members would grow with the square of the cluster. */
+        if (!ask_nodes(session, &views.nodes, "/api/v1/cluster?members=false", left_ms(session),
+                       &views.documents, &views.errors, err))
             return false;
         if (!views_differ(&views) || cx_now_ms() >= settled_ms ||
             left_ms(session) <= SETTLE_LOOK_MS)

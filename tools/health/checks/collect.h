@@ -14,7 +14,8 @@ typedef struct health_parts {
 typedef struct health_session {
     cx_api *api;
     const cx_health_policy *policy;
-    int64_t deadline_ms; /* monotonic, for all questions together */
+    int64_t
+        deadline_ms; /* monotonic; a question to many nodes gives each node the time that was left */
 } health_session;
 
 /* What many nodes said of themselves; the nodes belong to the caller. */
@@ -25,7 +26,7 @@ typedef struct health_answers {
     cx_err *node_errors, *agent_errors;
 } health_answers;
 
-/* Asks all nodes for GET /api/v1/node and, with `agents`, for GET /api/v1/agents. */
+/* Asks all nodes for GET /api/v1/node and, with `agents`, those that answer for GET /api/v1/agents. */
 CX_MUST_CHECK bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                               health_answers *answers, cx_err *err);
 void health_answers_free(health_answers *answers);

@@ -12,6 +12,8 @@ enum {
     ASKERS = 4, /* rounds at the same time: one that hangs does not delay the others */
     JOBS_MAX = 256,
     SETTLE_MS = 2000,
+    /* Handshakes are most of the cost of a round. Between rarer rounds, the node would close the connection. */
+    KEEP_CONNECTIONS_MS = 10000,
 };
 
 typedef enum watch_group { WATCH_CLUSTER, WATCH_NODES, WATCH_AGENTS } watch_group;
@@ -235,6 +237,8 @@ static bool ask(struct round_job *job, cx_err *err)
 
     if (round->api == NULL && !cx_api_open(job->config, &round->api, err))
         return false;
+    if (round->interval_ms <= KEEP_CONNECTIONS_MS)
+        cx_api_keep_connections(round->api);
     session.api = round->api;
     session.deadline_ms = cx_now_ms() + round->timeout_ms;
     if (round->group != WATCH_CLUSTER)

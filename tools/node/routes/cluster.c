@@ -9,7 +9,7 @@
 
 typedef struct cluster_question {
     node_call *call;
-    json_t *members;
+    json_t *members; /* NULL: not asked for */
 } cluster_question;
 
 static void on_status(const json_t *answer, const cx_err *err, void *arg)
@@ -19,6 +19,9 @@ static void on_status(const json_t *answer, const cx_err *err, void *arg)
     if (err != NULL) {
         node_answer_error(question->call, err);
     } else {
+        if (question->members == NULL)
+            question->members = json_pack("{s:[], s:i, s:s}", "members", "count", 0, "digest",
+                                          cx_json_text_or_empty(answer, "digest"));
         json_object_set(question->members, "status", (json_t *)answer);
         node_answer(question->call, 200, CX_TAKE(question->members));
     }
@@ -44,10 +47,13 @@ static void on_members(const json_t *answer, const cx_err *err, void *arg)
 void node_get_cluster(node_call *call)
 {
     cluster_question *question = cx_alloc(1, sizeof *question);
+    const char *members = cx_exchange_query(call->exchange, "members");
+    bool wants_members = members == NULL || strcmp(members, "false") != 0;
 
     question->call = call;
-    node_gossip_ask(call->node->gossip, json_pack("{s:s}", "command", "members"), on_members,
-                    question);
+    node_gossip_ask(call->node->gossip,
+                    json_pack("{s:s}", "command", wants_members ? "members" : "status"),
+                    wants_members ? on_members : on_status, question);
 }
 
 /* ---- who left */
