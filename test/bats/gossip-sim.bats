@@ -58,3 +58,8 @@ simulate() {
         assert_error usage
     done
 }
+
+@test "sim: gives up at --timeout" {
+    run --separate-stderr timeout 60 cx-gossip sim --nodes 200 --duration 24h --timeout 50ms
+    assert_error timeout
+}

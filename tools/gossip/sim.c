@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/time.h"
 #include "gossip.h"
 #include "gossip/members.h"
 #include "gossip/profile.h"
@@ -150,6 +151,14 @@ static json_t *outcome_json(const scenario *plan, const scenario_outcome *outcom
     return document;
 }
 
+static bool is_stopped(const void *arg)
+{
+    const cx_run *run = arg;
+
+    return cx_interrupted() ||
+           (run->timeout_ms > 0 && cx_now_ms() - run->started_ms >= run->timeout_ms);
+}
+
 static bool run_sim(cx_run *run, const void *parsed, cx_err *err)
 {
     scenario_outcome outcome;
@@ -157,8 +166,12 @@ static bool run_sim(cx_run *run, const void *parsed, cx_err *err)
 
     if (!make_plan(parsed, &plan, err) || !check_memory(&plan, err))
         return false;
-    if (!scenario_run(&plan, cx_interrupted, &outcome))
-        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    if (!scenario_run(&plan, is_stopped, run, &outcome)) {
+        if (cx_interrupted())
+            return cx_fail(err, CX_INTERRUPTED, "interrupted");
+        cx_fail(err, CX_TIMEOUT, "the simulation did not end within --timeout");
+        return cx_hint(err, "fewer --nodes or a shorter --duration take less time");
+    }
 
     CX_AUTO(cx_json_free) json_t *document = outcome_json(&plan, &outcome);
 

@@ -26,7 +26,8 @@ struct fate {
 
 struct trial {
     const scenario *plan;
-    bool (*is_stopped)(void);
+    bool (*is_stopped)(const void *arg);
+    const void *arg;
     struct world *world;
     struct fate *fates;
     size_t updater, update_known_by;
@@ -199,7 +200,7 @@ static bool run_step(struct trial *trial, int64_t ms)
     for (size_t i = 0; i < trial->world->count; i++)
         if (trial->fates[i].has_restarted)
             continue_restart(trial, i);
-    return !trial->is_stopped();
+    return !trial->is_stopped(trial->arg);
 }
 
 static int64_t next_step_ms(const struct trial *trial, int64_t passed_ms)
@@ -339,11 +340,13 @@ uint64_t scenario_memory_bytes(const scenario *plan)
     return (uint64_t)plan->nodes * (NODE_BYTES + (uint64_t)plan->nodes * PAIR_BYTES);
 }
 
-bool scenario_run(const scenario *plan, bool (*is_stopped)(void), scenario_outcome *outcome)
+bool scenario_run(const scenario *plan, bool (*is_stopped)(const void *arg), const void *arg,
+                  scenario_outcome *outcome)
 {
     CX_AUTO(world_close) struct world *world = world_open(plan->nodes, plan->seed);
     CX_AUTO(cx_free) struct fate *fates = cx_alloc(plan->nodes, sizeof(*fates));
-    struct trial trial = {.plan = plan, .is_stopped = is_stopped, .world = world, .fates = fates};
+    struct trial trial = {
+        .plan = plan, .is_stopped = is_stopped, .arg = arg, .world = world, .fates = fates};
     int64_t started_us = world->now_us;
 
     *outcome = (scenario_outcome){.converged_ms = SCENARIO_NEVER, .healed_ms = SCENARIO_NEVER};

@@ -44,6 +44,6 @@ typedef struct scenario_outcome {
 
 /* About how much memory a run takes. */
 uint64_t scenario_memory_bytes(const scenario *plan);
-/* Asks is_stopped now and then; false: it said yes, and there is no outcome. */
-CX_MUST_CHECK bool scenario_run(const scenario *plan, bool (*is_stopped)(void),
-                                scenario_outcome *outcome);
+/* Asks is_stopped(arg) now and then; false: it said yes, and there is no outcome. */
+CX_MUST_CHECK bool scenario_run(const scenario *plan, bool (*is_stopped)(const void *arg),
+                                const void *arg, scenario_outcome *outcome);
