@@ -10,16 +10,14 @@
 #include <sodium.h>
 
 #include "base/io.h"
-#include "base/room.h"
 #include "base/text.h"
+#include "seal/age_private.h"
 #include "seal/bech32.h"
 
 enum {
     FILE_KEY_SIZE = 16,
     NONCE_SIZE = 16, /* of the payload's key */
     MAC_SIZE = 32,
-    TAG_SIZE = 16,
-    CHUNK_SIZE = 64 * 1024,
     SALT_SIZE = 16, /* of scrypt */
     WRAPPED_SIZE = FILE_KEY_SIZE + TAG_SIZE,
     BASE64_COLUMNS = 64,
@@ -169,77 +167,11 @@ static bool add_x25519_stanza(cx_buffer *out, const uint8_t recipient[32],
     return succeeded;
 }
 
-static void chunk_nonce(uint64_t counter, bool last, uint8_t nonce[12])
-{
-    memset(nonce, 0, 12);
-    for (int i = 0; i < 8; i++)
-        nonce[10 - i] = (uint8_t)(counter >> (8 * i));
-    nonce[11] = last;
-}
-
-/* The payload's cipher is OpenSSL's, which is twice as fast as libsodium's. Calls with these fixed
- * sizes fail only when memory is exhausted. */
-static EVP_CIPHER_CTX *open_cipher(const uint8_t key[32], bool encrypts)
-{
-    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
-
-    if (cipher == NULL ||
-        EVP_CipherInit_ex(cipher, EVP_chacha20_poly1305(), NULL, key, NULL, encrypts) != 1)
-        abort();
-    return cipher;
-}
-
-static void close_cipher(EVP_CIPHER_CTX **owner)
-{
-    EVP_CIPHER_CTX_free(CX_TAKE(*owner)); /* wipes the key */
-}
-
-static void run_cipher(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
-                       uint8_t *to)
-{
-    uint8_t nonce[12];
-    int size;
-
-    chunk_nonce(counter, last, nonce);
-    if (EVP_CipherInit_ex(cipher, NULL, NULL, NULL, nonce, -1) != 1 ||
-        (chunk.size > 0 && EVP_CipherUpdate(cipher, to, &size, chunk.data, (int)chunk.size) != 1))
-        abort();
-}
-
-/* Writes the chunk and its tag. */
-static void seal_chunk(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
-                       uint8_t *to)
-{
-    int size;
-
-    run_cipher(cipher, counter, last, chunk, to);
-    if (EVP_CipherFinal_ex(cipher, to + chunk.size, &size) != 1 ||
-        EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_GET_TAG, TAG_SIZE, to + chunk.size) != 1)
-        abort();
-}
-
-/* The tag follows the chunk. False when the tag is wrong. */
-static bool open_chunk(EVP_CIPHER_CTX *cipher, uint64_t counter, bool last, cx_bytes chunk,
-                       uint8_t *to)
-{
-    uint8_t tag[TAG_SIZE];
-    int size;
-
-    memcpy(tag, chunk.data + chunk.size, sizeof tag);
-    run_cipher(cipher, counter, last, chunk, to);
-    if (EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_AEAD_SET_TAG, TAG_SIZE, tag) == 1 &&
-        EVP_CipherFinal_ex(cipher, to + chunk.size, &size) == 1)
-        return true;
-    sodium_memzero(to, chunk.size);
-    return false;
-}
-
 /* Ends the header with its MAC and adds the payload (age.md, "Payload"). */
 static void add_mac_and_payload(cx_buffer *out, size_t header_at,
                                 const uint8_t file_key[FILE_KEY_SIZE], cx_bytes plain)
 {
     uint8_t mac[MAC_SIZE], nonce[NONCE_SIZE], key[32];
-    CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = NULL;
 
     cx_buffer_add_text(out, "---");
     header_mac(file_key, (cx_bytes){out->data + header_at, out->size - header_at}, mac);
@@ -250,20 +182,7 @@ static void add_mac_and_payload(cx_buffer *out, size_t header_at,
     cx_buffer_add(out, nonce, sizeof nonce);
     derive_key((cx_bytes){file_key, FILE_KEY_SIZE}, (cx_bytes){nonce, sizeof nonce}, "payload",
                key);
-    cipher = open_cipher(key, true);
-    cx_room_reserve(out, plain.size + (plain.size / CHUNK_SIZE + 1) * TAG_SIZE);
-    for (uint64_t counter = 0;; counter++) {
-        size_t size = plain.size < CHUNK_SIZE ? plain.size : CHUNK_SIZE;
-        bool last = size == plain.size;
-
-        seal_chunk(cipher, counter, last, (cx_bytes){plain.data, size}, out->data + out->size);
-        out->size += size + TAG_SIZE;
-        if (last)
-            break;
-        plain.data += size;
-        plain.size -= size;
-    }
-    out->data[out->size] = '\0';
+    cx_age_seal_payload(key, plain, out);
     sodium_memzero(key, sizeof key);
 }
 
@@ -446,34 +365,6 @@ static bool open_header(cx_bytes sealed, opener *open, const void *with,
     return true;
 }
 
-static bool open_payload(cx_bytes rest, const uint8_t key[32], size_t size_max, cx_buffer *plain,
-                         cx_err *err)
-{
-    CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = open_cipher(key, false);
-    size_t total = 0;
-
-    cx_room_reserve(plain, rest.size < size_max ? rest.size : size_max);
-    for (uint64_t counter = 0;; counter++) {
-        bool last = rest.size <= CHUNK_SIZE + TAG_SIZE;
-        size_t size = last ? rest.size : CHUNK_SIZE + TAG_SIZE;
-
-        /* Only content that is empty as a whole may end with an empty chunk. */
-        if (size < TAG_SIZE || (size == TAG_SIZE && counter > 0))
-            return cx_fail(err, CX_CORRUPT, "age file: its end is missing");
-        if (size - TAG_SIZE > size_max - total)
-            return cx_fail(err, CX_TOO_LARGE, "age file: more than %zu bytes", size_max);
-        if (!open_chunk(cipher, counter, last, (cx_bytes){rest.data, size - TAG_SIZE},
-                        plain->data + plain->size))
-            return cx_fail(err, CX_CORRUPT, "age file: chunk %llu was changed or the file is cut",
-                           (unsigned long long)counter);
-        plain->size += size - TAG_SIZE;
-        total += size - TAG_SIZE;
-        rest = (cx_bytes){rest.data + size, rest.size - size};
-        if (last)
-            return true;
-    }
-}
-
 static bool open_file(cx_bytes sealed, opener *open, const void *with, size_t size_max,
                       cx_buffer *plain, cx_err *err)
 {
@@ -488,7 +379,7 @@ static bool open_file(cx_bytes sealed, opener *open, const void *with, size_t si
         derive_key((cx_bytes){file_key, sizeof file_key}, (cx_bytes){rest.data, NONCE_SIZE},
                    "payload", key);
         rest = (cx_bytes){rest.data + NONCE_SIZE, rest.size - NONCE_SIZE};
-        opened = open_payload(rest, key, size_max, plain, err);
+        opened = cx_age_open_payload(key, rest, size_max, plain, err);
         sodium_memzero(key, sizeof key);
     }
     sodium_memzero(file_key, sizeof file_key);
