@@ -442,6 +442,34 @@ static void an_agents_lines_are_replies_or_messages(void **state)
     }
 }
 
+static void the_deepest_content_leaves_a_list_readable(void **state)
+{
+    enum { DEPTH = JSON_PARSER_MAX_DEPTH - 1 };
+    char deep[2 * DEPTH + 1] = {0}, flat[] = "{\"a\":[[1]]}", word[] = "w";
+    node_message message = {.id = word,
+                            .receiver = word,
+                            .sender = word,
+                            .performative = word,
+                            .content = deep,
+                            .reply = deep};
+    CX_AUTO(cx_json_free) json_t *list = NULL;
+    CX_AUTO(cx_json_free) json_t *read = NULL;
+    CX_AUTO(cx_json_free) json_t *shown = NULL;
+    CX_AUTO(cx_free) char *text = NULL;
+    cx_err err;
+
+    (void)state;
+    memset(deep, '[', DEPTH);
+    memset(deep + DEPTH, ']', DEPTH);
+    list = json_pack("{s:[o]}", "messages", node_message_to_json(&message, "node-1"));
+    text = cx_json_line(list);
+    assert_true(cx_json_parse(cx_bytes_of(text), strlen(text), "list", &read, &err));
+    message.reply = flat;
+    shown = node_message_to_json(&message, "node-1");
+    assert_string_equal(cx_json_text_or_empty(shown, "content"), deep);
+    assert_true(json_is_object(json_object_get(shown, "reply")));
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -459,6 +487,7 @@ int main(void)
         cmocka_unit_test(one_that_moves_often_keeps_its_origin_and_is_still_read),
         cmocka_unit_test(hops_of_a_peer_are_checked_too),
         cmocka_unit_test(an_agents_lines_are_replies_or_messages),
+        cmocka_unit_test(the_deepest_content_leaves_a_list_readable),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,6 +15,7 @@ static const char *const peer_keys[] = {"message_id",      "receiver", "sender",
 
 enum {
     PERFORMATIVE_MAX = 32,
+    SHOWN_DEPTH_MAX = JSON_PARSER_MAX_DEPTH - 16,
     FIRST_HOPS_BYTES = 120, /* enough for usual names */
 };
 
@@ -76,6 +77,31 @@ static json_t *value_of(const char *text)
     json_t *value = text == NULL ? NULL : json_loads(text, JSON_DECODE_ANY, NULL);
 
     return value == NULL ? json_null() : value;
+}
+
+static bool is_deeper(json_t *value, int levels)
+{
+    const char *key;
+    json_t *inner;
+    size_t i;
+
+    if (levels < 0)
+        return true;
+    json_array_foreach (value, i, inner)
+        if (is_deeper(inner, levels - 1))
+            return true;
+    json_object_foreach (value, key, inner)
+        if (is_deeper(inner, levels - 1))
+            return true;
+    return false;
+}
+
+/* A list puts levels of its own around a message. One message must not make the list unreadable. */
+static json_t *shown_value(const char *text)
+{
+    CX_AUTO(cx_json_free) json_t *value = value_of(text);
+
+    return is_deeper(value, SHOWN_DEPTH_MAX) ? cx_json_text(text) : CX_TAKE(value);
 }
 
 static void add_json_text(cx_buffer *line, const char *key, const char *text)
@@ -525,7 +551,7 @@ json_t *node_message_to_json(const node_message *message, const char *node_id)
                      "receiver", message->receiver, "sender", message->sender, "by",
                      json_object_get(sent, "by"), "conversation_id",
                      cx_json_text(message->conversation_id), "performative", message->performative,
-                     "content", value_of(message->content), "reply", value_of(message->reply),
+                     "content", shown_value(message->content), "reply", shown_value(message->reply),
                      "attempts", (json_int_t)message->attempts, "accepted_at",
                      cx_json_time_or_null(message->accepted_at_ms), "started_at",
                      cx_json_time_or_null(message->started_at_ms), "done_at",
