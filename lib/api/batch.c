@@ -4,8 +4,8 @@
 
 #include "base/json_scan.h"
 
-/* Bytes. A longer line may fit the node's limit only when it is written without blanks and escapes. */
-enum { AS_IT_IS_MAX = 256 * 1024 };
+/* Bytes of a line that is sent as it is. A longer line is written anew, without blanks, to fit the node's limit. */
+enum { VERBATIM_MAX = 256 * 1024 };
 
 static const char id_characters[] =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:-";
@@ -86,14 +86,14 @@ static void add_field(cx_buffer *object, const char *key, const char *text)
     cx_json_add_text(object, text);
 }
 
-/* The usual line is sent as it is, with what it lacks after its last field. False: the parser has to look at it. */
+/* The usual line is sent as it is; a missing receiver or id is appended. False: the line needs the parser. */
 static bool add_scanned(cx_batch *batch, cx_bytes line, const char *receiver,
                         const char *message_id)
 {
     cx_json_fields fields;
     cx_buffer text = {0};
 
-    if (line.size > AS_IT_IS_MAX || !cx_json_scan(line, &fields) || fields.count == 0)
+    if (line.size > VERBATIM_MAX || !cx_json_scan(line, &fields) || fields.count == 0)
         return false;
 
     cx_bytes last = fields.items[fields.count - 1].value, id = cx_bytes_of(message_id);

@@ -157,7 +157,7 @@ static bool take_key(scanner *scan, cx_bytes *key)
     return memchr(key->data, '\\', key->size) == NULL;
 }
 
-/* Objects and arrays hold values, and values hold them. */
+/* Declared ahead, because a value can be an object or an array of further values. */
 static bool skip_value(scanner *scan, int depth);
 
 /* After the opening brace. */

@@ -1,9 +1,9 @@
 /* A quick look at a JSON object: checks all of its text, and finds its fields without building a tree. For messages,
  * whose content is passed on as its sender wrote it.
  *
- * The scan accepts only what cx_json_parse accepts (RFC 8259, no duplicate keys, no NUL, numbers in range), but not all
- * of that. It gives up on what is rare: deep nesting, very many keys, escapes in keys, very long numbers. So false means
- * "ask cx_json_parse", which also has the words for an error.
+ * What the scan accepts, cx_json_parse accepts too (RFC 8259, no duplicate keys, no NUL, numbers in range).
+ * The scan also gives up on rare forms of valid JSON: deep nesting, very many keys, escapes in keys, very long numbers.
+ * So false means "ask cx_json_parse", which also gives the error message.
  *
  * Pure. All bytes point into the text that was scanned. */
 #pragma once

@@ -22,7 +22,7 @@ typedef struct cx_tags {
     size_t count;
 } cx_tags;
 
-/* The tags of a member, as they came and decoded. They never change, so the cores of a simulation share them. */
+/* A member's tags, as bytes and decoded. A cx_meta is never changed, so the cores of a simulation can share it. */
 typedef struct cx_meta {
     size_t users;
     cx_tags tags;
@@ -30,7 +30,7 @@ typedef struct cx_meta {
     uint8_t bytes[];
 } cx_meta;
 
-/* What there is only of a member that this node has probed, suspected or asked for keys. */
+/* This node's own dealings with a member: probes, suspicions, questions for keys. Most members have none. */
 typedef struct cx_dealings {
     cx_suspicion suspicion;
     cx_gossip_accusation *accusations;
@@ -59,7 +59,7 @@ typedef struct cx_member {
     uint16_t list_at, all_at; /* places in the lists of cx_members */
     uint8_t versions[CX_VERSIONS];
     bool listed : 1;
-    bool suspected : 1;  /* a suspicion runs: that of its dealings */
+    bool suspected : 1;  /* dealings->suspicion is running */
     bool prune : 1;      /* not to be shown any more as soon as it has left */
     bool remembered : 1; /* of the last run; nothing was heard of it since */
     bool is_node : 1;    /* it has, or had, the API of a node */
@@ -113,14 +113,14 @@ typedef bool cx_member_filter(const cx_member *member, const void *context);
 size_t cx_members_pick(const cx_members *members, cx_rng *rng, size_t wanted,
                        cx_member_filter *filter, const void *context, cx_member **picked);
 
-/* Both are empty when none is known. */
+/* Both results are empty when the member's tags are not known. */
 cx_bytes cx_member_meta(const cx_member *member);
 const cx_tags *cx_member_tags(const cx_member *member);
 /* Copies the bytes. The tags that the member had are freed, unless another member shares them. */
 void cx_member_set_meta(cx_member *member, cx_bytes meta);
-/* The member uses the meta of the other one, which has one, from now on. */
+/* From now on the member uses other->meta, which must not be NULL. */
 void cx_member_share_meta(cx_member *member, const cx_member *other);
-/* Made by the first call. */
+/* Never NULL: the first call allocates them. The member owns them. */
 cx_dealings *cx_member_dealings(cx_member *member);
 
 /* Estimated round trip from the member's own samples in seconds; < 0 without samples. */

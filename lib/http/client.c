@@ -15,7 +15,7 @@
 
 enum {
     TIMEOUT_DEFAULT_MS = 30000, /* every wait has an end */
-    LOOK_MS = 100, /* how soon an interruption is noticed: the loop waits on through a signal */
+    LOOK_MS = 100, /* between looks for an interruption: a signal does not wake the loop */
     BLOCKING_KEPT_MAX = 256, /* connections: a watcher has one to every node */
 };
 
@@ -25,7 +25,7 @@ struct entry {
     TAILQ_ENTRY(entry) link;
     cx_http_loop *http;
     cx_http_request request;
-    bool is_copy; /* the texts of the request are ours, and its time runs while it waits */
+    bool is_copy; /* the entry owns the request's texts; waiting counts for its time-out */
     cx_http_answer answer;
     cx_http_done *done;
     void *arg;

@@ -19,11 +19,13 @@
 #include "loop/timer.h"
 
 enum {
-    KEPT_IDLE_MS = 12000,       /* above a watcher's 10 s, below the server's 15 s */
-    KEPT_MS = 60000,            /* then the peer shows its certificate again: it may have ended */
-    KEPT_UNCONFIRMED_MS = 3000, /* a host that vanished does not say so: sent bytes that nobody
-                                   confirms for so long end a kept connection */
-    READS_MAX = 64,             /* TLS records in one turn; then the loop's other work goes first */
+    /* Longer than the 10 s between a watcher's rounds, shorter than the 15 s that a server waits. */
+    KEPT_IDLE_MS = 12000,
+    /* After this time a new handshake checks the peer's certificate, which may have expired. */
+    KEPT_MS = 60000,
+    /* A host that vanishes closes nothing. So a kept connection ends when sent bytes stay unconfirmed. */
+    KEPT_UNCONFIRMED_MS = 3000,
+    READS_MAX = 64, /* TLS records in one turn; then the loop's other work goes first */
 };
 
 struct connection {
@@ -68,7 +70,7 @@ static void close_connection(struct connection **owner)
     if (connection->ssl != NULL && SSL_is_init_finished(connection->ssl))
         SSL_shutdown(connection->ssl);
     SSL_free(connection->ssl);
-    ERR_clear_error(); /* of this thread; others look at it after their own calls */
+    ERR_clear_error(); /* or the next user of OpenSSL in this thread would see our errors */
     cx_fd_close(&connection->fd);
     cx_free(&connection->key);
     cx_free(owner);
@@ -87,7 +89,7 @@ static void close_kept(cx_http_direct *direct, struct connection *connection)
     close_connection(&connection);
 }
 
-/* Between two requests a server has nothing to say, but that it closes. */
+/* Between two requests a server sends nothing, unless it closes the connection. */
 static bool is_silent(const struct connection *connection)
 {
     char byte;
@@ -308,12 +310,12 @@ static bool may_try_again(const struct transfer *transfer)
 static void on_ready(evutil_socket_t fd, short what, void *arg)
 {
     struct transfer *transfer = arg;
-    bool is_well = run_steps(transfer, (what & EV_READ) != 0);
+    bool is_ok = run_steps(transfer, (what & EV_READ) != 0);
 
-    if (!is_well && may_try_again(transfer)) {
+    if (!is_ok && may_try_again(transfer)) {
         transfer->call->answer->error = (cx_err){0};
         connect_anew(transfer);
-    } else if (!is_well || transfer->reader.state == CX_READER_DONE) {
+    } else if (!is_ok || transfer->reader.state == CX_READER_DONE) {
         end_transfer(transfer);
     } else {
         bool wants_write = transfer->is_connected ? has_output(transfer)

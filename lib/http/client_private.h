@@ -1,7 +1,7 @@
 /* Inside the HTTP client; the contract is http/client.h.
  *
  * client.c queues the requests and gives each to one of two transports: `direct` for the members
- * of the cluster, `web` (libcurl) for everything else. client_errors.c has the words of both. */
+ * of the cluster, `web` (libcurl) for everything else. client_errors.c has the error messages of both. */
 #pragma once
 
 #include <event2/event.h>
@@ -31,7 +31,8 @@ typedef struct cx_http_call {
 } cx_http_call;
 
 /* ---- Both transports: after `start` has failed, or after `abort`, there is no call of `ended`.
- * They close with no call under way. kept_max: connections that stay open for later requests. */
+ * No call may be under way when a transport is closed.
+ * kept_max: connections that stay open for later requests. */
 
 typedef struct cx_http_direct cx_http_direct;
 

@@ -11,7 +11,7 @@
 #include "http/curl.h"
 #include "loop/timer.h"
 
-enum { STALL_BYTES = 1024 }; /* a second: less for stall_seconds is a stall */
+enum { STALL_BYTES = 1024 }; /* a transfer that moves less in a second is stalling */
 
 struct cx_http_web {
     struct event_base *loop;
@@ -26,7 +26,7 @@ struct transfer {
     CURL *handle;
     struct curl_slist *headers;
     const char *too_large; /* "body" or "header" of the answer; NULL: within the limits */
-    bool is_cut;           /* of an answer_cut the body was larger */
+    bool is_cut;           /* the body was too long, and answer_cut allows that */
     char detail[CURL_ERROR_SIZE];
 };
 
@@ -53,7 +53,7 @@ static size_t on_header(char *data, size_t size, size_t count, void *arg)
 
     (void)size;
     if (count >= 5 && strncasecmp(data, "HTTP/", 5) == 0)
-        cx_buffer_clear(headers); /* what came before was of a 100 Continue */
+        cx_buffer_clear(headers); /* the lines so far belonged to a 100 Continue */
     if (count > CX_HTTP_HEADERS_MAX - headers->size) {
         transfer->too_large = "header";
         return 0;
@@ -219,7 +219,7 @@ static bool fail_transfer(const struct transfer *transfer, CURLcode result)
     }
 }
 
-/* When the peer's own certificate ends: libcurl tells it as text, of the first certificate first. */
+/* When the peer's certificate expires. libcurl gives the chain as text, with that certificate first. */
 static int64_t certificate_ends_ms(CURL *handle)
 {
     static const char name[] = "Expire date:";
@@ -246,7 +246,7 @@ static void fill_answer(const struct transfer *transfer, CURLcode result)
     answer->sent = sent > 0;
     if (!transfer->is_cut && result != CURLE_OK) {
         fail_transfer(transfer, result);
-        ERR_clear_error(); /* of this thread; others look at it after their own calls */
+        ERR_clear_error(); /* or the next user of OpenSSL in this thread would see our errors */
         return;
     }
     cx_curl->easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &status);

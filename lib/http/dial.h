@@ -16,10 +16,10 @@ typedef struct cx_dial_options {
     /* The caller's limit. An address that stays silent gets half of what is left, unless it is the
      * last one. */
     int64_t timeout_ms;
-    int unconfirmed_ms; /* the kernel ends the connection when sent bytes are not confirmed for so
-                           long (TCP_USER_TIMEOUT); 0: its default */
+    /* The kernel ends the connection when sent bytes stay unconfirmed so long (TCP_USER_TIMEOUT); 0: its default. */
+    int unconfirmed_ms;
     /* Called once, from the loop, and may close the dial. fd is a non-blocking socket that now
-     * belongs to the callee; or it is -1, and err says why (TIMEOUT, UNAVAILABLE). */
+     * belongs to `done`; or fd is -1, and err says why (TIMEOUT, UNAVAILABLE). */
     void (*done)(int fd, const cx_err *err, void *arg);
     void *arg;
 } cx_dial_options;

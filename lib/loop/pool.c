@@ -61,7 +61,7 @@ static struct task *pop_task(struct queue *queue)
     return task;
 }
 
-/* Called with the lock. It is let go meanwhile: else the loop would wake up only to wait for it. */
+/* Called with the lock, but releases it for a moment: else the loop would wake up only to wait for the lock. */
 static void tell_loop(cx_pool *pool)
 {
     pthread_mutex_unlock(&pool->lock);

@@ -86,8 +86,8 @@ static void guard_free(void *parent, void *value, CRYPTO_EX_DATA *data, int inde
     cx_free(&guard);
 }
 
-static void plain_free(void *parent, void *value, CRYPTO_EX_DATA *data, int index, long number,
-                       void *arg)
+static void free_plain_data(void *parent, void *value, CRYPTO_EX_DATA *data, int index, long number,
+                            void *arg)
 {
     (void)parent, (void)data, (void)index, (void)number, (void)arg;
     cx_free(&value);
@@ -96,8 +96,8 @@ static void plain_free(void *parent, void *value, CRYPTO_EX_DATA *data, int inde
 static void make_slots(void)
 {
     slots_.guard = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, guard_free);
-    slots_.refusal = SSL_get_ex_new_index(0, NULL, NULL, NULL, plain_free);
-    slots_.shown = SSL_get_ex_new_index(0, NULL, NULL, NULL, plain_free);
+    slots_.refusal = SSL_get_ex_new_index(0, NULL, NULL, NULL, free_plain_data);
+    slots_.shown = SSL_get_ex_new_index(0, NULL, NULL, NULL, free_plain_data);
 }
 
 static const struct get_slots *get_slots(void)

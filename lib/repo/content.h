@@ -20,7 +20,7 @@ typedef struct cx_content_entry {
 typedef struct cx_content_index {
     cx_content_entry *entries;
     size_t count, capacity;
-    cx_list components; /* a name for each run of entries */
+    cx_list components; /* owns the names that the entries borrow */
 } cx_content_index;
 
 /* The newest complete backup (or the newest full one) whose manifest is there and signed by the key;

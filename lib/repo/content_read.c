@@ -14,8 +14,8 @@
 
 enum {
     FETCH_THREADS_MIN = 4,          /* they also wait for disk or network */
-    AHEAD_MAX = 64,                 /* segments that are fetched before they are needed, */
-    AHEAD_BYTES = 16 * 1024 * 1024, /* and about their content */
+    AHEAD_MAX = 64,                 /* segments that are fetched before they are needed */
+    AHEAD_BYTES = 16 * 1024 * 1024, /* fetching ahead stops at so much content */
     CHECKS_WAITING_MAX = 8,
 };
 
@@ -75,7 +75,7 @@ static void free_reading(struct reading *reading)
 
 /* ---- the threads */
 
-/* A failure is told when it is the segment's turn, so the flow itself never fails. */
+/* A failure is reported when the segment is needed, so the flow itself never fails. */
 static bool fetch_segment(void *job, void *arg, cx_err *err)
 {
     struct fetch *fetch = job;

@@ -16,7 +16,7 @@ static bool is_incremental(const struct create *create)
     return strcmp(create->spec->type, "incremental") == 0;
 }
 
-/* Every file is read then. */
+/* Without a cache every file is read. */
 static void do_without_cache(struct create *create)
 {
     cx_cache_close(&create->cache);
@@ -134,7 +134,7 @@ static void compare_entry(const cx_cache_entry *cached, void *arg)
     memcpy(item->sha256, cached->sha256, sizeof item->sha256);
 }
 
-/* What can't be read is named, and is not lost. Each hard link has a file. */
+/* Files that can't be read do not count as lost. Hard links need no look: each leads to a file of the walk. */
 static bool has_no_files(const cx_walk *walk)
 {
     for (size_t i = 0; i < walk->count; i++)

@@ -58,9 +58,9 @@ struct create {
     cx_cutter cutter;
     cx_cache *cache;            /* of the last backup; NULL: none */
     cx_segment index;           /* of this backup, once it is stored */
-    cx_flow *cache_thread;      /* writes the next cache, */
-    cx_cache_writer next_cache; /* into this */
-    bool takes_over;            /* what did not change since then */
+    cx_flow *cache_thread;      /* writes next_cache */
+    cx_cache_writer next_cache; /* for the next backup */
+    bool takes_over;            /* unchanged items keep their segments of the last backup */
     struct part parts[CX_CREATE_COMPONENTS_MAX];
     size_t part_count;
     struct owner_names names;
@@ -90,7 +90,7 @@ CX_MUST_CHECK bool cx_create_write_part(struct create *create, struct part *part
 /* Opens the cache, if there is a usable one. */
 void cx_create_open_cache(struct create *create);
 /* Marks the items that did not change since the last backup, and reports folders that lost their
- * files. CORRUPT when the whole component lost them. */
+ * files. CORRUPT when the component has no files left. */
 CX_MUST_CHECK bool cx_create_compare(struct create *create, struct part *part, cx_err *err);
 /* Whether the finished streams are those of the last backup. */
 bool cx_create_is_unchanged(const struct create *create);

@@ -4,9 +4,9 @@
 
 #include "repo/format/cache.h"
 
-/* Adds the topmost of them, each with the number of its files, and to unmounted those that are among the
- * folders `remounted`: on another file system than before. What can't be read is not counted as empty.
- * Fails as cx_cache_read. */
+/* Adds the topmost of these folders to `emptied`, each with the number of files that it had. A folder that is in
+ * `remounted` (it is on another file system than before) is also added to `unmounted`.
+ * A folder that can't be read does not count as empty. Fails as cx_cache_read. */
 CX_MUST_CHECK bool cx_emptied_find(cx_cache *cache, const char *component, const cx_walk *walk,
                                    const cx_map *remounted, cx_faults *emptied, cx_list *unmounted,
                                    cx_err *err);

@@ -14,7 +14,7 @@ typedef struct cx_flow_spec {
     size_t jobs_max;                                    /* that wait */
     bool (*work)(void *job, void *worker, cx_err *err); /* in a thread; owns the job */
     void (*drop)(void *job);                            /* frees a job that is not worked on */
-    void *(*worker_open)(void *arg);                    /* what each thread has; may be NULL */
+    void *(*worker_open)(void *arg); /* a thread's `worker`; if NULL, that is arg */
     void (*worker_close)(void *worker);
     void *arg;
 } cx_flow_spec;

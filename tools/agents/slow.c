@@ -47,7 +47,7 @@ static json_int_t in_flight_limit(const json_t *agent)
     return cx_api_count(json_object_get(agent, "limits"), "in_flight");
 }
 
-/* How long a message waits for its turn: as the last one did, or longer if the queue has grown since. */
+/* How long a message waits in the queue: as long as the last message, or longer if the queue has grown since. */
 static double wait_seconds(const json_t *agent)
 {
     double waited = json_number_value(json_object_get(agent, "waited_seconds"));
@@ -125,11 +125,9 @@ const cx_command agents_slow = {
     .description =
         "An agent is slow if its p99 latency or the time of its oldest message in flight reaches "
         "the threshold. So an agent that hangs counts as slow, although it completes no message.\n"
-        "An agent is held back if its messages wait that long in the queue, however quick it is "
-        "with each. It "
-        "gets limits.in_flight messages at a time: by default 1, which keeps them in order. A "
-        "higher limit in its "
-        "spec lets it do several times as many.",
+        "An agent is held back if its messages wait that long in the queue, even if it answers "
+        "each of them quickly. An agent gets limits.in_flight messages at a time. The default is "
+        "1, which keeps them in order. If the order does not matter, raise the limit in the spec.",
     .options = options,
     .options_size = sizeof(struct slow_options),
     .run = list_slow_agents,

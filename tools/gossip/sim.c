@@ -26,19 +26,19 @@ struct sim_options {
 static const cx_option options[] = {
     {"nodes", CX_INT(struct sim_options, nodes), "N", "100", "the size of the cluster"},
     {"loss", CX_TEXT(struct sim_options, loss), "SHARE", "0",
-     "of the packets, from 0 to 1; TCP sends lost ones again"},
+     "the share of packets that get lost, from 0 to 1"},
     {"latency", CX_DURATION(struct sim_options, latency_ms), "DUR", "1ms",
-     "one way; each packet takes 0.1 to 1.9 times as long"},
+     "the delay one way; each packet takes 0.1 to 1.9 times as long"},
     {"slow", CX_INT(struct sim_options, slow), "N", "0", "so many nodes are slow"},
     {"slow-by", CX_DURATION(struct sim_options, slow_by_ms), "DUR", "1s",
      "a slow node sends and receives everything so much later"},
     {"kill", CX_INT(struct sim_options, kill), "N", "0", "so many nodes crash at the same moment"},
     {"partition", CX_TEXT(struct sim_options, partition), "SHARE", "0",
-     "of the nodes, from 0 to 1, is cut off from the rest"},
+     "the share of nodes that are cut off from the rest, from 0 to 1"},
     {"churn", CX_INT(struct sim_options, churn), "N", "0",
      "so many times a minute a node leaves and joins again"},
     {"duration", CX_DURATION(struct sim_options, duration_ms), "DUR", NULL,
-     "of the faults, in simulated time; default: 60s, with the profile wan 5m"},
+     "how long the faults last, in simulated time; default: 60s, or 5m for wan"},
     {"profile", CX_CHOICE(struct sim_options, profile), "lan|wan|local", "lan",
      "the timers of the agents"},
     {"seed", CX_INT(struct sim_options, seed), "N", "1", "the same seed gives the same output"},
@@ -95,7 +95,7 @@ static bool make_plan(const struct sim_options *option, scenario *plan, cx_err *
     return true;
 }
 
-/* Else the kernel would end this process for lack of memory, or a server's daemon. */
+/* Without this check the kernel would kill a process for lack of memory, perhaps a daemon of the server. */
 static bool check_memory(const scenario *plan, cx_err *err)
 {
     double needed = (double)scenario_memory_bytes(plan);
@@ -185,15 +185,13 @@ const cx_command gossip_sim = {
         "Runs the code of the agent for every node, on a virtual network and clock. It needs no "
         "configuration and sends nothing.\n"
         "The cluster is complete at the start. One node changes a tag: converged_ms is the time "
-        "until all nodes know it. Then the faults begin. detected counts the killed nodes that all "
-        "others have found; detected_first_ms and detected_all_ms are the times until the first "
-        "and "
-        "the last node says `failed`. false_positives counts healthy nodes that were declared "
-        "failed, "
-        "briefly_suspected those that refuted a suspicion in time. A partition ends with "
-        "--duration: "
-        "healed_ms is the time until all healthy nodes see each other again. A time is null if it "
-        "is longer than --duration.\n"
+        "until all nodes know it. Then the faults begin.\n"
+        "detected counts the killed nodes that all others have found. detected_first_ms and "
+        "detected_all_ms are the times until the first and the last node says `failed`. "
+        "false_positives counts healthy nodes that were declared failed. briefly_suspected counts "
+        "healthy nodes that refuted a suspicion in time.\n"
+        "A partition ends after --duration: healed_ms is the time until all healthy nodes see each "
+        "other again. A time is null if it is longer than --duration.\n"
         "Memory grows with the square of the nodes: 1,000 take 0.25 GB, 5,000 take 4.5 GB.",
     .options = options,
     .options_size = sizeof(struct sim_options),

@@ -73,7 +73,7 @@ static bool run_node(cx_run *run, const void *parsed, cx_err *err)
     /* Its memory holds the node's key: neither a core file nor another process of this user gets it. */
     prctl(PR_SET_DUMPABLE, 0);
     signal(SIGXFSZ, SIG_IGN); /* a file at its limit is an error of the write, as on a full disk */
-    /* A request of 1000 messages takes a few MB. Given back after each request, every page would fault again. */
+    /* A request of 1000 messages takes a few MB. If malloc gave them back after each request, every page would fault again. */
     mallopt(M_MMAP_THRESHOLD, KEPT_MEMORY_BYTES / 2);
     mallopt(M_TRIM_THRESHOLD, KEPT_MEMORY_BYTES);
     good = node_self_open(run->config_path, run->verbose, &node, err) && serve_node(&node, err);

@@ -47,8 +47,8 @@ struct cx_extract {
     char *parent_path;
     int file; /* the entry under way, when it is a file */
     bool is_sparse;
-    int64_t written;        /* bytes of it, holes included */
-    size_t unstarted_bytes; /* of it, that the disk was not told to write yet */
+    int64_t written;        /* bytes of that file, holes included */
+    size_t unstarted_bytes; /* written since the last sync_file_range */
     char *path;
     struct folder attributes; /* of the entry under way; its path is not used */
     size_t lost;              /* extended attributes */

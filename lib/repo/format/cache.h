@@ -28,7 +28,7 @@ typedef struct cx_cache_entry {
 
 typedef struct cx_cache_head {
     char *backup_id;
-    /* Derived from what named the segments. With another naming none can be taken over. */
+    /* Derived from the key that named the segments. If it differs, no segment can be taken over. */
     uint8_t naming[CX_SEGMENT_ID_SIZE];
     int64_t read_ms;  /* when that backup began to read, wall time */
     cx_segment index; /* of that backup, without id; stored_bytes is 0 when it is not known */
@@ -47,7 +47,7 @@ CX_MUST_CHECK bool cx_cache_open(const char *path, cx_cache **cache, cx_err *err
 void cx_cache_close(cx_cache **owner);
 const cx_cache_head *cx_cache_get_head(const cx_cache *cache);
 /* Calls `each` for the entries of a component, in the order of its stream; an entry lives for the
- * call. MALFORMED at a damaged line: the entries before it have been passed then. */
+ * call. MALFORMED at a damaged line; `each` has then got the entries before that line. */
 typedef void cx_cache_each(const cx_cache_entry *entry, void *arg);
 CX_MUST_CHECK bool cx_cache_read(cx_cache *cache, const char *component, cx_cache_each *each,
                                  void *arg, cx_err *err);

@@ -24,7 +24,7 @@ typedef struct scenario {
     uint64_t seed;
 } scenario;
 
-/* Of the killed nodes that a time is known of. All are SCENARIO_NEVER when there is none. */
+/* Taken over the killed nodes that were detected. All are SCENARIO_NEVER when none was. */
 typedef struct scenario_times {
     int64_t min_ms, median_ms, max_ms;
 } scenario_times;

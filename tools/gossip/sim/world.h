@@ -53,7 +53,7 @@ struct world {
     size_t expected;
     bool compress, keys_by_certificate, keeps_no_records;
 
-    /* Each may be NULL. They must give no input to a core. `to` is SIZE_MAX for an address of no node. */
+    /* Each callback may be NULL, and must give no input to a core. `to` is SIZE_MAX if no node has the address. */
     void *watcher;
     void (*on_packet)(void *watcher, size_t from, size_t to, cx_bytes datagram);
     void (*on_stream)(void *watcher, size_t from, cx_bytes bytes);

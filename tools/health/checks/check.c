@@ -187,7 +187,7 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     if (!parts.node && !parts.agents && !parts.certs && !parts.services)
         return check_cluster(session, option->settle_ms, err);
     if (parts.cluster) {
-        /* A node that hangs uses up the time of the cluster's checks. Those of the nodes need their own. */
+        /* A node that hangs uses up the time of the cluster's checks. So the checks of the nodes get a time of their own. */
         if (run->timeout_ms > 0)
             session->ask.deadline_ms -= cx_timeout_or(run, CALL_MS) / 2;
         if (!check_cluster(session, option->settle_ms, err))

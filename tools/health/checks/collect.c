@@ -73,7 +73,7 @@ static bool ask_agents(health_session *session, health_answers *answers, int64_t
 bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                 health_answers *answers, cx_err *err)
 {
-    /* Each question gets this time. A single node that hangs uses up all of it in the first one. */
+    /* Both questions get this time, because one node that hangs uses it all up in the first question. */
     int64_t timeout_ms = left_ms(session);
 
     *answers = (health_answers){.nodes = nodes};

@@ -14,8 +14,8 @@ typedef struct health_parts {
 typedef struct health_session {
     cx_api *api;
     const cx_health_policy *policy;
-    int64_t
-        deadline_ms; /* monotonic; a question to many nodes gives each node the time that was left */
+    /* Monotonic. A question to many nodes gives each node all the time that is left when it begins. */
+    int64_t deadline_ms;
 } health_session;
 
 /* What many nodes said of themselves; the nodes belong to the caller. */

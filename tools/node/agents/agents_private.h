@@ -1,6 +1,6 @@
 /* What the files of the agents share. agents.c: their lives; agents_turns.c: when they may start;
- * agents_delivery.c: messages to and from
- * them; agents_lines.c: answers of those with protocol lines; agents_figures.c: what is measured and told of them. */
+ * agents_delivery.c: messages to and from them; agents_lines.c: answers of those with protocol lines;
+ * agents_figures.c: what is measured and told of them. */
 #pragma once
 
 #include <sys/queue.h>
@@ -74,8 +74,8 @@ struct node_agent {
     /* figures */
     int64_t processed, failed, restarts, timeouts;
     int64_t failing_since_ms; /* it has ended, or was late, since it last answered; 0: neither */
-    int64_t
-        waited_ms; /* in the queue, of the message that was delivered last; 0 once the queue was empty */
+    /* How long the last delivered message had waited in the queue; 0 once the queue is empty. */
+    int64_t waited_ms;
     int64_t started_wall_ms, started_ms, active_wall_ms, deployed_wall_ms;
     char last_error[256];
     char last_exit[256];
@@ -110,7 +110,7 @@ struct node_agents {
 
 /* ---- agents.c */
 
-/* Unless it runs, or is not to run. */
+/* Does nothing if the agent runs already, or is not meant to run. */
 void agent_start(node_agent *agent);
 void agent_set_error(node_agent *agent, const char *text);
 void agent_set_state(node_agent *agent, node_agent_state state);
@@ -129,7 +129,7 @@ void agent_end_process(node_agent *agent, bool restart);
 /* False: too many agents are starting; agent_start is called again when it is this agent's turn. Critical agents never
  * wait, nor do those with placement any, whose lease runs already. */
 bool agent_take_turn(node_agent *agent);
-/* Its process has started or ended, or the agent goes. */
+/* Frees the agent's turn. Called when its process has started or ended, and when the agent is freed. */
 void agent_end_turn(node_agent *agent);
 void agents_on_turn(evutil_socket_t fd, short what, void *arg);
 

@@ -617,7 +617,7 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
     if (queue->purge_timer == NULL)
         return cx_fail(err, CX_INTERNAL, "can't create a timer for the queue");
     /* The table's only CHECK is of the state, which we write from literals and an enum, and check when we read it.
-     * SQLite builds a table of the four words for every statement: that was half of an insert. */
+     * For that CHECK SQLite builds a table of the four states in every statement: half the time of an insert. */
     if (!cx_db_exec(db, "PRAGMA ignore_check_constraints = ON", err) ||
         !cx_db_exec(db, "UPDATE message SET state = 'queued' WHERE state = 'in_flight'", err) ||
         !load_counts(queue, db, err) || !load_totals(queue, db, err))
