@@ -1,4 +1,4 @@
-"""What the benchmarks of messages and agents share: a cluster on this machine, and the cost of its processes."""
+"""What benchmarks share: a cluster on this machine, the cost of its processes, and the lines of a curve."""
 import contextlib
 import json
 import os
