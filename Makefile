@@ -98,6 +98,9 @@ $(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*) $(LIBCX
 
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
 
+# The assembler includes the schemas of the shared store, and tells nobody.
+$(addsuffix /tools/node/shared/connection.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
+
 # ---- fuzz
 
 # libFuzzer is clang's, so these objects have a folder and flags of their own. What a run finds is

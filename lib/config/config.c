@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/address.h"
+#include "config/store_url.h"
 
 enum {
     SEEDS_MAX = 256,
@@ -31,6 +32,7 @@ enum kind {
     KIND_WORD,     /* const char *, one of choices */
     KIND_FLAG,     /* bool */
     KIND_URL,      /* const char *, "" for none */
+    KIND_STORE,    /* const char *, a URL of PostgreSQL; "" for none */
 };
 
 struct setting {
@@ -102,6 +104,9 @@ static const struct setting settings[] = {
      .doc = "done and failed messages are kept this long, for tracing and deduplication"},
     {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000, .reloads = true,
      .doc = "how many messages may wait for one agent; more are refused"},
+    {"store", KIND_STORE, AT(store), "",
+     .doc = "postgresql://… keeps the messages in a PostgreSQL that all nodes share; default: each "
+            "node keeps its own, in data_dir"},
     {"encrypt", KIND_FLAG, AT(encrypt), "true",
      .doc = "encrypt gossip with the keys of cert_dir/gossip.keys"},
 };
@@ -286,6 +291,9 @@ static bool set_from_text(cx_config *config, const struct setting *setting, cons
     case KIND_WORD: return set_word(config, setting, text, err);
     case KIND_FLAG: *(bool *)field_of(config, setting) = strcmp(text, "true") == 0; return true;
     case KIND_URL: return set_url(config, setting, text, err);
+    case KIND_STORE:
+        config->store = keep_text(config, cx_strdup(text));
+        return text[0] == '\0' || cx_store_url_check(text, err);
     }
     return false;
 }
@@ -304,7 +312,8 @@ static const char *kind_text(enum kind kind)
     case KIND_DURATION: return "a duration";
     case KIND_WORD: return "a word";
     case KIND_FLAG: return "true or false";
-    case KIND_URL: return "a URL";
+    case KIND_URL:
+    case KIND_STORE: return "a URL";
     }
     return NULL;
 }
@@ -321,6 +330,7 @@ static bool has_kind(const struct setting *setting, cx_conf_kind kind)
     case KIND_ADDRESS:
     case KIND_FOLDER:
     case KIND_URL:
+    case KIND_STORE:
     case KIND_WORD: return kind == CX_CONF_TEXT;
     }
     return false;
@@ -415,6 +425,8 @@ static void derive_settings(cx_config *config)
         config->node_id = keep_text(config, own_node_id());
     if (config->ca_url == NULL)
         config->ca_url = "";
+    if (config->store == NULL)
+        config->store = "";
     if (config->ca_dir == NULL)
         config->ca_dir = keep_text(config, cx_config_ca_dir(config->cert_dir));
     if (config->policy_dir == NULL)
@@ -470,6 +482,7 @@ static json_t *to_json(const cx_config *config, const struct setting *setting)
     case KIND_ADDRESS:
     case KIND_FOLDER:
     case KIND_URL:
+    case KIND_STORE:
     case KIND_WORD: return cx_json_text(*(const char *const *)value);
     case KIND_COUNT: return json_integer(*(const int64_t *)value);
     case KIND_DURATION: return cx_json_text(cx_duration_text(*(const int64_t *)value, text));

@@ -37,6 +37,7 @@ typedef struct cx_config {
     int64_t message_retention_ms;    /* done and failed messages are kept this long, for tracing and
                                      deduplication */
     int64_t queue_max;               /* queued messages of one agent; 503 above it */
+    const char *store;               /* URL of the shared store; "": the embedded one */
     bool encrypt;                    /* gossip; needs cert_dir/gossip.keys */
     struct cx_config_memory *memory; /* private: owner of the texts */
 } cx_config;

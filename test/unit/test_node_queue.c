@@ -607,7 +607,7 @@ static void what_comes_back_from_where_it_went_is_queued_again(void **state)
     expect_counts(w, "to:x", 0, 0, 0, 0);
     accept_from(w, "node-2", "x", "m0"); /* twice is once */
     assert_true(w->accepted[0].duplicate);
-    node_queue_measure(w->queue, on_measured, w);
+    node_queue_measure(w->queue, true, on_measured, w);
     wait_for(w, w->answers + 1);
     assert_int_equal(w->lost, 0);
     take(w, "x", 2);
@@ -679,7 +679,7 @@ static void old_results_are_purged_and_nothing_counts_as_lost(void **state)
     while (node_queue_totals(w->queue).purged < 2 && cx_now_ms() < deadline_ms)
         event_base_loop(w->loop, EVLOOP_ONCE);
     expect_counts(w, "a", 1, 0, 0, 0);
-    node_queue_measure(w->queue, on_measured, w);
+    node_queue_measure(w->queue, true, on_measured, w);
     wait_for(w, w->answers + 1);
     assert_int_equal(w->lost, 0);
     forget(w);

@@ -26,6 +26,18 @@ static void set_node(json_t *copy, const cx_api_node *node)
         json_object_set_new(copy, "node_id", cx_json_text(node->node_id));
 }
 
+/* With a shared store every node tells of the same copy, and names the node that holds it. */
+static bool has_copy(const json_t *copies, const json_t *copy)
+{
+    const json_t *known;
+    size_t i;
+
+    json_array_foreach (copies, i, known)
+        if (json_equal(json_object_get(known, "node_id"), json_object_get(copy, "node_id")))
+            return true;
+    return false;
+}
+
 /* The message as each node knows it. A node that does not know it is no failure. */
 static bool ask_copies(debug_scope *scope, const char *message_id, json_t *copies, json_t *errors,
                        cx_err *err)
@@ -41,7 +53,8 @@ static bool ask_copies(debug_scope *scope, const char *message_id, json_t *copie
     for (size_t i = 0; i < gathered.count; i++) {
         if (gathered.answers[i] != NULL) {
             set_node(gathered.answers[i], &scope->nodes.items[i]);
-            json_array_append(copies, gathered.answers[i]);
+            if (!has_copy(copies, gathered.answers[i]))
+                json_array_append(copies, gathered.answers[i]);
         } else if (gathered.errors[i].code != CX_NOT_FOUND) {
             json_array_append_new(errors,
                                   cx_api_failure(&scope->nodes.items[i], &gathered.errors[i]));

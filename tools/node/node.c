@@ -8,6 +8,7 @@
 
 #include <systemd/sd-daemon.h>
 
+#include "agent_sends.h"
 #include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
@@ -20,6 +21,7 @@
 #include "node/routes/drain.h"
 #include "node/routes/routes.h"
 #include "node/store/queue_embedded.h"
+#include "sharing.h"
 
 enum {
     LATENCIES_MAX = 8192,
@@ -27,7 +29,6 @@ enum {
     CERTS_MS = 5000,    /* certificates and all other files are looked at so often */
     AGENTS_GRACE_MS = 2000,
     FAREWELL_MS = 50,
-    RESEND_MS = 200,        /* an agent's message that found its queue full */
     END_RESERVE_MS = 30000, /* after drain_timeout: agents end, what is left is written */
 };
 
@@ -37,6 +38,7 @@ static void tell_change(node_self *node)
 {
     if (node->gossip == NULL) /* it is still being opened */
         return;
+    node_sharing_admit(node);
     node_gossip_tags_changed(node->gossip);
     node_outbox_wake(node->outbox);
     node_hosting_look(node->hosting);
@@ -48,7 +50,7 @@ static json_t *tags_of(void *arg)
 
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o, s:o}", "role", "node", "api",
                      node->config->api_advertise_addr, "stores",
-                     node_disks_can_store(node->disks) ? "yes" : "no", "state",
+                     node_hosting_can_store(node->hosting) ? "yes" : "no", "state",
                      node_state_word(node->stopping ? NODE_DRAINING : node->mode.state), "version",
                      cx_version, "agents", json_sprintf("%zu", node_agents_count(node->agents)),
                      "rev",
@@ -133,8 +135,11 @@ static int64_t until_ms(const node_spec *spec, void *arg)
 /* A placed agent works while its lease is ours. */
 static bool may_take(const node_spec *spec, void *arg)
 {
-    return spec->placement == NODE_PINNED ||
-           node_tenures_is_valid(((node_self *)arg)->tenures, spec->id);
+    const node_self *node = arg;
+
+    if (node->shared != NULL && !node_shared_is_loaded(node->shared))
+        return false;
+    return spec->placement == NODE_PINNED || node_tenures_is_valid(node->tenures, spec->id);
 }
 
 static int64_t fence_of(const node_spec *spec, void *arg)
@@ -142,6 +147,15 @@ static int64_t fence_of(const node_spec *spec, void *arg)
     return spec->placement == NODE_PINNED
                ? 0
                : node_tenures_fence(((node_self *)arg)->tenures, spec->id);
+}
+
+static void on_hosted(const node_spec *spec, void *arg)
+{
+    node_self *node = arg;
+    int64_t fence = fence_of(spec, node);
+
+    if (node->shared != NULL && (fence != 0 || spec->placement == NODE_PINNED))
+        node_shared_claim(node->shared, spec->id, fence);
 }
 
 static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg)
@@ -152,7 +166,10 @@ static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg
 static void on_start(const node_spec *spec, const node_message *messages, size_t count,
                      node_agents_started *done, void *done_arg, void *arg)
 {
-    node_starts_begin(((node_self *)arg)->starts, spec->id, messages, count, done, done_arg);
+    node_self *node = arg;
+
+    if (node->shared == NULL || !node_sharing_start(messages, count, done, done_arg))
+        node_starts_begin(node->starts, spec->id, messages, count, done, done_arg);
 }
 
 static void on_finished(const node_finished *finished, void *arg)
@@ -160,108 +177,13 @@ static void on_finished(const node_finished *finished, void *arg)
     node_self *node = arg;
     int64_t now_ms = cx_now_ms();
 
-    if (finished->placed != NULL && finished->state == NODE_DONE)
+    if (finished->placed != NULL && finished->state == NODE_DONE &&
+        (node->shared == NULL || finished->placed->imported))
         node_starts_finish(node->starts, finished->placed);
     node_latency_add(&node->latency, finished->latency_ms, now_ms);
     node_rate_add(&node->rate, finished->state == NODE_FAILED, now_ms);
     node_histogram_add(&node->histogram, finished->latency_ms);
     node_waiters_finished(node->waiters, finished);
-}
-
-/* ---- messages that agents send */
-
-typedef struct agent_send {
-    node_self *node;
-    node_agent *from;
-    node_message message;
-    struct event *timer; /* for another try; NULL: none yet */
-} agent_send;
-
-static void free_agent_send(agent_send *done)
-{
-    if (done->timer != NULL)
-        event_free(done->timer);
-    node_message_free(&done->message);
-    cx_free(&done);
-}
-
-static void accept_agent_send(agent_send *sent);
-
-static void on_resend(evutil_socket_t fd, short what, void *arg)
-{
-    (void)fd;
-    (void)what;
-    accept_agent_send(arg);
-}
-
-static node_message copy_of(const node_message *message)
-{
-    return (node_message){
-        .id = cx_strdup(message->id),
-        .receiver = cx_strdup(message->receiver),
-        .lane = cx_strdup(message->lane),
-        .sender = cx_strdup(message->sender),
-        .conversation_id = cx_strdup(message->conversation_id),
-        .performative = cx_strdup(message->performative),
-        .content = cx_strdup(message->content),
-        .hops = cx_strdup(message->hops),
-        .placed = message->placed,
-        .accepted_at_ms = cx_wall_ms(),
-    };
-}
-
-/* While its queue is full, or the disk refuses, the message waits here and its agent is held. */
-static void on_agent_accepted(node_acceptance *results, size_t count, void *arg)
-{
-    agent_send *sent = arg;
-
-    (void)count;
-    if (results[0].err.code == CX_OK || sent->node->stopping) {
-        node_agent_sent(sent->from);
-        free_agent_send(sent);
-        return;
-    }
-    if (sent->timer == NULL) {
-        cx_log_error(&sent->node->log, CX_WARN, "agent_send_waits", &results[0].err);
-        sent->timer = evtimer_new(sent->node->loop, on_resend, sent);
-    }
-    cx_timer_set(sent->timer, RESEND_MS);
-}
-
-static void accept_agent_send(agent_send *sent)
-{
-    const node_message *message = &sent->message;
-    node_target target =
-        node_router_find(sent->node->router, message->receiver,
-                         message->conversation_id != NULL ? message->conversation_id : message->id);
-    node_message *copy = cx_alloc(1, sizeof *copy);
-
-    cx_free(&sent->message.lane);
-    sent->message.lane = target.kind == NODE_TARGET_LOCAL
-                             ? cx_strdup(target.agent)
-                             : cx_format(NODE_LANE_OUT "%s", message->receiver);
-    sent->message.placed =
-        target.kind == NODE_TARGET_LOCAL && node_router_is_placed(sent->node->router, target.agent);
-    *copy = copy_of(&sent->message);
-    node_queue_accept(sent->node->queue, copy, 1, on_agent_accepted, sent);
-}
-
-static void on_send(node_agent *from, node_message *message, void *arg)
-{
-    agent_send *sent = cx_alloc(1, sizeof *sent);
-    CX_AUTO(cx_free) char *who = cx_format("agent/%s", node_agent_spec(from)->id);
-    char id[CX_ULID_SIZE];
-
-    node_message_prove(message, who, NULL, ((node_self *)arg)->config->node_id, cx_wall_ms());
-    sent->node = arg;
-    sent->from = from;
-    sent->message = *message;
-    *message = (node_message){0};
-    if (sent->message.id == NULL) {
-        cx_ulid(cx_wall_ms(), id);
-        sent->message.id = cx_strdup(id);
-    }
-    accept_agent_send(sent);
 }
 
 /* ---- opening */
@@ -324,19 +246,26 @@ static bool has_other_seeds(const cx_config *config)
     return false;
 }
 
+static bool open_queue(node_self *node, cx_err *err)
+{
+    const node_queue_options options = {.queue_max = node->config->queue_max,
+                                        .retention_ms = node->config->message_retention_ms,
+                                        .queued = on_queued,
+                                        .fenced = on_fenced,
+                                        .arg = node};
+
+    return node->config->store[0] != '\0'
+               ? node_sharing_open(node, &options, err)
+               : node_queue_open(node->loop, node->storage, &options, &node->queue, err);
+}
+
 static bool open_storage(node_self *node, cx_err *err)
 {
     CX_AUTO(cx_free) char *audit = cx_path_join(node->data_dir, "audit.log");
 
     return node_storage_open(node->loop, node->data_dir, &node->log, &node->storage, err) &&
            node_audit_open(node->storage, audit, &node->log, &node->audit, err) &&
-           node_queue_open(node->loop, node->storage,
-                           &(node_queue_options){.queue_max = node->config->queue_max,
-                                                 .retention_ms = node->config->message_retention_ms,
-                                                 .queued = on_queued,
-                                                 .fenced = on_fenced,
-                                                 .arg = node},
-                           &node->queue, err) &&
+           open_queue(node, err) &&
            node_leases_open(
                &(node_leases_options){.loop = node->loop,
                                       .log = &node->log,
@@ -410,7 +339,8 @@ static bool open_agents(node_self *node, cx_err *err)
                                                            .fence_of = fence_of,
                                                            .start = on_start,
                                                            .finished = on_finished,
-                                                           .send = on_send,
+                                                           .send = node_agent_sends,
+                                                           .hosted = on_hosted,
                                                            .arg = node});
     return node_registry_open(&(node_registry_options){.storage = node->storage,
                                                        .log = &node->log,
@@ -466,6 +396,7 @@ static void open_outside(node_self *node)
     node->outbox = node_outbox_open(&(node_outbox_options){.loop = node->loop,
                                                            .log = &node->log,
                                                            .queue = node->queue,
+                                                           .shared = node->shared,
                                                            .router = node->router,
                                                            .node_id = node->config->node_id,
                                                            .gone = on_out_gone,
@@ -494,6 +425,7 @@ static void open_outside(node_self *node)
                                                   .tls = node->tls,
                                                   .disks = node->disks,
                                                   .queue = node->queue,
+                                                  .shared = node->shared,
                                                   .agents = node->agents,
                                                   .registry = node->registry,
                                                   .router = node->router,
@@ -590,6 +522,7 @@ bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_e
     node->sampler = node_sampler_open(node->loop);
     if (!node_drain_open(node, err))
         return false;
+    node_sharing_admit(node);
     open_gossip(node);
     node->files = node_files_open(node->config, &node->log);
     on_certs(-1, 0, node);
@@ -688,6 +621,7 @@ void node_self_reload(node_self *node)
         node->config->message_retention_ms = config->message_retention_ms;
         node->config->queue_max = config->queue_max;
         node_queue_set_limits(node->queue, config->queue_max, config->message_retention_ms);
+        node_sharing_admit(node);
         node_starts_set_retention(node->starts, config->message_retention_ms);
         log_fixed_keys(node, config);
         cx_log_write(&node->log, CX_INFO, "config_reloaded", "{s:s}", "path", node->config->path);
@@ -711,6 +645,8 @@ void node_self_close(node_self *node)
     node_members_close(&node->members);
     node_disks_close(&node->disks);
     node_room_close(&node->room);
+    if (node->shared != NULL)
+        node_shared_stop(node->shared);
     node_storage_close(&node->storage);
     cx_free(&node->log_place);
     node_outbox_close(&node->outbox);

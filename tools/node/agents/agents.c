@@ -512,6 +512,7 @@ node_agent *node_agents_put(node_agents *agents, node_spec *spec, bool suspended
     node_agent *agent = cx_map_get(agents->by_id, spec->id);
     CX_AUTO(cx_free) char *parent = NULL;
 
+    agents->options.hosted(spec, agents->options.arg);
     if (agent != NULL)
         return change_spec(agent, spec);
     agent = cx_alloc(1, sizeof *agent);

@@ -54,6 +54,7 @@ typedef struct node_agents_options {
     int64_t (*until_ms)(const node_spec *spec, void *arg);
     /* Asked before each take: false for one that may not work any more, and is about to be ended. */
     bool (*may_take)(const node_spec *spec, void *arg);
+    void (*hosted)(const node_spec *spec, void *arg); /* told at each node_agents_put */
     /* Asked for each take: the fence of its lease; 0: it needs none. */
     int64_t (*fence_of)(const node_spec *spec, void *arg);
     /* Messages are about to be given to an agent with placement any: done is told once, now or later,

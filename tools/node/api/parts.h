@@ -47,6 +47,7 @@ typedef struct node_self {
     node_room *room;
     node_audit *audit;
     node_queue *queue;
+    node_shared *shared; /* the store behind the queue; NULL: it is the embedded one */
     node_registry *registry;
     node_leases *leases;
     cx_guard *guard;
@@ -76,7 +77,8 @@ typedef struct node_self {
     size_t new_agents; /* whose specs are on their way to the disk: they count for max_agents */
 
     struct event *cert_timer, *drain_timer, *mode_timer;
-    bool mode_saving;                        /* a change of mode is not on disk yet */
+    bool mode_saving; /* a change of mode is not on disk yet */
+    bool drain_has_base;
     int64_t drain_base, drain_completed;     /* messages processed: before this drain, and by it */
     int64_t drain_handed_base, drain_handed; /* and those that were handed over */
     char serial[64];                         /* of the certificate that the log knows */

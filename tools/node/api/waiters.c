@@ -104,6 +104,16 @@ void node_waiters_cancel(node_waiters *waiters, const char *message_id, const vo
     free_waiter(each);
 }
 
+void node_waiters_list(const node_waiters *waiters, cx_list *message_ids)
+{
+    size_t cursor = 0;
+    const char *id = NULL;
+    void *value = NULL;
+
+    while (cx_map_next(waiters->by_message, &cursor, &id, &value))
+        cx_list_add(message_ids, id);
+}
+
 bool node_waiters_has(const node_waiters *waiters, const char *message_id)
 {
     return cx_map_get(waiters->by_message, message_id) != NULL;

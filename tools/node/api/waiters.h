@@ -16,5 +16,6 @@ void node_waiters_add(node_waiters *waiters, const char *message_id, int64_t tim
                       node_waited *waited, void *arg);
 /* Forgets those of this arg: their client went away. */
 void node_waiters_cancel(node_waiters *waiters, const char *message_id, const void *arg);
+void node_waiters_list(const node_waiters *waiters, cx_list *message_ids); /* adds them */
 bool node_waiters_has(const node_waiters *waiters, const char *message_id);
 void node_waiters_finished(node_waiters *waiters, const node_finished *finished);

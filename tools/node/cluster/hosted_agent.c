@@ -40,6 +40,17 @@ static void hand_over(hosted_agent *hosted)
     node_queue_hand_over(queue, hosted->id, to, on_moved, hosted);
 }
 
+/* The agent's next host claims its lane in the shared store. Only a change of placement leaves messages behind. */
+static void follow_placement(hosted_agent *hosted, const node_target *target)
+{
+    const node_hosting_options *options = &hosted->hosting->options;
+
+    hosted->is_moving_queue = true;
+    node_shared_follow(options->shared, hosted->id,
+                       node_router_lane(options->router, hosted->id, target).host, on_moved,
+                       hosted);
+}
+
 static void drop_queue(hosted_agent *hosted)
 {
     hosted->is_moving_queue = true;
@@ -58,7 +69,9 @@ static void clear_queue(hosted_agent *hosted, bool is_placed)
         node_agents_is_leaving(options->agents, hosted->id))
         return;
     target = node_router_find(options->router, hosted->id, hosted->id);
-    if (target.kind == NODE_TARGET_PEER)
+    if (target.kind == NODE_TARGET_PEER && options->shared != NULL)
+        follow_placement(hosted, &target);
+    else if (target.kind == NODE_TARGET_PEER)
         hand_over(hosted);
     else if (!is_placed && target.kind == NODE_TARGET_UNKNOWN && hosted->hosting->ready)
         drop_queue(hosted);
@@ -277,7 +290,7 @@ static void choose_owner(hosted_agent *hosted, const node_placed *placed)
 static bool is_only_unstored(const hosted_agent *hosted)
 {
     return hosted->leaving && !node_agent_has_process(hosted->agent) &&
-           !node_disks_can_store(hosted->hosting->options.disks);
+           !node_hosting_can_store(hosted->hosting);
 }
 
 static node_facts collect_facts(const hosted_agent *hosted, const node_placed *placed)
@@ -306,8 +319,7 @@ static node_facts collect_facts(const hosted_agent *hosted, const node_placed *p
 static int64_t patience_ms_of(const hosted_agent *hosted)
 {
     /* While the disk hangs, the queue gives it no more messages: without one in work there is nothing to wait for. */
-    return node_agent_in_flight(hosted->agent) > 0 ||
-                   node_disks_can_store(hosted->hosting->options.disks)
+    return node_agent_in_flight(hosted->agent) > 0 || node_hosting_can_store(hosted->hosting)
                ? node_agent_spec(hosted->agent)->message_timeout_ms
                : 0;
 }

@@ -64,7 +64,7 @@ static void update_candidates(node_hosting *hosting)
     size_t i;
 
     hosting->reachable_count = 1;
-    if (options->is_working(options->arg) && node_disks_can_store(options->disks))
+    if (options->is_working(options->arg) && node_hosting_can_store(hosting))
         cx_list_add(&seen, options->node_id);
     json_array_foreach (hosting->members, i, member) {
         hosting->reachable_count += is_reachable(hosting, member);
@@ -281,6 +281,14 @@ json_t *node_hosting_unable(const node_hosting *hosting)
             json_object_set_new(unable, hosted->id, json_integer((json_int_t)version));
     }
     return unable;
+}
+
+bool node_hosting_can_store(const node_hosting *hosting)
+{
+    const node_hosting_options *options = &hosting->options;
+
+    return node_disks_can_store(options->disks) &&
+           (options->shared == NULL || node_shared_is_usable(options->shared));
 }
 
 bool node_hosting_has_majority(const node_hosting *hosting)

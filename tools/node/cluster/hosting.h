@@ -1,6 +1,6 @@
 /* Hosting: what placement (placement.h) decides becomes so: leases are claimed and given back, agents
  * with placement any start here, move away and end, and what is still queued for one that runs
- * elsewhere now is handed over to that node, in order.
+ * elsewhere now is handed over to that node, in order. With a shared store that node claims the lane instead.
  *
  * An agent's state folder belongs to the node: what moves is the agent and its messages, not its
  * files. */
@@ -11,6 +11,7 @@
 #include "node/cluster/router.h"
 #include "node/host/disks.h"
 #include "node/leases/tenures.h"
+#include "node/shared/shared.h"
 #include "node/store/audit.h"
 
 typedef struct node_hosting node_hosting;
@@ -23,6 +24,7 @@ typedef struct node_hosting_options {
     cx_tls *tls; /* whose CA signed the operators' certificates */
     node_disks *disks;
     node_queue *queue;
+    node_shared *shared; /* NULL: the store is embedded */
     node_agents *agents;
     node_registry *registry;
     node_router *router;
@@ -52,6 +54,8 @@ void node_hosting_learn(node_hosting *hosting, const char *node_id, const json_t
 /* It is pinned here from now on, and the version that is known is done with: its copy, if it runs here,
  * is no longer hosting's. */
 void node_hosting_disown(node_hosting *hosting, const char *agent);
+/* Whether messages and the state of agents can be stored from here: else nothing is placed here. */
+bool node_hosting_can_store(const node_hosting *hosting);
 /* Whether this node sees most of the cluster: else nothing is placed here. */
 bool node_hosting_has_majority(const node_hosting *hosting);
 /* How many agents still have to leave this node, which does not work any more. */

@@ -275,6 +275,29 @@ static void bring_home(lane_out *lane, const char *agent)
     }
 }
 
+static void on_passed(bool changed, const cx_err *err, void *arg)
+{
+    lane_out *lane = arg;
+
+    lane->away |= err != NULL;
+    on_settled(changed, NULL, lane);
+}
+
+/* Within the shared store. False: the receiver has no lane yet. */
+static bool pass_batch(lane_out *lane, const node_target *target)
+{
+    const node_outbox_options *options = &lane->outbox->options;
+    node_lane to = node_router_lane(options->router, lane->receiver, target);
+    size_t count = lane->count;
+
+    if (to.agent == NULL)
+        return false;
+    lane->unsettled = count;
+    for (size_t i = 0; i < count; i++)
+        node_shared_pass(options->shared, &lane->messages[i], to.agent, to.host, on_passed, lane);
+    return true;
+}
+
 /* Where the first of the batch goes; the others go along or wait. */
 static node_target find_target(const lane_out *lane)
 {
@@ -334,6 +357,8 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
     if (node_router_is_placed(lane->outbox->options.router, lane->receiver))
         forget_aims(lane);
     target = find_target(lane);
+    if (lane->outbox->options.shared != NULL && pass_batch(lane, &target))
+        return;
     switch (target.kind) {
     case NODE_TARGET_LOCAL: bring_home(lane, target.agent); return;
     case NODE_TARGET_PEER: save_target(lane, &target); return;

@@ -4,10 +4,13 @@
  *
  * Where a message is sent is in its row before it is sent. When no answer comes, that node may have it.
  * To an agent with placement any it is sent again wherever that runs (once.h). Another one goes to no other
- * node, and holds up its lane, until that node answers or is no member any more. */
+ * node, and holds up its lane, until that node answers or is no member any more.
+ *
+ * With a shared store nothing is sent to another node. A message waits here only while its receiver is not known or
+ * takes nothing, and then moves to the receiver's lane within the store. */
 #pragma once
 
-#include "node/store/queue.h"
+#include "node/shared/shared.h"
 #include "router.h"
 
 typedef struct node_outbox node_outbox;
@@ -16,6 +19,7 @@ typedef struct node_outbox_options {
     struct event_base *loop;
     const cx_log *log;
     node_queue *queue;
+    node_shared *shared; /* NULL: the store is embedded */
     node_router *router;
     const char *node_id;
     void (*gone)(const char *message_id, const char *node, void *arg); /* that node has it now */

@@ -247,6 +247,18 @@ bool node_router_is_placed(const node_router *router, const char *agent)
     return node_placed_is_there(node_registry_placed(router->options.registry, agent));
 }
 
+node_lane node_router_lane(const node_router *router, const char *receiver,
+                           const node_target *target)
+{
+    const char *agent = target->agent != NULL ? target->agent : receiver;
+
+    if (target->kind == NODE_TARGET_UNKNOWN || node_capability_of(agent) != NULL)
+        return (node_lane){0};
+    if (node_router_is_placed(router, agent))
+        return (node_lane){.agent = agent};
+    return (node_lane){agent, target->node != NULL ? target->node : router->options.node_id};
+}
+
 const json_t *node_router_entry(const node_router *router, const char *agent, const char **host)
 {
     const json_t *entry = NULL;

@@ -52,6 +52,14 @@ node_target node_router_find(const node_router *router, const char *receiver, co
 /* Whether the agent has placement any: its messages may lie on several nodes (once.h). */
 bool node_router_is_placed(const node_router *router, const char *agent);
 
+/* With a shared store a message needs no way to its receiver's node, only the receiver's lane. */
+typedef struct node_lane {
+    const char *agent; /* NULL: no lane is known */
+    const char *host;  /* of a pinned agent; NULL: it has placement any */
+} node_lane;
+node_lane node_router_lane(const node_router *router, const char *receiver,
+                           const node_target *target);
+
 /* Who has not told yet what it hosts, since we started: a receiver that nobody is known to host may
  * be there. NULL: nobody; lives until the loop runs on. */
 const char *node_router_unasked(const node_router *router);

@@ -172,6 +172,16 @@ static void end_mode(node_self *node, node_call *call)
     save_mode(node, &active, on_ended, call);
 }
 
+/* The totals of a shared store are known only once it was reached. */
+static void find_base(node_self *node)
+{
+    node_totals totals = node_queue_totals(node->queue);
+
+    node->drain_has_base = node->shared == NULL || node_shared_is_loaded(node->shared);
+    node->drain_base = totals.processed - node->mode.completed;
+    node->drain_handed_base = totals.handed_over - node->mode.handed_over;
+}
+
 static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
     node_self *node = arg;
@@ -193,12 +203,15 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
         cx_log_write(&node->log, CX_INFO, "maintenance_over", NULL);
         end_mode(node, NULL);
     }
+    if (!node->drain_has_base)
+        find_base(node);
     if (node->mode.state == NODE_DRAINING) {
         node_totals totals = node_queue_totals(node->queue);
 
         node->drain_completed = totals.processed - node->drain_base;
         node->drain_handed = totals.handed_over - node->drain_handed_base;
-        if (count_remaining(node) == 0 && node_hosting_leaving(node->hosting) == 0)
+        if (count_remaining(node) == 0 && node_hosting_leaving(node->hosting) == 0 &&
+            (node->shared == NULL || node_shared_is_settled(node->shared)))
             finish_drain(node);
     }
     cx_timer_set(node->mode_timer, node->mode.state == NODE_DRAINING ? TURN_MS : END_TURN_MS);
@@ -206,10 +219,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 
 static void start_turns(node_self *node)
 {
-    node_totals totals = node_queue_totals(node->queue);
-
-    node->drain_base = totals.processed - node->mode.completed;
-    node->drain_handed_base = totals.handed_over - node->mode.handed_over;
+    find_base(node);
     cx_timer_set(node->mode_timer, 0);
 }
 

@@ -20,9 +20,11 @@ static void on_found(node_message *messages, size_t count, const cx_err *err, vo
         cx_hint(&missing, "another node may hold it: cx-debug trace asks all");
         node_answer_error(call, &missing);
     } else {
-        node_answer(
-            call, 200,
-            node_hide_message(call, node_message_to_json(messages, call->node->config->node_id)));
+        json_t *found = node_message_to_json(messages, call->node->config->node_id);
+
+        if (messages->host != NULL) /* every node finds it in the shared store, and one holds it */
+            json_object_set_new(found, "node_id", cx_json_text(messages->host));
+        node_answer(call, 200, node_hide_message(call, found));
     }
 }
 
@@ -109,7 +111,7 @@ static void on_stats(const cx_list *lanes, const int64_t *oldest_ms, int64_t los
 
 void node_get_stats(node_call *call)
 {
-    node_queue_measure(call->node->queue, on_stats, call);
+    node_queue_measure(call->node->queue, true, on_stats, call);
 }
 
 static int64_t oldest_of(const cx_list *lanes, const int64_t *oldest_ms, const char *name)
@@ -166,7 +168,7 @@ static void on_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t 
 
 void node_get_queues(node_call *call)
 {
-    node_queue_measure(call->node->queue, on_measured, call);
+    node_queue_measure(call->node->queue, false, on_measured, call);
 }
 
 static void on_retried(bool changed, const cx_err *err, void *arg)

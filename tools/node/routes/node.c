@@ -148,6 +148,8 @@ static json_t *node_figures(const node_self *node)
                         cx_json_time(cx_trust_end_ms(cx_tls_trust(node->tls))));
     json_object_set_new(json_object_get(json, "certificate"), "authorities",
                         json_integer(cx_trust_authority_count(cx_tls_trust(node->tls))));
+    if (node->shared != NULL)
+        json_object_set_new(json, "store", node_shared_to_json(node->shared));
     json_object_set_new(json, "services", node_services_results(node->services));
     json_object_set_new(json, "beats", node_services_beats(node->services));
     return json;

@@ -3,7 +3,9 @@
  *
  * A receiver with placement any may have been here, so its message is looked for in this node's queue by its
  * id before it goes anywhere else: the reply may be known. That it is not done twice is the work of its
- * host (once.h); for agents with a capability, see router.h, "not twice". */
+ * host (once.h); for agents with a capability, see router.h, "not twice".
+ *
+ * All that is for the embedded store. With a shared one every message goes straight into its receiver's lane. */
 #include <stdio.h>
 #include <string.h>
 
@@ -62,8 +64,19 @@ static void on_accepted(node_acceptance *results, size_t count, void *arg)
 {
     group *ended = arg;
 
-    for (size_t i = 0; i < count; i++)
-        send_take_acceptance(ended->batch, &ended->batch->items[ended->places[i]], &results[i]);
+    for (size_t i = 0; i < count; i++) {
+        send_item *item = &ended->batch->items[ended->places[i]];
+
+        /* The shared store knows that the receiver was removed from its node: ask everybody again. */
+        item->moved = results[i].err.code == CX_NOT_FOUND && results[i].message.id != NULL &&
+                      !ended->batch->refreshed;
+        if (item->moved) {
+            item->message = results[i].message;
+            results[i].message = (node_message){0};
+        } else {
+            send_take_acceptance(ended->batch, item, &results[i]);
+        }
+    }
     end_group(ended);
 }
 
@@ -202,6 +215,8 @@ static bool needs_look(const sending *batch, const send_item *item, const node_t
 {
     const node_self *node = batch->call->node;
 
+    if (node->shared != NULL && !batch->call->is_peer)
+        return false;
     if (item->looked || !item->given || target->kind == NODE_TARGET_LOCAL)
         return item->given && !item->looked && batch->closed.code != CX_OK;
     return batch->call->is_peer || target->kind == NODE_TARGET_BETWEEN ||
@@ -343,6 +358,21 @@ static bool start_looks(sending *batch)
     return count > 0;
 }
 
+/* With a shared store a message stays here, whichever node hosts its receiver; and while none does. */
+static void aim_at_lane(const sending *batch, send_item *item, node_target *target)
+{
+    const node_self *node = batch->call->node;
+    node_lane lane = node_router_lane(node->router, item->message.receiver, target);
+
+    if (lane.agent == NULL || target->kind == NODE_TARGET_AWAY ||
+        (target->kind == NODE_TARGET_BETWEEN && batch->call->is_peer))
+        return;
+    cx_free(&item->message.host);
+    item->message.host = cx_strdup(lane.host);
+    item->message.awaited = batch->wait_ms > 0;
+    *target = (node_target){.kind = NODE_TARGET_LOCAL, .agent = lane.agent};
+}
+
 /* Chooses one item's way; false: it has none. */
 static bool choose_target(sending *batch, send_item *item, node_target *target)
 {
@@ -352,6 +382,8 @@ static bool choose_target(sending *batch, send_item *item, node_target *target)
     }
     *target = find_target(batch, item);
     item->moved = false;
+    if (batch->call->node->shared != NULL)
+        aim_at_lane(batch, item, target);
     if (++item->turns > TURNS_MAX)
         target->kind = NODE_TARGET_BETWEEN;
     if (target->kind == NODE_TARGET_LOCAL || target->kind == NODE_TARGET_PEER)

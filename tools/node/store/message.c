@@ -392,6 +392,7 @@ void node_message_free(node_message *message)
     cx_free(&message->error);
     cx_free(&message->hops);
     cx_free(&message->node);
+    cx_free(&message->host);
     *message = (node_message){0};
 }
 
@@ -534,14 +535,20 @@ json_t *node_message_to_json(const node_message *message, const char *node_id)
 {
     json_t *hops = hops_of(message);
     CX_AUTO(cx_json_free) json_t *sent = json_incref(sent_hop(hops));
+    const char *host = message->host != NULL ? message->host : node_id;
     bool is_out = message->lane != NULL && strncmp(message->lane, "to:", 3) == 0;
 
     if (sent != NULL)
         json_array_remove(hops, 0);
-    add_hop(hops, node_id, "accepted", message->accepted_at_ms);
+    /* Into the shared store a message is written by the node that it was sent to. */
+    add_hop(hops,
+            message->host != NULL && sent != NULL && json_array_size(hops) == 0
+                ? cx_json_text_or_empty(sent, "node_id")
+                : host,
+            "accepted", message->accepted_at_ms);
     if (!is_out)
-        add_hop(hops, node_id, "delivered", message->started_at_ms);
-    add_hop(hops, node_id,
+        add_hop(hops, host, "delivered", message->started_at_ms);
+    add_hop(hops, host,
             message->state == NODE_FAILED ? "failed"
             : is_out                      ? "forwarded"
                                           : "done",

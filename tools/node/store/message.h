@@ -42,6 +42,12 @@ typedef struct node_message {
                       from; NULL: none */
     int64_t left_ms; /* to be accepted: node_message_left_ms */
     bool placed;     /* to be accepted: for an agent with placement any */
+    /* Only the shared store knows these four. */
+    char *host; /* to be accepted: the node of its pinned receiver; kept: the node that holds it */
+    bool awaited;    /* to be accepted: a sender waits here for the reply */
+    bool from_agent; /* to be accepted: an agent here has sent it */
+    bool
+        imported; /* kept: it was in an embedded store, so the nodes may know of its starts (once.h) */
     node_message_state state;
     int64_t attempts;
     int64_t accepted_at_ms, started_at_ms, done_at_ms; /* wall; 0: not yet */
@@ -85,8 +91,9 @@ void node_message_forward(const node_message *message, const char *agent, const 
                           int64_t now_ms, cx_buffer *line);
 /* When, by its hops, this node sent it on for the last time; 0: never. Wall time of this node. */
 int64_t node_message_left_ms(const node_message *message, const char *node_id);
-/* As GET /api/v1/messages/ID answers it; node_id is the node that holds it. Content or a reply that is
- * nested almost as deeply as the parser allows is shown as a string of its JSON text. New reference. */
+/* As GET /api/v1/messages/ID answers it; node_id is the node that holds it, unless the message names its host.
+ * Content or a reply that is nested almost as deeply as the parser allows is shown as a string of its JSON text.
+ * New reference. */
 json_t *node_message_to_json(const node_message *message, const char *node_id);
 /* For who may see how things are, not what they say: the value becomes "(hidden)", unless it is null, and the object's
  * list "hidden" names the key. */

@@ -99,9 +99,9 @@ void node_queue_list(node_queue *queue, const node_query *query, node_queue_foun
     queue->engine->list(queue, query, done, arg);
 }
 
-void node_queue_measure(node_queue *queue, node_queue_measured *done, void *arg)
+void node_queue_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg)
 {
-    queue->engine->measure(queue, done, arg);
+    queue->engine->measure(queue, counts_lost, done, arg);
 }
 
 void node_queue_close(node_queue **owner)

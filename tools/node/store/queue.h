@@ -1,5 +1,6 @@
 /* Queue: what was accepted and not yet purged, in order for each lane, deduplicated by message id.
- * A store stands behind this header (queue_engine.h), and has its own call to open it: queue_embedded.h.
+ * A store stands behind this header (queue_engine.h), and has its own call to open it: queue_embedded.h,
+ * shared/shared.h.
  *
  * A lane is whose turn decides the order: an agent's id, or `to:RECEIVER` for what an agent here
  * sends to another node (ids hold no colon). Within a lane messages are taken in the order in which
@@ -102,10 +103,10 @@ typedef struct node_query {
 void node_queue_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
 
 /* For each lane in which something waits: since when its first message does. lost: accepted ones that
- * are neither kept nor purged, counted row by row; more than 0 is a fault. */
+ * are neither kept nor purged, counted row by row and only with counts_lost; more than 0 is a fault. */
 typedef void node_queue_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t lost,
                                  const cx_err *err, void *arg);
-void node_queue_measure(node_queue *queue, node_queue_measured *done, void *arg);
+void node_queue_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
 
 /* Known to the loop, at once. */
 node_counts node_queue_counts(const node_queue *queue, const char *lane);

@@ -23,3 +23,15 @@ void node_queue_aim(node_queue *queue, const char *const *ids, size_t count, con
 /* Another node has it after all (NULL: none has it). */
 void node_queue_redirect(node_queue *queue, const char *id, const char *node,
                          node_queue_changed *done, void *arg);
+
+/* ---- for another store that takes the messages over. No queue is open on this storage. */
+
+/* Blocks: before the loop. */
+CX_MUST_CHECK bool node_embedded_has_messages(node_storage *storage, bool *has_messages,
+                                              cx_err *err);
+/* The oldest few messages; none: the embedded store is empty now. `last` stands for the last of them. */
+typedef void node_embedded_exported(const node_message *messages, size_t count, int64_t last,
+                                    const cx_err *err, void *arg);
+/* First removes the messages that the other store has: up to this `last` of an earlier answer; 0: none. */
+void node_embedded_export(node_storage *storage, int64_t stored_up_to, node_embedded_exported *done,
+                          void *arg);

@@ -18,7 +18,7 @@ typedef struct queue_engine {
                  node_queue_changed *done, void *arg);
     void (*find)(node_queue *queue, const char *id, node_queue_found *done, void *arg);
     void (*list)(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
-    void (*measure)(node_queue *queue, node_queue_measured *done, void *arg);
+    void (*measure)(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
     void (*close)(node_queue *queue);
 } queue_engine;
 

@@ -8,6 +8,8 @@
     "id, lane, state, receiver, sender, conversation_id, performative, content, reply, error," \
     " attempts, accepted_at, started_at, done_at, hops, node"
 
+enum { QUEUE_COLUMN_COUNT = 16 };
+
 /* Between two removals of old messages while more are due: short, so that they go faster than agents finish them. */
 enum { QUEUE_PURGE_AGAIN_MS = 5 };
 
@@ -19,7 +21,7 @@ void embedded_drop(node_queue *queue, const char *lane_name, const char *error,
                    node_queue_changed *done, void *arg);
 void embedded_find(node_queue *queue, const char *id, node_queue_found *done, void *arg);
 void embedded_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
-void embedded_measure(node_queue *queue, node_queue_measured *done, void *arg);
+void embedded_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
 
 /* In the storage thread. */
 CX_MUST_CHECK bool queue_write_totals(cx_db *db, node_totals *delta, cx_err *err);

@@ -120,6 +120,7 @@ typedef struct measure_job {
     node_job job;
     cx_list lanes;
     int64_t *oldest_ms;
+    bool counts_lost;
     int64_t lost;
     int64_t now_ms;
     node_queue_measured *done;
@@ -161,6 +162,8 @@ static bool measure_work(node_storage *storage, node_job *base, cx_err *err)
             return false;
         job->oldest_ms[i] = accepted_at == 0 ? 0 : job->now_ms - accepted_at;
     }
+    if (!job->counts_lost)
+        return true;
     if (!cx_db_prepare(db, node_storage_lost_sql, &statement, err) ||
         !cx_step(statement, &row, err))
         return false;
@@ -178,7 +181,7 @@ static void measure_done(node_job *base)
     cx_free(&job);
 }
 
-void embedded_measure(node_queue *queue, node_queue_measured *done, void *arg)
+void embedded_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg)
 {
     measure_job *job = cx_alloc(1, sizeof *job);
     size_t cursor = 0;
@@ -190,6 +193,7 @@ void embedded_measure(node_queue *queue, node_queue_measured *done, void *arg)
         if (counts.queued > 0 || counts.in_flight > 0)
             cx_list_add(&job->lanes, name);
     job->oldest_ms = cx_alloc(job->lanes.count + 1, sizeof *job->oldest_ms);
+    job->counts_lost = counts_lost;
     job->now_ms = cx_wall_ms();
     job->done = done;
     job->arg = arg;

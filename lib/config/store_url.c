@@ -1,0 +1,27 @@
+#include "config/store_url.h"
+
+#include <string.h>
+
+enum { URL_MAX = 2048 };
+
+static bool has_password(const char *url)
+{
+    const char *user = strstr(url, "://") + 3;
+    size_t size = strcspn(user, "@/");
+
+    return strstr(url, "password=") != NULL ||
+           (user[size] == '@' && memchr(user, ':', size) != NULL);
+}
+
+bool cx_store_url_check(const char *url, cx_err *err)
+{
+    if ((strncmp(url, "postgresql://", 13) != 0 && strncmp(url, "postgres://", 11) != 0) ||
+        strlen(url) > URL_MAX)
+        return cx_fail(err, CX_INVALID,
+                       "must be postgresql://USER@HOST,HOST/DATABASE, of at most %d bytes",
+                       URL_MAX);
+    if (!has_password(url))
+        return true;
+    cx_fail(err, CX_INVALID, "a password does not belong into the configuration");
+    return cx_hint(err, "name a file that holds it: ?passfile=FILE");
+}

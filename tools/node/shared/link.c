@@ -1,0 +1,609 @@
+#include "link.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/time.h"
+#include "loop/pool.h"
+#include "loop/timer.h"
+
+enum {
+    CONNECT_AGAIN_MS = 250,
+    BYTES_A_MS =
+        4096, /* a large request is given more time: else it would be refused at each try */
+    /* Without an answer for so long the connection is given up. Reads may count many rows. */
+    WRITE_SILENT_MS = 4000,
+    READ_SILENT_MS = 60000,
+    /* A request ends with the job that reaches one of these: others wait for its locks. */
+    REQUEST_STEPS_MAX = 500,
+    REQUEST_BYTES_MAX = 2 * 1024 * 1024,
+    ANSWER_MAX = 16 * 1024 * 1024, /* one message with its reply, as JSON in JSON */
+};
+
+typedef struct job_list {
+    shared_job *first, *last;
+} job_list;
+
+/* A try to connect, for the worker thread. */
+typedef struct attempt {
+    shared_link *link;
+    const shared_address *address;
+    shared_connection connection;
+    cx_err err;
+} attempt;
+
+struct shared_link {
+    shared_link_options options;
+    cx_pool *pool;
+    shared_connection connection; /* pg NULL: there is none */
+    struct event *readable, *writable;
+    struct event *turn, *late_timer, *silent_timer, *connect_timer;
+    job_list waiting, sent;
+    int64_t last_number; /* of a step */
+    bool is_connecting, is_greeted, is_stopped;
+    bool is_asking;   /* a request is under way */
+    bool is_command;  /* and has no steps */
+    PGresult *result; /* of this request; it counts only once the commit is confirmed */
+    cx_err warning;   /* of the server, during this request */
+    cx_err problem;   /* why the store is away; CX_OK: it is not */
+};
+
+/* ---- jobs */
+
+static void append_job(job_list *list, shared_job *job)
+{
+    job->next = NULL;
+    *(list->last == NULL ? &list->first : &list->last->next) = job;
+    list->last = job;
+}
+
+static shared_job *take_job(job_list *list)
+{
+    shared_job *job = list->first;
+
+    if (job != NULL && (list->first = job->next) == NULL)
+        list->last = NULL;
+    return job;
+}
+
+static void end_jobs(job_list *list, const cx_err *err)
+{
+    shared_job *job;
+
+    while ((job = take_job(list)) != NULL) {
+        CX_AUTO(cx_json_free) json_t *answers = job->answers != NULL ? job->answers : json_array();
+
+        cx_buffer_free(&job->steps);
+        job->done(job, err == NULL ? answers : NULL, err);
+    }
+}
+
+/* The jobs with less patience than `needed` go from one list to the other. */
+static void sort_out(job_list *list, shared_patience needed, job_list *impatient)
+{
+    job_list all = *list;
+    shared_job *job;
+
+    *list = (job_list){0};
+    while ((job = take_job(&all)) != NULL)
+        append_job(job->patience < needed ? impatient : list, job);
+}
+
+/* While the store is away. */
+static void refuse_jobs(shared_link *link)
+{
+    const cx_err *problem = shared_link_problem(link);
+    job_list refused = {0};
+    cx_err why;
+
+    if (problem == NULL)
+        return;
+    why = *problem;
+    sort_out(&link->sent, SHARED_EXACT, &refused);
+    sort_out(&link->waiting, SHARED_LASTING, &refused);
+    end_jobs(&refused, &why);
+}
+
+static void add_steps(shared_link *link, shared_job *job, json_t *steps)
+{
+    json_t *step;
+    size_t i;
+
+    job->first = link->last_number + 1;
+    job->count = json_array_size(steps);
+    json_array_foreach (steps, i, step) {
+        CX_AUTO(cx_free) char *text = NULL;
+
+        json_object_set_new(step, "number", json_integer(++link->last_number));
+        text = cx_json_line(step);
+        cx_buffer_add_text(&job->steps, ",");
+        cx_buffer_add_text(&job->steps, text);
+    }
+    json_decref(steps);
+}
+
+/* ---- away and back */
+
+static void set_away(shared_link *link, const cx_err *why)
+{
+    bool was_away = link->problem.code != CX_OK;
+
+    cx_fail(&link->problem, CX_UNAVAILABLE, "the shared store is away: %s", why->message);
+    cx_hint(&link->problem, "%s",
+            why->hint[0] != '\0'
+                ? why->hint
+                : "try again in a second; `caxton runbook store-down` finds the cause");
+    refuse_jobs(link);
+    if (!was_away && link->options.leader == NULL)
+        link->options.changed(link->options.arg);
+}
+
+static void set_back(shared_link *link)
+{
+    evtimer_del(link->late_timer);
+    if (link->problem.code == CX_OK)
+        return;
+    link->problem = (cx_err){0};
+    if (link->options.leader == NULL)
+        link->options.changed(link->options.arg);
+}
+
+static void expect_answer(shared_link *link, int64_t more_ms)
+{
+    if (link->options.leader == NULL && !evtimer_pending(link->late_timer, NULL))
+        cx_timer_set(link->late_timer, SHARED_LATE_MS + more_ms);
+}
+
+/* ---- the connection */
+
+static void disconnect(shared_link *link)
+{
+    shared_job *job;
+
+    if (link->connection.pg == NULL)
+        return;
+    event_free(CX_TAKE(link->readable));
+    event_free(CX_TAKE(link->writable));
+    evtimer_del(link->silent_timer);
+    libpq->clear(CX_TAKE(link->result));
+    libpq->finish(CX_TAKE(link->connection.pg));
+    link->is_asking = link->is_greeted = false;
+    while ((job = take_job(&link->waiting)) != NULL)
+        append_job(&link->sent, job);
+    link->waiting = link->sent;
+    link->sent = (job_list){0};
+    for (job = link->waiting.first; job != NULL; job = job->next)
+        cx_json_free(&job->answers);
+}
+
+/* A connection that has worked is made anew at once, and nobody may notice. Any other failure takes the store away. */
+static void lose_connection(shared_link *link, const cx_err *why, bool is_passing)
+{
+    CX_AUTO(cx_json_free) json_t *server = shared_link_server(link);
+    cx_err err = *why;
+
+    is_passing &= link->is_greeted && link->problem.code == CX_OK;
+    disconnect(link);
+    cx_timer_set(link->connect_timer, is_passing ? 0 : CONNECT_AGAIN_MS);
+    expect_answer(link, 0);
+    cx_wrap(&err, "%s", json_string_value(server));
+    if (!is_passing)
+        set_away(link, &err);
+}
+
+static void break_connection(shared_link *link)
+{
+    cx_err err;
+
+    shared_fail(&err, libpq->errorMessage(link->connection.pg));
+    lose_connection(link, &err, true);
+}
+
+/* A commit whose wait for the standby was cancelled succeeds with a warning, and is on one disk. */
+static void on_notice(void *arg, const PGresult *notice)
+{
+    shared_link *link = arg;
+
+    if (link->is_asking && !link->is_command)
+        shared_fail(&link->warning, libpq->resultErrorMessage(notice));
+}
+
+/* ---- requests */
+
+static void flush_request(shared_link *link)
+{
+    int unsent = libpq->flush(link->connection.pg);
+
+    if (unsent < 0)
+        break_connection(link);
+    else if (unsent > 0)
+        event_add(link->writable, NULL);
+}
+
+/* steps: each with a comma before it. */
+static bool send_steps(shared_link *link, cx_buffer *steps)
+{
+    CX_AUTO(cx_free) char *schema = cx_format("%d", SHARED_SCHEMA);
+    CX_AUTO(cx_free) char *session = cx_format("%lld", (long long)link->connection.session);
+    bool writes = link->options.leader == NULL;
+
+    steps->data[0] = '[';
+    cx_buffer_add_text(steps, "]");
+
+    const char *const values[] = {link->options.node_id, (const char *)steps->data, schema,
+                                  session};
+
+    return libpq->sendQueryParams(link->connection.pg,
+                                  writes ? "SELECT * FROM cx.work($1, $3, $4, $2)"
+                                         : "SELECT * FROM cx.read($1, $2)",
+                                  writes ? 4 : 2, NULL, values, NULL, NULL, 0);
+}
+
+static void collect_steps(shared_link *link, cx_buffer *steps)
+{
+    size_t count = 0;
+
+    while (link->waiting.first != NULL && link->waiting.first->command == NULL &&
+           count < REQUEST_STEPS_MAX && steps->size < REQUEST_BYTES_MAX) {
+        shared_job *job = take_job(&link->waiting);
+
+        cx_buffer_add(steps, job->steps.data, job->steps.size);
+        count += job->count;
+        job->sent++;
+        append_job(&link->sent, job);
+    }
+}
+
+static void send_request(shared_link *link)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer steps = {0};
+    int64_t more_ms;
+    bool is_sent;
+
+    if (link->connection.pg == NULL || link->is_asking ||
+        (link->is_greeted && link->waiting.first == NULL))
+        return;
+    link->is_asking = true;
+    link->is_command = link->is_greeted && link->waiting.first->command != NULL;
+    link->warning = (cx_err){0};
+    if (link->is_command) {
+        append_job(&link->sent, take_job(&link->waiting));
+        is_sent = libpq->sendQuery(link->connection.pg, link->sent.first->command);
+    } else if (link->is_greeted) {
+        collect_steps(link, &steps);
+        is_sent = send_steps(link, &steps);
+    } else {
+        shared_job greeting = {0};
+
+        add_steps(link, &greeting, link->options.greeting(link->options.arg));
+        steps = greeting.steps;
+        is_sent = send_steps(link, &steps);
+    }
+    more_ms = (int64_t)(steps.size / BYTES_A_MS);
+    expect_answer(link, more_ms);
+    cx_timer_set(link->silent_timer,
+                 link->options.leader == NULL ? WRITE_SILENT_MS + more_ms : READ_SILENT_MS);
+    if (is_sent)
+        flush_request(link);
+    else
+        break_connection(link);
+}
+
+/* ---- answers */
+
+/* Answers mostly come in the order of the jobs, so the search goes on from the last one. NULL: the job has failed. */
+static shared_job *find_job(const shared_link *link, shared_job *from, int64_t number)
+{
+    shared_job *job = from != NULL && from->first <= number ? from : link->sent.first;
+
+    while (job != NULL && job->first + (int64_t)job->count <= number)
+        job = job->next;
+    return job != NULL && job->first <= number ? job : NULL;
+}
+
+static bool read_answers(shared_link *link, json_t *news, cx_err *err)
+{
+    const PGresult *rows = link->result;
+    shared_job *job = NULL;
+
+    if (libpq->resultStatus(rows) == PGRES_FATAL_ERROR)
+        return shared_fail(err, libpq->resultErrorMessage(rows));
+    if (link->warning.code != CX_OK) {
+        *err = link->warning;
+        return false;
+    }
+    for (int i = 0; i < libpq->ntuples(rows) && libpq->nfields(rows) == 2; i++) {
+        int64_t number = strtoll(libpq->getvalue(rows, i, 0), NULL, 10);
+        json_t *body = json_null();
+
+        if (!libpq->getisnull(rows, i, 1) &&
+            !cx_json_parse(cx_bytes_of(libpq->getvalue(rows, i, 1)), ANSWER_MAX, "answer", &body,
+                           err))
+            return false;
+        if (number == 0) {
+            json_array_append_new(news, body);
+        } else if ((job = find_job(link, job, number)) != NULL) {
+            if (job->answers == NULL)
+                job->answers = json_array();
+            json_array_append_new(job->answers,
+                                  json_pack("[I, o]", (json_int_t)(number - job->first), body));
+        } else {
+            json_decref(body);
+        }
+    }
+    return true;
+}
+
+static void end_request(shared_link *link)
+{
+    CX_AUTO(cx_json_free) json_t *news = json_array();
+    job_list answered = link->sent;
+    bool was_greeting = !link->is_greeted;
+    cx_err err;
+
+    if (!read_answers(link, news, &err)) {
+        lose_connection(link, &err, false);
+        return;
+    }
+    libpq->clear(CX_TAKE(link->result));
+    evtimer_del(link->silent_timer);
+    link->sent = (job_list){0};
+    link->is_asking = false;
+    link->is_greeted = true;
+    set_back(link);
+    link->options.news(news, was_greeting, link->options.arg);
+    end_jobs(&answered, NULL);
+    event_active(link->turn, 0, 0);
+}
+
+static void read_notifications(shared_link *link)
+{
+    CX_AUTO(cx_json_free) json_t *news = json_array();
+    PGnotify *notification;
+
+    while ((notification = libpq->notifies(link->connection.pg)) != NULL) {
+        json_array_append_new(news, json_loads(notification->extra, 0, NULL));
+        libpq->freemem(notification);
+    }
+    if (json_array_size(news) > 0)
+        link->options.news(news, false, link->options.arg);
+}
+
+static void read_input(shared_link *link)
+{
+    if (!libpq->consumeInput(link->connection.pg)) {
+        break_connection(link);
+        return;
+    }
+    /* The rows come before the commit, which may still fail. After the last result comes NULL. */
+    while (link->is_asking && !libpq->isBusy(link->connection.pg)) {
+        PGresult *next = libpq->getResult(link->connection.pg);
+
+        if (next == NULL) {
+            end_request(link);
+        } else {
+            libpq->clear(link->result);
+            link->result = next;
+        }
+    }
+    /* Notifications wait for the jobs that are under way: a message is accepted before its end is told. */
+    if (link->connection.pg != NULL && link->is_greeted && link->result == NULL)
+        read_notifications(link);
+}
+
+/* ---- events */
+
+static void on_readable(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd;
+    (void)what;
+    read_input(arg);
+}
+
+static void on_writable(evutil_socket_t fd, short what, void *arg)
+{
+    shared_link *link = arg;
+
+    (void)fd;
+    (void)what;
+    flush_request(link);
+    if (link->connection.pg != NULL) /* libpq also reads while it writes */
+        read_input(link);
+}
+
+static void on_turn(evutil_socket_t fd, short what, void *arg)
+{
+    shared_link *link = arg;
+
+    (void)fd;
+    (void)what;
+    refuse_jobs(link);
+    send_request(link);
+}
+
+static void on_late(evutil_socket_t fd, short what, void *arg)
+{
+    shared_link *link = arg;
+    cx_err err;
+
+    (void)fd;
+    (void)what;
+    if (link->problem.code != CX_OK)
+        return;
+    cx_fail(&err, CX_UNAVAILABLE, "no answer within %d ms", SHARED_LATE_MS);
+    set_away(link, &err);
+}
+
+static void on_silent(evutil_socket_t fd, short what, void *arg)
+{
+    shared_link *link = arg;
+    cx_err err;
+
+    (void)fd;
+    (void)what;
+    cx_fail(&err, CX_UNAVAILABLE, "no answer: it hangs, or waits for its synchronous standby");
+    link->connection.host++;
+    lose_connection(link, &err, false);
+}
+
+/* ---- connecting */
+
+static void take_attempt(shared_link *link, attempt *tried)
+{
+    struct event_base *loop = link->options.loop;
+    int fd = libpq->socket(tried->connection.pg);
+
+    if (tried->connection.pg == NULL) {
+        cx_timer_set(link->connect_timer, CONNECT_AGAIN_MS);
+        set_away(link, &tried->err);
+        return;
+    }
+    link->connection = tried->connection;
+    libpq->setNoticeReceiver(link->connection.pg, on_notice, link);
+    link->readable = event_new(loop, fd, EV_READ | EV_PERSIST, on_readable, link);
+    link->writable = event_new(loop, fd, EV_WRITE, on_writable, link);
+    event_add(link->readable, NULL);
+    link->is_greeted = link->options.leader != NULL;
+    if (link->is_greeted)
+        set_back(link);
+    event_active(link->turn, 0, 0);
+}
+
+static void connect_work(void *arg)
+{
+    attempt *tried = arg;
+
+    (void)!shared_connect(tried->address, &tried->connection, &tried->err);
+}
+
+static void connect_done(void *arg)
+{
+    CX_AUTO(cx_free) attempt *tried = arg;
+    shared_link *link = tried->link;
+
+    link->is_connecting = false;
+    if (link->is_stopped)
+        libpq->finish(tried->connection.pg);
+    else
+        take_attempt(link, tried);
+}
+
+static void on_connect(evutil_socket_t fd, short what, void *arg)
+{
+    shared_link *link = arg;
+    attempt *next;
+
+    (void)fd;
+    (void)what;
+    if (link->is_connecting)
+        return;
+    if (link->options.leader != NULL) {
+        if (link->options.leader->connection.pg == NULL) /* it follows when the leader has one */
+            return;
+        link->connection.host = link->options.leader->connection.host;
+    }
+    next = cx_alloc(1, sizeof *next);
+    *next = (attempt){link, link->options.address, {.host = link->connection.host}, {0}};
+    link->is_connecting = cx_pool_add(link->pool, connect_work, connect_done, next);
+    if (!link->is_connecting)
+        cx_free(&next);
+}
+
+/* ---- public */
+
+bool shared_link_open(const shared_link_options *options, shared_link **result, cx_err *err)
+{
+    CX_AUTO(shared_link_close) shared_link *link = cx_alloc(1, sizeof *link);
+
+    link->options = *options;
+    link->turn = event_new(options->loop, -1, 0, on_turn, link);
+    link->late_timer = evtimer_new(options->loop, on_late, link);
+    link->silent_timer = evtimer_new(options->loop, on_silent, link);
+    link->connect_timer = evtimer_new(options->loop, on_connect, link);
+    if (!cx_pool_open(options->loop, 1, 1, &link->pool, err))
+        return false;
+    *result = CX_TAKE(link);
+    return true;
+}
+
+bool shared_link_start(shared_link *link, cx_err *err)
+{
+    attempt first = {.address = link->options.address};
+
+    connect_work(&first);
+    if (first.connection.pg == NULL && first.err.code == CX_CONFIG) {
+        *err = first.err;
+        return false;
+    }
+    take_attempt(link, &first);
+    return true;
+}
+
+void shared_link_follow(shared_link *link)
+{
+    const shared_link *leader = link->options.leader;
+
+    if (leader->problem.code != CX_OK) {
+        refuse_jobs(link);
+        return;
+    }
+    disconnect(link);
+    link->problem = (cx_err){0};
+    cx_timer_set(link->connect_timer, 0);
+}
+
+void shared_link_stop(shared_link *link)
+{
+    link->is_stopped = true;
+    disconnect(link);
+    event_del(link->turn);
+    evtimer_del(link->late_timer);
+    evtimer_del(link->connect_timer);
+    cx_fail(&link->problem, CX_UNAVAILABLE, "the node ends");
+    end_jobs(&link->waiting, &link->problem);
+}
+
+void shared_link_close(shared_link **owner)
+{
+    shared_link *link = *owner;
+
+    if (link == NULL)
+        return;
+    shared_link_stop(link);
+    cx_pool_close(&link->pool);
+    event_free(link->turn);
+    event_free(link->late_timer);
+    event_free(link->silent_timer);
+    event_free(link->connect_timer);
+    cx_free(owner);
+}
+
+void shared_link_add(shared_link *link, shared_job *job, json_t *steps)
+{
+    add_steps(link, job, steps);
+    if (link->is_stopped) {
+        end_jobs(&(job_list){job, job}, &link->problem);
+        return;
+    }
+    append_job(&link->waiting, job);
+    event_active(link->turn, 0, 0);
+}
+
+const cx_err *shared_link_problem(const shared_link *link)
+{
+    const shared_link *leader = link->options.leader;
+
+    if (leader != NULL && leader->problem.code != CX_OK)
+        return &leader->problem;
+    return link->problem.code == CX_OK ? NULL : &link->problem;
+}
+
+json_t *shared_link_server(const shared_link *link)
+{
+    const PGconn *pg = link->connection.pg;
+    CX_AUTO(cx_free)
+    char *text = pg == NULL ? NULL : cx_format("%s:%s", libpq->host(pg), libpq->port(pg));
+
+    return cx_json_text(text);
+}

@@ -1,0 +1,73 @@
+/* Link: one connection to the shared store, kept up from the loop, and the jobs that go over it.
+ *
+ * A job is some steps (cx.step in schema_1.sql). All jobs that wait go together in one request, and so in one
+ * commit. When the connection is lost, those without an answer are sent again over the next one: each step must
+ * do no harm when it runs twice.
+ *
+ * The store is away when connecting fails, or when nothing was answered for SHARED_LATE_MS (a little longer for a large request). It is back with the
+ * next answer. */
+#pragma once
+
+#include <event2/event.h>
+
+#include "base/json.h"
+#include "connection.h"
+
+enum { SHARED_LATE_MS = 900 };
+
+typedef struct shared_link shared_link;
+
+/* What becomes of a job while the store is away. */
+typedef enum shared_patience {
+    SHARED_HURRIED, /* it fails, also when it was sent and may still be committed */
+    SHARED_EXACT,   /* it fails, unless its answer may still come */
+    SHARED_LASTING, /* it waits, and fails only when the link is stopped */
+} shared_patience;
+
+/* First member of a job's struct. */
+typedef struct shared_job {
+    shared_patience patience;
+    const char *command; /* SQL that runs alone, in place of steps; NULL: none */
+    /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0; NULL: err says why. */
+    void (*done)(struct shared_job *job, const json_t *answers, const cx_err *err);
+    int sent; /* so often */
+    /* The link's own. */
+    cx_buffer steps;
+    int64_t first;
+    size_t count;
+    json_t *answers;
+    struct shared_job *next;
+} shared_job;
+
+typedef struct shared_link_options {
+    struct event_base *loop;
+    const shared_address *address;
+    const char *node_id;
+    /* Not NULL: the link only reads, and the store counts as away also while this other link says so. */
+    const shared_link *leader;
+    /* Of a link that writes: the steps that begin each connection, as a list; new reference. */
+    json_t *(*greeting)(void *arg);
+    /* Answers with the number 0, before the jobs of their request are done; and notifications, after them.
+     * is_complete: they answer a greeting. */
+    void (*news)(const json_t *list, bool is_complete, void *arg);
+    void (*changed)(void *arg); /* of a link that writes: the store is away now, or back */
+    void *arg;
+} shared_link_options;
+
+CX_MUST_CHECK bool shared_link_open(const shared_link_options *options, shared_link **link,
+                                    cx_err *err);
+/* The first try to connect, which blocks. Fails only with CONFIG: else the link goes on trying. */
+CX_MUST_CHECK bool shared_link_start(shared_link *link, cx_err *err);
+/* For a link that reads: the leader is away, or has a new connection. So this one fails its jobs, or connects to
+ * the same server. */
+void shared_link_follow(shared_link *link);
+/* Ends the connection for good. All jobs fail, also later ones. */
+void shared_link_stop(shared_link *link);
+void shared_link_close(shared_link **owner);
+
+/* Takes the steps, a list of objects that is not empty (NULL with a command), and the job. */
+void shared_link_add(shared_link *link, shared_job *job, json_t *steps);
+
+const cx_err *shared_link_problem(
+    const shared_link *link);                        /* why the store is away; NULL: it is not */
+json_t *shared_link_server(const shared_link *link); /* "HOST:PORT" or null; new reference */

@@ -1,0 +1,61 @@
+/* The shared store: the queue (queue.h) in a PostgreSQL that all nodes use. The tables and the rules stand in
+ * schema_1.sql.
+ *
+ * The node that gets a message writes it into its receiver's lane, wherever the receiver runs. So nothing is
+ * forwarded, and nothing is handed over: the next host of an agent claims the lane, with a newer fence. A node
+ * counts and lists the lanes that it holds, so the figures of all nodes add up as with the embedded store. Finding
+ * and retrying work on any message. A lane `to:` is only for what an agent sends to a receiver that is not
+ * known, or takes nothing now.
+ *
+ * Every answer follows a commit that waited for the synchronous standby, if there is one. While the store is away
+ * (link.h) calls fail with UNAVAILABLE within a second; finishes, and what agents send, wait in memory. */
+#pragma once
+
+#include "node/store/queue.h"
+
+typedef struct node_shared node_shared;
+
+typedef struct node_shared_options {
+    struct event_base *loop;
+    const cx_log *log;
+    node_storage *storage; /* what its queues.db still holds goes to the shared store */
+    const char *url;       /* see shared_address_parse */
+    const char *ca_file;
+    const char *cluster, *node_id;
+    node_queue_options queue;
+    /* A message that was accepted as `awaited` has ended on another node. NULL: any of them may have. */
+    void (*finished)(const char *message_id, void *arg);
+    void (*changed)(void *arg); /* node_shared_is_usable is another one now */
+    void *arg;
+} node_shared_options;
+
+/* Blocks for the first try to connect. A store that is away is no failure; a wrong one is CONFIG. */
+CX_MUST_CHECK bool node_shared_open(const node_shared_options *options, node_shared **shared,
+                                    cx_err *err);
+node_queue *node_shared_queue(node_shared *shared); /* node_queue_close of it closes all */
+/* Before the storage and the agents are closed: all calls that are under way fail. */
+void node_shared_stop(node_shared *shared);
+
+/* This node hosts the agent from now on. fence 0: it is pinned here. */
+void node_shared_claim(node_shared *shared, const char *agent, int64_t fence);
+/* Tells the other nodes this node's queue_max, and the error with which they refuse messages for its pinned
+ * agents (NULL: they accept them). */
+void node_shared_admit(node_shared *shared, const cx_err *refusal);
+
+/* In these two calls `host` is the node of a pinned agent, and NULL for placement any. */
+/* A message in flight in the lane `to:RECEIVER` goes to this agent. If the agent's lane refuses it, it is
+ * queued again where it was, and `done` hears why. */
+void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
+                      const char *host, node_queue_changed *done, void *arg);
+/* The agent's placement was changed: what is queued in its former lane, which this node holds, follows it. */
+void node_shared_follow(node_shared *shared, const char *agent, const char *host,
+                        node_queue_changed *done, void *arg);
+
+/* The counts are known, and what the embedded store held is handed over. Until then no agent takes a message. */
+bool node_shared_is_loaded(const node_shared *shared);
+/* It is loaded, and the store knows what node_shared_admit said. Until then no drain ends. */
+bool node_shared_is_settled(const node_shared *shared);
+/* False when the store has been away for longer than a failover takes: other nodes may still reach it. */
+bool node_shared_is_usable(const node_shared *shared);
+/* "store" of GET /api/v1/node. New reference. */
+json_t *node_shared_to_json(const node_shared *shared);

@@ -1,0 +1,446 @@
+/* The calls of the queue as steps for the store, and what its answers mean. */
+#include <assert.h>
+#include <string.h>
+
+#include "base/time.h"
+#include "shared_private.h"
+
+/* One call. Which callback it has follows from job.done. */
+typedef struct call {
+    shared_job job;
+    node_shared *shared;
+    node_message *messages; /* accept */
+    size_t count;
+    char *lane;    /* take, claim */
+    int64_t fence; /* take, claim */
+    char *id;      /* of a message that is no longer in flight afterwards */
+    union {
+        node_queue_accepted *accepted;
+        node_queue_found *found;
+        node_queue_changed *changed;
+        node_queue_measured *measured;
+    };
+    void *arg;
+} call;
+
+typedef void call_done(shared_job *job, const json_t *answers, const cx_err *err);
+
+static call *new_call(node_queue *queue, shared_patience patience, call_done *done, void *arg)
+{
+    call *started = cx_alloc(1, sizeof *started);
+
+    started->job = (shared_job){.patience = patience, .done = done};
+    started->shared = (node_shared *)queue;
+    started->arg = arg;
+    return started;
+}
+
+static void free_call(call *ended)
+{
+    cx_free(&ended->lane);
+    cx_free(&ended->id);
+    cx_free(&ended);
+}
+
+/* ---- steps and answers */
+
+static json_t *list_of(json_t *step)
+{
+    return json_pack("[o]", step);
+}
+
+static const json_t *body_of(const json_t *answers, size_t at)
+{
+    return json_array_get(json_array_get(answers, at), 1);
+}
+
+static int64_t number_of(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+static char *copy_text(const json_t *object, const char *key)
+{
+    return cx_strdup(json_string_value(json_object_get(object, key)));
+}
+
+/* A lane is known by its agent and its home: the node of a pinned agent, or "". */
+static const char *home_of(const node_shared *shared, int64_t fence)
+{
+    return fence == 0 ? shared->options.node_id : "";
+}
+
+static node_message read_message(const json_t *body)
+{
+    node_message message = {
+        .id = cx_strdup(cx_json_text_or_empty(body, "id")),
+        .lane = cx_strdup(cx_json_text_or_empty(body, "agent")),
+        .receiver = cx_strdup(cx_json_text_or_empty(body, "receiver")),
+        .sender = cx_strdup(cx_json_text_or_empty(body, "sender")),
+        .performative = cx_strdup(cx_json_text_or_empty(body, "performative")),
+        .content = cx_strdup(cx_json_text_or_empty(body, "content")),
+        .conversation_id = copy_text(body, "conversation_id"),
+        .reply = copy_text(body, "reply"),
+        .error = copy_text(body, "error"),
+        .hops = copy_text(body, "hops"),
+        .host = copy_text(body, "host"),
+        .imported = json_is_true(json_object_get(body, "imported")),
+        .attempts = number_of(body, "attempts"),
+        .accepted_at_ms = number_of(body, "accepted_at"),
+        .started_at_ms = number_of(body, "started_at"),
+        .done_at_ms = number_of(body, "done_at"),
+    };
+
+    /* The tables allow no other words. */
+    (void)!node_message_state_parse(cx_json_text_or_empty(body, "state"), &message.state,
+                                    &(cx_err){0});
+    return message;
+}
+
+static node_message *read_messages(const json_t *answers)
+{
+    node_message *messages = cx_alloc(json_array_size(answers) + 1, sizeof *messages);
+
+    for (size_t i = 0; i < json_array_size(answers); i++)
+        messages[i] = read_message(body_of(answers, i));
+    return messages;
+}
+
+/* Whether the answer is a refusal; err then says why. */
+static bool is_refusal(const call *ended, const json_t *body, cx_err *err)
+{
+    const json_t *refusal = json_object_get(body, "refusal");
+
+    if (refusal != NULL)
+        return !cx_err_from_json(refusal, err);
+    return json_object_get(body, "newest") != NULL &&
+           !queue_refuse_fence(&ended->shared->queue, ended->lane, ended->fence,
+                               number_of(body, "newest"), err);
+}
+
+json_t *shared_message_step(const char *verb, const node_message *message)
+{
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*, s:s, s:o, s:s*, s:I}", "verb", verb, "agent",
+                     message->lane, "id", message->id, "receiver", message->receiver, "sender",
+                     message->sender, "conversation_id", message->conversation_id, "performative",
+                     message->performative, "content", cx_json_text(message->content), "hops",
+                     message->hops, "at", (json_int_t)message->accepted_at_ms);
+}
+
+/* ---- what is in flight here, for the next greeting */
+
+static void hold_message(node_shared *shared, const char *id)
+{
+    size_t *times = cx_map_get(shared->held, id);
+
+    if (times == NULL) {
+        times = cx_alloc(1, sizeof *times);
+        cx_map_put(shared->held, id, times);
+    }
+    (*times)++;
+}
+
+static void release_message(node_shared *shared, const char *id)
+{
+    size_t *times = cx_map_get(shared->held, id);
+
+    shared->ended++;
+    if (times == NULL || --*times > 0)
+        return;
+    cx_map_remove(shared->held, id);
+    cx_free(&times);
+}
+
+/* ---- accept */
+
+/* The commit that stored it was this call's own, and its answer was lost. */
+static bool is_own_commit(const call *ended, const node_message *sent, const node_message *kept)
+{
+    return ended->job.sent > 1 && kept->accepted_at_ms == sent->accepted_at_ms &&
+           kept->done_at_ms == 0 && kept->hops != NULL && sent->hops != NULL &&
+           strcmp(kept->hops, sent->hops) == 0;
+}
+
+static void read_acceptance(const call *ended, const node_message *sent, const json_t *body,
+                            node_acceptance *result)
+{
+    if (is_refusal(ended, body, &result->err))
+        return;
+    result->message = read_message(body);
+    result->duplicate = !is_own_commit(ended, sent, &result->message);
+    if (!result->duplicate)
+        node_message_free(&result->message);
+}
+
+static void accept_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+    CX_AUTO(cx_free) node_acceptance *results = cx_alloc(ended->count, sizeof *results);
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        size_t at = (size_t)json_integer_value(json_array_get(json_array_get(answers, i), 0));
+
+        read_acceptance(ended, &ended->messages[at], body_of(answers, i), &results[at]);
+    }
+    for (size_t i = 0; i < ended->count; i++) {
+        node_message *sent = &ended->messages[i];
+
+        queue_lane(&ended->shared->queue, sent->lane)->accepting--;
+        queue_forget_empty(&ended->shared->queue, sent->lane);
+        if (err != NULL)
+            results[i].err = *err;
+        if (err != NULL && job->sent > 0)
+            cx_hint(&results[i].err, "it may be stored: try again in a second, with message_id %s",
+                    sent->id);
+        if (!results[i].duplicate) { /* one that is refused may be routed anew */
+            results[i].message = *sent;
+            *sent = (node_message){0};
+        }
+    }
+    ended->accepted(results, ended->count, ended->arg);
+    for (size_t i = 0; i < ended->count; i++)
+        node_message_free(&results[i].message);
+    node_messages_free(ended->messages, ended->count);
+    free_call(ended);
+}
+
+void shared_accept(node_queue *queue, node_message *messages, size_t count,
+                   node_queue_accepted *done, void *arg)
+{
+    /* An agent is not refused: its messages keep their order, and are stored before its answer is. */
+    call *started =
+        new_call(queue, messages[0].from_agent ? SHARED_LASTING : SHARED_HURRIED, accept_done, arg);
+    json_t *steps = json_array();
+
+    started->messages = messages;
+    started->count = count;
+    started->accepted = done;
+    for (size_t i = 0; i < count; i++) {
+        const node_message *message = &messages[i];
+        json_t *step = shared_message_step("accept", message);
+        const char *host = message->host != NULL ? message->host : started->shared->options.node_id;
+
+        json_object_set_new(step, "home", json_string(message->placed ? "" : host));
+        if (message->awaited)
+            json_object_set_new(step, "awaited", json_true());
+        if (message->from_agent)
+            json_object_set_new(step, "from_agent", json_true());
+        json_array_append_new(steps, step);
+        queue_lane(queue, message->lane)->accepting++;
+    }
+    shared_link_add(started->shared->writer, &started->job, steps);
+}
+
+/* ---- take */
+
+static void take_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+    size_t count = json_array_size(answers);
+    node_message *messages;
+    cx_err refusal;
+
+    if (is_refusal(ended, body_of(answers, 0), &refusal)) {
+        err = &refusal;
+        answers = NULL;
+        count = 0;
+    }
+    messages = read_messages(answers);
+    for (size_t i = 0; i < count; i++)
+        hold_message(ended->shared, messages[i].id);
+    ended->found(messages, count, err, ended->arg);
+    node_messages_free(messages, count);
+    free_call(ended);
+}
+
+void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
+                 node_queue_taken *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_EXACT, take_done, arg);
+
+    started->lane = cx_strdup(lane_name);
+    started->fence = fence;
+    started->found = done;
+    shared_link_add(started->shared->writer, &started->job,
+                    json_pack("[{s:s, s:s, s:s, s:I, s:I, s:I}]", "verb", "take", "agent",
+                              lane_name, "home", home_of(started->shared, fence), "fence",
+                              (json_int_t)fence, "amount", (json_int_t)limit, "at",
+                              (json_int_t)cx_wall_ms()));
+}
+
+/* ---- other changes */
+
+static void change_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+    cx_err refusal;
+
+    if (ended->id != NULL)
+        release_message(ended->shared, ended->id);
+    if (is_refusal(ended, body_of(answers, 0), &refusal))
+        err = &refusal;
+    if (ended->changed != NULL)
+        ended->changed(err == NULL && json_array_size(answers) > 0, err, ended->arg);
+    free_call(ended);
+}
+
+void shared_change(node_shared *shared, json_t *steps, shared_patience patience,
+                   node_queue_changed *done, void *arg)
+{
+    call *started = new_call(&shared->queue, patience, change_done, arg);
+
+    started->changed = done;
+    shared_link_add(shared->writer, &started->job, steps);
+}
+
+/* A step after which the message is no longer in flight. */
+static void end_flight(node_queue *queue, const char *id, json_t *step, node_queue_changed *done,
+                       void *arg)
+{
+    call *started = new_call(queue, SHARED_LASTING, change_done, arg);
+
+    started->id = cx_strdup(id);
+    started->changed = done;
+    json_object_set_new(step, "id", json_string(id));
+    shared_link_add(started->shared->writer, &started->job, list_of(step));
+}
+
+/* The total that counts it. */
+static const char *total_of(const node_outcome *outcome)
+{
+    switch (outcome->state) {
+    case NODE_QUEUED: return "retried";
+    case NODE_FAILED: return "failed";
+    case NODE_DONE: return outcome->done_before ? "duplicates" : "processed";
+    case NODE_IN_FLIGHT: break;
+    }
+    return NULL;
+}
+
+void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
+                   void *arg)
+{
+    assert(outcome->state != NODE_IN_FLIGHT);
+    end_flight(queue, outcome->id,
+               json_pack("{s:s, s:s, s:I, s:s, s:s, s:o, s:o, s:b, s:I}", "verb", "finish", "agent",
+                         outcome->lane, "fence", (json_int_t)outcome->fence, "state",
+                         node_message_state_word(outcome->state), "total", total_of(outcome),
+                         "reply", cx_json_text(outcome->reply), "error",
+                         cx_json_text(outcome->error), "undelivered", outcome->undelivered, "at",
+                         (json_int_t)cx_wall_ms()),
+               done, arg);
+}
+
+void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
+                      const char *host, node_queue_changed *done, void *arg)
+{
+    end_flight(&shared->queue, message->id,
+               json_pack("{s:s, s:s, s:s, s:s, s:b}", "verb", "pass", "agent", agent, "home",
+                         host != NULL ? host : "", "receiver",
+                         message->lane + strlen(NODE_LANE_OUT), "from_agent", true),
+               done, arg);
+}
+
+void node_shared_follow(node_shared *shared, const char *agent, const char *host,
+                        node_queue_changed *done, void *arg)
+{
+    shared_change(shared,
+                  json_pack("[{s:s, s:s, s:s}]", "verb", "gather", "agent", agent, "home",
+                            host != NULL ? host : ""),
+                  SHARED_HURRIED, done, arg);
+}
+
+void node_shared_claim(node_shared *shared, const char *agent, int64_t fence)
+{
+    call *started = new_call(&shared->queue, SHARED_LASTING, change_done, NULL);
+
+    started->lane = cx_strdup(agent);
+    started->fence = fence;
+    shared_link_add(shared->writer, &started->job,
+                    json_pack("[{s:s, s:s, s:s, s:I}]", "verb", "claim", "agent", agent, "home",
+                              home_of(shared, fence), "fence", (json_int_t)fence));
+}
+
+void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    shared_change((node_shared *)queue, json_pack("[{s:s, s:s}]", "verb", "retry", "id", id),
+                  SHARED_HURRIED, done, arg);
+}
+
+/* A long queue takes longer than a sender is kept waiting. */
+void shared_drop(node_queue *queue, const char *lane_name, const char *error,
+                 node_queue_changed *done, void *arg)
+{
+    shared_change((node_shared *)queue,
+                  json_pack("[{s:s, s:s, s:s, s:I}]", "verb", "drop", "agent", lane_name, "error",
+                            error, "at", (json_int_t)cx_wall_ms()),
+                  SHARED_LASTING, done, arg);
+}
+
+/* ---- reads */
+
+static void start_read(call *started, json_t *steps)
+{
+    shared_link_add(started->shared->reader, &started->job, steps);
+}
+
+static void find_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+    node_message *messages = read_messages(answers);
+
+    ended->found(messages, json_array_size(answers), err, ended->arg);
+    node_messages_free(messages, json_array_size(answers));
+    free_call(ended);
+}
+
+void shared_find(node_queue *queue, const char *id, node_queue_found *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_HURRIED, find_done, arg);
+
+    started->found = done;
+    start_read(started, json_pack("[{s:s, s:s}]", "verb", "find", "id", id));
+}
+
+void shared_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_HURRIED, find_done, arg);
+
+    started->found = done;
+    start_read(started,
+               json_pack("[{s:s, s:s*, s:o, s:o, s:I}]", "verb", "list", "state", query->state,
+                         "conversation_id", cx_json_text(query->conversation), "agent",
+                         cx_json_text(query->lane), "amount", (json_int_t)query->limit));
+}
+
+static void measure_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+    CX_AUTO(cx_list_free) cx_list lanes = {0};
+    CX_AUTO(cx_free) int64_t *oldest_ms = cx_alloc(json_array_size(answers) + 1, sizeof *oldest_ms);
+    int64_t lost = 0, now_ms = cx_wall_ms();
+
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *body = body_of(answers, i);
+        int64_t accepted_ms = number_of(body, "accepted_at");
+
+        lost += number_of(body, "lost");
+        if (accepted_ms <= 0 || accepted_ms > now_ms) /* by the clock of another node */
+            continue;
+        oldest_ms[lanes.count] = now_ms - accepted_ms;
+        cx_list_add(&lanes, cx_json_text_or_empty(body, "agent"));
+    }
+    ended->measured(&lanes, oldest_ms, lost, err, ended->arg);
+    free_call(ended);
+}
+
+void shared_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_HURRIED, measure_done, arg);
+    json_t *steps = json_pack("[{s:s}]", "verb", "measure");
+
+    if (counts_lost)
+        json_array_append_new(steps, json_pack("{s:s}", "verb", "count_lost"));
+    started->measured = done;
+    start_read(started, steps);
+}

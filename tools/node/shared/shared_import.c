@@ -1,0 +1,96 @@
+/* What the embedded store still holds goes to the shared one, oldest first: also what is done, so that its id stays
+ * known. A message is removed from queues.db only when the shared store has it. After a crash between the two it
+ * comes again, and is known by its id. */
+#include "loop/timer.h"
+#include "node/store/queue_embedded.h"
+#include "shared_private.h"
+
+enum { AGAIN_MS = 1000 };
+
+static void import_next(node_shared *shared);
+
+static void import_later(node_shared *shared, const cx_err *err)
+{
+    if (shared->is_stopped)
+        return;
+    cx_log_error(shared->options.log, CX_ERROR, "hand_over_failed", err);
+    cx_timer_set(shared->import_timer, AGAIN_MS);
+}
+
+static void on_imported(bool changed, const cx_err *err, void *arg)
+{
+    node_shared *shared = arg;
+
+    (void)changed;
+    if (err != NULL) /* the node ends */
+        return;
+    shared->imported_up_to = shared->exported_up_to;
+    import_next(shared);
+}
+
+static json_t *import_step(const node_message *message)
+{
+    json_t *step = shared_message_step("import", message);
+
+    json_object_update_new(step, json_pack("{s:s, s:o, s:o, s:I, s:I, s:I}", "state",
+                                           node_message_state_word(message->state), "reply",
+                                           cx_json_text(message->reply), "error",
+                                           cx_json_text(message->error), "attempts",
+                                           (json_int_t)message->attempts, "started_at",
+                                           (json_int_t)message->started_at_ms, "done_at",
+                                           (json_int_t)message->done_at_ms));
+    return step;
+}
+
+static void on_exported(const node_message *messages, size_t count, int64_t last, const cx_err *err,
+                        void *arg)
+{
+    node_shared *shared = arg;
+    json_t *steps;
+
+    if (err != NULL || shared->is_stopped) {
+        import_later(shared, err);
+        return;
+    }
+    shared->exported_up_to = last;
+    if (count == 0) {
+        cx_log_write(shared->options.log, CX_INFO, "handed_over_to_store", "{s:I}", "messages",
+                     (json_int_t)shared->imported);
+        shared->is_importing = false;
+        shared_tell_lanes(shared);
+        return;
+    }
+    steps = json_array();
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(steps, import_step(&messages[i]));
+    shared->imported += (int64_t)count;
+    shared_change(shared, steps, SHARED_LASTING, on_imported, shared);
+}
+
+static void import_next(node_shared *shared)
+{
+    node_embedded_export(shared->options.storage, shared->imported_up_to, on_exported, shared);
+}
+
+static void on_import_timer(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd;
+    (void)what;
+    import_next(arg);
+}
+
+bool shared_import_open(node_shared *shared, cx_err *err)
+{
+    if (!node_embedded_has_messages(shared->options.storage, &shared->is_importing, err))
+        return false;
+    shared->import_timer = evtimer_new(shared->options.loop, on_import_timer, shared);
+    if (shared->is_importing)
+        cx_timer_set(shared->import_timer, 0);
+    return true;
+}
+
+void shared_import_close(node_shared *shared)
+{
+    if (shared->import_timer != NULL)
+        event_free(shared->import_timer);
+}

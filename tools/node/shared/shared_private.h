@@ -1,0 +1,61 @@
+/* What the files of the shared store share. shared.c: the links, the counts and the state; shared_calls.c: the calls
+ * of the queue; shared_import.c: what the embedded store still holds. */
+#pragma once
+
+#include "link.h"
+#include "node/store/queue_engine.h"
+#include "shared.h"
+
+struct node_shared {
+    node_queue queue;
+    node_shared_options options;
+    shared_address *address;
+    shared_link *writer; /* also gets the notifications */
+    shared_link *reader; /* so that no write waits behind a long count or a vacuum */
+    cx_map *views;       /* what is known of each agent's lanes */
+    cx_map *held;        /* by id: how often a message was taken and not finished */
+    json_t *admission;   /* the last step `admit` */
+    size_t admitting;    /* such steps under way */
+    int64_t ended;       /* messages, since the last vacuum */
+    int64_t vacuumed_ms;
+    int64_t ticks;
+    int64_t away_ms; /* since when; 0: the store is there */
+    bool is_greeted; /* ever */
+    bool is_synchronous, is_usable, is_purging, is_stopped;
+    struct event *tick;
+
+    bool is_importing;
+    struct event *import_timer;
+    int64_t imported;                       /* messages */
+    int64_t exported_up_to, imported_up_to; /* see node_embedded_export */
+};
+
+/* ---- shared.c */
+
+/* Tells of each lane that has something to take. */
+void shared_tell_lanes(node_shared *shared);
+
+/* ---- shared_calls.c */
+
+/* A step about a message, with all its fields. New reference. */
+json_t *shared_message_step(const char *verb, const node_message *message);
+/* Runs a list of steps on the writer. changed: a step was answered, and not with a refusal. */
+void shared_change(node_shared *shared, json_t *steps, shared_patience patience,
+                   node_queue_changed *done, void *arg);
+void shared_accept(node_queue *queue, node_message *messages, size_t count,
+                   node_queue_accepted *done, void *arg);
+void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
+                 node_queue_taken *done, void *arg);
+void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
+                   void *arg);
+void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+void shared_drop(node_queue *queue, const char *lane_name, const char *error,
+                 node_queue_changed *done, void *arg);
+void shared_find(node_queue *queue, const char *id, node_queue_found *done, void *arg);
+void shared_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
+void shared_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
+
+/* ---- shared_import.c */
+
+CX_MUST_CHECK bool shared_import_open(node_shared *shared, cx_err *err);
+void shared_import_close(node_shared *shared);
