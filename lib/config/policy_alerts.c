@@ -259,6 +259,8 @@ static const struct {
     {"memory_usage", "caxton runbook memory-exhaustion {subject}"},
     {"disk_usage", "caxton runbook disk-full {subject}"},
     {"disk_failures", "caxton runbook disk-full {subject}"},
+    {"store_reachable", "caxton runbook store-down"},
+    {"store_standby", "caxton runbook store-down"},
     {"cert_expiry", "caxton runbook certificate-expiry {subject}"},
     {"ca_expiry", "caxton security rotate-ca"},
     {"backup_age", "caxton runbook backup-failure"},
@@ -389,6 +391,11 @@ static const struct built_in {
      "the certificate authority ends within a year, and all certificates end with it"},
     {"service_backup_failed", "warning", "service_backup", 0,
      "the last backup of a service has failed, or is too old"},
+    /* A switch to the standby takes some seconds, and a new standby some minutes. */
+    {"store_down", "critical", "store_reachable", 10000,
+     "the node can't write to the shared store: it refuses messages, and its agents get no work"},
+    {"store_on_one_disk", "warning", "store_standby", 300000,
+     "the shared store has no synchronous standby: a message is lost when its one disk is"},
 };
 
 static bool has_name(const json_t *names, const char *name)

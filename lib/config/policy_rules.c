@@ -28,6 +28,8 @@ static const struct subject {
     {"agent_count", CX_SUBJECT_NODE, "agents", false},
     {"queue_depth", CX_SUBJECT_NODE, "messages", false},
     {"disk_failures", CX_SUBJECT_NODE, "folders", false},
+    {"store_reachable", CX_SUBJECT_NODE, "", true},
+    {"store_standby", CX_SUBJECT_NODE, "", true},
     {"cert_expiry", CX_SUBJECT_NODE, "seconds", false},
     {"ca_expiry", CX_SUBJECT_NODE, "seconds", false},
     {"backup_age", CX_SUBJECT_NODE, "seconds", false},

@@ -96,6 +96,31 @@ static void check_disk_failures(const cx_health_policy *policy, const cx_health_
              first, checks);
 }
 
+/* While the store is away nothing is known of its standby. */
+static void check_store(const cx_health_policy *policy, const cx_health_node *node, json_t *checks)
+{
+    const json_t *store = json_object_get(node->node, "store");
+    const char *state = cx_json_text_or_empty(store, "state");
+    const char *problem = cx_json_text_or_empty(store, "problem");
+    bool is_away = strcmp(state, "away") == 0, is_alone = strcmp(state, "on one disk") == 0;
+
+    if (!json_is_object(store))
+        return;
+    cx_judge_as(policy, (cx_judged){"node", node->node_id, CX_CHECK_STORE_REACHABLE}, NULL, "",
+                is_away ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
+                !is_away             ? "the shared store answers"
+                : problem[0] != '\0' ? problem
+                                     : "the shared store is away",
+                checks);
+    if (!is_away)
+        cx_judge_as(policy, (cx_judged){"node", node->node_id, CX_CHECK_STORE_STANDBY}, NULL, "",
+                    is_alone ? CX_HEALTH_WARNING : CX_HEALTH_OK,
+                    is_alone
+                        ? "messages are on one disk: the shared store has no synchronous standby"
+                        : "messages are on two hosts",
+                    checks);
+}
+
 void cx_health_check_node(const cx_health_policy *policy, const cx_health_node *node,
                           json_t *checks)
 {
@@ -119,6 +144,7 @@ void cx_health_check_node(const cx_health_policy *policy, const cx_health_node *
                     checks);
     }
     check_disk_failures(policy, node, checks);
+    check_store(policy, node, checks);
 }
 
 /* The agents of a node that do not respond. */

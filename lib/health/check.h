@@ -31,6 +31,8 @@ typedef enum cx_check_kind {
     CX_CHECK_AGENT_COUNT,
     CX_CHECK_QUEUE_DEPTH,
     CX_CHECK_DISK_FAILURES,
+    CX_CHECK_STORE_REACHABLE, /* these two only of a node with a shared store */
+    CX_CHECK_STORE_STANDBY,
     CX_CHECK_RESPONSIVENESS,
     CX_CHECK_PROCESSING_TIME,
     CX_CHECK_ERROR_RATE,

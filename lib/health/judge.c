@@ -21,6 +21,8 @@ static const struct {
     [CX_CHECK_AGENT_COUNT] = {"agent_count", "< max_agents", NULL, true},
     [CX_CHECK_QUEUE_DEPTH] = {"queue_depth", "< 10000", NULL, false},
     [CX_CHECK_DISK_FAILURES] = {"disk_failures", "< 1", NULL, false},
+    [CX_CHECK_STORE_REACHABLE] = {"store_reachable", NULL, NULL, false},
+    [CX_CHECK_STORE_STANDBY] = {"store_standby", NULL, NULL, false},
     /* Without a threshold an agent may take as long as its own time-out allows. */
     [CX_CHECK_RESPONSIVENESS] = {"agent_responsiveness", NULL, NULL, true},
     /* Ten seconds is where the operators' runbooks begin to call an agent slow. */

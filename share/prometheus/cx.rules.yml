@@ -109,6 +109,22 @@ groups:
           summary: "service_backup_failed on {{ $labels.service }}"
           description: "the last backup of a service has failed, or is too old"
           runbook: "cx-backup create --service {{ $labels.service }}"
+      - alert: store_down
+        expr: "max by (job, node_id) ((cx_check_status{name=\"store_reachable\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 10s
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "store_down on {{ $labels.node_id }}"
+          description: "the node can't write to the shared store: it refuses messages, and its agents get no work"
+          runbook: "caxton runbook store-down"
+      - alert: store_on_one_disk
+        expr: "max by (job, node_id) ((cx_check_status{name=\"store_standby\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 5m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "store_on_one_disk on {{ $labels.node_id }}"
+          description: "the shared store has no synchronous standby: a message is lost when its one disk is"
+          runbook: "caxton runbook store-down"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

@@ -29,5 +29,5 @@ load common
         run --separate-stderr "$CX_ROOT/runbooks/$name" --phase dance node-1
         assert_error usage
     done
-    assert_equal "$count" 10
+    assert_equal "$count" 11
 }

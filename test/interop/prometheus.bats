@@ -105,7 +105,9 @@ teardown() {
 ["service_down","critical","0s","==2"]
 ["service_not_well","warning","5m",">0"]
 ["ca_expiring","warning","0s","<31536000"]
-["service_backup_failed","warning","0s",">0"]'
+["service_backup_failed","warning","0s",">0"]
+["store_down","critical","10s",">0"]
+["store_on_one_disk","warning","5m",">0"]'
     policy=$(cx-config policy alerts --file share/policies/alerts.yaml |
         jq -c '.alerts | (.critical[] | [.name, "critical"]), (.warning[] | [.name, "warning"]), (.built_in[] | [.name, .severity])')
     assert_equal "$(jq -c '.[0:2]' <<<"$rules")" "$policy"

@@ -48,7 +48,7 @@ struct watch_rounds {
 static const struct group {
     const char *name;
     health_parts parts;
-    cx_check_kind kinds[9];
+    cx_check_kind kinds[11];
     size_t count;
 } groups[] = {
     [WATCH_CLUSTER] = {"cluster_health",
@@ -60,8 +60,9 @@ static const struct group {
                      {.node = true, .certs = true, .backups = true},
                      {CX_CHECK_CPU, CX_CHECK_MEMORY, CX_CHECK_DISK, CX_CHECK_AGENT_COUNT,
                       CX_CHECK_QUEUE_DEPTH, CX_CHECK_DISK_FAILURES, CX_CHECK_CERT_EXPIRY,
-                      CX_CHECK_CA_EXPIRY, CX_CHECK_BACKUP_AGE},
-                     9},
+                      CX_CHECK_CA_EXPIRY, CX_CHECK_BACKUP_AGE, CX_CHECK_STORE_REACHABLE,
+                      CX_CHECK_STORE_STANDBY},
+                     11},
     [WATCH_AGENTS] = {"agent_health",
                       {.agents = true},
                       {CX_CHECK_RESPONSIVENESS, CX_CHECK_PROCESSING_TIME, CX_CHECK_ERROR_RATE,
