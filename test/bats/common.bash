@@ -217,12 +217,56 @@ end_daemons() {
         wait "$pid" 2>/dev/null || true
         rm -f "$file"
     done
+    [[ ! -d $BATS_TEST_TMPDIR/.store ]] || store down
 }
 
 # A file with a teardown of its own calls end_daemons there.
 teardown() {
     end_daemons
 }
+
+# ---- the store of messages. With CX_TEST_STORE=postgresql the nodes of a test share one: scripts/test store.
+
+has_shared_store() {
+    [[ ${CX_TEST_STORE-} == postgresql ]]
+}
+
+# embedded_only: its first line, for a test of what the embedded store has on the node's disk.
+embedded_only() {
+    ! has_shared_store || skip "about the embedded store"
+}
+
+# by_store EMBEDDED SHARED: prints what is expected with the store of this run.
+by_store() {
+    if has_shared_store; then echo "$2"; else echo "$1"; fi
+}
+
+# store_url: of this test's own PostgreSQL, which the first call starts and end_daemons ends.
+store_url() {
+    local folder=$BATS_TEST_TMPDIR/.store
+    if [[ ! -d $folder ]]; then
+        ln -sfn "$(mktemp -d /tmp/cx-test-store-XXXXXX)" "$folder"
+        CX_POSTGRES_TEMPLATE=$BATS_RUN_TMPDIR/postgres store up "$CX_NETWORK.250" "$(free_port)" "$(free_port)" >"$folder.url"
+    fi
+    cat "$folder.url"
+}
+
+# store COMMAND [ARGUMENT…]: see test/postgres.
+store() {
+    "$CX_ROOT/test/postgres" "$1" "$(readlink "$BATS_TEST_TMPDIR/.store")" "${@:2}"
+}
+
+# store_line: for a config.yaml.
+store_line() {
+    ! has_shared_store || echo "store: $(store_url)"
+}
+
+if has_shared_store; then
+    local-cluster() {
+        [[ $1 != up ]] || set -- "$@" --store "$(store_url)"
+        command local-cluster "$@"
+    }
+fi
 
 # ---- assertions
 

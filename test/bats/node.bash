@@ -36,6 +36,7 @@ run_dir: $home/run
 bootstrap_expect: 1
 ${2-}
 END
+    store_line >>"$home/config.yaml"
 }
 
 # start_node NUMBER: and wait until it answers.

@@ -627,6 +627,7 @@ END
 }
 
 @test "check: the databases of a node that runs, that is dead, and of one whose disk has flipped bits" {
+    embedded_only
     start_node 1
     export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
     deploy echo
@@ -818,6 +819,7 @@ END
 }
 
 @test "a disk that is full refuses messages, and the node lives and goes on when there is room" {
+    embedded_only
     # A limit on the size of files stands for it: writes fail half-way, with EFBIG.
     start_daemon node-1 bash -c 'ulimit -f 400 && exec "$0" "$@"' \
         "$CX_BUILD/cx-node" run --config "$BATS_TEST_TMPDIR/node-1/config.yaml"

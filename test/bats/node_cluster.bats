@@ -22,7 +22,7 @@ setup_file() {
     assert_json '.duplicate, .reply.count' $'true\n1'
     run on 2 api olga GET /api/v1/messages/m-1
     assert_json '[.hops[] | "\(.node_id) \(.event)"] | join(", ")' \
-        'node-1 forwarded, node-2 accepted, node-2 delivered, node-2 done'
+        "$(by_store 'node-1 forwarded, node-2 accepted' 'node-1 accepted'), node-2 delivered, node-2 done"
     assert_json .sender operator/olga
 }
 
@@ -152,18 +152,19 @@ END
     run on 1 send_message \
         '{"receiver":"echo","message_id":"m","content":{"forward_to":"counter"}}' 5s
     assert_json .status 'done'
-    wait_until 5 figure_is /api/v1/queues '[.queues[] | select(.agent == "to:counter")] | length' 1
+    wait_until 5 figure_is /api/v1/messages/m.fwd '.state | IN("queued", "in_flight")' true
+    wait_until 5 figure_is /api/v1/queues '[.queues[] | select(.agent == "to:counter")] | length' "$(by_store 1 0)"
 
     stop_daemon node-1 KILL # and it survives that
     start_node 1
     start_node 2
     gossip_status node-2 alive
     NODE=2 wait_until 20 figure_is /api/v1/messages/m.fwd .state 'done'
-    wait_until 5 figure_is /api/v1/messages/m.fwd '"\(.state) \(.hops[-1].event)"' 'done forwarded'
+    wait_until 5 figure_is /api/v1/messages/m.fwd '"\(.state) \(.hops[-1].event)"' "done $(by_store forwarded 'done')"
     run on 2 api olga GET /api/v1/messages/m.fwd
     assert_json '.reply.count, .sender, .by' $'1\necho\nagent/echo'
     assert_json '[.hops[] | "\(.node_id) \(.event)"] | join(", ")' \
-        'node-1 accepted, node-1 forwarded, node-2 accepted, node-2 delivered, node-2 done'
+        "node-1 accepted, $(by_store 'node-1 forwarded, node-2 accepted, ' '')node-2 delivered, node-2 done"
 }
 
 @test "what a node hosts is away, not gone, while its gossip agent is up before it, and while it was not asked" {

@@ -10,6 +10,7 @@ setup() {
 
 teardown() {
     local-cluster down --timeout 5
+    end_daemons
 }
 
 on() {

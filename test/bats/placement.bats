@@ -246,8 +246,9 @@ holder_of() {
     wait_until 15 process_gone
     refute_on "$host" counter
     run on "$host" send_message '{"receiver":"counter"}'
-    assert_json .error.code unavailable
-    assert_equal "$(http_status)" 503
+    # A shared store keeps the message for whichever node runs the agent next.
+    assert_json '.status // .error.code' "$(by_store unavailable accepted)"
+    assert_equal "$(http_status)" "$(by_store 503 202)"
     start_node "${rest[0]}"
     wait_until 30 runs_somewhere counter "$host" "${rest[0]}"
 }
@@ -432,8 +433,9 @@ counted_one() {
     assert_json .status accepted
     stop_daemon "node-$host" KILL
     answered() { [[ -s $BATS_TEST_TMPDIR/sender.log ]]; }
-    wait_until 10 answered
-    assert_equal "$(jq -r .error.code "$BATS_TEST_TMPDIR/sender.log")" unavailable
+    # With a shared store the sender goes on waiting, and gets the reply of the next host.
+    wait_until "$(by_store 10 30)" answered
+    assert_equal "$(jq -r '.status // .error.code' "$BATS_TEST_TMPDIR/sender.log")" "$(by_store unavailable 'done')"
     # The entry node knows nothing more of what it has forwarded.
     stop_daemon "node-$other" KILL
     start_node "$other"

@@ -28,6 +28,7 @@ log_dir: $BATS_TEST_TMPDIR/log
 encrypt: false
 END
     printf '%s\n' "$@" >>"$CX_CONFIG"
+    store_line >>"$CX_CONFIG"
 }
 
 start_node() {

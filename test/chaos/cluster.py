@@ -121,14 +121,15 @@ def send_signal(pid, number):
 
 
 class Cluster:
-    """write(ledger, **record) keeps what happens."""
+    """write(ledger, **record) keeps what happens. store: of store.py; None: each node has its own."""
 
-    def __init__(self, folder, names, write):
-        self.folder, self.write = folder, write
+    def __init__(self, folder, names, write, store):
+        self.folder, self.write, self.store = folder, write, store
         self.hosts = {name: Host(self, name) for name in names}
         self.network = threading.Lock()  # one cut at a time
         self.work = folder.parent
-        os.environ.update(CX_CLUSTER_DIR=str(folder), CX_CLUSTER_WATCH="no", CX_CERT_DIR=str(folder / "operator"))
+        os.environ.update(CX_CLUSTER_DIR=str(folder), CX_CLUSTER_WATCH="no", CX_CERT_DIR=str(folder / "operator"),
+                          CX_CLUSTER_STORE=store.url if store else "")
 
     def run(self, *command, host=None, check=True, **options):
         """A command, on a host when one is named; its output as JSON when it is."""
@@ -202,6 +203,8 @@ class Cluster:
         locks = [self.hosts[name].lock for name in hosts]
         if "side" in fault:
             locks.append(self.network)
+        if fault["kind"] == "database":
+            locks.append(self.store.lock)
         for lock in locks:
             lock.acquire()
         try:
@@ -299,6 +302,9 @@ class Cluster:
         clock.write_text(f"{fault['step_seconds']:+d}")
         wait(fault["for"])
         clock.write_text("+0")
+
+    def database(self, fault, wait):
+        self.store.happen(fault, wait, self.hosts[fault["from"]].group if "from" in fault else None)
 
     def restore(self, fault, wait):
         host, away = self.hosts[fault["node"]], [self.hosts[name] for name in fault["away"]]

@@ -103,7 +103,8 @@ def find_rivals(ledgers):
 
 
 def judge(ledgers, pinned):
-    """All broken promises as {promise, what, evidence}; pinned: the names of the agents that stay on their node."""
+    """All broken promises as {promise, what, evidence}; pinned: the names of the agents that stay on their node. With a shared store
+    all agents keep the order, and count as such."""
     found = [*find_lost(ledgers), *find_repeats(ledgers), *find_disorder(ledgers, pinned), *find_rivals(ledgers),
              *(("stuck", text, []) for text in ledgers["stuck"])]
     return [{"promise": promise, "what": what, "evidence": evidence} for promise, what, evidence in found]

@@ -12,6 +12,11 @@ by itself after `for`, so every part of a schedule is a schedule too.
   clock    {node, step_seconds} the wall clock jumps, and jumps back
   blackout {side}               all hosts die; they start while `side` is cut off
   restore  {node, away}         a backup of the node comes back; the hosts `away` are dead from the backup to the restore
+
+With "store": true the nodes have a shared store, and there is one more kind:
+
+  database {what, server, from} what: kill, pause (server: primary or standby); failover (the primary is killed, and at the end the
+                                standby takes its place); disconnect (connections are ended again and again); cut (`from` a node)
 """
 import random
 
@@ -22,6 +27,7 @@ SMALL = ["kill host", "kill node", "kill gossip", "kill agent", "pause host", "p
 # Each seed has one of these, which take half a minute, or none.
 LARGE = ["cut", "restore", "blackout", None]
 LARGE_SECONDS = 45
+DATABASE = ["failover", "kill primary", "kill standby", "pause primary", "pause standby", "disconnect", "cut"]
 
 
 def make_large(rng, kind, seconds):
@@ -73,6 +79,21 @@ def make_schedule(seed, seconds):
                 busy[fault["node"]] = at + fault["for"] + 1
         at += rng.uniform(0.5, min(5, seconds / 6))
     return {"seed": seed, "seconds": seconds, "faults": sorted(faults, key=lambda fault: fault["at"])}
+
+
+def add_store(plan):
+    """The same faults, and one of the database after the other among them."""
+    rng = random.Random(f"{plan['seed']} store")
+    faults, deck, at = [*plan["faults"]], [], rng.uniform(1, 6)
+    while at < plan["seconds"] - 2:
+        deck = deck or rng.sample(DATABASE, len(DATABASE))
+        what, _, server = deck.pop().partition(" ")
+        # A node gives its agents away when it has been cut off for 15 s.
+        lasts = round(min(rng.uniform(0.5, 22 if what == "cut" else 7), plan["seconds"] - at), 1)
+        faults.append({"at": round(at, 1), "for": lasts, "kind": "database", "what": what, **({"server": server} if server else {}),
+                       **({"from": rng.choice(NODES)} if what == "cut" else {})})
+        at += lasts + rng.uniform(3, 8)
+    return {**plan, "store": True, "faults": sorted(faults, key=lambda fault: fault["at"])}
 
 
 def make_smaller(faults, still_fails):
