@@ -25,8 +25,8 @@ void cx_api_close(cx_api **owner);
 CX_MUST_CHECK bool cx_api_start(const char *config_path, cx_config **config, cx_api **api,
                                 cx_err *err);
 const cx_config *cx_api_config(const cx_api *api);
-/* From now on calls use their connections again, which saves a handshake each. A call is repeated if the node has closed
- * its connection meanwhile: so this is only for calls that a node may get twice. */
+/* From now on connections stay open for later calls, which saves their handshakes. A call is repeated if the node has
+ * closed the connection meanwhile. So use this only if a node may get each of the calls twice. */
 void cx_api_keep_connections(cx_api *api);
 
 /* The --node, --all options as fields of a command's options struct, and their table rows. */
@@ -86,8 +86,8 @@ CX_MUST_CHECK bool cx_api_change_agent(cx_api *api, const cx_api_node *node,
                                        const char *path, int64_t timeout_ms, json_t **answer,
                                        cx_err *err);
 
-/* Deploys specs with different ids on one node, at the same time: a node answers only when the agent has started.
- * answers[i] (NULL on failure, else the caller's) or errors[i] for specs[i]. False only when it was interrupted. */
+/* Deploys up to CX_API_DEPLOYS_MAX specs with different ids on one node, all at once. The caller owns answers[i], the
+ * answer to specs[i]; if that is NULL, errors[i] says why. Fails as cx_http_do_all. */
 enum { CX_API_DEPLOYS_MAX = 8 };
 CX_MUST_CHECK bool cx_api_deploy_all(cx_api *api, const cx_api_node *node,
                                      const json_t *const *specs, size_t count, bool dry_run,

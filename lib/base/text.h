@@ -36,9 +36,9 @@ bool cx_is_mail_address(const char *text);
  * Crockford base32 (the ULID layout). Random bytes come from the kernel. */
 enum { CX_ULID_SIZE = 27 };
 void cx_ulid(int64_t wall_ms, char text[CX_ULID_SIZE]);
-/* For many ids in a row. text holds the last id, or "", and gets the next one. Within one millisecond that is the last
- * id plus one (the ULID specification, "Monotonicity"): no system call, and an index grows at its end. One id tells
- * the next, so two senders never share a row. */
+/* For many ids in a row. text holds the last id, or "", and gets the next id. Within a millisecond that is the last
+ * id plus one (the ULID specification, "Monotonicity"): no system call, and an index grows at its end. The next id
+ * can be guessed from the last, so each sender needs a `text` of its own. */
 void cx_ulid_next(int64_t wall_ms, char text[CX_ULID_SIZE]);
 void cx_random(void *data, size_t size); /* from getrandom(2); never fails */
 

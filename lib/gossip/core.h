@@ -238,7 +238,7 @@ typedef struct cx_gossip_options {
      * tells that there is another one: who holds an old key can't read the new one, nor change the keys of
      * others. Without it they travel as Serf's do: sealed with the key before. */
     bool keys_by_certificate;
-    bool compress; /* what gets shorter by it; receiving needs no option */
+    bool compress; /* packets and streams that get shorter by it; receiving needs no option */
     /* No SAVE_STATE and no cx_gossip_accusations. The protocol needs neither, and in a large simulation they
      * would take most of the time and the memory. */
     bool keeps_no_records;
@@ -251,9 +251,9 @@ void cx_gossip_close(cx_gossip **owner);
 
 cx_gossip_actions cx_gossip_input(cx_gossip *core, const cx_gossip_event *event, int64_t now_us);
 
-/* For simulations: the core knows the others as alive, as if all had joined long ago. The cores of the cluster, this one
- * among them, have just started and know nobody. They share memory from now on, so one thread runs them all.
- * Give the core an ON_WAKE afterwards. */
+/* For simulations: makes `core` know all other cores of `cluster` as alive, as if they had joined long ago.
+ * All cores must have just started, and `core` must know nobody. They share memory from now on, so one thread must
+ * run them all. Give `core` an ON_WAKE afterwards. */
 void cx_gossip_settle(cx_gossip *core, cx_gossip *const *cluster, size_t count);
 
 /* ---- looking in: all results live until the next input */

@@ -4,7 +4,7 @@
  * libcurl, which is loaded only then (http/curl.h). The process must ignore SIGPIPE.
  *
  * TLS identity is checked by whoever owns the policy (pki: a peer is accepted by its SPIFFE URI):
- * the owner passes a hook that prepares the SSL_CTX; base knows nothing of it. The same address may be
+ * the owner passes a hook that prepares the SSL_CTX; http knows nothing of it. The same address may be
  * asked as two different nodes, so a request with a hook uses a kept connection only when it names the
  * same tls_identity; without one it has a connection of its own. Requests without a hook share
  * connections.
@@ -17,7 +17,7 @@
 
 #include "base/json.h"
 
-/* Prepares OpenSSL's SSL_CTX (given as void * so that base needs no header of it) for a transfer.
+/* Prepares OpenSSL's SSL_CTX (given as void * so that callers need no header of it) for a transfer.
  * False refuses the transfer with err. `arg` is the cx_http_request's tls_arg. */
 typedef bool cx_http_tls_hook(void *ssl_ctx, void *arg, cx_err *err);
 
@@ -76,13 +76,13 @@ void cx_http_close(cx_http **owner);
 CX_MUST_CHECK bool cx_http_do(cx_http *http, const cx_http_request *request, cx_http_answer *answer,
                               cx_err *err);
 /* Runs count requests in parallel (at most parallel_max at a time); answers[i] belongs to
- * requests[i]. Fails only when it is interrupted; each answer has its own error. */
+ * requests[i]. Each answer has its own error. Fails only when interrupted, or without an event loop. */
 CX_MUST_CHECK bool cx_http_do_all(cx_http *http, const cx_http_request *requests, size_t count,
                                   size_t parallel_max, cx_http_answer *answers, cx_err *err);
 void cx_http_answer_free(cx_http_answer *answer);
 /* Value of a header (case-insensitive) in new memory, or NULL. */
 char *cx_http_header(const cx_http_answer *answer, const char *name);
-/* Wall time that a header tells, 0 without one. */
+/* Wall time of a header in the date format of RFC 9110; 0 if it is missing or has another format. */
 int64_t cx_http_header_ms(const cx_http_answer *answer, const char *name);
 
 /* For daemons: the same transfers driven by a libevent loop. */
