@@ -206,6 +206,25 @@ has_counted() {
     wait_until 30 has_counted 'a.fwd b.fwd c.fwd d.fwd'
 }
 
+@test "an agent with a long queue is removed in small commits, and all its messages fail" {
+    up_one
+    deploy counter
+    api olga POST /api/v1/agents/counter/suspend
+    jq -nc 'range(2500) | {receiver: "counter", content: .}' >"$BATS_TEST_TMPDIR/all"
+    split -l 500 "$BATS_TEST_TMPDIR/all" "$BATS_TEST_TMPDIR/part-"
+    local part
+    for part in "$BATS_TEST_TMPDIR"/part-*; do
+        jq -c --arg part "${part##*-}" '.message_id = "\($part)-\(.content)"' "$part" >"$part.ids"
+        is_stored() { send_lines "$part.ids" | jq -se 'length == 500 and all(.status == "accepted")'; }
+        wait_until 30 is_stored
+    done
+
+    run api adam DELETE '/api/v1/agents/counter?force=1'
+    assert_json .changed true
+    sql_is a 'SELECT count(DISTINCT xmin::text) FROM cx.outcome' 3
+    wait_until 10 figure_is /api/v1/messages/stats '[.queued, .failed, .lost] | @csv' 0,2500,0
+}
+
 @test "a busy queue does not bloat, without any autovacuum; old messages are purged; a message that is gone counts as lost" {
     up_one 'message_retention: 1m'
     store sql a 'ALTER SYSTEM SET autovacuum = off'

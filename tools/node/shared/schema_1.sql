@@ -371,21 +371,31 @@ BEGIN
     END IF;
 END $$;
 
--- The agent was removed: what is queued in the lanes that this node holds for it fails.
+-- The agent was removed: what is queued in the lanes that this node holds for it fails. One step takes up to 1000
+-- messages of a lane, so that other work does not wait long. Its answer is the `amount` of the next step: the last
+-- `seq` that is meant, because the agent may be deployed anew meanwhile. No answer: nothing was left.
 CREATE FUNCTION cx.drop(me text, step cx.step) RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
+    last_seq bigint := coalesce(step.amount, nextval('cx.message_seq'));
     source cx.lane;
     dropped bigint;
 BEGIN
     PERFORM cx.find_lane(me, step.agent, me);
     FOR source IN SELECT * FROM cx.lane WHERE agent = step.agent AND holder = me LOOP
-        WITH gone AS (DELETE FROM cx.waiting WHERE lane = source.id AND taken_by IS NULL RETURNING *)
+        WITH gone AS (
+            DELETE FROM cx.waiting WHERE seq = ANY (ARRAY(
+                SELECT seq FROM cx.waiting WHERE lane = source.id AND taken_by IS NULL AND seq <= last_seq
+                ORDER BY seq LIMIT 1000))
+            RETURNING *)
         INSERT INTO cx.outcome SELECT seq, lane, 'failed', me, attempts, started_at, step.at, NULL, step.error FROM gone;
         GET DIAGNOSTICS dropped = ROW_COUNT;
-        UPDATE cx.lane SET closed = home = me, lost = lost + queued - dropped WHERE id = source.id;
+        UPDATE cx.lane SET closed = home = me WHERE id = source.id AND step.amount IS NULL;
+        IF NOT EXISTS (SELECT FROM cx.waiting WHERE lane = source.id AND taken_by IS NULL) THEN
+            UPDATE cx.lane SET lost = lost + queued - dropped, queued = dropped WHERE id = source.id;
+        END IF;
         UPDATE cx.node SET failed = failed + dropped WHERE id = me;
-        RETURN QUERY SELECT * FROM cx.count(me, source.id, -source.queued, more_failed => dropped);
-        RETURN QUERY SELECT step.number, '{}'::json WHERE dropped > 0;
+        RETURN QUERY SELECT * FROM cx.count(me, source.id, -dropped, more_failed => dropped);
+        RETURN QUERY SELECT step.number, json_build_object('last_seq', last_seq) WHERE dropped > 0;
     END LOOP;
 END $$;
 

@@ -14,6 +14,7 @@ typedef struct call {
     char *lane;    /* take, claim */
     int64_t fence; /* take, claim */
     char *id;      /* of a message that is no longer in flight afterwards */
+    json_t *step;  /* drop: what it asks for next */
     union {
         node_queue_accepted *accepted;
         node_queue_found *found;
@@ -39,6 +40,7 @@ static void free_call(call *ended)
 {
     cx_free(&ended->lane);
     cx_free(&ended->id);
+    cx_json_free(&ended->step);
     cx_free(&ended);
 }
 
@@ -367,14 +369,41 @@ void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, v
                   SHARED_HURRIED, done, arg);
 }
 
-/* A long queue takes longer than a sender is kept waiting. */
+static void drop_done(shared_job *job, const json_t *answers, const cx_err *err);
+
+static void drop_some(node_queue *queue, json_t *step, node_queue_changed *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_LASTING, drop_done, arg);
+
+    started->step = step;
+    started->changed = done;
+    shared_link_add(started->shared->writer, &started->job, list_of(json_copy(step)));
+}
+
+/* A long queue is dropped in many steps: see cx.drop. */
+static void drop_done(shared_job *job, const json_t *answers, const cx_err *err)
+{
+    call *ended = (call *)job;
+
+    if (json_array_size(answers) > 0) {
+        json_object_set_new(ended->step, "amount",
+                            json_integer(number_of(body_of(answers, 0), "last_seq")));
+        ended->shared->ended++;
+        drop_some(&ended->shared->queue, CX_TAKE(ended->step), ended->changed, ended->arg);
+    } else if (ended->changed != NULL) {
+        ended->changed(err == NULL && json_object_get(ended->step, "amount") != NULL, err,
+                       ended->arg);
+    }
+    free_call(ended);
+}
+
 void shared_drop(node_queue *queue, const char *lane_name, const char *error,
                  node_queue_changed *done, void *arg)
 {
-    shared_change((node_shared *)queue,
-                  json_pack("[{s:s, s:s, s:s, s:I}]", "verb", "drop", "agent", lane_name, "error",
-                            error, "at", (json_int_t)cx_wall_ms()),
-                  SHARED_LASTING, done, arg);
+    drop_some(queue,
+              json_pack("{s:s, s:s, s:s, s:I}", "verb", "drop", "agent", lane_name, "error", error,
+                        "at", (json_int_t)cx_wall_ms()),
+              done, arg);
 }
 
 /* ---- reads */
