@@ -231,7 +231,7 @@ has_shared_store() {
     [[ ${CX_TEST_STORE-} == postgresql ]]
 }
 
-# embedded_only: its first line, for a test of what the embedded store has on the node's disk.
+# embedded_only: its first line, for a test of what only the embedded store does: forwarding, and queues.db.
 embedded_only() {
     ! has_shared_store || skip "about the embedded store"
 }

@@ -20,6 +20,7 @@ way() {
 }
 
 @test "trace: a message that another node's agent answered, and what was sent in its course" {
+    embedded_only
     start_nodes 1 2 3
     on 1 deploy echo
     on 2 deploy counter
@@ -45,6 +46,7 @@ way() {
 }
 
 @test "trace: a message that crossed two nodes and was handed over in a drain" {
+    embedded_only
     start_nodes 1 2
     on 1 deploy echo
     on 2 deploy counter
@@ -91,6 +93,7 @@ runs_once() {
 }
 
 @test "trace: a message queued for an agent of any node that a drain handed over to the next host" {
+    embedded_only
     local number host sender
     for number in 1 2 3; do
         write_node "$number"
@@ -122,6 +125,23 @@ runs_once() {
     [[ $next != "node-$host" ]]
     assert_equal "$(way)" "node-$sender forwarded, node-$host accepted, node-$host forwarded, \
 $next accepted, $next delivered, $next done"
+}
+
+@test "trace: in a shared store a message is one copy, though every node finds it" {
+    has_shared_store || skip "scripts/test store"
+    start_nodes 1 2 3
+    on 1 deploy echo
+    on 2 deploy counter
+    wait_until 10 figure_is /api/v1/debug/state '[.peers[].agents] | add' 1
+    on 3 send_message '{"receiver":"echo","message_id":"m","content":{"forward_to":"counter"}}' 10s
+    wait_until 10 figure_is /api/v1/messages/m.fwd .state 'done'
+
+    run --separate-stderr cx-debug trace m
+    assert_success
+    validate_schema cx-debug-trace
+    assert_equal "$(way)" 'node-3 accepted, node-1 delivered, node-1 done'
+    assert_json '[.copies[].node_id]' '["node-1"]'
+    assert_json '[.conversation[] | [.message_id, .receiver, .node_id]]' '[["m.fwd","counter","node-2"]]'
 }
 
 @test "trace: what nobody knows is not found, a node that hangs is named" {
