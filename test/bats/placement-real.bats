@@ -171,9 +171,9 @@ while True:
     wait_until 60 one_copy_elsewhere "$host" "$asked"
     run --separate-stderr send "$asked" while
     assert_json .status 'done'
-    # In the minority nobody is served, and nothing runs.
-    run --separate-stderr on "$host" cx-queue send --to counter --timeout 2s
-    assert_error unavailable
+    # In the minority nothing runs, and nobody is served: but a shared store takes the message to the majority.
+    run --separate-stderr on "$host" cx-queue send --to counter --id minority --timeout 2s
+    if has_shared_store; then assert_json .status accepted; else assert_error unavailable; fi
     none_listed() { [[ $(on "$host" cx-agents list counter | jq '.agents | length') == 0 ]]; }
     wait_until 20 none_listed
     local-cluster heal
@@ -186,5 +186,5 @@ while True:
     stop_daemon two
     assert_equal "$(cat "$BATS_TEST_TMPDIR/two.log")" ""
     assert_equal "$(cat "$CX_CLUSTER_DIR"/node-*/data/agents/counter/log.ndjson |
-        jq -r .message_id | sort | paste -sd' ')" "after before while"
+        jq -r .message_id | sort | paste -sd' ')" "after before $(by_store '' 'minority ')while"
 }

@@ -226,7 +226,7 @@ has_counted() {
 }
 
 @test "a busy queue does not bloat, without any autovacuum; old messages are purged; a message that is gone counts as lost" {
-    up_one 'message_retention: 1m'
+    up_one
     store sql a 'ALTER SYSTEM SET autovacuum = off'
     store sql a 'SELECT pg_reload_conf()'
     deploy sink '{"command":["stdbuf","-oL","sed","s/\"message_id\"/\"in_reply_to\"/"],"limits":{"in_flight":100}}'
@@ -242,7 +242,7 @@ has_counted() {
     echo "# bytes after each 10,000 messages: ${sizes[*]}" >&3
     ((sizes[3] < sizes[0] * 2))
 
-    store sql a 'UPDATE cx.outcome SET done_at = done_at - 3600000'
+    store sql a 'UPDATE cx.outcome SET done_at = done_at - 2 * 86400000'
     wait_until 60 figure_is /api/v1/messages/stats '[.done, .lost] | @csv' 0,0
     sql_is a 'SELECT count(*) FROM cx.message' 0
     api adam POST /api/v1/agents/sink/suspend
