@@ -94,6 +94,15 @@ need_installed() {
     run_page doc/disaster-recovery.md --nodes 1 --no-watch
 }
 
+@test "doc/performance.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
+    long_test
+    run_page doc/performance.md
+    run grep -m 1 '^{' "$BATS_TEST_TMPDIR/page.log"
+    assert_json '[.killed, .detected, .false_positives]' '[20,20,0]'
+    run grep -xE '[0-9]+' "$BATS_TEST_TMPDIR/page.log"
+    assert_json '. <= 3200' true
+}
+
 @test "doc/alerts.md works as it stands" {
     run_page doc/alerts.md --nodes 3
 }
