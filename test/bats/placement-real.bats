@@ -27,6 +27,13 @@ one_copy() {
     [[ $(copies "$1") == node-? ]]
 }
 
+# await_host SECONDS ASKED: the node of the one copy. A second list could come while the agent moves, and be empty.
+await_host() {
+    local file=$BATS_TEST_TMPDIR/host
+    note_host() { copies "$1" >"$file" && [[ $(<"$file") == node-? ]]; }
+    wait_until "$1" note_host "$2" && cat "$file"
+}
+
 # one_copy_elsewhere NODE ASKED: one copy, and not on NODE.
 one_copy_elsewhere() {
     one_copy "$2" && [[ $(copies "$2") != "$1" ]]
@@ -58,8 +65,7 @@ deploy_any() {
     assert_success
     assert_json '.changed, .agents[0].state' $'true\nrunning'
     validate_schema cx-agents-deploy
-    wait_until 15 one_copy node-1
-    host=$(copies node-1)
+    host=$(await_host 15 node-1)
     asked=$(other_than "$host")
     run --separate-stderr on "$asked" cx-agents show counter
     assert_success
@@ -77,8 +83,7 @@ deploy_any() {
     on "$asked" cx-drain exit "$host"
 
     # Stopped: the lease is given back. Its node is the owner again first.
-    wait_until 20 one_copy "$asked"
-    host=$(copies "$asked")
+    host=$(await_host 20 "$asked")
     asked=$(other_than "$host")
     local-cluster stop "$host"
     wait_until 30 one_copy_elsewhere "$host" "$asked"
@@ -87,8 +92,7 @@ deploy_any() {
     local-cluster start "$host"
 
     # Killed, the gossip agent too.
-    wait_until 30 one_copy "$asked"
-    host=$(copies "$asked")
+    host=$(await_host 30 "$asked")
     asked=$(other_than "$host")
     local-cluster kill "$host"
     wait_until 60 one_copy_elsewhere "$host" "$asked"
@@ -133,8 +137,7 @@ while True:
         .command = ["sh", "-c", "setsid sleep 86399 & exec \"$0\"", $program]' \
         "$CX_ROOT/share/agents/counter.json" >"$BATS_TEST_TMPDIR/spec.json"
     on node-1 cx-agents deploy "$BATS_TEST_TMPDIR/spec.json" --wait 20s
-    wait_until 15 one_copy node-1
-    host=$(copies node-1)
+    host=$(await_host 15 node-1)
     asked=$(other_than "$host")
     send "$asked" before
     read -r pid _ <"$CX_CLUSTER_DIR/$host/run/node.pid"
@@ -162,8 +165,7 @@ while True:
     ((EUID == 0)) || skip "nftables needs root"
     local host asked
     deploy_any node-1
-    wait_until 15 one_copy node-1
-    host=$(copies node-1)
+    host=$(await_host 15 node-1)
     asked=$(other_than "$host")
     send "$asked" before
     watch_processes
