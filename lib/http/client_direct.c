@@ -392,8 +392,9 @@ static void format_request(const cx_http_call *call, cx_buffer *output)
 {
     const cx_http_request *request = call->request;
 
-    cx_buffer_addf(output, "%s %s%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: " CX_HTTP_USER_AGENT "\r\n",
-                   call->method, call->target[0] == '/' ? "" : "/", call->target, call->host_port);
+    cx_buffer_addf(output, "%s %s%s HTTP/1.1\r\nHost: %s\r\nUser-Agent: %s\r\n", call->method,
+                   call->target[0] == '/' ? "" : "/", call->target, call->host_port,
+                   CX_HTTP_USER_AGENT);
     for (const char *const *header = request->headers; header && *header; header++)
         cx_buffer_addf(output, "%s\r\n", *header);
     if (call->has_body)
