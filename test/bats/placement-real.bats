@@ -46,6 +46,11 @@ processes() {
     done
 }
 
+# grants_again NODE: after its second start. A node that had left counts for a majority only when it has asked the others.
+grants_again() {
+    (($(grep -c leases_recalled "$CX_CLUSTER_DIR/$1/log/node.log") >= 2))
+}
+
 other_than() {
     [[ $1 == node-1 ]] && echo node-2 || echo node-1
 }
@@ -90,6 +95,7 @@ deploy_any() {
     run --separate-stderr send "$asked" three
     assert_json .status 'done'
     local-cluster start "$host"
+    wait_until 30 grants_again "$host"
 
     # Killed, the gossip agent too.
     host=$(await_host 30 "$asked")
