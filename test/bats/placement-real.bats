@@ -46,9 +46,9 @@ processes() {
     done
 }
 
-# grants_again NODE: after its second start. A node that had left counts for a majority only when it has asked the others.
+# grants_again NODE: a node that had left counts for a majority only when it has asked the others.
 grants_again() {
-    (($(grep -c leases_recalled "$CX_CLUSTER_DIR/$1/log/node.log") >= 2))
+    on "$1" cx-lock acquire "probe-$RANDOM" --owner test --ttl 2s | jq -e --arg node "$1" '.granted_by | index($node)'
 }
 
 other_than() {
