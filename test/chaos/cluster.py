@@ -129,7 +129,7 @@ class Cluster:
         self.network = threading.Lock()  # one cut at a time
         self.work = folder.parent
         os.environ.update(CX_CLUSTER_DIR=str(folder), CX_CLUSTER_WATCH="no", CX_CERT_DIR=str(folder / "operator"),
-                          CX_CLUSTER_STORE=store.url if store else "")
+                          CX_CLUSTER_BASE="127.0.0", CX_CLUSTER_STORE=store.url if store else "")
 
     def run(self, *command, host=None, check=True, **options):
         """A command, on a host when one is named; its output as JSON when it is."""
