@@ -36,7 +36,8 @@ WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2 -
 HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANITIZE),,-ftrapv)
 ifeq ($(SANITIZE)$(DEBUG),)
 HARDEN   += -D_FORTIFY_SOURCE=2
-CFLAGS   ?= -O2 -g
+# -g1 names functions and lines in a backtrace. Variables, as with DEBUG=1, would make the build a fifth slower.
+CFLAGS   ?= -O2 -g1
 else
 CFLAGS   ?= -O1 -g -fno-omit-frame-pointer
 endif
@@ -77,7 +78,7 @@ all: $(LIBCX) $(BINARIES)
 
 $(BUILD)/%.o: %.c Makefile
 	@mkdir -p $(@D)
-	$(CC) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
+	$(CC) $(CPPFLAGS) $(CFLAGS) $(TEST_OPT) -pipe -c -o $@ $<
 
 $(LIBCX): $(call objects,lib/*/*.c lib/*/*/*.c)
 	@rm -f $@
@@ -85,6 +86,9 @@ $(LIBCX): $(call objects,lib/*/*.c lib/*/*/*.c)
 
 $(BINARIES): $(BUILD)/cx-%: $$(call tool_objects,$$*) $(LIBCX)
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
+# A unit test takes longer to optimise than to run, unless it is a simulation.
+$(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F)),,-O0 -U_FORTIFY_SOURCE)
 
 # The 250 programs of the tests are linked in a third of the time by lld, where it is installed.
 TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld)
