@@ -13,13 +13,23 @@ for library_file in /usr/lib/bats/bats-{support,assert}/src/*.bash; do
 done
 
 # Before each command, bats notes where the test is, so that it can name the line that fails. That takes far longer than most
-# commands. It is of no use in a subshell, whose notes are lost, and in bats' own files.
-if trap_function=$(declare -f bats_debug_trap); then
-    # shellcheck disable=SC2016 # expanded when it is called
-    eval 'bats_debug_trap() {
-        ((BASHPID == $$)) || { trap - DEBUG; return 0; }
-        [[ $1 != /usr/lib*/bats* ]] || return 0' "${trap_function#*\{}"
-fi
+# commands. So the line is only noted when a command has failed.
+bats_debug_trap() {
+    trap - DEBUG
+}
+
+bats_error_trap() {
+    bats_check_status_from_trap
+    [[ -n ${BATS_DEBUG_LAST_STACK_TRACE_IS_VALID-} ]] || bats_capture_stack_trace
+    BATS_DEBUG_LAST_STACK_TRACE_IS_VALID=1
+}
+
+bats_timeout_trap() {
+    echo "the time was over in ${FUNCNAME[1]}, at: $BASH_COMMAND"
+    # shellcheck disable=SC2034 # bats reads it
+    BATS_TIMED_OUT=1
+    exit 1
+}
 
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
@@ -30,6 +40,8 @@ PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick/lib:/usr/sbin:/usr/bin:/sbi
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME
 unset CX_CONFIG CX_NODE
+# Tests only talk to their own servers. They have OpenSSL's defaults on every host, and no public CA: reading those takes 60 ms.
+export OPENSSL_CONF=/dev/null SSL_CERT_FILE=/dev/null
 # A test that is not about watchers has none beside it.
 export CX_CLUSTER_WATCH=no
 
