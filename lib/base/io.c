@@ -13,7 +13,6 @@
 #include <sodium.h>
 
 #include "base/advice.h"
-#include "base/room.h"
 #include "base/text.h"
 
 enum {
@@ -65,7 +64,7 @@ static bool read_to_end(int fd, const char *name, size_t size_max, size_t expect
     size_t before = data->size;
 
     for (size_t step = expected < size_max ? expected + 1 : READ_SIZE;;) {
-        ssize_t count = read(fd, cx_room_reserve(data, step), step);
+        ssize_t count = read(fd, cx_buffer_reserve_raw(data, step), step);
 
         step = READ_SIZE;
         if (count < 0)

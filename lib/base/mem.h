@@ -56,6 +56,9 @@ void cx_buffer_addf(cx_buffer *buffer, const char *format, ...) CX_PRINTF(2, 3);
 /* Room for at least size more bytes at the end; returns where they begin. The caller adds what it
  * wrote to buffer->size. */
 uint8_t *cx_buffer_reserve(cx_buffer *buffer, size_t size);
+/* The same for large amounts that are not text. The room is not zeroed, which would take about as
+ * long as filling it. So the caller writes the NUL, if it needs one. */
+uint8_t *cx_buffer_reserve_raw(cx_buffer *buffer, size_t size);
 /* Drops the first size bytes (at most all). */
 void cx_buffer_consume(cx_buffer *buffer, size_t size);
 void cx_buffer_clear(cx_buffer *buffer); /* empties it and keeps the memory */

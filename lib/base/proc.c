@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -394,4 +395,24 @@ char *cx_proc_cgroup(const char *groups, const char *controller)
                 return cx_strndup(path + 1, strcspn(path + 1, "\n"));
     }
     return NULL;
+}
+
+char *cx_proc_sibling(const char *name)
+{
+    char own[PATH_MAX];
+    ssize_t size = readlink("/proc/self/exe", own, sizeof own - 1);
+
+    if (size > 0) {
+        own[size] = '\0';
+
+        char *slash = strrchr(own, '/');
+
+        *slash = '\0';
+
+        CX_AUTO(cx_free) char *path = cx_path_join(own, name);
+
+        if (access(path, X_OK) == 0)
+            return CX_TAKE(path);
+    }
+    return cx_strdup(name);
 }

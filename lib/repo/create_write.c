@@ -10,7 +10,6 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/proc.h"
-#include "base/room.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/create_private.h"
@@ -138,7 +137,7 @@ static bool end_file(struct create *create, const struct part *part, struct item
 static bool read_more(int fd, const char *path, size_t size, cx_buffer *buffer, size_t *read_size,
                       cx_err *err)
 {
-    uint8_t *to = cx_room_reserve(buffer, size);
+    uint8_t *to = cx_buffer_reserve_raw(buffer, size);
 
     *read_size = 0;
     while (*read_size < size) {
@@ -158,7 +157,7 @@ static bool read_more(int fd, const char *path, size_t size, cx_buffer *buffer, 
 
 static void add_zeros(cx_buffer *buffer, size_t size)
 {
-    memset(cx_room_reserve(buffer, size), 0, size);
+    memset(cx_buffer_reserve_raw(buffer, size), 0, size);
     buffer->size += size;
 }
 
@@ -274,7 +273,7 @@ static bool add_group(struct create *create, struct part *part, size_t first, si
 
     for (size_t i = first; i < first + count; i++)
         bytes += cx_tar_size(part->items[i].content_bytes);
-    cx_room_reserve(&group, bytes);
+    cx_buffer_reserve_raw(&group, bytes);
     for (size_t i = first; i < first + count; i++) {
         struct item *item = &part->items[i];
 
@@ -336,7 +335,7 @@ static bool add_content(struct create *create, const struct part *part, struct i
             next.size = cx_cut_content(&create->cutter, next);
         used += next.size;
         EVP_DigestUpdate(digest, next.data, next.size);
-        cx_room_reserve(&piece, next.size + CX_TAR_BLOCK);
+        cx_buffer_reserve_raw(&piece, next.size + CX_TAR_BLOCK);
         cx_buffer_add(&piece, next.data, next.size);
         if (left == 0 && used == window->size)
             cx_tar_add_padding(item->content_bytes, &piece);

@@ -4,7 +4,6 @@
 #include <openssl/evp.h>
 #include <sodium.h>
 
-#include "base/room.h"
 #include "seal/age_private.h"
 
 enum { CHUNK_SIZE = 64 * 1024 };
@@ -78,7 +77,7 @@ void cx_age_seal_payload(const uint8_t key[32], cx_bytes plain, cx_buffer *out)
 {
     CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = open_cipher(key, true);
 
-    cx_room_reserve(out, plain.size + (plain.size / CHUNK_SIZE + 1) * TAG_SIZE);
+    cx_buffer_reserve_raw(out, plain.size + (plain.size / CHUNK_SIZE + 1) * TAG_SIZE);
     for (uint64_t counter = 0;; counter++) {
         size_t size = plain.size < CHUNK_SIZE ? plain.size : CHUNK_SIZE;
         bool last = size == plain.size;
@@ -99,7 +98,7 @@ bool cx_age_open_payload(const uint8_t key[32], cx_bytes rest, size_t size_max, 
     CX_AUTO(close_cipher) EVP_CIPHER_CTX *cipher = open_cipher(key, false);
     size_t total = 0;
 
-    cx_room_reserve(plain, rest.size < size_max ? rest.size : size_max);
+    cx_buffer_reserve_raw(plain, rest.size < size_max ? rest.size : size_max);
     for (uint64_t counter = 0;; counter++) {
         bool last = rest.size <= CHUNK_SIZE + TAG_SIZE;
         size_t size = last ? rest.size : CHUNK_SIZE + TAG_SIZE;

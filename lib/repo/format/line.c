@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "base/room.h"
-
 enum { DIGITS_MAX = 20 }; /* of 2^64 */
 
 static const char number_max[] = "18446744073709551615";
@@ -11,7 +9,7 @@ static const char number_max[] = "18446744073709551615";
 /* Writes the text, and returns room for size more bytes behind it. */
 static uint8_t *begin_value(cx_buffer *line, const char *before, size_t size)
 {
-    uint8_t *to = cx_room_reserve(line, strlen(before) + size);
+    uint8_t *to = cx_buffer_reserve_raw(line, strlen(before) + size);
 
     while (*before != '\0')
         *to++ = (uint8_t)*before++;

@@ -8,7 +8,6 @@
 #include <sodium.h>
 #include <zstd.h>
 
-#include "base/room.h"
 #include "base/text.h"
 
 enum { LEVEL = 1 }; /* level 3 takes half as long again, and saves a few percent at best */
@@ -103,7 +102,7 @@ bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err
     size_t size;
 
     cx_buffer_clear(&sealer->compressed);
-    size = ZSTD_compress2(sealer->context, cx_room_reserve(&sealer->compressed, bound), bound,
+    size = ZSTD_compress2(sealer->context, cx_buffer_reserve_raw(&sealer->compressed, bound), bound,
                           content.data, content.size);
     if (ZSTD_isError(size))
         return cx_fail(err, CX_INTERNAL, "zstd: %s", ZSTD_getErrorName(size));
@@ -124,7 +123,7 @@ static bool compress_more(cx_sealer *sealer, cx_bytes content, ZSTD_EndDirective
 
     do {
         size_t room = ZSTD_CStreamOutSize();
-        ZSTD_outBuffer out = {cx_room_reserve(&sealer->compressed, room), room, 0};
+        ZSTD_outBuffer out = {cx_buffer_reserve_raw(&sealer->compressed, room), room, 0};
 
         left = ZSTD_compressStream2(sealer->context, &out, &in, how);
         if (ZSTD_isError(left))
@@ -171,7 +170,7 @@ bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size
 
     if (!open_frame(identities, stored, size_max, &frame, &size, err))
         return false;
-    size = ZSTD_decompress(cx_room_reserve(content, size), size, frame.data, frame.size);
+    size = ZSTD_decompress(cx_buffer_reserve_raw(content, size), size, frame.data, frame.size);
     if (ZSTD_isError(size))
         return cx_fail(err, CX_CORRUPT, "zstd: %s", ZSTD_getErrorName(size));
     content->size += size;
