@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include <openssl/core_names.h>
+#include <openssl/decoder.h>
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -48,6 +49,24 @@ static void group_name(const EVP_PKEY *key, char name[32])
 
     if (!EVP_PKEY_is_a(key, "EC") || EVP_PKEY_get_group_name(key, name, 32, &size) != 1)
         name[0] = '\0';
+}
+
+/* The usual key: EC, in PKCS #8, not encrypted. NULL for any other. Without knowing the type,
+ * OpenSSL 3.0 sets up all its decoders, which is a tenth of the time of a short command. */
+static EVP_PKEY *decode_usual_key(cx_bytes pem)
+{
+    static const char begin[] = "-----BEGIN PRIVATE KEY-----";
+    OSSL_DECODER_CTX *decoder;
+    EVP_PKEY *key = NULL;
+
+    if (pem.size < strlen(begin) || memcmp(pem.data, begin, strlen(begin)) != 0)
+        return NULL;
+    decoder = OSSL_DECODER_CTX_new_for_pkey(&key, "PEM", "PrivateKeyInfo", "EC", EVP_PKEY_KEYPAIR,
+                                            NULL, NULL);
+    if (decoder != NULL)
+        OSSL_DECODER_from_data(decoder, &pem.data, &pem.size);
+    OSSL_DECODER_CTX_free(decoder);
+    return key;
 }
 
 static bool write_encrypted(const EVP_PKEY *key, const char *passphrase, BIO *out)
@@ -129,7 +148,9 @@ bool cx_key_from_pem(cx_bytes pem, const char *name, const char *passphrase, EVP
     if (pem.size > CX_KEY_BYTES_MAX)
         return cx_fail(err, CX_TOO_LARGE, "%s: too large for a private key", name);
     bio = cx_bio_of(pem);
-    found = PEM_read_bio_PrivateKey(bio, NULL, give_passphrase, &ask);
+    found = decode_usual_key(pem);
+    if (found == NULL)
+        found = PEM_read_bio_PrivateKey(bio, NULL, give_passphrase, &ask);
     ERR_clear_error();
     if (found == NULL && ask.asked && passphrase == NULL) {
         cx_fail(err, CX_PERMISSION, "%s: the key is encrypted with a passphrase", name);

@@ -261,6 +261,10 @@ static bool set_up_context(SSL_CTX *context, const struct loaded *loaded, const 
     }
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    /* The peer has our root, so it is not sent (RFC 8446, 4.4.2). That saves each side a
+     * signature check and the decoding of a certificate. */
+    if (!cx_trust_has_intermediate(loaded->trust))
+        SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_verify(context, verify_mode, NULL);
     SSL_CTX_set_cert_verify_callback(context, verify_peer, guard);
     SSL_CTX_set_info_callback(context, on_info);

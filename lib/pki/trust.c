@@ -21,6 +21,7 @@ struct cx_trust {
     X509_STORE *store;
     char cluster[CX_ID_SIZE];
     int authority_count;
+    bool has_intermediate;
     int64_t end_ms;
     int64_t crl_next_update_ms; /* of the list that ends first; 0: no list */
 };
@@ -50,6 +51,7 @@ static bool add_roots(cx_trust *trust, STACK_OF(X509) * roots, const char *path,
             return cx_fail(err, CX_CERT_INVALID, "%s: the CA of cluster %s, not %s", path, cluster,
                            trust->cluster);
         trust->authority_count++;
+        trust->has_intermediate |= X509_self_signed(root, 0) != 1;
         if (X509_STORE_add_cert(trust->store, root) != 1)
             return cx_openssl_fail(err, CX_INTERNAL, "%s", path);
     }
@@ -300,6 +302,11 @@ X509_STORE *cx_trust_store(const cx_trust *trust)
 int cx_trust_authority_count(const cx_trust *trust)
 {
     return trust->authority_count;
+}
+
+bool cx_trust_has_intermediate(const cx_trust *trust)
+{
+    return trust->has_intermediate;
 }
 
 int64_t cx_trust_end_ms(const cx_trust *trust)

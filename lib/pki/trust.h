@@ -33,6 +33,8 @@ cx_trust *cx_trust_keep(cx_trust *trust);
 void cx_trust_close(cx_trust **owner);
 X509_STORE *cx_trust_store(const cx_trust *trust); /* borrowed */
 int cx_trust_authority_count(const cx_trust *trust);
+/* Whether one of the authorities is not a root, but signed by another CA. */
+bool cx_trust_has_intermediate(const cx_trust *trust);
 int64_t cx_trust_end_ms(const cx_trust *trust); /* see cx_authority_end_ms */
 /* When the revocation list should have been replaced, if that is past; 0: it is fresh, or there is
  * none. */
