@@ -121,6 +121,7 @@ serial_of() {
 }
 
 @test "certificates that live for 20 s: after ten lives the cluster works, and nobody has touched it" {
+    long_test
     need_hosts
     local life=20 begin name first own passes=0
     cluster_of alpha beta gamma

@@ -265,6 +265,7 @@ says_bad() {
 }
 
 @test "files that the next start would fail at are told at once: certificates, keys, configuration, policies" {
+    long_test
     local folder=$BATS_TEST_TMPDIR/node-1 certs=$BATS_TEST_TMPDIR/certs row file
     cp -r "$PKI/node-1" "$certs" # the other tests work with that one at the same time
     sed -i "s|^cert_dir: .*|cert_dir: $certs|" "$folder/config.yaml"

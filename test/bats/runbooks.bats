@@ -99,6 +99,7 @@ slow_remote() {
 }
 
 @test "node-failure: a slow host that answers ping is asked for longer; its daemons are to blame then, or itself, not the network" {
+    long_test
     local real=$CX_REMOTE
     type -P ping >/dev/null || skip "no ping here"
     local-cluster pause node-2 node >/dev/null
