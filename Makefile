@@ -28,7 +28,7 @@ BUILD    := build$(VARIANT)
 # The C library of msgpack-c has one name in Debian 13, another in Debian 12.
 MSGPACK  := $(shell pkg-config --exists msgpack-c && echo msgpack-c || echo msgpack)
 PACKAGES := libssl libcrypto libcurl libevent libevent_openssl libevent_pthreads libsodium \
-            libarchive libzstd sqlite3 jansson yaml-0.1 libsystemd zlib $(MSGPACK)
+            libarchive libzstd sqlite3 jansson yaml-0.1 zlib $(MSGPACK)
 
 CPPFLAGS += -Ilib -Itools -D_GNU_SOURCE -MMD -MP
 WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2 -Werror

@@ -48,3 +48,7 @@ char *cx_proc_cgroup(const char *groups, const char *controller);
 /* A program of ours: the one in the folder of this executable when it is there, else its bare name,
  * which execvp looks up in PATH. Caller owns. */
 char *cx_proc_sibling(const char *name);
+
+/* Tells systemd the state of this daemon, such as "READY=1", by the protocol of sd_notify(3). Does nothing without
+ * $NOTIFY_SOCKET. Failures are ignored: systemd notices a missing message itself. */
+void cx_proc_notify(const char *state);

@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/log.h"
@@ -434,7 +432,7 @@ void cx_cli_report(const char *program, const cx_command *command, const cx_err 
     /* This daemon logs to a file. People who ask systemd see only the journal, so the error goes
      * there too. */
     if (log_fd != STDERR_FILENO)
-        report_to_people(program, err, SD_ERR);
+        report_to_people(program, err, "<3>"); /* the level "error" of sd-daemon(3) */
 
     CX_AUTO(cx_json_free) json_t *json = cx_err_to_json(err);
     CX_AUTO(cx_free) char *line = NULL;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -256,6 +258,33 @@ static void only_a_group_that_is_proved_gets_a_signal(void **state)
     close(fd);
 }
 
+static void systemd_is_told_the_state_at_a_path_or_an_abstract_name(void **state)
+{
+    (void)state;
+    for (int is_abstract = 0; is_abstract <= 1; is_abstract++) {
+        CX_AUTO(cx_free)
+        char *name = cx_format("%s/tmp/cx-test-notify-%d", is_abstract ? "@" : "", getpid());
+        CX_AUTO(cx_fd_close) int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+        struct sockaddr_un address = {.sun_family = AF_UNIX};
+        socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name));
+        char received[16] = "";
+
+        strcpy(address.sun_path + is_abstract, name + is_abstract);
+        assert_int_equal(bind(fd, (struct sockaddr *)&address, size), 0);
+
+        setenv("NOTIFY_SOCKET", name, 1);
+        cx_proc_notify("READY=1");
+        unsetenv("NOTIFY_SOCKET");
+        cx_proc_notify("STOPPING=1");
+        if (!is_abstract)
+            unlink(name);
+
+        assert_int_equal(recv(fd, received, sizeof(received) - 1, 0), strlen("READY=1"));
+        assert_string_equal(received, "READY=1");
+        assert_int_equal(recv(fd, received, sizeof(received), 0), -1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +300,7 @@ int main(void)
         cmocka_unit_test(signals_start_fresh_and_no_descriptor_leaks),
         cmocka_unit_test(what_can_not_be_started_is_named),
         cmocka_unit_test(only_a_group_that_is_proved_gets_a_signal),
+        cmocka_unit_test(systemd_is_told_the_state_at_a_path_or_an_abstract_name),
     };
 
     return cmocka_run_group_tests_name("proc", tests, NULL, NULL);

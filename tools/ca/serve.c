@@ -4,9 +4,8 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/time.h"
 #include "commands.h"
 
@@ -49,7 +48,7 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
         event_base_loopbreak(self->loop);
         return;
     }
-    sd_notify(0, "STOPPING=1");
+    cx_proc_notify("STOPPING=1");
     cx_httpd_stop_accepting(self->httpd);
     self->end_by_ms = cx_now_ms() + END_MS;
     self->ending = event_new(self->loop, -1, EV_PERSIST, on_ending, self);
@@ -168,7 +167,7 @@ static bool run_loop(serve_self *self, cx_err *err)
         event_add(events[i], i == 2 ? &hour : NULL);
     cx_log_write(&self->log, CX_INFO, "ready", "{s:s, s:i, s:o}", "listen", self->option->listen,
                  "port", (int)cx_httpd_port(self->httpd), "ca", cx_json_text(self->place.cert));
-    sd_notify(0, "READY=1");
+    cx_proc_notify("READY=1");
     status = event_base_dispatch(self->loop);
     for (size_t i = 0; i < CX_COUNT(events); i++)
         event_free(events[i]);

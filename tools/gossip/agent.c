@@ -5,9 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/config.h"
@@ -260,7 +259,7 @@ void agent_leave(struct agent *agent, uint64_t ticket)
     if (agent->leaving)
         return;
     agent->leaving = true;
-    sd_notify(0, "STOPPING=1");
+    cx_proc_notify("STOPPING=1");
     set_timer(agent->deadline, LEAVE_TIMEOUT_MS);
     agent_keys_say_farewell(agent->keys);
     agent_input(agent, &(cx_gossip_event){.kind = CX_GOSSIP_ON_LEAVE, .ticket = ticket});
@@ -450,14 +449,14 @@ bool agent_run(const char *program, const struct agent_settings *settings, cx_le
         cx_log_write(&agent.log, CX_INFO, "started", "{s:s, s:s, s:b, s:s}", "node_id",
                      settings->node_id, "bind", settings->bind, "encrypted",
                      settings->keyring_path != NULL, "version", cx_version);
-        sd_notify(0, "READY=1");
+        cx_proc_notify("READY=1");
         if (event_base_dispatch(agent.loop) < 0)
             started = cx_fail(err, CX_INTERNAL, "the event loop failed");
         if (agent.failure.code != CX_OK) {
             *err = agent.failure;
             started = false;
         }
-        sd_notify(0, "STOPPING=1");
+        cx_proc_notify("STOPPING=1");
         cx_log_write(&agent.log, CX_INFO, "ended", NULL);
     }
     agent_end(&agent);

@@ -6,11 +6,10 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
 #include "agent_sends.h"
 #include "base/advice.h"
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "cli/cli.h"
@@ -580,9 +579,13 @@ void node_self_end(node_self *node, const char *why)
     }
     node->stopping = true;
     node_hosting_stop(node->hosting);
+
     /* systemd's own limit is a guess; drain_timeout is not. */
-    sd_notifyf(0, "STOPPING=1\nEXTEND_TIMEOUT_USEC=%" PRId64,
-               (node->config->drain_timeout_ms + END_RESERVE_MS) * 1000);
+    CX_AUTO(cx_free)
+    char *state = cx_format("STOPPING=1\nEXTEND_TIMEOUT_USEC=%" PRId64,
+                            (node->config->drain_timeout_ms + END_RESERVE_MS) * 1000);
+
+    cx_proc_notify(state);
     cx_log_write(&node->log, CX_INFO, "stopping", "{s:s, s:I}", "reason", why, "in_flight",
                  (json_int_t)node_agents_in_flight(node->agents));
     cx_httpd_stop_accepting(node->httpd);
@@ -608,7 +611,7 @@ void node_self_reload(node_self *node)
     cx_level level;
     cx_err err;
 
-    sd_notify(0, "RELOADING=1");
+    cx_proc_notify("RELOADING=1");
     if (!cx_log_reopen(&node->log, node->log_place, &err))
         cx_log_error(&node->log, CX_ERROR, "log_not_reopened", &err);
     if (!cx_config_load(node->config->path, false, &config, &err) ||
@@ -627,7 +630,7 @@ void node_self_reload(node_self *node)
         cx_log_write(&node->log, CX_INFO, "config_reloaded", "{s:s}", "path", node->config->path);
     }
     on_certs(-1, 0, node);
-    sd_notify(0, "READY=1");
+    cx_proc_notify("READY=1");
 }
 
 void node_self_close(node_self *node)

@@ -5,8 +5,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
+#include "base/proc.h"
 #include "node.h"
 #include "node/commands/commands.h"
 
@@ -54,7 +53,7 @@ static bool serve_node(node_self *node, cx_err *err)
                  node->config->node_id, "cluster", node->config->cluster, "api_addr",
                  node->config->api_addr, "agents", (json_int_t)node_agents_count(node->agents),
                  "version", cx_version);
-    sd_notify(0, "READY=1");
+    cx_proc_notify("READY=1");
     status = event_base_dispatch(node->loop);
     for (size_t i = 0; i < CX_COUNT(events); i++)
         event_free(events[i]);

@@ -4,8 +4,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <systemd/sd-daemon.h>
-
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/log.h"
@@ -554,7 +552,7 @@ static bool run_checks(cx_run *run, const void *parsed, cx_err *err)
     if (!runner_open(run, option->once, &runner, err))
         return false;
     if (!option->once)
-        sd_notify(0, "READY=1");
+        cx_proc_notify("READY=1");
     event_base_dispatch(runner.loop);
     if (!option->once)
         return true;

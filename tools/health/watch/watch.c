@@ -1,8 +1,7 @@
 #include <signal.h>
 #include <string.h>
 
-#include <systemd/sd-daemon.h>
-
+#include "base/proc.h"
 #include "base/time.h"
 #include "loop/timer.h"
 #include "watch_private.h"
@@ -591,7 +590,7 @@ bool watch_run(watch_self *watch, bool *ended, cx_err *err)
                  watch->config->node_id, "cluster", watch->config->cluster, "rules",
                  (json_int_t)watch->policies.rules.count, "alerts",
                  (json_int_t)watch->alerts->count, "version", cx_version);
-    sd_notify(0, "READY=1");
+    cx_proc_notify("READY=1");
     status = event_base_dispatch(watch->loop);
     for (size_t i = 0; i < CX_COUNT(events); i++)
         event_free(events[i]);
