@@ -515,7 +515,7 @@ bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_e
     if (!open_data_dir(node, err) || !open_tls(node, err) || !open_storage(node, err) ||
         !node_services_open(node->storage, node->config, &node->services, err) ||
         !open_disks(node, err) || !open_agents(node, err) ||
-        !node_room_open(node->loop, node->data_dir, node->agents, &node->room, err))
+        !node_state_limits_open(node->loop, node->data_dir, node->agents, &node->state_limits, err))
         return false;
     open_outside(node);
     node->sampler = node_sampler_open(node->loop);
@@ -647,7 +647,7 @@ void node_self_close(node_self *node)
     node_gossip_close(&node->gossip);
     node_members_close(&node->members);
     node_disks_close(&node->disks);
-    node_room_close(&node->room);
+    node_state_limits_close(&node->state_limits);
     if (node->shared != NULL)
         node_shared_stop(node->shared);
     node_storage_close(&node->storage);

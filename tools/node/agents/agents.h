@@ -103,8 +103,8 @@ void node_agent_retire(node_agent *agent, int64_t patience_ms, node_agent_reache
 void node_agent_await_gone(node_agent *agent, node_agent_reached *reached, void *arg);
 /* For one that retires: ends it now, by force after grace_ms. */
 void node_agent_hurry(node_agent *agent, int64_t grace_ms);
-/* How much room its state folder has left: `full` says why it has none, and NULL that there is some. Without room it is
- * ended, and starts again when there is. */
+/* The result of measuring the agent's state folder. is_near: the folder is close to its limit. full: why the
+ * agent may not run, or NULL. The agent is ended while `full` is set, and starts again afterwards. */
 void node_agent_set_room(node_agent *agent, bool is_near, const char *full);
 /* One that may not run for ever: until when from now on. */
 void node_agent_set_until(node_agent *agent, int64_t until_ms);

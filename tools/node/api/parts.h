@@ -10,7 +10,7 @@
 #include "http/server.h"
 #include "mode.h"
 #include "node/agents/agents.h"
-#include "node/agents/room.h"
+#include "node/agents/state_limits.h"
 #include "node/cluster/gossip_link.h"
 #include "node/cluster/hosting.h"
 #include "node/cluster/members.h"
@@ -44,7 +44,7 @@ typedef struct node_self {
     cx_tls *tls;
     node_storage *storage;
     node_disks *disks;
-    node_room *room;
+    node_state_limits *state_limits;
     node_audit *audit;
     node_queue *queue;
     node_shared *shared; /* the store behind the queue; NULL: it is the embedded one */
