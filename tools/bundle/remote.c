@@ -1,19 +1,25 @@
-/* What the API of every node tells. All questions of a collector are asked at once; a node that answers
- * none of them is not asked by the next collector. */
+/* The collectors `state`, `metrics` and `traces`: they ask the API of every node and put the answers
+ * into the bundle, below nodes/NAME/. collect.c runs them.
+ *
+ * A collector sends all its questions at once. A node that answers none of them is not asked by the
+ * later collectors. To collect more, add a line to a table of endpoints.
+ *
+ * Security rule: the content and the reply of a message never go into a bundle. */
 #include <string.h>
 
 #include "base/time.h"
 #include "bundle.h"
 
-typedef struct part {
-    const char *file, *path;
-} part;
+typedef struct endpoint {
+    const char *file; /* in the node's folder of the bundle; NULL ends a table */
+    const char *path; /* in the node's API */
+} endpoint;
 
-enum { PARTS_MAX = 8, NAME_SIZE = 128 };
+enum { NAME_SIZE = 128 };
 
-/* Takes a node's answers, one a part; status 0 or an error: there is none. */
-typedef bool take_answers(bundle_source *source, bundle_collector *collector, const char *node,
-                          const part *parts, cx_api_answer *answers, cx_err *err);
+/* Adds a node's answers to the bundle. There is one answer for each endpoint; it may have failed. */
+typedef bool add_answers(bundle_source *source, bundle_collector *collector, const char *node,
+                         const endpoint *endpoints, cx_api_answer *answers, cx_err *err);
 
 static int64_t left_ms(const bundle_collector *collector)
 {
@@ -22,7 +28,7 @@ static int64_t left_ms(const bundle_collector *collector)
     return left > 1 ? left : 1;
 }
 
-/* A node's name as a folder's. */
+/* The node's name, made safe as the name of a folder. */
 static const char *folder_of(const cx_api_node *node, char name[NAME_SIZE])
 {
     const char *from = cx_api_node_name(node);
@@ -34,15 +40,17 @@ static const char *folder_of(const cx_api_node *node, char name[NAME_SIZE])
     return name[0] == '.' ? "_" : name;
 }
 
-static void fail_node(bundle_collector *collector, const cx_api_node *node, const cx_err *error)
+static void report_node_error(bundle_collector *collector, const cx_api_node *node,
+                              const cx_err *error)
 {
     json_array_append_new(collector->errors, cx_api_failure(node, error));
 }
 
-/* An HTTP error is an answer, too: the node is there. Returns false when the node did not answer
- * at all, which is reported once. */
-static bool take_errors(bundle_collector *collector, const cx_api_node *node, const part *parts,
-                        size_t count, const cx_api_answer *answers, const cx_err *errors)
+/* Reports the questions that failed. An HTTP error counts as an answer: the node is reachable.
+ * Returns false when the node answered nothing; then only one error is reported. */
+static bool report_errors(bundle_collector *collector, const cx_api_node *node,
+                          const endpoint *endpoints, size_t count, const cx_api_answer *answers,
+                          const cx_err *errors)
 {
     size_t silent = 0;
 
@@ -55,21 +63,21 @@ static bool take_errors(bundle_collector *collector, const cx_api_node *node, co
         if (answers[i].status != 0 && answers[i].status < 400)
             continue;
         if (answers[i].status != 0 && !cx_api_answer_json(&answers[i], &document, &error))
-            cx_wrap(&error, "%s", parts[i].path);
-        fail_node(collector, node, &error);
+            cx_wrap(&error, "%s", endpoints[i].path);
+        report_node_error(collector, node, &error);
     }
     return silent < count;
 }
 
-static bool ask_nodes(bundle_source *source, bundle_collector *collector, const part *parts,
-                      size_t count, take_answers *take, cx_err *err)
+static bool ask_nodes(bundle_source *source, bundle_collector *collector, const endpoint *endpoints,
+                      size_t count, add_answers *add, cx_err *err)
 {
     size_t total = source->nodes.count * count;
     CX_AUTO(cx_free) cx_api_question *questions = cx_alloc(total + 1, sizeof *questions);
     CX_AUTO(cx_free) cx_api_answer *answers = cx_alloc(total + 1, sizeof *answers);
     CX_AUTO(cx_free) cx_err *errors = cx_alloc(total + 1, sizeof *errors);
     size_t asked = 0, at = 0;
-    bool good;
+    bool is_ok;
 
     if (source->api == NULL) {
         bundle_failed(collector, "the node API", &source->api_error);
@@ -77,9 +85,9 @@ static bool ask_nodes(bundle_source *source, bundle_collector *collector, const 
     }
     for (size_t i = 0; i < source->nodes.count; i++)
         for (size_t each = 0; each < count && !source->silent[i]; each++)
-            questions[asked++] = (cx_api_question){&source->nodes.items[i], parts[each].path};
-    good = cx_api_ask_all(source->api, questions, asked, left_ms(collector), answers, errors, err);
-    for (size_t i = 0; i < source->nodes.count && good; i++) {
+            questions[asked++] = (cx_api_question){&source->nodes.items[i], endpoints[each].path};
+    is_ok = cx_api_ask_all(source->api, questions, asked, left_ms(collector), answers, errors, err);
+    for (size_t i = 0; i < source->nodes.count && is_ok; i++) {
         const cx_api_node *node = &source->nodes.items[i];
         char name[NAME_SIZE];
 
@@ -89,37 +97,38 @@ static bool ask_nodes(bundle_source *source, bundle_collector *collector, const 
             cx_fail(&skipped, CX_UNAVAILABLE,
                     "%s: not asked, because it did not answer the previous collector",
                     cx_api_node_name(node));
-            fail_node(collector, node, &skipped);
+            report_node_error(collector, node, &skipped);
             continue;
         }
-        source->silent[i] = !take_errors(collector, node, parts, count, &answers[at], &errors[at]);
-        good = source->silent[i] ||
-               take(source, collector, folder_of(node, name), parts, &answers[at], err);
+        source->silent[i] =
+            !report_errors(collector, node, endpoints, count, &answers[at], &errors[at]);
+        is_ok = source->silent[i] ||
+                add(source, collector, folder_of(node, name), endpoints, &answers[at], err);
         at += count;
     }
     for (size_t i = 0; i < asked; i++)
         cx_api_answer_free(&answers[i]);
-    return good;
+    return is_ok;
 }
 
-static bool is_good(const cx_api_answer *answer)
+static bool is_success(const cx_api_answer *answer)
 {
     return answer->status != 0 && answer->status < 400;
 }
 
-/* Each answer as a file; JSON is laid out for people. */
-static bool take_files(bundle_source *source, bundle_collector *collector, const char *node,
-                       const part *parts, cx_api_answer *answers, cx_err *err)
+/* Adds each answer as a file. JSON is indented for people. */
+static bool add_files(bundle_source *source, bundle_collector *collector, const char *node,
+                      const endpoint *endpoints, cx_api_answer *answers, cx_err *err)
 {
     (void)source;
-    for (size_t i = 0; parts[i].file != NULL; i++) {
-        CX_AUTO(cx_free) char *path = cx_format("nodes/%s/%s", node, parts[i].file);
+    for (size_t i = 0; endpoints[i].file != NULL; i++) {
+        CX_AUTO(cx_free) char *path = cx_format("nodes/%s/%s", node, endpoints[i].file);
         CX_AUTO(cx_json_free) json_t *document = NULL;
         cx_err ignored;
 
-        if (!is_good(&answers[i]))
+        if (!is_success(&answers[i]))
             continue;
-        if (strstr(parts[i].file, ".json") != NULL &&
+        if (strstr(endpoints[i].file, ".json") != NULL &&
             cx_api_answer_json(&answers[i], &document, &ignored)) {
             if (!bundle_add_json(collector, path, document, err))
                 return false;
@@ -132,7 +141,7 @@ static bool take_files(bundle_source *source, bundle_collector *collector, const
 
 bool bundle_collect_state(bundle_source *source, bundle_collector *collector, cx_err *err)
 {
-    static const part parts[] = {
+    static const endpoint endpoints[] = {
         {"state.json", "/api/v1/debug/state"},
         {"queues.json", "/api/v1/queues"},
         {"messages.json", "/api/v1/messages/stats"},
@@ -144,23 +153,24 @@ bool bundle_collect_state(bundle_source *source, bundle_collector *collector, cx
 
     if (source->members_error.code != CX_OK)
         bundle_failed(collector, "--all", &source->members_error);
-    return ask_nodes(source, collector, parts, CX_COUNT(parts) - 1, take_files, err);
+    return ask_nodes(source, collector, endpoints, CX_COUNT(endpoints) - 1, add_files, err);
 }
 
 bool bundle_collect_metrics(bundle_source *source, bundle_collector *collector, cx_err *err)
 {
-    static const part parts[] = {
+    static const endpoint endpoints[] = {
         {"metrics.txt", "/metrics"},
         {"node.json", "/api/v1/node"},
         {NULL, NULL},
     };
 
-    return ask_nodes(source, collector, parts, CX_COUNT(parts) - 1, take_files, err);
+    return ask_nodes(source, collector, endpoints, CX_COUNT(endpoints) - 1, add_files, err);
 }
 
 /* ---- traces */
 
-static bool is_young(const json_t *message, int64_t since_ms)
+/* Whether the message is unfinished, or was accepted in the period that the bundle covers. */
+static bool is_wanted(const json_t *message, int64_t since_ms)
 {
     const char *state = cx_json_text_or_empty(message, "state");
     cx_err ignored;
@@ -172,7 +182,7 @@ static bool is_young(const json_t *message, int64_t since_ms)
            ms >= since_ms;
 }
 
-/* Not every caller may see the content of messages. */
+/* Whether the node withheld this field, because the caller may not see it. */
 static bool is_hidden(const json_t *message, const char *key)
 {
     const json_t *hidden = json_object_get(message, "hidden");
@@ -186,8 +196,8 @@ static bool is_hidden(const json_t *message, const char *key)
     return false;
 }
 
-/* The content of messages does not belong into a bundle. Only its size does. */
-static void drop_value(json_t *message, const char *key, const char *size_key)
+/* Replaces a field by its size, or by null if the node withheld the field. */
+static void replace_by_size(json_t *message, const char *key, const char *size_key)
 {
     const json_t *value = json_object_get(message, key);
     CX_AUTO(cx_free)
@@ -201,8 +211,9 @@ static void drop_value(json_t *message, const char *key, const char *size_key)
     json_object_del(message, key);
 }
 
-static bool take_traces(bundle_source *source, bundle_collector *collector, const char *node,
-                        const part *parts, cx_api_answer *answers, cx_err *err)
+/* Merges the lists into one traces.json, each message once. The endpoints' `file` is not used. */
+static bool add_traces(bundle_source *source, bundle_collector *collector, const char *node,
+                       const endpoint *endpoints, cx_api_answer *answers, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *by_id = json_object();
     CX_AUTO(cx_json_free) json_t *list = json_array();
@@ -212,21 +223,21 @@ static bool take_traces(bundle_source *source, bundle_collector *collector, cons
     json_t *message;
     size_t at;
 
-    for (size_t i = 0; parts[i].file != NULL; i++) {
+    for (size_t i = 0; endpoints[i].file != NULL; i++) {
         CX_AUTO(cx_json_free) json_t *answer = NULL;
         cx_err ignored;
 
-        if (!is_good(&answers[i]) || !cx_api_answer_json(&answers[i], &answer, &ignored))
+        if (!is_success(&answers[i]) || !cx_api_answer_json(&answers[i], &answer, &ignored))
             continue;
         json_array_foreach (json_object_get(answer, "messages"), at, message) {
             id = cx_json_text_or_empty(message, "message_id");
-            if (id[0] != '\0' && is_young(message, source->since_wall_ms))
+            if (id[0] != '\0' && is_wanted(message, source->since_wall_ms))
                 json_object_set(by_id, id, message);
         }
     }
     json_object_foreach (by_id, id, message) {
-        drop_value(message, "content", "content_bytes");
-        drop_value(message, "reply", "reply_bytes");
+        replace_by_size(message, "content", "content_bytes");
+        replace_by_size(message, "reply", "reply_bytes");
         json_array_append(list, message);
     }
     document = json_pack("{s:o, s:O, s:I}", "node_id", cx_json_text(node), "messages", list,
@@ -236,7 +247,7 @@ static bool take_traces(bundle_source *source, bundle_collector *collector, cons
 
 bool bundle_collect_traces(bundle_source *source, bundle_collector *collector, cx_err *err)
 {
-    static const part parts[] = {
+    static const endpoint endpoints[] = {
         {"traces", "/api/v1/messages?state=failed&limit=200"},
         {"traces", "/api/v1/messages?state=in_flight&limit=200"},
         {"traces", "/api/v1/messages?state=queued&limit=200"},
@@ -244,5 +255,5 @@ bool bundle_collect_traces(bundle_source *source, bundle_collector *collector, c
         {NULL, NULL},
     };
 
-    return ask_nodes(source, collector, parts, CX_COUNT(parts) - 1, take_traces, err);
+    return ask_nodes(source, collector, endpoints, CX_COUNT(endpoints) - 1, add_traces, err);
 }

@@ -18,6 +18,7 @@ typedef struct redact_hit {
 
 /* All look at text.data[at]; `at` begins a word. */
 bool redact_shape(cx_bytes text, size_t at, redact_hit *hit);   /* shape.c */
+bool redact_url(cx_bytes text, size_t at, redact_hit *hit);     /* url.c */
 bool redact_named(cx_bytes text, size_t at, redact_hit *hit);   /* named.c */
 bool redact_command(cx_bytes text, size_t at, redact_hit *hit); /* command.c */
 bool redact_format(cx_bytes text, size_t at, redact_hit *hit);  /* format.c */
@@ -48,7 +49,7 @@ bool redact_rule(redact_rules *rules, cx_bytes text, size_t at, redact_hit *hit)
 void redact_tables(cx_buffer *text, cx_redactions *found);
 void redact_add_mark(cx_buffer *out, cx_secret kind, bool quoted, cx_redactions *found);
 
-enum { REDACT_NAME_MAX = 128 };
+enum { REDACT_NAME_MAX = 128, REDACT_URL_MAX = 512 };
 
 /* What a name says of its value (name.c). */
 typedef enum redact_name_kind {
@@ -192,6 +193,17 @@ static inline bool redact_is_name(uint8_t byte) /* A-Z a-z 0-9 _ - . */
 static inline bool redact_is_token(uint8_t byte) /* and ~ + / = */
 {
     return (redact_classes[byte] & REDACT_OF_TOKEN) != 0;
+}
+
+static inline bool redact_is_digit(uint8_t byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
+static inline bool redact_is_of_url(uint8_t byte)
+{
+    return byte > ' ' && byte != 0x7f && byte != '"' && byte != '\'' && byte != '<' &&
+           byte != '>' && byte != '`' && byte != '\\';
 }
 
 static inline bool redact_is_blank(uint8_t byte)

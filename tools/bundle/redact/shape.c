@@ -1,4 +1,12 @@
-/* Secrets that are known by their shape. */
+/* Finds the secrets that their own form gives away: private keys, tokens, password hashes and random
+ * words. redact.c calls redact_shape at the start of every word; clause.c calls it too.
+ *
+ * Each find_ function looks at text.data[at], and fills `hit` when a secret begins there. The first
+ * match wins, so their order in redact_shape matters.
+ *
+ * The thresholds and word lists are heuristics. They may change as long as test_bundle_redact.c passes:
+ * its corpus has secrets that must go and harmless lines that must stay. The text may be hostile, so
+ * every scan needs an upper bound. */
 #include <string.h>
 
 #include <sodium.h>
@@ -7,22 +15,21 @@
 
 enum {
     PEM_MAX = 64 * 1024, /* how far the end of a key is looked for */
-    URL_MAX = 512,       /* of what stands between :// and @ */
     TOKEN_MIN = 8,
     TOKEN_MAX = 16 * 1024,
-    WORD_MIN = 13,  /* no key is shorter: most words are passed over by this */
-    NAME_SIZE = 32, /* a scheme, an AWS key id, and a byte more */
+    WORD_MIN = 13,  /* no key is shorter, so most words are skipped at once */
+    NAME_SIZE = 32, /* how much of a name is read; more than AWS_ID_SIZE */
     AWS_ID_SIZE = 20,
     AWS_SECRET_SIZE = 40,
     KEY_DER_MIN = 48,
-    KEY_LINE_MIN = 40, /* of a key that is indented */
+    KEY_LINE_MIN = 40, /* an indented line needs so much base64 to count as part of a key */
     RANDOM_MIN = 20,   /* of a word without a name */
     RANDOM_MAX = 64,   /* a line of a certificate */
     PATH_TOKEN_MIN = 32,
-    PREFIX_MAX = 6,
-    ALONE_MIN = 12,
-    STRONG_MIN = 10,
-    NEAR_MAX = 60, /* how far the name of a secret may be from it */
+    PREFIX_MAX = 6,  /* of the `cu` in cu_0a1b… */
+    ALONE_MIN = 12,  /* of a password that is an argument of its own */
+    STRONG_MIN = 10, /* of a password near a word such as "secret" */
+    NEAR_MAX = 60,   /* how far before a password such a word may stand */
     HEX_MAX = 256,
     GROUP_MIN = 4, /* of the groups of a licence key */
     GROUP_MAX = 8,
@@ -31,7 +38,7 @@ enum {
     MINISIGN_MIN = 200, /* 158 bytes in base64; a public key has 56 characters */
 };
 
-static bool hit_all(redact_hit *hit, size_t keep, size_t cut, cx_secret kind)
+static bool set_hit(redact_hit *hit, size_t keep, size_t cut, cx_secret kind)
 {
     *hit = (redact_hit){.keep = keep, .cut = cut, .kind = kind};
     return cut > 0;
@@ -49,8 +56,8 @@ static size_t find_text(cx_bytes text, size_t from, size_t size_max, const char 
     return hit == NULL ? SIZE_MAX : (size_t)(hit - text.data);
 }
 
-/* Where a key whose end is missing ends: after the last line that can be one of a key. */
-static size_t end_of_body(cx_bytes text, size_t at)
+/* The end of a key that has no END line: after the last line that looks like part of a key. */
+static size_t end_of_key_lines(cx_bytes text, size_t at)
 {
     for (;;) {
         size_t line = at, end;
@@ -71,7 +78,7 @@ static size_t end_of_body(cx_bytes text, size_t at)
             end += redact_span(text, line, PEM_MAX, redact_is_base64);
             while (end < text.size && text.data[end] == '=')
                 end++;
-            /* A line that goes on with anything else is none of a key. */
+            /* A line that goes on with other text is not part of a key. */
             if (end < text.size && (strchr("\r\n\"'\\ \t", text.data[end]) == NULL ||
                                     (redact_is_blank(text.data[end]) && end - line < RANDOM_MIN)))
                 end = line;
@@ -82,7 +89,7 @@ static size_t end_of_body(cx_bytes text, size_t at)
     }
 }
 
-static bool private_key(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_pem_key(cx_bytes text, size_t at, redact_hit *hit)
 {
     static const char begin[] = "-----BEGIN ", key[] = "PRIVATE KEY", dashes[] = "-----";
     size_t label = at + strlen(begin), named, closed, end;
@@ -98,16 +105,16 @@ static bool private_key(cx_bytes text, size_t at, redact_hit *hit)
     closed += strlen(dashes);
     end = find_text(text, closed, PEM_MAX, "-----END ");
     if (end != SIZE_MAX && end > find_text(text, closed, PEM_MAX, begin))
-        end = SIZE_MAX; /* that of another block */
+        end = SIZE_MAX; /* this END line belongs to a later block */
     if (end != SIZE_MAX)
         end = find_text(text, end + strlen("-----END "), 96, dashes);
-    end = end == SIZE_MAX ? end_of_body(text, closed) : end + strlen(dashes);
-    return hit_all(hit, 0, end - at, CX_SECRET_PRIVATE_KEY);
+    end = end == SIZE_MAX ? end_of_key_lines(text, closed) : end + strlen(dashes);
+    return set_hit(hit, 0, end - at, CX_SECRET_PRIVATE_KEY);
 }
 
 /* ---- tokens */
 
-static bool json_web_token(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_json_web_token(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t end = at;
 
@@ -120,7 +127,7 @@ static bool json_web_token(cx_bytes text, size_t at, redact_hit *hit)
             return false;
         end += size + (part < 2);
     }
-    return hit_all(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
+    return set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
 }
 
 static bool find_bearer_token(cx_bytes text, size_t at, redact_hit *hit)
@@ -135,7 +142,7 @@ static bool find_bearer_token(cx_bytes text, size_t at, redact_hit *hit)
     size = redact_span(text, value, TOKEN_MAX, redact_is_token);
     if (value == at + strlen(word) || size < TOKEN_MIN)
         return false;
-    return hit_all(hit, value - at, size, CX_SECRET_BEARER);
+    return set_hit(hit, value - at, size, CX_SECRET_BEARER);
 }
 
 /* `Basic ` and a name with its password in base64. */
@@ -154,17 +161,12 @@ static bool find_basic_auth(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     while (value + size < text.size && text.data[value + size] == '=')
         size++;
-    return hit_all(hit, value - at, size, CX_SECRET_BEARER);
+    return set_hit(hit, value - at, size, CX_SECRET_BEARER);
 }
 
-static bool is_letter(uint8_t byte)
+static bool is_alphanumeric(uint8_t byte)
 {
     return (redact_classes[byte] & REDACT_LETTER) != 0;
-}
-
-static bool is_decimal(uint8_t byte)
-{
-    return byte >= '0' && byte <= '9';
 }
 
 static bool is_of_hash(uint8_t byte)
@@ -174,11 +176,11 @@ static bool is_of_hash(uint8_t byte)
 
 static bool is_scheme_name(uint8_t byte)
 {
-    return (byte >= 'A' && byte <= 'Z') || is_decimal(byte) || byte == '-' || byte == '.';
+    return (byte >= 'A' && byte <= 'Z') || redact_is_digit(byte) || byte == '-' || byte == '.';
 }
 
-/* {SSHA}… of LDAP and Dovecot: a scheme in braces, right before what is hashed. */
-static bool braced_hash(cx_bytes text, size_t at, redact_hit *hit)
+/* {SSHA}… of LDAP and Dovecot: a scheme in braces, then the hash. */
+static bool find_braced_hash(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t scheme = redact_span(text, at + 1, NAME_SIZE, is_scheme_name), size;
 
@@ -188,17 +190,17 @@ static bool braced_hash(cx_bytes text, size_t at, redact_hit *hit)
     scheme += 2;
     size = redact_span(text, at + scheme, TOKEN_MAX, is_of_hash);
     return (size >= 20 || (size > 0 && redact_is_at(text, at, "{PLAIN}", false))) &&
-           hit_all(hit, 0, scheme + size, CX_SECRET_PASSWORD_HASH);
+           set_hit(hit, 0, scheme + size, CX_SECRET_PASSWORD_HASH);
 }
 
-/* What SMTP, IMAP and others send to log in: an empty name, a name and its password, with a zero between. */
-static bool sasl_plain(cx_bytes text, size_t at, redact_hit *hit)
+/* SASL PLAIN (RFC 4616), the login of SMTP and IMAP: NUL, name, NUL, password, in base64. */
+static bool find_sasl_plain(cx_bytes text, size_t at, redact_hit *hit)
 {
     uint8_t plain[512];
     size_t size = redact_span(text, at, sizeof plain, redact_is_base64), count = 0;
     const uint8_t *zero;
 
-    if (text.data[at + 1] < 'C' || text.data[at + 1] > 'H' || /* a zero and a letter */
+    if (text.data[at + 1] < 'C' || text.data[at + 1] > 'H' || /* NUL and a letter, in base64 */
         sodium_base642bin(plain, sizeof plain, (const char *)text.data + at, size, NULL, &count,
                           NULL, sodium_base64_VARIANT_ORIGINAL_NO_PADDING) != 0 ||
         (zero = memchr(plain + 1, 0, count - 1)) == NULL || zero + 1 == plain + count)
@@ -208,13 +210,13 @@ static bool sasl_plain(cx_bytes text, size_t at, redact_hit *hit)
             return false;
     while (redact_is_any(text, at + size, "="))
         size++;
-    return hit_all(hit, 0, size, CX_SECRET_BEARER);
+    return set_hit(hit, 0, size, CX_SECRET_BEARER);
 }
 
 /* ---- keys in base64 */
 
-/* A digest or a public key, told by what stands before it. */
-static bool is_open_value(cx_bytes text, size_t at)
+/* Whether a word shortly before `at` says that the value is a digest or a public key. */
+static bool is_public_value(cx_bytes text, size_t at)
 {
     static const char *const words[] = {
         "sha256", "sha-256", "sha512",      "md5",           "digest", "etag",
@@ -234,7 +236,7 @@ static bool is_open_value(cx_bytes text, size_t at)
     return false;
 }
 
-/* Upper case, lower case and digits: chance has all three, words seldom do. */
+/* Upper case, lower case and digits: random text has all three, words seldom do. */
 static bool is_mixed(cx_bytes text, size_t at, size_t size)
 {
     size_t upper = 0, lower = 0, digits = 0;
@@ -252,18 +254,17 @@ static bool is_upper_or_digit(uint8_t byte)
     return (byte >= 'A' && byte <= 'Z') || (byte >= '0' && byte <= '9');
 }
 
-static bool aws_id(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_aws_id(cx_bytes text, size_t at, redact_hit *hit)
 {
     if (!redact_is_at(text, at, "AKIA", false) && !redact_is_at(text, at, "ASIA", false))
         return false;
     if (redact_span(text, at, NAME_SIZE, is_upper_or_digit) != AWS_ID_SIZE ||
         redact_span(text, at, NAME_SIZE, redact_is_word) != AWS_ID_SIZE)
         return false;
-    return hit_all(hit, 0, AWS_ID_SIZE, CX_SECRET_AWS_KEY);
+    return set_hit(hit, 0, AWS_ID_SIZE, CX_SECRET_AWS_KEY);
 }
 
-/* A private key's DER in base64 without the lines around it: how PKCS #8, SEC 1, PKCS #1 and OpenSSH
- * begin. */
+/* Whether a private key in base64 begins here, without its BEGIN line: PKCS #8, SEC 1, PKCS #1, OpenSSH. */
 static bool is_key_der(cx_bytes text, size_t at)
 {
     static const char *const begins[] = {"MIGHAgEA",
@@ -282,7 +283,7 @@ static bool is_key_der(cx_bytes text, size_t at)
                                                     redact_is_at(text, at + 6, "IBAAKC", false));
 }
 
-/* `-----BEGIN ` in base64, as in Kubernetes' secrets; but for certificates and public keys. */
+/* `-----BEGIN ` in base64, as in Kubernetes' secrets. Certificates and public keys don't count. */
 static bool is_key_pem(cx_bytes text, size_t at)
 {
     return redact_is_at(text, at, "LS0tLS1CRUdJTi", false) &&
@@ -290,7 +291,7 @@ static bool is_key_pem(cx_bytes text, size_t at)
            !redact_is_at(text, at, "LS0tLS1CRUdJTiBQVUJM", false);
 }
 
-static bool base64_key(cx_bytes text, size_t at, redact_hit *hit)
+static bool find_base64_key(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t size, pad = 0;
 
@@ -301,147 +302,32 @@ static bool base64_key(cx_bytes text, size_t at, redact_hit *hit)
     while (at + size + pad < text.size && text.data[at + size + pad] == '=')
         pad++;
     if (size >= KEY_DER_MIN && (is_key_der(text, at) || is_key_pem(text, at))) {
-        size_t body = end_of_body(text, at) - at;
+        size_t body = end_of_key_lines(text, at) - at;
 
-        return hit_all(hit, 0, body > size + pad ? body : size + pad, CX_SECRET_PRIVATE_KEY);
+        return set_hit(hit, 0, body > size + pad ? body : size + pad, CX_SECRET_PRIVATE_KEY);
     }
     if (size >= MINISIGN_MIN && redact_is_at(text, at, "RW", false))
-        return hit_all(hit, 0, size + pad, CX_SECRET_MINISIGN_KEY);
-    if (((size == 43 && pad == 1) || (size == 22 && pad == 2)) && !is_open_value(text, at))
-        return hit_all(hit, 0, size + pad, CX_SECRET_KEY_BYTES);
+        return set_hit(hit, 0, size + pad, CX_SECRET_MINISIGN_KEY);
+    if (((size == 43 && pad == 1) || (size == 22 && pad == 2)) && !is_public_value(text, at))
+        return set_hit(hit, 0, size + pad, CX_SECRET_KEY_BYTES);
     /* A path begins with a slash. */
     if (size == AWS_SECRET_SIZE && pad == 0 && text.data[at] != '/' && is_mixed(text, at, size) &&
         !redact_is_wordy(text, at, size) &&
         !redact_is_at(text, at, "MI", false) && /* a public key */
         (at + size == text.size || !redact_is_word(text.data[at + size])))
-        return hit_all(hit, 0, size, CX_SECRET_AWS_KEY);
+        return set_hit(hit, 0, size, CX_SECRET_AWS_KEY);
     return false;
 }
 
-/* ---- URLs */
-
-static bool is_of_url(uint8_t byte)
-{
-    return byte > ' ' && byte != 0x7f && byte != '"' && byte != '\'' && byte != '<' &&
-           byte != '>' && byte != '`' && byte != '\\';
-}
-
-static bool is_scheme(uint8_t byte)
-{
-    return redact_is_name(byte) || byte == '+';
-}
-
-/* Between :// and the last @ of the authority. A password may hold a slash all the same: then what has
- * a colon, but is no host:port, counts. */
-static size_t userinfo_size(cx_bytes text, size_t from)
-{
-    size_t url_size = redact_span(text, from, URL_MAX, is_of_url), authority = 0, at_sign = 0,
-           colon = SIZE_MAX;
-
-    while (authority < url_size && strchr("/?#", text.data[from + authority]) == NULL) {
-        if (text.data[from + authority] == '@')
-            at_sign = authority;
-        if (text.data[from + authority] == ':' && colon == SIZE_MAX)
-            colon = authority;
-        authority++;
-    }
-    if (at_sign > 0 || colon == SIZE_MAX || authority == url_size)
-        return at_sign;
-    for (size_t i = colon + 1; i < authority; i++)
-        if (text.data[from + i] < '0' || text.data[from + i] > '9')
-            for (size_t end = url_size; end > authority; end--)
-                if (text.data[from + end - 1] == '@')
-                    return end - 1;
-    return 0;
-}
-
-/* `mailto:ada@example.com` and its like */
-static bool is_before_address(cx_bytes text, size_t at, size_t size)
-{
-    static const char *const words[] = {"mailto", "sip",   "sips",  "xmpp", "acct", "email",
-                                        "mail",   "user",  "users", "to",   "from", "cc",
-                                        "bcc",    "login", "owner", "by",   "uid",  "author"};
-
-    for (size_t i = 0; i < CX_COUNT(words); i++)
-        if (strlen(words[i]) == size && redact_is_at(text, at, words[i], true))
-            return true;
-    return false;
-}
-
-static bool is_of_host(uint8_t byte)
-{
-    return redact_is_name(byte) && byte != '_';
-}
-
-/* db1:3306, but not sha256:3306… */
-static bool is_host_with_port(cx_bytes text, size_t at)
-{
-    size_t host = redact_span(text, at, NAME_SIZE, is_of_host), port = at + host + 1;
-
-    return host > 0 && redact_is_any(text, port - 1, ":") &&
-           redact_span(text, port, 6, is_decimal) >= 2 &&
-           redact_span(text, port, 6, redact_is_word) <= 5 &&
-           redact_span(text, port, 6, redact_is_word) == redact_span(text, port, 6, is_decimal);
-}
-
-/* name:…@tcp(host), how Go's MySQL driver names a database. */
-static bool go_source(cx_bytes text, size_t at, size_t scheme, redact_hit *hit)
-{
-    size_t from = at + scheme, size = 0;
-    /* jdbc:oracle:thin:name/…@host */
-    bool oracle = redact_is_at(text, at, "thin:", false) || redact_is_at(text, at, "oci:", false);
-
-    if (!redact_is_any(text, from, ":") || redact_is_any(text, from + 1, " /:"))
-        return false;
-    from++;
-    while (size < URL_MAX && from + size < text.size && is_of_url(text.data[from + size])) {
-        if (oracle && size > 0 && text.data[from + size] == '@')
-            return hit_all(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
-        if (text.data[from + size] == '@' && (redact_is_at(text, from + size, "@tcp(", false) ||
-                                              redact_is_at(text, from + size, "@(", false) ||
-                                              redact_is_at(text, from + size, "@unix(", false)))
-            return redact_mark_size(text, from) != size &&
-                   hit_all(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
-        if (text.data[from + size] == '@' && is_host_with_port(text, from + size + 1))
-            return !is_before_address(text, at, scheme) &&
-                   hit_all(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
-        /* `register => name:…@host.example` */
-        if (text.data[from + size] == '@' && redact_is_made_up(text, from, size) &&
-            memchr(text.data + from + size, '.',
-                   1 + redact_span(text, from + size + 1, NAME_SIZE, is_of_host)) != NULL)
-            return !is_before_address(text, at, scheme) &&
-                   hit_all(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
-        size++;
-    }
-    return false;
-}
-
-static bool url_credentials(cx_bytes text, size_t at, redact_hit *hit)
-{
-    static const char *const remote_login[] = {"ssh", "git+ssh", "sftp"};
-    size_t scheme = redact_span(text, at, NAME_SIZE, is_scheme), from = at + scheme + 3, size;
-
-    if (scheme == 0 || !redact_is_any(text, at + scheme, ":"))
-        return false;
-    if (!redact_is_at(text, at + scheme, "://", false))
-        return go_source(text, at, scheme, hit);
-    size = userinfo_size(text, from);
-    if (size == 0 || redact_mark_size(text, from) == size)
-        return false;
-    for (size_t i = 0; i < CX_COUNT(remote_login); i++)
-        if (scheme == strlen(remote_login[i]) && redact_is_at(text, at, remote_login[i], true) &&
-            memchr(text.data + from, ':', size) == NULL)
-            return false; /* git@host: a user's name alone is no secret */
-    return hit_all(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
-}
+/* ---- words that look random, judged with the text around them */
 
 static bool is_of_directory(uint8_t byte)
 {
-    return (byte >= 'a' && byte <= 'z') || is_decimal(byte) || byte == '-' || byte == '_';
+    return (byte >= 'a' && byte <= 'z') || redact_is_digit(byte) || byte == '-' || byte == '_';
 }
 
 /* `/api/…/lights`: below a directory with a name, and not in the midst of base64. */
-static bool is_in_address(cx_bytes text, size_t at)
+static bool is_in_url_path(cx_bytes text, size_t at)
 {
     size_t from = at - 1;
 
@@ -450,14 +336,15 @@ static bool is_in_address(cx_bytes text, size_t at)
     return at - 1 - from >= 3 && from > 0 && text.data[from - 1] == '/';
 }
 
-/* `/reset/…`, `/hooks/…`: who knows such an address may use it. */
-static bool is_secret_address(cx_bytes text, size_t at)
+/* `/reset/…`, `/hooks/…`: whoever knows such a URL can use it. */
+static bool is_secret_url(cx_bytes text, size_t at)
 {
     static const char *const words[] = {"hook",  "reset",     "verif",   "confirm", "invit",
                                         "magic", "unsubscri", "activat", "private-"};
 
     for (size_t from = at + 1;
-         from > 0 && at + 1 - from < URL_MAX && is_of_url(text.data[from - 1]); from--)
+         from > 0 && at + 1 - from < REDACT_URL_MAX && redact_is_of_url(text.data[from - 1]);
+         from--)
         for (size_t i = 0; i < CX_COUNT(words); i++)
             if ((text.data[from - 1] | 0x20) == words[i][0] &&
                 redact_is_at(text, from - 1, words[i], true))
@@ -465,8 +352,8 @@ static bool is_secret_address(cx_bytes text, size_t at)
     return false;
 }
 
-/* `cluster id: …`, `request-id=…`, `{…}` */
-static bool is_of_id(cx_bytes text, size_t at)
+/* Whether the word before `at` says that the value is an id: `cluster id: …`, `request-id=…`. */
+static bool is_called_id(cx_bytes text, size_t at)
 {
     static const char *const names[] = {
         "id",      "entry",     "event",  "job",      "build",     "task",   "object",
@@ -492,10 +379,10 @@ static bool is_of_id(cx_bytes text, size_t at)
 
 static bool is_hex(uint8_t byte)
 {
-    return is_decimal(byte) || ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'f');
+    return redact_is_digit(byte) || ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'f');
 }
 
-/* As the last line of a certificate is. */
+/* Whether the word is alone on its line, as the last line of a certificate is. */
 static bool is_whole_line(cx_bytes text, size_t at, size_t size)
 {
     size_t from = at;
@@ -512,8 +399,9 @@ static bool is_base32(uint8_t byte)
     return (byte >= 'A' && byte <= 'Z') || (byte >= '2' && byte <= '7');
 }
 
-/* From what codes of six digits are made: base32 of 10, 16, 20, 32 or 40 bytes. A short one stands alone in its line. */
-static bool code_seed(cx_bytes text, size_t at, redact_hit *hit)
+/* The seed of one-time codes (TOTP): 10, 16, 20, 32 or 40 bytes in base32. The shortest form counts
+ * only when it is alone on its line. */
+static bool find_totp_seed(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t size = redact_span(text, at, RANDOM_MAX + 1, is_base32), digits = 0;
 
@@ -521,27 +409,28 @@ static bool code_seed(cx_bytes text, size_t at, redact_hit *hit)
         (at > 0 && redact_is_token(text.data[at - 1]) && text.data[at - 1] != '=') ||
         (at + size < text.size && redact_is_name(text.data[at + size])) ||
         redact_span(text, at, size, is_hex) == size ||
-        (size == 16 && !is_whole_line(text, at, size)) || is_of_id(text, at))
+        (size == 16 && !is_whole_line(text, at, size)) || is_called_id(text, at))
         return false;
     for (size_t i = at; i < at + size; i++)
-        digits += is_decimal(text.data[i]);
-    return digits >= 2 && hit_all(hit, 0, size, CX_SECRET_KEY_BYTES);
+        digits += redact_is_digit(text.data[i]);
+    return digits >= 2 && set_hit(hit, 0, size, CX_SECRET_KEY_BYTES);
 }
 
-/* 7Q4K-M2XB-… of licences, recovery keys and streams: groups of one size, letters and digits in some. */
-static bool grouped_key(cx_bytes text, size_t at, redact_hit *hit)
+/* 7Q4K-M2XB-… of licences, recovery keys and stream keys: groups of equal size, some with both letters
+ * and digits. Groups of 7 are the id of a Syncthing device, which is no secret. */
+static bool find_grouped_key(cx_bytes text, size_t at, redact_hit *hit)
 {
-    size_t group = redact_span(text, at, GROUP_MAX + 1, is_letter), end = at, groups = 0, mixed = 0;
+    size_t group = redact_span(text, at, GROUP_MAX + 1, is_alphanumeric), end = at, groups = 0,
+           mixed = 0;
 
     if (group < GROUP_MIN || group > GROUP_MAX || group == 7 ||
-        /* names a device of Syncthing */ !redact_is_any(text, at + group, "-") ||
-        (at > 0 && redact_is_name(text.data[at - 1])))
+        !redact_is_any(text, at + group, "-") || (at > 0 && redact_is_name(text.data[at - 1])))
         return false;
-    while (redact_span(text, end, GROUP_MAX + 1, is_letter) == group) {
-        size_t digits = redact_span(text, end, group, is_decimal);
+    while (redact_span(text, end, GROUP_MAX + 1, is_alphanumeric) == group) {
+        size_t digits = redact_span(text, end, group, redact_is_digit);
 
         for (size_t i = end + digits; i < end + group; i++)
-            digits += is_decimal(text.data[i]);
+            digits += redact_is_digit(text.data[i]);
         mixed += digits > 0 && digits < group;
         groups++;
         end += group;
@@ -551,7 +440,7 @@ static bool grouped_key(cx_bytes text, size_t at, redact_hit *hit)
     }
     return groups >= GROUPS_MIN && mixed >= 2 && !redact_is_at(text, at, "GHSA-", false) &&
            (end == text.size || !redact_is_name(text.data[end])) &&
-           hit_all(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
+           set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
 }
 
 static bool is_hex_or_dash(uint8_t byte)
@@ -559,7 +448,7 @@ static bool is_hex_or_dash(uint8_t byte)
     return is_hex(byte) || byte == '-';
 }
 
-/* The word before `at`, but for the signs between. */
+/* Finds the word before `at`, skipping separators. Returns its start and sets *end. */
 static size_t word_before(cx_bytes text, size_t at, size_t *end)
 {
     while (at > 0 && redact_is_any(text, at - 1, " \t\"'=:(,\\"))
@@ -570,8 +459,9 @@ static size_t word_before(cx_bytes text, size_t at, size_t *end)
     return at;
 }
 
-/* Whether the name that ends at `end` is of what takes a key: `snyk auth …`, `-k …`, Client("…"). */
-static bool takes_key(cx_bytes text, size_t from, size_t end, bool called)
+/* Whether the word from..end is usually followed by a key: `snyk auth …`, `-k …`, Client("…").
+ * is_call: a parenthesis follows the word. */
+static bool takes_key(cx_bytes text, size_t from, size_t end, bool is_call)
 {
     static const char *const names[] = {"auth", "login", "init", "configure", "setup"};
     redact_name_kind kind = redact_name_of(text, from, end - from);
@@ -582,40 +472,40 @@ static bool takes_key(cx_bytes text, size_t from, size_t end, bool called)
             return true;
     if (end - from == 2 && text.data[from] == '-')
         return redact_is_any(text, from + 1, "kta");
-    while (called && memchr(text.data + from, '.', end - from) != NULL)
+    while (is_call && memchr(text.data + from, '.', end - from) != NULL)
         from++;
-    return (called && text.data[from] >= 'A' && text.data[from] <= 'Z') ||
+    return (is_call && text.data[from] >= 'A' && text.data[from] <= 'Z') ||
            kind >= REDACT_PASS_NAME ||
            (kind == REDACT_LIKELY_NAME && redact_is_at(text, end - 3, "key", true));
 }
 
-/* Hexadecimal tokens and UUIDs look like digests and ids: what stands before them tells them. */
-static bool hex_token(cx_bytes text, size_t at, redact_hit *hit)
+/* Hexadecimal tokens and UUIDs look like digests and ids. Only the text before them tells them apart. */
+static bool find_hex_token(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t begin = at + (redact_is_at(text, at, "0x", false) ? 2 : 0);
     size_t size = redact_span(text, begin, HEX_MAX, is_hex_or_dash) + begin - at, end, from, quote;
-    size_t prefix = redact_span(text, at, PREFIX_MAX + 1, is_letter); /* cu_0a1b… */
+    size_t prefix = redact_span(text, at, PREFIX_MAX + 1, is_alphanumeric); /* cu_0a1b… */
 
     if (prefix >= 2 && prefix <= PREFIX_MAX && redact_is_any(text, at + prefix, "_") &&
         redact_span(text, at + prefix + 1, HEX_MAX, is_hex) >= 32)
-        return hit_all(hit, 0, redact_span(text, at, HEX_MAX, redact_is_word),
+        return set_hit(hit, 0, redact_span(text, at, HEX_MAX, redact_is_word),
                        CX_SECRET_SERVICE_TOKEN);
     /* In capitals it is the fingerprint of a key of GnuPG. */
     if (size < 32 || (size == 40 && redact_span(text, at, size, is_upper_or_digit) == size) ||
         (at + size < text.size && redact_is_name(text.data[at + size])) ||
-        (at > 0 && redact_is_name(text.data[at - 1])) || is_open_value(text, at))
+        (at > 0 && redact_is_name(text.data[at - 1])) || is_public_value(text, at))
         return false;
     from = word_before(text, at, &end);
     if (end > from && takes_key(text, from, end, text.data[end] == '('))
-        return hit_all(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
-    /* The last of several texts: client("name", "…") */
+        return set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+    /* The last argument of a call: client("name", "…") */
     quote = redact_quote(text, at + size);
     return quote > 0 && redact_is_any(text, at + size + quote, ")") && end < at &&
            redact_quote(text, end) > 0 && memchr(text.data + end, ',', at - end) != NULL &&
-           hit_all(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
-/* ch_3MmlLr… of Stripe: what something is called, and no key. */
+/* ch_3MmlLr… is the id of an object at Stripe, not a key. */
 static bool is_object_id(cx_bytes text, size_t at)
 {
     static const char *const begins[] = {
@@ -633,7 +523,7 @@ static bool is_of_password(uint8_t byte)
     return redact_is_url64(byte) || (byte != '\0' && strchr("!#$%&*+?@^~", byte) != NULL);
 }
 
-/* Whether the line speaks of a secret near the place, or the word is a text in a list of arguments. */
+/* Whether a word such as "password" is near in the line, or the word at `at` is a quoted argument. */
 static bool is_near_secret(cx_bytes text, size_t at, size_t size)
 {
     static const char *const names[] = {"passw",      "secret",     "token",
@@ -657,7 +547,7 @@ static bool is_no_dash(uint8_t byte)
     return byte != '-' && byte != '_';
 }
 
-/* An argument of its own, long enough and without the signs that names have: `doveadm auth test ada …`. */
+/* A long argument of its own, without the - and _ that names have: `doveadm auth test ada …`. */
 static bool is_alone(cx_bytes text, size_t at, size_t size, size_t changes)
 {
     return size >= ALONE_MIN && changes * 2 >= size && at > 1 &&
@@ -667,8 +557,9 @@ static bool is_alone(cx_bytes text, size_t at, size_t size, size_t changes)
             text.data[at + size] == '"');
 }
 
-/* Made of capitals, small letters and digits by turns, where a secret may be: `password mismatch: got …`. */
-static bool strong_word(cx_bytes text, size_t at, redact_hit *hit)
+/* A password that often switches between upper case, lower case and digits, in a place where a secret
+ * is likely: `password mismatch: got …`. */
+static bool find_strong_password(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t size = redact_span(text, at, RANDOM_MAX, is_of_password), changes = 0;
     int class = 0;
@@ -683,7 +574,7 @@ static bool strong_word(cx_bytes text, size_t at, redact_hit *hit)
         uint8_t byte = text.data[i];
         int before = class;
 
-        class = is_decimal(byte)             ? 1
+        class = redact_is_digit(byte)        ? 1
                 : byte >= 'a' && byte <= 'z' ? 2
                 : byte >= 'A' && byte <= 'Z' ? 3
                                              : 0;
@@ -691,29 +582,30 @@ static bool strong_word(cx_bytes text, size_t at, redact_hit *hit)
         changes += i > at && class != before;
     }
     return has[1] && has[2] && has[3] && changes * 3 >= size && !redact_is_wordy(text, at, size) &&
-           !is_of_id(text, at) && !is_object_id(text, at) && !is_open_value(text, at) &&
+           !is_called_id(text, at) && !is_object_id(text, at) && !is_public_value(text, at) &&
            (is_alone(text, at, size, changes) || is_near_secret(text, at, size)) &&
-           hit_all(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
-/* A long word without a name that chance alone has made: capitals, small letters and digits by turns. */
-static bool random_word(cx_bytes text, size_t at, redact_hit *hit)
+/* A long random word, even if nothing calls it a secret. The prefixes at the end exclude C++ symbols
+ * (_Z), public keys and certificates. */
+static bool find_random_word(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t size = redact_span(text, at, RANDOM_MAX, redact_is_url64);
 
     /* LM and NT hashes, as Samba lists them */
     if (size == 32 && redact_is_any(text, at + size, ":") &&
         redact_span(text, at, 33, is_hex) == 32 && redact_span(text, at + 33, 33, is_hex) == 32)
-        return hit_all(hit, 0, 65, CX_SECRET_PASSWORD_HASH);
+        return set_hit(hit, 0, 65, CX_SECRET_PASSWORD_HASH);
     if (size < RANDOM_MIN || (at > 0 && redact_is_url64(text.data[at - 1])))
         return false;
     if (at > 0 && text.data[at - 1] == '/') {
         size = redact_span(text, at, TOKEN_MAX, redact_is_url64);
         return redact_is_random(text, at, size) &&
-               (is_secret_address(text, at) ||
-                (size >= PATH_TOKEN_MIN && is_mixed(text, at, size) && is_in_address(text, at) &&
+               (is_secret_url(text, at) ||
+                (size >= PATH_TOKEN_MIN && is_mixed(text, at, size) && is_in_url_path(text, at) &&
                  !redact_is_wordy(text, at, size) && !redact_is_any(text, at + size, ".+="))) &&
-               hit_all(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+               set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
     }
     if (size == RANDOM_MAX ||
         (at > 0 && text.data[at - 1] == '[' && redact_is_any(text, at + size, "]")))
@@ -726,20 +618,20 @@ static bool random_word(cx_bytes text, size_t at, redact_hit *hit)
            !redact_is_at(text, at, "AAAA", false) && !redact_is_at(text, at, "MI", false) &&
            !redact_is_at(text, at, "MFkw", false) && !redact_is_at(text, at, "MCow", false) &&
            !is_object_id(text, at) && !redact_is_at(text, at, "LS0t", false) &&
-           !is_whole_line(text, at, size) && !is_of_id(text, at) && !is_open_value(text, at) &&
-           hit_all(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           !is_whole_line(text, at, size) && !is_called_id(text, at) &&
+           !is_public_value(text, at) && set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
-/* The lines of a key of PuTTY. */
-static bool putty_key(cx_bytes text, size_t at, redact_hit *hit)
+/* The private lines of a PuTTY key file. */
+static bool find_putty_key(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t line, end;
 
     if (!redact_is_at(text, at, "Private-Lines:", false))
         return false;
     line = redact_line_end_within(text, at, NAME_SIZE);
-    end = redact_is_any(text, line, "\n") ? end_of_body(text, line) : line;
-    return end > line + 1 && hit_all(hit, line + 1 - at, end - line - 1, CX_SECRET_PRIVATE_KEY);
+    end = redact_is_any(text, line, "\n") ? end_of_key_lines(text, line) : line;
+    return end > line + 1 && set_hit(hit, line + 1 - at, end - line - 1, CX_SECRET_PRIVATE_KEY);
 }
 
 bool redact_shape(cx_bytes text, size_t at, redact_hit *hit)
@@ -747,20 +639,20 @@ bool redact_shape(cx_bytes text, size_t at, redact_hit *hit)
     uint8_t first = text.data[at];
 
     if (first == '-')
-        return private_key(text, at, hit);
+        return find_pem_key(text, at, hit);
     if (first == '{')
-        return braced_hash(text, at, hit);
+        return find_braced_hash(text, at, hit);
     if (!redact_is_base64(first))
         return false;
     if ((first | 0x20) == 'b' &&
         (find_bearer_token(text, at, hit) || find_basic_auth(text, at, hit)))
         return true;
     if (redact_span(text, at, WORD_MIN, redact_is_token) == WORD_MIN &&
-        ((first == 'e' && json_web_token(text, at, hit)) ||
-         (first == 'A' && (aws_id(text, at, hit) || sasl_plain(text, at, hit))) ||
-         code_seed(text, at, hit) || (first == 'P' && putty_key(text, at, hit)) ||
-         base64_key(text, at, hit) || random_word(text, at, hit) || grouped_key(text, at, hit) ||
-         hex_token(text, at, hit)))
+        ((first == 'e' && find_json_web_token(text, at, hit)) ||
+         (first == 'A' && (find_aws_id(text, at, hit) || find_sasl_plain(text, at, hit))) ||
+         find_totp_seed(text, at, hit) || (first == 'P' && find_putty_key(text, at, hit)) ||
+         find_base64_key(text, at, hit) || find_random_word(text, at, hit) ||
+         find_grouped_key(text, at, hit) || find_hex_token(text, at, hit)))
         return true;
-    return url_credentials(text, at, hit) || strong_word(text, at, hit);
+    return redact_url(text, at, hit) || find_strong_password(text, at, hit);
 }
