@@ -7,12 +7,12 @@
 #include "gossip/out.h"
 #include "gossip/spread.h"
 
-enum { FILTER_NODES, FILTER_TAG };
-enum { DIRECT_COPIES_MAX = 8, DIRECT_BYTES_MAX = 512 }; /* of a query about keys */
+enum { FILTER_NODES, FILTER_TAG };                      /* a filter's first byte on the wire */
+enum { DIRECT_COPIES_MAX = 8, DIRECT_BYTES_MAX = 512 }; /* see send_direct_copies */
 
 /* ---- filters */
 
-static bool names_us(const cx_gossip *core, cx_bytes list)
+static bool has_own_name(const cx_gossip *core, cx_bytes list)
 {
     size_t count = 0;
     cx_bytes name;
@@ -35,8 +35,8 @@ static cx_bytes own_tag(const cx_gossip *core, cx_bytes key)
     return cx_bytes_of("");
 }
 
-/* Of the regular expressions that a filter may hold: plain text, anchored or not. One with operators
- * matches nothing, as a bad one does: no engine for hostile expressions is in the core. */
+/* Serf allows a regular expression here. We support only plain text, with or without ^ and $, so that
+ * hostile input never reaches a regex engine. Any other expression matches nothing. */
 static bool matches_expression(cx_bytes value, cx_bytes expression)
 {
     bool from_start = expression.size > 0 && expression.data[0] == '^';
@@ -64,25 +64,26 @@ static bool matches_expression(cx_bytes value, cx_bytes expression)
            memmem(value.data, value.size, expression.data, expression.size) != NULL;
 }
 
-static bool filter_takes_us(const cx_gossip *core, cx_bytes filter)
+static bool filter_matches_us(const cx_gossip *core, cx_bytes filter)
 {
     cx_bytes rest = {filter.data + 1, filter.size - 1};
     cx_wire_tag_filter tag;
     cx_err err;
 
     if (filter.data[0] == FILTER_NODES)
-        return names_us(core, rest);
+        return has_own_name(core, rest);
     return filter.data[0] == FILTER_TAG &&
            cx_wire_read(rest, &cx_wire_tag_filter_record, &tag, &err) &&
            matches_expression(own_tag(core, tag.tag), tag.expr);
 }
 
-/* Reads the filters. An empty one stops real peers: such a query goes no further than here. */
-static bool read_filters(const cx_gossip *core, cx_bytes filters, bool *take_us, cx_err *err)
+/* *matches_us: every filter selects this member. An empty filter crashes Serf's own agents, so such
+ * a query is refused and not gossiped on. */
+static bool read_filters(const cx_gossip *core, cx_bytes filters, bool *matches_us, cx_err *err)
 {
     size_t count = 0;
 
-    *take_us = true;
+    *matches_us = true;
     if (filters.size == 0)
         return true;
     if (!cx_msgpack_take_array(&filters, &count, err))
@@ -94,14 +95,14 @@ static bool read_filters(const cx_gossip *core, cx_bytes filters, bool *take_us,
             return false;
         if (filter.size == 0)
             return cx_fail(err, CX_MALFORMED, "a query with an empty filter");
-        *take_us = *take_us && filter_takes_us(core, filter);
+        *matches_us = *matches_us && filter_matches_us(core, filter);
     }
     return true;
 }
 
 /* ---- receiving */
 
-/* Serf's own queries, but for the one that carries nothing. Real peers stop at an empty payload. */
+/* Serf's internal queries need a payload, except the ping. An empty payload crashes Serf's own agents. */
 static bool needs_payload(cx_bytes name)
 {
     static const char prefix[] = "_serf_";
@@ -124,7 +125,8 @@ static bool check_query(cx_gossip *core, const cx_wire_query *query, cx_err *err
     return true;
 }
 
-static bool is_new(cx_gossip *core, const cx_wire_query *query)
+/* Remembers the query. False when it was seen before, is too old, or its slot is full. */
+static bool remember_if_new(cx_gossip *core, const cx_wire_query *query)
 {
     cx_query_slot *slot = &core->queries[query->ltime % CX_SLOTS];
 
@@ -154,7 +156,7 @@ static bool read_asker_addr(const cx_wire_query *query, cx_gossip_addr *addr)
     return true;
 }
 
-/* Where answers go: the asker, if it is a member; else anybody could have us answer anybody. */
+/* The member at the query's reply address; NULL: the address is a stranger's. */
 static cx_member *asker_of(cx_gossip *core, const cx_wire_query *query)
 {
     cx_gossip_addr addr;
@@ -183,7 +185,8 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
     };
     cx_gossip_addr to;
 
-    /* We may not have heard yet of a member that changes the keys. It has the key, so it is no stranger. */
+    /* A query about keys is answered even if we don't know the asker yet: it has proved that it
+     * holds the gossip key. */
     if (asker != NULL) {
         to = asker->addr;
     } else if (!cx_keys_is_open_query(core, query) || !read_asker_addr(query, &to)) {
@@ -201,7 +204,7 @@ static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t 
         core->actions[core->action_count - 1].confirms_keys = true;
 }
 
-/* Who do we believe has this name? */
+/* Two members claim the name in the payload. Answers with the member that we know by this name. */
 static void answer_conflict(cx_gossip *core, const cx_wire_query *query)
 {
     CX_AUTO(cx_buffer_free) cx_buffer payload = {0}, tags = {0};
@@ -223,17 +226,17 @@ static void answer_conflict(cx_gossip *core, const cx_wire_query *query)
     }
 
     /* Serf's own numbers of a status: none, alive, leaving, left, failed. */
-    static const int64_t numbers[] = {[CX_GOSSIP_ALIVE] = 1,
-                                      [CX_GOSSIP_SUSPECT] = 1,
-                                      [CX_GOSSIP_LEAVING] = 2,
-                                      [CX_GOSSIP_LEFT_CLUSTER] = 3,
-                                      [CX_GOSSIP_FAILED] = 4};
+    static const int64_t serf_status[] = {[CX_GOSSIP_ALIVE] = 1,
+                                          [CX_GOSSIP_SUSPECT] = 1,
+                                          [CX_GOSSIP_LEAVING] = 2,
+                                          [CX_GOSSIP_LEFT_CLUSTER] = 3,
+                                          [CX_GOSSIP_FAILED] = 4};
     const cx_wire_conflict conflict = {
         .name = cx_bytes_of(member->name),
         .addr = {member->addr.bytes, member->addr.size},
         .port = member->addr.port,
         .tags = cx_buffer_bytes(&tags),
-        .status = numbers[member->status],
+        .status = serf_status[member->status],
         .protocol_min = member->versions[0],
         .protocol_max = member->versions[1],
         .protocol_cur = member->versions[2],
@@ -246,17 +249,18 @@ static void answer_conflict(cx_gossip *core, const cx_wire_query *query)
     send_response(core, query, 0, cx_buffer_bytes(&payload));
 }
 
-static bool is_other_living(const cx_member *member, const void *self)
+static bool is_other_alive(const cx_member *member, const void *self)
 {
     return member != self && member->status == CX_GOSSIP_ALIVE;
 }
 
-/* Serf asks only once, and fails if gossip misses one member. So some members get a copy directly: in a small cluster, all. */
-static void send_copies(cx_gossip *core, const cx_wire_query *query)
+/* Serf sends a query about keys only once, and fails if gossip misses a member. So we also send it
+ * directly to some members; in a small cluster, to all. */
+static void send_direct_copies(cx_gossip *core, const cx_wire_query *query)
 {
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     cx_member *members[DIRECT_COPIES_MAX];
-    size_t count = cx_members_pick(&core->members, &core->rng, DIRECT_COPIES_MAX, is_other_living,
+    size_t count = cx_members_pick(&core->members, &core->rng, DIRECT_COPIES_MAX, is_other_alive,
                                    core->self, members);
 
     cx_wire_put_serf(&message, CX_SERF_QUERY, &cx_wire_query_record, query);
@@ -274,19 +278,19 @@ bool cx_query_take(cx_gossip *core, cx_bytes message, bool *is_news, cx_err *err
 {
     CX_AUTO(cx_buffer_free) cx_buffer payload = {0};
     cx_wire_query query;
-    bool takes_us = false;
+    bool matches_us = false;
 
     *is_news = false;
     if (!cx_wire_read((cx_bytes){message.data + 1, message.size - 1}, &cx_wire_query_record, &query,
                       err) ||
-        !check_query(core, &query, err) || !read_filters(core, query.filters, &takes_us, err))
+        !check_query(core, &query, err) || !read_filters(core, query.filters, &matches_us, err))
         return false;
-    if (!is_new(core, &query))
+    if (!remember_if_new(core, &query))
         return true;
     *is_news = (query.flags & CX_SERF_FLAG_NO_BROADCAST) == 0;
     if (*is_news && cx_keys_is_open_query(core, &query))
-        send_copies(core, &query);
-    if (!takes_us)
+        send_direct_copies(core, &query);
+    if (!matches_us)
         return true;
     if ((query.flags & CX_SERF_FLAG_ACK) != 0)
         send_response(core, &query, CX_SERF_FLAG_ACK, (cx_bytes){0});
@@ -306,7 +310,7 @@ bool cx_query_take_response(cx_gossip *core, cx_bytes message, cx_err *err)
     if (!cx_wire_read((cx_bytes){message.data + 1, message.size - 1}, &cx_wire_response_record,
                       &response, err))
         return false;
-    cx_keys_on_response(core, &response); /* we ask about nothing else */
+    cx_keys_on_response(core, &response); /* our only queries are about keys */
     return true;
 }
 

@@ -1,7 +1,11 @@
-/* The transport for members of the cluster: HTTP/1.1 over TLS 1.3, without proxies or redirects.
+/* The HTTP client's transport for members of the cluster: HTTP/1.1 over TLS 1.3, without proxies
+ * or redirects. Only client.c calls it; the contract is in client_private.h.
  *
  * A transfer takes a kept connection or dials a new one, shakes hands, and then writes the request
- * while it reads the answer. Each step returns false when the transfer has failed. */
+ * while it reads the answer. Each step returns false when the transfer has failed.
+ *
+ * Security rule: the request's tls_hook alone decides who is trusted. So a kept connection is used
+ * again only for the same address and the same tls_identity. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
@@ -23,7 +27,8 @@ enum {
     KEPT_IDLE_MS = 12000,
     /* After this time a new handshake checks the peer's certificate, which may have expired. */
     KEPT_MS = 60000,
-    /* A host that vanishes closes nothing. So a kept connection ends when sent bytes stay unconfirmed. */
+    /* A host that vanishes does not close its connections. So a kept connection ends when TCP
+     * gets no acknowledgement for this time. */
     KEPT_UNCONFIRMED_MS = 3000,
     READS_MAX = 64, /* TLS records in one turn; then the loop's other work goes first */
 };
@@ -38,7 +43,7 @@ struct connection {
 
 struct cx_http_direct {
     struct event_base *loop;
-    TAILQ_HEAD(, connection) kept; /* the one that has been idle longest is first */
+    TAILQ_HEAD(, connection) kept; /* the longest idle first */
     size_t kept_count, kept_max;
 };
 
@@ -48,9 +53,9 @@ struct transfer {
     char *key;
     cx_dial *dial;
     struct connection *connection;
-    bool is_kept;      /* the connection has served an earlier request */
+    bool is_reused;    /* the connection has served an earlier request */
     bool is_connected; /* the handshake is over */
-    bool is_broken;    /* a write has failed; the peer may have said why before it left */
+    bool write_failed; /* the peer may have sent its reason before it closed, so we still read */
     cx_buffer output;  /* the request */
     size_t written;
     cx_httpwire_reader reader;
@@ -89,15 +94,15 @@ static void close_kept(cx_http_direct *direct, struct connection *connection)
     close_connection(&connection);
 }
 
-/* Between two requests a server sends nothing, unless it closes the connection. */
-static bool is_silent(const struct connection *connection)
+/* Between two requests a server sends nothing. If there is input, the server is closing. */
+static bool is_still_open(const struct connection *connection)
 {
     char byte;
 
     return recv(connection->fd, &byte, 1, MSG_PEEK) < 0 && errno == EAGAIN;
 }
 
-/* NULL: none is kept for this key. Closes old connections on its way. */
+/* NULL: no connection is kept for this key. Also closes the expired connections that it passes. */
 static struct connection *take_kept(cx_http_direct *direct, const char *key)
 {
     struct connection *next = TAILQ_FIRST(&direct->kept);
@@ -109,7 +114,7 @@ static struct connection *take_kept(cx_http_direct *direct, const char *key)
 
         next = TAILQ_NEXT(connection, link);
         if (now_ms - connection->used_ms > KEPT_IDLE_MS ||
-            now_ms - connection->opened_ms > KEPT_MS || (matches && !is_silent(connection)))
+            now_ms - connection->opened_ms > KEPT_MS || (matches && !is_still_open(connection)))
             close_kept(direct, connection);
         else if (matches)
             return remove_kept(direct, connection);
@@ -131,7 +136,7 @@ static bool start_tls(struct connection *connection, const cx_http_call *call, c
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     struct in6_addr address;
-    cx_err refusal = {0}; /* a hook that succeeds may have written to it all the same */
+    cx_err refusal = {0}; /* not `err`: a hook may write an error and still succeed */
 
     if (context == NULL)
         return cx_fail(err, CX_INTERNAL, "%s: no TLS context", call->host_port);
@@ -196,7 +201,7 @@ static bool is_waiting(int ssl_error)
     return ssl_error == SSL_ERROR_WANT_READ || ssl_error == SSL_ERROR_WANT_WRITE;
 }
 
-/* After a call of OpenSSL that neither succeeded nor waits. */
+/* Sets the answer's error after a call of OpenSSL has failed. Returns false. */
 static bool fail_tls(struct transfer *transfer, int ssl_error)
 {
     const char *reason = ssl_error == SSL_ERROR_SYSCALL && errno != 0 ? strerrordesc_np(errno)
@@ -228,7 +233,7 @@ static bool shake_hands(struct transfer *transfer)
 
 static bool has_output(const struct transfer *transfer)
 {
-    return transfer->written < transfer->output.size && !transfer->is_broken;
+    return transfer->written < transfer->output.size && !transfer->write_failed;
 }
 
 static void write_request(struct transfer *transfer)
@@ -241,7 +246,7 @@ static void write_request(struct transfer *transfer)
 
         if (SSL_write_ex(ssl, transfer->output.data + transfer->written,
                          transfer->output.size - transfer->written, &size) != 1) {
-            transfer->is_broken = !is_waiting(SSL_get_error(ssl, 0));
+            transfer->write_failed = !is_waiting(SSL_get_error(ssl, 0));
             ERR_clear_error();
             return;
         }
@@ -267,7 +272,7 @@ static bool take_input(struct transfer *transfer, cx_bytes input)
 static bool read_answer(struct transfer *transfer)
 {
     SSL *ssl = transfer->connection->ssl;
-    uint8_t record[SSL3_RT_MAX_PLAIN_LENGTH]; /* so nothing stays behind in OpenSSL */
+    uint8_t record[SSL3_RT_MAX_PLAIN_LENGTH]; /* a whole record, so OpenSSL buffers no rest */
 
     for (int i = 0; i < READS_MAX && transfer->reader.state != CX_READER_DONE; i++) {
         size_t size = 0;
@@ -277,7 +282,7 @@ static bool read_answer(struct transfer *transfer)
 
             if (error == SSL_ERROR_ZERO_RETURN && transfer->reader.state == CX_READER_UNTIL_CLOSE)
                 transfer->reader.state = CX_READER_DONE;
-            else if (!is_waiting(error) || transfer->is_broken)
+            else if (!is_waiting(error) || transfer->write_failed)
                 return fail_tls(transfer, error);
             return true;
         }
@@ -296,7 +301,7 @@ static bool run_steps(struct transfer *transfer, bool is_readable)
     if (!transfer->is_connected)
         return true;
     write_request(transfer);
-    return !(is_readable || transfer->is_broken) || read_answer(transfer);
+    return !(is_readable || transfer->write_failed) || read_answer(transfer);
 }
 
 /* The peer may close a kept connection while our request is on its way. */
@@ -304,7 +309,7 @@ static bool may_try_again(const struct transfer *transfer)
 {
     const cx_http_answer *answer = transfer->call->answer;
 
-    return transfer->is_kept && answer->headers.size == 0 && answer->error.code == CX_UNAVAILABLE;
+    return transfer->is_reused && answer->headers.size == 0 && answer->error.code == CX_UNAVAILABLE;
 }
 
 static void on_ready(evutil_socket_t fd, short what, void *arg)
@@ -366,7 +371,7 @@ static void connect_anew(struct transfer *transfer)
 
     stop_watching(transfer);
     close_connection(&transfer->connection);
-    transfer->is_kept = transfer->is_connected = transfer->is_broken = false;
+    transfer->is_reused = transfer->is_connected = transfer->write_failed = false;
     transfer->written = 0;
     cx_timer_set(transfer->deadline, limit_ms);
     transfer->dial =
@@ -444,7 +449,7 @@ void cx_http_direct_start(cx_http_direct *direct, cx_http_call *call)
         connect_anew(transfer);
         return;
     }
-    transfer->is_kept = transfer->is_connected = true;
+    transfer->is_reused = transfer->is_connected = true;
     cx_timer_set(transfer->deadline, call->timeout_ms);
     start_watching(transfer);
 }

@@ -17,7 +17,7 @@ static bool has_prefix(const char *text, const char *prefix)
     return strncasecmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* The bytes of an address in network order; their number, 0 when text is no address. */
+/* Writes the address in network order. Returns its size, or 0 when text is no address. */
 static size_t parse_ip(const char *text, uint8_t bytes[16])
 {
     if (inet_pton(AF_INET, text, bytes) == 1)
@@ -25,6 +25,7 @@ static size_t parse_ip(const char *text, uint8_t bytes[16])
     return inet_pton(AF_INET6, text, bytes) == 1 ? 16 : 0;
 }
 
+/* Takes ownership of text. */
 static void add_once(cx_list *sans, char *text)
 {
     if (cx_list_has(sans, text))
@@ -52,7 +53,7 @@ static void add_dns(cx_list *sans, const char *name)
     add_once(sans, text);
 }
 
-static bool add_one(cx_list *sans, const char *text, cx_err *err)
+static bool parse_and_add(cx_list *sans, const char *text, cx_err *err)
 {
     bool as_ip = has_prefix(text, IP), as_dns = has_prefix(text, DNS);
     const char *name = text + (as_ip ? sizeof(IP) - 1 : as_dns ? sizeof(DNS) - 1 : 0);
@@ -78,7 +79,7 @@ static bool add_one(cx_list *sans, const char *text, cx_err *err)
     return true;
 }
 
-static GENERAL_NAME *name_of(int kind, ASN1_STRING *value)
+static GENERAL_NAME *new_general_name(int kind, ASN1_STRING *value)
 {
     GENERAL_NAME *name = GENERAL_NAME_new();
 
@@ -88,7 +89,7 @@ static GENERAL_NAME *name_of(int kind, ASN1_STRING *value)
     return name;
 }
 
-static ASN1_STRING *string_of(int type, const void *data, size_t size)
+static ASN1_STRING *new_asn1_string(int type, const void *data, size_t size)
 {
     ASN1_STRING *string = ASN1_STRING_type_new(type);
 
@@ -98,15 +99,15 @@ static ASN1_STRING *string_of(int type, const void *data, size_t size)
     return string;
 }
 
-static GENERAL_NAME *to_name(const char *san)
+static GENERAL_NAME *to_general_name(const char *san)
 {
     const char *dns = san + sizeof(DNS) - 1;
     uint8_t bytes[16] = {0};
 
     if (!has_prefix(san, IP))
-        return name_of(GEN_DNS, string_of(V_ASN1_IA5STRING, dns, strlen(dns)));
-    return name_of(GEN_IPADD,
-                   string_of(V_ASN1_OCTET_STRING, bytes, parse_ip(san + sizeof(IP) - 1, bytes)));
+        return new_general_name(GEN_DNS, new_asn1_string(V_ASN1_IA5STRING, dns, strlen(dns)));
+    return new_general_name(GEN_IPADD, new_asn1_string(V_ASN1_OCTET_STRING, bytes,
+                                                       parse_ip(san + sizeof(IP) - 1, bytes)));
 }
 
 bool cx_sans_add(cx_list *sans, const char *text, cx_err *err)
@@ -115,7 +116,7 @@ bool cx_sans_add(cx_list *sans, const char *text, cx_err *err)
     char *rest = copy;
 
     for (char *name = strsep(&rest, ","); name != NULL; name = strsep(&rest, ","))
-        if (!add_one(sans, name, err))
+        if (!parse_and_add(sans, name, err))
             return false;
     return true;
 }
@@ -172,11 +173,12 @@ bool cx_sans_to_names(const cx_list *sans, const char *uri, GENERAL_NAMES **name
     CX_AUTO(cx_names_free) GENERAL_NAMES *new_names = sk_GENERAL_NAME_new_null();
 
     if (uri != NULL &&
-        sk_GENERAL_NAME_push(new_names,
-                             name_of(GEN_URI, string_of(V_ASN1_IA5STRING, uri, strlen(uri)))) <= 0)
+        sk_GENERAL_NAME_push(
+            new_names,
+            new_general_name(GEN_URI, new_asn1_string(V_ASN1_IA5STRING, uri, strlen(uri)))) <= 0)
         return cx_openssl_fail(err, CX_INTERNAL, "alternative names");
     for (size_t i = 0; i < sans->count; i++)
-        if (sk_GENERAL_NAME_push(new_names, to_name(sans->items[i])) <= 0)
+        if (sk_GENERAL_NAME_push(new_names, to_general_name(sans->items[i])) <= 0)
             return cx_openssl_fail(err, CX_INTERNAL, "alternative names");
     *names = CX_TAKE(new_names);
     return true;

@@ -22,7 +22,7 @@ enum {
     STORE_THREADS = 4,
 };
 
-static const int64_t file_bytes_max = INT64_C(1) << 40;  /* more than a manifest can describe */
+static const int64_t file_bytes_max = INT64_C(1) << 40;  /* a manifest can't describe more */
 static const int64_t total_bytes_max = INT64_C(1) << 53; /* what a reader of JSON can hold */
 static const int64_t seconds_max = INT64_MAX / 1000;     /* 292 million years */
 
@@ -30,7 +30,7 @@ static const char scratch_folder[] = "scratch";
 
 /* ---- owners' names */
 
-static const char *name_of(struct owner_names *names, uint32_t id, bool is_group)
+static const char *find_owner_name(struct owner_names *names, uint32_t id, bool is_group)
 {
     struct owner_name *found = NULL;
 
@@ -69,8 +69,8 @@ cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item)
         .mode = item->mode,
         .uid = identity->uid,
         .gid = identity->gid,
-        .user = name_of(&create->names, identity->uid, false),
-        .group = name_of(&create->names, identity->gid, true),
+        .user = find_owner_name(&create->names, identity->uid, false),
+        .group = find_owner_name(&create->names, identity->gid, true),
         .size = item->content_bytes,
         .mtime_seconds = identity->mtime.tv_sec,
         .mtime_ns = identity->mtime.tv_nsec,
@@ -81,7 +81,7 @@ cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item)
     };
     int64_t wal_seconds = identity->wal_mtime_ns / 1000000000;
 
-    /* What was written to a database last may stand in its -wal. */
+    /* A database's newest changes may be only in its -wal file. */
     if (identity->wal_size > 0 && wal_seconds >= entry.mtime_seconds) {
         entry.mtime_seconds = wal_seconds;
         entry.mtime_ns = identity->wal_mtime_ns % 1000000000;
@@ -134,7 +134,7 @@ static bool take_snapshots(struct create *create, struct part *part, cx_err *err
     return true;
 }
 
-/* A file can say that it has more bytes than any disk. */
+/* Leaves out files that are too large: a sparse file can claim more bytes than any disk has. */
 static bool check_sizes(struct create *create, struct part *part, cx_err *err)
 {
     for (size_t i = 0; i < part->walk.count; i++) {
@@ -154,8 +154,9 @@ static bool check_sizes(struct create *create, struct part *part, cx_err *err)
     return true;
 }
 
-/* The destinations, and what is remembered of backups. */
-static size_t list_closed(const struct create *create, cx_walk_folder closed[CX_TARGETS_MAX + 1])
+/* The folders that a backup must not contain: the cache and the destinations. */
+static size_t list_excluded_folders(const struct create *create,
+                                    cx_walk_folder closed[CX_TARGETS_MAX + 1])
 {
     struct stat info;
     size_t count = 0;
@@ -178,7 +179,7 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
 
     if (component->is_foreign) {
         part->walk.closed = closed;
-        part->walk.closed_count = list_closed(create, closed);
+        part->walk.closed_count = list_excluded_folders(create, closed);
     }
     if (!cx_walk_run(component->roots, component->root_count, &part->walk, err))
         return cx_wrap(err, "component %s", component->name);
@@ -211,9 +212,9 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
            take_snapshots(create, part, err);
 }
 
-/* The queues are captured before the registry: an agent that gets its first message in between
- * is then in both, or its message is in neither. The files come last, because they take the
- * longest. */
+/* The queues are captured before the registry. So if an agent gets its first message in between,
+ * the backup never has the message without the agent. The other components come last, because they
+ * take the longest. */
 static const char *const snapshot_order[] = {"message_queues", "agent_registry"};
 
 static bool walk_parts(struct create *create, cx_err *err)
@@ -242,7 +243,7 @@ static void free_parts(struct create *create)
     }
 }
 
-/* ---- the documents at the end */
+/* ---- index and manifest */
 
 static void count_part(const struct create *create, const struct part *part,
                        cx_created_component *counted)
@@ -259,7 +260,7 @@ static void count_part(const struct create *create, const struct part *part,
 }
 
 /* Makes the lines of the index block by block. Adds their bytes to *size; with a sealer, compresses them. */
-static bool make_lines(struct create *create, cx_sealer *sealer, size_t *size, cx_err *err)
+static bool make_index_lines(struct create *create, cx_sealer *sealer, size_t *size, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     CX_AUTO(cx_free)
@@ -292,21 +293,21 @@ static bool make_lines(struct create *create, cx_sealer *sealer, size_t *size, c
     return sealer == NULL || cx_seal_add(sealer, cx_buffer_bytes(&lines), err);
 }
 
-/* The lines are made twice, since the frame begins with their size and they would take more memory
- * than all else. */
+/* The lines are made twice: first to count their bytes, because the compressed frame begins with that
+ * size. Keeping all lines would take more memory than the rest of the backup. */
 static bool make_index(struct create *create, cx_segment *index, cx_buffer *stored, cx_err *err)
 {
     CX_AUTO(cx_sealer_close) cx_sealer *sealer = cx_sealer_open(create->spec->recipients);
     size_t size = 0, sealed_size = 0;
 
-    if (!make_lines(create, NULL, &size, err))
+    if (!make_index_lines(create, NULL, &size, err))
         return false;
-    if (size > CX_INDEX_MAX) { /* nobody could read it */
+    if (size > CX_INDEX_MAX) { /* readers refuse a larger index */
         cx_fail(err, CX_TOO_LARGE, "the backup is too large: its index has %zu bytes", size);
         return cx_hint(err, "split the files into several backups");
     }
     cx_seal_begin(sealer, size);
-    if (!make_lines(create, sealer, &sealed_size, err) || !cx_seal_end(sealer, stored, err))
+    if (!make_index_lines(create, sealer, &sealed_size, err) || !cx_seal_end(sealer, stored, err))
         return false;
     index->size = (int64_t)size;
     index->stored_bytes = (int64_t)stored->size;
@@ -356,6 +357,7 @@ static bool store_index(struct create *create, cx_segment *index, cx_err *err)
     return cx_targets_alive(&create->targets, err);
 }
 
+/* Each destination gets its own manifest; `at` is its index in create->targets. */
 static cx_manifest *make_manifest(struct create *create, size_t at)
 {
     const cx_target *target = &create->targets.items[at];
@@ -417,20 +419,20 @@ static bool finish_targets(struct create *create, cx_err *err)
 /* A cache that can't be written only makes the next backup slower. */
 static bool finish_backup(struct create *create, cx_err *err)
 {
-    cx_err forgot;
-    bool is_begun;
+    cx_err cache_error;
+    bool is_cache_begun;
 
     if (!store_index(create, &create->index, err))
         return false;
-    is_begun = cx_create_begin_cache(create, &forgot);
+    is_cache_begun = cx_create_begin_cache(create, &cache_error);
     if (!finish_targets(create, err))
         return false;
-    if (!is_begun || !cx_create_commit_cache(create, &forgot))
-        create->created->forgot = forgot;
+    if (!is_cache_begun || !cx_create_commit_cache(create, &cache_error))
+        create->created->cache_error = cache_error;
     return true;
 }
 
-/* ---- the whole */
+/* ---- the steps of a backup */
 
 static bool prepare_folders(struct create *create, cx_err *err)
 {
@@ -442,7 +444,7 @@ static bool prepare_folders(struct create *create, cx_err *err)
         return false;
     lock = cx_path_join(create->cache_dir, "lock");
     scratch = cx_path_join(create->cache_dir, scratch_folder);
-    /* What a run left that was killed. */
+    /* A run that was killed may have left files behind. */
     return cx_lock_wait(lock, create->spec->lock_wait_ms, &create->lock_fd, err) &&
            cx_sweep_stages(create->cache_dir, err) && cx_remove_tree(scratch, err) &&
            cx_make_folders(scratch, 0700, NULL, err) &&
@@ -463,8 +465,8 @@ static bool open_stream(struct create *create, cx_err *err)
     return cx_pieces_open(&spec, &create->stream, err);
 }
 
-/* The remembered backup may be in a repository that this run does not write to. */
-static void forget_foreign_parent(struct create *create)
+/* The last backup in the cache counts as the parent only if one of this run's destinations has it. */
+static void drop_absent_parent(struct create *create)
 {
     for (size_t i = 0; create->created->parent != NULL && i < create->targets.count; i++)
         if (!create->targets.items[i].failed &&
@@ -533,7 +535,7 @@ static bool make_backup(struct create *create, cx_err *err)
     if (!cx_targets_alive(&create->targets, err))
         return false;
     create->targets.checks = strcmp(spec->type, "full") == 0 && !spec->dry_run;
-    forget_foreign_parent(create);
+    drop_absent_parent(create);
     cx_random(&random, sizeof random);
     create->created->created_ms = cx_wall_ms();
     create->created->id = make_id(create, random);
@@ -556,7 +558,7 @@ static bool make_backup(struct create *create, cx_err *err)
     return spec->dry_run || finish_backup(create, err);
 }
 
-/* Messages name the folders as people know them. */
+/* Replaces the internal paths of held folders in a message by the paths that the user knows. */
 static void explain_folders(const struct create *create, cx_err *err)
 {
     CX_AUTO(cx_free) char *scratch = cx_path_join(create->spec->cache_dir, scratch_folder);
@@ -567,7 +569,7 @@ static void explain_folders(const struct create *create, cx_err *err)
         cx_beneath_explain(create->scratch, scratch, err);
 }
 
-static void tell_targets(struct create *create)
+static void report_targets(struct create *create)
 {
     cx_created *created = create->created;
 
@@ -632,8 +634,8 @@ bool cx_create_backup(const cx_create_spec *spec, cx_created *created, cx_err *e
         explain_folders(&create, err);
         return false;
     }
-    explain_folders(&create, &created->forgot);
-    tell_targets(&create);
+    explain_folders(&create, &created->cache_error);
+    report_targets(&create);
     return true;
 }
 

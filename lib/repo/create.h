@@ -5,7 +5,11 @@
  * are used again, so that damaged ones are stored anew. `incremental` does not read a file whose
  * identity (size, times, inode, owner, mode) is the same as at the last backup, and only checks
  * that its segments exist. In both, what is stored already is not stored again, and each backup
- * can be restored without any other. */
+ * can be restored without any other.
+ *
+ * tools/backup/make.c is the caller. create.c runs the steps (see make_backup); create_cache.c,
+ * create_snapshot.c and create_write.c each do one of them. What is stored is defined in
+ * repo/format/, and old backups must stay readable. */
 #pragma once
 
 #include "base/progress.h"
@@ -14,7 +18,7 @@
 
 enum { CX_CREATE_COMPONENTS_MAX = 16 };
 
-/* What a command prints, as a file. */
+/* A command whose output is backed up as a file. */
 typedef struct cx_create_stream {
     const char *path;                     /* of the file, in the component */
     const char *const *argv, *const *env; /* as in cx_proc_spec */
@@ -25,8 +29,8 @@ typedef struct cx_create_component {
     const char *name;
     const cx_walk_root *roots;
     size_t root_count;
-    /* Files that are not the node's. They come back byte for byte, so a database is captured as a snapshot only while it
-     * is in use. Destinations that are among them are left out. */
+    /* The files belong to another program, not to the node. They must be restored byte for byte, so a
+     * database is captured as a snapshot only while it is in use. Destinations among them are left out. */
     bool is_foreign;
     const cx_create_stream *streams; /* there is no backup when one of their commands fails */
     size_t stream_count;
@@ -42,15 +46,14 @@ typedef struct cx_create_spec {
     const cx_minisign_secret *sign_key;
     const cx_naming *naming;
     const char *cache_dir; /* made when it is missing; a folder of this node */
-    const char *const
-        *replaced; /* folders that a restore replaces, NULL-terminated: no destination may
-                                    be in them */
+    /* The folders that a restore replaces, NULL-terminated. No destination may be in them. */
+    const char *const *replaced;
     const char *version;
     const char *reason;   /* for the lock */
     const char *progress; /* as cx_progress_start */
     int64_t lock_wait_ms;
-    bool allow_missing; /* also when a component lost all its files since the last backup, or a
-                           destination all its backups */
+    /* Go on even if a component has lost all its files, or a destination all its backups. */
+    bool allow_missing;
     bool dry_run;
 } cx_create_spec;
 
@@ -63,7 +66,7 @@ typedef struct cx_created_component {
 typedef struct cx_created_target {
     const char *dest; /* borrowed from the repository */
     size_t new_segments;
-    size_t checked_segments, damaged_segments; /* that were there; the damaged were stored anew */
+    size_t checked_segments, damaged_segments; /* old ones; the damaged were stored anew */
     int64_t checked_bytes;
     int64_t stored_bytes;
     bool failed;
@@ -86,7 +89,7 @@ typedef struct cx_created {
     cx_faults missing;          /* what could not be read: the backup has all but this */
     cx_faults emptied;          /* folders that had files at the last backup and have none now */
     bool cache_missing;         /* incremental, but everything had to be read */
-    cx_err forgot; /* why the next backup will know nothing of this one; code 0: it will */
+    cx_err cache_error; /* why the cache for the next backup was not saved; code 0: it was */
 } cx_created;
 
 /* False when no destination has the backup; else `targets` says which destinations have it. BUSY

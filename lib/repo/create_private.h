@@ -30,7 +30,8 @@ struct item {
     bool is_retried;   /* it was read once more, as a snapshot */
 };
 
-struct part { /* a component */
+/* One component of the spec, with the state of its backup. */
+struct part {
     const cx_create_component *component;
     cx_walk walk;
     cx_list unmounted; /* folders whose disk is not mounted any more */

@@ -7,6 +7,7 @@ enum { TAG_SIZE = 16 }; /* of ChaCha20-Poly1305 */
 
 /* Appends the encrypted chunks. */
 void cx_age_seal_payload(const uint8_t key[32], cx_bytes plain, cx_buffer *out);
-/* Appends the content; on failure the chunks that were right. CORRUPT; TOO_LARGE above size_max. */
-CX_MUST_CHECK bool cx_age_open_payload(const uint8_t key[32], cx_bytes rest, size_t size_max,
+/* Appends the decrypted content. Fails with CORRUPT, or TOO_LARGE above size_max; the chunks before
+ * the bad one then stay in `plain`, and the caller must drop them. */
+CX_MUST_CHECK bool cx_age_open_payload(const uint8_t key[32], cx_bytes payload, size_t size_max,
                                        cx_buffer *plain, cx_err *err);

@@ -393,8 +393,8 @@ static void remark_results(const cx_run *run, const cx_created *created)
     remark_faults(run, &created->missing, "not in the backup: ", "missing");
     remark_faults(run, &created->emptied, "", "emptied");
     remark_faults(run, &created->changed, "", "changed_files");
-    if (created->forgot.code != 0)
-        cx_remark(run, "the next backup has to read every file: %s", created->forgot.message);
+    if (created->cache_error.code != 0)
+        cx_remark(run, "the next backup has to read every file: %s", created->cache_error.message);
     if (created->attributes_left_out > 0)
         cx_remark(run,
                   "left out: %zu extended attributes that only their file system understands, "

@@ -1,4 +1,8 @@
-/* verify: would this certificate be accepted? The same code as in a handshake judges it. */
+/* `cx-ca verify`: would a peer accept this certificate?
+ *
+ * The rules belong in cx_trust_verify, which also judges every handshake. This file adds three checks:
+ * the certificate is not the CA's own, it matches --key, and ca.db does not list it as revoked.
+ * Scripts such as rotate-certs depend on the exit status and the output. */
 #include <string.h>
 
 #include "base/io.h"
@@ -34,10 +38,10 @@ static const cx_option options[] = {
     {0},
 };
 
-/* The CA's certificate and list to judge by, in new memory: those of the CA if they are here, else
- * what a node has: in its cert_dir, or beside the certificate. */
-static bool find_trust(const cx_run *run, const struct verify_options *option, char **ca,
-                       char **crl, cx_err *err)
+/* Finds the paths of the CA's certificate and of the revocation list; the caller owns both. If no option
+ * names a CA and this host has none, they are ca.crt and crl.pem beside --cert, as on a node. */
+static bool find_trust_files(const cx_run *run, const struct verify_options *option, char **ca,
+                             char **crl, cx_err *err)
 {
     CX_AUTO(ca_place_free) ca_place place = {0};
     CX_AUTO(cx_free) char *folder = NULL;
@@ -66,9 +70,10 @@ static cx_purpose purpose_of(const char *word)
     return strcmp(word, "client") == 0 ? CX_PURPOSE_CLIENT : CX_PURPOSE_ANY;
 }
 
-/* The CA's own record is newer than any list. False only when it can't be read. */
-static bool check_record(const cx_run *run, const struct verify_options *option, X509 *cert,
-                         bool *revoked, cx_err *err)
+/* Looks the certificate up in ca.db, if this host has it: ca.db is newer than any revocation list.
+ * False only when ca.db can't be read. */
+static bool look_up_revocation(const cx_run *run, const struct verify_options *option, X509 *cert,
+                               bool *revoked, cx_err *err)
 {
     CX_AUTO(ca_place_free) ca_place place = {0};
     CX_AUTO(cx_db_close) cx_db *db = NULL;
@@ -90,11 +95,11 @@ static bool judge_certificate(const cx_run *run, const struct verify_options *op
 {
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     char cluster[CX_ID_SIZE];
-    cx_err is_none;
+    cx_err unused;
     bool revoked;
 
     *verdict = (cx_err){0};
-    if (cx_cert_cluster(cert, cluster, &is_none)) {
+    if (cx_cert_cluster(cert, cluster, &unused)) {
         cx_fail(
             verdict, CX_CERT_INVALID,
             "this is the certificate of the CA of cluster %s, which signs others; a node's or a "
@@ -102,7 +107,7 @@ static bool judge_certificate(const cx_run *run, const struct verify_options *op
             cluster);
         return true;
     }
-    if (!check_record(run, option, cert, &revoked, err) ||
+    if (!look_up_revocation(run, option, cert, &revoked, err) ||
         (option->key != NULL && !cx_key_read(option->key, NULL, &key, err)))
         return false;
     if (!cx_trust_verify(trust, cert, purpose_of(option->purpose), option->node_id, verdict) ||
@@ -164,7 +169,7 @@ static bool verify_certificate(cx_run *run, const void *parsed, cx_err *err)
 
     if (option->cert == NULL)
         return cx_fail(err, CX_USAGE, "--cert FILE is needed");
-    if (!cx_cert_read(option->cert, &cert, err) || !find_trust(run, option, &ca, &crl, err) ||
+    if (!cx_cert_read(option->cert, &cert, err) || !find_trust_files(run, option, &ca, &crl, err) ||
         !cx_trust_open(ca, crl, option->cluster, &trust, err) ||
         !judge_certificate(run, option, trust, cert, &verdict, err))
         return false;

@@ -1,4 +1,8 @@
-/* alerts: list the current or past alerts of this host's watcher. */
+/* `cx-health alerts`: lists the current or past alerts of this host's watcher.
+ *
+ * It reads health.db and does not ask the watcher, so it works while the watcher is stopped. The keys
+ * of `state` are those that watch/watch.c saves. Scripts read the output, whose keys are fixed by
+ * share/schemas/cx-health-alerts.json. */
 #include <string.h>
 
 #include "base/io.h"
@@ -22,17 +26,18 @@ static const cx_option options[] = {
     {0},
 };
 
-/* The alerts as the watcher saved them last, with the silences that are in force now. Of those, the ones are removed whose
- * alert is over. */
-static bool read_alerts(const json_t *state, bool active, json_t *list, json_t *silences,
+/* Appends the saved alerts to `list`, muted by the silences that are in force now. The state's "quiet"
+ * holds the automatic silences of nodes that are drained or in maintenance.
+ * Also removes from `silences` each acknowledgement (until_over) whose alert has ended. */
+static bool read_alerts(const json_t *state, bool only_active, json_t *list, json_t *silences,
                         cx_err *err)
 {
     CX_AUTO(cx_alerts_close)
     cx_alerts *alerts = cx_alerts_open(cx_json_text_or_empty(state, "cluster"),
                                        cx_json_text_or_empty(state, "node_id"));
     const json_t *quiet = json_object_get(state, "quiet");
-    size_t room = json_array_size(silences) + json_array_size(quiet) + 1;
-    CX_AUTO(cx_free) cx_silence *parsed = cx_alloc(room, sizeof *parsed);
+    size_t capacity = json_array_size(silences) + json_array_size(quiet) + 1;
+    CX_AUTO(cx_free) cx_silence *parsed = cx_alloc(capacity, sizeof *parsed);
     size_t count = 0, at;
     json_t *silence;
 
@@ -49,12 +54,12 @@ static bool read_alerts(const json_t *state, bool active, json_t *list, json_t *
         if (parsed[i].until_over && !cx_alerts_uses_silence(alerts, parsed[i].id))
             json_array_remove(silences, i);
     for (size_t i = 0; i < alerts->count; i++)
-        if (!active || alerts->items[i]->state != CX_ALERT_RESOLVED)
+        if (!only_active || alerts->items[i]->state != CX_ALERT_RESOLVED)
             json_array_append_new(list, cx_alert_to_json(alerts->items[i]));
     return true;
 }
 
-/* Whether a watcher holds the lock of the folder. */
+/* Whether a watcher runs: it holds health.lock. If none does, we hold the lock for a moment. */
 static bool is_watched(const cx_config *config)
 {
     CX_AUTO(cx_free) char *lock = cx_config_data(config, "health.lock");
@@ -71,14 +76,14 @@ static bool show_alerts(cx_run *run, const struct alerts_options *option, const 
 {
     CX_AUTO(cx_json_free) json_t *state = NULL;
     CX_AUTO(cx_json_free) json_t *silences = NULL;
-    CX_AUTO(cx_json_free) json_t *waiting = NULL;
+    CX_AUTO(cx_json_free) json_t *outbox = NULL;
     CX_AUTO(cx_json_free) json_t *list = json_array();
     CX_AUTO(cx_json_free) json_t *document = NULL;
     int64_t wall_ms = cx_wall_ms();
 
     if (!cx_health_store_load(store, &state, err) ||
         !cx_health_store_silences(store, false, wall_ms, &silences, err) ||
-        !cx_health_store_waiting(store, &waiting, NULL, err))
+        !cx_health_store_waiting(store, &outbox, NULL, err))
         return false;
     if (option->history_ms > 0) {
         cx_json_free(&list);
@@ -92,7 +97,7 @@ static bool show_alerts(cx_run *run, const struct alerts_options *option, const 
                   (json_int_t)json_array_size(list), "silences", silences, "watched",
                   is_watched(config), "evaluated_at",
                   cx_json_time_or_null(json_integer_value(json_object_get(state, "saved_ms"))),
-                  "outbox", waiting);
+                  "outbox", outbox);
     return cx_emit(run, document, err);
 }
 
