@@ -306,6 +306,11 @@ const char *cx_json_text_or_empty(const json_t *object, const char *key)
     return text != NULL ? text : "";
 }
 
+int64_t cx_json_int_or_zero(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
 json_t *cx_err_to_json(const cx_err *err)
 {
     json_t *error = json_pack("{s:s, s:o}", "code", cx_code_word(err->code), "message",

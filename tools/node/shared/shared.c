@@ -5,11 +5,11 @@
 #include "shared_private.h"
 
 enum {
-    TICK_MS = 1000,      /* a purge, whose commit also shows that the store is there */
-    PURGE_AGAIN_MS = 50, /* after one that left some over */
-    LANES_TICKS = 60,    /* so often a purge also looks for empty lanes */
+    TICK_MS = 1000,      /* between purges; their commits also show that the store is there */
+    PURGE_AGAIN_MS = 50, /* after a purge that did not finish */
+    LANES_TICKS = 60,    /* every 60th purge also looks for empty lanes */
     UNUSABLE_MS = 15000,
-    /* Autovacuum comes once a minute at best. Until then a take would walk over all rows that are gone. */
+    /* Autovacuum comes once a minute at best. Until then each take would scan all deleted rows. */
     VACUUM_MESSAGES = 10000,
     VACUUM_MS = 30000,
 };
@@ -29,11 +29,6 @@ typedef struct lane_view {
 typedef struct agent_view {
     lane_view pinned, placed;
 } agent_view;
-
-static int64_t number_of(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
 
 static void set_counts(node_shared *shared, const char *agent, lane_view *view, node_counts counts)
 {
@@ -61,14 +56,14 @@ static void forget_views(node_shared *shared)
     cx_map_close(&shared->views);
 }
 
-/* News comes by three ways, so it may be older than what is known. */
+/* News comes in greetings, answers and notifications, so it may be out of order. The version decides. */
 static void learn_lane(node_shared *shared, const json_t *row)
 {
     const char *agent = cx_json_text_or_empty(row, "agent");
     bool is_held = strcmp(cx_json_text_or_empty(row, "holder"), shared->options.node_id) == 0;
     agent_view *views = cx_map_get(shared->views, agent);
-    node_counts counts = {number_of(row, "queued"), number_of(row, "in_flight"),
-                          number_of(row, "done"), number_of(row, "failed")};
+    node_counts counts = {cx_json_int_or_zero(row, "queued"), cx_json_int_or_zero(row, "in_flight"),
+                          cx_json_int_or_zero(row, "done"), cx_json_int_or_zero(row, "failed")};
     lane_view *view;
 
     if (views == NULL) {
@@ -76,11 +71,11 @@ static void learn_lane(node_shared *shared, const json_t *row)
         cx_map_put(shared->views, agent, views);
     }
     view = cx_json_text_or_empty(row, "home")[0] == '\0' ? &views->placed : &views->pinned;
-    if (number_of(row, "version") <= view->version)
+    if (cx_json_int_or_zero(row, "version") <= view->version)
         return;
     if (view->is_held && !is_held)
         shared->queue.totals.handed_over += counts.queued;
-    view->version = number_of(row, "version");
+    view->version = cx_json_int_or_zero(row, "version");
     view->is_held = is_held;
     set_counts(shared, agent, view, is_held ? counts : (node_counts){0});
     /* Agents choose the names of the lanes `to:`, so an empty one must not stay for ever. */
@@ -96,12 +91,12 @@ static void learn_node(node_shared *shared, const json_t *news)
     bool is_synchronous = json_is_true(json_object_get(news, "synchronous"));
     node_totals *totals = &shared->queue.totals;
 
-    totals->accepted = number_of(row, "accepted");
-    totals->processed = number_of(row, "processed");
-    totals->failed = number_of(row, "failed");
-    totals->duplicates = number_of(row, "duplicates");
-    totals->retried = number_of(row, "retried");
-    totals->purged = number_of(row, "purged");
+    totals->accepted = cx_json_int_or_zero(row, "accepted");
+    totals->processed = cx_json_int_or_zero(row, "processed");
+    totals->failed = cx_json_int_or_zero(row, "failed");
+    totals->duplicates = cx_json_int_or_zero(row, "duplicates");
+    totals->retried = cx_json_int_or_zero(row, "retried");
+    totals->purged = cx_json_int_or_zero(row, "purged");
     if (!shared->is_greeted || is_synchronous != shared->is_synchronous)
         cx_log_write(shared->options.log, is_synchronous ? CX_INFO : CX_WARN,
                      is_synchronous ? "store_on_two_hosts" : "store_on_one_disk", "{s:o}", "server",
@@ -126,7 +121,7 @@ static void on_news(const json_t *list, bool is_complete, void *arg)
             learn_node(shared, news);
         else if (json_object_get(news, "holder") != NULL)
             learn_lane(shared, news);
-    /* What is told next may let a lane be taken from, so the counts are settled by now. */
+    /* A second pass: the callbacks may take messages from a lane, so all counts must be up to date first. */
     json_array_foreach (list, i, news) {
         const char *agent = cx_json_text_or_empty(news, "agent");
         const char *finished = cx_json_text_or_empty(news, "finished");
@@ -204,7 +199,7 @@ static void on_changed(void *arg)
 static void vacuum_done(shared_job *job, const json_t *answers, const cx_err *err)
 {
     (void)answers;
-    (void)err; /* the next one does it */
+    (void)err; /* the next vacuum catches up */
     cx_free(&job);
 }
 

@@ -56,11 +56,6 @@ static const json_t *body_of(const json_t *answers, size_t at)
     return json_array_get(json_array_get(answers, at), 1);
 }
 
-static int64_t number_of(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
-
 static char *copy_text(const json_t *object, const char *key)
 {
     return cx_strdup(json_string_value(json_object_get(object, key)));
@@ -87,10 +82,10 @@ static node_message read_message(const json_t *body)
         .hops = copy_text(body, "hops"),
         .host = copy_text(body, "host"),
         .imported = json_is_true(json_object_get(body, "imported")),
-        .attempts = number_of(body, "attempts"),
-        .accepted_at_ms = number_of(body, "accepted_at"),
-        .started_at_ms = number_of(body, "started_at"),
-        .done_at_ms = number_of(body, "done_at"),
+        .attempts = cx_json_int_or_zero(body, "attempts"),
+        .accepted_at_ms = cx_json_int_or_zero(body, "accepted_at"),
+        .started_at_ms = cx_json_int_or_zero(body, "started_at"),
+        .done_at_ms = cx_json_int_or_zero(body, "done_at"),
     };
 
     /* The tables allow no other words. */
@@ -117,7 +112,7 @@ static bool is_refusal(const call *ended, const json_t *body, cx_err *err)
         return !cx_err_from_json(refusal, err);
     return json_object_get(body, "newest") != NULL &&
            !queue_refuse_fence(&ended->shared->queue, ended->lane, ended->fence,
-                               number_of(body, "newest"), err);
+                               cx_json_int_or_zero(body, "newest"), err);
 }
 
 json_t *shared_message_step(const char *verb, const node_message *message)
@@ -155,7 +150,7 @@ static void release_message(node_shared *shared, const char *id)
 
 /* ---- accept */
 
-/* The commit that stored it was this call's own, and its answer was lost. */
+/* Whether this same call has stored the message already, in a commit whose answer was lost. */
 static bool is_own_commit(const call *ended, const node_message *sent, const node_message *kept)
 {
     return ended->job.sent > 1 && kept->accepted_at_ms == sent->accepted_at_ms &&
@@ -194,7 +189,7 @@ static void accept_done(shared_job *job, const json_t *answers, const cx_err *er
         if (err != NULL && job->sent > 0)
             cx_hint(&results[i].err, "it may be stored: try again in a second, with message_id %s",
                     sent->id);
-        if (!results[i].duplicate) { /* one that is refused may be routed anew */
+        if (!results[i].duplicate) { /* the caller may route a refused message again */
             results[i].message = *sent;
             *sent = (node_message){0};
         }
@@ -209,7 +204,7 @@ static void accept_done(shared_job *job, const json_t *answers, const cx_err *er
 void shared_accept(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg)
 {
-    /* An agent is not refused: its messages keep their order, and are stored before its answer is. */
+    /* An agent's messages wait while the store is away. So they keep their order, and are stored before its answer. */
     call *started =
         new_call(queue, messages[0].from_agent ? SHARED_LASTING : SHARED_HURRIED, accept_done, arg);
     json_t *steps = json_array();
@@ -307,7 +302,7 @@ static void end_flight(node_queue *queue, const char *id, json_t *step, node_que
     shared_link_add(started->shared->writer, &started->job, list_of(step));
 }
 
-/* The total that counts it. */
+/* The name of the node's total that counts this outcome. */
 static const char *total_of(const node_outcome *outcome)
 {
     switch (outcome->state) {
@@ -387,7 +382,7 @@ static void drop_done(shared_job *job, const json_t *answers, const cx_err *err)
 
     if (json_array_size(answers) > 0) {
         json_object_set_new(ended->step, "amount",
-                            json_integer(number_of(body_of(answers, 0), "last_seq")));
+                            json_integer(cx_json_int_or_zero(body_of(answers, 0), "last_seq")));
         ended->shared->ended++;
         drop_some(&ended->shared->queue, CX_TAKE(ended->step), ended->changed, ended->arg);
     } else if (ended->changed != NULL) {
@@ -451,9 +446,9 @@ static void measure_done(shared_job *job, const json_t *answers, const cx_err *e
 
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *body = body_of(answers, i);
-        int64_t accepted_ms = number_of(body, "accepted_at");
+        int64_t accepted_ms = cx_json_int_or_zero(body, "accepted_at");
 
-        lost += number_of(body, "lost");
+        lost += cx_json_int_or_zero(body, "lost");
         if (accepted_ms <= 0 || accepted_ms > now_ms) /* by the clock of another node */
             continue;
         oldest_ms[lanes.count] = now_ms - accepted_ms;
