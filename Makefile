@@ -36,7 +36,7 @@ WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2 -
 HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANITIZE),,-ftrapv)
 ifeq ($(SANITIZE)$(DEBUG),)
 HARDEN   += -D_FORTIFY_SOURCE=2
-# -g1 names functions and lines in a backtrace. Variables, as with DEBUG=1, would make the build a fifth slower.
+# -g1 names functions and lines in a backtrace. Full debug information (DEBUG=1) makes the build a fifth slower.
 CFLAGS   ?= -O2 -g1
 else
 CFLAGS   ?= -O1 -g -fno-omit-frame-pointer

@@ -22,6 +22,6 @@ bool cx_store_url_check(const char *url, cx_err *err)
                        URL_MAX);
     if (!has_password(url))
         return true;
-    cx_fail(err, CX_INVALID, "a password does not belong into the configuration");
+    cx_fail(err, CX_INVALID, "a password does not belong in the configuration");
     return cx_hint(err, "name a file that holds it: ?passfile=FILE");
 }

@@ -38,7 +38,7 @@ struct cx_http_loop {
     struct event_base *loop;
     cx_http_direct *direct;
     cx_http_web *web;   /* NULL until a request needs it */
-    struct event *kick; /* to start what waits */
+    struct event *kick; /* starts the waiting requests */
     struct entries waiting, running;
     size_t running_count, parallel_max, kept_max;
 };
@@ -245,7 +245,7 @@ static void abort_entries(cx_http_loop *http)
     TAILQ_CONCAT(&aborted, &http->waiting, link);
     while ((entry = TAILQ_FIRST(&aborted))) {
         TAILQ_REMOVE(&aborted, entry, link);
-        entry->answer.sent = true; /* perhaps */
+        entry->answer.sent = true; /* the peer may have got it */
         if (entry->is_copy)
             cx_fail(&entry->answer.error, CX_INTERRUPTED, "%s: given up", entry->request.url);
         else

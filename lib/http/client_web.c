@@ -78,7 +78,7 @@ static void set_headers(struct transfer *transfer)
 
     for (const char *const *each = request->headers; each && *each; each++)
         transfer->headers = cx_curl->slist_append(transfer->headers, *each);
-    /* Without a value libcurl leaves out what it would add by itself. It signs such a header all the same. */
+    /* A header without a value stops libcurl from adding its own. Not for S3: libcurl would still sign that header. */
     if (!request->aws) {
         transfer->headers = cx_curl->slist_append(transfer->headers, "Expect:");
         if (!has_header(request, "Content-Type"))
@@ -94,7 +94,7 @@ static void set_method(struct transfer *transfer)
 
     if (strcmp(method, "HEAD") == 0) {
         cx_curl->easy_setopt(transfer->handle, CURLOPT_NOBODY, 1L);
-        /* The length that it tells is of what GET would bring. */
+        /* No size limit: Content-Length is that of the body which GET would return. */
         cx_curl->easy_setopt(transfer->handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)0);
         return;
     }
@@ -128,7 +128,7 @@ static void set_limits(struct transfer *transfer)
     cx_curl->easy_setopt(handle, CURLOPT_TIMEOUT_MS, (long)transfer->call->timeout_ms);
     cx_curl->easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS,
                          (long)transfer->call->connect_timeout_ms);
-    /* 0 would be no limit here; on_body holds in any case. */
+    /* For libcurl 0 means no limit. on_body enforces the limit in any case. */
     if (request->answer_max > 0 && !request->answer_cut)
         cx_curl->easy_setopt(handle, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)request->answer_max);
     if (request->stall_seconds > 0) {

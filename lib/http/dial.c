@@ -76,7 +76,7 @@ static void *run_lookup(void *arg)
     struct addresses addresses;
 
     find_addresses(lookup->host, lookup->port, 0, &addresses);
-    send(lookup->fd, &addresses, sizeof(addresses), MSG_NOSIGNAL); /* fails: the dial is closed */
+    send(lookup->fd, &addresses, sizeof(addresses), MSG_NOSIGNAL); /* fails if the dial is closed */
     return NULL;
 }
 

@@ -5,7 +5,7 @@
 
 /* Sets node->shared and node->queue. */
 CX_MUST_CHECK bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err *err);
-/* The node's mode or its queue_max may have changed: the other nodes accept its messages by them. */
+/* Call after a change of the node's mode or queue_max: other nodes need both to accept messages for its agents. */
 void node_sharing_admit(node_self *node);
 /* The store counts the attempts, so no node is asked (once.h). False: nothing was done, because a message comes from
  * an embedded store. */

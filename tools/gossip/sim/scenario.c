@@ -21,7 +21,7 @@ struct fate {
     bool is_leaving, has_restarted;
     bool knows_update;
     bool was_suspected, was_failed;
-    int64_t first_failed_us, last_failed_us; /* KILLED; 0: nobody said so */
+    int64_t first_failed_us, last_failed_us; /* when it was declared failed; 0: never */
 };
 
 struct trial {
@@ -59,7 +59,7 @@ static void note_accusation(struct trial *trial, size_t at, size_t accused,
     if (!world->nodes[accused].is_up) {
         if (is_failed && fate->first_failed_us == 0)
             fate->first_failed_us = world->now_us;
-        /* A node that has restarted learns it a second time. */
+        /* A node that has restarted learns of the failure a second time; that does not count. */
         if (is_failed && (!trial->fates[at].has_restarted || fate->last_failed_us == 0))
             fate->last_failed_us = world->now_us;
     } else if (!fate->is_leaving && trial->fates[accuser].side == fate->side) {

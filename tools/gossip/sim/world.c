@@ -9,7 +9,7 @@ enum {
     LATENCY_US = 1000,
     SEGMENT_SIZE = 1500,
     PIECES_OF_LARGE = 8, /* a large message arrives in pieces of up to an eighth of it */
-    /* As Linux: it repeats a lost segment of the handshake after 1 s, another after 0.2 s, and doubles that each time. */
+    /* As in Linux: a lost segment is sent again after 1 s in the handshake, else after 0.2 s. Each wait doubles. */
     HANDSHAKE_REPEAT_US = 1000000,
     SEGMENT_REPEAT_US = 200000,
     REPEATS_MAX = 10,
@@ -23,7 +23,7 @@ static const char NAME_PREFIX[] = "node-";
 /* An event on its way to a node. */
 struct world_delivery {
     int64_t at_us;
-    uint64_t number; /* orders those of the same time */
+    uint64_t number; /* orders deliveries with the same time */
     size_t from, to;
     cx_gossip_event_kind kind;
     uint64_t stream, peer_stream;
@@ -108,7 +108,7 @@ static int64_t draw_delay_us(struct world *world, size_t from, size_t to)
            world->nodes[to].lag_us;
 }
 
-/* How long it takes until a segment is not lost. */
+/* The delay from sending a lost segment again, until it gets through. */
 static int64_t draw_repeats_us(struct world *world, int64_t first_us)
 {
     int64_t waited_us = 0;

@@ -23,8 +23,8 @@ extern const char shared_schema_1[] __attribute__((visibility("hidden")));
 
 static const char *const migrations[SHARED_SCHEMA] = {shared_schema_1};
 
-/* Plans are kept, and the tables are empty at one moment and large at the next: so no plan may read a whole table.
- * What the server's own settings say about commits must not weaken an answer to a sender. */
+/* Query plans are cached, and a table may be empty now and large later. So no plan may read a whole table.
+ * synchronous_commit is set here, so that the server's own setting can't weaken what "accepted" promises. */
 static const char settings_sql[] =
     "SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_hashjoin = off;"
     "SET enable_mergejoin = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
@@ -32,8 +32,8 @@ static const char settings_sql[] =
     "SET client_min_messages = warning; SET lock_timeout = '2s'; SET statement_timeout = 0;"
     "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 5;";
 
-/* A node that stands still while it reads its answers holds locks. Who has waited for them in vain connects anew,
- * and ends that transaction. */
+/* A node that hangs while it reads its answers still holds its locks. Another node that times out on these locks
+ * connects again, and ends the hanging transaction with this statement. */
 static const char unblock_sql[] =
     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
     " WHERE datname = current_database() AND usename = current_user"
@@ -88,7 +88,7 @@ static bool check_address(shared_address *address, cx_err *err)
     const char *mode = option_of(address, "sslmode");
 
     if (option_of(address, "password") != NULL || option_of(address, "sslpassword") != NULL) {
-        cx_fail(err, CX_CONFIG, "store: a password does not belong into the configuration");
+        cx_fail(err, CX_CONFIG, "store: a password does not belong in the configuration");
         return cx_hint(err, "name a file that holds it: ?passfile=FILE");
     }
     if (address->count == 0)
@@ -99,7 +99,7 @@ static bool check_address(shared_address *address, cx_err *err)
     if (address->is_local || mode == NULL || strcmp(mode, "verify-full") == 0)
         return true;
     cx_fail(err, CX_CONFIG, "store: sslmode=%s does not verify the server", mode);
-    return cx_hint(err, "leave it out; sslrootcert=FILE names another CA than that of the cluster");
+    return cx_hint(err, "leave sslmode out; sslrootcert=FILE names a CA other than the cluster's");
 }
 
 /* ---- statements with a deadline */
@@ -132,7 +132,7 @@ static bool await_result(PGconn *pg, int64_t deadline_ms, cx_err *err)
     }
 }
 
-/* Several statements are one transaction. *rows: of the last one; rows may be NULL. */
+/* Several statements are one transaction. *rows: the result of the last statement; rows may be NULL. */
 static bool run_sql(PGconn *pg, const char *sql, PGresult **rows, cx_err *err)
 {
     CX_AUTO(clear_result) PGresult *last = NULL;
@@ -245,7 +245,7 @@ static PGconn *connect_host(const shared_address *address, size_t host)
     parameters list = {0};
 
     add_parameter(&list, "connect_timeout", "2");
-    add_parameter(&list, "gssencmode", "disable"); /* it would take the place of TLS */
+    add_parameter(&list, "gssencmode", "disable"); /* GSS encryption would replace TLS */
     if (!address->is_local)
         add_parameter(&list, "sslmode", mode = "verify-full");
     if (mode != NULL && strncmp(mode, "verify", 6) == 0)
@@ -293,7 +293,7 @@ bool shared_address_parse(const char *url, const char *ca_file, const char *clus
     if (!libpq_load(err))
         return false;
     address = cx_alloc(1, sizeof *address);
-    /* libpq's own words would repeat the URL, which may have a password by mistake. */
+    /* libpq's own message would repeat the URL, which may contain a password by mistake. */
     address->options = libpq->conninfoParse(url, NULL);
     if (address->options == NULL) {
         cx_fail(err, CX_CONFIG, "store: libpq can't read the URL");

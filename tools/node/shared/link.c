@@ -10,12 +10,12 @@
 
 enum {
     CONNECT_AGAIN_MS = 250,
-    BYTES_A_MS =
-        4096, /* a large request is given more time: else it would be refused at each try */
-    /* Without an answer for so long the connection is given up. Reads may count many rows. */
+    /* A large request gets 1 ms more for this many bytes. Else it would time out at each try. */
+    BYTES_A_MS = 4096,
+    /* The connection is given up after this time without an answer. Reads get longer: they may count many rows. */
     WRITE_SILENT_MS = 4000,
     READ_SILENT_MS = 60000,
-    /* A request ends with the job that reaches one of these: others wait for its locks. */
+    /* A request takes no more jobs once it reaches one of these limits, because other nodes wait for its locks. */
     REQUEST_STEPS_MAX = 500,
     REQUEST_BYTES_MAX = 2 * 1024 * 1024,
     ANSWER_MAX = 16 * 1024 * 1024, /* one message with its reply, as JSON in JSON */
@@ -25,7 +25,7 @@ typedef struct job_list {
     shared_job *first, *last;
 } job_list;
 
-/* A try to connect, for the worker thread. */
+/* An attempt to connect, for the worker thread. */
 typedef struct attempt {
     shared_link *link;
     const shared_address *address;
@@ -43,7 +43,7 @@ struct shared_link {
     int64_t last_number; /* of a step */
     bool is_connecting, is_greeted, is_stopped;
     bool is_asking;   /* a request is under way */
-    bool is_command;  /* and has no steps */
+    bool is_command;  /* that request is plain SQL, not steps */
     PGresult *result; /* of this request; it counts only once the commit is confirmed */
     cx_err warning;   /* of the server, during this request */
     cx_err problem;   /* why the store is away; CX_OK: it is not */
@@ -79,7 +79,7 @@ static void end_jobs(job_list *list, const cx_err *err)
     }
 }
 
-/* The jobs with less patience than `needed` go from one list to the other. */
+/* Moves the jobs with less patience than `needed` from `list` to `impatient`. */
 static void sort_out(job_list *list, shared_patience needed, job_list *impatient)
 {
     job_list all = *list;
@@ -90,7 +90,7 @@ static void sort_out(job_list *list, shared_patience needed, job_list *impatient
         append_job(job->patience < needed ? impatient : list, job);
 }
 
-/* While the store is away. */
+/* If the store is away, fails the jobs that may not wait for it. */
 static void refuse_jobs(shared_link *link)
 {
     const cx_err *problem = shared_link_problem(link);
@@ -177,7 +177,8 @@ static void disconnect(shared_link *link)
         cx_json_free(&job->answers);
 }
 
-/* A connection that has worked is made anew at once, and nobody may notice. Any other failure takes the store away. */
+/* If a working connection breaks (is_passing), the link connects again at once, and its jobs just wait.
+ * After any other failure the store counts as away. */
 static void lose_connection(shared_link *link, const cx_err *why, bool is_passing)
 {
     CX_AUTO(cx_json_free) json_t *server = shared_link_server(link);
@@ -387,7 +388,7 @@ static void read_input(shared_link *link)
             link->result = next;
         }
     }
-    /* Notifications wait for the jobs that are under way: a message is accepted before its end is told. */
+    /* Notifications wait for the jobs under way, so that a message is reported as accepted before it is reported as done. */
     if (link->connection.pg != NULL && link->is_greeted && link->result == NULL)
         read_notifications(link);
 }
@@ -442,7 +443,8 @@ static void on_silent(evutil_socket_t fd, short what, void *arg)
 
     (void)fd;
     (void)what;
-    cx_fail(&err, CX_UNAVAILABLE, "no answer: it hangs, or waits for its synchronous standby");
+    cx_fail(&err, CX_UNAVAILABLE,
+            "no answer: the server hangs, or waits for its synchronous standby");
     link->connection.host++;
     lose_connection(link, &err, false);
 }
@@ -499,7 +501,7 @@ static void on_connect(evutil_socket_t fd, short what, void *arg)
     if (link->is_connecting)
         return;
     if (link->options.leader != NULL) {
-        if (link->options.leader->connection.pg == NULL) /* it follows when the leader has one */
+        if (link->options.leader->connection.pg == NULL) /* see shared_link_follow */
             return;
         link->connection.host = link->options.leader->connection.host;
     }
@@ -560,7 +562,7 @@ void shared_link_stop(shared_link *link)
     event_del(link->turn);
     evtimer_del(link->late_timer);
     evtimer_del(link->connect_timer);
-    cx_fail(&link->problem, CX_UNAVAILABLE, "the node ends");
+    cx_fail(&link->problem, CX_UNAVAILABLE, "the node is stopping");
     end_jobs(&link->waiting, &link->problem);
 }
 

@@ -19,9 +19,9 @@ typedef struct shared_link shared_link;
 
 /* What becomes of a job while the store is away. */
 typedef enum shared_patience {
-    SHARED_HURRIED, /* it fails, also when it was sent and may still be committed */
-    SHARED_EXACT,   /* it fails, unless its answer may still come */
-    SHARED_LASTING, /* it waits, and fails only when the link is stopped */
+    SHARED_HURRIED, /* fails, even if it was sent and may still be committed */
+    SHARED_EXACT,   /* fails, unless it was sent and its answer may still come */
+    SHARED_LASTING, /* waits, and fails only when the link is stopped */
 } shared_patience;
 
 /* First member of a job's struct. */
@@ -30,8 +30,8 @@ typedef struct shared_job {
     const char *command; /* SQL that runs alone, in place of steps; NULL: none */
     /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0; NULL: err says why. */
     void (*done)(struct shared_job *job, const json_t *answers, const cx_err *err);
-    int sent; /* so often */
-    /* The link's own. */
+    int sent; /* how often the job was sent */
+    /* Private to the link. */
     cx_buffer steps;
     int64_t first;
     size_t count;
@@ -47,8 +47,8 @@ typedef struct shared_link_options {
     const shared_link *leader;
     /* Of a link that writes: the steps that begin each connection, as a list; new reference. */
     json_t *(*greeting)(void *arg);
-    /* Answers with the number 0, before the jobs of their request are done; and notifications, after them.
-     * is_complete: they answer a greeting. */
+    /* Gets the answers with step number 0, before the jobs of their request are done. Gets notifications after
+     * these jobs. is_complete: the list answers a greeting, and replaces all earlier news. */
     void (*news)(const json_t *list, bool is_complete, void *arg);
     void (*changed)(void *arg); /* of a link that writes: the store is away now, or back */
     void *arg;
@@ -56,10 +56,10 @@ typedef struct shared_link_options {
 
 CX_MUST_CHECK bool shared_link_open(const shared_link_options *options, shared_link **link,
                                     cx_err *err);
-/* The first try to connect, which blocks. Fails only with CONFIG: else the link goes on trying. */
+/* The first attempt to connect; it blocks. Fails only with CONFIG. After other errors the link goes on trying. */
 CX_MUST_CHECK bool shared_link_start(shared_link *link, cx_err *err);
-/* For a link that reads: the leader is away, or has a new connection. So this one fails its jobs, or connects to
- * the same server. */
+/* For a link that reads, after its leader has changed. If the store is away, the link fails its jobs. Else it
+ * connects to the leader's server. */
 void shared_link_follow(shared_link *link);
 /* Ends the connection for good. All jobs fail, also later ones. */
 void shared_link_stop(shared_link *link);

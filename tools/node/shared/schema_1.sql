@@ -1,4 +1,4 @@
--- The shared store, schema 1. A node changes it by cx.work() alone, and reads it by cx.read(); both stand at the end.
+-- The shared store, schema 1. A node changes it by cx.work() alone, and reads it by cx.read(); both are at the end.
 -- Times are wall milliseconds; content, reply and hops are JSON text. A later schema is a file of its own.
 
 CREATE SCHEMA IF NOT EXISTS cx;
@@ -10,7 +10,7 @@ CREATE TABLE cx.node (
     id text PRIMARY KEY,
     session bigint NOT NULL,            -- grows with each connection: requests of an earlier one are refused
     queue_max bigint NOT NULL DEFAULT 0,
-    refusal json,                       -- the error for who sends to its pinned agents, while it drains
+    refusal json,                       -- while it drains: the error for messages to its pinned agents
     accepted bigint NOT NULL DEFAULT 0,
     processed bigint NOT NULL DEFAULT 0,
     failed bigint NOT NULL DEFAULT 0,
@@ -19,7 +19,7 @@ CREATE TABLE cx.node (
     purged bigint NOT NULL DEFAULT 0
 ) WITH (fillfactor = 20);
 
--- Who changes a lane or its messages holds the lock of the agent's name. So the order of `seq` is that of the commits.
+-- A change of a lane or its messages holds the lock of the agent's name. So the order of `seq` is that of the commits.
 CREATE TABLE cx.lane (
     id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
     agent text NOT NULL,
@@ -96,7 +96,7 @@ CREATE TYPE cx.answer AS (number bigint, body json);
 
 CREATE FUNCTION cx.channel(node text) RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT 'cx_' || md5(node) $$;
 
--- Names share 256 locks: PostgreSQL has room for only so many.
+-- Names share 256 locks: PostgreSQL's table of locks is limited.
 CREATE FUNCTION cx.lock_of(agent text) RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT hashtext(agent) & 255 $$;
 
 CREATE FUNCTION cx.find_lane(me text, its_agent text, its_home text) RETURNS cx.lane LANGUAGE plpgsql AS $$
@@ -372,8 +372,8 @@ BEGIN
 END $$;
 
 -- The agent was removed: what is queued in the lanes that this node holds for it fails. One step takes up to 1000
--- messages of a lane, so that other work does not wait long. Its answer is the `amount` of the next step: the last
--- `seq` that is meant, because the agent may be deployed anew meanwhile. No answer: nothing was left.
+-- messages of a lane, so that other work does not wait long. Its answer is the last `seq` to drop, which the next step
+-- passes as `amount`: the agent may be deployed again meanwhile. No answer: nothing was left.
 CREATE FUNCTION cx.drop(me text, step cx.step) RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
     last_seq bigint := coalesce(step.amount, nextval('cx.message_seq'));
@@ -399,7 +399,7 @@ BEGIN
     END LOOP;
 END $$;
 
--- Forgets up to 1000 messages that ended more than `amount` ms ago, of any node: one that is gone purges no more.
+-- Forgets up to 1000 messages that ended more than `amount` ms ago, of any node: a dead node can't purge its own.
 CREATE FUNCTION cx.purge(me text, step cx.step) RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
     before bigint := extract(epoch FROM now()) * 1000 - step.amount;

@@ -1,4 +1,4 @@
-/* The shared store: the queue (queue.h) in a PostgreSQL that all nodes use. The tables and the rules stand in
+/* The shared store: the queue (queue.h) in a PostgreSQL that all nodes use. The tables and the rules are in
  * schema_1.sql.
  *
  * The node that gets a message writes it into its receiver's lane, wherever the receiver runs. So nothing is
@@ -8,7 +8,7 @@
  * known, or takes nothing now.
  *
  * Every answer follows a commit that waited for the synchronous standby, if there is one. While the store is away
- * (link.h) calls fail with UNAVAILABLE within a second; finishes, and what agents send, wait in memory. */
+ * (link.h) calls fail with UNAVAILABLE within a second. Only agents' answers and messages wait in memory. */
 #pragma once
 
 #include "node/store/queue.h"
@@ -25,11 +25,11 @@ typedef struct node_shared_options {
     node_queue_options queue;
     /* A message that was accepted as `awaited` has ended on another node. NULL: any of them may have. */
     void (*finished)(const char *message_id, void *arg);
-    void (*changed)(void *arg); /* node_shared_is_usable is another one now */
+    void (*changed)(void *arg); /* node_shared_is_usable has changed */
     void *arg;
 } node_shared_options;
 
-/* Blocks for the first try to connect. A store that is away is no failure; a wrong one is CONFIG. */
+/* Blocks for the first attempt to connect. Succeeds even if the store is away. CONFIG: wrong URL or database. */
 CX_MUST_CHECK bool node_shared_open(const node_shared_options *options, node_shared **shared,
                                     cx_err *err);
 node_queue *node_shared_queue(node_shared *shared); /* node_queue_close of it closes all */
@@ -38,8 +38,8 @@ void node_shared_stop(node_shared *shared);
 
 /* This node hosts the agent from now on. fence 0: it is pinned here. */
 void node_shared_claim(node_shared *shared, const char *agent, int64_t fence);
-/* Tells the other nodes this node's queue_max, and the error with which they refuse messages for its pinned
- * agents (NULL: they accept them). */
+/* Publishes this node's queue_max, and whether other nodes may accept messages for its pinned agents.
+ * refusal: the error that they answer with; NULL: they accept the messages. */
 void node_shared_admit(node_shared *shared, const cx_err *refusal);
 
 /* In these two calls `host` is the node of a pinned agent, and NULL for placement any. */
@@ -47,13 +47,13 @@ void node_shared_admit(node_shared *shared, const cx_err *refusal);
  * queued again where it was, and `done` hears why. */
 void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
                       const char *host, node_queue_changed *done, void *arg);
-/* The agent's placement was changed: what is queued in its former lane, which this node holds, follows it. */
+/* The agent's placement was changed: moves the queued messages from its old lane on this node to its new lane. */
 void node_shared_follow(node_shared *shared, const char *agent, const char *host,
                         node_queue_changed *done, void *arg);
 
 /* The counts are known, and what the embedded store held is handed over. Until then no agent takes a message. */
 bool node_shared_is_loaded(const node_shared *shared);
-/* It is loaded, and the store knows what node_shared_admit said. Until then no drain ends. */
+/* node_shared_is_loaded, and the last node_shared_admit is committed. A drain does not end before that. */
 bool node_shared_is_settled(const node_shared *shared);
 /* False when the store has been away for longer than a failover takes: other nodes may still reach it. */
 bool node_shared_is_usable(const node_shared *shared);

@@ -1,6 +1,6 @@
-/* What the embedded store still holds goes to the shared one, oldest first: also what is done, so that its id stays
- * known. A message is removed from queues.db only when the shared store has it. After a crash between the two it
- * comes again, and is known by its id. */
+/* Moves the messages of the embedded store to the shared store, oldest first. Done messages move too, so that their
+ * ids stay known. A message is removed from queues.db only when the shared store has it. After a crash between
+ * these two steps the message is sent again, and the shared store recognises its id. */
 #include "loop/timer.h"
 #include "node/store/queue_embedded.h"
 #include "shared_private.h"
@@ -22,7 +22,7 @@ static void on_imported(bool changed, const cx_err *err, void *arg)
     node_shared *shared = arg;
 
     (void)changed;
-    if (err != NULL) /* the node ends */
+    if (err != NULL) /* the node is stopping */
         return;
     shared->imported_up_to = shared->exported_up_to;
     import_next(shared);

@@ -15,12 +15,12 @@ struct node_shared {
     cx_map *views;       /* what is known of each agent's lanes */
     cx_map *held;        /* by id: how often a message was taken and not finished */
     json_t *admission;   /* the last step `admit` */
-    size_t admitting;    /* such steps under way */
-    int64_t ended;       /* messages, since the last vacuum */
+    size_t admitting;    /* steps `admit` under way */
+    int64_t ended;       /* messages that ended since the last vacuum */
     int64_t vacuumed_ms;
     int64_t ticks;
     int64_t away_ms; /* since when; 0: the store is there */
-    bool is_greeted; /* ever */
+    bool is_greeted; /* a greeting was answered at least once */
     bool is_synchronous, is_usable, is_purging, is_stopped;
     struct event *tick;
 
@@ -32,7 +32,7 @@ struct node_shared {
 
 /* ---- shared.c */
 
-/* Tells of each lane that has something to take. */
+/* Calls queue_tell for each lane that has queued messages. */
 void shared_tell_lanes(node_shared *shared);
 
 /* ---- shared_calls.c */
