@@ -416,6 +416,9 @@ END
     stop_daemon watch KILL
     run --separate-stderr cx-health alerts
     assert_json '.watched, .alerts[0].state' $'false\nfiring'
+    # Another such command at the same moment is no watcher.
+    run --separate-stderr flock --shared "$BATS_TEST_TMPDIR/data/health.lock" cx-health alerts
+    assert_json .watched false
     cx-health silence disk
     run --separate-stderr cx-health alerts
     assert_json '.alerts[0].state' silenced

@@ -3,7 +3,10 @@
  * It reads health.db and does not ask the watcher, so it works while the watcher is stopped. The keys
  * of `state` are those that watch/watch.c saves. Scripts read the output, whose keys are fixed by
  * share/schemas/cx-health-alerts.json. */
+#include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/file.h>
 
 #include "base/io.h"
 #include "base/time.h"
@@ -59,16 +62,14 @@ static bool read_alerts(const json_t *state, bool only_active, json_t *list, jso
     return true;
 }
 
-/* Whether a watcher runs: it holds health.lock. If none does, we hold the lock for a moment. */
+/* Whether a watcher runs: it holds health.lock. Ours is a shared lock, so that two of these
+ * commands don't take each other for the watcher. */
 static bool is_watched(const cx_config *config)
 {
     CX_AUTO(cx_free) char *lock = cx_config_data(config, "health.lock");
-    int fd = -1;
-    cx_err err = {0};
-    bool locked = cx_lock(lock, &fd, &err);
+    CX_AUTO(cx_fd_close) int fd = open(lock, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
 
-    cx_fd_close(&fd);
-    return !locked && err.code == CX_BUSY;
+    return fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
 }
 
 static bool show_alerts(cx_run *run, const struct alerts_options *option, const cx_config *config,
