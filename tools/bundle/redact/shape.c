@@ -531,7 +531,7 @@ static bool is_near_secret(cx_bytes text, size_t at, size_t size)
     size_t from = at, end = redact_line_end_within(text, at + size, NEAR_MAX / 2);
 
     if (at > 1 && redact_is_any(text, at - 1, "\"'") && redact_is_any(text, at - 2, "(, ") &&
-        text.data[at - 1] == text.data[at + size])
+        at + size < text.size && text.data[at - 1] == text.data[at + size])
         return true;
     while (from > 0 && at - from < NEAR_MAX && text.data[from - 1] != '\n')
         from--;
