@@ -972,3 +972,27 @@ member() {
     start_node 1
     figure_is /api/v1/leases .expected 4
 }
+
+@test "a node sends the certificate of an intermediate CA with its own, but not that of a root" {
+    local folder=$BATS_TEST_TMPDIR/intermediate key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
+    count_sent() {
+        openssl s_client -connect "$(<"$BATS_TEST_TMPDIR/node-1/address")" -showcerts -cert "$PKI/vic/operator.crt" \
+            -key "$PKI/vic/operator.key" </dev/null 2>/dev/null | grep -c 'BEGIN CERTIFICATE'
+    }
+    sends() { [[ $(count_sent || true) == "$1" ]]; }
+    write_node 1
+    start_node 1
+    sends 1
+    stop_daemon node-1
+
+    mkdir "$folder"
+    openssl req -x509 "${key[@]}" -keyout "$folder/root.key" -out "$folder/root.crt" -subj /CN=company \
+        -addext basicConstraints=critical,CA:true
+    openssl req -x509 "${key[@]}" -keyout "$folder/ca.key" -out "$folder/ca.crt" -subj "/CN=test CA" \
+        -CA "$folder/root.crt" -CAkey "$folder/root.key" -addext subjectAltName=URI:spiffe://test \
+        -addext basicConstraints=critical,CA:true,pathlen:0 -addext keyUsage=critical,keyCertSign,cRLSign
+    make_cert "$folder" "$folder" node spiffe://test/node/node-1 node
+    sed -i "s,^cert_dir:.*,cert_dir: $folder," "$BATS_TEST_TMPDIR/node-1/config.yaml"
+    start_daemon node-1 cx-node run --config "$BATS_TEST_TMPDIR/node-1/config.yaml"
+    wait_until 20 sends 2
+}
