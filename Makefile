@@ -1,7 +1,7 @@
 # cx: build, check, install. One file, no recursion.
 #
 #   make                              the tools, into build/
-#   make DEBUG=1                      without optimisation, into build-debug/
+#   make DEBUG=1                      for a debugger, into build-debug/
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
@@ -88,6 +88,7 @@ $(BINARIES): $(BUILD)/cx-%: $$(call tool_objects,$$*) $(LIBCX)
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 # A unit test takes longer to optimise than to run, unless it is a simulation.
+TEST_OPT :=
 $(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F)),,-O0 -U_FORTIFY_SOURCE)
 
 # The 250 programs of the tests are linked in a third of the time by lld, where it is installed.

@@ -13,23 +13,25 @@ for library_file in /usr/lib/bats/bats-{support,assert}/src/*.bash; do
 done
 
 # Before each command, bats notes where the test is, so that it can name the line that fails. That takes far longer than most
-# commands. So the line is only noted when a command has failed.
-bats_debug_trap() {
-    trap - DEBUG
-}
+# commands. So the line is only noted when a command has failed. `bats --trace` has the usual notes, which also find an `exit`.
+if ((${BATS_TRACE_LEVEL:-0} == 0)); then
+    bats_debug_trap() {
+        trap - DEBUG
+    }
 
-bats_error_trap() {
-    bats_check_status_from_trap
-    [[ -n ${BATS_DEBUG_LAST_STACK_TRACE_IS_VALID-} ]] || bats_capture_stack_trace
-    BATS_DEBUG_LAST_STACK_TRACE_IS_VALID=1
-}
+    bats_error_trap() {
+        bats_check_status_from_trap
+        [[ -n ${BATS_DEBUG_LAST_STACK_TRACE_IS_VALID-} ]] || bats_capture_stack_trace
+        BATS_DEBUG_LAST_STACK_TRACE_IS_VALID=1
+    }
 
-bats_timeout_trap() {
-    echo "the time was over in ${FUNCNAME[1]}, at: $BASH_COMMAND"
-    # shellcheck disable=SC2034 # bats reads it
-    BATS_TIMED_OUT=1
-    exit 1
-}
+    bats_timeout_trap() {
+        echo "the time was over in ${FUNCNAME[1]}, at: $BASH_COMMAND"
+        # shellcheck disable=SC2034 # bats reads it
+        BATS_TIMED_OUT=1
+        exit 1
+    }
+fi
 
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
@@ -40,8 +42,8 @@ PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick/lib:/usr/sbin:/usr/bin:/sbi
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME
 unset CX_CONFIG CX_NODE
-# Tests only talk to their own servers. They have OpenSSL's defaults on every host, and no public CA: reading those takes 60 ms.
-export OPENSSL_CONF=/dev/null SSL_CERT_FILE=/dev/null
+# These tests have OpenSSL's defaults on every host, and no public CA: reading those takes 60 ms. Those of other folders keep the host's.
+[[ $BATS_TEST_FILENAME != */test/bats/* ]] || export OPENSSL_CONF=/dev/null SSL_CERT_FILE=/dev/null
 # A test that is not about watchers has none beside it.
 export CX_CLUSTER_WATCH=no
 
