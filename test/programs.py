@@ -32,7 +32,7 @@ OPTIONAL = {
 WRAPPERS = set("""env exec command nohup nice setsid setpriv timeout sudo xargs strace unshare chroot flock
     tool answer deadlined on_node on_node_in on-node as_owner as_root run wait_until poll await start_daemon need in_root show show_lines refused""".split())
 # Of bats and its libraries.
-BATS = re.compile(r"load|run|skip|fail|(assert|refute|batslib)(_\w+)?")
+BATS = re.compile(r"load|run|skip|fail|(assert|refute|bats|batslib)(_\w+)?")
 BUILTINS = set(subprocess.run(["bash", "-c", "compgen -b; compgen -k"], capture_output=True, text=True, check=True).stdout.split())
 
 
