@@ -227,7 +227,7 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
         chown -R 65534 "$CX_CLUSTER_DIR"
         chmod a+x "$BATS_TEST_TMPDIR" "$BATS_RUN_TMPDIR" "$BATS_RUN_TMPDIR/test"
         user=(setpriv --reuid 65534 --clear-groups)
-        "${user[@]}" cat "$CX_ROOT/scripts/local-cluster" >"$BATS_TEST_TMPDIR/out" || skip "another user can't enter $CX_ROOT"
+        share_programs "$BATS_TEST_TMPDIR/cx"
     fi
     run --separate-stderr "${user[@]}" "$(type -P local-cluster)" heal --timeout 09
     assert_error permission
