@@ -139,6 +139,7 @@ need_installed() {
     run --separate-stderr on three caxton cluster members
     assert_json '[.members[] | select(.status == "alive")] | length' 3
     grep -q you@example.com "$BATS_TEST_TMPDIR/mail/received"
-    run --separate-stderr on one cx-agents show webhooks
-    assert_json .state running
+    # These hosts have no internet. So the call fails, and the agent runs only now and then.
+    has_called() { on one cx-agents show webhooks | jq -e '.last_error // "" | startswith("curl:")'; }
+    wait_until 60 has_called
 }
