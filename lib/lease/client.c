@@ -13,8 +13,8 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "http/client.h"
+#include "lease/client_private.h"
 #include "lease/grant.h"
-#include "lease/holder.h"
 
 enum {
     TRANSFERS_MAX = 64,
@@ -27,38 +27,6 @@ enum {
     REMARK_MS = 10000,
     STOP_MIN_MS = 1000, /* between SIGTERM and SIGKILL, even for a lease that ran out long ago */
     MS_PER_SECOND = 1000,
-};
-
-struct granter {
-    json_t *answer; /* of this round */
-    cx_err error;
-};
-
-struct cx_lease_client {
-    cx_api *api;
-    cx_api_nodes nodes;
-    char *name, *owner, *reason, *path;
-    cx_mark mark;
-    struct event_base *loop;
-    cx_http_loop *http;
-    struct event *wake, *tick;
-    int wake_fd;
-
-    cx_claim claim;
-    cx_claim_verdict verdict;
-    cx_lease_vote *votes;
-    struct granter *granters;
-    unsigned round;
-    bool round_open; /* votes are awaited; else the next round begins when wake comes */
-    bool settled;    /* for acquire: the verdict is one to look at */
-    bool lost;
-    bool closing;
-    int64_t tried_fence; /* of the last round */
-    size_t giving_back;  /* releases under way */
-    size_t given_back;   /* answered well */
-    cx_err lost_why;
-    cx_lease_lost *on_lost;
-    void *lost_arg;
 };
 
 /* One message under way. */
@@ -238,23 +206,6 @@ static void start_round(cx_lease_client *client)
 
 /* ---- verdicts */
 
-static bool fail_lost(const cx_lease_client *client, cx_err *err)
-{
-    if (client->verdict.holder != NULL) {
-        CX_AUTO(cx_free)
-        char *holder = cx_lease_holder_text(
-            json_object_get(client->granters[client->verdict.vote].answer, "holder"));
-
-        return cx_fail(err, CX_BUSY, "lease %s is lost: it is %s's now", client->name, holder);
-    }
-    for (size_t i = 0; i < client->nodes.count; i++)
-        if (client->votes[i].kind == CX_VOTE_REFUSED)
-            return cx_fail(err, CX_BUSY, "lease %s is lost: it was cleared", client->name);
-    return cx_fail(err, CX_NO_MAJORITY,
-                   "lease %s is lost: too few of %" PRId64 " nodes renewed it in time",
-                   client->name, client->claim.expected);
-}
-
 static int64_t stop_within_ms(const cx_lease_client *client)
 {
     int64_t left_ms = cx_claim_end_at_ms(&client->claim) - cx_boot_ms();
@@ -267,7 +218,7 @@ static int64_t stop_within_ms(const cx_lease_client *client)
 static void lose_lease(cx_lease_client *client)
 {
     client->lost = true;
-    fail_lost(client, &client->lost_why);
+    cx_lease_fail_lost(client, &client->lost_why);
     set_wake(client, INT64_MAX);
     if (client->on_lost != NULL)
         client->on_lost(&client->lost_why, stop_within_ms(client), client->lost_arg);
@@ -370,77 +321,6 @@ static void wait_given_back(cx_lease_client *client, int64_t wait_ms)
 }
 
 /* ---- acquire */
-
-/* A refusal that another try will not change. */
-static bool is_permanent(cx_code code)
-{
-    return code == CX_PERMISSION || code == CX_UNAUTHENTICATED || code == CX_CERT_EXPIRED ||
-           code == CX_CERT_INVALID || code == CX_REVOKED || code == CX_INVALID ||
-           code == CX_USAGE || code == CX_NOT_FOUND;
-}
-
-/* If every failure is permanent, the error of the first node that failed; else NULL. */
-static const cx_err *permanent_error(const cx_lease_client *client)
-{
-    const cx_err *first = NULL;
-
-    for (size_t i = 0; i < client->nodes.count; i++) {
-        if (client->votes[i].kind != CX_VOTE_FAILED)
-            continue;
-        if (!is_permanent(client->granters[i].error.code))
-            return NULL;
-        if (first == NULL)
-            first = &client->granters[i].error;
-    }
-    return first;
-}
-
-static bool fail_silent(const cx_lease_client *client, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer who = {0};
-    const cx_err *permanent = permanent_error(client);
-    size_t answered = 0;
-
-    if (permanent != NULL) {
-        *err = *permanent;
-        return false;
-    }
-    cx_buffer_add_text(&who, "");
-    for (size_t i = 0; i < client->nodes.count; i++) {
-        answered += client->granters[i].answer != NULL;
-        if (client->granters[i].error.code != CX_OK)
-            cx_buffer_addf(&who, "; %s", client->granters[i].error.message);
-        else if (client->granters[i].answer == NULL)
-            cx_buffer_addf(&who, "; %s: no answer yet", cx_api_node_name(&client->nodes.items[i]));
-    }
-    cx_fail(err, CX_NO_MAJORITY,
-            "lease %s: %zu of %" PRId64 " nodes answer, %" PRId64 " are needed%s", client->name,
-            answered, client->claim.expected, cx_claim_majority(&client->claim),
-            who.data != NULL ? (const char *)who.data : "");
-    return cx_hint(err, "cx-gossip members shows who is alive");
-}
-
-static bool fail_busy(const cx_lease_client *client, cx_err *err)
-{
-    const json_t *answer = client->granters[client->verdict.vote].answer;
-    CX_AUTO(cx_free) char *holder = cx_lease_holder_text(json_object_get(answer, "holder"));
-
-    cx_fail(err, CX_BUSY, "lease %s: held by %s", client->name, holder);
-    return cx_hint(err, "it expires in %.0f s unless renewed; --wait DUR waits for it",
-                   json_number_value(json_object_get(answer, "expires_in_seconds")));
-}
-
-static bool fail_verdict(const cx_lease_client *client, cx_err *err)
-{
-    switch (client->verdict.kind) {
-    case CX_CLAIM_BUSY: return fail_busy(client, err);
-    case CX_CLAIM_SILENT: return fail_silent(client, err);
-    default:
-        return cx_fail(err, CX_BUSY, "lease %s: other clients ask for it at the same time",
-                       client->name) ||
-               cx_hint(err, "--wait DUR tries for longer");
-    }
-}
 
 /* While a person waits, messages name the holder: when it changes, and now and then. */
 struct waiting {
@@ -603,8 +483,9 @@ bool cx_lease_acquire(cx_lease_client *client, int64_t wait_ms, cx_lease_remark 
             break;
         if (client->verdict.kind == CX_CLAIM_HELD)
             return true;
-        fail_verdict(client, err);
-        if (cx_boot_ms() >= (is_passing(client) ? last_ms : deadline_ms) || is_permanent(err->code))
+        cx_lease_fail_verdict(client, err);
+        if (cx_boot_ms() >= (is_passing(client) ? last_ms : deadline_ms) ||
+            cx_lease_is_permanent(err->code))
             break;
         tell_waiting(&waiting, err);
 
