@@ -2,7 +2,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "agents_private.h"
 #include "base/io.h"
@@ -315,53 +314,6 @@ static void on_ended(const node_process_exit *how, void *arg)
     tell_if_ended(agents);
 }
 
-/* Unless the spec sets the variable. */
-static void add_default(const node_agent *agent, const char *name, const char *value, cx_list *env)
-{
-    const cx_list *set = &agent->spec->env;
-    size_t size = strlen(name);
-
-    for (size_t i = 0; i < set->count; i++)
-        if (strncmp(set->items[i], name, size) == 0 && set->items[i][size] == '=')
-            return;
-    cx_list_take(env, cx_format("%s=%s", name, value));
-}
-
-/* Into a pipe programs print by the KiB, not by the line: an answer would never come. Filters are started as `stdbuf -oL`
- * does it; programs that were written as agents are spared a foreign library. */
-static void add_line_buffering(const node_agent *agent, cx_list *env)
-{
-    static const char library[] = "/usr/libexec/coreutils/libstdbuf.so";
-
-    add_default(agent, "PYTHONUNBUFFERED", "1", env);
-    if (agent->spec->protocol != NODE_PROTOCOL_LINES || access(library, R_OK) != 0)
-        return;
-    add_default(agent, "LD_PRELOAD", library, env);
-    add_default(agent, "_STDBUF_O", "L", env);
-}
-
-static char **environment_of(const node_agent *agent, const char *mark, cx_list *env)
-{
-    const node_agents_options *options = &agent->agents->options;
-    char **array;
-
-    add_default(agent, "PATH", node_program_path(), env);
-    add_default(agent, "HOME", agent->folder, env);
-    add_default(agent, "LANG", "C.UTF-8", env);
-    add_line_buffering(agent, env);
-    cx_list_take(env, cx_format("CX_AGENT_ID=%s", agent->spec->id));
-    cx_list_take(env, cx_format("CX_NODE_ID=%s", options->node_id));
-    cx_list_take(env, cx_format("CX_CLUSTER=%s", options->cluster));
-    cx_list_take(env, node_process_owner_mark(options->data_dir));
-    if (mark != NULL)
-        cx_list_take(env, cx_guard_entry(mark));
-    for (size_t i = 0; i < agent->spec->env.count; i++)
-        cx_list_add(env, agent->spec->env.items[i]);
-    array = cx_alloc(env->count + 1, sizeof *array);
-    memcpy(array, env->items, env->count * sizeof *array);
-    return array;
-}
-
 static bool start_process(node_agent *agent, int64_t until_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *mark = NULL;
@@ -371,7 +323,7 @@ static bool start_process(node_agent *agent, int64_t until_ms, cx_err *err)
 
     if (until_ms != INT64_MAX)
         mark = cx_guard_mark(agent->spec->id);
-    array = environment_of(agent, mark, &env);
+    array = agent_make_environment(agent, mark, &env);
     return node_program_find(agent->spec->command.items[0], &program, err) &&
            cx_make_folders(agent->folder, 0700, NULL, err) &&
            node_process_start(agent->agents->children,

@@ -1,6 +1,6 @@
 /* What the files of the agents share. agents.c: their lives; agents_turns.c: when they may start;
  * agents_delivery.c: messages to and from them; agents_lines.c: answers of those with protocol lines;
- * agents_figures.c: what is measured and told of them. */
+ * agents_figures.c: what is measured and told of them; agents_environment.c: their environment variables. */
 #pragma once
 
 #include <sys/queue.h>
@@ -123,6 +123,12 @@ void agent_leave_if_idle(node_agent *agent);
 void agents_tell_if_idle(node_agents *agents);
 /* restart: and it is to start again without waiting. */
 void agent_end_process(node_agent *agent, bool restart);
+
+/* ---- agents_environment.c */
+
+/* Adds the agent's variables to env, and returns them as an array that ends with NULL. The caller owns the array; the
+ * texts belong to env. mark: for the guard; NULL: none. */
+char **agent_make_environment(const node_agent *agent, const char *mark, cx_list *env);
 
 /* ---- agents_turns.c */
 
