@@ -29,81 +29,6 @@ void agent_set_error(node_agent *agent, const char *text)
     snprintf(agent->last_error, sizeof agent->last_error, "%.255s", text);
 }
 
-static bool is_reached(const node_agent *agent, const agent_watcher *watcher)
-{
-    switch (watcher->until) {
-    case UNTIL_RUNNING: return agent->state == NODE_AGENT_RUNNING && !agent->ending;
-    case UNTIL_SUSPENDED: return agent->state == NODE_AGENT_SUSPENDED;
-    case UNTIL_SETTLED:
-        return agent->state != NODE_AGENT_STARTING && !agent->ending && !agent->restarting;
-    case UNTIL_GONE:
-        return agent->wish == REMOVE && agent->process == NULL &&
-               (!agent->retiring || agent_is_idle(agent));
-    }
-    return false;
-}
-
-static void end_watch(agent_watcher *watcher, bool reached)
-{
-    node_agent_reached *callback = watcher->reached;
-    node_agent *agent = watcher->agent;
-    void *arg = watcher->arg;
-
-    event_free(watcher->timer);
-    cx_free(&watcher);
-    if (callback != NULL)
-        callback(agent, reached, arg);
-}
-
-/* Calls those whose wish came true; with `all`, the others too, with false. */
-void agent_tell_watchers(node_agent *agent, bool all)
-{
-    agent_watcher **at = &agent->watchers;
-
-    agent->pending++;
-    while (*at != NULL) {
-        agent_watcher *each = *at;
-        bool reached = is_reached(agent, each);
-
-        if (!reached && !all) {
-            at = &each->next;
-            continue;
-        }
-        *at = each->next;
-        end_watch(each, reached);
-        at = &agent->watchers; /* a callback may have changed the list */
-    }
-    agent->pending--;
-}
-
-static void on_watch_timeout(evutil_socket_t fd, short what, void *arg)
-{
-    agent_watcher *late = arg;
-    agent_watcher **at = &late->agent->watchers;
-
-    (void)fd;
-    (void)what;
-    while (*at != late)
-        at = &(*at)->next;
-    *at = late->next;
-    end_watch(late, false);
-}
-
-static void watch_agent(node_agent *agent, int until, int64_t timeout_ms,
-                        node_agent_reached *reached, void *arg)
-{
-    agent_watcher *added = cx_alloc(1, sizeof *added);
-
-    added->agent = agent;
-    added->until = (__typeof__(added->until))until;
-    added->reached = reached;
-    added->arg = arg;
-    added->timer = evtimer_new(agent->agents->options.loop, on_watch_timeout, added);
-    cx_timer_set(added->timer, timeout_ms);
-    added->next = agent->watchers;
-    agent->watchers = added;
-}
-
 void agent_set_state(node_agent *agent, node_agent_state state)
 {
     if (agent->state == state)
@@ -411,13 +336,7 @@ static void close_all(cx_map *map)
     while (cx_map_next(map, &cursor, NULL, &value)) {
         node_agent *agent = value;
 
-        while (agent->watchers != NULL) {
-            agent_watcher *each = agent->watchers;
-
-            agent->watchers = each->next;
-            event_free(each->timer);
-            cx_free(&each);
-        }
+        agent_drop_watchers(agent);
         free_agent(agent);
     }
 }
@@ -549,14 +468,14 @@ void node_agent_restart(node_agent *agent, int64_t timeout_ms, node_agent_reache
         agent_set_state(agent, NODE_AGENT_STARTING);
         cx_timer_set(agent->start_timer, 0);
     }
-    watch_agent(agent, UNTIL_RUNNING, timeout_ms, reached, arg);
+    agent_watch(agent, UNTIL_RUNNING, timeout_ms, reached, arg);
 }
 
 void node_agent_suspend(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,
                         void *arg)
 {
     agent->wish = SUSPEND;
-    watch_agent(agent, UNTIL_SUSPENDED, timeout_ms, reached, arg);
+    agent_watch(agent, UNTIL_SUSPENDED, timeout_ms, reached, arg);
     if (agent->process == NULL) {
         evtimer_del(agent->start_timer);
         agent_set_state(agent, NODE_AGENT_SUSPENDED);
@@ -570,7 +489,7 @@ void node_agent_resume(node_agent *agent, int64_t timeout_ms, node_agent_reached
                        void *arg)
 {
     agent->wish = RUN;
-    watch_agent(agent, UNTIL_RUNNING, timeout_ms, reached, arg);
+    agent_watch(agent, UNTIL_RUNNING, timeout_ms, reached, arg);
     if (agent->process == NULL) {
         cx_backoff_reset(&agent->backoff);
         agent_start(agent);
@@ -609,7 +528,7 @@ static void stop_if_gone(node_agent *agent)
 void node_agent_remove(node_agent *agent, node_agent_reached *reached, void *arg)
 {
     take_away(agent);
-    watch_agent(agent, UNTIL_GONE, END_GRACE_MS * 5, reached, arg);
+    agent_watch(agent, UNTIL_GONE, END_GRACE_MS * 5, reached, arg);
     agent_end_process(agent, false);
     stop_if_gone(agent);
 }
@@ -619,7 +538,7 @@ void node_agent_retire(node_agent *agent, int64_t patience_ms, node_agent_reache
 {
     agent->retiring = true;
     take_away(agent);
-    watch_agent(agent, UNTIL_GONE, patience_ms + END_GRACE_MS * 5, reached, arg);
+    agent_watch(agent, UNTIL_GONE, patience_ms + END_GRACE_MS * 5, reached, arg);
     if (agent->process != NULL && (patience_ms == 0 || agent_is_idle(agent)))
         agent_end_process(agent, false);
     else if (agent->process != NULL)
@@ -629,7 +548,7 @@ void node_agent_retire(node_agent *agent, int64_t patience_ms, node_agent_reache
 
 void node_agent_await_gone(node_agent *agent, node_agent_reached *reached, void *arg)
 {
-    watch_agent(agent, UNTIL_GONE, END_GRACE_MS * 5, reached, arg);
+    agent_watch(agent, UNTIL_GONE, END_GRACE_MS * 5, reached, arg);
     agent_tell_watchers(agent, false);
 }
 
@@ -669,7 +588,7 @@ void node_agent_set_until(node_agent *agent, int64_t until_ms)
 void node_agent_settle(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,
                        void *arg)
 {
-    watch_agent(agent, UNTIL_SETTLED, timeout_ms, reached, arg);
+    agent_watch(agent, UNTIL_SETTLED, timeout_ms, reached, arg);
     agent_tell_watchers(agent, false);
 }
 

@@ -191,11 +191,6 @@ static void deliver_message(node_agent *agent, node_message *message, int64_t at
         finish_flight(agent, agent->flight_count - 1, NODE_FAILED, NULL, err.message);
 }
 
-bool agent_is_idle(const node_agent *agent)
-{
-    return agent->flight_count == 0 && agent->finishing == 0 && !agent->taking;
-}
-
 static bool can_take(const node_agent *agent)
 {
     const node_agents_options *options = &agent->agents->options;

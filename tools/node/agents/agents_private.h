@@ -1,6 +1,7 @@
 /* What the files of the agents share. agents.c: their lives; agents_turns.c: when they may start;
  * agents_delivery.c: messages to and from them; agents_lines.c: answers of those with protocol lines;
- * agents_figures.c: what is measured and told of them; agents_environment.c: their environment variables. */
+ * agents_figures.c: what is measured and told of them; agents_environment.c: their environment variables;
+ * agents_watchers.c: callers that wait for a state. */
 #pragma once
 
 #include <sys/queue.h>
@@ -108,14 +109,18 @@ struct node_agents {
     int64_t oom_kills[2]; /* of our control group, at the last two measurements, older first */
 };
 
+/* Nothing is in flight, nor on its way from or to the queue. */
+static inline bool agent_is_idle(const node_agent *agent)
+{
+    return agent->flight_count == 0 && agent->finishing == 0 && !agent->taking;
+}
+
 /* ---- agents.c */
 
 /* Does nothing if the agent runs already, or is not meant to run. */
 void agent_start(node_agent *agent);
 void agent_set_error(node_agent *agent, const char *text);
 void agent_set_state(node_agent *agent, node_agent_state state);
-/* Calls those whose wish came true; with `all`, the others too, with false. */
-void agent_tell_watchers(node_agent *agent, bool all);
 /* Removed ones go when their process and their last callback are gone. */
 void agent_free_if_gone(node_agent *agent);
 /* The same, and one that retires ends once it is idle. */
@@ -129,6 +134,17 @@ void agent_end_process(node_agent *agent, bool restart);
 /* Adds the agent's variables to env, and returns them as an array that ends with NULL. The caller owns the array; the
  * texts belong to env. mark: for the guard; NULL: none. */
 char **agent_make_environment(const node_agent *agent, const char *mark, cx_list *env);
+
+/* ---- agents_watchers.c */
+
+/* Adds a watcher for `until`, one of UNTIL_*. `reached` (may be NULL) is called once: by agent_tell_watchers, or with
+ * false after timeout_ms. */
+void agent_watch(node_agent *agent, int until, int64_t timeout_ms, node_agent_reached *reached,
+                 void *arg);
+/* Calls those whose wish came true; with `all`, the others too, with false. */
+void agent_tell_watchers(node_agent *agent, bool all);
+/* Frees the watchers without calling them. */
+void agent_drop_watchers(node_agent *agent);
 
 /* ---- agents_turns.c */
 
@@ -144,8 +160,6 @@ void agents_on_turn(evutil_socket_t fd, short what, void *arg);
 /* Takes from the lane what the agent may have in flight. */
 void agent_pump(node_agent *agent);
 void agent_suspend_if_idle(node_agent *agent);
-/* Nothing is in flight, nor on its way from or to the queue. */
-bool agent_is_idle(const node_agent *agent);
 /* The attempt at flights[at] failed: another one, unless this was the last or the agent is being
  * removed. */
 void agent_fail_attempt(node_agent *agent, size_t at, const char *why);
