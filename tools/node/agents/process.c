@@ -3,15 +3,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/close_range.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/pidfd.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -25,7 +22,7 @@
 #include "loop/timer.h"
 #include "node/host/cgroup.h"
 #include "node/store/message.h"
-#include "program.h"
+#include "process_private.h"
 #include "starter_link.h"
 
 enum {
@@ -33,97 +30,11 @@ enum {
     READS_MAX = 16, /* in one turn of the loop: a chatty agent doesn't starve the others */
     ERROR_LINE_MAX = 4096,
     ENVIRON_MAX = 256 * 1024,
-    NEWS_MAX = 16 * 1024,
-    CHECK_MS = 20000,
     SIGNAL_STATUS = 128,
     LEAVE_MS = 1000, /* for processes that were killed */
     GROUP_MS = 10,
     GROUP_TRIES = 50,
 };
-
-typedef struct pipe_end {
-    int fd;
-    struct event *event;
-} pipe_end;
-
-struct node_processes {
-    struct event_base *loop;
-    cx_guard *guard;
-    cx_list hidden;
-    const cx_log *log;
-    const char *service; /* the socket of cx-starter's unit; NULL: it is our child */
-    char *starter;
-    bool has_namespaces;
-    cx_list groups; /* of processes that have ended, until they can be removed */
-    struct event *group_timer;
-    int group_tries;
-    struct event *child_event; /* SIGCHLD */
-    cx_map *by_pid;
-};
-
-struct node_process {
-    node_process_options options;
-    node_processes *all;
-    pid_t pid;      /* our child: cx-starter, then the sandbox around the agent */
-    pid_t program;  /* the agent; the same where there is no sandbox */
-    int program_fd; /* a pidfd; -1: it is not there yet */
-    uint64_t program_ticks;
-    json_t *isolation; /* NULL: the same */
-    cx_list groups;    /* folders of its control group */
-    char *mark;        /* NULL: it may run for ever */
-    pipe_end input, output, errors, status;
-    struct event *kill_timer;
-    cx_buffer unwritten;
-    cx_lines lines, error_lines;
-    node_process_exit how;
-    int64_t cpu_ms, rss_bytes; /* as the service tells */
-    bool held;
-    bool reaped;
-    bool is_ready, has_ended; /* what the service told, and this has not been handled yet */
-    bool *closed;             /* set when a callback closes the process while we are in its code */
-};
-
-/* ---- the child */
-
-typedef struct newborn {
-    char *const *argv, *const *env; /* of cx-starter */
-    int input, output, errors, status, order;
-    pid_t parent;
-} newborn;
-
-static bool place_descriptors(const newborn *child)
-{
-    const int events[] = {child->input, child->output, child->errors, child->status, child->order};
-    int moved[CX_COUNT(events)];
-
-    /* Away from the numbers that they will get, so that none is overwritten. */
-    for (size_t i = 0; i < CX_COUNT(events); i++)
-        if ((moved[i] = fcntl(events[i], F_DUPFD_CLOEXEC, (int)CX_COUNT(events))) < 0)
-            return false;
-    for (size_t i = 0; i < CX_COUNT(events); i++)
-        if (dup2(moved[i], (int)i) < 0)
-            return false;
-    return close_range((unsigned)CX_COUNT(events), ~0U, CLOSE_RANGE_CLOEXEC) == 0;
-}
-
-/* Runs between fork and exec: async-signal-safe calls only. */
-_Noreturn static void become_starter(const newborn *child)
-{
-    struct sigaction plain = {.sa_handler = SIG_DFL};
-    sigset_t none;
-
-    setsid();
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != child->parent) /* it died before we asked to die with it */
-        _exit(127);
-    for (int number = 1; number < NSIG; number++)
-        sigaction(number, &plain, NULL);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    if (place_descriptors(child) && chdir("/") == 0)
-        execvpe(child->argv[0], child->argv, child->env);
-    _exit(127);
-}
 
 /* ---- channels */
 
@@ -318,18 +229,6 @@ static bool read_news(node_process *process)
     return true;
 }
 
-typedef struct pid_key {
-    char text[16];
-} pid_key;
-
-static pid_key key_of(pid_t pid)
-{
-    pid_key key;
-
-    snprintf(key.text, sizeof key.text, "%d", (int)pid);
-    return key;
-}
-
 /* The kernel takes a moment to let go of what it has killed. */
 static void remove_groups(node_processes *all, int patience_ms)
 {
@@ -427,7 +326,7 @@ static void on_exit_of(node_process *process)
             continue;
         reap_child(process, WNOHANG);
         tell_guard_of_end(process);
-        cx_map_remove(process->all->by_pid, key_of(process->pid).text);
+        cx_map_remove(process->all->by_pid, process_key_of(process->pid).text);
     } else {
         process->reaped = true;
         find_signal(&process->how);
@@ -471,7 +370,7 @@ static void on_child(evutil_socket_t number, short what, void *arg)
         info = (siginfo_t){0};
         if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) < 0 || info.si_pid == 0)
             return;
-        process = cx_map_get(all->by_pid, key_of(info.si_pid).text);
+        process = cx_map_get(all->by_pid, process_key_of(info.si_pid).text);
         if (process != NULL)
             on_exit_of(process);
         else
@@ -488,104 +387,6 @@ static void on_kill(evutil_socket_t fd, short what, void *arg)
 
 /* ---- start */
 
-static bool open_pipe(int *read_end, int *write_end, cx_err *err)
-{
-    int ends[2];
-
-    if (pipe2(ends, O_CLOEXEC) < 0)
-        return cx_fail_errno(err, "make a pipe");
-    *read_end = ends[0];
-    *write_end = ends[1];
-    return true;
-}
-
-static void close_child_ends(newborn *child)
-{
-    cx_fd_close(&child->input);
-    cx_fd_close(&child->output);
-    cx_fd_close(&child->errors);
-    cx_fd_close(&child->status);
-    cx_fd_close(&child->order);
-}
-
-/* The kernel adds to each message which process it is from. */
-static bool open_status(node_process *process, newborn *child, cx_err *err)
-{
-    const int files[] = {child->input, child->output, child->errors, child->order};
-    int ends[2], yes = 1;
-
-    if (process->all->service != NULL) {
-        if (!node_starter_order(process->all->service, files, &process->status.fd, err))
-            return false;
-    } else {
-        if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
-            return cx_fail_errno(err, "make a socket");
-        process->status.fd = ends[0];
-        child->status = ends[1];
-    }
-    return setsockopt(process->status.fd, SOL_SOCKET, SO_PASSCRED, &yes, sizeof yes) == 0 ||
-           cx_fail_errno(err, "make a socket");
-}
-
-/* What cx-starter is to run, in a file without a name: it may be long, and hold secrets. */
-static bool open_order(const node_process *process, int *fd, cx_err *err)
-{
-    const node_process_options *options = &process->options;
-    CX_AUTO(cx_json_free)
-    json_t *order = json_pack(
-        "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "program", options->program, "folder",
-        options->folder, "command", cx_json_texts(&options->spec->command), "env", json_array(),
-        "read", cx_json_texts(&options->spec->read), "write", cx_json_texts(&options->spec->write),
-        "hidden", cx_json_texts(&process->all->hidden), "limits", node_spec_limits(options->spec),
-        "has_namespaces", process->all->has_namespaces);
-    CX_AUTO(cx_free) char *text = NULL;
-
-    for (const char *const *entry = options->env; *entry != NULL; entry++)
-        json_array_append_new(json_object_get(order, "env"), json_string(*entry));
-    text = cx_json_line(order);
-    *fd = memfd_create("order", MFD_CLOEXEC);
-    if (*fd < 0)
-        return cx_fail_errno(err, "make an order");
-    return cx_write_all(*fd, cx_bytes_of(text), "an order", err);
-}
-
-static bool open_pipes(node_process *process, newborn *child, cx_err *err)
-{
-    return open_pipe(&child->input, &process->input.fd, err) &&
-           open_pipe(&process->output.fd, &child->output, err) &&
-           open_pipe(&process->errors.fd, &child->errors, err) &&
-           open_order(process, &child->order, err) && open_status(process, child, err) &&
-           (evutil_make_socket_nonblocking(process->input.fd) == 0 &&
-                    evutil_make_socket_nonblocking(process->output.fd) == 0 &&
-                    evutil_make_socket_nonblocking(process->errors.fd) == 0 &&
-                    evutil_make_socket_nonblocking(process->status.fd) == 0
-                ? true
-                : cx_fail_errno(err, "make a pipe non-blocking"));
-}
-
-static bool fork_agent(node_process *process, newborn *child, cx_err *err)
-{
-    cx_guard *guard = process->all->guard;
-
-    process->mark = cx_strdup(process->options.mark);
-    if (process->all->service != NULL) { /* it ends the agent in time, too */
-        if (process->mark != NULL)
-            node_starter_tell(process->status.fd, "until_ms", process->options.until_ms);
-        return true;
-    }
-    if (process->mark != NULL)
-        cx_guard_watch(guard, process->mark, process->options.until_ms, false);
-    process->pid = fork();
-    if (process->pid == 0)
-        become_starter(child);
-    if (process->pid < 0)
-        return cx_fail_errno(err, "fork");
-    cx_map_put(process->all->by_pid, key_of(process->pid).text, process);
-    if (process->mark != NULL)
-        cx_guard_set_group(guard, process->mark, process->pid);
-    return true;
-}
-
 static bool watch_all(node_process *process, cx_err *err)
 {
     if (!watch_pipe(process, &process->input, EV_WRITE, on_input, err) ||
@@ -600,42 +401,6 @@ static bool watch_all(node_process *process, cx_err *err)
     return true;
 }
 
-/* Asks cx-starter once: what an agent gets must not depend on what others do at the time. */
-static void check_host(node_processes *all, const cx_log *log)
-{
-    if (all->service != NULL) {
-        CX_AUTO(cx_json_free) json_t *answer = NULL;
-        cx_err why;
-
-        if (!node_starter_check(all->service, &answer, &why))
-            cx_log_error(log, CX_WARN, "starter_missing", &why);
-        all->has_namespaces = json_is_true(json_object_get(answer, "namespaces"));
-        if (all->has_namespaces)
-            return;
-        if (answer != NULL)
-            cx_log_write(log, CX_WARN, "starter_unable", "{s:O*}", "reason",
-                         json_object_get(answer, "reason"));
-        all->service = NULL; /* this unit's own means are few, but better than none */
-    }
-
-    const char *const argv[] = {all->starter, "check", "--json", NULL};
-    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    CX_AUTO(cx_json_free) json_t *can = NULL;
-    cx_err err;
-
-    if (!cx_proc_run(&(cx_proc_spec){.argv = argv, .timeout_ms = CHECK_MS, .output_max = NEWS_MAX},
-                     &result, &err) ||
-        !cx_json_parse(cx_buffer_bytes(&result.output), NEWS_MAX, "cx-starter check", &can, &err)) {
-        all->has_namespaces = true; /* nobody said that they are forbidden */
-        cx_log_error(log, CX_WARN, "isolation_unknown", &err);
-        return;
-    }
-    all->has_namespaces = json_is_true(json_object_get(can, "namespaces"));
-    if (!all->has_namespaces)
-        cx_log_write(log, CX_WARN, "agents_without_namespaces", "{s:O}", "reason",
-                     json_object_get(can, "reason"));
-}
-
 node_processes *node_processes_open(const node_processes_options *options)
 {
     node_processes *all = cx_alloc(1, sizeof *all);
@@ -647,7 +412,7 @@ node_processes *node_processes_open(const node_processes_options *options)
     all->starter = cx_proc_sibling("cx-starter");
     for (size_t i = 0; i < options->hidden->count; i++)
         cx_list_add(&all->hidden, options->hidden->items[i]);
-    check_host(all, options->log);
+    process_check_host(all, options->log);
     all->group_timer = evtimer_new(all->loop, on_groups, all);
     all->by_pid = cx_map_open();
     all->child_event = evsignal_new(all->loop, SIGCHLD, on_child, all);
@@ -671,30 +436,10 @@ void node_processes_close(node_processes **owner)
     cx_free(owner);
 }
 
-/* Not what the spec sets: it could lead cx-starter, which is no stranger here, astray. The marks by which the processes
- * of an agent are found are the node's. */
-static char **starter_environment(const node_process_options *options, cx_list *env)
-{
-    char **array;
-
-    cx_list_take(env, cx_format("PATH=%s", node_program_path()));
-    for (const char *const *entry = options->env; *entry != NULL; entry++)
-        if (strncmp(*entry, "CX_", 3) == 0)
-            cx_list_add(env, *entry);
-    array = cx_alloc(env->count + 1, sizeof *array);
-    memcpy(array, env->items, env->count * sizeof *array);
-    return array;
-}
-
 bool node_process_start(node_processes *all, const node_process_options *options,
                         node_process **result, cx_err *err)
 {
     CX_AUTO(node_process_close) node_process *process = cx_alloc(1, sizeof *process);
-    char *const argv[] = {all->starter, "start", NULL};
-    CX_AUTO(cx_list_free) cx_list env = {0};
-    CX_AUTO(cx_free) char **env_array = NULL;
-    CX_AUTO(close_child_ends)
-    newborn child = {argv, NULL, -1, -1, -1, -1, -1, getpid()};
 
     process->options = *options;
     process->all = all;
@@ -703,9 +448,7 @@ bool node_process_start(node_processes *all, const node_process_options *options
     process->how = (node_process_exit){.status = -1};
     process->lines.line_max = NODE_REPLY_MAX;
     process->error_lines.line_max = ERROR_LINE_MAX;
-    child.env = env_array = starter_environment(options, &env);
-    if (!open_pipes(process, &child, err) || !fork_agent(process, &child, err) ||
-        !watch_all(process, err))
+    if (!process_launch(process, err) || !watch_all(process, err))
         return false;
     *result = CX_TAKE(process);
     return true;
@@ -723,7 +466,7 @@ void node_process_close(node_process **owner)
         kill(-process->pid, SIGKILL);
         kill(process->pid, SIGKILL); /* before its setsid the group is not there yet */
         reap_child(process, 0);      /* SIGKILL can't be refused: this is short */
-        cx_map_remove(process->all->by_pid, key_of(process->pid).text);
+        cx_map_remove(process->all->by_pid, process_key_of(process->pid).text);
     }
     tell_guard_of_end(process);
     close_channel(&process->input);
