@@ -19,7 +19,6 @@ enum {
     LATER_MS = 500,  /* and so long for nodes that need not be asked */
     AGAIN_MS = 5000, /* and so long after it could not be told */
     PURGE_MS = 10000,
-    PURGE_MAX = 1000,  /* rows in one go */
     SILENT_MS = 60000, /* who did not answer the last time counts as that slow */
 };
 
@@ -72,162 +71,23 @@ struct node_starts {
     bool stopped;
 };
 
-/* ---- on disk */
+/* ---- purging */
 
-typedef struct learn_job {
-    node_job job;
-    const node_start_news *news;
-    node_start_answer *answers;
-    int64_t now_ms;
-    node_starts_learned *done;
-    void *arg;
-} learn_job;
-
-static bool read_started(cx_db *db, const char *message, node_started *known, cx_err *err)
+static void on_purged(bool has_more, void *arg)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-    bool row = false;
+    node_starts *starts = arg;
 
-    if (!cx_db_prepare(db, "SELECT delivery, attempt, finished FROM start WHERE message = ?",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message);
-    if (!cx_step(statement, &row, err))
-        return false;
-    if (row)
-        *known = (node_started){.delivery = cx_column_int(statement, 0),
-                                .attempt = cx_column_int(statement, 1),
-                                .finished = cx_column_int(statement, 2) != 0};
-    return true;
-}
-
-static bool write_started(cx_db *db, const char *message, const node_started *known, int64_t now_ms,
-                          cx_err *err)
-{
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT OR REPLACE INTO start"
-                       " (message, delivery, attempt, finished, changed_at) VALUES (?, ?, ?, 0, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message);
-    cx_bind_int(statement, 2, known->delivery);
-    cx_bind_int(statement, 3, known->attempt);
-    cx_bind_int(statement, 4, now_ms);
-    return cx_run_statement(statement, err);
-}
-
-static bool learn_start(cx_db *db, const learn_job *job, size_t at, cx_err *err)
-{
-    const node_start *start = &job->news->starts[at];
-    node_started known = {0};
-
-    if (!read_started(db, start->message, &known, err))
-        return false;
-    job->answers[at] = node_started_begin(&known, start);
-    return known.finished || write_started(db, start->message, &known, job->now_ms, err);
-}
-
-/* Also a message whose start this node was not told. */
-static bool learn_finished(cx_db *db, const char *message, int64_t now_ms, cx_err *err)
-{
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT INTO start (message, delivery, attempt, finished, changed_at)"
-                       " VALUES (?, 0, 1, 1, ?2) ON CONFLICT (message)"
-                       " DO UPDATE SET finished = 1, changed_at = ?2",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message);
-    cx_bind_int(statement, 2, now_ms);
-    return cx_run_statement(statement, err);
-}
-
-static bool learn_work(node_storage *storage, node_job *base, cx_err *err)
-{
-    const learn_job *job = (const learn_job *)base;
-    cx_db *db = node_storage_db(storage, NODE_STARTS_DB);
-
-    for (size_t i = 0; i < job->news->finished.count; i++)
-        if (!learn_finished(db, job->news->finished.items[i], job->now_ms, err))
-            return false;
-    for (size_t i = 0; i < job->news->start_count; i++)
-        if (!learn_start(db, job, i, err))
-            return false;
-    return true;
-}
-
-static void learn_done(node_job *base)
-{
-    learn_job *job = (learn_job *)base;
-
-    job->done(base->ok ? job->answers : NULL, base->ok ? NULL : &base->err, job->arg);
-    cx_free(&job->answers);
-    cx_free(&job);
-}
-
-void node_starts_learn(node_starts *starts, const node_start_news *news, node_starts_learned *done,
-                       void *arg)
-{
-    learn_job *job = cx_alloc(1, sizeof *job);
-
-    /* Not durable: it survives this process; a host that crashes has others that know. */
-    job->job = (node_job){.work = learn_work, .done = learn_done, .database = NODE_STARTS_DB};
-    job->news = news;
-    job->answers = cx_alloc(news->start_count + 1, sizeof *job->answers);
-    job->now_ms = cx_wall_ms();
-    job->done = done;
-    job->arg = arg;
-    node_storage_add(starts->options.storage, &job->job);
-}
-
-typedef struct purge_job {
-    node_job job;
-    node_starts *starts;
-    int64_t before_ms, purged;
-} purge_job;
-
-static bool purge_work(node_storage *storage, node_job *base, cx_err *err)
-{
-    purge_job *job = (purge_job *)base;
-    cx_db *db = node_storage_db(storage, NODE_STARTS_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "DELETE FROM start WHERE message IN (SELECT message FROM start"
-                       " WHERE changed_at < ? ORDER BY changed_at LIMIT ?)",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, job->before_ms);
-    cx_bind_int(statement, 2, PURGE_MAX);
-    if (!cx_run_statement(statement, err))
-        return false;
-    job->purged = cx_db_changes(db);
-    return true;
-}
-
-static void purge_done(node_job *base)
-{
-    purge_job *job = (purge_job *)base;
-    bool more = base->ok && job->purged == PURGE_MAX;
-
-    cx_timer_set(job->starts->purge_timer, more ? MORE_MS : PURGE_MS);
-    cx_free(&job);
+    cx_timer_set(starts->purge_timer, has_more ? MORE_MS : PURGE_MS);
 }
 
 static void on_purge(evutil_socket_t fd, short what, void *arg)
 {
     node_starts *starts = arg;
-    purge_job *job = cx_alloc(1, sizeof *job);
 
     (void)fd;
     (void)what;
-    job->job = (node_job){.work = purge_work, .done = purge_done, .database = NODE_STARTS_DB};
-    job->starts = starts;
-    job->before_ms = cx_wall_ms() - starts->options.retention_ms;
-    node_storage_add(starts->options.storage, &job->job);
+    node_starts_db_purge(starts->options.storage, cx_wall_ms() - starts->options.retention_ms,
+                         on_purged, starts);
 }
 
 /* ---- the next request to a node */
@@ -741,4 +601,10 @@ void node_starts_finish(node_starts *starts, const node_message *message)
 
         add_finished(starts, each, name, now_ms + (each->chosen ? SOON_MS : LATER_MS));
     }
+}
+
+void node_starts_learn(node_starts *starts, const node_start_news *news, node_starts_learned *done,
+                       void *arg)
+{
+    node_starts_db_learn(starts->options.storage, news, done, arg);
 }

@@ -13,6 +13,7 @@
 #include "node/store/message.h"
 #include "node/store/once.h"
 #include "pki/tls.h"
+#include "starts_db.h"
 
 typedef struct node_starts node_starts;
 
@@ -47,6 +48,5 @@ void node_starts_finish(node_starts *starts, const node_message *message);
 
 /* What another node tells (this one, too): news lives until `done` was called, once, from the
  * loop. answers: one for each start; NULL: err says why nothing of it was kept. */
-typedef void node_starts_learned(const node_start_answer *answers, const cx_err *err, void *arg);
 void node_starts_learn(node_starts *starts, const node_start_news *news, node_starts_learned *done,
                        void *arg);
