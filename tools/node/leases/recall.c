@@ -13,15 +13,13 @@
 #include "hearsay.h"
 #include "lease/recall.h"
 #include "loop/timer.h"
+#include "recall_json.h"
 
 enum {
     LOOK_MS = 1000,
-    NAME_MAX_BYTES = 300,
-    ABOUT_MAX_BYTES = 16 * 1024,
     MS_PER_MINUTE = 60000,
     ASK_AGAIN_MS = 60000, /* whether others know a farewell that is missing here */
     LEAVING_MS = 30000, /* gossip may still tell of a node that said farewell as if it were there */
-    TTL_MAX_MS = 24 * 60 * 60 * 1000, /* an earlier version granted leases for so long */
 };
 
 struct node_recall {
@@ -284,53 +282,6 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 
 /* ---- what travels */
 
-static json_t *lease_json(const cx_lease *lease, int64_t now_ms)
-{
-    bool held = cx_lease_is_held(lease, now_ms) && lease->fence > 0;
-
-    return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o, s:b}", "name",
-                     cx_json_text(lease->name), "owner", cx_json_text(held ? lease->owner : ""),
-                     "about", cx_json_text(held ? lease->about : ""), "fence",
-                     (json_int_t)(held ? lease->fence : 0), "ttl_ms",
-                     (json_int_t)(held ? lease->ttl_ms : 0), "expires_in_ms",
-                     (json_int_t)(held ? lease->expires_ms - now_ms : 0), "last_fence",
-                     (json_int_t)lease->last_fence, "last_owner", cx_json_text(lease->last_owner),
-                     "closed", lease->closed);
-}
-
-static bool need_text(const json_t *json, const char *key, size_t max, char **text, cx_err *err)
-{
-    const char *value = NULL;
-
-    if (!cx_json_need_text(json, "lease", key, &value, err))
-        return false;
-    if (strlen(value) > max)
-        return cx_fail(err, CX_PROTOCOL, "lease: %s is too long", key);
-    *text = cx_strdup(value);
-    return true;
-}
-
-static bool parse_lease(const json_t *json, int64_t now_ms, cx_lease *lease, cx_err *err)
-{
-    int64_t in_ms = 0, fence_max = cx_lease_fence_limit(cx_wall_ms()) + CX_LEASE_FENCE_SLACK;
-
-    if (!json_is_object(json))
-        return cx_fail(err, CX_PROTOCOL, "lease: not an object");
-    if (!need_text(json, "name", NAME_MAX_BYTES, &lease->name, err) ||
-        !need_text(json, "owner", CX_LEASE_OWNER_MAX, &lease->owner, err) ||
-        !need_text(json, "about", ABOUT_MAX_BYTES, &lease->about, err) ||
-        !need_text(json, "last_owner", CX_LEASE_OWNER_MAX, &lease->last_owner, err) ||
-        !cx_json_need_int(json, "lease", "fence", 0, fence_max, &lease->fence, err) ||
-        !cx_json_need_int(json, "lease", "last_fence", 0, fence_max, &lease->last_fence, err) ||
-        !cx_json_need_int(json, "lease", "ttl_ms", 0, TTL_MAX_MS, &lease->ttl_ms, err) ||
-        !cx_json_need_int(json, "lease", "expires_in_ms", 0, TTL_MAX_MS, &in_ms, err) ||
-        !cx_json_get_bool(json, "lease", "closed", &lease->closed, err))
-        return false;
-    lease->granted_ms = now_ms;
-    lease->expires_ms = now_ms + in_ms;
-    return true;
-}
-
 static void learn_leases(node_recall *recall, const json_t *answer)
 {
     int64_t now_ms = cx_now_ms();
@@ -341,31 +292,13 @@ static void learn_leases(node_recall *recall, const json_t *answer)
         cx_lease lease = {0};
         cx_err err;
 
-        if (parse_lease(item, now_ms, &lease, &err)) {
+        if (node_recall_parse_lease(item, now_ms, &lease, &err)) {
             recall->changed |= cx_granter_adopt(recall->options.granter, &lease);
         } else {
             cx_log_error(recall->options.log, CX_WARN, "lease_unreadable", &err);
             cx_lease_free(&lease);
         }
     }
-}
-
-static json_t *word_json(const node_recall *recall, const char *node_id)
-{
-    const cx_recall_word word = cx_recall_say(recall->core, node_id);
-
-    return json_pack("{s:I, s:b, s:b, s:I}", "birth", (json_int_t)word.birth, "remembers",
-                     word.remembers, "grants", word.grants, "your_birth",
-                     (json_int_t)word.your_birth);
-}
-
-static bool parse_word(const json_t *json, cx_recall_word *word, cx_err *err)
-{
-    return cx_json_need_int(json, "memory", "birth", 1, CX_RECALL_BIRTH_MAX, &word->birth, err) &&
-           cx_json_get_bool(json, "memory", "remembers", &word->remembers, err) &&
-           cx_json_get_bool(json, "memory", "grants", &word->grants, err) &&
-           cx_json_need_int(json, "memory", "your_birth", CX_RECALL_REMOVED, CX_RECALL_BIRTH_MAX,
-                            &word->your_birth, err);
 }
 
 /* A node that said farewell may have come back. */
@@ -379,7 +312,7 @@ static bool is_gone(const char *node_id, void *arg)
 /* What this node says of itself, and all that it knows: it may be all that is left. */
 static json_t *answer_json(const node_recall *recall, const char *node_id)
 {
-    json_t *answer = word_json(recall, node_id);
+    json_t *answer = node_recall_word_to_json(cx_recall_say(recall->core, node_id));
     json_t *leases = json_array(), *members = json_array();
     int64_t now_ms = cx_now_ms();
     const cx_lease *lease;
@@ -387,7 +320,7 @@ static json_t *answer_json(const node_recall *recall, const char *node_id)
     size_t cursor = 0;
 
     while ((lease = cx_granter_next(recall->options.granter, &cursor)) != NULL)
-        json_array_append_new(leases, lease_json(lease, now_ms));
+        json_array_append_new(leases, node_recall_lease_to_json(lease, now_ms));
     cursor = 0;
     while ((member = cx_recall_next(recall->core, &cursor)) != NULL)
         json_array_append_new(members,
@@ -624,7 +557,7 @@ bool node_recall_wants(const node_recall *recall, const char *node_id)
 
 json_t *node_recall_question(const node_recall *recall, const char *node_id)
 {
-    return word_json(recall, node_id);
+    return node_recall_word_to_json(cx_recall_say(recall->core, node_id));
 }
 
 void node_recall_learn(node_recall *recall, const char *node_id, const json_t *answer,
@@ -637,7 +570,7 @@ void node_recall_learn(node_recall *recall, const char *node_id, const json_t *a
 
     if (!cx_list_has(&recall->asked, node_id))
         cx_list_add(&recall->asked, node_id);
-    if (answer == NULL || !parse_word(answer, &word, &err)) {
+    if (answer == NULL || !node_recall_parse_word(answer, &word, &err)) {
         count_silent(recall, node_id);
         cx_recall_miss_answer(recall->core, node_id);
         review(recall);
@@ -667,7 +600,7 @@ void node_recall_answer(node_recall *recall, const char *node_id, const json_t *
     cx_recall_word word = {0};
     cx_err err;
 
-    if (!parse_word(question, &word, &err)) {
+    if (!node_recall_parse_word(question, &word, &err)) {
         done(NULL, &err, arg);
         return;
     }
