@@ -16,6 +16,13 @@ typedef struct redact_hit {
     bool quoted; /* the mark needs quotes, or JSON would not be JSON any more */
 } redact_hit;
 
+/* Fills in the hit. False: there is nothing to cut. */
+static inline bool redact_set_hit(redact_hit *hit, size_t keep, size_t cut, cx_secret kind)
+{
+    *hit = (redact_hit){.keep = keep, .cut = cut, .kind = kind};
+    return cut > 0;
+}
+
 /* All look at text.data[at]; `at` begins a word. */
 bool redact_shape(cx_bytes text, size_t at, redact_hit *hit);   /* shape.c */
 bool redact_url(cx_bytes text, size_t at, redact_hit *hit);     /* url.c */

@@ -38,12 +38,6 @@ enum {
     MINISIGN_MIN = 200, /* 158 bytes in base64; a public key has 56 characters */
 };
 
-static bool set_hit(redact_hit *hit, size_t keep, size_t cut, cx_secret kind)
-{
-    *hit = (redact_hit){.keep = keep, .cut = cut, .kind = kind};
-    return cut > 0;
-}
-
 /* ---- keys in PEM */
 
 static size_t find_text(cx_bytes text, size_t from, size_t size_max, const char *word)
@@ -109,7 +103,7 @@ static bool find_pem_key(cx_bytes text, size_t at, redact_hit *hit)
     if (end != SIZE_MAX)
         end = find_text(text, end + strlen("-----END "), 96, dashes);
     end = end == SIZE_MAX ? end_of_key_lines(text, closed) : end + strlen(dashes);
-    return set_hit(hit, 0, end - at, CX_SECRET_PRIVATE_KEY);
+    return redact_set_hit(hit, 0, end - at, CX_SECRET_PRIVATE_KEY);
 }
 
 /* ---- tokens */
@@ -127,7 +121,7 @@ static bool find_json_web_token(cx_bytes text, size_t at, redact_hit *hit)
             return false;
         end += size + (part < 2);
     }
-    return set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
+    return redact_set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
 }
 
 static bool find_bearer_token(cx_bytes text, size_t at, redact_hit *hit)
@@ -142,7 +136,7 @@ static bool find_bearer_token(cx_bytes text, size_t at, redact_hit *hit)
     size = redact_span(text, value, TOKEN_MAX, redact_is_token);
     if (value == at + strlen(word) || size < TOKEN_MIN)
         return false;
-    return set_hit(hit, value - at, size, CX_SECRET_BEARER);
+    return redact_set_hit(hit, value - at, size, CX_SECRET_BEARER);
 }
 
 /* `Basic ` and a name with its password in base64. */
@@ -161,7 +155,7 @@ static bool find_basic_auth(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     while (value + size < text.size && text.data[value + size] == '=')
         size++;
-    return set_hit(hit, value - at, size, CX_SECRET_BEARER);
+    return redact_set_hit(hit, value - at, size, CX_SECRET_BEARER);
 }
 
 static bool is_alphanumeric(uint8_t byte)
@@ -190,7 +184,7 @@ static bool find_braced_hash(cx_bytes text, size_t at, redact_hit *hit)
     scheme += 2;
     size = redact_span(text, at + scheme, TOKEN_MAX, is_of_hash);
     return (size >= 20 || (size > 0 && redact_is_at(text, at, "{PLAIN}", false))) &&
-           set_hit(hit, 0, scheme + size, CX_SECRET_PASSWORD_HASH);
+           redact_set_hit(hit, 0, scheme + size, CX_SECRET_PASSWORD_HASH);
 }
 
 /* SASL PLAIN (RFC 4616), the login of SMTP and IMAP: NUL, name, NUL, password, in base64. */
@@ -210,7 +204,7 @@ static bool find_sasl_plain(cx_bytes text, size_t at, redact_hit *hit)
             return false;
     while (redact_is_any(text, at + size, "="))
         size++;
-    return set_hit(hit, 0, size, CX_SECRET_BEARER);
+    return redact_set_hit(hit, 0, size, CX_SECRET_BEARER);
 }
 
 /* ---- keys in base64 */
@@ -261,7 +255,7 @@ static bool find_aws_id(cx_bytes text, size_t at, redact_hit *hit)
     if (redact_span(text, at, NAME_SIZE, is_upper_or_digit) != AWS_ID_SIZE ||
         redact_span(text, at, NAME_SIZE, redact_is_word) != AWS_ID_SIZE)
         return false;
-    return set_hit(hit, 0, AWS_ID_SIZE, CX_SECRET_AWS_KEY);
+    return redact_set_hit(hit, 0, AWS_ID_SIZE, CX_SECRET_AWS_KEY);
 }
 
 /* Whether a private key in base64 begins here, without its BEGIN line: PKCS #8, SEC 1, PKCS #1, OpenSSH. */
@@ -304,18 +298,18 @@ static bool find_base64_key(cx_bytes text, size_t at, redact_hit *hit)
     if (size >= KEY_DER_MIN && (is_key_der(text, at) || is_key_pem(text, at))) {
         size_t body = end_of_key_lines(text, at) - at;
 
-        return set_hit(hit, 0, body > size + pad ? body : size + pad, CX_SECRET_PRIVATE_KEY);
+        return redact_set_hit(hit, 0, body > size + pad ? body : size + pad, CX_SECRET_PRIVATE_KEY);
     }
     if (size >= MINISIGN_MIN && redact_is_at(text, at, "RW", false))
-        return set_hit(hit, 0, size + pad, CX_SECRET_MINISIGN_KEY);
+        return redact_set_hit(hit, 0, size + pad, CX_SECRET_MINISIGN_KEY);
     if (((size == 43 && pad == 1) || (size == 22 && pad == 2)) && !is_public_value(text, at))
-        return set_hit(hit, 0, size + pad, CX_SECRET_KEY_BYTES);
+        return redact_set_hit(hit, 0, size + pad, CX_SECRET_KEY_BYTES);
     /* A path begins with a slash. */
     if (size == AWS_SECRET_SIZE && pad == 0 && text.data[at] != '/' && is_mixed(text, at, size) &&
         !redact_is_wordy(text, at, size) &&
         !redact_is_at(text, at, "MI", false) && /* a public key */
         (at + size == text.size || !redact_is_word(text.data[at + size])))
-        return set_hit(hit, 0, size, CX_SECRET_AWS_KEY);
+        return redact_set_hit(hit, 0, size, CX_SECRET_AWS_KEY);
     return false;
 }
 
@@ -413,7 +407,7 @@ static bool find_totp_seed(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     for (size_t i = at; i < at + size; i++)
         digits += redact_is_digit(text.data[i]);
-    return digits >= 2 && set_hit(hit, 0, size, CX_SECRET_KEY_BYTES);
+    return digits >= 2 && redact_set_hit(hit, 0, size, CX_SECRET_KEY_BYTES);
 }
 
 /* 7Q4K-M2XB-… of licences, recovery keys and stream keys: groups of equal size, some with both letters
@@ -440,7 +434,7 @@ static bool find_grouped_key(cx_bytes text, size_t at, redact_hit *hit)
     }
     return groups >= GROUPS_MIN && mixed >= 2 && !redact_is_at(text, at, "GHSA-", false) &&
            (end == text.size || !redact_is_name(text.data[end])) &&
-           set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
+           redact_set_hit(hit, 0, end - at, CX_SECRET_SERVICE_TOKEN);
 }
 
 static bool is_hex_or_dash(uint8_t byte)
@@ -488,8 +482,8 @@ static bool find_hex_token(cx_bytes text, size_t at, redact_hit *hit)
 
     if (prefix >= 2 && prefix <= PREFIX_MAX && redact_is_any(text, at + prefix, "_") &&
         redact_span(text, at + prefix + 1, HEX_MAX, is_hex) >= 32)
-        return set_hit(hit, 0, redact_span(text, at, HEX_MAX, redact_is_word),
-                       CX_SECRET_SERVICE_TOKEN);
+        return redact_set_hit(hit, 0, redact_span(text, at, HEX_MAX, redact_is_word),
+                              CX_SECRET_SERVICE_TOKEN);
     /* In capitals it is the fingerprint of a key of GnuPG. */
     if (size < 32 || (size == 40 && redact_span(text, at, size, is_upper_or_digit) == size) ||
         (at + size < text.size && redact_is_name(text.data[at + size])) ||
@@ -497,12 +491,12 @@ static bool find_hex_token(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     from = word_before(text, at, &end);
     if (end > from && takes_key(text, from, end, text.data[end] == '('))
-        return set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+        return redact_set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
     /* The last argument of a call: client("name", "…") */
     quote = redact_quote(text, at + size);
     return quote > 0 && redact_is_any(text, at + size + quote, ")") && end < at &&
            redact_quote(text, end) > 0 && memchr(text.data + end, ',', at - end) != NULL &&
-           set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           redact_set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
 /* ch_3MmlLr… is the id of an object at Stripe, not a key. */
@@ -584,7 +578,7 @@ static bool find_strong_password(cx_bytes text, size_t at, redact_hit *hit)
     return has[1] && has[2] && has[3] && changes * 3 >= size && !redact_is_wordy(text, at, size) &&
            !is_called_id(text, at) && !is_object_id(text, at) && !is_public_value(text, at) &&
            (is_alone(text, at, size, changes) || is_near_secret(text, at, size)) &&
-           set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           redact_set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
 /* A long random word, even if nothing calls it a secret. The prefixes at the end exclude C++ symbols
@@ -596,7 +590,7 @@ static bool find_random_word(cx_bytes text, size_t at, redact_hit *hit)
     /* LM and NT hashes, as Samba lists them */
     if (size == 32 && redact_is_any(text, at + size, ":") &&
         redact_span(text, at, 33, is_hex) == 32 && redact_span(text, at + 33, 33, is_hex) == 32)
-        return set_hit(hit, 0, 65, CX_SECRET_PASSWORD_HASH);
+        return redact_set_hit(hit, 0, 65, CX_SECRET_PASSWORD_HASH);
     if (size < RANDOM_MIN || (at > 0 && redact_is_url64(text.data[at - 1])))
         return false;
     if (at > 0 && text.data[at - 1] == '/') {
@@ -605,7 +599,7 @@ static bool find_random_word(cx_bytes text, size_t at, redact_hit *hit)
                (is_secret_url(text, at) ||
                 (size >= PATH_TOKEN_MIN && is_mixed(text, at, size) && is_in_url_path(text, at) &&
                  !redact_is_wordy(text, at, size) && !redact_is_any(text, at + size, ".+="))) &&
-               set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+               redact_set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
     }
     if (size == RANDOM_MAX ||
         (at > 0 && text.data[at - 1] == '[' && redact_is_any(text, at + size, "]")))
@@ -619,7 +613,7 @@ static bool find_random_word(cx_bytes text, size_t at, redact_hit *hit)
            !redact_is_at(text, at, "MFkw", false) && !redact_is_at(text, at, "MCow", false) &&
            !is_object_id(text, at) && !redact_is_at(text, at, "LS0t", false) &&
            !is_whole_line(text, at, size) && !is_called_id(text, at) &&
-           !is_public_value(text, at) && set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
+           !is_public_value(text, at) && redact_set_hit(hit, 0, size, CX_SECRET_SERVICE_TOKEN);
 }
 
 /* The private lines of a PuTTY key file. */
@@ -631,7 +625,8 @@ static bool find_putty_key(cx_bytes text, size_t at, redact_hit *hit)
         return false;
     line = redact_line_end_within(text, at, NAME_SIZE);
     end = redact_is_any(text, line, "\n") ? end_of_key_lines(text, line) : line;
-    return end > line + 1 && set_hit(hit, line + 1 - at, end - line - 1, CX_SECRET_PRIVATE_KEY);
+    return end > line + 1 &&
+           redact_set_hit(hit, line + 1 - at, end - line - 1, CX_SECRET_PRIVATE_KEY);
 }
 
 bool redact_shape(cx_bytes text, size_t at, redact_hit *hit)

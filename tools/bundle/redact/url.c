@@ -6,12 +6,6 @@
 
 enum { NAME_SIZE = 32 }; /* how much of a scheme or a host name is read */
 
-static bool hit_credentials(redact_hit *hit, size_t keep, size_t cut)
-{
-    *hit = (redact_hit){.keep = keep, .cut = cut, .kind = CX_SECRET_URL_CREDENTIALS};
-    return cut > 0;
-}
-
 static bool is_scheme(uint8_t byte)
 {
     return redact_is_name(byte) || byte == '+';
@@ -85,18 +79,21 @@ static bool find_in_connection_string(cx_bytes text, size_t at, size_t scheme, r
     while (size < REDACT_URL_MAX && from + size < text.size &&
            redact_is_of_url(text.data[from + size])) {
         if (oracle && size > 0 && text.data[from + size] == '@')
-            return hit_credentials(hit, from - at, size);
+            return redact_set_hit(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
         if (text.data[from + size] == '@' && (redact_is_at(text, from + size, "@tcp(", false) ||
                                               redact_is_at(text, from + size, "@(", false) ||
                                               redact_is_at(text, from + size, "@unix(", false)))
-            return redact_mark_size(text, from) != size && hit_credentials(hit, from - at, size);
+            return redact_mark_size(text, from) != size &&
+                   redact_set_hit(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
         if (text.data[from + size] == '@' && is_host_with_port(text, from + size + 1))
-            return !is_address_prefix(text, at, scheme) && hit_credentials(hit, from - at, size);
+            return !is_address_prefix(text, at, scheme) &&
+                   redact_set_hit(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
         /* `register => name:…@host.example` */
         if (text.data[from + size] == '@' && redact_is_made_up(text, from, size) &&
             memchr(text.data + from + size, '.',
                    1 + redact_span(text, from + size + 1, NAME_SIZE, is_of_host)) != NULL)
-            return !is_address_prefix(text, at, scheme) && hit_credentials(hit, from - at, size);
+            return !is_address_prefix(text, at, scheme) &&
+                   redact_set_hit(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
         size++;
     }
     return false;
@@ -118,5 +115,5 @@ bool redact_url(cx_bytes text, size_t at, redact_hit *hit)
         if (scheme == strlen(remote_login[i]) && redact_is_at(text, at, remote_login[i], true) &&
             memchr(text.data + from, ':', size) == NULL)
             return false; /* git@host: a user's name alone is no secret */
-    return hit_credentials(hit, from - at, size);
+    return redact_set_hit(hit, from - at, size, CX_SECRET_URL_CREDENTIALS);
 }
