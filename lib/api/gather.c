@@ -57,7 +57,7 @@ json_t *cx_gathered_list(const cx_gathered *gathered, const cx_api_nodes *nodes,
 
 json_int_t cx_api_count(const json_t *object, const char *key)
 {
-    json_int_t count = json_integer_value(json_object_get(object, key));
+    json_int_t count = cx_json_int_or_zero(object, key);
 
     if (count < 0)
         return 0;

@@ -47,7 +47,7 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
 {
     const json_t *status = json_object_get(cluster, "status");
     struct census census = count_members(json_object_get(cluster, "members"), wall_ms);
-    int64_t expected = json_integer_value(json_object_get(status, "expected"));
+    int64_t expected = cx_json_int_or_zero(status, "expected");
     int64_t up = census.alive + census.suspect; /* a suspect is alive until proven otherwise */
     const json_t *warnings = json_object_get(status, "warnings");
     cx_health health = CX_HEALTH_OK;
@@ -66,8 +66,7 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     if (census.failed > 0)
         cx_buffer_addf(&message, ", %" PRId64 " failed (%s%s)", census.failed, census.first_failed,
                        census.failed > 1 ? ", …" : "");
-    if (census.failed == 0 && up < expected &&
-        json_integer_value(json_object_get(status, "left")) > 0)
+    if (census.failed == 0 && up < expected && cx_json_int_or_zero(status, "left") > 0)
         cx_buffer_add_text(&message, "; if the cluster stays smaller, lower bootstrap_expect on "
                                      "every node and restart the nodes");
     for (size_t i = 0; i < json_array_size(warnings); i++)
@@ -90,10 +89,9 @@ static bool is_growing(const json_t *status)
     static const char *const lost[] = {"suspect", "failed", "leaving", "left"};
 
     for (size_t i = 0; i < CX_COUNT(lost); i++)
-        if (json_integer_value(json_object_get(status, lost[i])) > 0)
+        if (cx_json_int_or_zero(status, lost[i]) > 0)
             return false;
-    return json_integer_value(json_object_get(status, "alive")) <
-           json_integer_value(json_object_get(status, "expected"));
+    return cx_json_int_or_zero(status, "alive") < cx_json_int_or_zero(status, "expected");
 }
 
 static void check_partition(const cx_health_policy *policy, const json_t *cluster, json_t *checks)

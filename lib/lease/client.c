@@ -42,8 +42,8 @@ static bool read_vote(const json_t *answer, cx_lease_vote *vote, cx_err *err)
 {
     bool granted = false;
     const json_t *holder = json_object_get(answer, "holder");
-    json_int_t fence = json_integer_value(json_object_get(answer, "fence"));
-    json_int_t last_fence = json_integer_value(json_object_get(answer, "last_fence"));
+    json_int_t fence = cx_json_int_or_zero(answer, "fence");
+    json_int_t last_fence = cx_json_int_or_zero(answer, "last_fence");
     double expires = json_number_value(json_object_get(answer, "expires_in_seconds"));
 
     if (!json_is_boolean(json_object_get(answer, "granted")) ||
@@ -55,7 +55,7 @@ static bool read_vote(const json_t *answer, cx_lease_vote *vote, cx_err *err)
         .kind = granted ? CX_VOTE_GRANTED : CX_VOTE_REFUSED,
         .fence = granted ? fence : 0,
         .last_fence = last_fence,
-        .expected = json_integer_value(json_object_get(answer, "expected")),
+        .expected = cx_json_int_or_zero(answer, "expected"),
         .holder = cx_json_text_or_empty(holder, "owner"),
         .holder_fence = granted ? 0 : fence,
         .expires_in_ms =

@@ -42,8 +42,7 @@ static bool change_ward(cx_wards *wards, const json_t *change, cx_err *err)
         ward->until_ms = json_integer_value(until);
     if (json_integer_value(group) > 1) {
         ward->group = (pid_t)json_integer_value(group);
-        ward->started_ticks =
-            (uint64_t)json_integer_value(json_object_get(change, "started_ticks"));
+        ward->started_ticks = (uint64_t)cx_json_int_or_zero(change, "started_ticks");
     }
     if (json_is_true(json_object_get(change, "below_holder")))
         ward->below_holder = true;

@@ -272,8 +272,7 @@ static bool remove_segments(struct prune *prune, cx_err *err)
         if (slot->mark == NAMED)
             continue;
         id = cx_hex((cx_bytes){slot->segment.id, CX_SEGMENT_ID_SIZE});
-        if (prune->now_ms - json_integer_value(json_object_get(prune->pending, id)) <
-            spec->grace_ms) {
+        if (prune->now_ms - cx_json_int_or_zero(prune->pending, id) < spec->grace_ms) {
             prune->pruned->segments_pending++;
             continue;
         }

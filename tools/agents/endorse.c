@@ -36,7 +36,7 @@ static bool open_node_tls(const cx_config *config, cx_tls **tls, X509 **authorit
 static bool check_deploy(const json_t *order, const json_t *words, const char *id, cx_tls *tls,
                          const cx_list *signers, cx_err *err)
 {
-    int64_t version = json_integer_value(json_object_get(words, "version"));
+    int64_t version = cx_json_int_or_zero(words, "version");
     cx_identity who;
 
     if (!cx_check_id("agent", id, err) ||

@@ -109,7 +109,7 @@ static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
         !backup_prune_repo(run, &keep, option->grace_ms, repo, option->trusted_key,
                            &option->discard, option->wait_ms, &document, err))
         return false;
-    pending = json_integer_value(json_object_get(document, "segments_pending"));
+    pending = cx_json_int_or_zero(document, "segments_pending");
     if (pending > 0 && !run->dry_run)
         cx_remark(
             run,

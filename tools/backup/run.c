@@ -197,7 +197,7 @@ static void note_created(struct session *session, struct destination **chosen,
         json_t *error = json_object_get(target, "error");
 
         destination->is_created = json_is_true(json_object_get(target, "verified"));
-        destination->is_whole = json_integer_value(json_object_get(document, "missing_count")) == 0;
+        destination->is_whole = cx_json_int_or_zero(document, "missing_count") == 0;
         destination->failed = error != NULL;
         if (error != NULL)
             json_object_set(destination->result, "error", error);
@@ -293,10 +293,10 @@ static void prune_destination(const struct session *session, struct destination 
     const cx_retention_policy retention = {
         .keep_full_ms = retention_ms(session, "full_backup", 30 * day_ms),
         .keep_incremental_ms = retention_ms(session, "incremental_backup", 7 * day_ms),
-        .last = json_integer_value(json_object_get(keep, "last")),
-        .daily = json_integer_value(json_object_get(keep, "daily")),
-        .weekly = json_integer_value(json_object_get(keep, "weekly")),
-        .monthly = json_integer_value(json_object_get(keep, "monthly")),
+        .last = cx_json_int_or_zero(keep, "last"),
+        .daily = cx_json_int_or_zero(keep, "daily"),
+        .weekly = cx_json_int_or_zero(keep, "weekly"),
+        .monthly = cx_json_int_or_zero(keep, "monthly"),
     };
     cx_err failure;
 

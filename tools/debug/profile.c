@@ -125,16 +125,15 @@ static bool find_subject(const cx_run *run, const struct profile_options *option
     if (!cx_api_call(scope.api, &scope.nodes.items[0], "GET", "/api/v1/node", NULL,
                      scope.timeout_ms, &state, err))
         return false;
-    pid = json_integer_value(json_object_get(agent, "pid"));
-    node_pid = json_integer_value(json_object_get(state, "pid"));
+    pid = cx_json_int_or_zero(agent, "pid");
+    node_pid = cx_json_int_or_zero(state, "pid");
     if (pid <= 1 || pid > INT32_MAX)
         return cx_fail(err, CX_UNAVAILABLE, "agent %s has no process: it is %s", about->agent,
                        cx_json_text_or_empty(agent, "state"));
     about->pid = (pid_t)pid;
     about->node_id = cx_strdup(cx_json_text_or_empty(state, "node_id"));
     return check_host(about->agent, &scope.nodes.items[0], about->pid,
-                      (uint64_t)json_integer_value(json_object_get(agent, "started_ticks")),
-                      (pid_t)node_pid, err);
+                      (uint64_t)cx_json_int_or_zero(agent, "started_ticks"), (pid_t)node_pid, err);
 }
 
 /* ---- user stacks, by perf */

@@ -174,7 +174,7 @@ static bool wait_drained(cx_run *run, cx_api *api, const cx_api_node *node, int6
             return true;
         if (cx_now_ms() >= remark_ms) {
             cx_remark(run, "%s: %lld messages left", cx_api_node_name(node),
-                      (long long)json_integer_value(json_object_get(*document, "remaining")));
+                      (long long)cx_json_int_or_zero(*document, "remaining"));
             remark_ms = cx_now_ms() + REMARK_MS;
         }
         if (!drain_pause(err))

@@ -28,8 +28,7 @@ static bool is_out_of_service(const json_t *member)
 bool drain_guard(const json_t *cluster, const char *node_id, cx_err *err)
 {
     const json_t *members = json_object_get(cluster, "members");
-    json_int_t expected =
-        json_integer_value(json_object_get(json_object_get(cluster, "status"), "expected"));
+    json_int_t expected = cx_json_int_or_zero(json_object_get(cluster, "status"), "expected");
     json_int_t present = 0, working = 0;
 
     for (size_t i = 0; i < json_array_size(members); i++) {

@@ -72,8 +72,7 @@ static bool wait_for_state(cx_run *run, const void *parsed, cx_err *err)
             return cx_fail(err, CX_TIMEOUT, "%s is %s after %lld s, not %s (%lld messages left)",
                            cx_api_node_name(&scope.nodes.items[0]),
                            cx_json_text_or_empty(document, "state"), (long long)(timeout_ms / 1000),
-                           option->state,
-                           (long long)json_integer_value(json_object_get(document, "remaining")));
+                           option->state, (long long)cx_json_int_or_zero(document, "remaining"));
         if (!drain_pause(err))
             return false;
     }

@@ -93,7 +93,7 @@ static void ask_member(struct agent_proofs *proofs, const json_t *member, json_t
     /* Members that our node does not count are not asked: invented ones would use up QUESTIONS_MAX. */
     if (api[0] == '\0' || json_is_false(json_object_get(member, "counted")) ||
         proofs->question_count >= QUESTIONS_MAX ||
-        cx_now_ms() < json_integer_value(json_object_get(proof, "ask_at_ms")))
+        cx_now_ms() < cx_json_int_or_zero(proof, "ask_at_ms"))
         return;
     json_object_set_new(proof, "ask_at_ms", json_integer(cx_now_ms() + ASK_AGAIN_MS));
     if (!proofs->tls && !agent_open_tls(proofs->agent->settings->config, &proofs->tls, &err)) {
@@ -140,10 +140,9 @@ static json_t *new_proof(struct agent_proofs *proofs, const char *node, json_t *
 {
     json_t *by_node = json_object_get(proofs->inherited, "by_node");
     const json_t *old = json_object_get(by_node, node);
-    bool is_confirmed =
-        json_is_true(json_object_get(old, "confirmed")) &&
-        json_equal(json_object_get(old, "addr"), addr) &&
-        cx_wall_ms() < json_integer_value(json_object_get(proofs->inherited, "until_ms"));
+    bool is_confirmed = json_is_true(json_object_get(old, "confirmed")) &&
+                        json_equal(json_object_get(old, "addr"), addr) &&
+                        cx_wall_ms() < cx_json_int_or_zero(proofs->inherited, "until_ms");
 
     json_object_del(by_node, node);
     return json_pack("{s:O, s:b}", "addr", addr, "confirmed", is_confirmed);

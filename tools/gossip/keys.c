@@ -190,7 +190,7 @@ static bool may_go_on(const struct keys_options *option, const json_t *answer, c
 {
     const json_t *missing = json_object_get(answer, "missing");
     bool by_certificate = json_is_true(json_object_get(answer, "by_certificate"));
-    size_t done = (size_t)json_integer_value(json_object_get(answer, "done"));
+    size_t done = (size_t)cx_json_int_or_zero(answer, "done");
 
     for (size_t i = 0; i < json_array_size(missing) && !option->force; i++) {
         const json_t *member = json_array_get(missing, i);
@@ -225,9 +225,8 @@ static bool has_majority(cx_run *run, const struct keys_options *option, cx_err 
         return true;
     if (!gossip_ask(run, option->run_dir, json_pack("{s:s}", "command", "status"), &status, err))
         return false;
-    here = json_integer_value(json_object_get(status, "alive")) +
-           json_integer_value(json_object_get(status, "suspect"));
-    failed = json_integer_value(json_object_get(status, "failed"));
+    here = cx_json_int_or_zero(status, "alive") + cx_json_int_or_zero(status, "suspect");
+    failed = cx_json_int_or_zero(status, "failed");
     /* Of members that were invented and failed any number can be made. */
     if (here > failed || strcmp(cx_json_text_or_empty(status, "partition"), "majority") == 0)
         return true;
@@ -297,7 +296,7 @@ static bool run_rotate(cx_run *run, const void *parsed, cx_err *err)
     add_step(steps, "remove", kept);
     json_array_extend(missing, json_object_get(kept, "missing"));
 
-    json_int_t done = json_integer_value(json_object_get(kept, "done"));
+    json_int_t done = cx_json_int_or_zero(kept, "done");
     CX_AUTO(cx_json_free)
     json_t *result = json_pack("{s:b, s:s, s:I, s:I, s:O, s:O}", "changed", 1, "key_id", id,
                                "expected", done + (json_int_t)json_array_size(missing), "done",

@@ -42,7 +42,7 @@ static void shorten_for_terminal(json_t *answer)
         json_object_del(answer, "count");
     if (json_array_size(json_object_get(answer, "gone")) == 0)
         json_object_del(answer, "gone");
-    if (json_integer_value(json_object_get(answer, "unseen_seeds")) == 0)
+    if (cx_json_int_or_zero(answer, "unseen_seeds") == 0)
         json_object_del(answer, "unseen_seeds");
     for (size_t at = 0; at < json_array_size(run_members); at++) {
         CX_AUTO(cx_json_free) json_t *copy = json_copy(json_array_get(run_members, at));

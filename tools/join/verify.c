@@ -80,15 +80,14 @@ static struct look look_at_members(const struct verify *verify)
     if (!cx_control_once(socket_path, request, ASK_MS, &status, &err))
         return failed_look(&err);
 
-    int64_t alive = json_integer_value(json_object_get(status, "alive"));
+    int64_t alive = cx_json_int_or_zero(status, "alive");
     const char *partition = cx_json_text_or_empty(status, "partition");
 
     return (struct look){
         .passed = alive >= verify->expect && strcmp(partition, "majority") == 0,
         .may_come = alive < verify->expect,
         .detail = cx_format("%lld alive of %lld expected, partition: %s", (long long)alive,
-                            (long long)json_integer_value(json_object_get(status, "expected")),
-                            partition),
+                            (long long)cx_json_int_or_zero(status, "expected"), partition),
     };
 }
 

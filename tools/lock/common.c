@@ -147,16 +147,11 @@ static json_t *find_lease(const json_t *leases, const json_t *like)
     return NULL;
 }
 
-static json_int_t int_of(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
-
 /* Combines what two nodes report about the same lease: the highest fence and the latest end
  * count. */
 static void merge_leases(json_t *lease, const json_t *other)
 {
-    if (int_of(other, "fence") > int_of(lease, "fence")) {
+    if (cx_json_int_or_zero(other, "fence") > cx_json_int_or_zero(lease, "fence")) {
         json_object_set(lease, "fence", json_object_get(other, "fence"));
         json_object_set(lease, "provisional", json_object_get(other, "provisional"));
         json_object_set(lease, "reason", json_object_get(other, "reason"));
@@ -257,9 +252,9 @@ bool lock_gather(lock_scope *scope, int64_t timeout_ms, json_t **leases, json_t 
     json_array_foreach (found, at, lease) {
         size_t granted = json_array_size(json_object_get(lease, "granted_by"));
 
-        json_object_set_new(
-            lease, "held",
-            json_boolean((int64_t)granted >= lock_majority(scope) && int_of(lease, "fence") > 0));
+        json_object_set_new(lease, "held",
+                            json_boolean((int64_t)granted >= lock_majority(scope) &&
+                                         cx_json_int_or_zero(lease, "fence") > 0));
         judge_alive(lease);
     }
     *leases = sort_leases(found);

@@ -24,7 +24,7 @@ static int64_t find_fence(const json_t *leases, const char *name, const char *ow
     json_t *lease;
 
     json_array_foreach (leases, at, lease) {
-        json_int_t its = json_integer_value(json_object_get(lease, "fence"));
+        json_int_t its = cx_json_int_or_zero(lease, "fence");
 
         if (strcmp(cx_json_text_or_empty(lease, "name"), name) != 0)
             continue;

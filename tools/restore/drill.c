@@ -352,7 +352,7 @@ static void add_figures(json_t *document, const json_t *answer)
     if (answer == NULL)
         return;
     for (size_t i = 0; i < CX_COUNT(states); i++)
-        count += json_integer_value(json_object_get(messages, states[i]));
+        count += cx_json_int_or_zero(messages, states[i]);
     json_object_set_new(document, "agents", json_integer(json_integer_value(agents)));
     json_object_set_new(document, "messages", json_integer(count));
 }

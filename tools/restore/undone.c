@@ -49,7 +49,7 @@ bool restore_keep_undone(restore_job *job, const restore_place *place, cx_err *e
 
 void restore_tell_undone(const cx_run *run, const restore_job *job)
 {
-    json_int_t undone = json_integer_value(json_object_get(job->messages, "undone"));
+    json_int_t undone = cx_json_int_or_zero(job->messages, "undone");
     const char *reason = cx_json_text_or_empty(job->messages, "reason");
 
     if (reason[0] != '\0')

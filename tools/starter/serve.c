@@ -182,7 +182,7 @@ static void set_alarm(const struct keeper *keeper, int64_t until_ms)
 static bool obey_node(const struct keeper *keeper)
 {
     CX_AUTO(cx_json_free) json_t *wish = receive_message(keeper->node, NULL, 0, NULL);
-    int64_t number = json_integer_value(json_object_get(wish, "signal"));
+    int64_t number = cx_json_int_or_zero(wish, "signal");
     const json_t *until = json_object_get(wish, "until_ms");
 
     if (wish == NULL)

@@ -97,8 +97,7 @@ static bool show_alerts(cx_run *run, const struct alerts_options *option, const 
         json_pack("{s:O, s:I, s:O, s:b, s:o, s:O}", "alerts", list, "count",
                   (json_int_t)json_array_size(list), "silences", silences, "watched",
                   is_watched(config), "evaluated_at",
-                  cx_json_time_or_null(json_integer_value(json_object_get(state, "saved_ms"))),
-                  "outbox", outbox);
+                  cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox", outbox);
     return cx_emit(run, document, err);
 }
 

@@ -228,7 +228,7 @@ static bool is_owner(const char *self, const char *owner)
  * that made the silence was ahead. */
 static json_int_t next_change_ms(const json_t *silence, int64_t wall_ms)
 {
-    json_int_t updated_ms = json_integer_value(json_object_get(silence, "updated_ms"));
+    json_int_t updated_ms = cx_json_int_or_zero(silence, "updated_ms");
 
     return updated_ms < wall_ms || updated_ms == INT64_MAX ? wall_ms : updated_ms + 1;
 }

@@ -101,7 +101,7 @@ static void add_action_samples(const json_t *actions, const char *metric, const 
     json_array_foreach ((json_t *)actions, at, action)
         cx_buffer_addf(text, "%s{action=\"%s\"} %lld\n", metric,
                        cx_json_text_or_empty(action, "name"),
-                       (long long)json_integer_value(json_object_get(action, field)));
+                       (long long)cx_json_int_or_zero(action, field));
 }
 
 static void add_action_metrics(const json_t *actions, cx_buffer *text)

@@ -369,7 +369,7 @@ static void send_next(watch_action *action)
     job->definition = action->definition;
     job->log = outbox->options.log;
     job->failures = (int64_t)action->waiting_failures;
-    job->retries = json_integer_value(json_object_get(action->definition, "retries"));
+    job->retries = cx_json_int_or_zero(action->definition, "retries");
     job->is_alone = action->is_alone;
     job->sent_before = json_deep_copy(action->sent);
     job->unsaved = take_unsaved(action);
@@ -455,7 +455,7 @@ void watch_actions_close(watch_outbox *outbox)
 
 int64_t watch_action_failures(const watch_action *action)
 {
-    return json_integer_value(json_object_get(action->outbox->failures, action->name));
+    return cx_json_int_or_zero(action->outbox->failures, action->name);
 }
 
 void watch_outbox_wake(watch_outbox *outbox)

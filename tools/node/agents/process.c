@@ -149,13 +149,13 @@ static bool take_service_news(node_process *process, const json_t *news)
 
     if (cpu_ms != NULL) {
         process->cpu_ms = json_integer_value(cpu_ms);
-        process->rss_bytes = json_integer_value(json_object_get(news, "rss_bytes"));
+        process->rss_bytes = cx_json_int_or_zero(news, "rss_bytes");
     } else if (json_is_true(json_object_get(news, "started"))) {
         process->is_ready = true;
     } else if (json_is_true(json_object_get(news, "ended"))) {
         process->has_ended = true;
-        process->how.status = (int)json_integer_value(json_object_get(news, "status"));
-        process->how.signal = (int)json_integer_value(json_object_get(news, "signal"));
+        process->how.status = (int)cx_json_int_or_zero(news, "status");
+        process->how.signal = (int)cx_json_int_or_zero(news, "signal");
         process->how.out_of_memory = json_is_true(json_object_get(news, "out_of_memory"));
         if (json_is_true(json_object_get(news, "overdue")))
             cx_log_write(process->all->log, CX_WARN, "lease_outlived", "{s:s}", "run_id",
@@ -182,9 +182,8 @@ static void take_news(node_process *process, const json_t *news, pid_t program)
     process->how.problem[0] = '\0'; /* what was on stderr before was no reason */
     process->program = program;
     if (process->all->service != NULL) { /* the sender was the keeper of the agent */
-        process->program = (pid_t)json_integer_value(json_object_get(news, "pid"));
-        process->program_ticks =
-            (uint64_t)json_integer_value(json_object_get(news, "started_ticks"));
+        process->program = (pid_t)cx_json_int_or_zero(news, "pid");
+        process->program_ticks = (uint64_t)cx_json_int_or_zero(news, "started_ticks");
     } else {
         process->program_fd = pidfd_open(program, 0);
         process->program_ticks = cx_process_started(program);

@@ -112,7 +112,7 @@ static void refuse_unreadable(node_hosting *hosting, const char *node_id, const 
                               const cx_err *why)
 {
     const char *id = cx_json_text_or_empty(item, "id");
-    node_placed offered = {.version = json_integer_value(json_object_get(item, "version"))};
+    node_placed offered = {.version = cx_json_int_or_zero(item, "version")};
     const node_placed *known = node_registry_placed(hosting->options.registry, id);
     cx_err err = *why, ignored;
 

@@ -22,7 +22,7 @@ static const peer *find_host(const node_router *router, const char *id, const js
 
     json_array_foreach (json_object_get(router->hosts, id), i, each) {
         const json_t *told = json_object_get(each, "entry");
-        json_int_t its = json_integer_value(json_object_get(told, "fence"));
+        json_int_t its = cx_json_int_or_zero(told, "fence");
         const peer *host = cx_map_get(router->peers, cx_json_text_or_empty(each, "node"));
 
         if (host == NULL || (found != NULL && found->alive && !host->alive) ||

@@ -120,7 +120,7 @@ static bool take_registry(peer *from, const cx_http_answer *answer, cx_err *err)
     from->unable = json_incref(json_object_get(registry, "unable"));
     cx_json_free(&from->protocols);
     from->protocols = json_incref(json_object_get(registry, "protocols"));
-    from->fetched = json_integer_value(json_object_get(registry, "revision"));
+    from->fetched = cx_json_int_or_zero(registry, "revision");
     rebuild_hosts(from->router);
     if (from->router->options.learned != NULL)
         from->router->options.learned(from->node_id, registry, from->router->options.arg);
@@ -365,7 +365,7 @@ int64_t node_router_unable_version(const node_router *router, const char *node_i
 {
     const peer *known = cx_map_get(router->peers, node_id);
 
-    return known == NULL ? 0 : json_integer_value(json_object_get(known->unable, agent));
+    return known == NULL ? 0 : cx_json_int_or_zero(known->unable, agent);
 }
 
 bool node_router_speaks(const node_router *router, const char *node_id, node_protocol protocol)

@@ -468,7 +468,7 @@ void node_recall_members(node_recall *recall, const json_t *answer)
         if (!cx_recall_look(recall->core, cx_now_ms()).kept)
             cx_list_add(&recall->first, recall->unproven.items[i]);
     recall->is_listed = true;
-    recall->unseen_seeds = json_integer_value(json_object_get(answer, "unseen_seeds"));
+    recall->unseen_seeds = cx_json_int_or_zero(answer, "unseen_seeds");
     count_unseen(recall);
     if (recall->counted > 0 && cx_recall_expected(recall->core) + left >= recall->counted) {
         recall->counted = 0;
@@ -582,7 +582,7 @@ void node_recall_learn(node_recall *recall, const char *node_id, const json_t *a
         node_hearsay_begin(recall->hearsay, node_id);
         json_array_foreach (json_object_get(answer, "members"), i, member) {
             const char *told = cx_json_text_or_empty(member, "node_id");
-            int64_t birth = json_integer_value(json_object_get(member, "birth"));
+            int64_t birth = cx_json_int_or_zero(member, "birth");
 
             if (cx_check_id("node", told, &err) &&
                 node_hearsay_tell(recall->hearsay, node_id, told, &birth))

@@ -235,8 +235,8 @@ static void on_host_asked(const json_t *agent, const cx_err *err, void *arg)
 {
     removal *asked = arg;
     node_call *call = asked->call;
-    int64_t queued = json_integer_value(json_object_get(agent, "queued"));
-    int64_t in_flight = json_integer_value(json_object_get(agent, "in_flight"));
+    int64_t queued = cx_json_int_or_zero(agent, "queued");
+    int64_t in_flight = cx_json_int_or_zero(agent, "in_flight");
 
     if (err != NULL && err->code != CX_NOT_FOUND) {
         cx_err wrapped = *err;
