@@ -423,12 +423,11 @@ char *cx_proc_sibling(const char *name)
 void cx_proc_notify(const char *state)
 {
     const char *path = getenv("NOTIFY_SOCKET");
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr_un address;
     size_t size = path != NULL ? strlen(path) : 0;
 
-    if (size == 0 || size >= sizeof(address.sun_path) || (path[0] != '/' && path[0] != '@'))
+    if (size == 0 || (path[0] != '/' && path[0] != '@') || !cx_unix_address(path, &address))
         return;
-    memcpy(address.sun_path, path, size);
     if (path[0] == '@')
         address.sun_path[0] = '\0'; /* a name in the abstract namespace, see unix(7) */
 

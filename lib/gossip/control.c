@@ -141,13 +141,12 @@ static bool connect_until(cx_control *control, const struct sockaddr_un *address
 
 bool cx_control_open(const char *socket_path, int64_t timeout_ms, cx_control **control, cx_err *err)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr_un address;
     CX_AUTO(cx_control_close) cx_control *opened = NULL;
 
-    if (strlen(socket_path) >= sizeof address.sun_path)
+    if (!cx_unix_address(socket_path, &address))
         return cx_fail(err, CX_INVALID, "%s: a socket's path may have at most %zu bytes",
                        socket_path, sizeof address.sun_path - 1);
-    memcpy(address.sun_path, socket_path, strlen(socket_path) + 1);
 
     opened = cx_alloc(1, sizeof *opened);
     opened->path = cx_strdup(socket_path);

@@ -169,7 +169,7 @@ bool agent_control_is_idle(const struct agent_control *control)
 bool agent_control_open(struct agent *agent, const char *path, struct agent_control **owner,
                         cx_err *err)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr_un address;
     struct agent_control *control = cx_alloc(1, sizeof *control);
 
     control->agent = agent;
@@ -178,10 +178,9 @@ bool agent_control_open(struct agent *agent, const char *path, struct agent_cont
     TAILQ_INIT(&control->pending);
     control->sweep = event_new(agent->loop, -1, 0, on_sweep, control);
     *owner = control;
-    if (strlen(path) >= sizeof address.sun_path)
+    if (!cx_unix_address(path, &address))
         return cx_fail(err, CX_CONFIG, "control socket %s: the path is longer than %zu bytes", path,
                        sizeof address.sun_path - 1);
-    strcpy(address.sun_path, path);
     /* The lock on the run folder is held: a socket that is there is a dead agent's. */
     if (!cx_remove_file(path, err))
         return false;

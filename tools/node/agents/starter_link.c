@@ -21,12 +21,11 @@ const char *node_starter_socket(void)
 
 static bool open_link(const char *path, int patience_seconds, int *fd, cx_err *err)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr_un address;
     struct timeval patience = {.tv_sec = patience_seconds};
 
-    if (strlen(path) >= sizeof address.sun_path)
+    if (!cx_unix_address(path, &address))
         return cx_fail(err, CX_CONFIG, "$CX_STARTER is too long");
-    memcpy(address.sun_path, path, strlen(path));
     *fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
     if (*fd < 0 || setsockopt(*fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) < 0 ||
         setsockopt(*fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience) < 0 ||

@@ -6,6 +6,7 @@
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 
+#include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "gossip/control.h"
@@ -272,13 +273,12 @@ static void on_event(struct bufferevent *socket, short what, void *arg)
 static bool connect_line(line *end)
 {
     node_gossip *gossip = end->gossip;
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct sockaddr_un address;
 
-    if (strlen(gossip->options.socket_path) >= sizeof address.sun_path) {
+    if (!cx_unix_address(gossip->options.socket_path, &address)) {
         disconnect_socket(gossip, "the path is too long");
         return false;
     }
-    strcpy(address.sun_path, gossip->options.socket_path);
     end->lines.line_max = CX_CONTROL_LINE_MAX;
     end->socket = bufferevent_socket_new(gossip->options.loop, -1,
                                          BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS);
