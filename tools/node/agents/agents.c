@@ -559,7 +559,7 @@ void node_agent_hurry(node_agent *agent, int64_t grace_ms)
         node_process_end(agent->process, grace_ms);
 }
 
-void node_agent_set_room(node_agent *agent, bool is_near, const char *full)
+void node_agent_apply_state_limit(node_agent *agent, bool is_near, const char *full)
 {
     bool was_full = agent->full[0] != '\0';
 

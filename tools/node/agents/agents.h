@@ -105,7 +105,7 @@ void node_agent_await_gone(node_agent *agent, node_agent_reached *reached, void 
 void node_agent_hurry(node_agent *agent, int64_t grace_ms);
 /* The result of measuring the agent's state folder. is_near: the folder is close to its limit. full: why the
  * agent may not run, or NULL. The agent is ended while `full` is set, and starts again afterwards. */
-void node_agent_set_room(node_agent *agent, bool is_near, const char *full);
+void node_agent_apply_state_limit(node_agent *agent, bool is_near, const char *full);
 /* One that may not run for ever: until when from now on. */
 void node_agent_set_until(node_agent *agent, int64_t until_ms);
 /* Waits until it runs or is suspended, as after node_agents_put. */

@@ -95,7 +95,7 @@ static void apply_limit(node_state_limits *limits, const measurement *job)
     else if (job->bytes > job->limit)
         why = cx_format("its state folder holds more than limits.state_bytes (%lld) allows",
                         (long long)job->limit);
-    node_agent_set_room(agent, job->bytes > job->limit / 100 * NEAR_PERCENT, why);
+    node_agent_apply_state_limit(agent, job->bytes > job->limit / 100 * NEAR_PERCENT, why);
 }
 
 static void on_measured(void *arg)

@@ -2,8 +2,8 @@
  *
  * node.c opens it; after that it runs on a timer. A worker thread measures one agent's folder every
  * 5 s, or less often if measuring is slow. So with N limited agents, each is checked every 5 * N s
- * at best. The result goes to node_agent_set_room. An agent whose folder is too large or can't be
- * read is ended, and starts again when the folder is within the limit. */
+ * at best. The result goes to node_agent_apply_state_limit. An agent whose folder is too large
+ * or can't be read is ended, and starts again when the folder is within the limit. */
 #pragma once
 
 #include "agents.h"
