@@ -198,8 +198,8 @@ static bool skip_text(cx_bytes *rest, const char *text)
 static bool is_usual_result(cx_bytes line, const char *message_id)
 {
     return strspn(message_id, id_characters) == strlen(message_id) &&
-           skip_text(&line, "{\"message_id\":\"") && skip_text(&line, message_id) &&
-           skip_text(&line, "\",\"status\":\"accepted\",\"duplicate\":false}") && line.size == 0;
+           skip_text(&line, CX_BATCH_ACCEPTED_HEAD "\"") && skip_text(&line, message_id) &&
+           skip_text(&line, "\"" CX_BATCH_ACCEPTED_TAIL) && line.size == 0;
 }
 
 /* One result of the answer, checked against the message that it is about. */

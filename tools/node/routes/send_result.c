@@ -1,6 +1,7 @@
 /* What became of messages that were sent: results, waiting for a reply, the answer. */
 #include <string.h>
 
+#include "api/batch.h"
 #include "base/text.h"
 #include "send_private.h"
 
@@ -39,9 +40,9 @@ static json_t *error_json(const sending *batch, const send_item *item)
 static void add_result(const sending *batch, const send_item *item, cx_buffer *body)
 {
     if (item->is_new) {
-        cx_buffer_add_text(body, "{\"message_id\":");
+        cx_buffer_add_text(body, CX_BATCH_ACCEPTED_HEAD);
         cx_json_add_text(body, item->id);
-        cx_buffer_add_text(body, ",\"status\":\"accepted\",\"duplicate\":false}");
+        cx_buffer_add_text(body, CX_BATCH_ACCEPTED_TAIL);
         return;
     }
 
