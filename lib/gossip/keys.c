@@ -25,13 +25,6 @@ static const char LIST[] = "_serf_list-keys", INSTALL[] = "_serf_install-key",
                   USE[] = "_serf_use-key", REMOVE[] = "_serf_remove-key",
                   SAME_RING[] = "_cx_same-keys"; /* payload: the ids of the asker's keys */
 
-static void wipe_buffer(cx_buffer *buffer)
-{
-    if (buffer->data != NULL)
-        sodium_memzero(buffer->data, buffer->capacity);
-    cx_buffer_free(buffer);
-}
-
 /* ---- the own key ring */
 
 /* by: the member that asked for the change; NULL: unknown. */
@@ -42,7 +35,7 @@ static void save_ring(cx_gossip *core, const char *by)
     cx_store_save(core);                           /* first what may not come back */
     cx_buffer_reserve(&text, CX_KEYRING_TEXT_MAX); /* no copy stays behind when it grows */
     cx_keyring_write(core->ring, &text);
-    wipe_buffer(&core->secret);
+    cx_keyring_wipe_buffer(&core->secret);
     core->secret = text;
     /* Of two in one input both are the last. */
     for (size_t i = 0; i < core->action_count; i++)
@@ -177,7 +170,7 @@ static void start_round(cx_gossip *core, const cx_gossip_event *event, bool chan
 static void ask_holder(cx_gossip *core, cx_gossip_key_holder *holder, const char *name,
                        cx_bytes key)
 {
-    CX_AUTO(wipe_buffer) cx_buffer payload = {0}, message = {0};
+    CX_AUTO(cx_keyring_wipe_buffer) cx_buffer payload = {0}, message = {0};
     const cx_member *member = cx_members_find(&core->members, holder->name);
     const cx_wire_key_request request = {.key = key};
     const uint8_t type = CX_SERF_KEY_REQUEST;
@@ -270,7 +263,7 @@ static bool read_ring(cx_bytes list, cx_keyring *ring, cx_err *err)
     if (!cx_msgpack_take_array(&list, &count, err))
         return false;
     for (size_t i = 0; i < count; i++) {
-        CX_AUTO(wipe_buffer) cx_buffer key = {0};
+        CX_AUTO(cx_keyring_wipe_buffer) cx_buffer key = {0};
         bool changed;
 
         if (!cx_msgpack_take_text(&list, &text, err))
@@ -419,7 +412,7 @@ static void answer_ids(cx_gossip *core, cx_bytes wanted, cx_member *asker, cx_bu
 /* The keys for whoever has one of them; where certificates hand them out, their ids. */
 static void answer_list(const cx_gossip *core, cx_buffer *payload)
 {
-    CX_AUTO(wipe_buffer) cx_buffer keys = {0};
+    CX_AUTO(cx_keyring_wipe_buffer) cx_buffer keys = {0};
     cx_wire_key_response response = {.result = true};
 
     cx_buffer_reserve(&keys, CX_KEYRING_TEXT_MAX);

@@ -6,6 +6,7 @@
 #include "gossip/keys.h"
 #include "gossip/out.h"
 #include "gossip/spread.h"
+#include "gossip/wire/crypt.h"
 
 enum { FILTER_NODES, FILTER_TAG };                      /* a filter's first byte on the wire */
 enum { DIRECT_COPIES_MAX = 8, DIRECT_BYTES_MAX = 512 }; /* see send_direct_copies */
@@ -174,7 +175,7 @@ static cx_member *asker_of(cx_gossip *core, const cx_wire_query *query)
 static void send_response(cx_gossip *core, const cx_wire_query *query, uint32_t flags,
                           cx_bytes payload)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    CX_AUTO(cx_keyring_wipe_buffer) cx_buffer message = {0}; /* the payload may hold keys */
     const cx_member *asker = asker_of(core, query);
     const cx_wire_response response = {
         .ltime = query->ltime,
@@ -316,7 +317,7 @@ bool cx_query_take_response(cx_gossip *core, cx_bytes message, cx_err *err)
 
 bool cx_query_relay(cx_gossip *core, cx_bytes message, const cx_gossip_addr *from, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer encoded = {0};
+    CX_AUTO(cx_keyring_wipe_buffer) cx_buffer encoded = {0}; /* the response may hold keys */
     cx_bytes rest = {message.data + 1, message.size - 1};
     const uint8_t user = CX_WIRE_USER;
     cx_wire_relay_header header;

@@ -52,16 +52,9 @@ static size_t place_of(const cx_keyring *ring, cx_bytes key)
     return at;
 }
 
-static void wipe_buffer(cx_buffer *buffer)
-{
-    if (buffer->data != NULL)
-        sodium_memzero(buffer->data, buffer->capacity);
-    cx_buffer_free(buffer);
-}
-
 static bool add_text_key(cx_keyring *ring, const json_t *item, size_t at, cx_err *err)
 {
-    CX_AUTO(wipe_buffer) cx_buffer key = {0};
+    CX_AUTO(cx_keyring_wipe_buffer) cx_buffer key = {0};
     bool changed = false;
 
     /* What is wrong is not repeated: it may be a key with one character too many. */
@@ -159,6 +152,13 @@ void cx_keyring_write(const cx_keyring *ring, cx_buffer *text)
     }
     cx_buffer_add_text(text, "\n]\n");
     sodium_memzero(base64, sizeof(base64));
+}
+
+void cx_keyring_wipe_buffer(cx_buffer *buffer)
+{
+    if (buffer->data != NULL)
+        sodium_memzero(buffer->data, buffer->capacity);
+    cx_buffer_free(buffer);
 }
 
 size_t cx_keyring_count(const cx_keyring *ring)

@@ -27,6 +27,8 @@ CX_MUST_CHECK bool cx_keyring_parse(cx_bytes text, cx_keyring **ring, cx_err *er
 void cx_keyring_close(cx_keyring **owner);
 /* Appends the text of the file. The caller wipes it. */
 void cx_keyring_write(const cx_keyring *ring, cx_buffer *text);
+/* Wipes and frees a buffer that may hold keys; leaves an empty buffer. */
+void cx_keyring_wipe_buffer(cx_buffer *buffer);
 
 size_t cx_keyring_count(const cx_keyring *ring);            /* NULL: 0 */
 cx_bytes cx_keyring_key(const cx_keyring *ring, size_t at); /* 0: the primary one */
