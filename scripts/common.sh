@@ -75,31 +75,38 @@ poll() {
 
 # ---- processes. Process ids are used again, so a process is identified by its id, its start time and the boot.
 
-boot_id() {
-    printf '%s\n' "$(</proc/sys/kernel/random/boot_id)"
-}
-
-# start_time PID: prints when the process has started, in clock ticks since boot. Fails when it does not run (any more).
-start_time() {
-    local stat fields
+# find_process PID: sets process to `PID START_TIME BOOT_ID`; START_TIME is in clock ticks since boot. Fails when the process
+# does not run (any more).
+find_process() {
+    local stat fields boot
     { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
     read -ra fields <<<"${stat##*) }"
     [[ ${fields[0]} != [ZX] ]] || return 1
-    echo "${fields[19]}"
+    read -r boot </proc/sys/kernel/random/boot_id
+    process="$1 ${fields[19]} $boot"
+}
+
+# start_time PID: prints when the process has started. Fails when it does not run.
+start_time() {
+    local process
+    find_process "$1" || return 1
+    process=${process#* }
+    echo "${process% *}"
 }
 
 # write_pid FILE: writes `PID START_TIME BOOT_ID` of this process.
 write_pid() {
-    local pid=$BASHPID # inside $(…) it has another value
-    echo "$pid $(start_time "$pid") $(boot_id)" >"$1"
+    local process
+    find_process "$BASHPID"
+    echo "$process" >"$1"
 }
 
 # read_pid FILE: prints the process id, if the process that wrote the file still runs; otherwise it fails.
 read_pid() {
-    local pid start boot
-    [[ -r $1 ]] && read -r pid start boot <"$1" || return 1
-    [[ $boot == "$(boot_id)" && $(start_time "$pid") == "$start" ]] || return 1
-    echo "$pid"
+    local written process
+    [[ -r $1 ]] && read -r written <"$1" || return 1
+    find_process "${written%% *}" && [[ $process == "$written" ]] || return 1
+    echo "${written%% *}"
 }
 
 # close_inherited: closes all descriptors except 0, 1 and 2. A daemon must not keep our locks and pipes open.
@@ -114,11 +121,12 @@ close_inherited() {
 # ---- tools
 
 # find_tools FOLDER: puts the tools and scripts that belong to FOLDER first in PATH. FOLDER: a checkout with a folder build
-# ($CX_BUILD: another one), or PREFIX/share/cx of an installation.
+# ($CX_BUILD: another one), or PREFIX/share/cx of an installation; as an absolute path without links.
 find_tools() {
     local build=${CX_BUILD:-$1/build}
-    [[ ! -x $1/../../bin/cx-node ]] || PATH=$(realpath "$1/../../bin"):$PATH # PREFIX/bin
-    [[ ! -d $build ]] || PATH=$(realpath "$build"):$PATH
+    [[ $build == /* ]] || build=$PWD/$build
+    [[ ! -x ${1%/*/*}/bin/cx-node ]] || PATH=${1%/*/*}/bin:$PATH # PREFIX/bin
+    [[ ! -d $build ]] || PATH=$build:$PATH
     PATH=$1/scripts:$PATH
     export PATH
 }

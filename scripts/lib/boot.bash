@@ -4,7 +4,7 @@
 # boot_name: prints a word that changes with each boot. A container shares the boot id of its host, so the start of the first
 # process belongs to the word.
 boot_name() {
-    echo "$(boot_id)-$(start_time 1 || true)"
+    echo "$(</proc/sys/kernel/random/boot_id)-$(start_time 1 || true)"
 }
 
 # is_going_down: true when the host shuts down, or will: `reboot` returns before anything has stopped.

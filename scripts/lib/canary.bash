@@ -43,6 +43,10 @@ monitor_canary() {
 inspect_canary() {
     local own is_unknown
     find_copy_problems
+    if [[ $problems == "[]" && $busy == "[]" ]]; then
+        unknown=0 problem_since="" busy_since=""
+        return
+    fi
     own=$(jq -r --arg canary "$node" 'map(select(.status == "critical" and (.node_id == $canary or .check == "error_rate"
         or .check == "health"))) | map("\(.check) \(.message)") | join("; ")' <<<"$problems")
     [[ -z $own ]] || fail_step "the canary $node: $own"

@@ -122,6 +122,7 @@ read_health() {
 
 # problems_text: prints the problems for people, each once. Of a node that can't be reached, only that is printed.
 problems_text() {
+    [[ $problems != "[]" ]] || return 0
     jq -r '[.[] | select(.check == "node_reachable").node_id] as $gone
         | map(select(.check == "node_reachable" or (.node_id as $id | any($gone[]; . == $id) | not))
               | "\(if .node_id then .node_id + ": " else "" end)\(.message // .check)")
@@ -194,15 +195,15 @@ run_command() {
 
 # smoke NODE: tests whether the node can run an agent: deploys one, sends it a message, waits for the reply, and removes it.
 smoke() {
-    local agent=cx-smoke-${run_id##*-}-$1 spec reply reason=""
+    local agent=cx-smoke-${run_id##*-}-$1 spec reply status reason=""
     # The agent is jq, which is always installed.
     spec=$(jq -nc --arg id "$agent" '{id: $id, placement: "pinned",
         command: ["jq", "-c", "--unbuffered", "{in_reply_to: .message_id, performative: \"inform\", content}"]}')
     tool cx-agents deploy --node "$1" --json - >/dev/null <<<"$spec"
     reply=$(answer cx-queue send --node "$1" --to "$agent" --content '{"smoke":true}' --wait 10s --json)
-    [[ $(jq -r .status <<<"$reply") == 'done' ]] ||
+    status=$(jq -r .status <<<"$reply")
+    [[ $status == 'done' ]] ||
         reason=$(cx-agents show --node "$1" --json "$agent" 2>/dev/null | jq -r '.last_error // .last_exit // "it does not answer"') || true
     tool cx-agents remove --node "$1" --json --force "$agent" >/dev/null
-    [[ $(jq -r .status <<<"$reply") == 'done' ]] ||
-        fail_step "$1: the smoke message is $(jq -r .status <<<"$reply"), not done; its agent: $reason"
+    [[ $status == 'done' ]] || fail_step "$1: the smoke message is $status, not done; its agent: $reason"
 }

@@ -24,19 +24,20 @@ trap 'rm -rf "$scratch"' EXIT
 
 # ---- records
 
-# utc_time: prints the time as 2026-01-31T23:59:59.123Z.
+# utc_time [VARIABLE]: prints the time as 2026-01-31T23:59:59.123Z, or sets the variable to it.
 utc_time() {
     local now=$EPOCHREALTIME fraction
     fraction=${now#*[.,]}
-    TZ=UTC printf '%(%Y-%m-%dT%H:%M:%S)T.%sZ\n' "${now%[.,]*}" "${fraction:0:3}"
+    TZ=UTC printf ${1:+-v "$1"} '%(%Y-%m-%dT%H:%M:%S)T.%sZ' "${now%[.,]*}" "${fraction:0:3}"
 }
 
 # record PHASE STEP STATUS [DETAIL]: writes a record to the journal and syncs it, then prints it. STATUS: started, progress,
 # ok, skipped, planned, failed, undone, or a word of the step's own.
 record() {
-    local line text=${4-}
+    local line time text=${4-}
     [[ -n ${writer_pid-} ]] || start_writer
-    printf '%s\037' "$(utc_time)" "$run_id" "$1" "$2" "$3" "$node" "${text//[$'\n\037']/ }" >&"${writer[1]}"
+    utc_time time
+    printf '%s\037' "$time" "$run_id" "$1" "$2" "$3" "$node" "${text//[$'\n\037']/ }" >&"${writer[1]}"
     echo >&"${writer[1]}"
     IFS= read -r line <&"${writer[0]}"
     if [[ -n $journal ]]; then
@@ -107,8 +108,9 @@ choose_runs_folder() {
 
 # has_room FOLDER: true when a journal fits on the file system, or when its free space is unknown.
 has_room() {
-    local blocks size
-    read -r blocks size < <(stat -f -c "$( ((EUID == 0)) && echo '%f %S' || echo '%a %S')" "$1" 2>/dev/null) || return 0
+    local blocks size free=%a
+    ((EUID != 0)) || free=%f # root may also use the reserved blocks
+    read -r blocks size < <(stat -f -c "$free %S" "$1" 2>/dev/null) || return 0
     ((blocks * size >= run_bytes))
 }
 
@@ -123,9 +125,7 @@ remove_old_runs() {
 
 # new_run PROCEDURE PARAMETERS: makes the folder of a run. That of a dry run is temporary.
 new_run() {
-    local random
-    random=$(od -An -N2 -tx1 /dev/urandom | tr -d ' \n')
-    TZ=UTC printf -v run_id "%(%Y%m%dT%H%M%SZ)T-$1-$random" -1
+    TZ=UTC printf -v run_id "%(%Y%m%dT%H%M%SZ)T-$1-%04x" -1 $((SRANDOM % 65536))
     if ${option[dry_run]}; then
         run_dir=$scratch/run
         mkdir -p "$run_dir"
@@ -149,7 +149,7 @@ new_run() {
 }
 
 current_user() {
-    echo "${SUDO_USER:-$(id -un)}@$(uname -n)"
+    echo "${SUDO_USER:-$(id -un)}@$(</proc/sys/kernel/hostname)"
 }
 
 # find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run, or to the one with this id; empty when there is none.
@@ -256,6 +256,7 @@ procedure_name() {
 # load_steps: sets step_status and step_detail from the journal.
 load_steps() {
     local place status text
+    [[ -s $run_dir/journal.ndjson ]] || return 0
     while IFS=$'\t' read -r place status text; do
         if [[ $status == undone ]]; then
             forget_steps "${place%%/*}" "${place##*/}"

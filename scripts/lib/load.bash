@@ -8,7 +8,8 @@
 # stream AGENT RATE WORD STOP COUNT: prints RATE messages a second until the file STOP exists; then writes their number to
 # the file COUNT. After a delay it prints all messages that were due in the meantime.
 stream() {
-    local start_us=${EPOCHREALTIME/[.,]/} sent=0 due text
+    local start_us=${EPOCHREALTIME/[.,]/} sent=0 due text silence
+    exec {silence}<> <(:) # a pipe to which nobody writes: waiting for it is much cheaper than starting sleep
     until [[ -e $4 ]]; do
         due=$(((${EPOCHREALTIME/[.,]/} - start_us) * $2 / 1000000))
         text=""
@@ -17,7 +18,7 @@ stream() {
             text+="{\"message_id\":\"$1-$3-$sent\",\"receiver\":\"$1\",\"content\":$sent}"$'\n'
         done
         [[ -z $text ]] || printf '%s' "$text" || return 1
-        sleep 0.1
+        read -r -t 0.1 -u "$silence" || true
     done
     echo "$sent" >"$5"
 }

@@ -12,6 +12,7 @@ find_owner() {
     local rest=$1 path=/ name uid gid mode links=0
     owner=""
     [[ $rest == /* ]] || rest=$PWD/$rest
+    ! is_only_roots "$rest" || return 0
     while [[ -n $rest ]]; do
         name=${rest%%/*} rest=${rest#"${rest%%/*}"} rest=${rest#/}
         [[ $name != @(|.) ]] || continue
@@ -36,6 +37,22 @@ find_owner() {
             if [[ $name == /* ]]; then path=/; else path=$(dirname "$path"); fi
         fi
     done
+}
+
+# is_only_roots PATH: the usual case of find_owner, with one call of stat. True when the folders on the way to this absolute
+# path are no links, belong to root, and let nobody else replace what is in them.
+is_only_roots() {
+    local path=$1 paths=() uid mode count=0
+    while [[ -n $path ]]; do
+        [[ ! -e $path && ! -L $path ]] || paths=("$path" "${paths[@]}")
+        path=${path%/*}
+    done
+    while read -r uid mode; do
+        mode=$((16#$mode)) # that of a link lets everybody write
+        ((uid == 0 && ((mode & 8#22) == 0 || (mode & 8#1000) != 0))) || return 1
+        count=$((count + 1))
+    done < <(stat -c '%u %f' "${paths[@]}" 2>/dev/null)
+    ((count == ${#paths[@]}))
 }
 
 # belongs_to_others PATH: true when we are root, and another user or group can change something on the way to PATH.

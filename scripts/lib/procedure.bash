@@ -15,8 +15,7 @@
 
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
-lib=$(readlink -f "${BASH_SOURCE[0]}")
-lib=${lib%/*}
+{ IFS= read -r lib && IFS= read -r script; } < <(readlink -f "${BASH_SOURCE[0]%/*}" "$0")
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
 for file in owner files journal remote lock cluster; do
@@ -24,7 +23,6 @@ for file in owner files journal remote lock cluster; do
     source "$lib/$file.bash"
 done
 find_tools "${lib%/*/*}"
-script=$(readlink -f "$0")
 script_arguments=("$@")
 
 # ---- options

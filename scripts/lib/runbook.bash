@@ -212,15 +212,15 @@ await_quietly() {
 # {"nodes":{NODE:{source,accepted_total,lost,queued,in_flight,done,failed}},"unknown":[NODE…]}. The numbers come from the
 # node's API, or from its databases when it does not run (`cx-node check` on its host).
 count_messages() {
-    local name row list
+    local name row list missing
     list=$({ list_members | jq -r '.members[] | select(.tags.role == "node" or .tags.version != null)
         | select(.status != "left") | .node_id'; } 2>/dev/null) || list=""
     counts=$({ cx-queue messages stats --all --timeout 10s --json 2>/dev/null || true; } | jq -c '
         {nodes: ([.nodes[]? | {key: .node_id, value: ({source: "api"} + {accepted_total, lost, queued, in_flight, done, failed})}]
             | from_entries), unknown: []}')
     [[ -n $counts ]] || counts='{"nodes":{},"unknown":[]}'
-    for name in $list; do
-        jq -e --arg node "$name" '.nodes[$node]' <<<"$counts" >/dev/null && continue
+    missing=$(jq -r --arg list "$list" '($list | split("\n")) - (.nodes | keys) | .[]' <<<"$counts")
+    for name in $missing; do
         row=$({ CX_REMOTE_TIMEOUT=15 on_node "$name" cx-node check --json || true; } 2>/dev/null |
             jq -c '.messages | if . then {source: "disk", accepted_total, lost, queued, in_flight, done, failed} else empty end' 2>/dev/null) || row=""
         : >"$scratch/reason"
@@ -307,7 +307,7 @@ record_found() {
 
 # wrong_and_found: prints both as JSON. It uses no arguments: for many agents the text would be too long.
 wrong_and_found() {
-    jq -c --slurpfile wrong <(printf '%s\n' "${wrong[@]}" | jq -Rnc '[inputs | select(. != "")]') '{wrong: $wrong[0], found: .}' <<<"$found"
+    jq -c --rawfile wrong <(printf '%s\n' "${wrong[@]}") '{wrong: (($wrong | split("\n")) - [""]), found: .}' <<<"$found"
 }
 
 record_cause() {
@@ -401,7 +401,9 @@ phase_recover() {
 
 # join_list TEXT…: prints all, separated by semicolons.
 join_list() {
-    jq -rn '$ARGS.positional | join("; ")' --args -- "$@"
+    local text
+    printf -v text '%s; ' "$@"
+    printf '%s\n' "${text%; }"
 }
 
 # recover_symptoms: waits until detect finds nothing wrong, for --recover-timeout at most.

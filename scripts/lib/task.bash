@@ -9,7 +9,7 @@
 # shellcheck shell=bash
 
 # shellcheck source=procedure.bash
-source "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/procedure.bash"
+source "${BASH_SOURCE[0]%/*}/procedure.bash"
 
 option+=([policy]="" [reports]="")
 export -n changed=false # the task has changed something
