@@ -53,7 +53,7 @@ class Handler(socketserver.StreamRequestHandler):
         looked_at = time.time()
         before = read_members()
         while True:
-            time.sleep(0.02)
+            time.sleep(0.05)
             if not has_changed_since(looked_at):
                 continue
             looked_at = time.time()

@@ -84,18 +84,26 @@ patience() {
     echo $((${CX_TEST_PATIENCE:-1} * (1 + ${load%.*} / CX_TEST_PROCESSORS)))
 }
 
-# wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. What
-# takes longer is asked less often, every 0.3 s in the end: many tests wait at the same time, and asking
-# is most of what they do.
+# nap MILLISECONDS: waits for input on a pipe to which nobody writes. That is much cheaper than starting sleep.
+nap() {
+    local seconds
+    printf -v seconds '%d.%03d' $(($1 / 1000)) $(($1 % 1000))
+    { read -r -N 2 -t "$seconds" _ <>/dev/stdin || true; } <<<""
+}
+
+# wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. Many tests wait at the
+# same time, and asking is most of what they do. So each pause is longer than the last one, and than the last question took
+# twice, up to 0.3 s.
 wait_until() {
-    local deadline output pause=5
-    deadline=$((SECONDS + $1 * $(patience)))
+    local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 asked_us=${EPOCHREALTIME/[.,]/}
     shift
     # (jq -e calls no input a success: a command that failed before it must count.)
     until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
-        sleep "${pause}e-2"
-        pause=$((pause < 25 ? pause + 5 : 30))
+        pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) / 500))
+        ((pause_ms > 0 && pause_ms < 300)) || pause_ms=300
+        nap "$pause_ms"
+        asked_us=${EPOCHREALTIME/[.,]/}
     done
 }
 
@@ -173,7 +181,7 @@ start_of() {
 # soon another's; while somebody of its session lives it is not.
 is_ours() {
     local start
-    start=$(start_of "$1") || return 0
+    [[ -e /proc/$1 ]] && start=$(start_of "$1") || return 0
     { [[ $start == "$(<"$BATS_TEST_TMPDIR/.daemons/.start-$1")" ]]; } 2>/dev/null
 }
 
@@ -183,7 +191,8 @@ has_ended() {
 
 # pid_of NAME: the process id of a daemon that start_daemon started.
 pid_of() {
-    cat "$BATS_TEST_TMPDIR/.daemons/$1"
+    local pid
+    read -r pid <"$BATS_TEST_TMPDIR/.daemons/$1" && echo "$pid"
 }
 
 # is_running PID: it is there, and not a zombie.
@@ -222,15 +231,18 @@ signal.pause()' "$2" "$3"
 
 # end_daemons: kills what is left, with all processes of its session. For teardown.
 end_daemons() {
-    local file pid
+    local file pid files=() pids=() sessions=""
     for file in "$BATS_TEST_TMPDIR"/.daemons/{,.ended-}*; do
         [[ -f $file ]] || continue
         pid=$(<"$file")
-        # shellcheck disable=SC2046 # a list of process ids
-        ! is_ours "$pid" || kill -KILL $(ps -o pid= -s "$pid") 2>/dev/null || true
-        wait "$pid" 2>/dev/null || true
-        rm -f "$file"
+        files+=("$file") pids+=("$pid")
+        ! is_ours "$pid" || sessions+=,$pid
     done
+    [[ -z $sessions ]] || pkill -KILL -s "${sessions#,}" || true
+    if ((${#pids[@]})); then
+        wait "${pids[@]}" 2>/dev/null || true
+        rm -f "${files[@]}"
+    fi
     [[ ! -d $BATS_TEST_TMPDIR/.store ]] || store down
 }
 

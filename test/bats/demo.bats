@@ -2,7 +2,6 @@
 # The tour that a newcomer takes first: README.md begins with it.
 
 load common
-debian_jq
 
 setup() {
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
@@ -62,6 +61,7 @@ leaves_all_well() {
 }
 
 @test "the demo shows every step, loses no message, and leaves four upgraded nodes" {
+    debian_jq
     run demo
     part_1_ran
     part_2_ran

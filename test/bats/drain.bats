@@ -58,7 +58,8 @@ messages() {
     assert_json .changed true
     assert_json .state active
     [[ $(jq -r '.health.checks | length' <<<"$output") -gt 0 ]]
-    wait_until 10 tag_is node-2 active || wait_until 10 state_is node-2 active
+    state_is node-2 active
+    wait_until 10 tag_is $'node-1\nnode-2\nnode-3' active
     [[ $(cx-queue send --to slow --content 1 --wait 20s | jq -r .status) == 'done' ]]
     [[ $(cx-drain exit node-2 | jq .changed) == false ]]
 }

@@ -64,7 +64,7 @@ start_fake() {
     FAKE=$BATS_TEST_TMPDIR/fake
     mkdir -p "$FAKE"
     answers "$1"
-    start_daemon fake /usr/bin/python3 "$CX_ROOT/test/fake_node.py" "$ADDRESS" "$PORT" "$CERTS" "$FAKE"
+    start_daemon fake /usr/bin/python3 -S "$CX_ROOT/test/fake_node.py" "$ADDRESS" "$PORT" "$CERTS" "$FAKE"
     wait_until 10 listens "$ADDRESS" "$PORT"
 }
 

@@ -42,6 +42,7 @@ END
 # start_node NUMBER: and wait until it answers.
 start_node() {
     start_daemon "node-$1" cx-node run --config "$BATS_TEST_TMPDIR/node-$1/config.yaml"
+    nap 150 # asking too early costs as much as the start
     wait_until 20 answers_health "$1"
 }
 
@@ -52,7 +53,7 @@ answers_health() {
 # with_gossip NUMBER: a stand-in for its gossip agent; all of a test are one cluster.
 with_gossip() {
     mkdir -p "$BATS_TEST_TMPDIR/gossip"
-    start_daemon "gossip-$1" /usr/bin/python3 "$CX_ROOT/test/fake_gossip.py" \
+    start_daemon "gossip-$1" /usr/bin/python3 -S "$CX_ROOT/test/fake_gossip.py" \
         "$BATS_TEST_TMPDIR/node-$1/run/gossip.sock" "$BATS_TEST_TMPDIR/gossip" "node-$1"
 }
 
@@ -98,10 +99,12 @@ sign_change() {
 
 # order WHO TEXT: the text, signed with WHO's certificate.
 order() {
-    local kind=operator
+    local kind=operator pem
     [[ $1 != node-* ]] || kind=node
-    jq -nc --arg text "$2" \
-        --arg certificate "$(openssl x509 -in "$PKI/$1/$kind.crt" -outform DER | base64 -w 0)" \
+    # Between its first two lines of dashes, a PEM file has the first certificate in base64.
+    pem=$(<"$PKI/$1/$kind.crt")
+    pem=${pem#*-----BEGIN CERTIFICATE-----} pem=${pem%%-----*}
+    jq -nc --arg text "$2" --arg certificate "${pem//$'\n'/}" \
         --arg signature "$(printf 'cx order 1\n%s' "$2" | openssl dgst -sha256 -sign "$PKI/$1/$kind.key" | base64 -w 0)" \
         '{text: $text, certificate: $certificate, signature: $signature}'
 }

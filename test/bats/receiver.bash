@@ -10,7 +10,7 @@ new_receiver() {
 
 # start_receiver [http|smtp]
 start_receiver() {
-    start_daemon receiver /usr/bin/python3 "$CX_ROOT/test/receiver.py" "${1:-http}" \
+    start_daemon receiver /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" "${1:-http}" \
         "${RECEIVER%:*}" "${RECEIVER##*:}" "$RECEIVED"
     wait_until 10 listens "${RECEIVER%:*}" "${RECEIVER##*:}"
 }
@@ -26,7 +26,7 @@ received() {
 
 # pages: the notices that came by webhook, in order, as "status name subject" lines.
 pages() {
-    received '[.[].body.alerts[] | "\(.status) \(.name) \(.subject)"]' | jq -r '.[]'
+    [[ ! -e $RECEIVED/received ]] || jq -r '.body.alerts[] | "\(.status) \(.name) \(.subject)"' "$RECEIVED/received"
 }
 
 # secret_file NAME TEXT: prints the path of a file that only we can read.

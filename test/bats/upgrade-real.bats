@@ -15,6 +15,10 @@ setup_file() {
     release build --version "$OLD" --output "$BATS_FILE_TMPDIR/old.tar.zst" >/dev/null 2>"$BATS_FILE_TMPDIR/build.log"
     release build --version "$NEW" --output "$BATS_FILE_TMPDIR/new.tar.zst" >/dev/null 2>>"$BATS_FILE_TMPDIR/build.log"
     make_sick "$BATS_FILE_TMPDIR/sick"
+    CX_RELEASES=$BATS_FILE_TMPDIR/with-new release install "$BATS_FILE_TMPDIR/old.tar.zst" --run-unsigned
+    cp -al "$BATS_FILE_TMPDIR"/{with-new,with-sick}
+    CX_RELEASES=$BATS_FILE_TMPDIR/with-new release install "$BATS_FILE_TMPDIR/new.tar.zst" --run-unsigned
+    CX_RELEASES=$BATS_FILE_TMPDIR/with-sick release install "$BATS_FILE_TMPDIR/sick" --run-unsigned
 }
 
 # make_sick TREE: the next version, whose node does what the file $SICK says: it does not start, or it ends when the
@@ -55,13 +59,13 @@ teardown() {
     local-cluster down --dir "$dir" --purge >"$BATS_TEST_TMPDIR/down" || true
 }
 
-# releases NEXT: every node has the old version and NEXT, runs the old one, and an agent that keeps a ledger.
+# releases new|sick: every node has the old version and that one, runs the old one, and an agent that keeps a ledger.
 releases() {
     local number node
     for number in 1 2 3; do
         node=node-$number
-        local-cluster exec "$node" -- release install "$BATS_FILE_TMPDIR/old.tar.zst" --run-unsigned
-        local-cluster exec "$node" -- release install "$1" --run-unsigned
+        cp -al "$BATS_FILE_TMPDIR/with-$1" "$dir/$node/opt"
+        rm "$dir/$node/opt/.lock" # as a hard link it would be one lock for all nodes
         local-cluster exec "$node" -- release activate "$OLD" --restart
         jq --arg id "counter-$number" '.id = $id' "$CX_ROOT/share/agents/counter.json" >"$BATS_TEST_TMPDIR/agent"
         cx-agents deploy "$BATS_TEST_TMPDIR/agent" --node "$node"
@@ -104,7 +108,7 @@ states() {
 
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {
     long_test # the next one has it with interruptions, demo.bats without
-    releases "$BATS_FILE_TMPDIR/new.tar.zst"
+    releases new
     begin_load
     run --separate-stderr rolling-upgrade --to "$NEW" "${quick[@]}"
     assert_success
@@ -147,7 +151,7 @@ read_lines() {
     local number pid records command=(rolling-upgrade --to "$NEW" "${quick[@]}")
     mkfifo "$BATS_TEST_TMPDIR/records"
     RANDOM=${CX_TEST_SEED:-20251123}
-    releases "$BATS_FILE_TMPDIR/new.tar.zst"
+    releases new
     begin_load
     for ((number = 1; number <= 10; number++)); do
         setsid "${command[@]}" >"$BATS_TEST_TMPDIR/records" 2>"$BATS_TEST_TMPDIR/err" 3>&- &
@@ -177,7 +181,7 @@ fall_sick() {
 
 @test "upgrade: a version that does not start, or dies under watch, goes back by itself; nothing is lost" {
     local kind pid
-    releases "$BATS_FILE_TMPDIR/sick"
+    releases sick
     begin_load
     for kind in never watched; do
         echo "$kind" >"$SICK"
@@ -203,7 +207,7 @@ everything() {
 
 @test "upgrade: versions that don't go together, that a host does not have, or that can't read its data: refused, nothing is touched" {
     local version
-    releases "$BATS_FILE_TMPDIR/new.tar.zst"
+    releases new
     everything >"$BATS_TEST_TMPDIR/before"
     for version in 1.0.0 "${OLD%%.*}.9.0" 0.0.0 "$OLD-rc1"; do
         run --separate-stderr rolling-upgrade --to "$version" "${quick[@]}"
