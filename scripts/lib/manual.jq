@@ -1,14 +1,20 @@
 # Pages of the manual from what `cx-TOOL --describe` prints; see scripts/manual. Input: that document; $date,
 # $examples, $files and $environment are texts, $others the names of the other programs.
 
+# Much quicker than gsub, which compiles its pattern again for each match.
+def replace($text; $by): split($text) | join($by);
+
 # Text for troff: a line that begins with a full stop or an apostrophe would be a request.
-def plain: gsub("\\\\"; "\\e") | gsub("-"; "\\-") | gsub("(?<c>^|\n)(?<d>[.'])"; "\(.c)\\&\(.d)");
+def plain: "\n" + . | replace("\\"; "\\e") | replace("-"; "\\-") | replace("\n."; "\n\\&.") | replace("\n'"; "\n\\&'") | .[1:];
 # What is typed as it stands: no typographic quotes.
-def typed: gsub("\\\\"; "\\e") | gsub("-"; "\\-") | gsub("'"; "\\(aq") | gsub("`"; "\\(ga")
-    | gsub("\\^"; "\\(ha") | gsub("~"; "\\(ti") | gsub("^(?<d>[.])"; "\\&\(.d)");
+def typed: replace("\\"; "\\e") | replace("-"; "\\-") | replace("'"; "\\(aq") | replace("`"; "\\(ga")
+    | replace("^"; "\\(ha") | replace("~"; "\\(ti") | if startswith(".") then "\\&" + . else . end;
 def bold: "\\fB\(typed)\\fR";
 def italic: "\\fI\(typed)\\fR";
 def paragraphs: split("\n") | map(select(. != "") | ".PP", plain);
+
+# What script_usages of scripts/manual prints: names and usage texts in turn, each ended by a NUL.
+def usages: split("\u0000") | range(0; length - 1; 2) as $at | {name: .[$at], usage: (.[$at + 1] | sub("\n+\\z"; ""))};
 
 def title($name; $section):
     ".\\\" Made by scripts/manual; not to be edited.",
@@ -120,9 +126,15 @@ def word_kind($text):
       elif $text | test("FILE|PATH|SPEC|^F$") then "file"
       else "" end;
 
+# From a list of texts `WORD WORD…`: which words may follow which.
+def next_words:
+    map(split(" ") | . as $words | range(1; length) | {key: ($words[0:.] | join(" ")), word: $words[.]})
+    | group_by(.key)[] | @sh "_cx_next[\(.[0].key)]=\(map(.word) | unique | join(" "))";
+
 def completion:
     .program as $program | .common_options as $common
-    | .commands[] | "\($program) \(.name)" as $words
-    | @sh "_cx_options[\($words)]=\([.options[], $common[] | "--\(.name)"] | unique | join(" "))",
-    @sh "_cx_arguments[\($words)]=\(word_kind(.arguments))",
-    (.options[], $common[] | select(.kind != "flag") | @sh "_cx_values[\("\($words) --\(.name)")]=\(word_kind(.value))");
+    | ([.commands[] | "\($program) \(.name)"] | next_words),
+    (.commands[] | "\($program) \(.name)" as $words
+     | @sh "_cx_options[\($words)]=\([.options[], $common[] | "--\(.name)"] | unique | join(" "))",
+       @sh "_cx_arguments[\($words)]=\(word_kind(.arguments))",
+       (.options[], $common[] | select(.kind != "flag") | @sh "_cx_values[\("\($words) --\(.name)")]=\(word_kind(.value))"));
