@@ -57,7 +57,7 @@ typedef struct pid_key {
 } pid_key;
 
 /* The key of a process in by_pid. */
-inline pid_key process_key_of(pid_t pid)
+static inline pid_key process_key_of(pid_t pid)
 {
     pid_key key;
 
