@@ -103,8 +103,11 @@ struct world {
     cx_rng rng;
     int64_t now_ms;
     uint64_t order;
-    struct item *items; /* a heap by (at_ms, order) */
+    /* The first `count` are a heap by (at_ms, order), the others are free for use. An item is large,
+     * so the heap moves pointers. */
+    struct item **items;
     size_t count, capacity;
+    struct item *current; /* what happens now; it is not in `items` */
     size_t founders, clients;
     struct granter granter[GRANTERS_MAX];
     struct client client[CLIENTS_MAX];
@@ -125,48 +128,46 @@ static bool is_before(const struct item *a, const struct item *b)
     return a->at_ms != b->at_ms ? a->at_ms < b->at_ms : a->order < b->order;
 }
 
-static void swap(struct item *a, struct item *b)
-{
-    struct item kept = *a;
-
-    *a = *b;
-    *b = kept;
-}
-
-static void push(struct world *world, struct item item, int64_t after_ms)
+static void push(struct world *world, const struct item *item, int64_t after_ms)
 {
     size_t at = world->count++;
 
-    if (world->count > world->capacity) {
-        world->capacity = world->capacity * 2 + 64;
-        world->items = cx_realloc(world->items, world->capacity, sizeof *world->items);
+    if (at == world->capacity) {
+        world->items = cx_realloc(world->items, ++world->capacity, sizeof(struct item *));
+        world->items[at] = cx_alloc(1, sizeof(struct item));
     }
-    item.at_ms = world->now_ms + after_ms;
-    item.order = world->order++;
-    world->items[at] = item;
-    for (; at > 0 && is_before(&world->items[at], &world->items[(at - 1) / 2]); at = (at - 1) / 2)
-        swap(&world->items[at], &world->items[(at - 1) / 2]);
+
+    struct item **items = world->items, *added = items[at];
+
+    *added = *item;
+    added->at_ms = world->now_ms + after_ms;
+    added->order = world->order++;
+    for (; at > 0 && is_before(added, items[(at - 1) / 2]); at = (at - 1) / 2)
+        items[at] = items[(at - 1) / 2];
+    items[at] = added;
 }
 
-static bool pop(struct world *world, struct item *item)
+/* Makes the earliest item the current one. */
+static bool pop(struct world *world)
 {
-    size_t at = 0;
-
     if (world->count == 0)
         return false;
-    *item = world->items[0];
-    world->items[0] = world->items[--world->count];
-    while (true) {
-        size_t least = at;
 
-        for (size_t child = 2 * at + 1; child <= 2 * at + 2 && child < world->count; child++)
-            if (is_before(&world->items[child], &world->items[least]))
-                least = child;
-        if (least == at)
-            return true;
-        swap(&world->items[at], &world->items[least]);
-        at = least;
+    size_t at = 0, count = --world->count;
+    struct item **items = world->items, *first = items[0], *last = items[count];
+
+    for (size_t child = 1; child < count; child = 2 * at + 1) {
+        if (child + 1 < count && is_before(items[child + 1], items[child]))
+            child++;
+        if (is_before(last, items[child]))
+            break;
+        items[at] = items[child];
+        at = child;
     }
+    items[at] = last;
+    items[count] = world->current;
+    world->current = first;
+    return true;
 }
 
 static bool chance(struct world *world, unsigned percent)
@@ -204,7 +205,7 @@ static void send_item(struct world *world, const struct item *item)
         if (chance(world, world->late_percent)) /* long after anybody waits for it */
             delay_ms = between(world, 30, 12000);
         if (!chance(world, world->loss_percent))
-            push(world, *item, delay_ms);
+            push(world, item, delay_ms);
     } while (chance(world, world->loss_percent / 2));
 }
 
@@ -316,7 +317,7 @@ static void restart(struct world *world, size_t at)
         saved = cx_lease_copy(&disk->lease);
         cx_granter_load(granter->core, &saved, disk->boot == granter->boot, now_ms);
     }
-    push(world, (struct item){.kind = ASK, .granter = at, .incarnation = ++granter->run}, 0);
+    push(world, &(struct item){.kind = ASK, .granter = at, .incarnation = ++granter->run}, 0);
 }
 
 static void stop(struct granter *granter)
@@ -333,7 +334,7 @@ static void go_down(struct world *world, size_t at)
     if (!granter->up)
         return;
     stop(granter);
-    push(world, (struct item){.kind = UP, .granter = at}, between(world, 10, 4000));
+    push(world, &(struct item){.kind = UP, .granter = at}, between(world, 10, 4000));
 }
 
 static void send_word(struct world *world, struct item *item)
@@ -365,7 +366,7 @@ static void on_ask(struct world *world, const struct item *item)
             cx_recall_miss_answer(granter->recall, names[i]);
         send_word(world, &question);
     }
-    push(world, *item, ASK_MS);
+    push(world, item, ASK_MS);
 }
 
 static void on_question(struct world *world, const struct item *item)
@@ -464,7 +465,7 @@ static void on_see(struct world *world, const struct item *item)
                      cx_recall_remove(granter->recall, names[j], granter_now(world, i)))
                 save_member(granter, j, true);
         }
-    push(world, *item, between(world, 0, SEE_MS));
+    push(world, item, between(world, 0, SEE_MS));
 }
 
 /* ---- what happens to the cluster */
@@ -567,7 +568,7 @@ static void on_change(struct world *world, const struct item *item)
     case 3: remove_dead(world, at); break;
     default: cut(world); break;
     }
-    push(world, *item, between(world, 200, 6000));
+    push(world, item, between(world, 200, 6000));
 }
 
 /* ---- granters: what clients ask them */
@@ -628,7 +629,7 @@ static void wake_at(struct world *world, size_t at, int64_t own_ms)
     int64_t in_ms = own_ms - client_now(world, at);
 
     client->wake_ms = own_ms;
-    push(world, (struct item){.kind = WAKE, .client = at, .incarnation = client->incarnation},
+    push(world, &(struct item){.kind = WAKE, .client = at, .incarnation = client->incarnation},
          in_ms > 0 ? in_ms + 1 : 0);
 }
 
@@ -702,7 +703,7 @@ static void rest(struct world *world, size_t at)
     client->round_open = false;
     client->incarnation++;
     /* Not before its last messages have arrived, where none is late. */
-    push(world, (struct item){.kind = START, .client = at}, between(world, 50, 1500));
+    push(world, &(struct item){.kind = START, .client = at}, between(world, 50, 1500));
 }
 
 static void start_round(struct world *world, size_t at);
@@ -835,7 +836,7 @@ static void happen(struct world *world, const struct item *item)
     struct client *client = &world->client[item->client];
 
     if ((item->kind == REPLY || item->kind == WAKE) && world->now_ms < client->hung_until_ms) {
-        push(world, *item, client->hung_until_ms - world->now_ms);
+        push(world, item, client->hung_until_ms - world->now_ms);
         return;
     }
     switch (item->kind) {
@@ -857,8 +858,8 @@ static void happen(struct world *world, const struct item *item)
     case CHANGE: on_change(world, item); return;
     }
     push(world,
-         (struct item){.kind = chance(world, 30) ? BOOT : DIE,
-                       .granter = cx_rng_below(&world->rng, GRANTERS_MAX)},
+         &(struct item){.kind = chance(world, 30) ? BOOT : DIE,
+                        .granter = cx_rng_below(&world->rng, GRANTERS_MAX)},
          between(world, 500, 8000));
     world->client[cx_rng_below(&world->rng, world->clients)].hung_until_ms =
         world->now_ms + between(world, 0, 5000);
@@ -867,6 +868,7 @@ static void happen(struct world *world, const struct item *item)
 static void build(struct world *world, uint64_t seed, bool faults, bool changes)
 {
     *world = (struct world){.seed = seed, .rng = cx_rng_seed(seed), .faults = faults};
+    world->current = cx_alloc(1, sizeof(struct item));
     world->founders = chance(world, 60) ? 3 : chance(world, 50) ? 5 : 2;
     world->clients = (size_t)between(world, 2, CLIENTS_MAX);
     world->delay_max_ms = chance(world, 50) ? 2 : 30;
@@ -881,13 +883,13 @@ static void build(struct world *world, uint64_t seed, bool faults, bool changes)
     for (size_t i = 0; i < world->clients; i++) {
         world->client[i].offset_ms = between(world, 0, 1000000);
         world->client[i].ppm = between(world, -4900, 4900);
-        push(world, (struct item){.kind = START, .client = i}, between(world, 0, 1000));
+        push(world, &(struct item){.kind = START, .client = i}, between(world, 0, 1000));
     }
-    push(world, (struct item){.kind = SEE}, 0);
+    push(world, &(struct item){.kind = SEE}, 0);
     if (faults)
-        push(world, (struct item){.kind = DIE}, between(world, 0, 5000));
+        push(world, &(struct item){.kind = DIE}, between(world, 0, 5000));
     if (changes)
-        push(world, (struct item){.kind = CHANGE}, between(world, 0, 10000));
+        push(world, &(struct item){.kind = CHANGE}, between(world, 0, 10000));
 }
 
 static void tear_down(struct world *world)
@@ -897,17 +899,18 @@ static void tear_down(struct world *world)
         free_disk(&world->granter[i].disk);
         free_disk(&world->granter[i].copy);
     }
+    for (size_t i = 0; i < world->capacity; i++)
+        cx_free(&world->items[i]);
     cx_free(&world->items);
+    cx_free(&world->current);
 }
 
 static void live(struct world *world, uint64_t seed, bool faults, bool changes)
 {
-    struct item item;
-
     build(world, seed, faults, changes);
-    while (pop(world, &item) && item.at_ms < DURATION_MS) {
-        world->now_ms = item.at_ms;
-        happen(world, &item);
+    while (pop(world) && world->current->at_ms < DURATION_MS) {
+        world->now_ms = world->current->at_ms;
+        happen(world, world->current);
     }
     tear_down(world);
 }
