@@ -518,7 +518,7 @@ static SSL *connect_slowly(http_server *server, SSL_CTX *context)
 /* Each answer alone fits one record, so the socket is full at the start, in the middle and at the end of some. */
 static void small_answers_come_whole_to_a_slow_client(void **state)
 {
-    enum { REQUESTS = 1500, BODY = 9000 };
+    enum { REQUESTS = 1500, BODY = 9000, HEAD_MAX = 1000 };
     test_cert cert = test_cert_make("both", -60, 3600);
     SSL_CTX *server_context = test_context(TLS_server_method(), &cert, &cert);
     SSL_CTX *client_context = test_context(TLS_client_method(), &cert, &cert);
@@ -540,8 +540,12 @@ static void small_answers_come_whole_to_a_slow_client(void **state)
     cx_buffer_add(&answers, "", 1);
     at = (const char *)answers.data;
     for (int i = 0; i < REQUESTS; i++) {
+        size_t left = (size_t)((const char *)answers.data + answers.size - at);
+
         assert_int_equal(strncmp(at, "HTTP/1.1 200 OK\r\n", 17), 0);
-        at = strstr(at, "\r\n\r\n") + 4 + BODY + i;
+        /* Not strstr: under AddressSanitizer each call measures all the megabytes that are left. */
+        at = (const char *)memmem(at, left < HEAD_MAX ? left : HEAD_MAX, "\r\n\r\n", 4) + 4 + BODY +
+             i;
     }
     assert_ptr_equal(at, answers.data + answers.size - 1);
 
