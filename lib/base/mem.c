@@ -38,6 +38,18 @@ static char *format_text(const char *format, va_list arguments)
     return text;
 }
 
+/* Not inlined, so that the usual case, in which there is room, stays a few instructions. */
+__attribute__((noinline)) static void grow_buffer(cx_buffer *buffer, size_t needed)
+{
+    size_t capacity = buffer->capacity > 0 ? buffer->capacity : BUFFER_SIZE_FIRST;
+
+    while (capacity < needed)
+        capacity *= 2;
+    buffer->data = cx_realloc(buffer->data, capacity, 1);
+    memset(buffer->data + buffer->size, 0, capacity - buffer->size);
+    buffer->capacity = capacity;
+}
+
 void *cx_alloc(size_t count, size_t size)
 {
     void *memory = calloc(1, checked_product(count, size));
@@ -136,15 +148,8 @@ uint8_t *cx_buffer_reserve(cx_buffer *buffer, size_t size)
     if (__builtin_add_overflow(buffer->size, size, &needed) ||
         __builtin_add_overflow(needed, 1U, &needed) || needed > SIZE_MAX / 2)
         die_of_exhaustion();
-    if (needed > buffer->capacity) {
-        size_t capacity = buffer->capacity > 0 ? buffer->capacity : BUFFER_SIZE_FIRST;
-
-        while (capacity < needed)
-            capacity *= 2;
-        buffer->data = cx_realloc(buffer->data, capacity, 1);
-        memset(buffer->data + buffer->size, 0, capacity - buffer->size);
-        buffer->capacity = capacity;
-    }
+    if (needed > buffer->capacity)
+        grow_buffer(buffer, needed);
     return buffer->data + buffer->size;
 }
 

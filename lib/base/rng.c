@@ -62,11 +62,11 @@ uint64_t cx_rng_below(cx_rng *rng, uint64_t bound)
     if (bound < 2)
         return 0;
 
-    /* The lowest 2^64 mod bound numbers would make the small results more likely. */
-    uint64_t skip = -bound % bound;
     uint64_t value = cx_rng_next(rng);
 
-    while (value < skip)
+    /* The lowest 2^64 mod bound numbers would make the small results more likely. The first
+     * comparison nearly always saves the division. */
+    while (value < bound && value < -bound % bound)
         value = cx_rng_next(rng);
     return value % bound;
 }
