@@ -93,14 +93,12 @@ static bool check_event(cx_gossip *core, const cx_wire_user_event *event, cx_err
     return true;
 }
 
-/* One entry of the list of a push/pull: nil, or a time and its events. */
+/* One entry of the list of a push/pull that is not nil: a time and its events. */
 static bool merge_slot(cx_gossip *core, cx_bytes *list, cx_err *err)
 {
     cx_wire_past_events slot;
     size_t count = 0;
 
-    if (cx_msgpack_is_nil(*list))
-        return cx_msgpack_take_any(list, NULL, err);
     if (!cx_record_take(list, &cx_wire_past_events_record, &slot, err))
         return false;
     if (slot.events.size > 0 && !cx_msgpack_take_array(&slot.events, &count, err))
@@ -177,13 +175,17 @@ bool cx_events_send(cx_gossip *core, const char *name, cx_bytes payload, bool co
 
 void cx_events_put(const cx_gossip *core, cx_buffer *list)
 {
+    size_t written = 0;
+
     cx_msgpack_put_array(list, CX_SLOTS);
     for (size_t i = 0; i < CX_SLOTS; i++) {
         if (core->events[i].count == 0)
-            cx_msgpack_put_nil(list);
-        else
-            put_slot(&core->events[i], list);
+            continue;
+        cx_msgpack_put_nils(list, i - written);
+        put_slot(&core->events[i], list);
+        written = i + 1;
     }
+    cx_msgpack_put_nils(list, CX_SLOTS - written);
 }
 
 bool cx_events_merge(cx_gossip *core, cx_bytes list, cx_err *err)
@@ -194,9 +196,11 @@ bool cx_events_merge(cx_gossip *core, cx_bytes list, cx_err *err)
         return true;
     if (!cx_msgpack_take_array(&list, &count, err))
         return false;
-    for (size_t i = 0; i < count; i++)
-        if (!merge_slot(core, &list, err))
+    for (size_t i = 0; i < count; i++) {
+        i += cx_msgpack_skip_nils(&list, count - i);
+        if (i < count && !merge_slot(core, &list, err))
             return false;
+    }
     return true;
 }
 

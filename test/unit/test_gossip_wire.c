@@ -511,6 +511,26 @@ static size_t messages_in(cx_bytes datagram, bool *good)
     return count;
 }
 
+static void nils_in_a_row_end_with_their_list(void **state)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+    cx_bytes rest, list = {0};
+    cx_err err;
+
+    (void)state;
+    cx_msgpack_put_array(&bytes, 4);
+    cx_msgpack_put_nils(&bytes, 0);
+    cx_msgpack_put_nils(&bytes, 2);
+    cx_msgpack_put_uint(&bytes, 7);
+    cx_msgpack_put_nils(&bytes, 4);
+    rest = cx_buffer_bytes(&bytes);
+    assert_true(cx_msgpack_take_any(&rest, &list, &err));
+    assert_int_equal(list.size, 5);
+    assert_int_equal(cx_msgpack_skip_nils(&rest, 1), 1);
+    assert_int_equal(cx_msgpack_skip_nils(&rest, 9), 2);
+    assert_int_equal(cx_msgpack_skip_nils(&rest, 9), 0);
+}
+
 static void nesting_is_bounded(void **state)
 {
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
@@ -604,6 +624,7 @@ int main(void)
         cmocka_unit_test(every_invalid_message_is_refused),
         cmocka_unit_test(fields_are_in_the_order_of_the_wire),
         cmocka_unit_test(reading_takes_what_real_peers_take),
+        cmocka_unit_test(nils_in_a_row_end_with_their_list),
         cmocka_unit_test(nesting_is_bounded),
         cmocka_unit_test(what_a_packet_expands_to_is_bounded),
         cmocka_unit_test(a_stream_is_refused_before_it_is_there),

@@ -4,6 +4,8 @@
 
 #include <msgpack/pack.h>
 
+enum { NIL_BYTE = 0xc0 };
+
 /* ---- writing */
 
 static int append_bytes(void *data, const char *bytes, size_t size)
@@ -54,7 +56,7 @@ static bool read_type(uint8_t type, struct token *token, size_t *number_size)
         *token = (struct token){RAW, type & 0x1f, 0, 0};
     } else if (type >= 0xe0) {
         *token = (struct token){NEGATIVE, 0, (int64_t)type - 0x100, 0};
-    } else if (type == 0xc0) {
+    } else if (type == NIL_BYTE) {
         token->kind = NIL;
     } else if (type == 0xc2 || type == 0xc3) {
         *token = (struct token){BOOL, type & 1, 0, 0};
@@ -159,9 +161,12 @@ static bool skip_value(cx_bytes *rest, int depth, cx_err *err)
 
     uint64_t count = token.kind == MAP ? 2 * token.number : token.number;
 
-    for (uint64_t i = 0; i < count; i++)
-        if (!skip_value(rest, depth + 1, err))
+    for (uint64_t i = 0; i < count; i++) {
+        if (depth < CX_MSGPACK_DEPTH_MAX && cx_msgpack_is_nil(*rest))
+            i += cx_msgpack_skip_nils(rest, (size_t)(count - i)) - 1;
+        else if (!skip_value(rest, depth + 1, err))
             return false;
+    }
     return true;
 }
 
@@ -184,6 +189,13 @@ void cx_msgpack_put_nil(cx_buffer *buffer)
     msgpack_packer out = new_packer(buffer);
 
     msgpack_pack_nil(&out);
+}
+
+void cx_msgpack_put_nils(cx_buffer *buffer, size_t count)
+{
+    memset(cx_buffer_reserve(buffer, count), NIL_BYTE, count);
+    buffer->size += count;
+    buffer->data[buffer->size] = '\0';
 }
 
 void cx_msgpack_put_bool(cx_buffer *buffer, bool value)
@@ -357,9 +369,21 @@ bool cx_msgpack_take_any(cx_bytes *rest, cx_bytes *value, cx_err *err)
     return true;
 }
 
+size_t cx_msgpack_skip_nils(cx_bytes *rest, size_t count_max)
+{
+    const uint8_t *data = rest->data;
+    size_t count = 0, end = count_max < rest->size ? count_max : rest->size;
+
+    while (count < end && data[count] == NIL_BYTE)
+        count++;
+    if (count > 0)
+        cut_bytes(rest, count);
+    return count;
+}
+
 bool cx_msgpack_is_nil(cx_bytes rest)
 {
-    return rest.size > 0 && rest.data[0] == 0xc0;
+    return rest.size > 0 && rest.data[0] == NIL_BYTE;
 }
 
 bool cx_msgpack_is_array(cx_bytes rest)

@@ -13,6 +13,7 @@ enum { CX_MSGPACK_DEPTH_MAX = 16 };
 
 /* Writers append to the buffer: integers in their shortest form, doubles as such. */
 void cx_msgpack_put_nil(cx_buffer *buffer);
+void cx_msgpack_put_nils(cx_buffer *buffer, size_t count);
 void cx_msgpack_put_bool(cx_buffer *buffer, bool value);
 void cx_msgpack_put_uint(cx_buffer *buffer, uint64_t value);
 void cx_msgpack_put_int(cx_buffer *buffer, int64_t value);
@@ -38,6 +39,8 @@ CX_MUST_CHECK bool cx_msgpack_take_array(cx_bytes *rest, size_t *count, cx_err *
 CX_MUST_CHECK bool cx_msgpack_take_map(cx_bytes *rest, size_t *count, cx_err *err);
 /* One value of any kind with all that is in it; *value views its bytes (NULL: not wanted). */
 CX_MUST_CHECK bool cx_msgpack_take_any(cx_bytes *rest, cx_bytes *value, cx_err *err);
+/* Skips the nils at the front, at most count_max; returns how many. A push/pull has hundreds in a row. */
+size_t cx_msgpack_skip_nils(cx_bytes *rest, size_t count_max);
 /* What the next value is; nothing is taken. */
 bool cx_msgpack_is_nil(cx_bytes rest);
 bool cx_msgpack_is_array(cx_bytes rest);
