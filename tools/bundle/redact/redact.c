@@ -197,12 +197,14 @@ static void redact_round(redact_rules *rules, cx_bytes text, cx_buffer *out, cx_
 static bool find_in_audit_hex(redact_rules *rules, cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t name = redact_is_at(text, at, "proctitle=", false) ? 10 : 4, size;
+
+    if (name == 4 && !redact_is_at(text, at, "cmd=", false))
+        return false;
+
     CX_AUTO(cx_buffer_free) cx_buffer plain = {0};
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
     cx_redactions found = {0};
 
-    if (name == 4 && !redact_is_at(text, at, "cmd=", false))
-        return false;
     size = redact_span(text, at + name, AUDITED_MAX, redact_is_word);
     if (size < AUDITED_MIN || size % 2 != 0 ||
         sodium_hex2bin(cx_buffer_reserve(&plain, size / 2), size / 2,

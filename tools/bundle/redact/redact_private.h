@@ -141,9 +141,13 @@ size_t redact_mark_size(cx_bytes text, size_t at);
 /* Whether `word` stands at `at`. */
 static inline bool redact_is_at(cx_bytes text, size_t at, const char *word, bool any_case)
 {
-    size_t size = strlen(word);
     const char *here;
+    size_t size;
 
+    /* Nearly always the first bytes differ in more than their case, which saves two calls. */
+    if (at < text.size && word[0] != '\0' && (text.data[at] | 0x20) != ((uint8_t)word[0] | 0x20))
+        return false;
+    size = strlen(word);
     if (at > text.size || text.size - at < size)
         return false;
     here = (const char *)text.data + at;

@@ -294,7 +294,11 @@ static bool matches(cx_bytes text, const char *pattern, progress *found)
                 size_t end = redact_line_end_within(text, found->at, BETWEEN_MAX);
 
                 for (progress next = *found; next.at < end; next = *found) {
-                    if (matches(text, pattern, &next)) {
+                    bool may_match =
+                        !is_letter((uint8_t)*pattern) ||
+                        is_letter_like(text.data[next.at], *pattern); /* saves the call */
+
+                    if (may_match && matches(text, pattern, &next)) {
                         *found = next;
                         return true;
                     }

@@ -11,6 +11,14 @@ static bool is_scheme(uint8_t byte)
     return redact_is_name(byte) || byte == '+';
 }
 
+/* Credentials end with an @. Looking for it first is much faster than reading a URL byte by byte. */
+static bool has_at_sign(cx_bytes text, size_t colon)
+{
+    size_t left = text.size - colon, size_max = strlen("://") + REDACT_URL_MAX;
+
+    return memchr(text.data + colon, '@', left < size_max ? left : size_max) != NULL;
+}
+
 /* The size of what stands between :// and the last @ of the authority; 0: nothing. A password may
  * hold a slash. So if the authority has a colon but is not host:port, the URL's last @ counts. */
 static size_t userinfo_size(cx_bytes text, size_t from)
@@ -104,7 +112,7 @@ bool redact_url(cx_bytes text, size_t at, redact_hit *hit)
     static const char *const remote_login[] = {"ssh", "git+ssh", "sftp"};
     size_t scheme = redact_span(text, at, NAME_SIZE, is_scheme), from = at + scheme + 3, size;
 
-    if (scheme == 0 || !redact_is_any(text, at + scheme, ":"))
+    if (scheme == 0 || !redact_is_any(text, at + scheme, ":") || !has_at_sign(text, at + scheme))
         return false;
     if (!redact_is_at(text, at + scheme, "://", false))
         return find_in_connection_string(text, at, scheme, hit);
