@@ -117,20 +117,34 @@ FUZZ_CC      ?= clang
 FUZZ_OPT     ?= -O1
 FUZZ_FLAGS    = -std=gnu11 $(FUZZ_OPT) -gline-tables-only -fno-omit-frame-pointer -Wall -Wextra $(INCLUDES) \
                 -fsanitize=address,undefined -fno-sanitize-recover=all
+FUZZ_LDFLAGS  = $(TEST_LINKER) -Wl,--as-needed
 FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c))
 
-# What simulations run takes longer to run than to build.
+# Clang would spend a fifth of its time on the same headers of the system, so it reads them once.
+# It refuses the result after an update of a header or of itself: hence every run makes it again.
+FUZZ_HEADERS := assert ctype errno fcntl inttypes signal stdarg stdio stdlib string unistd sys/stat \
+                event2/event jansson sodium sqlite3 openssl/err openssl/pem openssl/ssl openssl/x509v3
+PRECOMPILED  := -include-pch $(FUZZ)/system.pch
+$(FUZZ)/system.pch: FORCE
+	@mkdir -p $(@D)
+	printf '#include <%s.h>\n' $(FUZZ_HEADERS) | \
+	  $(FUZZ_CC) -D_GNU_SOURCE $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -x c-header -o $@ -
+
+# What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
 SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
                 test/unit/test_gossip_%.o test/unit/test_lease_%.o
-$(SIMULATED:%=$(FUZZ)/%): FUZZ_OPT = -O1
+$(SIMULATED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
+$(SIMULATED:%=$(FUZZ)/%): PRECOMPILED :=
 
 # Coverage counters guide a fuzzer. They only slow a unit test down.
 COVERAGE := -fsanitize=fuzzer-no-link
-$(FUZZ)/test/unit/%.o: COVERAGE :=
+$(FUZZ)/test/unit/%.o: COVERAGE += -fno-sanitize-coverage=inline-8bit-counters,pc-table,indirect-calls,trace-cmp,stack-depth
+# Nor do they help in this part of what simulations run: it reads no input of a fuzzer.
+$(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o): COVERAGE :=
 
-$(FUZZ)/%.o: %.c Makefile
+$(FUZZ)/%.o: %.c Makefile | $(FUZZ)/system.pch
 	@mkdir -p $(@D)
-	$(FUZZ_CC) $(CPPFLAGS) $(FUZZ_FLAGS) $(COVERAGE) -c -o $@ $<
+	$(FUZZ_CC) $(CPPFLAGS) $(FUZZ_FLAGS) $(PRECOMPILED) $(COVERAGE) -c -o $@ $<
 
 $(FUZZ)/libcx.a: $(patsubst %.c,$(FUZZ)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 	@rm -f $@
@@ -140,7 +154,7 @@ $(FUZZ)/libcx.a: $(patsubst %.c,$(FUZZ)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 fuzz_of = $(patsubst %.c,$(FUZZ)/%.o,$(filter-out %/main.c,$(wildcard $(addprefix tools/$(firstword $(subst _, ,$(1)))/,*.c */*.c))))
 
 $(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call fuzz_of,$$*) $(FUZZ)/libcx.a
-	$(FUZZ_CC) $(FUZZ_FLAGS) $(TEST_LINKER) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
+	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
 
 fuzz: $(FUZZERS)
 
@@ -148,7 +162,7 @@ fuzz: $(FUZZERS)
 $(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $(FIXTURES:$(BUILD)/%=$(FUZZ)/%) \
                 $$(patsubst $(BUILD)/%,$(FUZZ)/%,$$(call tool_of,$$*)) $(FUZZ)/libcx.a
 	@mkdir -p $(@D)
-	$(FUZZ_CC) $(FUZZ_FLAGS) $(TEST_LINKER) -fsanitize=fuzzer-no-link -o $@ $^ $(LDLIBS) -lcmocka
+	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer-no-link -o $@ $^ $(LDLIBS) -lcmocka
 
 # Each target for FUZZ_SECONDS; the first crash ends it and leaves its input below FUZZ.
 fuzz-run: $(FUZZERS)
