@@ -21,6 +21,8 @@ static cx_bytes first_line(const cx_buffer *output)
     const uint8_t *data = output->data;
     size_t at = 0, end;
 
+    if (data == NULL)
+        return (cx_bytes){0};
     while (at < output->size && (data[at] == '\n' || data[at] == '\r' || data[at] == ' '))
         at++;
     for (end = at; end < output->size && data[end] != '\n';)
