@@ -130,9 +130,10 @@ $(FUZZ)/system.pch: FORCE
 	printf '#include <%s.h>\n' $(FUZZ_HEADERS) | \
 	  $(FUZZ_CC) -D_GNU_SOURCE $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -x c-header -o $@ -
 
-# What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
+# What simulations run takes longer to run than to build, and so does redacting.
+# The precompiled headers fit one FUZZ_OPT only.
 SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
-                test/unit/test_gossip_%.o test/unit/test_lease_%.o
+                test/unit/test_gossip_%.o test/unit/test_lease_%.o tools/bundle/redact/%.o
 $(SIMULATED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
 $(SIMULATED:%=$(FUZZ)/%): PRECOMPILED :=
 
@@ -159,8 +160,9 @@ $(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call fuzz_of,$$*) $(FUZZ)/libcx.a
 fuzz: $(FUZZERS)
 
 # The unit tests with the same instrumented objects: sanitizers look at what fuzzing does not reach.
-$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $(FIXTURES:$(BUILD)/%=$(FUZZ)/%) \
-                $$(patsubst $(BUILD)/%,$(FUZZ)/%,$$(call tool_of,$$*)) $(FUZZ)/libcx.a
+# The substitution has a name because in the rule itself make would put the stem in place of each %.
+instrumented = $(patsubst $(BUILD)/%,$(FUZZ)/%,$(1))
+$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $$(call instrumented,$(FIXTURES) $$(call tool_of,$$*)) $(FUZZ)/libcx.a
 	@mkdir -p $(@D)
 	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer-no-link -o $@ $^ $(LDLIBS) -lcmocka
 
