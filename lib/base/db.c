@@ -2,12 +2,9 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/advice.h"
 #include "base/db_files.h"
 #include "base/io.h"
 #include "base/time.h"
@@ -17,6 +14,9 @@ enum {
         10000, /* longer than any transaction of ours, shorter than a user's patience */
     BUSY_RETRY_MS = 20,
     WAL_SIZE_MAX = 64 * 1024 * 1024, /* what the -wal file is cut back to after a checkpoint */
+    /* Two bytes of the header select the journal mode: sqlite.org/fileformat.html, 1.3.3. */
+    FORMAT_OFFSET = 18,
+    FORMAT_WAL = 2,
 };
 
 struct cx_statement {
@@ -85,28 +85,6 @@ static bool run_prepared(cx_db *db, const char *sql, cx_err *err)
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
     return cx_db_prepare(db, sql, &statement, err) && cx_run_statement(statement, err);
-}
-
-/* The file is made here and not by SQLite, whose mode would depend on the umask, and its name is on
- * disk before anything is committed to it. The -wal and -shm files take over its mode. */
-static bool make_file(const char *path, cx_err *err)
-{
-    CX_AUTO(cx_fd_close) int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    CX_AUTO(cx_free) char *folder = NULL;
-    const char *slash = strrchr(path, '/');
-
-    if (fd < 0)
-        return errno == EEXIST || cx_fail_errno(err, "create %s", path) ||
-               cx_advise_rights(err, path);
-    if (!cx_give_to_owner(fd, path, err))
-        return false;
-    if (fsync(fd) < 0)
-        return cx_fail_errno(err, "fsync %s", path);
-    if (!slash)
-        folder = cx_strdup(".");
-    else
-        folder = cx_strndup(path, slash == path ? 1 : (size_t)(slash - path));
-    return cx_sync_folder(folder, err);
 }
 
 static bool read_version(cx_db *db, int64_t *version, cx_err *err)
@@ -231,6 +209,61 @@ static bool prepare_connection(cx_db *db, const char *const *migrations, size_t 
            run_sql(db, "PRAGMA foreign_keys=ON", err);
 }
 
+static void free_statements(cx_db *db)
+{
+    for (size_t i = 0; i < db->statement_count; i++) {
+        sqlite3_finalize(db->statements[i]->handle);
+        cx_free(&db->statements[i]);
+    }
+    cx_free(&db->statements);
+}
+
+static void close_draft(cx_db *draft)
+{
+    free_statements(draft);
+    sqlite3_close(draft->handle);
+    cx_free(&draft->path);
+}
+
+/* The bytes of a new database that has seen all migrations. It is built in memory, because on disk
+ * the same steps take a dozen fsyncs. */
+static bool build_content(const char *path, const char *const *migrations, size_t count,
+                          cx_buffer *content, cx_err *err)
+{
+    CX_AUTO(close_draft) cx_db draft = {.path = cx_strdup(path)};
+    sqlite3_int64 size = 0;
+    uint8_t *data;
+
+    if (!cx_db_connect_memory(&draft.handle, err) || !enter_auto_vacuum(&draft, err) ||
+        !migrate_db(&draft, migrations, count, err))
+        return false;
+    data = sqlite3_serialize(draft.handle, "main", &size, 0);
+    if (data == NULL)
+        return cx_db_fail(NULL, SQLITE_NOMEM, path, err);
+    data[FORMAT_OFFSET] = data[FORMAT_OFFSET + 1] = FORMAT_WAL;
+    cx_buffer_add(content, data, (size_t)size);
+    sqlite3_free(data);
+    return true;
+}
+
+/* The file is made here and not by SQLite, whose mode would depend on the umask, and its name is on
+ * disk before anything is committed to it. The -wal and -shm files take over its mode. */
+static bool make_file(const char *path, const char *const *migrations, size_t count, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer content = {0};
+
+    if (cx_exists(path))
+        return true;
+    /* A removed database may have left its log. SQLite discards that log only if the file is empty. */
+    if (!cx_db_has_companions(path) && !build_content(path, migrations, count, &content, err))
+        return false;
+    if (cx_create(path, 0600, cx_buffer_bytes(&content), err) || err->code == CX_EXISTS)
+        return true;
+    if (err->code == CX_CANT_CREATE) /* its folder is missing */
+        err->code = CX_NOT_FOUND;
+    return false;
+}
+
 static cx_statement *find_free(cx_db *db, const char *sql)
 {
     for (size_t i = 0; i < db->statement_count; i++) {
@@ -254,7 +287,7 @@ bool cx_db_open(const char *path, const char *const *migrations, size_t count, b
 {
     CX_AUTO(cx_db_close) cx_db *new_db = NULL;
 
-    if (!read_only && !make_file(path, err))
+    if (!read_only && !make_file(path, migrations, count, err))
         return false;
     new_db = cx_alloc(1, sizeof(*new_db));
     new_db->path = cx_strdup(path);
@@ -271,11 +304,7 @@ void cx_db_close(cx_db **owner)
 
     if (!db)
         return;
-    for (size_t i = 0; i < db->statement_count; i++) {
-        sqlite3_finalize(db->statements[i]->handle);
-        cx_free(&db->statements[i]);
-    }
-    cx_free(&db->statements);
+    free_statements(db);
     cx_db_disconnect(&db->handle);
     cx_free(&db->path);
     cx_free(&db);

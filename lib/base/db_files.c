@@ -56,7 +56,7 @@ static int open_regular(const char *path, int flags, int mode)
     return fd;
 }
 
-static void set_up_sqlite(void)
+static void configure_sqlite(void)
 {
     /* Nobody reads these statistics, and they take a lock for each allocation. */
     sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
@@ -64,6 +64,13 @@ static void set_up_sqlite(void)
     sqlite3_vfs *system = sqlite3_vfs_find("unix");
 
     system->xSetSystemCall(system, "open", (sqlite3_syscall_ptr)open_regular);
+}
+
+static void set_up_sqlite(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, configure_sqlite);
 }
 
 static bool is_ours(const struct files *files, const char *path)
@@ -184,11 +191,10 @@ static bool check_kinds(int folder, const char *name, const char *path, bool is_
 
 static bool open_files(const char *path, bool is_alone, struct files **opened, cx_err *err)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     CX_AUTO(close_files) struct files *files = cx_alloc(1, sizeof *files);
     const char *name;
 
-    pthread_once(&once, set_up_sqlite);
+    set_up_sqlite();
     files->folder = -1;
     if (!open_folder(path, &files->folder, &name, err) ||
         !check_kinds(files->folder, name, path, is_alone, err))
@@ -253,4 +259,24 @@ void cx_db_disconnect(sqlite3 **owner)
     struct files *files = (struct files *)vfs;
 
     close_files(&files);
+}
+
+bool cx_db_has_companions(const char *path)
+{
+    for (size_t i = 0; i < CX_COUNT(companions); i++) {
+        CX_AUTO(cx_free) char *companion = cx_format("%s%s", path, companions[i]);
+
+        if (cx_exists(companion))
+            return true;
+    }
+    return false;
+}
+
+bool cx_db_connect_memory(sqlite3 **database, cx_err *err)
+{
+    int fault;
+
+    set_up_sqlite();
+    fault = sqlite3_open(":memory:", database);
+    return fault == SQLITE_OK || cx_db_fail(*database, fault, "in memory", err);
 }

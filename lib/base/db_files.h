@@ -27,3 +27,8 @@ CX_MUST_CHECK bool cx_db_connect(const char *path, cx_db_access access, sqlite3 
                                  cx_err *err);
 /* All of its statements have been finalized. */
 void cx_db_disconnect(sqlite3 **owner);
+
+/* Whether NAME-journal, NAME-wal or NAME-shm is there. */
+bool cx_db_has_companions(const char *path);
+/* An empty database without a file. The caller ends it with sqlite3_close, also after a failure. */
+CX_MUST_CHECK bool cx_db_connect_memory(sqlite3 **database, cx_err *err);

@@ -79,6 +79,36 @@ static void a_migration_that_fails_leaves_nothing(void **state)
     assert_int_equal(ask(db, "SELECT count(*) FROM sqlite_schema WHERE name = 'half'"), 0);
 }
 
+static void a_new_file_is_whole_without_its_log(void **state)
+{
+    const struct fixture *fixture = *state;
+    CX_AUTO(cx_db_close) cx_db *db = open_with(fixture, 3);
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", fixture->path);
+    struct stat found;
+
+    assert_int_equal(stat(wal, &found), 0);
+    assert_int_equal(found.st_size, 0);
+    assert_int_equal(ask(db, "SELECT count(*) FROM node"), 1);
+    assert_int_equal(ask(db, "SELECT integrity_check = 'ok' FROM pragma_integrity_check"), 1);
+}
+
+static void the_log_of_a_removed_file_is_not_applied(void **state)
+{
+    const struct fixture *fixture = *state;
+    CX_AUTO(cx_db_close) cx_db *db = open_with(fixture, 3);
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", fixture->path);
+    CX_AUTO(cx_buffer_free) cx_buffer log = {0};
+    cx_err err;
+
+    assert_true(cx_db_exec(db, "INSERT INTO node (id) VALUES ('old')", &err));
+    assert_true(cx_read_file(wal, 1024 * 1024, &log, &err));
+    cx_db_close(&db);
+    assert_true(cx_remove_file(fixture->path, &err));
+    assert_true(cx_replace(wal, 0600, cx_buffer_bytes(&log), &err));
+    db = open_with(fixture, 3);
+    assert_int_equal(ask(db, "SELECT count(*) FROM node"), 1);
+}
+
 static void opening_again_writes_nothing(void **state)
 {
     const struct fixture *fixture = *state;
@@ -289,6 +319,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_older_file_is_migrated_and_a_newer_one_is_left_alone,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_migration_that_fails_leaves_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_new_file_is_whole_without_its_log, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_log_of_a_removed_file_is_not_applied, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(opening_again_writes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(reading_needs_a_file_and_writes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(values_come_back_as_they_were_bound, set_up, tear_down),
