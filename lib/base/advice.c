@@ -88,15 +88,15 @@ static bool is_in_own_folder(const char *path)
 
 bool cx_advise_rights(cx_err *err, const char *path)
 {
-    const struct passwd *user = getpwuid(geteuid());
     struct stat info;
 
-    if (err->code != CX_PERMISSION || geteuid() == 0 || user == NULL)
+    if (err->code != CX_PERMISSION || geteuid() == 0)
         return false;
 
+    const struct passwd *user = getpwuid(geteuid());
     CX_AUTO(cx_free) char *barrier = find_barrier(path, &info);
 
-    if (barrier == NULL)
+    if (user == NULL || barrier == NULL)
         return false;
 
     if (group_may(barrier, &info) && is_member(user, info.st_gid))

@@ -72,18 +72,29 @@ static int64_t number_of(const char *folder, const char *name, const char *key)
 
 /* ---- one group */
 
-static void look_at_memory(const struct version *version, const char *folder, node_cgroup *found)
+/* What the kernel can take back at once is not used. Below 0: unknown. */
+static int64_t read_used_bytes(const struct version *version, const char *folder)
 {
     int64_t used = number_of(folder, version->used, NULL);
     int64_t cache = number_of(folder, "memory.stat", version->cache);
 
-    /* What the kernel can take back at once is not used. */
-    used -= cache > 0 ? cache : 0;
+    return used - (cache > 0 ? cache : 0);
+}
+
+/* Most groups have no limit. Their use is not read, because the kernel takes long to add it up. */
+static void look_at_memory(const struct version *version, const char *folder, node_cgroup *found)
+{
+    int64_t used = -1;
+
     for (size_t i = 0; i < CX_COUNT(version->limits) && version->limits[i] != NULL; i++) {
         int64_t limit = number_of(folder, version->limits[i], NULL);
 
-        if (limit <= 0 || limit >= unlimited || used < 0)
+        if (limit <= 0 || limit >= unlimited)
             continue;
+        if (used < 0)
+            used = read_used_bytes(version, folder);
+        if (used < 0)
+            return;
         if (found->memory_limit_bytes == 0 ||
             (double)used / (double)limit >
                 (double)found->memory_used_bytes / (double)found->memory_limit_bytes) {
@@ -100,6 +111,8 @@ static void look_at_cpu(const char *folder, node_cgroup *found)
 
     if (max == NULL) {
         quota = number_of(folder, "cpu.cfs_quota_us", NULL);
+        if (quota <= 0)
+            return;
         period = number_of(folder, "cpu.cfs_period_us", NULL);
         used_ms = number_of(folder, "cpuacct.usage", NULL) / 1000000;
     } else {
