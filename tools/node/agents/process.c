@@ -563,11 +563,10 @@ bool node_process_measure(const node_process *process, int64_t *cpu_ms, int64_t 
     return true;
 }
 
-/* Whether a process's environment holds the entry. */
-static bool has_entry(pid_t pid, const char *entry)
+/* Whether a process's environment holds the entry. `data` is room for ENVIRON_MAX bytes. */
+static bool has_entry(pid_t pid, const char *entry, char *data)
 {
     char path[64];
-    CX_AUTO(cx_free) char *data = cx_alloc(ENVIRON_MAX, 1);
     CX_AUTO(cx_fd_close) int fd = -1;
     ssize_t size = 0, got;
 
@@ -576,6 +575,7 @@ static bool has_entry(pid_t pid, const char *entry)
     while (fd >= 0 && size < ENVIRON_MAX - 1 &&
            (got = read(fd, data + size, (size_t)(ENVIRON_MAX - 1 - size))) > 0)
         size += got;
+    data[size] = '\0';
     for (const char *at = data; at < data + size; at += strlen(at) + 1)
         if (strcmp(at, entry) == 0)
             return true;
@@ -595,6 +595,7 @@ char *node_process_owner_mark(const char *data_dir)
 size_t node_process_kill_orphans(const char *data_dir)
 {
     CX_AUTO(cx_free) char *entry = node_process_owner_mark(data_dir);
+    CX_AUTO(cx_free) char *environment = cx_realloc(NULL, ENVIRON_MAX, 1);
     DIR *folder = opendir("/proc");
     const struct dirent *each;
     size_t killed = 0;
@@ -606,7 +607,8 @@ size_t node_process_kill_orphans(const char *data_dir)
         /* Before its environment is read: so the signal can only reach the process that was asked. */
         CX_AUTO(cx_fd_close) int fd = pid > 1 && pid != getpid() ? pidfd_open(pid, 0) : -1;
 
-        if (fd >= 0 && has_entry(pid, entry) && pidfd_send_signal(fd, SIGKILL, NULL, 0) == 0)
+        if (fd >= 0 && has_entry(pid, entry, environment) &&
+            pidfd_send_signal(fd, SIGKILL, NULL, 0) == 0)
             killed++;
     }
     closedir(folder);
