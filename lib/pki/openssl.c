@@ -10,6 +10,13 @@
 
 #include "base/text.h"
 
+/* At exit OpenSSL would free its tables piece by piece, which is 4 % of a short command. The option
+ * counts only before the first use of OpenSSL, so it is set before main. */
+__attribute__((constructor)) static void skip_cleanup_at_exit(void)
+{
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
 /* OpenSSL fails here only when memory ran out, which ends the process as in cx_alloc. */
 static void *never_null(void *object)
 {
