@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include <openssl/evp.h>
 #include <sodium.h>
 
 enum { ULID_TIME_DIGITS = 10, ULID_RANDOM_DIGITS = 16 };
@@ -345,9 +344,7 @@ void cx_random(void *data, size_t size)
 
 void cx_sha256(cx_bytes bytes, uint8_t digest[CX_SHA256_SIZE])
 {
-    if (EVP_Digest(bytes.size > 0 ? bytes.data : digest, bytes.size, digest, NULL, EVP_sha256(),
-                   NULL) != 1)
-        abort();
+    crypto_hash_sha256(digest, bytes.size > 0 ? bytes.data : digest, bytes.size);
 }
 
 bool cx_is_mail_address(const char *text)

@@ -42,6 +42,7 @@ void cx_ulid(int64_t wall_ms, char text[CX_ULID_SIZE]);
 void cx_ulid_next(int64_t wall_ms, char text[CX_ULID_SIZE]);
 void cx_random(void *data, size_t size); /* from getrandom(2); never fails */
 
-/* SHA-256 (OpenSSL). */
+/* SHA-256 of a short text. It is libsodium's, so a program need not load and set up OpenSSL for it.
+ * For the contents of files, seal/sha256.h is faster. */
 enum { CX_SHA256_SIZE = 32 };
 void cx_sha256(cx_bytes bytes, uint8_t digest[CX_SHA256_SIZE]);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "seal/sha256.h"
 
 bool cx_content_newest(cx_repo *repo, const cx_stored_backups *stored, bool full_only,
                        const cx_minisign_public *key, cx_manifest **manifest, cx_err *err)
@@ -35,7 +36,7 @@ static bool check_stored(const char *key, cx_bytes stored, const cx_segment *exp
 {
     uint8_t digest[CX_SHA256_SIZE];
 
-    cx_sha256(stored, digest);
+    cx_sha256_bulk(stored, digest);
     if (stored.size != (size_t)expected->stored_bytes ||
         memcmp(digest, expected->sha256, sizeof digest) != 0)
         return cx_fail(err, CX_CORRUPT, "%s: its content has changed since it was stored", key);

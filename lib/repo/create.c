@@ -16,6 +16,7 @@
 #include "repo/content.h"
 #include "repo/create_private.h"
 #include "repo/files/beneath.h"
+#include "seal/sha256.h"
 
 enum {
     INDEX_BLOCK = 64 * 1024, /* bytes of lines that are compressed at once */
@@ -311,7 +312,7 @@ static bool make_index(struct create *create, cx_segment *index, cx_buffer *stor
         return false;
     index->size = (int64_t)size;
     index->stored_bytes = (int64_t)stored->size;
-    cx_sha256(cx_buffer_bytes(stored), index->sha256);
+    cx_sha256_bulk(cx_buffer_bytes(stored), index->sha256);
     return true;
 }
 

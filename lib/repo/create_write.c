@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/create_private.h"
+#include "seal/sha256.h"
 
 enum { READ_TRIES = 3 };
 
@@ -226,7 +227,7 @@ static bool add_small_file(struct create *create, const struct part *part, struc
         if (read_size < size && tries < READ_TRIES) /* cut shorter at this moment */
             continue;
         add_zeros(group, size - read_size);
-        cx_sha256((cx_bytes){group->data + content_at, size}, item->sha256);
+        cx_sha256_bulk((cx_bytes){group->data + content_at, size}, item->sha256);
         cx_tar_add_padding(item->content_bytes, group);
         create->created->read_bytes += item->content_bytes;
         if (!end_file(create, part, item, fd, &again, err))

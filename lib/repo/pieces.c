@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "repo/flow.h"
+#include "seal/sha256.h"
 
 struct job {
     cx_piece *piece;
@@ -76,7 +77,7 @@ static bool seal_segment(void *arg, void *worker_arg, cx_err *err)
     memcpy(job->segment.id, job->piece->id, sizeof job->segment.id);
     job->segment.size = job->piece->size;
     job->segment.stored_bytes = (int64_t)stored.size;
-    cx_sha256(cx_buffer_bytes(&stored), job->segment.sha256);
+    cx_sha256_bulk(cx_buffer_bytes(&stored), job->segment.sha256);
     cx_buffer_free(&job->content);
     job->content = stored;
     stored = (cx_buffer){0};

@@ -14,6 +14,7 @@
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
+#include "seal/sha256.h"
 
 enum {
     KIT_MAX = 64 * 1024 * 1024,
@@ -150,7 +151,7 @@ static bool add_content(struct kit *kit, cx_tar_entry *entry, cx_bytes content, 
     cx_tar_add_header(entry, &kit->stream);
     cx_buffer_add(&kit->stream, content.data, content.size);
     cx_tar_add_padding(entry->size, &kit->stream);
-    cx_sha256(content, digest);
+    cx_sha256_bulk(content, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     json_array_append_new(kit->files,
                           json_pack("{s:o, s:I, s:s}", "path", cx_json_text(entry->path), "size",
@@ -280,7 +281,7 @@ static bool read_file_entry(cx_tar_reader *tar, const cx_tar_entry *entry,
     opened->files = cx_realloc(opened->files, opened->count + 1, sizeof *opened->files);
     file = &opened->files[opened->count++];
     *file = (struct opened_file){.path = cx_strdup(entry->path), .size = entry->size};
-    cx_sha256(cx_buffer_bytes(&content), file->digest);
+    cx_sha256_bulk(cx_buffer_bytes(&content), file->digest);
     return true;
 }
 

@@ -4,6 +4,7 @@
 #include "base/interrupt.h"
 #include "base/text.h"
 #include "bundle.h"
+#include "seal/sha256.h"
 
 static const char manifest_name[] = "manifest.json";
 
@@ -37,7 +38,7 @@ static bool take_entry(const char *path, cx_bytes content, void *arg, cx_err *er
      * may read the first. */
     if (json_object_get(job->digests, within) != NULL)
         json_array_append_new(job->check->damaged, cx_json_text(within));
-    cx_sha256(content, digest);
+    cx_sha256_bulk(content, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     json_object_set_new(job->digests, within, json_string(hex));
     cx_redact(job->redactor, content, &out, &secrets);

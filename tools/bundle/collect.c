@@ -11,6 +11,7 @@
 #include "bundle.h"
 #include "config/service.h"
 #include "seal/age.h"
+#include "seal/sha256.h"
 
 struct collect_options {
     bool logs, metrics, config, traces;
@@ -374,7 +375,7 @@ static bool describe_file(const making *job, int fd, json_t *document, cx_err *e
 
     if (!bundle_map(fd, job->output, &bytes, err))
         return false;
-    cx_sha256(bytes, digest);
+    cx_sha256_bulk(bytes, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     json_object_set_new(document, "bytes", json_integer((json_int_t)bytes.size));
     json_object_set_new(document, "sha256", json_string(hex));

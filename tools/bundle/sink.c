@@ -4,6 +4,7 @@
 #include "base/interrupt.h"
 #include "base/text.h"
 #include "bundle.h"
+#include "seal/sha256.h"
 
 json_t *bundle_kinds(const cx_redactions *redactions)
 {
@@ -23,7 +24,7 @@ static void note_file(bundle_collector *collector, const char *path, cx_bytes co
     CX_AUTO(cx_free) char *hex = NULL;
     json_t *file;
 
-    cx_sha256(content, digest);
+    cx_sha256_bulk(content, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     file = json_pack("{s:o, s:s, s:I, s:s, s:I}", "path", cx_json_text(path), "collector",
                      collector->name, "bytes", (json_int_t)content.size, "sha256", hex,

@@ -9,6 +9,7 @@
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"
+#include "seal/sha256.h"
 
 enum { FILE_MAX = 1024 * 1024 * 1024, PROBLEMS_MAX = 1000 };
 
@@ -121,7 +122,7 @@ static void check_files(struct verifying *verifying, const restore_backup *backu
             add_problem(verifying, entry->path, failure.message);
             continue;
         }
-        cx_sha256(cx_buffer_bytes(&bytes), digest);
+        cx_sha256_bulk(cx_buffer_bytes(&bytes), digest);
         if (memcmp(digest, entry->sha256, sizeof digest) != 0)
             add_problem(verifying, entry->path, "its content differs from the backup");
     }

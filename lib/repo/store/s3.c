@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "http/client.h"
 #include "repo/store/xml.h"
+#include "seal/sha256.h"
 
 enum {
     IDLE_MAX = 16, /* clients with their connections */
@@ -163,7 +164,7 @@ static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer 
     cx_http *http = take_client(s3);
     bool answered;
 
-    cx_sha256(request->body, digest);
+    cx_sha256_bulk(request->body, digest);
     hex = cx_hex((cx_bytes){digest, sizeof digest});
     headers[count++] = hash = cx_format("x-amz-content-sha256: %s", hex);
     if (request->body.size > 0)
