@@ -33,7 +33,7 @@ struct loaded {
     X509 *cert; /* NULL together with key */
     EVP_PKEY *key;
     SSL_CTX *server;
-    SSL_CTX *server_optional;
+    SSL_CTX *server_optional; /* made when it is first asked for: only the CA's service does */
     char serial[CX_SERIAL_SIZE];
     struct stamp stamps[FILES];
     cx_err own_fault; /* our own certificate is revoked or over; CX_OK: it is not */
@@ -371,8 +371,7 @@ static bool load_files(const cx_tls *tls, struct loaded **loaded, cx_err *err)
     take_stamps(tls, new_loaded->stamps);
     if (!cx_trust_open(tls->ca, tls->crl, tls->cluster, &new_loaded->trust, err) ||
         (tls->cert != NULL && !load_certificate(tls, new_loaded, err)) ||
-        !make_server(new_loaded, SSL_VERIFY_FAIL_IF_NO_PEER_CERT, &new_loaded->server, err) ||
-        !make_server(new_loaded, 0, &new_loaded->server_optional, err))
+        !make_server(new_loaded, SSL_VERIFY_FAIL_IF_NO_PEER_CERT, &new_loaded->server, err))
         return false;
     *loaded = CX_TAKE(new_loaded);
     return true;
@@ -380,7 +379,7 @@ static bool load_files(const cx_tls *tls, struct loaded **loaded, cx_err *err)
 
 /* The contexts, reloaded if the files changed. The files are looked at only once in a while; if
  * they are faulty, the old contexts stay in use. */
-static const struct loaded *get_fresh(cx_tls *tls)
+static struct loaded *get_fresh(cx_tls *tls)
 {
     int64_t now_ms = cx_now_ms();
     cx_err unused;
@@ -461,7 +460,15 @@ void *cx_tls_server(void *tls)
 
 void *cx_tls_server_optional(void *tls)
 {
-    return new_reference(get_fresh(tls)->server_optional);
+    struct loaded *loaded = get_fresh(tls);
+    cx_err unused;
+
+    if (loaded->server_optional == NULL &&
+        !make_server(loaded, 0, &loaded->server_optional, &unused)) {
+        SSL_CTX_free(CX_TAKE(loaded->server_optional));
+        return NULL;
+    }
+    return new_reference(loaded->server_optional);
 }
 
 bool cx_tls_client_hook(void *ssl_ctx, void *arg, cx_err *err)
