@@ -29,7 +29,6 @@ enum {
     STAT_SIZE = 1024,
     ENVIRONMENT_MAX = 256 * 1024,
     PROCESSES_FIRST = 1024,
-    PROCESSES_REHEARSED = 8,
 };
 
 struct guard {
@@ -101,13 +100,13 @@ static cx_ward *ask_environment(const struct guard *guard, pid_t pid)
     return cx_wards_find(guard->wards, (cx_bytes){(const uint8_t *)guard->environment, size});
 }
 
-static void read_processes(struct guard *guard, bool with_environment, size_t count_max)
+static void read_processes(struct guard *guard, bool with_environment)
 {
     DIR *folder = opendir("/proc");
     const struct dirent *entry;
 
     guard->count = 0;
-    while (folder != NULL && guard->count < count_max && (entry = readdir(folder)) != NULL) {
+    while (folder != NULL && (entry = readdir(folder)) != NULL) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
 
         if (pid <= 1 || pid == getpid())
@@ -165,11 +164,11 @@ static bool check_wards(struct guard *guard, int64_t now_ms)
 {
     size_t ended;
 
-    read_processes(guard, false, SIZE_MAX);
+    read_processes(guard, false);
     ended = end_overdue(guard, now_ms);
     if (ended > 0)
         return true;
-    read_processes(guard, true, SIZE_MAX);
+    read_processes(guard, true);
     if (end_overdue(guard, now_ms) > 0)
         return true;
     cx_wards_forget_over(guard->wards, now_ms);
@@ -244,12 +243,11 @@ static void watch_wards(struct guard *guard)
     }
 }
 
-/* What it needs stays in memory, where that is allowed: the disk with this program may be the one that hangs.
- * Reading a few processes brings the same code into memory as reading all of them. */
+/* What it needs stays in memory, where that is allowed: the disk with this program may be the one that hangs. */
 static void lock_memory(struct guard *guard)
 {
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
-    read_processes(guard, true, PROCESSES_REHEARSED);
+    read_processes(guard, true);
 }
 
 /* The process that made the socket. getppid() would return 1 if the holder is already dead, and
