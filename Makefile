@@ -121,7 +121,7 @@ FUZZ_LDFLAGS  = $(TEST_LINKER) -Wl,--as-needed
 FUZZERS      := $(patsubst test/fuzz/%.c,$(FUZZ)/%,$(wildcard test/fuzz/fuzz_*.c))
 
 # Clang would spend a fifth of its time on the same headers of the system, so it reads them once.
-# It refuses the result after an update of a header or of itself: hence every run makes it again.
+# Clang rejects the precompiled file after an update of clang or of a header, so every run makes it again.
 FUZZ_HEADERS := assert ctype errno fcntl inttypes signal stdarg stdio stdlib string unistd sys/stat \
                 event2/event jansson sodium sqlite3 openssl/err openssl/pem openssl/ssl openssl/x509v3
 PRECOMPILED  := -include-pch $(FUZZ)/system.pch
@@ -132,15 +132,16 @@ $(FUZZ)/system.pch: FORCE
 
 # What simulations run takes longer to run than to build, and so does redacting.
 # The precompiled headers fit one FUZZ_OPT only.
-SIMULATED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
+OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
                 test/unit/test_gossip_%.o test/unit/test_lease_%.o tools/bundle/redact/%.o
-$(SIMULATED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
-$(SIMULATED:%=$(FUZZ)/%): PRECOMPILED :=
+$(OPTIMISED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
+$(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=
 
-# Coverage counters guide a fuzzer. They only slow a unit test down.
+# Coverage counters guide a fuzzer. They only slow a unit test down. There they are turned off one by one, because the
+# precompiled headers need the same -fsanitize options.
 COVERAGE := -fsanitize=fuzzer-no-link
 $(FUZZ)/test/unit/%.o: COVERAGE += -fno-sanitize-coverage=inline-8bit-counters,pc-table,indirect-calls,trace-cmp,stack-depth
-# Nor do they help in this part of what simulations run: it reads no input of a fuzzer.
+# No fuzzer's input reaches these files, so they need no counters.
 $(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o): COVERAGE :=
 
 $(FUZZ)/%.o: %.c Makefile | $(FUZZ)/system.pch

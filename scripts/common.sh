@@ -79,6 +79,7 @@ poll() {
 # does not run (any more).
 find_process() {
     local stat fields boot
+    [[ $1 =~ ^[1-9][0-9]*$ ]] || return 1 # it may come from a damaged file
     { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
     read -ra fields <<<"${stat##*) }"
     [[ ${fields[0]} != [ZX] ]] || return 1

@@ -2,9 +2,12 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/advice.h"
 #include "base/db_files.h"
 #include "base/io.h"
 #include "base/time.h"
@@ -248,20 +251,40 @@ static bool build_content(const char *path, const char *const *migrations, size_
 
 /* The file is made here and not by SQLite, whose mode would depend on the umask, and its name is on
  * disk before anything is committed to it. The -wal and -shm files take over its mode. */
+static bool make_empty_file(const char *path, cx_err *err)
+{
+    CX_AUTO(cx_fd_close) int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    CX_AUTO(cx_free) char *folder = NULL;
+    const char *slash = strrchr(path, '/');
+
+    if (fd < 0)
+        return errno == EEXIST || cx_fail_errno(err, "create %s", path) ||
+               cx_advise_rights(err, path);
+    if (!cx_give_to_owner(fd, path, err))
+        return false;
+    if (fsync(fd) < 0)
+        return cx_fail_errno(err, "fsync %s", path);
+    if (!slash)
+        folder = cx_strdup(".");
+    else
+        folder = cx_strndup(path, slash == path ? 1 : (size_t)(slash - path));
+    return cx_sync_folder(folder, err);
+}
+
+/* A new file is written in one piece where that is possible. Otherwise it begins empty, and is migrated on disk: where
+ * the file system has no hard links, and where a removed database has left its log, which SQLite discards only then. */
 static bool make_file(const char *path, const char *const *migrations, size_t count, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer content = {0};
+    cx_err unused;
 
     if (cx_exists(path))
         return true;
-    /* A removed database may have left its log. SQLite discards that log only if the file is empty. */
-    if (!cx_db_has_companions(path) && !build_content(path, migrations, count, &content, err))
+    if (cx_db_has_companions(path))
+        return make_empty_file(path, err);
+    if (!build_content(path, migrations, count, &content, err))
         return false;
-    if (cx_create(path, 0600, cx_buffer_bytes(&content), err) || err->code == CX_EXISTS)
-        return true;
-    if (err->code == CX_CANT_CREATE) /* its folder is missing */
-        err->code = CX_NOT_FOUND;
-    return false;
+    return cx_create(path, 0600, cx_buffer_bytes(&content), &unused) || make_empty_file(path, err);
 }
 
 static cx_statement *find_free(cx_db *db, const char *sql)

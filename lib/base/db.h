@@ -15,7 +15,7 @@ typedef struct cx_db cx_db;
 typedef struct cx_statement cx_statement;
 
 /* migrations[i] is SQL that leads from user_version i to i + 1; each runs in its own transaction.
- * A new file appears with all of them done, and gets mode 0600.
+ * A new file gets mode 0600.
  * read_only: fails with NOT_FOUND when it isn't there, and with CONFIG when
  * it has not seen all migrations, since it runs none. */
 CX_MUST_CHECK bool cx_db_open(const char *path, const char *const *migrations, size_t count,

@@ -36,7 +36,7 @@ CX_MUST_CHECK bool cx_tls_reload(cx_tls *tls, bool *changed, cx_err *err);
  * demands a client certificate. */
 void *cx_tls_server(void *tls);
 /* The same, but a client without a certificate is let in (cx-ca serve: joining hosts have none); one
- * with a certificate is verified. */
+ * with a certificate is verified. NULL if the context can't be made. */
 void *cx_tls_server_optional(void *tls);
 
 /* For cx_http_request.tls_hook with tls_arg = cx_tls_peer *, which outlives the transfer. */

@@ -24,11 +24,17 @@ trap 'rm -rf "$scratch"' EXIT
 
 # ---- records
 
-# utc_time [VARIABLE]: prints the time as 2026-01-31T23:59:59.123Z, or sets the variable to it.
-utc_time() {
+# set_utc_time VARIABLE: sets it to the time, as 2026-01-31T23:59:59.123Z.
+set_utc_time() {
     local now=$EPOCHREALTIME fraction
     fraction=${now#*[.,]}
-    TZ=UTC printf ${1:+-v "$1"} '%(%Y-%m-%dT%H:%M:%S)T.%sZ' "${now%[.,]*}" "${fraction:0:3}"
+    TZ=UTC printf -v "$1" '%(%Y-%m-%dT%H:%M:%S)T.%sZ' "${now%[.,]*}" "${fraction:0:3}"
+}
+
+utc_time() {
+    local time
+    set_utc_time time
+    echo "$time"
 }
 
 # record PHASE STEP STATUS [DETAIL]: writes a record to the journal and syncs it, then prints it. STATUS: started, progress,
@@ -36,7 +42,7 @@ utc_time() {
 record() {
     local line time text=${4-}
     [[ -n ${writer_pid-} ]] || start_writer
-    utc_time time
+    set_utc_time time
     printf '%s\037' "$time" "$run_id" "$1" "$2" "$3" "$node" "${text//[$'\n\037']/ }" >&"${writer[1]}"
     echo >&"${writer[1]}"
     IFS= read -r line <&"${writer[0]}"

@@ -12,7 +12,7 @@ find_owner() {
     local rest=$1 path=/ name uid gid mode links=0
     owner=""
     [[ $rest == /* ]] || rest=$PWD/$rest
-    ! is_only_roots "$rest" || return 0
+    ! only_root_can_change "$rest" || return 0
     while [[ -n $rest ]]; do
         name=${rest%%/*} rest=${rest#"${rest%%/*}"} rest=${rest#/}
         [[ $name != @(|.) ]] || continue
@@ -39,16 +39,17 @@ find_owner() {
     done
 }
 
-# is_only_roots PATH: the usual case of find_owner, with one call of stat. True when the folders on the way to this absolute
-# path are no links, belong to root, and let nobody else replace what is in them.
-is_only_roots() {
+# only_root_can_change PATH: the usual case of find_owner, with one call of stat. True when the folders on the way to this
+# absolute path are no links, belong to root, and let nobody else replace what is in them.
+only_root_can_change() {
     local path=$1 paths=() uid mode count=0
     while [[ -n $path ]]; do
-        [[ ! -e $path && ! -L $path ]] || paths=("$path" "${paths[@]}")
+        [[ ! -L $path ]] || return 1
+        [[ ! -e $path ]] || paths=("$path" "${paths[@]}")
         path=${path%/*}
     done
     while read -r uid mode; do
-        mode=$((16#$mode)) # that of a link lets everybody write
+        mode=$((16#$mode))
         ((uid == 0 && ((mode & 8#22) == 0 || (mode & 8#1000) != 0))) || return 1
         count=$((count + 1))
     done < <(stat -c '%u %f' "${paths[@]}" 2>/dev/null)

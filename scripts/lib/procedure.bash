@@ -15,6 +15,7 @@
 
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# One readlink for both: the folder of this library, and the script.
 { IFS= read -r lib && IFS= read -r script; } < <(readlink -f "${BASH_SOURCE[0]%/*}" "$0")
 # shellcheck source=../common.sh
 source "$lib/../common.sh"

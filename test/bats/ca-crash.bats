@@ -175,3 +175,14 @@ check_revoke() {
 @test "revoke: killed before any step, the next run brings it into the list" {
     crash_at_every_step with_node run_revoke check_revoke
 }
+
+@test "a database is also made where the file system has no hard links" {
+    local folder=$BATS_TEST_TMPDIR/no-links
+    cx-ca init --cluster test --ca-dir "$folder" --config /dev/null
+    rm "$folder"/ca.db*
+    # LeakSanitizer does not work under strace.
+    ASAN_OPTIONS=detect_leaks=0 strace -f -o /dev/null -e inject=linkat:error=EPERM \
+        cx-ca init --cluster test --ca-dir "$folder" --config /dev/null
+    assert_equal "$(sqlite3 "$folder/ca.db" 'PRAGMA integrity_check')" ok
+    assert_equal "$(find "$folder" -name '*.cxtmp-*')" ""
+}

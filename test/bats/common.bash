@@ -47,7 +47,7 @@ unset CX_CONFIG CX_NODE
 # A test that is not about watchers has none beside it.
 export CX_CLUSTER_WATCH=no
 
-# debian_jq: for a file whose tests run what users copy, with the jq that users have.
+# debian_jq: for a file or a test that runs what users copy, with the jq that users have.
 debian_jq() {
     PATH=${PATH/"$CX_ROOT/build/quick/lib:"/}
 }
@@ -84,25 +84,25 @@ patience() {
     echo $((${CX_TEST_PATIENCE:-1} * (1 + ${load%.*} / CX_TEST_PROCESSORS)))
 }
 
-# nap MILLISECONDS: waits for input on a pipe to which nobody writes. That is much cheaper than starting sleep.
-nap() {
+# nap_ms MILLISECONDS: much cheaper than starting sleep. The here-string is a pipe that holds one newline. Opened for writing
+# too, it never ends, so read waits for a second character.
+nap_ms() {
     local seconds
     printf -v seconds '%d.%03d' $(($1 / 1000)) $(($1 % 1000))
     { read -r -N 2 -t "$seconds" _ <>/dev/stdin || true; } <<<""
 }
 
 # wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. Many tests wait at the
-# same time, and asking is most of what they do. So each pause is longer than the last one, and than the last question took
-# twice, up to 0.3 s.
+# same time, and asking is most of what they do. So each pause grows by 50 ms plus twice the time that CMD took, up to 0.3 s.
 wait_until() {
     local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 asked_us=${EPOCHREALTIME/[.,]/}
     shift
     # (jq -e calls no input a success: a command that failed before it must count.)
     until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
-        pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) / 500))
+        pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) * 2 / 1000))
         ((pause_ms > 0 && pause_ms < 300)) || pause_ms=300
-        nap "$pause_ms"
+        nap_ms "$pause_ms"
         asked_us=${EPOCHREALTIME/[.,]/}
     done
 }

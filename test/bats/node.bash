@@ -42,7 +42,7 @@ END
 # start_node NUMBER: and wait until it answers.
 start_node() {
     start_daemon "node-$1" cx-node run --config "$BATS_TEST_TMPDIR/node-$1/config.yaml"
-    nap 150 # asking too early costs as much as the start
+    nap_ms 150 # a node needs about this long to start; asking earlier only wastes processor time
     wait_until 20 answers_health "$1"
 }
 

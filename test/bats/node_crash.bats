@@ -91,7 +91,7 @@ run_deploy() {
     "${crash[@]}" cx-node run --config "$BATS_TEST_TMPDIR/node-1/config.yaml" \
         2>>"$BATS_TEST_TMPDIR/crashed.log" &
     pid=$!
-    while nap 200 && is_running $pid && ! answers_health 1; do :; done
+    while nap_ms 200 && is_running $pid && ! answers_health 1; do :; done
     deploy counter >"$BATS_TEST_TMPDIR/deployed" 2>/dev/null || true
     kill -TERM $pid 2>/dev/null || true
     wait $pid || true

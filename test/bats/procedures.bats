@@ -447,3 +447,21 @@ print(subprocess.run(["on-node", "node-1", "--", "cat"], stdin=here, capture_out
     output=$(jq -c 'select(.step == "initialize_seed_node" and .status == "ok").detail' <<<"$output")
     assert_json .node_id "$(uname -n | cut -d. -f1)"
 }
+
+@test "a damaged pid file names no process, and ends no script" {
+    local text
+    for text in '' . 'self 1 2' '../tmp 1 2' "$$"; do
+        echo "$text" >"$BATS_TEST_TMPDIR/pid"
+        run bash -c 'set -euo pipefail; source "$1"; read_pid "$2" || echo none' - "$CX_ROOT/scripts/common.sh" "$BATS_TEST_TMPDIR/pid"
+        assert_output none
+    done
+}
+
+@test "the owner of a folder is found behind a link that only root may write" {
+    ((EUID == 0)) || skip "needs root"
+    mkdir -p "$BATS_TEST_TMPDIR/theirs/below"
+    chown 1234:1234 "$BATS_TEST_TMPDIR/theirs"
+    run bash -c 'source "$1"; exec 7<"$2"; find_owner "/proc/$$/fd/7/file"; echo "$owner"' - \
+        "$CX_ROOT/scripts/lib/owner.bash" "$BATS_TEST_TMPDIR/theirs/below"
+    assert_output 1234:1234
+}

@@ -161,10 +161,13 @@ static bool skip_value(cx_bytes *rest, int depth, cx_err *err)
 
     uint64_t count = token.kind == MAP ? 2 * token.number : token.number;
 
-    for (uint64_t i = 0; i < count; i++) {
+    while (count > 0) {
+        /* A nil that is too deep is refused like any other value. */
         if (depth < CX_MSGPACK_DEPTH_MAX && cx_msgpack_is_nil(*rest))
-            i += cx_msgpack_skip_nils(rest, (size_t)(count - i)) - 1;
-        else if (!skip_value(rest, depth + 1, err))
+            count -= cx_msgpack_skip_nils(rest, (size_t)count);
+        else if (skip_value(rest, depth + 1, err))
+            count--;
+        else
             return false;
     }
     return true;

@@ -72,7 +72,7 @@ static int64_t number_of(const char *folder, const char *name, const char *key)
 
 /* ---- one group */
 
-/* What the kernel can take back at once is not used. Below 0: unknown. */
+/* Memory in use, without the cache that the kernel can free at once. Below 0: unknown. */
 static int64_t read_used_bytes(const struct version *version, const char *folder)
 {
     int64_t used = number_of(folder, version->used, NULL);
