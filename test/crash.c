@@ -53,17 +53,19 @@ static void step(const char *call)
     pause();
 }
 
-/* What the program calls: counts the step, then does what libc does. */
-#define STEP(name, parameters, ...)                    \
+/* What the program calls: counts the step if the condition holds, then does what libc does. */
+#define STEP_IF(condition, name, parameters, ...)      \
     int name parameters                                \
     {                                                  \
         static int(*real) parameters;                  \
                                                        \
         if (real == NULL)                              \
             *(void **)&real = dlsym(RTLD_NEXT, #name); \
-        step(#name);                                   \
+        if (condition)                                 \
+            step(#name);                               \
         return real(__VA_ARGS__);                      \
     }
+#define STEP(...) STEP_IF(1, __VA_ARGS__)
 
 STEP(fsync, (int fd), fd)
 STEP(fdatasync, (int fd), fd)
@@ -77,7 +79,8 @@ STEP(linkat, (int from_fd, const char *from, int to_fd, const char *to, int flag
      to_fd, to, flags)
 STEP(unlink, (const char *path), path)
 STEP(unlinkat, (int fd, const char *path, int flags), fd, path, flags)
-STEP(mkdir, (const char *path, mode_t mode), path, mode)
+/* Making a folder that is there changes nothing. */
+STEP_IF(access(path, F_OK) != 0, mkdir, (const char *path, mode_t mode), path, mode)
 STEP(symlink, (const char *target, const char *path), target, path)
 STEP(symlinkat, (const char *target, int fd, const char *path), target, fd, path)
 STEP(fchownat, (int fd, const char *path, uid_t uid, gid_t gid, int flags), fd, path, uid, gid,
