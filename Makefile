@@ -130,10 +130,9 @@ $(FUZZ)/system.pch: FORCE
 	printf '#include <%s.h>\n' $(FUZZ_HEADERS) | \
 	  $(FUZZ_CC) -D_GNU_SOURCE $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -x c-header -o $@ -
 
-# What simulations run takes longer to run than to build, and so does redacting.
-# The precompiled headers fit one FUZZ_OPT only.
+# What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
 OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
-                test/unit/test_gossip_%.o test/unit/test_lease_%.o tools/bundle/redact/%.o
+                test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(OPTIMISED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
 $(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=
 
@@ -143,6 +142,8 @@ COVERAGE := -fsanitize=fuzzer-no-link
 $(FUZZ)/test/unit/%.o: COVERAGE += -fno-sanitize-coverage=inline-8bit-counters,pc-table,indirect-calls,trace-cmp,stack-depth
 # No fuzzer's input reaches these files, so they need no counters.
 $(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o): COVERAGE :=
+
+$(FUZZ)/test/unit/%.o: private CPPFLAGS += -DINSTRUMENTED
 
 $(FUZZ)/%.o: %.c Makefile | $(FUZZ)/system.pch
 	@mkdir -p $(@D)
@@ -218,7 +219,6 @@ $(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard scripts/*.sh scripts/lib/*.bas
 lint:
 	cppcheck --quiet --error-exitcode=1 --std=c11 --inline-suppr -Ilib -Itools --library=test/cppcheck.cfg \
 	  --enable=warning,performance,portability --suppress=normalCheckLevelMaxBranches lib tools
-	test/programs.py
 
 # ---- manual: what the programs say of themselves
 

@@ -33,6 +33,7 @@ is_adopted() {
     [[ $(cx-ca list --json | jq .count) == 1 ]]
 }
 
+# bats test_tags=long
 @test "adopt-ca: moves the CA, closes it to the nodes' user, keeps the old path, writes the timers again" {
     earlier
     cx-backup keygen --output "$etc/backup" --quiet >/dev/null
@@ -59,6 +60,7 @@ is_adopted() {
     assert_json .changed false
 }
 
+# bats test_tags=long
 @test "adopt-ca: killed at every durable step, a rerun finishes" {
     # shellcheck disable=SC2034 # crash_at_every_step reads it
     CRASH_CALLS="renameat2 rename fchownat symlinkat symlink"

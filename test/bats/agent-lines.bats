@@ -26,6 +26,7 @@ ask() {
         jq -c '[.status, .reply, .error]'
 }
 
+# bats test_tags=long
 @test "filters are agents as they are, whatever they do with their output's buffer" {
     deploy_filter '{}' tr a-z A-Z
     assert_equal "$(ask '"hello"')" '["done","HELLO",null]'
@@ -81,6 +82,7 @@ error_is() {
     assert_equal "$(ask '["two\nlines"]')" '["done",["two\nlines"],null]'
 }
 
+# bats test_tags=long
 @test "no answer, two answers, an endless one, an end: the message and the agent say what is wrong" {
     local soon='{"message_timeout":"500ms"}'
     deploy_filter "$soon" sh -c 'while read -r line; do printf "%s" "$line"; done'

@@ -206,6 +206,7 @@ END
     restore --latest --target "$BATS_TEST_TMPDIR/out" >/dev/null
 }
 
+# bats test_tags=long
 @test "create: after a change of the recipients each of today's opens the next backup, and nobody else does" {
     local step first=$BATS_TEST_TMPDIR/first second=$BATS_TEST_TMPDIR/second third=$BATS_TEST_TMPDIR/third name
     make_node
@@ -317,6 +318,7 @@ END
     run -0 create
 }
 
+# bats test_tags=long
 @test "create: what can't be read costs itself only, and is named; such a backup is not taken for a whole one" {
     local call whole fault path name
     make_node
@@ -958,6 +960,7 @@ open(sys.argv[1], "wb").write(data)' "$file"
     [[ $(jq -r .last_success_at "$node/data/backup.json") == 20* ]]
 }
 
+# bats test_tags=long
 @test "status, create, run: a copied backup is as old as its data, and the newest data is the newest backup" {
     local old new
     make_node

@@ -137,6 +137,7 @@ knows() {
     ! knows all || [[ $(api node-1 GET /api/v1/registry | jq '.placed[0].spec') == null ]]
 }
 
+# bats test_tags=long
 @test "what an earlier release has stored stays, and can be suspended and signed; a version that none could follow is replaced" {
     local db=$BATS_TEST_TMPDIR/node-1/data/registry.db spec='{"id":"old","command":["echo"],"placement":"any"}'
     write_node 1
@@ -165,6 +166,7 @@ knows() {
     knows high old
 }
 
+# bats test_tags=long
 @test "agents that an earlier release deployed run on nodes that have them, not on one that joined since" {
     write_node 1
     start_node 1
@@ -179,6 +181,7 @@ knows() {
     NODE=2 wait_until 10 knows old-1
 }
 
+# bats test_tags=long
 @test "members that gossip invents neither stop locks and placed agents nor count as nodes" {
     write_node 1
     write_node 2
@@ -208,6 +211,7 @@ knows() {
     figure_is /api/v1/leases .expected 2
 }
 
+# bats test_tags=long
 @test "nodes that gossip calls left count on; a farewell counts when the node itself or an operator signed it, and comes back once" {
     local order
     nodes_up 1 2 3
@@ -251,6 +255,7 @@ knows() {
     assert_json '[.changed, .expected]' '[false,3]'
 }
 
+# bats test_tags=long
 @test "a node that says that the cluster is larger than it is, or that a fence is used up, costs its own vote only" {
     nodes_up 1 2
     ADDRESS=$(free_loopback) PORT=$(free_port) CERTS=$PKI/node-3
@@ -281,6 +286,7 @@ knows() {
     NODE=2 wait_until 20 figure_is /api/v1/leases .expected 3
 }
 
+# bats test_tags=long
 @test "beside the name that a sender gives itself stands the one that was proved, also on other nodes" {
     nodes_up 1 2
     printf '%s\n' '#!/usr/bin/python3' 'import json, sys' 'for line in sys.stdin:' '    m = json.loads(line)' \

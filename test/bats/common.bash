@@ -66,12 +66,6 @@ share_programs() {
     PATH=$1/build:$1/scripts:$PATH
 }
 
-# long_test: its first line, for a test that takes long and whose like is in others too: it runs with
-# $CX_TEST_LONG (scripts/test long).
-long_test() {
-    [[ -n ${CX_TEST_LONG-} ]] || skip "long: scripts/test long"
-}
-
 # ---- time
 
 export CX_TEST_PROCESSORS=${CX_TEST_PROCESSORS:-$(nproc)}
@@ -341,6 +335,9 @@ assert_error() {
     fi
 }
 
+# The file with the port of test/validate.py. scripts/test has one validator for all files of tests.
+validator_file=${CX_TEST_VALIDATOR:-$BATS_RUN_TMPDIR/validator}
+
 # validate_schema NAME [JSON]: JSON (else $output) is a document as share/schemas/NAME.json says.
 # validate_schema --lines NAME [JSON]: each line is one.
 validate_schema() {
@@ -349,7 +346,7 @@ validate_schema() {
         kind=lines
         shift
     fi
-    ask_validator "$kind $1"$'\n'"${2-$output}" || fail "schema $1: no validator: $(<"$BATS_RUN_TMPDIR/validator.log")" || return
+    ask_validator "$kind $1"$'\n'"${2-$output}" || fail "schema $1: no validator: $(<"$validator_file.log")" || return
     [[ $answer == valid ]] || fail "schema $1: ${answer:-no answer}"
 }
 
@@ -366,20 +363,21 @@ ask_validator() {
 }
 
 connect_validator() {
-    [[ -e $BATS_RUN_TMPDIR/validator ]] && exec {connection}<>"/dev/tcp/127.0.0.1/$(<"$BATS_RUN_TMPDIR/validator")"
+    [[ -e $validator_file ]] && exec {connection}<>"/dev/tcp/127.0.0.1/$(<"$validator_file")"
 }
 
 # start_validator: unless another test has done so meanwhile.
 start_validator() (
-    exec {lock}>"$BATS_RUN_TMPDIR/validator.lock"
+    exec {lock}>"$validator_file.lock"
     flock "$lock"
     ! connect_validator 2>/dev/null || return 0
-    rm -f "$BATS_RUN_TMPDIR/validator"
+    rm -f "$validator_file"
     (
         exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- {lock}>&- {CX_NETWORK_FD}>&-
-        exec setsid /usr/bin/python3 "$CX_ROOT/test/validate.py" "$BATS_RUN_TMPDIR/validator"
-    ) </dev/null >>"$BATS_RUN_TMPDIR/validator.log" 2>&1 &
-    wait_until 30 test -s "$BATS_RUN_TMPDIR/validator"
+        cd / # the folder of this test will go
+        exec setsid /usr/bin/python3 "$CX_ROOT/test/validate.py" "$validator_file"
+    ) </dev/null >>"$validator_file.log" 2>&1 &
+    wait_until 30 test -s "$validator_file"
 )
 
 # need CMD...: a test that can't run here fails and says why. scripts/setup installs all of them.

@@ -71,6 +71,7 @@ leaves_all_well() {
     [[ "cx-node $(jq -r '.nodes[0].version' <<<"$output")" != "$(cx-node --version)" ]]
 }
 
+# bats test_tags=long
 @test "demo --quick ends after the first part; run again, it begins with a new cluster" {
     local ca
     run demo --quick

@@ -196,6 +196,7 @@ hints() {
     hints 0:0 "cx-gossip members" "systemctl start cx-gossip"
 }
 
+# bats test_tags=long
 @test "an operator without a certificate, or with too small a role, gets it by the command of the hint" {
     make_host
     configure_host

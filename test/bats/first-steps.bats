@@ -19,6 +19,7 @@ well() {
         | select(.name | IN("cpu_usage", "message_processing_time", "disk_usage", "memory_usage") | not)] == []'
 }
 
+# bats test_tags=long
 @test "three hosts, three commands: one cluster, which counts who has joined" {
     need_hosts
     local next name
@@ -74,6 +75,7 @@ caxton_ends() {
     wait_until 30 on "$1" bash -c '! pgrep -f "[c]axton server start"'
 }
 
+# bats test_tags=long
 @test "remove-node: a node says farewell, a dead one is forgotten; both are trusted no more" {
     need_hosts
     cluster_of alpha beta gamma
@@ -120,8 +122,8 @@ serial_of() {
     on "$1" openssl x509 -noout -serial -in "$2"
 }
 
+# bats test_tags=long
 @test "certificates that live for 20 s: after ten lives the cluster works, and nobody has touched it" {
-    long_test
     need_hosts
     local life=20 begin name first own passes=0
     cluster_of alpha beta gamma
@@ -165,6 +167,7 @@ blocks_of() {
     awk -v fence="\`\`\`$1" '$0 == "```" && inside {inside = 0; print "%%"} inside; $0 == fence {inside = 1}' "$CX_ROOT/doc/operators.md"
 }
 
+# bats test_tags=long
 @test "doc/operators.md: every block runs as it stands" {
     need_hosts
     local block="" line host count=0

@@ -37,6 +37,7 @@ refusals() {
     grep -c '"keys_not_fetched".*revoked' "$CX_CLUSTER_DIR/$1/log/gossip.log"
 }
 
+# bats test_tags=long
 @test "rotate: three nodes have a new key under a hostile fourth, which is no member any more" {
     local certs=$CX_CLUSTER_DIR/node-1/certs node old refused
     old=$(ring_of node-1)
@@ -77,6 +78,7 @@ refusals() {
     done
 }
 
+# bats test_tags=long
 @test "rotate: a node that was away has the new key when it is back" {
     local-cluster kill node-3
     wait_until 20 sees_member node-1 node-3 failed

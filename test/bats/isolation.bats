@@ -144,6 +144,7 @@ harms_nobody() {
     done
 }
 
+# bats test_tags=long
 @test "where namespaces are forbidden, the node's files and memory stay closed, and show and health tell what does not" {
     begin without_namespaces
     run cx-agents show hostile --json
@@ -166,6 +167,7 @@ harms_nobody() {
     end
 }
 
+# bats test_tags=long
 @test "by a service of its own, as the package has it, agents are another user's, and their state folders stay the node's" {
     ((EUID == 0)) || skip "only root may show folders as another user's"
     need systemd-socket-activate

@@ -256,6 +256,7 @@ counts() {
     done
 }
 
+# bats test_tags=long
 @test "a cluster that grew to five is counted as four after one left, and as three after an operator removed one" {
     up 3 --no-watch
     up 5 --no-watch

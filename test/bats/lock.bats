@@ -234,6 +234,7 @@ SCRIPT
     is_free signals
 }
 
+# bats test_tags=long
 @test "run --once: of the same job on every host one runs, the others skip it with status 0" {
     local node round pids ran=$BATS_TEST_TMPDIR/ran status_of=$BATS_TEST_TMPDIR/status
     for round in 1 2 3 4 5; do
@@ -253,6 +254,7 @@ SCRIPT
     [[ $stderr == *skipped* && ! -e $BATS_TEST_TMPDIR/again ]]
 }
 
+# bats test_tags=long
 @test "run --once: the next time is another run; a failure is the job's, a command that can't start leaves it to others" {
     run cx-lock run --once 1s next -- false
     assert_failure 1
@@ -466,6 +468,7 @@ SCRIPT
     cx-lock release kept --owner thief
 }
 
+# bats test_tags=long
 @test "a node whose disk was emptied grants nothing until enough others have told it" {
     kill_nodes node-3
     cx-lock acquire told --ttl 10m --owner first

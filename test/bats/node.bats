@@ -264,8 +264,8 @@ says_bad() {
     figure_is /api/v1/node ".bad_files | if \"${1-}\" == \"\" then . == [] else any(.[]; .file + .message | contains(\"${1-}\")) end" true
 }
 
+# bats test_tags=long
 @test "files that the next start would fail at are told at once: certificates, keys, configuration, policies" {
-    long_test
     local folder=$BATS_TEST_TMPDIR/node-1 certs=$BATS_TEST_TMPDIR/certs row file
     cp -r "$PKI/node-1" "$certs" # the other tests work with that one at the same time
     sed -i "s|^cert_dir: .*|cert_dir: $certs|" "$folder/config.yaml"
@@ -914,6 +914,7 @@ END
     [[ $(pgrep -f "^/usr/bin/python3 -c input.. $word") == "$boxed" ]]
 }
 
+# bats test_tags=long
 @test "an agent whose state folder is over its limit is ended, says why, and goes on when there is room" {
     local folder=$BATS_TEST_TMPDIR/node-1/data/agents/hoarder
     start_node 1
@@ -945,6 +946,7 @@ member() {
         >"$BATS_TEST_TMPDIR/gossip/$1.json"
 }
 
+# bats test_tags=long
 @test "the cluster gets smaller only by a node that was removed, not by one that nobody lists, nor by one that gossip calls left" {
     local number
     write_node 1

@@ -96,6 +96,7 @@ END
         sort | uniq -c | sed 's/^ *//'
 }
 
+# bats test_tags=long
 @test "messages that come at once travel together, and a refused one is refused alone" {
     nodes_up 1 2
     echo 'queue_max: 45' >>"$BATS_TEST_TMPDIR/node-2/config.yaml"

@@ -63,6 +63,7 @@ need_installed() {
     assert_output --partial "$page:3: sleep 1000: exit status 124"
 }
 
+# bats test_tags=long
 @test "doc/agents.md works as it stands" {
     run_page doc/agents.md --nodes 2 --no-watch
     run cat "$BATS_TEST_TMPDIR/page.log"
@@ -85,17 +86,19 @@ need_installed() {
     done
 }
 
+# bats test_tags=long
 @test "doc/tour.md works as it stands" {
     run_page doc/tour.md --nodes 3
 }
 
+# bats test_tags=long
 @test "doc/disaster-recovery.md works as it stands" {
     need_installed
     run_page doc/disaster-recovery.md --nodes 1 --no-watch
 }
 
+# bats test_tags=long
 @test "doc/performance.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
-    long_test
     run_page doc/performance.md
     run grep -m 1 '^{' "$BATS_TEST_TMPDIR/page.log"
     assert_json '[.killed, .detected, .false_positives]' '[20,20,0]'
@@ -103,10 +106,12 @@ need_installed() {
     assert_json '. <= 3200' true
 }
 
+# bats test_tags=long
 @test "doc/alerts.md works as it stands" {
     run_page doc/alerts.md --nodes 3
 }
 
+# bats test_tags=long
 @test "doc/services.md works as it stands" {
     move_host_folders
     on_error="trap '((\$? == 1)) || exit' ERR" # there is no shop: `no` is an answer

@@ -136,6 +136,7 @@ while True:
     wait_until 20 test -e "$BATS_TEST_TMPDIR/saw-one"
 }
 
+# bats test_tags=long
 @test "a node hangs, its host does not: its copy ends before another one starts, and gets nothing from it" {
     local host asked pid
     # Beside it runs a process that has left its group.

@@ -291,6 +291,7 @@ all_run_on() {
     done
 }
 
+# bats test_tags=long
 @test "a program that one node alone has, and max_agents: the agent runs where it can, and has a node when none can" {
     mkdir "$BATS_TEST_TMPDIR/bin-2"
     ln -s "$CX_ROOT/share/agents/counter" "$BATS_TEST_TMPDIR/bin-2/only-here"
@@ -316,6 +317,7 @@ all_run_on() {
     (($(on 3 figure /api/v1/node .agents.total) <= 1))
 }
 
+# bats test_tags=long
 @test "a node whose disk is full gives its agents with placement any to others, and takes none; the log says so once" {
     ((EUID == 0)) || skip "only root may mount"
     mkdir -p "$BATS_TEST_TMPDIR/node-3/data"
@@ -412,6 +414,7 @@ counted_one() {
     done
 }
 
+# bats test_tags=long
 @test "a message whose host died is done at once elsewhere, marked, when it is sent again; and once when that node is back" {
     up 1 2 3
     write_ledger_agent

@@ -83,6 +83,7 @@ journal() {
     assert_output "verify_cluster_health backup_critical_state verify_version_compatibility select_canary_node drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h verify_cluster_consistency run_integration_tests update_documentation"
 }
 
+# bats test_tags=long
 @test "upgrade: nodes that are set up for backups are backed up before; without a verified one nothing is touched" {
     echo '[{"id": "b1", "verified": true}, {"id": null, "verified": false}]' >"$FAKE/backups"
     upgrade >"$BATS_TEST_TMPDIR/out"
@@ -251,8 +252,8 @@ killed_after() {
         | group_by(.) | map(select(length > 1) | .[0] | select(startswith("drain_") | not)) | join(" ")')" ""
 }
 
+# bats test_tags=long
 @test "upgrade: killed with -9 while it validates, it resumes and finishes" {
-    long_test
     killed_after 5
 }
 
@@ -260,8 +261,8 @@ killed_after() {
     killed_after 10
 }
 
+# bats test_tags=long
 @test "upgrade: killed with -9 while it watches the canary, it resumes and finishes" {
-    long_test
     killed_after 14
 }
 
@@ -269,8 +270,8 @@ killed_after() {
     killed_after 22
 }
 
+# bats test_tags=long
 @test "upgrade: killed with -9 at the last node and near the end, it resumes and finishes" {
-    long_test
     killed_after 45
 }
 
@@ -406,6 +407,7 @@ look_by() {
     "${turn[@]}" timeout 60 "$1" "${words[@]}" </dev/null >"$BATS_TEST_TMPDIR/out-${1##*/}" 2>&1 || true
 }
 
+# bats test_tags=long
 @test "no script or runbook takes a name, tag or address that others choose for a path, an option or a command" {
     local name program pids=()
     cluster 0.1.0 0.1.0 0.1.0

@@ -98,8 +98,8 @@ slow_remote() {
     export CX_REMOTE=$BATS_TEST_TMPDIR/remote
 }
 
+# bats test_tags=long
 @test "node-failure: a slow host that answers ping is asked for longer; its daemons are to blame then, or itself, not the network" {
-    long_test
     local real=$CX_REMOTE
     type -P ping >/dev/null || skip "no ping here"
     local-cluster pause node-2 node >/dev/null
@@ -188,6 +188,7 @@ message_is() {
     cx-agents remove hangs --node node-2 --force >/dev/null
 }
 
+# bats test_tags=long
 @test "performance-degradation: names limits.in_flight when a quick agent has a long queue" {
     jq '.id = "busy"' "$CX_ROOT/share/agents/slow.json" | cx-agents deploy - --node node-2 >/dev/null
     jq -nc 'range(900) | {receiver: "busy", content: {sleep_ms: 200}}' | cx-queue send - --node node-2 >/dev/null

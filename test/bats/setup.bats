@@ -5,7 +5,6 @@
 load common
 
 setup() {
-    ((EUID == 0)) || skip "only root may mount"
     grep -qE '^VERSION_ID="1[23]"' /etc/os-release || skip "setup installs on Debian 12 and 13"
     HOST=$BATS_TEST_TMPDIR/host
     export HOST
@@ -36,6 +35,7 @@ program() {
 }
 
 install_all() {
+    ((EUID == 0)) || skip "only root may mount"
     run --separate-stderr unshare --mount --propagation private bash -c 'mount --bind "$HOST/sbin" /usr/sbin
         PATH=$HOST/bin:$PATH exec "$1" build' - "$CX_ROOT/scripts/setup"
 }
@@ -59,4 +59,11 @@ install_all() {
         [[ $signal == KILL || $(ls -A "$HOST/sbin") == policy-rc.d ]]
     done
     assert_equal "$(<"$HOST/sbin/policy-rc.d")" own
+}
+
+# bats test_tags=long
+@test "setup: it installs a package for every program that the sources start" {
+    cd "$CX_ROOT"
+    run test/programs.py
+    assert_success
 }

@@ -106,8 +106,9 @@ states() {
     cx-drain status --all | jq -r '[.nodes[].state] | unique | join(" ")'
 }
 
+# The next one has it with interruptions, demo.bats without.
+# bats test_tags=long
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {
-    long_test # the next one has it with interruptions, demo.bats without
     releases new
     begin_load
     run --separate-stderr rolling-upgrade --to "$NEW" "${quick[@]}"

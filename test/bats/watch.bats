@@ -148,8 +148,8 @@ has_beats() {
     start_beating
 }
 
+# bats test_tags=long
 @test "the heartbeat is silent while alerts reach nobody" {
-    long_test
     start_beating
     echo 404 >"$RECEIVED/status"
     answers "$(all_say '.system.disk_percent = 95')"
@@ -242,6 +242,7 @@ log_has_told() {
     jq -se --arg name "$1" 'any(.[]; .event == "told" and .notice.name == $name)' "$BATS_TEST_TMPDIR/watch.log" >/dev/null
 }
 
+# bats test_tags=long
 @test "a page that is refused: seen, counted, told by another action, and told again when the receiver works" {
     write_policies
     start_receiver
@@ -286,6 +287,7 @@ log_has_told() {
     wait_until 15 paged $'firing disk node-1\nresolved disk node-1'
 }
 
+# bats test_tags=long
 @test "a page that reaches nobody is an alert, whichever way it fails, and the log has it" {
     local name
     listen=$(free_loopback):$(free_port)
@@ -607,6 +609,7 @@ teardown() {
     wait_until 15 paged $'firing down node-1\nresolved down node-1'
 }
 
+# bats test_tags=long
 @test "the agents of a dead node are unknown, also after a restart of the watcher" {
     write_policies
     listen=$(free_loopback):$(free_port)
@@ -672,6 +675,7 @@ teardown() {
     [[ $stderr == *alerts.yaml:4* ]]
 }
 
+# bats test_tags=long
 @test "a bad policy is seen at once, and an alert; a restart goes on with the last good one" {
     mkdir "$BATS_TEST_TMPDIR/policies"
     write_policies
@@ -699,6 +703,7 @@ teardown() {
     state_has '.errors == []'
 }
 
+# bats test_tags=long
 @test "without any good policy, with damaged state, or where it can't write, it watches all the same" {
     local folder=$BATS_TEST_TMPDIR/data
     mkdir "$BATS_TEST_TMPDIR/policies" "$folder"

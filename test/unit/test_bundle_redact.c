@@ -255,6 +255,13 @@ static void a_long_value_goes_as_a_whole(void **state)
     }
 }
 
+/* The plain build judges the time. The instrumented one looks for faults only. */
+#ifdef INSTRUMENTED
+enum { HOSTILE_SIZE = 16 * 1024 };
+#else
+enum { HOSTILE_SIZE = 256 * 1024 };
+#endif
+
 static void hostile_text_takes_no_square_of_time(void **state)
 {
     static const char *const parts[] = {"-----BEGIN PRIVATE KEY-----",
@@ -305,7 +312,7 @@ static void hostile_text_takes_no_square_of_time(void **state)
         CX_AUTO(cx_buffer_free) cx_buffer out = {0};
         cx_redactions found = {0};
 
-        while (text.size < 256 * 1024)
+        while (text.size < HOSTILE_SIZE)
             cx_buffer_add_text(&text, parts[i]);
         /* Of processor time, since others may be busy; a square would take minutes. */
         setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = 10}, NULL);
