@@ -183,14 +183,23 @@ static bool report_by_other(const cx_run *run, bool has_failed, cx_err *err)
         cx_list_add(&argv, "--failed");
     if (!run->config_is_default)
         cx_list_take(&argv, cx_format("--config=%s", run->config_path));
-    return cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
-                                       .timeout_ms = 2 * CALL_MS,
-                                       .output_max = OUTPUT_MAX,
-                                       .is_repair = true},
-                       &result, err) &&
-           (result.status <= 1 ||
-            cx_fail(err, CX_UNAVAILABLE, "%s",
-                    result.errors.size > 0 ? (const char *)result.errors.data : "no answer"));
+
+    const cx_proc_spec spec = {.argv = (const char *const *)argv.items,
+                               .timeout_ms = 2 * CALL_MS,
+                               .output_max = OUTPUT_MAX,
+                               .is_repair = true};
+
+    if (!cx_proc_run(&spec, &result, err))
+        return false;
+    /* timeout(1) signals us, and then our process group. The second signal may hit the other process before it has left. */
+    if (result.status > SIGNALLED && !result.timed_out) {
+        cx_proc_result_free(&result);
+        if (!cx_proc_run(&spec, &result, err))
+            return false;
+    }
+    return result.status <= 1 ||
+           cx_fail(err, CX_UNAVAILABLE, "%s",
+                   result.errors.size > 0 ? (const char *)result.errors.data : "no answer");
 }
 
 /* The job's output and exit status are ours, whatever becomes of the report. */
