@@ -256,10 +256,10 @@ SCRIPT
 
 # bats test_tags=long
 @test "run --once: the next time is another run; a failure is the job's, a command that can't start leaves it to others" {
-    run cx-lock run --once 1s next -- false
+    run cx-lock run --once 1s --ttl 4s next -- false
     assert_failure 1
     runs_again() {
-        cx-lock run --once 1s next -- touch "$BATS_TEST_TMPDIR/next"
+        cx-lock run --once 1s --ttl 4s next -- touch "$BATS_TEST_TMPDIR/next"
         [[ -e $BATS_TEST_TMPDIR/next ]]
     }
     wait_until 10 runs_again

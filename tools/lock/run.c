@@ -34,7 +34,9 @@ struct run_options {
 static const cx_option options[] = {
     {"once", CX_DURATION(struct run_options, once_ms), "DUR", NULL,
      "for the same cron line on every host: the command runs on one of them. The others skip it, "
-     "with status 0, while it runs and until DUR after its start (1s to 1h)"},
+     "with status 0, while it runs and until DUR after its start (1s to 1h). If it ends "
+     "before that, they may skip it until --ttl after its end: keep DUR plus --ttl below the time "
+     "between two runs"},
     {"ttl", CX_DURATION(struct run_options, ttl_ms), "DUR", "30s",
      "how long the lease lasts without renewal (1s to 1h); it is renewed after a third of this "
      "time"},
@@ -300,7 +302,8 @@ static char *words_of(const cx_run *run)
 }
 
 /* --once: the lease stays until its time is over, so that a host whose clock is behind finds it taken.
- * The same owner takes it anew, without a gap in which another host could have it. */
+ * The same owner takes it anew, without a gap in which another host could have it. A grant never
+ * gets shorter, so the lease may last longer than left_ms. */
 static bool keep_lease(lock_scope *scope, const cx_lease_request *request, int64_t left_ms,
                        cx_err *err)
 {
