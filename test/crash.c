@@ -79,8 +79,11 @@ STEP(linkat, (int from_fd, const char *from, int to_fd, const char *to, int flag
      to_fd, to, flags)
 STEP(unlink, (const char *path), path)
 STEP(unlinkat, (int fd, const char *path, int flags), fd, path, flags)
+STEP(rmdir, (const char *path), path)
 /* Making a folder that is there changes nothing. */
 STEP_IF(access(path, F_OK) != 0, mkdir, (const char *path, mode_t mode), path, mode)
+STEP_IF(faccessat(fd, path, F_OK, 0) != 0, mkdirat, (int fd, const char *path, mode_t mode), fd,
+        path, mode)
 STEP(symlink, (const char *target, const char *path), target, path)
 STEP(symlinkat, (const char *target, int fd, const char *path), target, fd, path)
 STEP(fchownat, (int fd, const char *path, uid_t uid, gid_t gid, int flags), fd, path, uid, gid,

@@ -149,5 +149,5 @@ verifies() {
         }
     }
     crash_at_every_step prepare run_restore check
-    ((crash_count >= 12))
+    ((crash_count > 12))
 }
