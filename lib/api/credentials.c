@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "base/time.h"
 #include "pki/authority.h"

@@ -8,9 +8,13 @@
  * milliseconds, which the caller reads. */
 #pragma once
 
-#include <openssl/x509.h>
+#include <openssl/safestack.h>
+#include <openssl/types.h>
 
 #include "pki/identity.h"
+
+/* Declared here because <openssl/x509.h> takes longer to compile than most of our files. */
+STACK_OF(X509);
 
 enum {
     CX_CERT_BACKDATE_MS = 5 * 60 * 1000,

@@ -1,7 +1,7 @@
 /* Revocation lists (RFC 5280, version 2, numbered): made by the CA, read by everybody. */
 #pragma once
 
-#include <openssl/x509.h>
+#include <openssl/types.h>
 
 #include "pki/cert.h"
 

@@ -5,7 +5,7 @@
  * held a key or a passphrase are wiped before they are freed. */
 #pragma once
 
-#include <openssl/evp.h>
+#include <openssl/types.h>
 
 #include "base/err.h"
 

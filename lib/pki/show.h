@@ -2,7 +2,7 @@
  * part of a private key. Input is hostile: a stranger's file is shown, not trusted. */
 #pragma once
 
-#include <openssl/x509.h>
+#include <openssl/types.h>
 
 #include "base/json.h"
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include <openssl/err.h>
+#include <openssl/ssl.h>
 
 #include "base/time.h"
 #include "pki/key.h"

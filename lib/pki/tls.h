@@ -4,7 +4,7 @@
  * verified with the files as they are now. */
 #pragma once
 
-#include <openssl/ssl.h>
+#include <openssl/types.h>
 
 #include "pki/identity.h"
 #include "pki/trust.h"

@@ -7,7 +7,7 @@
  * Beside a list of the CA, that of another one is ignored: it is of the next or the last authority. */
 #pragma once
 
-#include <openssl/x509.h>
+#include <openssl/types.h>
 
 #include "pki/cert.h"
 

@@ -1,4 +1,5 @@
 #include <openssl/err.h>
+#include <openssl/ssl.h>
 
 #include "pki/tls.h"
 #include "pki_fixture.h"

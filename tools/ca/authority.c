@@ -1,6 +1,8 @@
 /* authority status, request, add, switch, retire, cancel: the steps of change.h as commands. */
 #include "pki/authority.h"
 
+#include <openssl/x509.h>
+
 #include "change.h"
 #include "commands.h"
 #include "pki/csr.h"

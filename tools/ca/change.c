@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "pki/authority.h"
 #include "revocation.h"

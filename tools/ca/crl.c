@@ -1,4 +1,6 @@
 /* crl: the signed list of what is revoked, for every node's cert_dir. */
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "commands.h"
 #include "owned.h"

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "base/proc.h"
 #include "config/service_command.h"

@@ -4,6 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "base/time.h"
 #include "commands.h"

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include <openssl/x509.h>
+
 #include "admission.h"
 #include "api/client.h"
 #include "base/io.h"

@@ -1,6 +1,8 @@
 /* The store's files ca.key and ca.crt, which hold two authorities while one is replaced (change.h). */
 #include <string.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "store.h"
 

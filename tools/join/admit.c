@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <openssl/x509.h>
+
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"

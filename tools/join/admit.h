@@ -3,7 +3,7 @@
  * "gossip_keyring"? (list of base64), "seeds"? (list of host:port)}. */
 #pragma once
 
-#include <openssl/evp.h>
+#include <openssl/types.h>
 
 #include "place.h"
 
