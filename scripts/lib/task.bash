@@ -8,7 +8,7 @@
 # their reports.
 # shellcheck shell=bash
 
-# shellcheck source=procedure.bash
+# shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/procedure.bash"
 
 option+=([policy]="" [reports]="")
