@@ -92,12 +92,19 @@ TEST_OPT :=
 $(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F)),,-O0 -U_FORTIFY_SOURCE)
 
 # The 250 programs of the tests are linked in a third of the time by lld, where it is installed.
-TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld)
+TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1)
 
-# test_TOOL_part may use what is in tools/TOOL, all but its main: "TOOL/part.h".
-tool_of   = $(filter-out %/main.o,$(call tool_objects,$(word 2,$(subst _, ,$(1)))))
+# What unit tests and fuzz targets use of the tools. Only these files are instrumented.
+TESTED := $(filter-out %/main.c,$(wildcard $(addprefix tools/, \
+            bundle/obfuscate.c bundle/window.c bundle/redact/*.c ca/limit.c debug/folded.c debug/journey.c drain/guard.c \
+            gossip/sim/world.c health/checks/guard.c health/checks/silence.c health/page/board.c \
+            health/services/outcome.c health/store/folder.c health/store/silences.c health/watch/quiet.c \
+            node/*.c node/*/*.c queue/common.c starter/order.c starter/view.c)))
 
-$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*) $(LIBCX)
+# test_TOOL_part and fuzz_TOOL_part get those of tools/TOOL, and include "TOOL/part.h". Arguments: the name, the build's folder.
+tool_of = $(patsubst %.c,$(2)/%.o,$(filter tools/$(word 2,$(subst _, ,$(1)))/%,$(TESTED)))
+
+$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*,$(BUILD)) $(LIBCX)
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(LDFLAGS) $(TEST_LINKER) -o $@ $^ $(LDLIBS) -lcmocka
 
@@ -153,18 +160,14 @@ $(FUZZ)/libcx.a: $(patsubst %.c,$(FUZZ)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-# fuzz_TOOL_part may use what is in tools/TOOL, all but its main, as unit tests do.
-fuzz_of = $(patsubst %.c,$(FUZZ)/%.o,$(filter-out %/main.c,$(wildcard $(addprefix tools/$(firstword $(subst _, ,$(1)))/,*.c */*.c))))
-
-$(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call fuzz_of,$$*) $(FUZZ)/libcx.a
+$(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call tool_of,fuzz_$$*,$(FUZZ)) $(FUZZ)/libcx.a
 	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
 
 fuzz: $(FUZZERS)
 
 # The unit tests with the same instrumented objects: sanitizers look at what fuzzing does not reach.
-# The substitution has a name because in the rule itself make would put the stem in place of each %.
-instrumented = $(patsubst $(BUILD)/%,$(FUZZ)/%,$(1))
-$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $$(call instrumented,$(FIXTURES) $$(call tool_of,$$*)) $(FUZZ)/libcx.a
+FUZZ_FIXTURES := $(FIXTURES:$(BUILD)/%=$(FUZZ)/%)
+$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $(FUZZ_FIXTURES) $$(call tool_of,$$*,$(FUZZ)) $(FUZZ)/libcx.a
 	@mkdir -p $(@D)
 	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer-no-link -o $@ $^ $(LDLIBS) -lcmocka
 
