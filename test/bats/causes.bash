@@ -73,7 +73,7 @@ END
 
 # state_at NUMBER NAME SUBJECT: what node-NUMBER's watcher says.
 state_at() {
-    on "$1" cx-health alerts | jq -r --arg name "$2" --arg subject "$3" \
+    cx-health alerts --config "$CX_CLUSTER_DIR/node-$1/etc/config.yaml" | jq -r --arg name "$2" --arg subject "$3" \
         'first(.alerts[] | select(.name == $name and .subject == $subject)).state'
 }
 

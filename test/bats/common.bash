@@ -33,6 +33,11 @@ if ((${BATS_TRACE_LEVEL:-0} == 0)); then
     }
 fi
 
+# For bats' --timing, without starting date twice in each test.
+get_mills_since_epoch() {
+    echo $((${EPOCHREALTIME/[.,]/} / 1000))
+}
+
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
 # Debian's programs come before others of the same name: a python3 of one's own starts up to ten times slower.
@@ -40,7 +45,7 @@ CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick/lib:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # Nobody's own certificates and settings.
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
-export CX_ROOT CX_BUILD PATH HOME
+export CX_ROOT CX_BUILD PATH HOME LC_CTYPE=C.UTF-8
 unset CX_CONFIG CX_NODE
 # These tests have OpenSSL's defaults on every host, and no public CA: reading those takes 60 ms. Those of other folders keep the host's.
 [[ $BATS_TEST_FILENAME != */test/bats/* ]] || export OPENSSL_CONF=/dev/null SSL_CERT_FILE=/dev/null
@@ -87,15 +92,17 @@ nap_ms() {
 }
 
 # wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. Many tests wait at the
-# same time, and asking is most of what they do. So each pause grows by 50 ms plus twice the time that CMD took, up to 0.3 s.
+# same time, and asking is most of what they do. So each pause grows by 50 ms plus twice the time that CMD took: up to 0.3 s,
+# and after four seconds up to 0.6 s.
 wait_until() {
-    local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 asked_us=${EPOCHREALTIME/[.,]/}
+    local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 longest_ms=300 begun=$SECONDS asked_us=${EPOCHREALTIME/[.,]/}
     shift
     # (jq -e calls no input a success: a command that failed before it must count.)
     until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
         pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) * 2 / 1000))
-        ((pause_ms > 0 && pause_ms < 300)) || pause_ms=300
+        ((SECONDS - begun < 4)) || longest_ms=600
+        ((pause_ms > 0 && pause_ms < longest_ms)) || pause_ms=$longest_ms
         nap_ms "$pause_ms"
         asked_us=${EPOCHREALTIME/[.,]/}
     done
@@ -412,8 +419,11 @@ check_state() {
 # works for a daemon that RUN starts and uses: then RUN returns when the daemon has died or has done
 # its work. How many crashes there were is in $crash_count.
 crash_at_every_step() {
-    local prepare=$1 run=$2 check=$3 number call plan=$BATS_TEST_TMPDIR/.crash library=$BATS_TEST_TMPDIR/.crash.so
-    gcc -shared -fPIC -O1 -o "$library" "$CX_ROOT/test/crash.c"
+    local prepare=$1 run=$2 check=$3 number call plan=$BATS_TEST_TMPDIR/.crash library=$BATS_FILE_TMPDIR/.crash.so
+    if [[ ! -e $library ]]; then
+        gcc -shared -fPIC -o "$plan.so" "$CX_ROOT/test/crash.c"
+        mv "$plan.so" "$library"
+    fi
     crash_count=0
     for ((number = 1; ; number++)); do
         ((number < 1000)) || fail "$run: no end of steps" || return

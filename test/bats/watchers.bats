@@ -33,7 +33,7 @@ run_dir: $folder
 END
     FAKE=$folder/fake
     disk "$1" "${2:-50}"
-    start_daemon "fake-$1" /usr/bin/python3 "$CX_ROOT/test/fake_node.py" "$(<"$folder/address")" "$port" \
+    start_daemon "fake-$1" /usr/bin/python3 -S "$CX_ROOT/test/fake_node.py" "$(<"$folder/address")" "$port" \
         "$CERTS/$1" "$folder/fake"
     wait_until 10 listens "$(<"$folder/address")" "$port"
     start_member "node-$1" --plain --expect 3 --tag "api=$(<"$folder/address"):$port" --tag version=0.1.0
