@@ -8,6 +8,7 @@
 
 #include "base/json.h"
 #include "bundle/redact/redact.h"
+#include "long_test.h"
 #include "redact_classes.h"
 #include "redact_corpus.h"
 
@@ -262,6 +263,24 @@ enum { HOSTILE_SIZE = 16 * 1024 };
 enum { HOSTILE_SIZE = 256 * 1024 };
 #endif
 
+/* Redacts a long text of each part, repeated. */
+static void redact_repeated(const char *const parts[], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+        CX_AUTO(cx_buffer_free) cx_buffer out = {0};
+        cx_redactions found = {0};
+
+        while (text.size < HOSTILE_SIZE)
+            cx_buffer_add_text(&text, parts[i]);
+        /* Of processor time, since others may be busy; a square would take minutes. */
+        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = 10}, NULL);
+        cx_redact(NULL, cx_buffer_bytes(&text), &out, &found);
+        setitimer(ITIMER_PROF, &(struct itimerval){0}, NULL);
+        assert_true(out.size > 0);
+    }
+}
+
 static void hostile_text_takes_no_square_of_time(void **state)
 {
     static const char *const parts[] = {"-----BEGIN PRIVATE KEY-----",
@@ -272,8 +291,15 @@ static void hostile_text_takes_no_square_of_time(void **state)
                                         "\\\\\\\\\"",
                                         "eyJa.",
                                         "<redacted:",
-                                        "x://",
-                                        "token: a ",
+                                        "x://"};
+
+    (void)state;
+    redact_repeated(parts, CX_COUNT(parts));
+}
+
+static void nor_do_hostile_names_commands_and_sentences(void **state)
+{
+    static const char *const parts[] = {"token: a ",
                                         "cookie: a ",
                                         "key=a+",
                                         "key:[",
@@ -307,19 +333,7 @@ static void hostile_text_takes_no_square_of_time(void **state)
                                         "u=p="};
 
     (void)state;
-    for (size_t i = 0; i < CX_COUNT(parts); i++) {
-        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-        CX_AUTO(cx_buffer_free) cx_buffer out = {0};
-        cx_redactions found = {0};
-
-        while (text.size < HOSTILE_SIZE)
-            cx_buffer_add_text(&text, parts[i]);
-        /* Of processor time, since others may be busy; a square would take minutes. */
-        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = 10}, NULL);
-        cx_redact(NULL, cx_buffer_bytes(&text), &out, &found);
-        setitimer(ITIMER_PROF, &(struct itimerval){0}, NULL);
-        assert_true(out.size > 0);
-    }
+    redact_repeated(parts, CX_COUNT(parts));
 }
 
 int main(void)
@@ -327,12 +341,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(secrets_are_gone_and_the_rest_stays),
         cmocka_unit_test(what_is_no_secret_stays),
-        cmocka_unit_test(what_real_programs_write_loses_its_secrets_and_nothing_else),
+        long_unit_test(what_real_programs_write_loses_its_secrets_and_nothing_else),
         cmocka_unit_test(what_the_caller_knows_is_found_anywhere),
         cmocka_unit_test(json_stays_json),
         cmocka_unit_test(a_mark_that_is_none_hides_nothing),
         cmocka_unit_test(a_long_value_goes_as_a_whole),
         cmocka_unit_test(hostile_text_takes_no_square_of_time),
+        long_unit_test(nor_do_hostile_names_commands_and_sentences),
     };
 
     return cmocka_run_group_tests_name("redact", tests, NULL, NULL);

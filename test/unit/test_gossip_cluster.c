@@ -8,6 +8,7 @@
 
 #include "gossip/wire/wire.h"
 #include "gossip_world.h"
+#include "long_test.h"
 
 #define KEYRING "[\"NUDi22rkoCPAR6/+UegZ+jSUFHKCAsr/PieKBk+sb2o=\"]"
 
@@ -773,9 +774,9 @@ int main(void)
         cmocka_unit_test(who_left_may_come_back),
         cmocka_unit_test(leaving_alone_takes_no_time),
         cmocka_unit_test(a_partition_has_a_majority_and_heals),
-        cmocka_unit_test(only_one_side_has_a_majority_whatever_restarts),
+        long_unit_test(only_one_side_has_a_majority_whatever_restarts),
         cmocka_unit_test(a_node_that_joins_the_small_side_counts_the_others_too),
-        cmocka_unit_test(who_was_away_hears_of_those_that_left),
+        long_unit_test(who_was_away_hears_of_those_that_left),
         cmocka_unit_test(rejoin_heals_at_once),
         cmocka_unit_test(a_failed_node_can_be_removed),
         cmocka_unit_test(the_word_of_the_node_decides_what_a_majority_is),

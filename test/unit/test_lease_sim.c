@@ -15,6 +15,7 @@
 #include "lease/claim.h"
 #include "lease/grant.h"
 #include "lease/recall.h"
+#include "long_test.h"
 
 enum {
     GRANTERS_MAX = 5,
@@ -982,7 +983,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(there_are_never_two_holders_and_fences_grow),
-        cmocka_unit_test(nor_when_memories_are_lost_and_the_cluster_changes),
+        long_unit_test(nor_when_memories_are_lost_and_the_cluster_changes),
         cmocka_unit_test(without_faults_every_contender_has_its_turn),
     };
 

@@ -1,3 +1,4 @@
+#include <openssl/pkcs12.h>
 #include <openssl/x509v3.h>
 
 #include "pki/csr.h"
@@ -13,6 +14,17 @@ static bool contains(const char *text, const char *part)
 }
 
 /* ---- keys */
+
+#ifdef INSTRUMENTED
+/* Replaces OpenSSL's function by one with fewer rounds. They happen inside OpenSSL, where the
+ * sanitizers see nothing, but take seconds with their allocator. */
+X509_SIG *PKCS8_encrypt(int method, const EVP_CIPHER *cipher, const char *passphrase, int size,
+                        unsigned char *salt, int salt_size, int rounds, PKCS8_PRIV_KEY_INFO *key)
+{
+    return PKCS8_encrypt_ex(method, cipher, passphrase, size, salt, salt_size, rounds / 100, key,
+                            NULL, NULL);
+}
+#endif
 
 static void a_key_of_each_type_comes_back_from_its_file(void **state)
 {

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/rng.h"
+#include "long_test.h"
 #include "repo/format/cut.h"
 
 enum { FILE_SIZE = 24 * 1024 * 1024, CUTS_MAX = 128 };
@@ -187,7 +188,7 @@ int main(void)
         cmocka_unit_test(an_insert_in_a_file_changes_few_pieces),
         cmocka_unit_test(another_seed_cuts_elsewhere),
         cmocka_unit_test(whether_a_group_ends_depends_on_this_file_alone),
-        cmocka_unit_test(many_small_files_are_split_and_an_insert_moves_few_cuts),
+        long_unit_test(many_small_files_are_split_and_an_insert_moves_few_cuts),
         cmocka_unit_test(a_databases_block_holds_whole_pages),
     };
 
