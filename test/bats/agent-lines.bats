@@ -49,6 +49,7 @@ ask() {
     assert_json .reply 3
 }
 
+# bats test_tags=long
 @test "text answers text, and JSON answers JSON, or text that is no JSON" {
     local row
     deploy_filter '{}' cat
@@ -61,6 +62,7 @@ ask() {
     assert_equal "$(ask '{"a":1}')" '["done","\"a\":1",null]'
 }
 
+# bats test_tags=long
 @test "messages are answered in order, each by its own line" {
     deploy_filter '{}' cat
     jq -nc 'range(300) | {receiver: "filter", message_id: "m\(.)", content: .}' >"$BATS_TEST_TMPDIR/lines"
@@ -107,6 +109,7 @@ error_is() {
     wait_until 10 error_is 'ended by itself'
 }
 
+# bats test_tags=long
 @test "a program that prints unasked is started anew, less and less often, and counts as failed" {
     deploy_filter '{}' yes
     wait_until 20 figure_is /api/v1/agents/filter .state failed

@@ -133,6 +133,7 @@ END
     assert_json '[.new_segments, .read_bytes]' '[0,0]'
 }
 
+# bats test_tags=long
 @test "create: among many small files a change costs a few of them, whatever came and went before it" {
     local many=$BATS_TEST_TMPDIR/node/data/agents/many
     mkdir -p "$many"
@@ -242,6 +243,7 @@ END
     done
 }
 
+# bats test_tags=long
 @test "status, verify, run: a backup that today's recipients can't open is none; a full one is due" {
     make_node
     mkdir "$node/etc/backup"
@@ -291,6 +293,7 @@ END
     run -0 create
 }
 
+# bats test_tags=long
 @test "create, run: a destination that lost all its backups is refused until somebody says that it is right" {
     local second=$BATS_TEST_TMPDIR/second
     make_node
@@ -374,6 +377,7 @@ END
     rm -r "$deep"
 }
 
+# bats test_tags=long
 @test "create: the source need not be writable" {
     make_node
     sqlite3 "$node/data/queues.db" 'CREATE TABLE late (x); INSERT INTO late VALUES (1)'
@@ -578,6 +582,7 @@ END
 }
 
 # As if the folders of the repository were another user's, who put links in the place of what root uses.
+# bats test_tags=long
 @test "a repository of another user leads root to no file outside, neither to read, to write nor to remove it" {
     ((EUID == 0)) || skip "needs root"
     local others=$BATS_TEST_TMPDIR/others mine

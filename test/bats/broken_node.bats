@@ -61,6 +61,7 @@ knows() {
     [[ $(api node-1 GET /api/v1/registry | jq -r '[.placed[].id] | sort | join(" ")') == "$*" ]]
 }
 
+# bats test_tags=long
 @test "no node takes an agent that no administrator signed; the audit log names who told it, and who signed the others" {
     local now
     now=$(date +%s%3N)
@@ -95,6 +96,7 @@ knows() {
     knows good
 }
 
+# bats test_tags=long
 @test "what an administrator deployed stays when he is revoked; he deploys nothing more, another one can, and suspend it" {
     write_node 1
     start_node 1
@@ -113,6 +115,7 @@ knows() {
     assert_json .changed true
 }
 
+# bats test_tags=long
 @test "a node's own certificate deploys pinned agents only, and changes none of the cluster's" {
     write_node 1
     start_node 1
@@ -308,6 +311,7 @@ knows() {
     validate_schema cx-message
 }
 
+# bats test_tags=long
 @test "a viewer sees how things are, not what they say" {
     write_node 1
     start_node 1

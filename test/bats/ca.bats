@@ -596,6 +596,7 @@ combined() {
     cmp out/crl.pem ca/crl.pem
 }
 
+# bats test_tags=long
 @test "revoke --reason key_compromise: every certificate of the key, whoever it is for and however it was made" {
     new_ca
     local first other

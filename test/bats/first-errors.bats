@@ -59,6 +59,7 @@ fails_with() {
     fails_with "$BATS_TEST_TMPDIR/bad.yaml" 78 'unknown key "bnd_addr"'
 }
 
+# bats test_tags=long
 @test "a daemon whose port is taken names the process that has it" {
     local port
     for port in 7946 8080 8443; do

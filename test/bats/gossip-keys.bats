@@ -94,6 +94,7 @@ refusals() {
     assert_json '[.members[].key_ids] | unique | length' 1
 }
 
+# bats test_tags=long
 @test "install, use, remove: step by step without certificates, and one member is left out" {
     local key node id old keys=$BATS_TEST_TMPDIR
     export CX_CONFIG=/nonexistent/config.yaml

@@ -320,6 +320,7 @@ SCRIPT
     cx-lock release killed --owner next
 }
 
+# bats test_tags=long
 @test "run: a cx-lock that hangs keeps nothing: its command ends before another one has the lease" {
     write_script beat <<'SCRIPT'
 #!/usr/bin/env bash

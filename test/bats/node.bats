@@ -164,6 +164,7 @@ END
     figure_is /api/v1/agents/twice '.command[1]' -u
 }
 
+# bats test_tags=long
 @test "a node with many agents starts eight at a time, and all of them in the end" {
     export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
     start_node 1
@@ -193,6 +194,7 @@ END
     wait_until 60 figure_is /api/v1/agents '[.agents[] | select(.state == "running")] | length' 10
 }
 
+# bats test_tags=long
 @test "an agent tells how long its messages wait for their turn, until it has caught up" {
     start_node 1
     deploy slow
@@ -887,6 +889,7 @@ END
     wait_until 10 find "$group" -depth -type d -exec rmdir {} + # as soon as the killed processes have left it
 }
 
+# bats test_tags=long
 @test "a node that starts kills what an earlier one left behind, not the agents of a container whose folder has the same name" {
     local data=$BATS_TEST_TMPDIR/node-1/data word=left-$BATS_TEST_NUMBER-$$ boxed
     unshare --mount --pid --fork --mount-proc true 2>/dev/null || skip "no namespaces here"

@@ -56,6 +56,7 @@ setup_file() {
     done
 }
 
+# bats test_tags=long
 @test "an error that came through another node names the node where it happened" {
     nodes_up 1 2
     echo 'queue_max: 1' >>"$BATS_TEST_TMPDIR/node-2/config.yaml"

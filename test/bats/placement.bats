@@ -386,6 +386,7 @@ counted_one() {
     assert_json .status 'done'
 }
 
+# bats test_tags=long
 @test "a filter with protocol lines answers from every node" {
     up 1 2
     run on 1 api adam PUT /api/v1/agents/upper --data-binary \

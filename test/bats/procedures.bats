@@ -208,6 +208,7 @@ a_service() {
     [[ -s $(echo "$XDG_STATE_HOME"/cx/runs/test/small/*/*-small-*.md) ]]
 }
 
+# bats test_tags=long
 @test "root reads nothing by a link that a service has put into its folders" {
     local secret="secret of root" run
     a_service
@@ -285,6 +286,7 @@ node_is_at() {
     jq -nc --arg addr "$1:7946" '{members: [{node_id: "node-2", status: "alive", addr: $addr, tags: {}}]}' >"$BATS_TEST_TMPDIR/cx-gossip.json"
 }
 
+# bats test_tags=long
 @test "on-node: a host gets a command and its stdin only once it has shown that it is the node's, whatever gossip says" {
     local number
     load fake

@@ -203,6 +203,7 @@ setup_file() {
     [[ -e $node/data/queues.db ]]
 }
 
+# bats test_tags=long
 @test "run: what the next restore needs is not taken away: repository, keys, other backups" {
     make_node
     create >/dev/null
@@ -299,6 +300,7 @@ END
     run -1 grep -r "not the agent's" "$node/data"
 }
 
+# bats test_tags=long
 @test "run: no backup gives rights: no set-uid program, no capability, nothing of root's in another's folder" {
     ((EUID == 0)) || skip "only root can give such rights"
     local folder=$BATS_TEST_TMPDIR/node/data/agents/echo program

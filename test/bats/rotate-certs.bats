@@ -109,6 +109,7 @@ eve_is_out() { ! eve_reads "$1"; }
     assert_error not_found
 }
 
+# bats test_tags=long
 @test "a CA beside cert_dir, as init-ca --ca-key makes it, renews too" {
     local before
     before=$(serials)

@@ -79,6 +79,7 @@ END
 # renewal_user: who runs the renewal of all nodes' certificates, in the file for cron.
 renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 
+# bats test_tags=long
 @test "the CA is found where cx-ca finds it, and the renewal runs as the owner of its key" {
     local etc=$BATS_TEST_TMPDIR/etc
     rm -r "$etc/certs/ca"

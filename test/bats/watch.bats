@@ -58,6 +58,7 @@ shop() {
         checks: [{name: "port", status: "%s", message: "connection refused"}]}]}' "$1"
 }
 
+# bats test_tags=long
 @test "a critical check of a service pages without an entry in the policy, about the service, with its runbook" {
     write_policies
     start_receiver
@@ -103,6 +104,7 @@ shop() {
     assert_json .changed false
 }
 
+# bats test_tags=long
 @test "ack: an alert that somebody took is told again only when it is over, and comes back" {
     write_policies '  critical: [{name: disk, condition: disk_usage > 80%, action: page, repeat: 60s}]'
     start_receiver
@@ -144,6 +146,7 @@ has_beats() {
     (($(beats) >= $1))
 }
 
+# bats test_tags=long
 @test "the heartbeat calls an outside service while the watcher works" {
     start_beating
 }
@@ -316,6 +319,7 @@ log_has_told() {
     wait_until 20 log_has_told alerts_not_delivered
 }
 
+# bats test_tags=long
 @test "one notice that a receiver refuses holds up no other" {
     write_policies '  critical: [{name: disk, condition: disk_usage > 80%, action: page}, {name: cpu, condition: cpu_usage > 70%, action: page}, {name: queue, condition: queue_depth > 1, action: page}]'
     cat >"$BATS_TEST_TMPDIR/picky" <<'END'
@@ -334,6 +338,7 @@ END
     wait_until 10 alert_is alerts_not_delivered firing
 }
 
+# bats test_tags=long
 @test "a receiver that asks for a pause gets it" {
     write_policies
     start_receiver
