@@ -10,14 +10,14 @@ export -n recover_seconds=0  # value of --recover-timeout
 export -n messages_before="" # result of count_messages before anything was changed
 export -n verdict=null       # result of judge_messages
 wrong=()                     # symptoms, as text
-diagnoses=() recoveries=()   # names, see above
+diagnoses=() recoveries=()   # the NAMEs of diagnose_NAME and recover_NAME, in order
 actions=()                   # names of the actions to do, in order
 declare -A action_text=()    # their descriptions
 unresolved=()                # why the incident is not over
 follow_up=()                 # what people should do afterwards
 export -n wrong diagnoses recoveries actions action_text unresolved follow_up
 
-# Results of the functions below that inspect nodes and hosts:
+# Results of the functions of runbook.bash that inspect nodes and hosts:
 export -n document=null # status of a node, JSON; null: no answer
 export -n host=null     # report of a host, JSON; null: no answer
 export -n reason=""     # why there was no answer

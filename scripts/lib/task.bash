@@ -8,7 +8,7 @@
 # their reports.
 # shellcheck shell=bash
 
-# shellcheck source=variables.bash
+# shellcheck source=variables.bash # only the variables: that is quicker
 source "${BASH_SOURCE[0]%/*}/procedure.bash"
 
 option+=([policy]="" [reports]="")

@@ -4,8 +4,8 @@
 # `export -n` keeps them out of the environment, also when the caller has a variable of the same name there. It also marks
 # them as used, so that shellcheck reports only real mistakes, such as `outcom=failed`.
 #
-# Scripts tell shellcheck to read this file where they source procedure.bash. It needs only the variables, and would otherwise
-# analyse the library again for each script.
+# A script that sources procedure.bash points shellcheck at this file instead. Shellcheck needs only the variables, and would
+# otherwise analyse the library again for each script. Runbooks have more variables, in runbook-variables.bash.
 # shellcheck shell=bash
 
 [[ -z ${variables_declared-} ]] || return 0
