@@ -91,18 +91,19 @@ $(BINARIES): $(BUILD)/cx-%: $$(call tool_objects,$$*) $(LIBCX)
 TEST_OPT :=
 $(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F)),,-O0 -U_FORTIFY_SOURCE)
 
-# The 250 programs of the tests are linked in a third of the time by lld, where it is installed.
+# The 250 programs of the tests are linked in a third of the time by lld, where it is installed. For such small
+# programs, more threads only cost time.
 TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1)
 
-# What unit tests and fuzz targets use of the tools. Only these files are instrumented.
-TESTED := $(filter-out %/main.c,$(wildcard $(addprefix tools/, \
+# The files of tools/ that unit tests and fuzz targets link. Add one when a test fails with `undefined reference`.
+TOOL_PARTS := $(filter-out %/main.c,$(wildcard $(addprefix tools/, \
             bundle/obfuscate.c bundle/window.c bundle/redact/*.c ca/limit.c debug/folded.c debug/journey.c drain/guard.c \
             gossip/sim/world.c health/checks/guard.c health/checks/silence.c health/page/board.c \
             health/services/outcome.c health/store/folder.c health/store/silences.c health/watch/quiet.c \
             node/*.c node/*/*.c queue/common.c starter/order.c starter/view.c)))
 
-# test_TOOL_part and fuzz_TOOL_part get those of tools/TOOL, and include "TOOL/part.h". Arguments: the name, the build's folder.
-tool_of = $(patsubst %.c,$(2)/%.o,$(filter tools/$(word 2,$(subst _, ,$(1)))/%,$(TESTED)))
+# tool_of NAME,BUILD_FOLDER: the objects of tools/TOOL that test_TOOL_part or fuzz_TOOL_part links. It includes "TOOL/part.h".
+tool_of = $(patsubst %.c,$(2)/%.o,$(filter tools/$(word 2,$(subst _, ,$(1)))/%,$(TOOL_PARTS)))
 
 $(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*,$(BUILD)) $(LIBCX)
 	@mkdir -p $(@D)

@@ -61,7 +61,6 @@ knows() {
     [[ $(api node-1 GET /api/v1/registry | jq -r '[.placed[].id] | sort | join(" ")') == "$*" ]]
 }
 
-# bats test_tags=long
 @test "no node takes an agent that no administrator signed; the audit log names who told it, and who signed the others" {
     local now
     now=$(date +%s%3N)

@@ -71,7 +71,7 @@ END
     chmod +x "$1"
 }
 
-# state_at NUMBER NAME SUBJECT: what node-NUMBER's watcher says.
+# state_at NUMBER NAME SUBJECT: what node-NUMBER's watcher says. Tests ask often, and --config is cheaper than `on`.
 state_at() {
     cx-health alerts --config "$CX_CLUSTER_DIR/node-$1/etc/config.yaml" | jq -r --arg name "$2" --arg subject "$3" \
         'first(.alerts[] | select(.name == $name and .subject == $subject)).state'

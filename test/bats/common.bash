@@ -33,7 +33,7 @@ if ((${BATS_TRACE_LEVEL:-0} == 0)); then
     }
 fi
 
-# For bats' --timing, without starting date twice in each test.
+# Replaces bats' function of this name, which starts `date` twice in each test.
 get_mills_since_epoch() {
     echo $((${EPOCHREALTIME/[.,]/} / 1000))
 }
@@ -421,8 +421,8 @@ check_state() {
 crash_at_every_step() {
     local prepare=$1 run=$2 check=$3 number call plan=$BATS_TEST_TMPDIR/.crash library=$BATS_FILE_TMPDIR/.crash.so
     if [[ ! -e $library ]]; then
-        gcc -shared -fPIC -o "$plan.so" "$CX_ROOT/test/crash.c"
-        mv "$plan.so" "$library"
+        gcc -shared -fPIC -o "$library.$BATS_TEST_NUMBER" "$CX_ROOT/test/crash.c"
+        mv "$library.$BATS_TEST_NUMBER" "$library" # the tests of a file may run side by side
     fi
     crash_count=0
     for ((number = 1; ; number++)); do

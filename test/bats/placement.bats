@@ -115,8 +115,9 @@ entered() {
                 cat "$BATS_TEST_TMPDIR/answer" "$BATS_TEST_TMPDIR/error"
                 false
             }
-        jq -e '.status == "done"' "$BATS_TEST_TMPDIR/answer" >/dev/null
+        printf '%s\n' "$(<"$BATS_TEST_TMPDIR/answer")" >>"$BATS_TEST_TMPDIR/answers"
     done
+    assert_equal "$(jq -sc 'map(.status) | [length, unique]' "$BATS_TEST_TMPDIR/answers")" '[400,["done"]]'
     assert_equal "$(ledgers counter | sort | uniq -d)" ""
     assert_equal "$(ledgers counter | sort -u | wc -l)" 400
     assert_equal "$(ledgers counter | wc -l)" 400

@@ -95,7 +95,6 @@ refused() {
     [[ ! -e $CX_RELEASES/0.1.0 && ! -e $BATS_TEST_TMPDIR/ran ]] || fail "it ran: ${*:2}"
 }
 
-# bats test_tags=long
 @test "release: nothing of a package runs before its signature is that of a key that only root can change" {
     local tree package=$BATS_TEST_TMPDIR/p.tar.zst name
     tree=$(make_tree 0.1.0)

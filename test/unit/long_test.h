@@ -1,6 +1,6 @@
-/* Slow unit tests, such as simulations of many seeds. The plain build always runs them. Under the
- * sanitizers they take five times as long, so there only `scripts/test long` runs them. Include it
- * after cmocka.h. */
+/* Slow unit tests, such as simulations of many seeds. The plain build always runs them. The stage
+ * sanitize-unit skips them, because they take five times as long under the sanitizers;
+ * `scripts/test long` runs them that way. Include this file after cmocka.h. */
 #pragma once
 
 #include <stdlib.h>

@@ -263,7 +263,7 @@ enum { HOSTILE_SIZE = 16 * 1024 };
 enum { HOSTILE_SIZE = 256 * 1024 };
 #endif
 
-/* Redacts a long text of each part, repeated. */
+/* Repeats each part up to HOSTILE_SIZE, and fails if redacting that takes too long. */
 static void redact_repeated(const char *const parts[], size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -297,7 +297,7 @@ static void hostile_text_takes_no_square_of_time(void **state)
     redact_repeated(parts, CX_COUNT(parts));
 }
 
-static void nor_do_hostile_names_commands_and_sentences(void **state)
+static void hostile_names_and_commands_take_no_square_of_time(void **state)
 {
     static const char *const parts[] = {"token: a ",
                                         "cookie: a ",
@@ -347,7 +347,7 @@ int main(void)
         cmocka_unit_test(a_mark_that_is_none_hides_nothing),
         cmocka_unit_test(a_long_value_goes_as_a_whole),
         cmocka_unit_test(hostile_text_takes_no_square_of_time),
-        long_unit_test(nor_do_hostile_names_commands_and_sentences),
+        long_unit_test(hostile_names_and_commands_take_no_square_of_time),
     };
 
     return cmocka_run_group_tests_name("redact", tests, NULL, NULL);

@@ -16,8 +16,8 @@ static bool contains(const char *text, const char *part)
 /* ---- keys */
 
 #ifdef INSTRUMENTED
-/* Replaces OpenSSL's function by one with fewer rounds. They happen inside OpenSSL, where the
- * sanitizers see nothing, but take seconds with their allocator. */
+/* Replaces OpenSSL's function with one that does a hundredth of the rounds. The sanitizers check
+ * nothing inside OpenSSL, but their allocator makes the rounds take seconds. */
 X509_SIG *PKCS8_encrypt(int method, const EVP_CIPHER *cipher, const char *passphrase, int size,
                         unsigned char *salt, int salt_size, int rounds, PKCS8_PRIV_KEY_INFO *key)
 {
