@@ -92,17 +92,15 @@ nap_ms() {
 }
 
 # wait_until SECONDS CMD...: polls CMD until it succeeds; at the deadline, fails with its last output. Many tests wait at the
-# same time, and asking is most of what they do. So each pause grows by 50 ms plus twice the time that CMD took: up to 0.3 s,
-# and after four seconds up to 0.6 s.
+# same time, and asking is most of what they do. So each pause grows by 50 ms plus twice the time that CMD took, up to 0.3 s.
 wait_until() {
-    local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 longest_ms=300 begun=$SECONDS asked_us=${EPOCHREALTIME/[.,]/}
+    local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 asked_us=${EPOCHREALTIME/[.,]/}
     shift
     # (jq -e calls no input a success: a command that failed before it must count.)
     until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
         pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) * 2 / 1000))
-        ((SECONDS - begun < 4)) || longest_ms=600
-        ((pause_ms > 0 && pause_ms < longest_ms)) || pause_ms=$longest_ms
+        ((pause_ms > 0 && pause_ms < 300)) || pause_ms=300
         nap_ms "$pause_ms"
         asked_us=${EPOCHREALTIME/[.,]/}
     done
