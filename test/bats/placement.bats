@@ -110,12 +110,8 @@ entered() {
             255) start_node "$host" ;;
         esac
         cx-queue send --config "$BATS_TEST_TMPDIR/node-$other/config.yaml" --to counter \
-            --id "m-$i" --wait 20s --timeout 60s >"$BATS_TEST_TMPDIR/answer" 2>"$BATS_TEST_TMPDIR/error" ||
-            {
-                cat "$BATS_TEST_TMPDIR/answer" "$BATS_TEST_TMPDIR/error"
-                false
-            }
-        printf '%s\n' "$(<"$BATS_TEST_TMPDIR/answer")" >>"$BATS_TEST_TMPDIR/answers"
+            --id "m-$i" --wait 20s --timeout 60s >>"$BATS_TEST_TMPDIR/answers" ||
+            fail "m-$i; the last answer: $(tail -n 1 "$BATS_TEST_TMPDIR/answers")"
     done
     assert_equal "$(jq -sc 'map(.status) | [length, unique]' "$BATS_TEST_TMPDIR/answers")" '[400,["done"]]'
     assert_equal "$(ledgers counter | sort | uniq -d)" ""

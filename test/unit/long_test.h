@@ -1,6 +1,6 @@
-/* Slow unit tests, such as simulations of many seeds. The plain build always runs them. The stage
- * sanitize-unit skips them, because they take five times as long under the sanitizers;
- * `scripts/test long` runs them that way. Include this file after cmocka.h. */
+/* Slow unit tests, such as simulations of many seeds. A long test always runs in the plain build.
+ * Under the sanitizers it takes five times as long, so the stage sanitize-unit skips it and the
+ * stage long runs it. Include this file after cmocka.h. */
 #pragma once
 
 #include <stdlib.h>
