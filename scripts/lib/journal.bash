@@ -131,7 +131,9 @@ remove_old_runs() {
 
 # new_run PROCEDURE PARAMETERS: makes the folder of a run. That of a dry run is temporary.
 new_run() {
-    TZ=UTC printf -v run_id "%(%Y%m%dT%H%M%SZ)T-$1-%04x" -1 $((SRANDOM % 65536))
+    local now_us=${EPOCHREALTIME/[.,]/}
+    # The id ends with the fraction of the second, so that the ids sort by time: find_last_run relies on it.
+    TZ=UTC printf -v run_id "%(%Y%m%dT%H%M%SZ)T-$1-%04x" $((now_us / 1000000)) $((now_us % 1000000 * 65536 / 1000000))
     if ${option[dry_run]}; then
         run_dir=$scratch/run
         mkdir -p "$run_dir"
@@ -253,7 +255,7 @@ open_run() {
     node="" record run "$(procedure_name)" "$1"
 }
 
-# procedure_name: prints the part of the run id between time and random number.
+# procedure_name: prints the part of the run id between the time and the last dash.
 procedure_name() {
     local name=${run_id#*-}
     echo "${name%-*}"

@@ -54,6 +54,14 @@ procedure() {
     [[ -z $(ls "$TMPDIR") ]]
 }
 
+@test "of runs that begin within one second, the last one is found" {
+    procedure 'parse_options "$@"' 'for _ in {1..6}; do' 'new_run small "{}"' 'find_last_run small' \
+        '[[ ${run_dir##*/} == "$run_id" ]] || echo "found $run_dir, not $run_id"' 'done'
+    run "$small"
+    assert_success
+    assert_output ""
+}
+
 @test "a runbook whose step fails leaves a whole incident record, as JSON and as a page" {
     local page
     procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
