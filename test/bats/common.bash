@@ -60,7 +60,7 @@ debian_jq() {
 # share_programs FOLDER: for tests that act as another user. If others can't enter the checkout, the programs are copied to
 # FOLDER, once, and run from there.
 share_programs() {
-    ((EUID == 0)) && ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$CX_BUILD/cx-node" || return 0
+    ((EUID == 0)) && ! setpriv --reuid 65534 --regid 65534 --clear-groups /usr/bin/test -x "$CX_BUILD/cx-node" || return 0
     if [[ ! -d $1 ]]; then
         mkdir -p "$1/build"
         cp -R "$CX_ROOT"/{scripts,runbooks,share} "$1"
