@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -380,6 +381,11 @@ bool cx_proc_signal_group(pid_t leader, int leader_fd, int number)
 {
     return leader > 1 && leader_fd >= 0 && pidfd_send_signal(leader_fd, 0, NULL, 0) == 0 &&
            kill(-leader, number) == 0;
+}
+
+bool cx_proc_end_with_parent(pid_t parent, int number)
+{
+    return prctl(PR_SET_PDEATHSIG, number) == 0 && getppid() == parent;
 }
 
 char *cx_proc_cgroup(const char *groups, const char *controller)

@@ -13,6 +13,7 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "family.h"
@@ -97,7 +98,7 @@ _Noreturn static void become(char *const *argv, const sigset_t *mask, pid_t pare
 
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, mask, NULL);
-    if (prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && getppid() == parent)
+    if (cx_proc_end_with_parent(parent, SIGTERM))
         execvp(argv[0], argv);
     failure = errno;
     if (write(report, &failure, sizeof failure) < 0)

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/text.h"
 
 /* Above what accounts, directory services and containers use, and below 2^31, which some programs take for negative. */
@@ -81,13 +82,13 @@ static int open_mapping(const struct stat *on_disk, uid_t user, gid_t group)
 {
     int ready[2], fd = -1;
     char path[64], byte;
-    pid_t pid;
+    pid_t pid, parent = getpid();
 
     if (pipe2(ready, O_CLOEXEC) < 0)
         return -1;
     pid = fork();
     if (pid == 0) {
-        if (unshare(CLONE_NEWUSER) < 0)
+        if (unshare(CLONE_NEWUSER) < 0 || !cx_proc_end_with_parent(parent, SIGKILL))
             _exit(1);
         (void)!write(ready[1], "", 1);
         for (;;)

@@ -11,7 +11,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/pidfd.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/timerfd.h>
@@ -87,14 +86,15 @@ static json_t *receive_message(int fd, int *files, size_t file_count, pid_t *sen
 }
 
 /* Becomes `start`, with the descriptors where it expects them. */
-_Noreturn static void become_start(const int files[STREAMS], int status)
+_Noreturn static void become_start(const int files[STREAMS], int status, pid_t parent)
 {
     const int targets[] = {files[0], files[1], files[2], status, files[3]};
     int moved[CX_COUNT(targets)];
     char *const argv[] = {program_invocation_name, (char *)(uintptr_t)starter_start.name, NULL};
 
     setsid();
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (!cx_proc_end_with_parent(parent, SIGKILL))
+        _exit(START_FAILED);
     for (size_t i = 0; i < CX_COUNT(targets); i++)
         moved[i] = fcntl(targets[i], F_DUPFD_CLOEXEC, (int)CX_COUNT(targets));
     for (size_t i = 0; i < CX_COUNT(targets); i++)
@@ -107,6 +107,7 @@ _Noreturn static void become_start(const int files[STREAMS], int status)
 static bool start_agent(struct keeper *keeper)
 {
     int files[STREAMS] = {-1, -1, -1, -1}, ends[2], yes = 1;
+    pid_t parent = getpid();
     CX_AUTO(cx_json_free) json_t *order = receive_message(keeper->node, files, STREAMS, NULL);
 
     if (json_object_get(order, "check") != NULL) {
@@ -120,7 +121,7 @@ static bool start_agent(struct keeper *keeper)
     setsockopt(keeper->start, SOL_SOCKET, SO_PASSCRED, &yes, sizeof yes);
     keeper->pid = fork();
     if (keeper->pid == 0)
-        become_start(files, ends[1]);
+        become_start(files, ends[1], parent);
     close(ends[1]);
     for (size_t i = 0; i < STREAMS; i++)
         cx_fd_close(&files[i]);
@@ -268,6 +269,7 @@ static void keep_agent(struct keeper *keeper)
 static bool serve_nodes(cx_run *run, const void *options, cx_err *err)
 {
     const char *count = getenv("LISTEN_FDS");
+    pid_t parent = getpid();
 
     (void)options;
     if (count == NULL || strcmp(count, "1") != 0)
@@ -288,9 +290,9 @@ static bool serve_nodes(cx_run *run, const void *options, cx_err *err)
             poll(NULL, 0, PAUSE_MS);
         if (keeper.node >= 0 && fork() == 0) {
             signal(SIGCHLD, SIG_DFL);
-            prctl(PR_SET_PDEATHSIG, SIGKILL);
             close(LISTENER_FD);
-            keep_agent(&keeper);
+            if (cx_proc_end_with_parent(parent, SIGKILL))
+                keep_agent(&keeper);
             _exit(0);
         }
         cx_fd_close(&keeper.node);

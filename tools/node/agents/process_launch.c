@@ -4,7 +4,6 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -46,8 +45,7 @@ _Noreturn static void become_starter(const newborn *child)
     sigset_t none;
 
     setsid();
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != child->parent) /* it died before we asked to die with it */
+    if (!cx_proc_end_with_parent(child->parent, SIGKILL))
         _exit(127);
     for (int number = 1; number < NSIG; number++)
         sigaction(number, &plain, NULL);
