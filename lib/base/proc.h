@@ -41,9 +41,9 @@ void cx_proc_result_free(cx_proc_result *result);
  * own. False: nobody was signalled. */
 bool cx_proc_signal_group(pid_t leader, int leader_fd, int number);
 
-/* In a new child: the kernel sends it the signal `number` when its parent ends (prctl(2), PR_SET_PDEATHSIG). `parent` is what
- * getpid() gave before the fork. False: the parent has ended already, and the child should exit. A change of user or of user
- * namespace cancels the signal, so call this afterwards. It is async-signal-safe. */
+/* For a child: the kernel sends it the signal `number` when the thread that forked it ends (prctl(2), PR_SET_PDEATHSIG).
+ * `parent` is the parent's process id, read while it was alive. False: the parent has ended already, or prctl failed; the
+ * child should exit. A change of user or group cancels the signal, so call this afterwards. It is async-signal-safe. */
 CX_MUST_CHECK bool cx_proc_end_with_parent(pid_t parent, int number);
 
 /* The path of a process's control group, by the text of its /proc/PID/cgroup (cgroups(7)): for a controller of version 1, or

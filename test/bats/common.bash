@@ -205,6 +205,11 @@ is_gone() {
     ! is_running "$1"
 }
 
+# session_is_gone PID: only zombies are left of the session that PID has begun.
+session_is_gone() {
+    [[ -z $(pgrep -s "$1" -r D,R,S,T) ]]
+}
+
 # stop_daemon NAME [SIGNAL [SECONDS]]: asks it to end and waits for that; fails when it does not end
 # in time. Its exit status is then in $daemon_status.
 stop_daemon() {

@@ -107,16 +107,11 @@ leaves_all_well() {
         wait_until 30 is_gone "$pid"
 
         no_processes
-        wait_until 10 session_is_gone "$pid"
+        wait_until 10 session_is_gone "$pid" # the daemons have sessions of their own
         log_has "stopping the cluster"
         stop_daemon demo
         assert_equal "$daemon_status" 130
     done
-}
-
-# The daemons have sessions of their own; all else of the demo is in this one.
-session_is_gone() {
-    [[ -z $(pgrep -s "$1" -r D,R,S,T) ]]
 }
 
 processes_appear() {

@@ -201,22 +201,18 @@ harms_nobody() {
     end
 }
 
-# session_is_over PID: no process of its session runs.
-session_is_over() {
-    ! pgrep --session "$1" --runstates D,R,S --list-full
-}
-
 @test "a starter that is killed while it prepares an agent's own user leaves no process behind" {
     need strace
-    ((EUID == 0)) && unshare --user --mount true || skip "needs root and namespaces"
+    ((EUID == 0)) && grep -q 4294967295 /proc/self/uid_map && unshare --user --mount true ||
+        skip "needs root, all user ids, and namespaces"
     mkdir -p "$BATS_TEST_TMPDIR/agents/one"
     jq -n --arg folder "$BATS_TEST_TMPDIR/agents/one" '{program: "/usr/bin/true", command: ["true"], folder: $folder,
         has_namespaces: true, limits: {open_files: 64, processes: 8, memory_bytes: 0, tmp_bytes: 4096, cpu_percent: 0}}' \
         >"$BATS_TEST_TMPDIR/order"
-    # It dies just before it would end the child that holds a user namespace open.
+    # strace kills the starter at its first kill(2), which would have ended the child that holds a user namespace open.
     # shellcheck disable=SC2016 # the inner shell expands it
     start_daemon starter bash -c 'exec strace -e trace=kill -e inject=kill:error=EPERM:signal=KILL cx-starter start 4<>"$1"' \
         - "$BATS_TEST_TMPDIR/order"
     wait_until 10 grep -q 'killed by SIGKILL' "$BATS_TEST_TMPDIR/starter.log"
-    wait_until 5 session_is_over "$daemon_pid"
+    wait_until 5 session_is_gone "$daemon_pid"
 }

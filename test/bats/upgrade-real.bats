@@ -134,10 +134,6 @@ kill_run() {
     wait_until 30 session_is_gone "$1"
 }
 
-session_is_gone() {
-    [[ -z $(pgrep -s "$1" -r D,R,S,T) ]]
-}
-
 # read_lines COUNT: from the fifo open as $records, to the file out; fails when there are no more. What is polled
 # for would be long past on a busy machine.
 read_lines() {

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/proc.h"
 #include "group.h"
 #include "landlock.h"
 #include "owner.h"
@@ -72,6 +73,7 @@ bool enter_agent(agent_order *order, const agent_view *view, cx_err *err)
     bool has_group = strcmp(cx_json_text_or_empty(order->isolation, "limits"), "cgroup") == 0;
     CX_AUTO(cx_free) char **argv = NULL;
     CX_AUTO(cx_free) char **env = NULL;
+    pid_t parent = getppid();
 
     if (view != NULL) /* /tmp is everybody's there */
         cx_list_take(&order->env, cx_format("TMPDIR=%s", order->folder));
@@ -81,7 +83,9 @@ bool enter_agent(agent_order *order, const agent_view *view, cx_err *err)
     umask(077);
     if (!owner_become(order->user, err))
         return false;
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
+    if (!cx_proc_end_with_parent(parent, SIGKILL))
+        return cx_fail(err, CX_UNAVAILABLE, "the process that started this agent has ended");
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
         return cx_fail_errno(err, "give up rights");
     if (!landlock_restrict(view, err))
         return false;
