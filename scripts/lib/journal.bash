@@ -163,7 +163,7 @@ current_user() {
 # find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run, or to the one with this id; empty when there is none.
 # With --service, only runs for that service count.
 find_last_run() {
-    local path
+    local path LC_ALL=C # some languages sort the letters of an id in another order
     find_runs_folder
     run_dir=""
     for path in "$runs/$1"/*/run.json ${other_runs:+"$other_runs/$1"/*/run.json}; do

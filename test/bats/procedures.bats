@@ -55,7 +55,9 @@ procedure() {
 }
 
 @test "of runs that begin within one second, the last one is found" {
-    procedure 'parse_options "$@"' 'for _ in {1..6}; do' 'new_run small "{}"' 'find_last_run small' \
+    # Once it is unset, EPOCHREALTIME is an ordinary variable.
+    procedure 'parse_options "$@"' 'unset EPOCHREALTIME' 'for EPOCHREALTIME in 1800000000.{000100,080000,140000,670000,999999}; do' \
+        'new_run small "{}"' 'find_last_run small' \
         '[[ ${run_dir##*/} == "$run_id" ]] || echo "found $run_dir, not $run_id"' 'done'
     run "$small"
     assert_success
