@@ -108,7 +108,10 @@ deploy_any() {
     wait_until 30 one_copy "$asked"
     assert_equal "$(cat "$CX_CLUSTER_DIR"/node-*/data/agents/counter/log.ndjson |
         jq -r .message_id | sort | paste -sd' ')" "four one three two"
-    assert_equal "$(processes | wc -l)" 1
+    # The agent may be moving back to its owner, and have no process for a moment.
+    note_processes() { processes >"$BATS_TEST_TMPDIR/processes" && [[ -s $BATS_TEST_TMPDIR/processes ]]; }
+    wait_until 15 note_processes
+    assert_equal "$(wc -l <"$BATS_TEST_TMPDIR/processes")" 1
     # Leases of agents are no locks of people.
     run on "$asked" cx-lock list
     assert_json '.leases | map(select(.name | startswith("agent"))) | length' 0

@@ -213,8 +213,12 @@ holder_of() {
         run on "$other" send_message '{"receiver":"counter","message_id":"kept-'$i'"}'
         assert_json .status accepted
     done
+    # A node that has not yet heard of the suspension would have nothing to resume.
+    would_resume() { on "$other" request adam POST '/api/v1/agents/counter/resume?dry_run=1' | jq -e .changed; }
+    wait_until 10 would_resume
     stop_daemon "node-$host" KILL
-    on "$other" api adam POST /api/v1/agents/counter/resume
+    run on "$other" api adam POST /api/v1/agents/counter/resume
+    assert_json .changed true
     alive() { [[ -n $(host_of counter "$@") ]]; }
     local rest=()
     for i in 1 2 3; do [[ $i == "$host" ]] || rest+=("$i"); done

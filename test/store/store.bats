@@ -235,8 +235,9 @@ has_counted() {
     for round in 1 2 3 4; do
         cx-queue send - --config "$BATS_TEST_TMPDIR/node-1/config.yaml" --timeout 5m <"$BATS_TEST_TMPDIR/lines" >/dev/null
         wait_until 120 figure_is /api/v1/node .messages.done $((round * 10000))
-        wait_until 40 sql_is a "SELECT reltuples < 2000 AND last_vacuum IS NOT NULL FROM pg_class
-            JOIN pg_stat_user_tables ON oid = relid WHERE relid = 'cx.waiting'::regclass" t
+        # A vacuum follows the last message of each round. (reltuples does not tell: it is a guess for the pages that it skips.)
+        wait_until 40 sql_is a "SELECT last_vacuum > (SELECT to_timestamp(max(done_at) / 1000.0) FROM cx.outcome)
+            FROM pg_stat_user_tables WHERE relid = 'cx.waiting'::regclass" t
         sizes+=("$(store sql a "SELECT pg_total_relation_size('cx.waiting') + pg_total_relation_size('cx.lane')")")
     done
     echo "# bytes after each 10,000 messages: ${sizes[*]}" >&3
