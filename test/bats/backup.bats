@@ -334,7 +334,7 @@ END
         rm -rf "$node/data/agents/echo/state.db" "$BATS_TEST_TMPDIR/out"
         [[ $path != *.db ]] || sqlite3 "$node/data/$path" 'CREATE TABLE t (x)'
         run -1 --separate-stderr strace -f -qq -o /dev/null -P "$node/data/$path" -P "${path##*/}" -e trace="$call" \
-            -e inject="$call:error=EIO" \
+            -e inject="$call:error=EIO" -E "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0" \
             cx-backup create --type full --repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key"
         assert_json '[.verified, .missing_count, .missing[].path]' "[false,1,\"$path\"]"
         validate_schema cx-backup-create

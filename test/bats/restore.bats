@@ -77,7 +77,7 @@ setup_file() {
     content "$node/data" >"$BATS_TEST_TMPDIR/before"
     echo unsaved >"$node/data/agents/echo/unsaved"
     failing_restore() {
-        strace -qq -o /dev/null -e trace=rename -e inject=rename:error=EIO:when=1 \
+        strace -qq -o /dev/null -e trace=rename -e inject=rename:error=EIO:when=1 -E "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0" \
             cx-restore run --repo "$repo" --identity "$identity" --trusted-key "$trusted"
     }
     run ! failing_restore
