@@ -68,7 +68,8 @@ releases() {
         rm "$dir/$node/opt/.lock" # as a hard link it would be one lock for all nodes
         local-cluster exec "$node" -- release activate "$OLD" --restart
         jq --arg id "counter-$number" '.id = $id' "$CX_ROOT/share/agents/counter.json" >"$BATS_TEST_TMPDIR/agent"
-        cx-agents deploy "$BATS_TEST_TMPDIR/agent" --node "$node"
+        # On the node itself: so soon after its restart, the others may not know its API address.
+        local-cluster exec "$node" -- cx-agents deploy "$BATS_TEST_TMPDIR/agent"
     done >"$BATS_TEST_TMPDIR/releases"
 }
 
