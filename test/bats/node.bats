@@ -546,7 +546,8 @@ END
     done
     wait_until 10 grep -q audit_lost "$BATS_TEST_TMPDIR/node-1.log"
     rm "$BATS_TEST_TMPDIR/node-1/data/full"
-    api vic DELETE "/api/v1/agents/after" >/dev/null
+    # By an administrator: of the refusals in one second, only the first ones are written.
+    api adam DELETE "/api/v1/agents/after" >/dev/null
     wait_until 5 audited '.target == "after"'
     verify_audit
     assert_json '[.ok, .cut_off]' '[true,0]'
