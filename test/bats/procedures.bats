@@ -253,14 +253,15 @@ a_service() {
         <>"$BATS_TEST_TMPDIR/keys" >"$BATS_TEST_TMPDIR/shown" 3>&- &
     wait_until 20 test -s "$BATS_TEST_TMPDIR/data/session"
     printf '\003' >"$BATS_TEST_TMPDIR/keys"
-    wait_until 20 session_is_gone "$(xargs <"$BATS_TEST_TMPDIR/data/session")"
+    wait_until 20 session_is_empty "$(xargs <"$BATS_TEST_TMPDIR/data/session")"
     wait $! || true
     run grep -aE "precious|small" "$BATS_TEST_TMPDIR/shown"
     assert_output ""
     assert_equal "$(grep -a ^/dev/ "$BATS_TEST_TMPDIR/shown" | sort -u | wc -l)" 2 # two terminals
 }
 
-session_is_gone() {
+# session_is_empty PID: stricter than session_is_gone: not even a zombie is left.
+session_is_empty() {
     [[ -z $(ps -o pid= -s "$1") ]]
 }
 
