@@ -63,6 +63,7 @@ typedef struct cx_member {
     bool prune : 1;      /* not to be shown any more as soon as it has left */
     bool remembered : 1; /* of the last run; nothing was heard of it since */
     bool is_node : 1;    /* it has, or had, the API of a node */
+    bool came_back : 1;  /* it was suspect or failed before it last became alive */
     char name[];
 } cx_member;
 

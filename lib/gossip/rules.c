@@ -335,6 +335,8 @@ static void become_alive(cx_gossip *core, cx_member *member, const cx_claim *cla
                    !cx_gossip_addr_same(&member->addr, &claim->addr) ||
                    memcmp(member->versions, claim->versions, CX_VERSIONS) != 0;
 
+    if (member->state != CX_WIRE_STATE_ALIVE)
+        member->came_back = was_suspect || member->status == CX_GOSSIP_FAILED;
     member->suspected = false;
     close_accusation(core, member, CX_GOSSIP_REFUTED, NULL);
     store_claim(member, claim, core);
@@ -380,6 +382,13 @@ static size_t count_living(const cx_gossip *core)
     return living;
 }
 
+static cx_suspicion new_suspicion(const cx_gossip *core, const char *accuser)
+{
+    return cx_suspicion_start(count_living(core), core->profile->suspicion_mult,
+                              core->profile->suspicion_max_mult, core->profile->probe_interval_ms,
+                              cx_suspicion_voice(accuser), core->now_ms);
+}
+
 static void start_suspicion(cx_gossip *core, const cx_charge *charge)
 {
     cx_member *member = charge->member;
@@ -387,9 +396,7 @@ static void start_suspicion(cx_gossip *core, const cx_charge *charge)
     member->incarnation = charge->incarnation;
     set_state(core, member, CX_WIRE_STATE_SUSPECT);
     member->suspected = true;
-    cx_member_dealings(member)->suspicion = cx_suspicion_start(
-        count_living(core), core->profile->suspicion_mult, core->profile->suspicion_max_mult,
-        core->profile->probe_interval_ms, cx_suspicion_voice(charge->from), core->now_ms);
+    cx_member_dealings(member)->suspicion = new_suspicion(core, charge->from);
     cx_suspicion_action action =
         cx_suspicion_input(&member->dealings->suspicion,
                            (cx_suspicion_event){.kind = CX_SUSPICION_TICK}, core->now_ms);
@@ -401,6 +408,19 @@ static void start_suspicion(cx_gossip *core, const cx_charge *charge)
         cx_out_emit(core, CX_GOSSIP_MEMBER_SUSPECT, member, charge->from);
     cx_out_log(core, CX_WARN, "member_suspect", member->name, &member->addr, "suspected by %s",
                charge->from);
+}
+
+/* An accuser that has just come back still has suspicions from the time when it was cut off. They run for up to max_ms. */
+static bool accuser_was_cut_off(const cx_gossip *core, const cx_charge *charge)
+{
+    const cx_member *accuser = cx_members_find(&core->members, charge->from);
+
+    if (accuser == NULL || accuser == core->self)
+        return false;
+    if (accuser->suspected || accuser->status != CX_GOSSIP_ALIVE)
+        return true;
+    return accuser->came_back &&
+           core->now_ms - accuser->state_since_ms < new_suspicion(core, charge->from).max_ms;
 }
 
 /* ---- public */
@@ -479,13 +499,17 @@ void cx_rules_dead(cx_gossip *core, const cx_charge *charge)
 
     if (is_stale(core, charge))
         return;
-    member->suspected = false;
     if (member->state == CX_WIRE_STATE_DEAD || member->state == CX_WIRE_STATE_LEFT)
         return;
     if (member == core->self && core->leave.phase != CX_LEAVE_DEAD) {
         refute_charge(core, charge, "dead");
         return;
     }
+    if (!by_itself && member != core->self && accuser_was_cut_off(core, charge)) {
+        cx_rules_suspect(core, charge);
+        return;
+    }
+    member->suspected = false;
     spread_charge(core, CX_WIRE_DEAD, charge);
     member->incarnation = charge->incarnation;
     if (!by_itself && open_accusation(member) == NULL)

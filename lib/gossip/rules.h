@@ -30,6 +30,9 @@ typedef struct cx_charge {
 /* bootstrap: about ourselves and from ourselves. */
 void cx_rules_alive(cx_gossip *core, const cx_claim *claim, bool bootstrap);
 void cx_rules_suspect(cx_gossip *core, const cx_charge *charge);
+/* Section 13.3, with one exception. When a split ends, the other side still spreads that our side is dead. So the charge
+ * only counts as a suspicion if we see its accuser as suspect, failed or gone, or if the accuser came back within a
+ * suspicion's max_ms. The exception does not apply to a member's own leave, or to a charge against us. */
 void cx_rules_dead(cx_gossip *core, const cx_charge *charge);
 /* Ends suspicions whose time has come; sets core->suspicion_ms anew. */
 void cx_rules_tick(cx_gossip *core);

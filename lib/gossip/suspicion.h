@@ -5,7 +5,7 @@
  * section 13.5.
  *
  * Pure: no clock, no I/O, no allocation, hence no errors. Times are milliseconds of the caller's
- * monotonic clock. The struct is data that the caller keeps; only suspicion.c looks inside. */
+ * monotonic clock. The caller keeps the struct. It may read the times, and move started_ms. */
 #pragma once
 
 #include <stdbool.h>

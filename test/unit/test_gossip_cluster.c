@@ -306,6 +306,42 @@ static void a_partition_has_a_majority_and_heals(void **state)
         must(world, cx_gossip_look(world->nodes[i].core).partition == CX_GOSSIP_MAJORITY);
 }
 
+static void count_partition_changes(void *watcher, size_t at, const cx_gossip_notice *notice)
+{
+    size_t *changes_by_node = watcher;
+
+    changes_by_node[at] += notice->kind == CX_GOSSIP_PARTITION_CHANGED;
+}
+
+static bool node_0_has_no_majority(struct world *world)
+{
+    return cx_gossip_look(world->nodes[0].core).partition != CX_GOSSIP_MAJORITY;
+}
+
+/* The split ends at the worst moment: the small side has just declared others dead, and still spreads that. */
+static void the_large_side_keeps_its_majority_when_a_split_ends(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 20; seed++) {
+        size_t small = 1 + seed % 2, changes_by_node[WORLD_NODES_MAX] = {0};
+        CX_AUTO(world_close) struct world *world = world_new(2 * small + 1, 700 + seed);
+
+        world->profile = seed < 10 ? CX_GOSSIP_LAN : CX_GOSSIP_LOCAL;
+        world_start_settled(world);
+        world_run(world, 2000);
+        world->watcher = changes_by_node;
+        world->on_notice = count_partition_changes;
+        for (size_t i = 0; i < small; i++)
+            world->nodes[i].group = 1;
+        must(world, world_wait(world, 120000, node_0_has_no_majority));
+        for (size_t i = 0; i < small; i++)
+            world->nodes[i].group = 0;
+        must(world, world_wait(world, 60000, world_agrees));
+        for (size_t i = small; i < world->count; i++)
+            must(world, changes_by_node[i] == 0);
+    }
+}
+
 static size_t expected_by(struct world *world, size_t node)
 {
     return cx_gossip_look(world->nodes[node].core).expected;
@@ -774,6 +810,7 @@ int main(void)
         cmocka_unit_test(who_left_may_come_back),
         cmocka_unit_test(leaving_alone_takes_no_time),
         cmocka_unit_test(a_partition_has_a_majority_and_heals),
+        cmocka_unit_test(the_large_side_keeps_its_majority_when_a_split_ends),
         long_unit_test(only_one_side_has_a_majority_whatever_restarts),
         cmocka_unit_test(a_node_that_joins_the_small_side_counts_the_others_too),
         long_unit_test(who_was_away_hears_of_those_that_left),

@@ -65,6 +65,10 @@ static void messages_about_others(void **state)
          {{ALIVE, 5}, {SUSPECT, 5}, {DEAD, 5}},
          CX_GOSSIP_FAILED,
          5},
+        {"suspect, leaves",
+         {{ALIVE, 5}, {SUSPECT, 5}, {LEAVE_BY_ITSELF, 5}},
+         CX_GOSSIP_LEFT_CLUSTER,
+         5},
         {"dead, alive with the same one", {{ALIVE, 5}, {DEAD, 5}, {ALIVE, 5}}, CX_GOSSIP_FAILED, 5},
         {"dead, alive with a higher one", {{ALIVE, 5}, {DEAD, 5}, {ALIVE, 6}}, CX_GOSSIP_ALIVE, 6},
         {"dead, alive from elsewhere",
@@ -141,6 +145,64 @@ static void messages_about_ourselves(void **state)
         if (score != (rows[i].refutes ? 1 : 0))
             fail_msg("%s: health score %d", rows[i].name, score);
     }
+}
+
+/* The accuser c is suspected, fails or leaves, and may come back. Then it says that b is dead. */
+static void an_accuser_that_was_cut_off_only_raises_a_suspicion(void **state)
+{
+    static const struct {
+        const char *name;
+        enum step_kind accuser_was;
+        bool is_back;
+        int wait_ms; /* a suspicion's max_ms is 24 s */
+        cx_gossip_status_word status;
+    } rows[] = {
+        {"never in doubt", NOTHING, false, 0, CX_GOSSIP_FAILED},
+        {"only a new incarnation", NOTHING, true, 0, CX_GOSSIP_FAILED},
+        {"suspect", SUSPECT, false, 0, CX_GOSSIP_SUSPECT},
+        {"failed", DEAD, false, 0, CX_GOSSIP_SUSPECT},
+        {"gone", LEAVE_BY_ITSELF, false, 0, CX_GOSSIP_SUSPECT},
+        {"back from suspect", SUSPECT, true, 0, CX_GOSSIP_SUSPECT},
+        {"back from failed", DEAD, true, 23900, CX_GOSSIP_SUSPECT},
+        {"back from failed long ago", DEAD, true, 24000, CX_GOSSIP_FAILED},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(puppet_close) struct puppet puppet;
+
+        puppet_start(&puppet, NULL);
+        puppet_say_alive(&puppet, "b", 20, 1);
+        puppet_say_alive(&puppet, "c", 30, 1);
+        if (rows[i].accuser_was != NOTHING)
+            puppet_accuse(&puppet, rows[i].accuser_was == SUSPECT ? CX_WIRE_SUSPECT : CX_WIRE_DEAD,
+                          "c", rows[i].accuser_was == LEAVE_BY_ITSELF ? "c" : "b", 1);
+        if (rows[i].is_back)
+            puppet_say_alive(&puppet, "c", 30, 2);
+        puppet_wait(&puppet, rows[i].wait_ms); /* in one step, so that no probe fails */
+        do_step(&puppet, (struct step){DEAD, 1});
+        if (puppet_see(&puppet, "b")->status != rows[i].status)
+            fail_msg("%s: %s", rows[i].name,
+                     cx_gossip_status_text(puppet_see(&puppet, "b")->status));
+    }
+}
+
+static void a_member_still_fails_if_only_a_failed_accuser_says_so(void **state)
+{
+    CX_AUTO(puppet_close) struct puppet puppet;
+
+    (void)state;
+    puppet_start(&puppet, NULL);
+    puppet_say_alive(&puppet, "b", 20, 1);
+    puppet_say_alive(&puppet, "c", 30, 1);
+    puppet_accuse(&puppet, CX_WIRE_DEAD, "c", "b", 1);
+    /* Repeating it neither ends the suspicion of four seconds nor starts it again. */
+    for (int i = 0; i < 20; i++) {
+        puppet_accuse(&puppet, CX_WIRE_DEAD, "b", "c", 1);
+        assert_int_equal(puppet_see(&puppet, "b")->status, CX_GOSSIP_SUSPECT);
+        puppet_wait(&puppet, 200);
+    }
+    assert_int_equal(puppet_see(&puppet, "b")->status, CX_GOSSIP_FAILED);
 }
 
 static void each_change_is_told_once(void **state)
@@ -371,6 +433,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(messages_about_others),
         cmocka_unit_test(messages_about_ourselves),
+        cmocka_unit_test(an_accuser_that_was_cut_off_only_raises_a_suspicion),
+        cmocka_unit_test(a_member_still_fails_if_only_a_failed_accuser_says_so),
         cmocka_unit_test(each_change_is_told_once),
         cmocka_unit_test(what_is_news_is_passed_on),
         cmocka_unit_test(a_suspicion_ends_in_failure_at_its_time),
