@@ -321,7 +321,9 @@ class Cluster:
                              "--start-command", f"local-cluster start {host.name} node {patience}", host=host)
         self.write("events", event="restored", node=host.name, result=result)
         self.start_all(away)
-        if away:
-            self.lock(away[0], "restored", 300, 1, wait=5).wait()
+        # cx-lock asks the nodes whose address it knows when it starts. The first try may not know of the other returned node yet.
+        for _ in range(5 if away else 0):
+            if self.lock(away[0], "restored", 300, 1, wait=1).wait() == 0:
+                break
         holder.terminate()
         holder.wait()
