@@ -14,7 +14,7 @@
 
 # ---- what
 
-VERSION := 0.2.0
+VERSION := 0.3.0
 TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
