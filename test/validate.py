@@ -5,6 +5,10 @@ Loading jsonschema takes longer than a hundred checks, so one process serves the
 and writes the port to FILE. A question is `one NAME` or `lines NAME` (each line is a document), a new line, the JSON
 and a NUL. The answer is `valid`, or each fault on a line. The process ends when FILE is gone, and removes it when
 nobody has asked for a minute.
+
+The schemas allow added fields, so that those of one release accept what the next one prints. Here they are closed: a
+field that no schema describes is a fault. An object that lists only some of its fields says so with
+`"additionalProperties": true`.
 """
 import json
 import os
@@ -21,14 +25,36 @@ IDLE_SECONDS = 60
 validators = {}
 
 
+def close(schema) -> None:
+    """Leaves allOf, if, then, else, not and contains alone: each of them speaks of a part of an object."""
+    if not isinstance(schema, dict):
+        return
+    if "properties" in schema:
+        schema.setdefault("additionalProperties", False)
+    for keyword in ("properties", "patternProperties", "$defs"):
+        for part in schema.get(keyword, {}).values():
+            close(part)
+    for keyword in ("anyOf", "oneOf", "prefixItems"):
+        for part in schema.get(keyword, []):
+            close(part)
+    for keyword in ("items", "additionalProperties"):
+        close(schema.get(keyword))
+
+
+def load_closed(uri: str) -> dict:
+    schema = json.loads((SCHEMAS / uri.rsplit("/", 1)[1]).read_text())
+    close(schema)
+    return schema
+
+
 def validator_of(name):
     if name not in validators:
-        path = SCHEMAS / f"{name}.json"
-        schema = json.loads(path.read_text())
+        uri = (SCHEMAS / f"{name}.json").as_uri()
+        schema = load_closed(uri)
         jsonschema.Draft202012Validator.check_schema(schema)
         validators[name] = jsonschema.Draft202012Validator(
             schema,
-            resolver=jsonschema.RefResolver(path.as_uri(), schema),
+            resolver=jsonschema.RefResolver(uri, schema, handlers={"file": load_closed}),
             format_checker=jsonschema.FormatChecker(),
         )
     return validators[name]

@@ -19,6 +19,8 @@ info:
     | another node's certificate | read, lease, and send messages on (`hops`); these are never forwarded again |
     | a node's certificate alone | read the gossip key ring |
 
+    A later release may add fields to any answer. A request with a field that the node does not know is refused.
+
     Every refusal is `{"error":{"code","message","hint","exit"}}`; `exit` is the exit status that a tool
     takes from it. 503 comes with `Retry-After`. Every change and every refusal is a line of the audit log.
     A change with `dry_run=1` is checked and answered, but not made. Bounds: 16 KiB of header, 8 MiB of
@@ -570,7 +572,7 @@ paths:
                         by: {type: string, description: "who signed it; of two equal versions, the greater one wins"}
                         suspended: {type: boolean}
                         changed_at: {type: string, format: date-time}
-                        spec: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/Spec"}], description: "null: it was removed"}
+                        spec: {type: [object, "null"], description: "a Spec, with the keys of the release that deployed it; null: it was removed"}
                   orders:
                     type: object
                     description: for nodes only; of each agent in placed the signed orders that made its version, as JSON text
