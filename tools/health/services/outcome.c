@@ -127,9 +127,9 @@ json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms)
 
     if (result->timed_out) {
         CX_AUTO(cx_free)
-        char *why = cx_format("no result within %s", cx_duration_text(timeout_ms, duration));
+        char *why = cx_format("no answer within %s", cx_duration_text(timeout_ms, duration));
 
-        return service_outcome_of(CX_HEALTH_UNKNOWN, why);
+        return service_outcome_of(CX_HEALTH_CRITICAL, why);
     }
     if (figures != NULL)
         *figures++ = '\0';

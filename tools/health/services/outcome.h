@@ -9,7 +9,8 @@
 
 enum { SERVICE_MESSAGE_MAX = 300, SERVICE_FIGURES_MAX = 20 };
 
-/* {"status","message","figures":[{"name","value","unit"}]}: of a check that ran until timeout_ms at most. New reference. */
+/* {"status","message","figures":[{"name","value","unit"}]}: of a check that ran until timeout_ms at most. One that ran
+ * out of time is critical: to its users, a service that hangs is down. New reference. */
 json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms);
 /* The same of a check that says why it has none. */
 json_t *service_outcome_of(cx_health health, const char *message);

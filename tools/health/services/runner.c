@@ -1,5 +1,6 @@
 /* run-checks: runs the checks of this host's services, each on its own interval, and writes what came of them to a file that
  * the node publishes. It listens to nothing, so nobody can make it run a command but who may write the descriptions. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,14 +21,15 @@
 #include "services.h"
 
 enum {
-    WORKERS = 8, /* checks at the same time */
-    JOBS_MAX = 10000,
+    WORKERS = 32, /* checks at the same time: those that hang must not hold up the others */
     TURN_MS = 250,
     DESCRIPTIONS_MS = 5000, /* so often the descriptions are read again */
     UNITS_MS = 10000,       /* and systemd is asked */
     DOUBT_MS = 5000,        /* a check that begins to fail is run again after this time, */
     FAILING_MS = 30000,     /* then so often, so that a repair is seen soon */
     ALIVE_MS = 15000,       /* the file is written at least so often: an older one is out of date */
+    PROBE_GRACE_MS = 2000,  /* a built-in probe keeps its own time-out, and then says what hung */
+    STUCK_MS = 10000,       /* so long after its time-out, a check's process has survived SIGKILL */
     OUTPUT_MAX = 16 * 1024,
     DETAILS_MAX = 1024 * 1024,
 };
@@ -36,6 +38,7 @@ enum {
 typedef struct service_check {
     char *key; /* SERVICE.CHECK */
     int64_t interval_ms, timeout_ms, due_ms;
+    int64_t stuck_ms;    /* when the run under way counts as stuck */
     int64_t ready_ms;    /* of a unit: what runs for longer is no longer starting */
     uint64_t generation; /* of the descriptions that name it */
     bool is_running;
@@ -78,6 +81,11 @@ static void free_check(service_check *check)
     cx_free(&check->key);
     cx_json_free(&check->outcome);
     cx_free(&check);
+}
+
+static int64_t ms_of(const json_t *spec, const char *key)
+{
+    return (int64_t)(json_number_value(json_object_get(spec, key)) * 1000);
 }
 
 /* ---- outcomes */
@@ -136,7 +144,9 @@ static void run_job(void *arg)
 
 static json_t *outcome_of_unit(check_job *job)
 {
-    /* When systemctl can't tell, the status is unknown, not that of a plugin with this exit status. */
+    /* When systemctl can't tell, the status is unknown, not that of a plugin that hangs or has this exit status. */
+    if (job->result.timed_out)
+        return service_outcome_of(CX_HEALTH_UNKNOWN, "systemd does not answer");
     if (job->result.status != 0) {
         job->result.status = cx_health_nagios_status(CX_HEALTH_UNKNOWN);
         return service_outcome(&job->result, job->timeout_ms);
@@ -163,7 +173,7 @@ static void end_job(void *arg)
     else if (job->is_unit)
         keep_outcome(runner, check, outcome_of_unit(job));
     else
-        keep_outcome(runner, check, service_outcome(&job->result, job->timeout_ms));
+        keep_outcome(runner, check, service_outcome(&job->result, check->timeout_ms));
     cx_proc_result_free(&job->result);
     cx_list_free(&job->argv);
     cx_list_free(&job->env);
@@ -174,7 +184,7 @@ static void start_job(struct runner *runner, service_check *check, check_job *jo
 {
     job->runner = runner;
     job->check = check;
-    job->timeout_ms = check->timeout_ms;
+    job->timeout_ms += check->timeout_ms;
     if (!cx_pool_add(runner->pool, run_job, end_job, job)) {
         cx_list_free(&job->argv);
         cx_list_free(&job->env);
@@ -182,6 +192,7 @@ static void start_job(struct runner *runner, service_check *check, check_job *jo
         return;
     }
     check->is_running = true;
+    check->stuck_ms = cx_now_ms() + check->timeout_ms + STUCK_MS;
     runner->running++;
 }
 
@@ -199,7 +210,10 @@ static bool build_command(const struct runner *runner, const json_t *service, co
     } else {
         CX_AUTO(cx_free) char *program = realpath("/proc/self/exe", NULL);
 
-        words = json_pack("[s, s, s]", program, "probe", cx_json_text_or_empty(check, kind));
+        words = json_pack("[s, s, o, s, s]", program, "probe",
+                          json_sprintf("--timeout=%" PRId64 "ms", ms_of(check, "timeout_seconds")),
+                          "--", cx_json_text_or_empty(check, kind));
+        job->timeout_ms = PROBE_GRACE_MS;
     }
     return cx_service_command(service, words, runner->config->node_id, false, &job->argv, &job->env,
                               err);
@@ -261,15 +275,21 @@ static bool is_due(const struct runner *runner, service_check *check)
 {
     int64_t now_ms = cx_now_ms();
 
-    if (check->is_running || now_ms < check->due_ms || (runner->is_once && check->due_ms != 0))
+    if (check->is_running || runner->running >= WORKERS || now_ms < check->due_ms ||
+        (runner->is_once && check->due_ms != 0))
         return false;
     check->due_ms = now_ms + check->interval_ms;
     return true;
 }
 
-static int64_t ms_of(const json_t *spec, const char *key)
+/* A process that waits for a dead disk or NFS server can't be killed. Its last outcome must not stay. */
+static void report_if_stuck(struct runner *runner, service_check *check)
 {
-    return (int64_t)(json_number_value(json_object_get(spec, key)) * 1000);
+    if (!check->is_running || cx_now_ms() < check->stuck_ms)
+        return;
+    check->stuck_ms = cx_now_ms() + DOUBT_MS;
+    keep_outcome(runner, check,
+                 service_outcome(&(cx_proc_result){.timed_out = true}, check->timeout_ms));
 }
 
 static void start_due_checks(struct runner *runner, const json_t *service)
@@ -294,6 +314,7 @@ static void start_due_checks(struct runner *runner, const json_t *service)
             continue;
         check = find_check(runner, name, key, ms_of(spec, "interval_seconds"),
                            ms_of(spec, "timeout_seconds"));
+        report_if_stuck(runner, check);
         if (is_due(runner, check))
             start_check(runner, service, spec, check);
     }
@@ -540,7 +561,7 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
         return cx_fail(err, CX_INTERNAL, "no event loop");
     runner->timer = evtimer_new(runner->loop, on_turn, runner);
     cx_timer_set(runner->timer, 0);
-    return cx_pool_open(runner->loop, WORKERS, JOBS_MAX, &runner->pool, err);
+    return cx_pool_open(runner->loop, WORKERS, WORKERS, &runner->pool, err);
 }
 
 static bool run_checks(cx_run *run, const void *parsed, cx_err *err)

@@ -1,0 +1,51 @@
+#!/usr/bin/env bats
+# What the checks of a service say when it hangs, and when it is slow.
+
+load common
+
+setup() {
+    export CX_CONFIG=$BATS_TEST_TMPDIR/config.yaml
+    mkdir "$BATS_TEST_TMPDIR"/{run,data,services}
+    printf '%s\n' "cluster: test" "node_id: node-1" "data_dir: $BATS_TEST_TMPDIR/data" "run_dir: $BATS_TEST_TMPDIR/run" >"$CX_CONFIG"
+}
+
+# describe_service NAME: its description, from stdin. The checks run as the user of the test, who can reach the build.
+describe_service() {
+    { echo "user: $(id -un)" && cat; } >"$BATS_TEST_TMPDIR/services/$1.yaml"
+}
+
+# start_site: sets site. /SECONDS answers after that time, and /half stops in the middle of the page.
+start_site() {
+    site=$(free_loopback):$(free_port)
+    start_daemon site /usr/bin/python3 -c '
+import http.server, sys, time
+class Page(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        is_half = self.path == "/half"
+        time.sleep(0 if is_half else int(self.path[1:]))
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\no")
+        time.sleep(600 if is_half else 0)
+        self.wfile.write(b"k")
+host, port = sys.argv[1].split(":")
+http.server.ThreadingHTTPServer((host, int(port)), Page).serve_forever()' "$site"
+    wait_until 20 cx-health probe "$site"
+}
+
+@test "a check that runs out of time is critical at any step, and a slow page has all of its timeout" {
+    start_site
+    describe_service shop <<END
+checks:
+  frozen: {http: "http://$site/600"}
+  brief: {http: "http://$site/5", timeout: 300ms}
+  half: {http: "http://$site/half", timeout: 1s}
+  slow: {http: "http://$site/11", timeout: 1m}
+  plugin: {exec: [sleep, "600"], timeout: 300ms}
+  deaf: {exec: [sh, -c, "trap '' TERM; echo OK; sleep 600"], timeout: 1s}
+END
+
+    run -1 --separate-stderr cx-health run-checks --once
+
+    assert_json '[.services[0].checks[] | {(.name): .status}] | add' \
+        '{"frozen":"critical","brief":"critical","half":"critical","slow":"ok","plugin":"critical","deaf":"critical"}'
+    validate_schema cx-health-run-checks
+}
