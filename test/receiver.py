@@ -38,7 +38,7 @@ class Web(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         keep({"path": self.path, "headers": {}, "body": {"alerts": []}})
-        self.send_response(200)
+        self.send_response(wanted_status())
         self.send_header("Content-Length", "0")
         self.end_headers()
 

@@ -49,36 +49,42 @@ end_network() {
     BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR stop_daemon network TERM 60
 }
 
-# boot_machine NAME ADDRESS: its disk is $MACHINES/NAME.
-boot_machine() {
-    echo "$1" >"$MACHINES/$1/etc/hostname"
-    printf '%s\n' "127.0.0.1 localhost" "127.0.1.1 $1" >"$MACHINES/$1/etc/hosts"
-    # shellcheck disable=SC2016 # expanded there
-    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR start_daemon "machine-$1" nsenter --target "$(<"$MACHINES/network.pid")" --net --pid bash -c '
-        mkdir "$4/$1" && echo 0 >"$4/$1/cgroup.procs"
-        exec 7</proc/self/ns/net
-        exec unshare --pid --mount --uts --ipc --net --cgroup --fork --kill-child --propagation private bash -ec "$5" bash "$@"' \
-        bash "$1" "$2" "$MACHINES" "$(<"$MACHINES/groups")" '
-        name=$1 address=$2 disk=$3/$1
-        read -r pid _ </proc/self/stat
-        hostname "$name"
-        nsenter --net=/proc/self/fd/7 bash -ec "ip link add $name type veth peer name eth0 netns 1; ip link set $name master switch up"
-        exec 7<&-
-        ip link set lo up
-        ip address add "$address/24" dev eth0
-        ip link set eth0 up
-        ip route add default via "${address%.*}.254"
+# overlay_disk NAME BASE: gives the machine NAME a disk that begins as BASE and keeps only its changes. It is mounted among the
+# machines' own mounts, so it ends with them; $MACHINES/NAME is a link to it.
+overlay_disk() {
+    local world parts
+    world=$(<"$MACHINES/network.pid")
+    parts=$(mktemp -d "$MACHINES/.$1-XXXXXX")
+    mkdir -m 755 "$parts"/{changes,work,root}
+    # volatile: no syncs. What a machine wrote survives its power_off all the same, since the kernel is this host's.
+    nsenter --target "$world" --mount --pid mount -t overlay -o "lowerdir=$2,upperdir=$parts/changes,workdir=$parts/work,volatile" disk "$parts/root"
+    ln -sfn "/proc/$world/root$parts/root" "$MACHINES/$1"
+}
 
-        mount --bind "$disk" "$disk" && cd "$disk" && mkdir -p old
-        mount -t proc proc proc && mount -t sysfs sys sys && mount -t cgroup2 none sys/fs/cgroup
-        mount -t tmpfs -o mode=755 run run && mount -t tmpfs -o mode=755 dev dev && mkdir dev/pts dev/shm
-        for device in null zero full random urandom tty; do
-            touch "dev/$device" && mount --bind "/dev/$device" "dev/$device"
-        done
-        mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts && ln -s pts/ptmx dev/ptmx && ln -s /proc/self/fd dev/fd
-        echo "$pid" >"$disk.pid"
-        pivot_root . old && cd / && umount --lazy /old && rmdir /old
-        exec env -i container=other PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd'
+# boot_machine NAME ADDRESS: its disk is $MACHINES/NAME. After `systemctl reboot` it boots again by itself.
+boot_machine() {
+    local disk=$MACHINES/$1
+    echo "$1" >"$disk/etc/hostname"
+    printf '%s\n' "127.0.0.1 localhost" "127.0.1.1 $1" >"$disk/etc/hosts"
+    [[ ! -L $disk ]] || disk=$(readlink "$disk" | sed -E 's,^/proc/[0-9]+/root,,')
+    rm -f "$MACHINES/$1.pid"
+    BATS_TEST_TMPDIR=$BATS_FILE_TMPDIR start_daemon "machine-$1" nsenter --target "$(<"$MACHINES/network.pid")" --net --mount --pid \
+        "$CX_ROOT/test/hosts/machine" "$1" "$2" "$disk" "$MACHINES"
+}
+
+# power_off NAME: all its processes end at once, and nothing is said to its peers.
+power_off() {
+    local pid
+    pid=$(<"$MACHINES/$1.pid")
+    outside ip link delete "$1"
+    kill -KILL "$pid"
+    wait_until 30 is_gone "$pid"
+    rm "$MACHINES/$1.pid"
+}
+
+# outside CMD…: a program of this host in the machines' network, where it has the address 10.0.0.254.
+outside() {
+    nsenter --target "$(<"$MACHINES/network.pid")" --net "$@"
 }
 
 # on NAME CMD…: on the machine, as root.

@@ -1,0 +1,136 @@
+#!/usr/bin/env bats
+# What the README promises, on three empty machines, with only its commands. The stage long runs this file again on Debian 12.
+# shellcheck disable=SC2016 # scripts for the machines
+
+load journey
+
+setup_file() {
+    begin_journey 3 --empty
+    start_hook
+    start_postfix node-{1,2,3}
+    # A disk that the test can fill.
+    on node-2 mount -t tmpfs -o size=600M,X-mount.mkdir data /var/lib/caxton
+}
+
+# notices STATUS ALERT SUBJECT: how many times the mails say that.
+notices() {
+    mails | grep -ciE "^\[$1\] $2 $3\b" || true
+}
+
+is_notified() {
+    (($(notices "$@") > 0))
+}
+
+# start_site NODE NAME PORT: a web server under systemd, with its description.
+start_site() {
+    on "$1" systemd-run --quiet --unit "$2" socat "TCP-LISTEN:$3,fork,reuseaddr" 'SYSTEM:sed -n /^.$/q; echo HTTP/1.0 200 OK; echo'
+    as_user "$1" "echo 'checks: {page: {http: \"http://127.0.0.1:$3/\"}}' | sudo tee /etc/caxton/services/$2.yaml" >&2
+}
+
+is_up_for_cx() {
+    on node-1 cx-health services "$1" --all --json | jq -e '.checks | length > 0 and all(.status == "ok")'
+}
+
+# ledger: the minutes in which the README's cron job ran, on whichever host.
+ledger() {
+    cat "$MACHINES"/node-*/var/log/ledger 2>/dev/null | sort -n
+}
+
+has_run_this_minute() {
+    [[ $(ledger | tail -n 1) == $((EPOCHSECONDS / 60)) ]]
+}
+
+# break_three_things STOPPED FROZEN NODE: two services of node-2 and a host. Each must be notified.
+break_three_things() {
+    start_site node-2 "$1" "$((3000 + BATS_TEST_NUMBER))"
+    start_site node-2 "$2" "$((4000 + BATS_TEST_NUMBER))"
+    wait_until 60 is_up_for_cx "$1"
+    wait_until 60 is_up_for_cx "$2"
+    wait_until 90 has_run_this_minute # a job that dies with its host is not repeated
+
+    on node-2 systemctl stop "$1"
+    on node-2 systemctl kill --signal STOP "$2"
+    power_off "$3"
+
+    wait_until 120 is_notified firing service_down "$1"
+    wait_until 120 is_notified firing service_down "$2"
+    wait_until 120 is_notified firing node_down "$3"
+}
+
+@test "readme: three servers in three commands, and no sudo from the next login on" {
+    local name
+    for name in node-{1,2,3}; do
+        as_user "$name" "$(grep -o 'sudo apt install [^`]*' "$CX_ROOT/README.md")" < <(yes) >&2
+    done
+    make_cluster 3
+
+    # A busy test machine fails the check of the CPU, and with it the status.
+    run --separate-stderr follow node-1 README.md "Three servers in three commands" 2 's/^caxton status/& || [ $? = 1 ]/'
+    assert_success
+    assert_json 'select(.members) | [.members[] | [.node_id, .status]] | sort' '[["node-1","alive"],["node-2","alive"],["node-3","alive"]]'
+    for name in node-{1,2,3}; do
+        run -0 on "$name" systemctl --failed --no-legend
+        assert_output ""
+    done
+}
+
+@test "readme: the cron line runs its job" {
+    local name line
+    line=$(sed -n 's/^    0 3 \(.*cx-lock run.*\)/* * \1/p' "$CX_ROOT/README.md") # every minute, not every night
+    for name in node-{1,2,3}; do
+        install /dev/stdin "$MACHINES/$name/usr/local/bin/nightly-report" <<<$'#!/bin/sh\necho $(($(date +%s) / 60)) >>/var/log/ledger'
+        as_user "$name" 'sudo tee /etc/cron.d/report; sudo systemctl enable --quiet --now cron' <<<"$line" >&2
+    done
+    wait_until 130 has_run_this_minute
+}
+
+@test "readme: the work queue calls the address, also after a failure and from another server" {
+    echo 500 >"$HOOKED/status"
+    follow node-1 README.md "A work queue" 1 "s,https://example.com/,$HOOK/first," >&2
+    wait_until 60 grep -q '"/first"' "$HOOKED/received"
+    rm "$HOOKED/status"
+    as_user node-3 "sudo $(block README.md "A work queue" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
+
+    wait_until 60 grep -q '"/second"' "$HOOKED/received"
+    (($(grep -c '"/first"' "$HOOKED/received") > 1))
+}
+
+@test "recipes: a script is a work queue" {
+    run --separate-stderr follow node-2 doc/recipes.md "A work queue for a script"
+    assert_success
+    assert_output --partial "resized dog.jpg"
+}
+
+@test "readme: with the receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
+    follow node-1 README.md "A mail when" >&2
+    wait_until 30 has_mail test
+
+    break_three_things shop wiki node-3
+
+    power_on node-3
+    wait_until 120 is_notified resolved node_down node-3
+}
+
+@test "readme: with the receiver on every host, they do too, also for the first host, and so does a disk that fills up" {
+    local name
+    for name in node-{2,3}; do
+        follow "$name" README.md "A mail when" 1 's/^caxton/sudo &/' >&2
+    done
+    on node-2 fallocate --length 540M /var/lib/caxton/ballast
+
+    break_three_things blog forum node-1
+
+    wait_until 120 is_notified firing disk_space_low node-2
+}
+
+@test "readme: the job had one run in each minute, whichever host was off, and nothing was mailed twice" {
+    local subject
+    wait_until 90 has_run_this_minute
+
+    assert_equal "$(ledger)" "$(seq "$(ledger | head -n 1)" "$(ledger | tail -n 1)")"
+    on node-2 journalctl --identifier cx-lock | grep -E 'report for .*: (skipped|started)'
+    for subject in "service_down "{shop,wiki,blog,forum} "node_down node-"{1,3} "disk_space_low node-2"; do
+        # shellcheck disable=SC2086 # two words
+        [[ $(notices firing $subject) == 1 ]] || fail "$subject: $(mails)"
+    done
+}
