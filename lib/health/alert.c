@@ -77,6 +77,7 @@ void cx_alert_rules_free(cx_alert_rules *rules)
 {
     cx_free(&rules->items);
     cx_json_free(&rules->policy);
+    cx_json_free(&rules->receivers);
     rules->count = 0;
 }
 
@@ -458,6 +459,9 @@ static enum seen judge_check(const cx_alert_rule *rule, const json_t *check, dou
 
     if (strcmp(status, cx_health_word(CX_HEALTH_UNKNOWN)) == 0)
         return SEEN_NOTHING;
+    /* cx is about to fix it by itself, as with a certificate whose renewal is tonight. */
+    if (json_is_true(json_object_get(check, "excused")))
+        return SEEN_CLEAR;
     if (rule->about == CX_ALERT_OF_SPLIT)
         return strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0 ? SEEN_HOLDS : SEEN_CLEAR;
     /* Without a number the check's own verdict counts: no messages to process is fine, no backup

@@ -67,6 +67,8 @@ typedef struct cx_alert_rules {
     cx_alert_rule *items;
     size_t count;
     json_t *policy;
+    /* As cx_action_receivers; set by the caller, freed with the rules. NULL: no action is the log. */
+    json_t *receivers;
 } cx_alert_rules;
 
 /* From the document of cx_policy_load("alerts"). */

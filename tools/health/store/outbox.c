@@ -89,7 +89,8 @@ json_t *watch_outbox_sent(const watch_outbox *outbox)
         return NULL;
     sent = json_deep_copy(outbox->sent);
     for (size_t i = 0; i < outbox->action_count; i++)
-        json_object_set_new(sent, outbox->actions[i].name, json_deep_copy(outbox->actions[i].sent));
+        json_object_set_new(sent, outbox->actions[i]->name,
+                            json_deep_copy(outbox->actions[i]->sent));
     return sent;
 }
 
@@ -99,7 +100,7 @@ void watch_outbox_rescue(watch_outbox *outbox, json_t *notices)
     watch_put_back(&outbox->notices, &notices);
     json_object_clear(outbox->sent);
     for (size_t i = 0; i < outbox->action_count; i++)
-        json_array_clear(outbox->actions[i].sent);
+        json_array_clear(outbox->actions[i]->sent);
 }
 
 void watch_outbox_retry(watch_outbox *outbox, bool found)
@@ -127,9 +128,8 @@ void watch_outbox_add_notices(watch_outbox *outbox, const json_t *notices)
 
 void watch_outbox_set_policies(watch_outbox *outbox, const watch_policies *policies)
 {
-    watch_actions_close(outbox);
     outbox->policies = policies;
-    watch_actions_open(outbox);
+    watch_actions_update(outbox);
 }
 
 size_t watch_outbox_busy(const watch_outbox *outbox)
@@ -142,7 +142,7 @@ bool watch_outbox_is_idle(const watch_outbox *outbox)
     if (outbox->saving || outbox->busy > 0 || evtimer_pending(outbox->save_timer, NULL))
         return false;
     for (size_t i = 0; i < outbox->action_count; i++)
-        if (!outbox->actions[i].settled)
+        if (!outbox->actions[i]->settled)
             return false;
     return true;
 }
@@ -158,9 +158,9 @@ int64_t watch_outbox_late(const watch_outbox *outbox)
     int64_t late = 0;
 
     for (size_t i = 0; i < outbox->action_count; i++) {
-        if (!outbox->actions[i].is_known)
+        if (!outbox->actions[i]->is_known)
             return -1;
-        late += (int64_t)outbox->actions[i].late;
+        late += (int64_t)outbox->actions[i]->late;
     }
     return late;
 }
@@ -168,9 +168,9 @@ int64_t watch_outbox_late(const watch_outbox *outbox)
 void watch_outbox_add_refusals(const watch_outbox *outbox, json_t *list)
 {
     for (size_t i = 0; i < outbox->action_count; i++)
-        if (outbox->actions[i].late > 0) {
+        if (outbox->actions[i]->late > 0) {
             CX_AUTO(cx_free)
-            char *text = cx_format("%s %s", outbox->actions[i].name, outbox->actions[i].why);
+            char *text = cx_format("%s %s", outbox->actions[i]->name, outbox->actions[i]->why);
 
             json_array_append_new(list, cx_json_text(text));
         }
@@ -181,7 +181,7 @@ json_t *watch_outbox_actions(const watch_outbox *outbox)
     json_t *actions = json_array();
 
     for (size_t i = 0; i < outbox->action_count; i++) {
-        const watch_action *action = &outbox->actions[i];
+        const watch_action *action = outbox->actions[i];
 
         json_array_append_new(
             actions,

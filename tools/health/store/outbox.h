@@ -35,8 +35,8 @@ CX_MUST_CHECK bool watch_outbox_open(const watch_outbox_options *options, watch_
 void watch_outbox_finish(watch_outbox *outbox);
 void watch_outbox_close(watch_outbox **owner); /* after watch_folder_finish */
 
-/* Begins with these policies, which stay the caller's, or goes on with them: only while nothing is
- * being sent. */
+/* Begins with these policies, which stay the caller's, or goes on with them. What waits for an action
+ * that has changed is tried at once. */
 void watch_outbox_set_policies(watch_outbox *outbox, const watch_policies *policies);
 /* Changes of alerts, for the history. */
 void watch_outbox_add_changes(watch_outbox *outbox, const json_t *changes);

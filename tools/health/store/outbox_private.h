@@ -9,6 +9,8 @@ typedef struct watch_action {
     watch_outbox *outbox;
     char *name;
     json_t *definition;
+    json_int_t receiver, stamp; /* as cx_action_receivers; 0: the log */
+    bool has_changed;           /* since the last attempt began: what waits is due at once */
     struct event *timer;
     bool busy, again;        /* again: something new came meanwhile */
     bool settled;            /* nothing is due now */
@@ -25,7 +27,7 @@ typedef struct watch_action {
 struct watch_outbox {
     watch_outbox_options options;
     const watch_policies *policies; /* NULL: before the first */
-    watch_action *actions;
+    watch_action **actions;
     size_t action_count;
     cx_pool *senders;
     size_t busy;  /* senders under way */
@@ -53,7 +55,8 @@ void watch_put_back(json_t **list, json_t **earlier);
 
 /* ---- outbox_send.c */
 
-void watch_actions_open(watch_outbox *outbox);
+/* Makes the actions those of the policies. Attempts that are under way go on. */
+void watch_actions_update(watch_outbox *outbox);
 void watch_actions_close(watch_outbox *outbox);
 int64_t watch_action_failures(const watch_action *action); /* ever */
 

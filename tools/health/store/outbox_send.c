@@ -20,8 +20,10 @@ enum {
 struct send_job {
     watch_action *action;
     const char *name;
-    watch_place place;        /* where the outbox is */
-    const json_t *definition; /* the action's, which outlives the job */
+    watch_place place;  /* where the outbox is */
+    json_t *definition; /* a copy: the policy may change meanwhile */
+    json_int_t receiver;
+    bool is_due; /* all that waits, whatever its time */
     const cx_log *log;
     json_t *unsaved;     /* {"action","notice"} that are nowhere but here; NULL: none */
     json_t *sent_before; /* as the action's `sent` */
@@ -127,6 +129,9 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
         job->forgotten = cx_health_store_forget(*store, job->name, job->sent_before, &job->trouble);
         skip = job->forgotten ? NULL : job->sent_before;
     }
+    if (job->is_due &&
+        !cx_health_store_done(*store, &(cx_health_parcel){.action = job->name}, &job->trouble))
+        job->is_due = false; /* they are sent at their time */
     if (job->failures > 0 &&
         !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, &job->trouble))
         return false;
@@ -346,6 +351,7 @@ static void send_done(void *data)
     cx_health_parcel_free(&job->parcel);
     cx_json_free(&job->sent_before);
     cx_json_free(&job->waiting);
+    cx_json_free(&job->definition);
     cx_free(&job);
     if (action->again)
         send_next(action);
@@ -366,7 +372,9 @@ static void send_next(watch_action *action)
     job->action = action;
     job->name = action->name;
     job->place = watch_folder_place(outbox->options.folder);
-    job->definition = action->definition;
+    job->definition = json_deep_copy(action->definition);
+    job->receiver = action->receiver;
+    job->is_due = action->has_changed;
     job->log = outbox->options.log;
     job->failures = (int64_t)action->waiting_failures;
     job->retries = cx_json_int_or_zero(action->definition, "retries");
@@ -376,12 +384,13 @@ static void send_next(watch_action *action)
     if (!cx_pool_add(outbox->senders, send_work, send_done, job)) {
         give_back(outbox, job);
         cx_json_free(&job->sent_before);
+        cx_json_free(&job->definition);
         cx_free(&job);
         cx_timer_set(action->timer, TROUBLE_WAIT_MS);
         return;
     }
     action->busy = true;
-    action->settled = false;
+    action->settled = action->has_changed = false;
     outbox->busy++;
 }
 
@@ -392,21 +401,57 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     send_next(arg);
 }
 
-static void open_action(watch_outbox *outbox, const char *name, json_t *definition)
+static watch_action *open_action(watch_outbox *outbox, const char *name)
 {
-    watch_action *action = &outbox->actions[outbox->action_count++];
+    watch_action *action = cx_alloc(1, sizeof *action);
     json_t *sent = json_incref(json_object_get(outbox->sent, name));
 
     json_object_del(outbox->sent, name);
     *action = (watch_action){.outbox = outbox,
                              .name = cx_strdup(name),
-                             .definition = definition,
                              .sent = sent != NULL ? sent : json_array(),
                              .timer = evtimer_new(outbox->options.loop, on_timer, action)};
+    return action;
+}
+
+static void close_action(watch_action *action)
+{
+    event_free(action->timer);
+    /* For the next policies: these notices were sent, and only could not be deleted. */
+    if (json_array_size(action->sent) > 0)
+        json_object_set(action->outbox->sent, action->name, action->sent);
+    cx_free(&action->name);
+    cx_json_free(&action->definition);
+    cx_json_free(&action->sent);
+    cx_free(&action);
+}
+
+/* Takes the action of that name out of the outbox's list, or makes it. */
+static watch_action *define_action(watch_outbox *outbox, const char *name, json_t *definition)
+{
+    const json_t *receiver = json_object_get(outbox->policies->rules.receivers, name);
+    watch_action *action = NULL;
+
+    for (size_t i = 0; action == NULL && i < outbox->action_count; i++)
+        if (strcmp(outbox->actions[i]->name, name) == 0) {
+            action = outbox->actions[i];
+            outbox->actions[i] = outbox->actions[--outbox->action_count];
+        }
+    if (action == NULL) {
+        action = open_action(outbox, name);
+    } else if (action->stamp != cx_json_int_or_zero(receiver, "stamp")) {
+        action->has_changed = true;
+        event_del(action->timer);
+    }
+    cx_json_free(&action->definition);
+    action->definition = json_incref(definition);
+    action->receiver = cx_json_int_or_zero(receiver, "receiver");
+    action->stamp = cx_json_int_or_zero(receiver, "stamp");
+    return action;
 }
 
 /* Notices of an action that is no longer in the policy are not lost: they go to the log. */
-static void open_orphans(watch_outbox *outbox, const json_t *actions)
+static void add_orphans(const watch_outbox *outbox, json_t *definitions)
 {
     watch_place place = watch_folder_place(outbox->options.folder);
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
@@ -419,36 +464,39 @@ static void open_orphans(watch_outbox *outbox, const json_t *actions)
     if (!cx_health_store_open(place.data_dir, true, &store, &err) ||
         !cx_health_store_waiting(store, &waiting, NULL, &err))
         cx_log_error(outbox->options.log, CX_ERROR, "outbox_failed", &err);
+    if (waiting == NULL)
+        waiting = json_object();
+    for (size_t i = 0; i < outbox->action_count; i++)
+        if (outbox->actions[i]->busy)
+            json_object_set_new(waiting, outbox->actions[i]->name, json_true());
     json_object_foreach (waiting, name, count)
-        if (json_object_get(actions, name) == NULL && outbox->action_count < 100)
-            open_action(outbox, name, json_pack("{s:s}", "type", "log"));
+        if (json_object_get(definitions, name) == NULL)
+            json_object_set_new(definitions, name, json_pack("{s:s}", "type", "log"));
 }
 
-void watch_actions_open(watch_outbox *outbox)
+void watch_actions_update(watch_outbox *outbox)
 {
-    json_t *actions = watch_policies_actions(outbox->policies);
+    CX_AUTO(cx_json_free)
+    json_t *definitions = json_deep_copy(watch_policies_actions(outbox->policies));
+    watch_action **actions;
+    size_t count = 0;
     const char *name;
     json_t *definition;
 
-    outbox->actions = cx_alloc(json_object_size(actions) + 101, sizeof *outbox->actions);
-    outbox->action_count = 0;
-    json_object_foreach (actions, name, definition)
-        open_action(outbox, name, json_deep_copy(definition));
-    open_orphans(outbox, actions);
+    add_orphans(outbox, definitions);
+    actions = cx_alloc(json_object_size(definitions) + 1, sizeof(watch_action *));
+    json_object_foreach (definitions, name, definition)
+        actions[count++] = define_action(outbox, name, definition);
+    watch_actions_close(outbox);
+    outbox->actions = actions;
+    outbox->action_count = count;
     watch_outbox_wake(outbox);
 }
 
 void watch_actions_close(watch_outbox *outbox)
 {
-    for (size_t i = 0; i < outbox->action_count; i++) {
-        event_free(outbox->actions[i].timer);
-        /* For the next policies: these notices were sent, and only could not be deleted. */
-        if (json_array_size(outbox->actions[i].sent) > 0)
-            json_object_set(outbox->sent, outbox->actions[i].name, outbox->actions[i].sent);
-        cx_free(&outbox->actions[i].name);
-        cx_json_free(&outbox->actions[i].definition);
-        cx_json_free(&outbox->actions[i].sent);
-    }
+    for (size_t i = 0; i < outbox->action_count; i++)
+        close_action(outbox->actions[i]);
     cx_free(&outbox->actions);
     outbox->action_count = 0;
 }
@@ -461,7 +509,7 @@ int64_t watch_action_failures(const watch_action *action)
 void watch_outbox_wake(watch_outbox *outbox)
 {
     for (size_t i = 0; i < outbox->action_count; i++) {
-        watch_action *action = &outbox->actions[i];
+        watch_action *action = outbox->actions[i];
 
         /* While a receiver is away, new notices wait with the others. A receiver that has refused one may
          * take the next. */

@@ -21,8 +21,8 @@ static const json_t *actions_of(const watch_outbox *outbox)
 static const watch_action *find_action(const watch_outbox *outbox, const char *name)
 {
     for (size_t i = 0; i < outbox->action_count; i++)
-        if (strcmp(outbox->actions[i].name, name) == 0)
-            return &outbox->actions[i];
+        if (strcmp(outbox->actions[i]->name, name) == 0)
+            return outbox->actions[i];
     return NULL;
 }
 

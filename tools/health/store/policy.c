@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "config/yaml.h"
+#include "health/action_files.h"
 
 /* Whether a file of --policy is alerts.yaml: the top-level key says so. */
 static bool is_alerts_file(const char *file)
@@ -56,6 +57,7 @@ static bool parse_policies(watch_policies *policies, cx_err *err)
     if (!cx_health_policy_read(policies->health, policies->alerts, &policies->policy, err) ||
         !cx_alert_rules_read(policies->alerts, &policies->rules, err))
         return false;
+    policies->rules.receivers = cx_action_receivers(policies->alerts);
     want_what_alerts_need(policies);
     return true;
 }
@@ -103,6 +105,12 @@ bool watch_policies_load_around(const watch_policy_files *files, const json_t *l
         !fall_back("alerts", last, &policies->alerts, err))
         return false;
     return parse_policies(policies, err);
+}
+
+bool watch_policies_equal(const watch_policies *one, const watch_policies *other)
+{
+    return json_equal(one->health, other->health) && json_equal(one->alerts, other->alerts) &&
+           json_equal(one->rules.receivers, other->rules.receivers);
 }
 
 json_t *watch_policies_actions(const watch_policies *policies)

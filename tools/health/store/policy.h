@@ -7,7 +7,7 @@
 typedef struct watch_policies {
     json_t *health, *alerts; /* the documents */
     cx_health_policy policy; /* which checks are wanted, and their thresholds */
-    cx_alert_rules rules;
+    cx_alert_rules rules;    /* with their receivers */
 } watch_policies;
 
 typedef struct watch_policy_files {
@@ -24,5 +24,7 @@ CX_MUST_CHECK bool watch_policies_load(const watch_policy_files *files, watch_po
  * policies that were in force before; NULL: none), or else by the one that came with cx. */
 CX_MUST_CHECK bool watch_policies_load_around(const watch_policy_files *files, const json_t *last,
                                               watch_policies *policies, json_t *bad, cx_err *err);
+/* Whether the documents and the secrets that they name are the same. */
+bool watch_policies_equal(const watch_policies *one, const watch_policies *other);
 json_t *watch_policies_actions(const watch_policies *policies); /* {"NAME": definition} */
 void watch_policies_free(watch_policies *policies);

@@ -11,7 +11,7 @@ typedef struct watch_own {
     const cx_health_policy *policy;
     const char *node_id;
     int64_t wall_ms;
-    const json_t *bad_files[3];   /* lists of {"file","message"}, the first of the node */
+    const json_t *bad_files[4];   /* lists of {"file","message"}, the first of the node */
     const watch_members *members; /* NULL: it is not known where watchers run */
     int64_t late;                 /* notices that their receivers do not take; -1: not known yet */
     const json_t *refusals;       /* texts: which receivers, and why */

@@ -53,8 +53,9 @@ const cx_command health_watch = {
         "receiver refuses an alert or can't be reached, the alert alerts_not_delivered fires, "
         "and another action of the policy sends both alerts; the comment in alerts.yaml says "
         "how. If a policy can't be read, its last good version stays in force, even after a "
-        "restart, and configuration_bad fires. Logs NDJSON on stderr. SIGHUP reads the policies "
-        "again, and reopens its log file after a rotation. With --once the exit status is 1 when "
+        "restart, and configuration_bad fires. Logs NDJSON on stderr. Changed policies and secrets "
+        "are in force within seconds. SIGHUP reads them "
+        "at once, and reopens its log file after a rotation. With --once the exit status is 1 when "
         "an alert fires. --listen serves a dashboard, which everybody who reaches it may read. "
         "To silence alerts there, you need the link that `cx-health dashboard` prints, or the "
         "token of --token-file; on an address that is not loopback only that token works.",

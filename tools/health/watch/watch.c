@@ -8,69 +8,17 @@
 
 enum {
     FILES_LOOK_MS = 2000, /* silences, policies and the data folder are looked at so often */
+    FILES_SOON_MS = 500,  /* a policy has changed: it is taken if it is still the same then */
     ONCE_SAVES = 2,       /* attempts to save with `once` */
     STATE_VERSION = 1,
 };
 
-/* ---- policies */
-
-static watch_policy_files policy_files(const watch_self *watch)
-{
-    return (watch_policy_files){.given = &watch->options->policy,
-                                .alerts = watch->options->alerts,
-                                .folder = watch->config->policy_dir};
-}
-
-static bool load_policies(watch_self *watch, watch_policies *policies, cx_err *err)
-{
-    watch_policy_files files = policy_files(watch);
-
-    return watch_policies_load(&files, policies, watch->bad_policies, err);
-}
-
-/* A bad policy fails the start only if a person sees the error: with `once`, or at the very
- * first start with files that are given. */
-static bool load_first_policies(watch_self *watch, cx_err *err)
-{
-    watch_policy_files files = policy_files(watch);
-    const json_t *last = json_object_get(watch->saved, "policies");
-    bool is_given = files.alerts != NULL || files.given->count > 0;
-
-    if (watch_policies_load(&files, &watch->policies, watch->bad_policies, err))
-        return true;
-    if (watch->options->once || (is_given && last == NULL))
-        return false;
-    cx_log_error(&watch->log, CX_ERROR, "policy_bad", err);
-    return watch_policies_load_around(&files, last, &watch->policies, watch->bad_policies, err);
-}
+/* ---- what the modules tell each other */
 
 static bool is_busy(const watch_self *watch)
 {
     return watch_rounds_busy(watch->rounds) > 0 || watch_outbox_busy(watch->outbox) > 0;
 }
-
-static void adopt_policies(watch_self *watch)
-{
-    watch_policies_free(&watch->policies);
-    watch->policies = *watch->next_policies;
-    cx_free(&watch->next_policies);
-    watch_outbox_set_policies(watch->outbox, &watch->policies);
-    watch_rounds_set_policies(watch->rounds, &watch->policies);
-    cx_log_write(&watch->log, CX_INFO, "reloaded", NULL);
-}
-
-static void take_policies(watch_self *watch, const watch_policies *policies)
-{
-    if (watch->next_policies != NULL)
-        watch_policies_free(watch->next_policies);
-    else
-        watch->next_policies = cx_alloc(1, sizeof *watch->next_policies);
-    *watch->next_policies = *policies;
-    if (!is_busy(watch))
-        adopt_policies(watch);
-}
-
-/* ---- what the modules tell each other */
 
 static bool may_work(void *arg)
 {
@@ -94,8 +42,7 @@ static void on_job_ended(void *arg)
 {
     watch_self *watch = arg;
 
-    if (watch->next_policies != NULL && !watch->stopping && !is_busy(watch))
-        adopt_policies(watch);
+    watch_adopt_policies(watch);
     if (watch->options->once && is_done(watch))
         event_base_loopexit(watch->loop, NULL);
 }
@@ -455,7 +402,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
     watch->loop = event_base_new();
     if (watch->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");
-    opened = open_folder(watch, err) && load_first_policies(watch, err) &&
+    opened = open_folder(watch, err) && watch_load_first_policies(watch, err) &&
              open_outbox(watch, err) && open_rounds(watch, err) && open_page(watch, err) &&
              open_peers(watch, err) && open_gossip(watch, err);
     cx_json_free(&watch->saved);
@@ -508,7 +455,9 @@ void watch_close(watch_self **owner)
     if (watch->next_policies != NULL)
         watch_policies_free(watch->next_policies);
     cx_free(&watch->next_policies);
+    watch_policies_free(&watch->seen_policies);
     cx_json_free(&watch->bad_policies);
+    cx_json_free(&watch->bad_secrets);
     cx_json_free(&watch->node_bad);
     cx_json_free(&watch->quiet);
     cx_json_free(&watch->services);
@@ -520,19 +469,14 @@ void watch_close(watch_self **owner)
 
 /* ---- running */
 
-/* Policies that could not be read may have been corrected. */
 static void on_files(evutil_socket_t fd, short what, void *arg)
 {
     watch_self *watch = arg;
-    watch_policies policies;
-    cx_err ignored;
 
     (void)fd;
     (void)what;
-    cx_timer_set(watch->files_timer, FILES_LOOK_MS);
     watch_folder_look(watch->folder);
-    if (json_array_size(watch->bad_policies) > 0 && load_policies(watch, &policies, &ignored))
-        take_policies(watch, &policies);
+    cx_timer_set(watch->files_timer, watch_look_at_policies(watch) ? FILES_SOON_MS : FILES_LOOK_MS);
     watch_silences_look(watch->silences);
     if (watch_rounds_failed(watch->rounds, NULL, NULL) == 0 &&
         watch_outbox_late(watch->outbox) == 0)
@@ -544,16 +488,13 @@ static void on_files(evutil_socket_t fd, short what, void *arg)
 static void on_reload(evutil_socket_t number, short what, void *arg)
 {
     watch_self *watch = arg;
-    watch_policies policies;
     cx_err err = {0};
 
     (void)number;
     (void)what;
     if (!cx_log_reopen(&watch->log, watch->log_place, &err))
         cx_log_error(&watch->log, CX_ERROR, "log_not_reopened", &err);
-    if (load_policies(watch, &policies, &err)) {
-        take_policies(watch, &policies);
-    } else {
+    if (!watch_reload_policies(watch, &err)) {
         cx_log_error(&watch->log, CX_ERROR, "reload_failed", &err);
         watch_turn(watch);
     }

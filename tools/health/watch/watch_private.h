@@ -24,6 +24,8 @@ struct watch_self {
 
     watch_policies policies;
     watch_policies *next_policies; /* in force when the old ones are in use no more */
+    watch_policies seen_policies;  /* on disk at the last look, but not taken yet; else empty */
+    json_t *bad_secrets;           /* as cx_action_check_files, of the policies in force */
     json_t *bad_policies;          /* files that could not be read: [{"file","message"}] */
     struct event *files_timer;
 
@@ -47,6 +49,19 @@ struct watch_self {
 
     bool stopping;
 };
+
+/* ---- watch_policies.c */
+
+/* A bad policy fails the start only if a person sees the error: with `once`, or at the very
+ * first start with files that are given. */
+CX_MUST_CHECK bool watch_load_first_policies(watch_self *watch, cx_err *err);
+/* Reads the policies and their secrets, and takes a change that two looks in a row have seen. True: a
+ * change waits for the second look. */
+bool watch_look_at_policies(watch_self *watch);
+/* Takes them as they are on disk now. */
+CX_MUST_CHECK bool watch_reload_policies(watch_self *watch, cx_err *err);
+/* Puts the policies that were taken in force, unless a round still uses the old ones. */
+void watch_adopt_policies(watch_self *watch);
 
 /* ---- watch_turn.c */
 
