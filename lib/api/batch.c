@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/json_exact.h"
 #include "base/json_scan.h"
 
 /* Bytes of a line that is sent as it is. A longer line is written anew, without blanks, to fit the node's limit. */
@@ -66,8 +67,10 @@ static bool parse_line(cx_bytes line, json_t **message, cx_err *err)
         return cx_fail(err, CX_TOO_LARGE, "more than %d bytes", CX_BATCH_LINE_MAX);
     *message = json_loadb(line.size > 0 ? (const char *)line.data : "", line.size,
                           JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &error);
-    return *message != NULL ||
-           cx_fail(err, CX_MALFORMED, "column %d: %s", error.column, error.text);
+    if (*message == NULL)
+        return cx_fail(err, CX_MALFORMED, "column %d: %s", error.column, error.text);
+    cx_json_keep_payloads(*message, line);
+    return true;
 }
 
 /* Takes both texts. */
@@ -211,6 +214,7 @@ static bool read_result(cx_bytes *rest, const char *message_id, struct result *r
         return true;
     if (!cx_json_parse(result->line, CX_BATCH_LINE_MAX, "the node's answer", &result->parsed, err))
         return false;
+    cx_json_keep_payloads(result->parsed, result->line);
     if (strcmp(cx_json_text_or_empty(result->parsed, "message_id"), message_id) != 0)
         return cx_fail(err, CX_PROTOCOL, "the answer is not about message %s", message_id);
     if (json_object_get(result->parsed, "error") == NULL &&

@@ -13,6 +13,7 @@
 #include "base/advice.h"
 #include "base/interrupt.h"
 #include "base/io.h"
+#include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "http/client.h"
@@ -333,6 +334,7 @@ bool cx_api_answer_json(const cx_api_answer *answer, json_t **document, cx_err *
     }
     if (!json_is_object(json))
         return cx_fail(err, CX_PROTOCOL, "the node's answer is not a JSON object");
+    cx_json_keep_payloads(json, body);
     *document = CX_TAKE(json);
     return true;
 }

@@ -5,11 +5,9 @@
 #include <string.h>
 
 #include "base/io.h"
+#include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
-
-/* With 15 digits a decimal of the source comes back as it was written (0.1, not 0.10000000000000001). */
-enum { REAL_DIGITS = 15 };
 
 static const char replacement[] = "\xEF\xBF\xBD"; /* U+FFFD */
 
@@ -148,8 +146,7 @@ bool cx_json_read_file(const char *path, size_t size_max, json_t **json, cx_err 
 /* jansson's own memory comes from malloc; it fails for nothing but its exhaustion. */
 char *cx_json_line(const json_t *json)
 {
-    char *text =
-        json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(REAL_DIGITS));
+    char *text = cx_json_exact_line(json);
 
     return text != NULL ? text : cx_strdup("null");
 }

@@ -8,6 +8,7 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
+#include "base/json_exact.h"
 #include "base/log.h"
 #include "cli/cli_private.h"
 
@@ -96,7 +97,10 @@ static void add_value(cx_buffer *out, const json_t *value)
     case JSON_ARRAY: add_items(out, value); break;
     case JSON_STRING: add_clean(out, json_string_value(value)); break;
     case JSON_INTEGER: cx_buffer_addf(out, "%lld", (long long)json_integer_value(value)); break;
-    case JSON_REAL: cx_buffer_addf(out, "%.15g", json_real_value(value)); break;
+    case JSON_REAL:
+        cx_buffer_add_text(out,
+                           cx_json_real_text(json_real_value(value), (char[CX_JSON_REAL_SIZE]){0}));
+        break;
     case JSON_TRUE: cx_buffer_add_text(out, "yes"); break;
     case JSON_FALSE: cx_buffer_add_text(out, "no"); break;
     case JSON_NULL: break; /* is empty */

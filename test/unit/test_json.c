@@ -31,6 +31,17 @@ static void a_document_is_printed_as_it_was_read(void **state)
     assert_string_equal(line, text);
 }
 
+static void a_number_keeps_its_value_and_its_neighbours_stay_short(void **state)
+{
+    static const char text[] =
+        "{\"a\\n\":[0.1,1766755200.123456,0.30000000000000004,{}],\"b\":1.7976931348623157e308}";
+    CX_AUTO(cx_json_free) json_t *json = parse(text);
+    CX_AUTO(cx_free) char *line = cx_json_line(json);
+
+    (void)state;
+    assert_string_equal(line, text);
+}
+
 static void a_scalar_is_a_document(void **state)
 {
     CX_AUTO(cx_json_free) json_t *json = parse(" 5 ");
@@ -274,6 +285,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_document_is_printed_as_it_was_read),
+        cmocka_unit_test(a_number_keeps_its_value_and_its_neighbours_stay_short),
         cmocka_unit_test(a_scalar_is_a_document),
         cmocka_unit_test(what_is_no_document_is_refused_with_its_place),
         cmocka_unit_test(a_document_beyond_its_bound_is_not_parsed),

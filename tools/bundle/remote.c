@@ -201,7 +201,7 @@ static void replace_by_size(json_t *message, const char *key, const char *size_k
 {
     const json_t *value = json_object_get(message, key);
     CX_AUTO(cx_free)
-    char *text = value == NULL ? NULL : json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+    char *text = value == NULL ? NULL : cx_json_line(value);
 
     if (text == NULL)
         return;

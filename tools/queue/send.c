@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/io.h"
+#include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "queue.h"
@@ -44,6 +46,7 @@ static const cx_option options[] = {
 
 static bool read_content(const struct send_options *option, json_t **content, cx_err *err)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer input = {0};
     const char *text = option->content;
 
     if (option->text != NULL && text != NULL)
@@ -56,10 +59,18 @@ static bool read_content(const struct send_options *option, json_t **content, cx
         *content = json_null();
         return true;
     }
-    if (strcmp(text, "-") == 0)
-        return cx_json_read_file("-", CONTENT_MAX, content, err) || cx_wrap(err, "--content");
-    if (!cx_json_parse(cx_bytes_of(text), CONTENT_MAX, "--content", content, err))
+
+    bool is_stdin = strcmp(text, "-") == 0;
+
+    if (is_stdin && !cx_read_file("-", CONTENT_MAX, &input, err))
+        return cx_wrap(err, "--content");
+
+    cx_bytes bytes = is_stdin ? cx_buffer_bytes(&input) : cx_bytes_of(text);
+
+    if (!cx_json_parse(bytes, CONTENT_MAX, is_stdin ? "--content: stdin" : "--content", content,
+                       err))
         return cx_hint(err, "the content must be JSON; use --text for plain text");
+    cx_json_keep_numbers(content, bytes);
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "api/batch.h"
+#include "base/json_exact.h"
 #include "base/text.h"
 #include "send_private.h"
 
@@ -88,12 +89,10 @@ static void answer_single(sending *batch)
 static json_t *finished_json(const char *id, node_message_state state, const char *reply,
                              const char *error, int64_t latency_ms, bool duplicate)
 {
-    json_t *value = reply == NULL ? NULL : json_loads(reply, JSON_DECODE_ANY, NULL);
-
     return json_pack("{s:s, s:s, s:b, s:o, s:o, s:I}", "message_id", id, "status",
                      node_message_state_word(state), "duplicate", duplicate, "reply",
-                     value == NULL ? json_null() : value, "error", cx_json_text(error),
-                     "latency_ms", (json_int_t)latency_ms);
+                     node_payload_to_json(reply), "error", cx_json_text(error), "latency_ms",
+                     (json_int_t)latency_ms);
 }
 
 /* ---- results */
@@ -208,6 +207,7 @@ void send_take_line(const sending *batch, send_item *item, const char *node, cx_
         send_fail(item, &err);
         return;
     }
+    cx_json_keep_payloads(result, line);
     if (json_is_object(json_object_get(result, "error"))) {
         take_refusal(batch, item, node, result);
         return;

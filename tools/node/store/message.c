@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "base/json_exact.h"
 #include "base/json_scan.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -55,28 +56,14 @@ static bool check_performative(const char *text, cx_err *err)
     return true;
 }
 
-/* JSON text of a value of any kind; a missing one is null. */
-static char *text_of(const json_t *value)
-{
-    CX_AUTO(cx_free) char *shorter = cx_json_line(value);
-    CX_AUTO(cx_free) char *exact = NULL;
-    CX_AUTO(cx_json_free) json_t *again = NULL;
-
-    if (strchr(shorter, '.') == NULL)
-        return CX_TAKE(shorter);
-    /* 1.1 stays as its sender wrote it, and is not 1.1000000000000001; a number that needs all digits has them. */
-    exact = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
-    if (exact == NULL || strcmp(exact, shorter) == 0)
-        return CX_TAKE(shorter);
-    again = json_loads(shorter, JSON_DECODE_ANY, NULL);
-    return json_equal(again, value) == 1 ? CX_TAKE(shorter) : CX_TAKE(exact);
-}
-
 static json_t *value_of(const char *text)
 {
     json_t *value = text == NULL ? NULL : json_loads(text, JSON_DECODE_ANY, NULL);
 
-    return value == NULL ? json_null() : value;
+    if (value == NULL)
+        return json_null();
+    cx_json_keep_numbers(&value, cx_bytes_of(text));
+    return value;
 }
 
 static bool is_deeper(json_t *value, int levels)
@@ -94,14 +81,6 @@ static bool is_deeper(json_t *value, int levels)
         if (is_deeper(inner, levels - 1))
             return true;
     return false;
-}
-
-/* A list puts levels of its own around a message. One message must not make the list unreadable. */
-static json_t *shown_value(const char *text)
-{
-    CX_AUTO(cx_json_free) json_t *value = value_of(text);
-
-    return is_deeper(value, SHOWN_DEPTH_MAX) ? cx_json_text(text) : CX_TAKE(value);
 }
 
 static void add_json_text(cx_buffer *line, const char *key, const char *text)
@@ -133,7 +112,7 @@ static bool take_hops(const json_t *hops, node_message *message, cx_err *err)
             (by != NULL && !check_token("by", by, "._:/@-", err)))
             return cx_fail(err, CX_INVALID, "hops[%zu] is not a valid hop", i);
     }
-    message->hops = text_of(hops);
+    message->hops = cx_json_line(hops);
     return true;
 }
 
@@ -171,7 +150,7 @@ static bool take_message(const json_t *json, node_message *message, cx_err *err)
     message->sender = cx_strdup(sender);
     message->conversation_id = cx_strdup(conversation);
     message->performative = cx_strdup(performative);
-    message->content = text_of(json_object_get(json, "content"));
+    message->content = cx_json_line(json_object_get(json, "content"));
     return true;
 }
 
@@ -346,8 +325,10 @@ bool node_message_read(cx_bytes text, const char *where, const char *default_sen
     if (text.size <= NODE_MESSAGE_MAX && cx_json_scan(text, &fields) &&
         take_scanned_message(&fields, default_sender, with_hops, message))
         return true;
-    if (cx_json_parse(text, NODE_MESSAGE_MAX, where, &json, err) &&
-        node_message_parse(json, default_sender, with_hops, message, err))
+    if (!cx_json_parse(text, NODE_MESSAGE_MAX, where, &json, err))
+        return false;
+    cx_json_keep_payloads(json, text);
+    if (node_message_parse(json, default_sender, with_hops, message, err))
         return true;
     if (cx_json_text_or_empty(json, "message_id")[0] != '\0')
         message->id = cx_strdup(cx_json_text_or_empty(json, "message_id"));
@@ -376,7 +357,7 @@ void node_message_prove(node_message *message, const char *who, const char *peer
     if (peer != NULL && !is_hop(json_array_get(hops, json_array_size(hops) - 1), peer, "forwarded"))
         add_hop(hops, peer, "forwarded", now_ms);
     cx_free(&message->hops);
-    message->hops = text_of(hops);
+    message->hops = cx_json_line(hops);
 }
 
 void node_message_free(node_message *message)
@@ -466,7 +447,9 @@ char *node_message_answer_text(const node_message *message, cx_bytes line)
     if (message->content[0] == '"' ||
         !cx_json_parse(line, NODE_REPLY_MAX, "answer", &answer, &ignored))
         answer = cx_json_text_n((const char *)line.data, line.size);
-    return text_of(answer);
+    else
+        cx_json_keep_numbers(&answer, line);
+    return cx_json_line(answer);
 }
 
 /* One that moved often keeps its origin and its last ways: where it was accepted goes first. */
@@ -510,7 +493,7 @@ void node_message_forward(const node_message *message, const char *agent, const 
     if (node_capability_of(message->receiver) != NULL) /* from now on it is for this agent */
         json_object_set_new(json_array_get(hops, 0), "receiver", json_string(message->receiver));
 
-    CX_AUTO(cx_free) char *text = text_of(hops);
+    CX_AUTO(cx_free) char *text = cx_json_line(hops);
 
     cx_buffer_add_text(line, "{");
     add_fields(message, agent, line);
@@ -529,6 +512,14 @@ void node_hide(json_t *object, const char *key)
     }
     json_object_set_new(object, key, json_string("(hidden)"));
     json_array_append_new(hidden, json_string(key));
+}
+
+/* A list puts levels of its own around a message. One message must not make the list unreadable. */
+json_t *node_payload_to_json(const char *text)
+{
+    CX_AUTO(cx_json_free) json_t *value = value_of(text);
+
+    return is_deeper(value, SHOWN_DEPTH_MAX) ? cx_json_text(text) : CX_TAKE(value);
 }
 
 json_t *node_message_to_json(const node_message *message, const char *node_id)
@@ -553,17 +544,17 @@ json_t *node_message_to_json(const node_message *message, const char *node_id)
             : is_out                      ? "forwarded"
                                           : "done",
             message->done_at_ms);
-    return json_pack("{s:s, s:s, s:s, s:s, s:O?, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o}",
-                     "message_id", message->id, "state", node_message_state_word(message->state),
-                     "receiver", message->receiver, "sender", message->sender, "by",
-                     json_object_get(sent, "by"), "conversation_id",
-                     cx_json_text(message->conversation_id), "performative", message->performative,
-                     "content", shown_value(message->content), "reply", shown_value(message->reply),
-                     "attempts", (json_int_t)message->attempts, "accepted_at",
-                     cx_json_time_or_null(message->accepted_at_ms), "started_at",
-                     cx_json_time_or_null(message->started_at_ms), "done_at",
-                     cx_json_time_or_null(message->done_at_ms), "error",
-                     cx_json_text(message->error), "hops", hops);
+    return json_pack(
+        "{s:s, s:s, s:s, s:s, s:O?, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o}",
+        "message_id", message->id, "state", node_message_state_word(message->state), "receiver",
+        message->receiver, "sender", message->sender, "by", json_object_get(sent, "by"),
+        "conversation_id", cx_json_text(message->conversation_id), "performative",
+        message->performative, "content", node_payload_to_json(message->content), "reply",
+        node_payload_to_json(message->reply), "attempts", (json_int_t)message->attempts,
+        "accepted_at", cx_json_time_or_null(message->accepted_at_ms), "started_at",
+        cx_json_time_or_null(message->started_at_ms), "done_at",
+        cx_json_time_or_null(message->done_at_ms), "error", cx_json_text(message->error), "hops",
+        hops);
 }
 
 bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx_err *err)
@@ -579,6 +570,7 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
         return false;
     if (!json_is_object(json))
         return cx_fail(err, CX_INVALID, "%s: a line that is not a JSON object", agent);
+    cx_json_keep_payloads(json, line);
     if (!cx_json_get_text(json, agent, "in_reply_to", &in_reply_to, err))
         return false;
     if (in_reply_to == NULL) {
@@ -595,7 +587,7 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
         .kind = NODE_OUTPUT_REPLY,
         .in_reply_to = cx_strdup(in_reply_to),
         .failure = is_failure(performative),
-        .content = text_of(json_object_get(json, "content")),
+        .content = cx_json_line(json_object_get(json, "content")),
     };
     return true;
 }

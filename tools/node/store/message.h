@@ -91,8 +91,10 @@ void node_message_forward(const node_message *message, const char *agent, const 
                           int64_t now_ms, cx_buffer *line);
 /* When, by its hops, this node sent it on for the last time; 0: never. Wall time of this node. */
 int64_t node_message_left_ms(const node_message *message, const char *node_id);
+/* Content or a reply, with its numbers as they were written; null for NULL. One that is nested almost as deeply as
+ * the parser allows is shown as a string of its JSON text. New reference. */
+json_t *node_payload_to_json(const char *text);
 /* As GET /api/v1/messages/ID answers it; node_id is the node that holds it, unless the message names its host.
- * Content or a reply that is nested almost as deeply as the parser allows is shown as a string of its JSON text.
  * New reference. */
 json_t *node_message_to_json(const node_message *message, const char *node_id);
 /* For who may see how things are, not what they say: the value becomes "(hidden)", unless it is null, and the object's
