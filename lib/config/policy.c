@@ -1,6 +1,8 @@
 #include "config/policy.h"
 
+#include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -59,11 +61,13 @@ static bool unknown_policy(const char *name, cx_err *err)
 }
 
 /* The document of a policy whose file was read; with findings it is not complete. */
-static json_t *read_document(const struct policy *policy, const cx_conf *conf,
+static json_t *read_document(const struct policy *policy, const cx_conf *conf, bool is_of_host,
                              cx_conf_errors *errors)
 {
     const char *known[] = {policy->root, NULL};
-    cx_rules rules = {.conf = conf, .errors = errors};
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors warnings = {0};
+    cx_rules rules = {
+        .conf = conf, .errors = errors, .warnings = &warnings, .is_of_host = is_of_host};
     json_t *document =
         json_pack("{s:s, s:o}", "policy", policy->name, "source", cx_json_text(cx_conf_name(conf)));
     cx_rule_map top = cx_rule_enter(&rules, cx_conf_root(conf), "", known);
@@ -79,23 +83,30 @@ static json_t *read_document(const struct policy *policy, const cx_conf *conf,
                       cx_conf_kind_word(node->kind));
     else if (node != NULL)
         json_object_set_new(document, policy->root, policy->read(&rules, node, document));
+    if (warnings.count > 0)
+        json_object_set_new(document, "warnings", cx_conf_errors_to_json(&warnings));
     return document;
 }
 
-static char *find_file(const char *name, const char *file, const char *policy_dir)
+static char *installed_file(const char *name)
+{
+    CX_AUTO(cx_free) char *below = cx_format("policies/%s.yaml", name);
+
+    return cx_share_path(below);
+}
+
+char *cx_policy_own_file(const char *name, const char *policy_dir)
 {
     CX_AUTO(cx_free) char *base = cx_format("%s.yaml", name);
-    CX_AUTO(cx_free) char *own = NULL;
-    CX_AUTO(cx_free) char *below = NULL;
+    CX_AUTO(cx_free) char *path = policy_dir != NULL ? cx_path_join(policy_dir, base) : NULL;
+    struct stat about;
 
-    if (file != NULL)
-        return cx_strdup(file);
-    if (policy_dir != NULL)
-        own = cx_path_join(policy_dir, base);
-    if (own != NULL && cx_exists(own))
-        return CX_TAKE(own);
-    below = cx_path_join("policies", base);
-    return cx_share_path(below);
+    if (path == NULL)
+        return NULL;
+    if (lstat(path, &about) == 0 || (errno != ENOENT && errno != ENOTDIR))
+        return CX_TAKE(path);
+    /* A link to a directory that is gone, as on a disk that is not mounted. */
+    return cx_exists(policy_dir) && stat(policy_dir, &about) < 0 ? CX_TAKE(path) : NULL;
 }
 
 bool cx_policy_load(const char *name, const char *file, const char *policy_dir, json_t **policy,
@@ -109,10 +120,15 @@ bool cx_policy_load(const char *name, const char *file, const char *policy_dir, 
 
     if (found == NULL)
         return unknown_policy(name, err);
-    path = find_file(name, file, policy_dir);
+    path = file != NULL ? cx_strdup(file) : cx_policy_own_file(name, policy_dir);
+
+    bool is_of_host = file == NULL && path != NULL;
+
+    if (path == NULL)
+        path = installed_file(name);
     if (!cx_conf_read(path, &conf, &errors, err))
         return false;
-    document = read_document(found, conf, &errors);
+    document = read_document(found, conf, is_of_host, &errors);
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
     *policy = CX_TAKE(document);
@@ -144,7 +160,22 @@ void cx_policy_check_conf(const char *name, const cx_conf *conf, cx_conf_errors 
     if (policy == NULL)
         policy = find_by_file_name(cx_conf_name(conf));
     if (policy != NULL)
-        document = read_document(policy, conf, errors);
+        document = read_document(policy, conf, false, errors);
     else
         cx_config_check_conf(conf, errors);
+}
+
+json_t *cx_policy_warnings(const char *file)
+{
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
+    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    const struct policy *policy = NULL;
+    cx_err ignored;
+
+    if (cx_conf_read(file, &conf, &errors, &ignored))
+        policy = find_by_root(conf);
+    if (policy != NULL)
+        document = read_document(policy, conf, false, &errors);
+    return json_incref(json_object_get(document, "warnings"));
 }

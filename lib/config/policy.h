@@ -17,12 +17,18 @@ extern const char *const cx_policy_names[];
  * - health: for each group `conditions`, its checks as cx_condition_to_json prints them, with
  *   `critical` (such an object or null), `interval` and `timeout`;
  * - alerts: for each alert `parsed_condition`, `duration` (also where the file says `for`), and
- *   `actions`, the list of names; `alerts.actions` has a definition for each. A file without `critical`,
- *   `warning` and `info` has the installed alerts. `alerts.built_in` are
- *   alerts that the policy does not have, each with its `severity`.
+ *   `actions`, the list of names; `alerts.actions` has a definition for each. The installed alerts
+ *   follow the file's own; `alerts.built_in` are those that no file has, each with its `severity`. An alert
+ *   of the file replaces the one of its name, and those in `alerts.disabled` are left out.
+ * The health.yaml of policy_dir adds to the installed checks in the same way; a file that is given stands alone.
+ * `warnings`, if there are any, has the form of cx_conf_errors_to_json.
  * Findings are CONFIG with file, line, column. */
 CX_MUST_CHECK bool cx_policy_load(const char *name, const char *file, const char *policy_dir,
                                   json_t **policy, cx_err *err);
+/* The path of NAME.yaml in policy_dir (may be NULL); NULL only if it is certain that there is no such file. Caller owns. */
+char *cx_policy_own_file(const char *name, const char *policy_dir);
+/* `warnings` of the policy in this file; NULL: none, or it is no policy. New reference. */
+json_t *cx_policy_warnings(const char *file);
 /* Every finding, for `cx-config check`; true when the file could be read at all. With name NULL the
  * file is what its top-level key says, else what its name says (backup.yaml), else a node's
  * configuration. */

@@ -3,9 +3,11 @@
 
 #include "base/text.h"
 #include "config/policy_rules.h"
-#include "config/share.h"
 
 enum { ALERTS_MAX = 200, ACTIONS_MAX = 50, ARGUMENTS_MAX = 64, DAY_MS = 86400000 };
+enum {
+    REPEAT_MS = 4 * 3600 * 1000
+}; /* of a critical alert: one overlooked message must not be all */
 
 static const char *const severities[] = {"critical", "warning", "info", NULL};
 
@@ -130,6 +132,7 @@ static const struct action_type {
     {"log", read_log, {COMMON_KEYS}},
     {"exec", read_exec, {COMMON_KEYS, "command"}},
     {"webhook", read_webhook, {COMMON_KEYS, "url", "url_file", "token_file"}},
+    {"ntfy", read_webhook, {COMMON_KEYS, "url", "url_file", "token_file"}},
     {"slack", read_slack, {COMMON_KEYS, "url_file", "channel"}},
     {"pagerduty", read_pagerduty, {COMMON_KEYS, "routing_key_file", "url"}},
     {"alertmanager", read_alertmanager, {COMMON_KEYS, "url", "token_file"}},
@@ -167,7 +170,8 @@ static json_t *read_action(const cx_rules *rules, const cx_conf_node *node, cons
 
     json_object_set_new(action, "type", json_string(type->name));
     type->read(&map, action);
-    cx_rule_put_duration(&map, "timeout", "10s", 100, DAY_MS, action);
+    cx_rule_put_duration(&map, "timeout", type->read == read_smtp ? "1m" : "10s", 100, DAY_MS,
+                         action);
     cx_rule_put_count(&map, "retries", 3, 0, 100, action);
     cx_rule_put_flag(&map, "send_resolved", true, action);
     return action;
@@ -264,6 +268,8 @@ static const struct {
     {"cert_expiry", "caxton runbook certificate-expiry {subject}"},
     {"ca_expiry", "caxton security rotate-ca"},
     {"backup_age", "caxton runbook backup-failure"},
+    {"backup", "caxton runbook backup-failure"},
+    {"renewal", "caxton runbook certificate-expiry {subject}"},
     {"service_critical", "caxton runbook service-down {subject}"},
     {"service_warning", "caxton runbook service-down {subject}"},
     {"service_backup", "cx-backup create --service {subject}"},
@@ -312,6 +318,24 @@ static void put_duration(const cx_rule_map *map, json_t *out)
     json_object_set(out, "duration_seconds", json_object_get(out, "for_seconds"));
 }
 
+static void set_default_repeat(const char *severity, json_t *alert)
+{
+    if (strcmp(severity, "critical") == 0 && json_object_get(alert, "repeat") == NULL)
+        cx_rule_set_duration(alert, "repeat", REPEAT_MS);
+}
+
+static void put_repeat(const cx_rule_map *map, json_t *out)
+{
+    CX_AUTO(cx_free) char *where = cx_rule_path(map, "repeat");
+    double seconds;
+
+    cx_rule_put_duration(map, "repeat", NULL, 0, 30 * INT64_C(86400000), out);
+    seconds = json_number_value(json_object_get(out, "repeat_seconds"));
+    if (seconds > 0 && seconds < 60)
+        cx_rule_blame(map->rules, cx_rule_at(map, "repeat", false), where, NULL,
+                      "must be at least 1m, or 0s for never");
+}
+
 static json_t *read_alert(const cx_rules *rules, const cx_conf_node *node, const char *where,
                           const json_t *actions, cx_list *seen)
 {
@@ -341,7 +365,7 @@ static json_t *read_alert(const cx_rules *rules, const cx_conf_node *node, const
         &map, "runbook", false,
         find_runbook(cx_json_text_or_empty(json_object_get(alert, "parsed_condition"), "name")),
         alert);
-    cx_rule_put_duration(&map, "repeat", NULL, 60000, 30 * INT64_C(86400000), alert);
+    put_repeat(&map, alert);
     return alert;
 }
 
@@ -358,14 +382,14 @@ static json_t *read_severity(const cx_rule_map *alerts, const char *severity, co
 
         json_array_append_new(out,
                               read_alert(alerts->rules, &list->items[i], where, actions, seen));
+        set_default_repeat(severity, json_array_get(out, i));
     }
     return out;
 }
 
 /* ---- alerts that are there whatever the policy says */
 
-/* Alerts for what the operators' policy does not mention but must not stay unnoticed. An alert
- * of the policy about the same subject replaces the built-in one. */
+/* Alerts for what the operators' policy does not mention but must not stay unnoticed. */
 static const struct built_in {
     const char *name, *severity, *condition;
     int64_t duration_ms;
@@ -396,6 +420,15 @@ static const struct built_in {
      "the node can't write to the shared store: it refuses messages, and its agents get no work"},
     {"store_on_one_disk", "warning", "store_standby", 300000,
      "the shared store has no synchronous standby: a message is lost when its one disk is"},
+    {"policies_differ", "warning", "policy_consistency", 600000,
+     "the hosts have different alerts.yaml or health.yaml: copy the same files to every host"},
+    /* Somebody may be setting the timers up. */
+    {"backup_failed", "warning", "backup", 30000,
+     "backups are set up, and the last one has failed or is overdue, or their timer is missing"},
+    {"renewal_failed", "warning", "renewal", 30000,
+     "the renewal of the node's certificate has failed, or its timer is missing"},
+    {"timer_failed", "warning", "timers", 30000,
+     "a timer of cx is missing or stopped, or its last run has failed"},
 };
 
 static bool has_name(const json_t *names, const char *name)
@@ -420,38 +453,31 @@ static void add_names(json_t *names, const json_t *alerts)
                 json_array_append(names, name);
 }
 
-/* The actions of the policy's own alerts of that severity; if it has none, those of any
- * severity. */
-static json_t *actions_of_severity(const json_t *alerts, const char *severity)
+/* The actions of a built-in alert: page_oncall or send_alert. If the file leaves that one to the log, and sends its own
+ * alerts elsewhere, the built-in alert follows them. `defined`: the file's `actions`. */
+static json_t *actions_of_severity(const json_t *own, const cx_conf_node *defined,
+                                   const char *severity)
 {
+    const char *usual = built_in_actions[strcmp(severity, "critical") == 0 ? 0 : 1];
+    bool has_built_in = false;
     json_t *names = json_array();
 
-    add_names(names, json_object_get(alerts, severity));
-    for (size_t i = 0; json_array_size(names) == 0 && severities[i] != NULL; i++)
-        add_names(names, json_object_get(alerts, severities[i]));
+    for (size_t i = 0; built_in_actions[i] != NULL; i++)
+        has_built_in |= cx_conf_at(defined, built_in_actions[i]) != NULL;
+    if (cx_conf_at(defined, usual) == NULL)
+        add_names(names, json_object_get(own, severity));
+    for (size_t i = 0; !has_built_in && json_array_size(names) == 0 && severities[i] != NULL; i++)
+        add_names(names, json_object_get(own, severities[i]));
+    for (size_t i = json_array_size(names); i-- > 0;)
+        if (cx_conf_at(defined, json_string_value(json_array_get(names, i))) == NULL)
+            json_array_remove(names, i);
     if (json_array_size(names) == 0)
-        json_array_append_new(names, json_string(built_in_actions[0]));
+        json_array_append_new(names, json_string(usual));
     return names;
 }
 
-static bool is_in_policy(const json_t *alerts, const struct built_in *built_in,
-                         const cx_condition *about)
-{
-    size_t at;
-    json_t *alert;
-
-    for (size_t i = 0; severities[i] != NULL; i++)
-        json_array_foreach (json_object_get(alerts, severities[i]), at, alert) {
-            const json_t *condition = json_object_get(alert, "parsed_condition");
-
-            if (strcmp(cx_json_text_or_empty(alert, "name"), built_in->name) == 0 ||
-                strcmp(cx_json_text_or_empty(condition, "name"), about->name) == 0)
-                return true;
-        }
-    return false;
-}
-
-static json_t *make_built_in(const json_t *alerts)
+/* `names` has those of the file's own alerts, and gets the others. */
+static json_t *make_built_in(const json_t *own, const cx_conf_node *defined, cx_list *names)
 {
     json_t *list = json_array();
 
@@ -462,14 +488,16 @@ static json_t *make_built_in(const json_t *alerts)
         cx_err impossible;
 
         if (!cx_condition_parse(built_in->condition, &condition, &impossible) ||
-            is_in_policy(alerts, built_in, &condition))
+            cx_list_has(names, built_in->name))
             continue;
+        cx_list_add(names, built_in->name);
         alert = json_pack("{s:s, s:s, s:s, s:o, s:o, s:s}", "name", built_in->name, "severity",
                           built_in->severity, "condition", built_in->condition, "parsed_condition",
                           cx_condition_to_json(&condition), "actions",
-                          actions_of_severity(alerts, built_in->severity), "description",
+                          actions_of_severity(own, defined, built_in->severity), "description",
                           built_in->description);
         cx_rule_set_duration(alert, "duration", built_in->duration_ms);
+        set_default_repeat(built_in->severity, alert);
         if (find_runbook(condition.name) != NULL)
             json_object_set_new(alert, "runbook", json_string(find_runbook(condition.name)));
         json_array_append_new(list, alert);
@@ -478,8 +506,8 @@ static json_t *make_built_in(const json_t *alerts)
 }
 
 /* An action of one's own may be there for the case that another one fails. But one that no alert names and that is nearly
- * called page_oncall is a slip, and the alerts would go to the log only. */
-static void check_slips(const cx_rules *rules, const cx_conf_node *actions, const json_t *alerts)
+ * called page_oncall is probably a slip, and the alerts would go to the log only. */
+static void warn_of_slips(const cx_rules *rules, const cx_conf_node *actions, const json_t *alerts)
 {
     CX_AUTO(cx_json_free) json_t *used = json_array();
     const char *missing[CX_COUNT(built_in_actions)] = {0};
@@ -502,48 +530,55 @@ static void check_slips(const cx_rules *rules, const cx_conf_node *actions, cons
         CX_AUTO(cx_free) char *where = cx_format("alerts.actions.%s", name);
         CX_AUTO(cx_free) char *hint = cx_format("did you mean \"%s\"?", nearest);
 
-        cx_rule_blame(rules, &actions->items[i], where, hint, "no alert uses the action \"%.64s\"",
-                      name);
+        cx_conf_blame(rules->conf, &actions->items[i], NULL, where, hint, rules->warnings,
+                      "no alert uses the action \"%.64s\"", name);
     }
 }
 
-static const char *const known_keys[] = {"critical", "warning",   "info",
+static const char *const known_keys[] = {"critical", "warning",   "info", "disabled",
                                          "actions",  "heartbeat", NULL};
 
-static void read_severities(const cx_rule_map *map, const json_t *actions, json_t *alerts)
+/* Appends the installed alerts, but for those whose name is in `names`; that gets the others. */
+static void add_installed(const cx_rules *rules, const json_t *actions, cx_list *names,
+                          json_t *alerts)
 {
-    CX_AUTO(cx_list_free) cx_list seen = {0};
-
-    for (size_t i = 0; severities[i] != NULL; i++)
-        json_object_set_new(alerts, severities[i],
-                            read_severity(map, severities[i], actions, &seen));
-}
-
-static bool has_severity(const cx_conf_node *node)
-{
-    for (size_t i = 0; severities[i] != NULL; i++)
-        if (cx_conf_at(node, severities[i]) != NULL)
-            return true;
-    return false;
-}
-
-/* A file that only says whom to tell must not switch the alerts off. */
-static void read_installed_severities(const cx_rules *rules, const json_t *actions, json_t *alerts)
-{
-    CX_AUTO(cx_free) char *path = cx_share_path("policies/alerts.yaml");
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
-    cx_rules installed = {.errors = rules->errors};
-    cx_rule_map map;
-    cx_err err;
+    CX_AUTO(cx_list_free) cx_list seen = {0};
+    const cx_conf_node *node = cx_rule_installed(rules, "alerts", &conf);
+    cx_rules installed = {.conf = conf, .errors = rules->errors};
+    cx_rule_map map = cx_rule_enter(&installed, node, "alerts", known_keys);
 
-    if (!cx_conf_read(path, &conf, rules->errors, &err)) {
-        cx_rule_blame(rules, cx_conf_root(rules->conf), "alerts", NULL,
-                      "has no alerts, and the installed ones can't be read: %s", err.message);
-        return;
+    for (size_t i = 0; severities[i] != NULL; i++) {
+        CX_AUTO(cx_json_free) json_t *list = read_severity(&map, severities[i], actions, &seen);
+        json_t *alert;
+        size_t at;
+
+        json_array_foreach (list, at, alert) {
+            if (cx_list_has(names, cx_json_text_or_empty(alert, "name")))
+                continue;
+            cx_list_add(names, cx_json_text_or_empty(alert, "name"));
+            json_array_append(json_object_get(alerts, severities[i]), alert);
+        }
     }
-    installed.conf = conf;
-    map = cx_rule_enter(&installed, cx_conf_at(cx_conf_root(conf), "alerts"), "alerts", known_keys);
-    read_severities(&map, actions, alerts);
+}
+
+/* `names`: all alerts that there are. */
+static void remove_disabled(const cx_rule_map *map, const cx_list *names, json_t *alerts)
+{
+    CX_AUTO(cx_free) const char **words = cx_alloc(names->count + 1, sizeof *words);
+    CX_AUTO(cx_json_free) json_t *found = json_object();
+    const char *severity;
+    json_t *list;
+
+    for (size_t i = 0; i < names->count; i++)
+        words[i] = names->items[i];
+    cx_rule_put_words(map, "disabled", "alert", words, false, found);
+    json_object_foreach (alerts, severity, list)
+        for (size_t i = json_array_size(list); i-- > 0;)
+            if (has_name(json_object_get(found, "disabled"),
+                         cx_json_text_or_empty(json_array_get(list, i), "name")))
+                json_array_remove(list, i);
+    json_object_update(alerts, found);
 }
 
 /* The page of an outside service that watchers call. */
@@ -567,15 +602,18 @@ json_t *cx_policy_read_alerts(const cx_rules *rules, const cx_conf_node *node, j
 {
     cx_rule_map map = cx_rule_enter(rules, node, "alerts", known_keys);
     json_t *actions = read_actions(&map);
+    const cx_conf_node *defined = cx_conf_at(map.node, "actions");
     json_t *alerts = json_object();
+    CX_AUTO(cx_list_free) cx_list names = {0};
 
     (void)document;
-    if (has_severity(node))
-        read_severities(&map, actions, alerts);
-    else
-        read_installed_severities(rules, actions, alerts);
-    check_slips(rules, cx_conf_at(map.node, "actions"), alerts);
-    json_object_set_new(alerts, "built_in", make_built_in(alerts));
+    for (size_t i = 0; severities[i] != NULL; i++)
+        json_object_set_new(alerts, severities[i],
+                            read_severity(&map, severities[i], actions, &names));
+    json_object_set_new(alerts, "built_in", make_built_in(alerts, defined, &names));
+    add_installed(rules, actions, &names, alerts);
+    remove_disabled(&map, &names, alerts);
+    warn_of_slips(rules, defined, alerts);
     json_object_set_new(alerts, "actions", actions);
     put_heartbeat(&map, alerts);
     return alerts;

@@ -66,7 +66,7 @@ static json_t *read_check(const cx_rules *rules, const cx_conf_node *node, const
 
 static json_t *read_group(const cx_rule_map *health, const struct group *group)
 {
-    static const char *const known_keys[] = {"interval", "timeout", "checks", NULL};
+    static const char *const known_keys[] = {"interval", "timeout", "checks", "disabled", NULL};
     CX_AUTO(cx_free) char *where = cx_rule_path(health, group->name);
     cx_rule_map map =
         cx_rule_enter(health->rules, cx_rule_at(health, group->name, false), where, known_keys);
@@ -90,6 +90,45 @@ static json_t *read_group(const cx_rule_map *health, const struct group *group)
     return out;
 }
 
+static bool has_check(const json_t *group, const json_t *name)
+{
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach (json_object_get(group, "conditions"), i, item)
+        if (json_equal(json_object_get(item, "name"), name))
+            return true;
+    json_array_foreach (json_object_get(group, "disabled"), i, item)
+        if (json_equal(item, name))
+            return true;
+    return false;
+}
+
+/* Reads `disabled` of a group, and appends the installed checks that are neither listed nor disabled. */
+static void add_installed(const cx_rule_map *health, const struct group *group,
+                          const json_t *installed, json_t *out)
+{
+    const json_t *conditions = json_object_get(installed, "conditions");
+    const cx_conf_node *node = cx_rule_at(health, group->name, false);
+    CX_AUTO(cx_free) char *where = cx_rule_path(health, group->name);
+    cx_rule_map map = {health->rules, node != NULL && node->kind == CX_CONF_MAP ? node : NULL,
+                       where};
+    const char *names[CHECKS_MAX + 1] = {0};
+    json_t *condition;
+    size_t i;
+
+    json_array_foreach (conditions, i, condition)
+        names[i] = cx_json_text_or_empty(condition, "name");
+    cx_rule_put_words(&map, "disabled", "check", names, false, out);
+    json_array_foreach (conditions, i, condition) {
+        if (!health->rules->is_of_host || has_check(out, json_object_get(condition, "name")))
+            continue;
+        json_array_append(json_object_get(out, "conditions"), condition);
+        json_array_append(json_object_get(out, "checks"),
+                          json_array_get(json_object_get(installed, "checks"), i));
+    }
+}
+
 json_t *cx_policy_read_health(const cx_rules *rules, const cx_conf_node *node, json_t *document)
 {
     const char *known_keys[CX_COUNT(groups) + 1] = {0};
@@ -100,8 +139,18 @@ json_t *cx_policy_read_health(const cx_rules *rules, const cx_conf_node *node, j
         known_keys[i] = groups[i].name;
 
     cx_rule_map map = cx_rule_enter(rules, node, "health_checks", known_keys);
+    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
+    const cx_conf_node *installed_node = cx_rule_installed(rules, "health", &conf);
+    cx_rules installed_rules = {.conf = conf, .errors = rules->errors};
+    cx_rule_map installed =
+        cx_rule_enter(&installed_rules, installed_node, "health_checks", known_keys);
 
-    for (size_t i = 0; i < CX_COUNT(groups); i++)
-        json_object_set_new(health, groups[i].name, read_group(&map, &groups[i]));
+    for (size_t i = 0; i < CX_COUNT(groups); i++) {
+        CX_AUTO(cx_json_free) json_t *installed_group = read_group(&installed, &groups[i]);
+        json_t *group = read_group(&map, &groups[i]);
+
+        add_installed(&map, &groups[i], installed_group, group);
+        json_object_set_new(health, groups[i].name, group);
+    }
     return health;
 }

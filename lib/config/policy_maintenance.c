@@ -90,6 +90,30 @@ static void read_goals(const cx_rule_map *maintenance, json_t *out)
     json_object_set_new(out, "goals", goals);
 }
 
+/* A file that only changes a setting keeps the installed tasks. One that lists tasks lists all of them. */
+static void read_periods(const cx_rule_map *maintenance, json_t *out)
+{
+    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
+    cx_rules installed = {.errors = maintenance->rules->errors};
+    cx_rule_map map = *maintenance;
+    bool has_list = false;
+
+    for (size_t i = 0; periods[i] != NULL; i++)
+        has_list |= cx_conf_at(maintenance->node, periods[i]) != NULL;
+    if (!has_list) {
+        map.node = cx_rule_installed(maintenance->rules, "maintenance", &conf);
+        map.rules = &installed;
+        installed.conf = conf;
+    }
+    for (size_t i = 0; periods[i] != NULL; i++) {
+        cx_rule_put_words(&map, periods[i], "task", tasks, false, out);
+        if (has_list && cx_conf_at(map.node, periods[i]) == NULL)
+            cx_conf_blame(map.rules->conf, map.node, periods[i], map.where,
+                          "list its tasks, or write [] for none", map.rules->warnings,
+                          "is left out, so the installed %s tasks don't run", periods[i]);
+    }
+}
+
 json_t *cx_policy_read_maintenance(const cx_rules *rules, const cx_conf_node *node,
                                    json_t *document)
 {
@@ -100,8 +124,7 @@ json_t *cx_policy_read_maintenance(const cx_rules *rules, const cx_conf_node *no
     cx_rule_map map = cx_rule_enter(rules, node, "maintenance", known);
 
     (void)document;
-    for (size_t i = 0; periods[i] != NULL; i++)
-        cx_rule_put_words(&map, periods[i], "task", tasks, false, maintenance);
+    read_periods(&map, maintenance);
     read_schedule(&map, maintenance);
     read_logs(&map, maintenance);
     read_leftovers(&map, maintenance);

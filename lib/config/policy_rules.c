@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "config/share.h"
 
 enum { TEXT_MAX = 1024 }; /* bytes of a text in a policy */
 
@@ -22,6 +23,7 @@ static const struct subject {
     {"gossip_convergence", CX_SUBJECT_CLUSTER, "views", true},
     {"partition_detection", CX_SUBJECT_CLUSTER, "", true},
     {"version_consistency", CX_SUBJECT_CLUSTER, "versions", true},
+    {"policy_consistency", CX_SUBJECT_EVENT, "", true},
     {"cpu_usage", CX_SUBJECT_NODE, "percent", false},
     {"memory_usage", CX_SUBJECT_NODE, "percent", false},
     {"disk_usage", CX_SUBJECT_NODE, "percent", false},
@@ -34,6 +36,9 @@ static const struct subject {
     {"ca_expiry", CX_SUBJECT_NODE, "seconds", false},
     {"backup_age", CX_SUBJECT_NODE, "seconds", false},
     {"configuration", CX_SUBJECT_NODE, "files", true},
+    {"timers", CX_SUBJECT_NODE, "timers", true},
+    {"renewal", CX_SUBJECT_NODE, "", true},
+    {"backup", CX_SUBJECT_NODE, "", true},
     {"watcher", CX_SUBJECT_NODE, "", true},
     {"alert_delivery", CX_SUBJECT_NODE, "alerts", true},
     {"agent_responsiveness", CX_SUBJECT_AGENT, "seconds", false},
@@ -173,6 +178,21 @@ void cx_rule_blame(const cx_rules *rules, const cx_conf_node *node, const char *
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
     cx_conf_blame(rules->conf, node, NULL, where, hint, rules->errors, "%s", message);
+}
+
+const cx_conf_node *cx_rule_installed(const cx_rules *rules, const char *name, cx_conf **conf)
+{
+    CX_AUTO(cx_free) char *below = cx_format("policies/%s.yaml", name);
+    CX_AUTO(cx_free) char *path = cx_share_path(below);
+    cx_err err;
+
+    if (!cx_conf_read(path, conf, rules->errors, &err)) {
+        cx_rule_blame(rules, cx_conf_root(rules->conf), "", NULL,
+                      "the installed policy, to which this file adds, can't be read: %s",
+                      err.message);
+        return NULL;
+    }
+    return cx_conf_root(*conf)->count > 0 ? &cx_conf_root(*conf)->items[0] : NULL;
 }
 
 cx_rule_map cx_rule_enter(const cx_rules *rules, const cx_conf_node *node, const char *where,

@@ -8,6 +8,8 @@
 typedef struct cx_rules {
     const cx_conf *conf;
     cx_conf_errors *errors;
+    cx_conf_errors *warnings; /* what is probably a mistake, but no reason to refuse the file */
+    bool is_of_host;          /* the file was found in policy_dir, not named by an option */
 } cx_rules;
 
 /* One map of the document and its dotted path. */
@@ -29,6 +31,9 @@ typedef enum cx_subjects {
 /* Blames a value whose path is `where`. */
 void cx_rule_blame(const cx_rules *rules, const cx_conf_node *node, const char *where,
                    const char *hint, const char *format, ...) CX_PRINTF(5, 6);
+/* Reads the policy `name` that came with cx, for a reader that adds it to the file of `rules`. Returns the value of its
+ * top-level key, which lives as long as *conf; NULL (and blamed) when it can't be read. */
+const cx_conf_node *cx_rule_installed(const cx_rules *rules, const char *name, cx_conf **conf);
 /* Makes sure that the node is a map with known keys only; an empty map when it is not. */
 cx_rule_map cx_rule_enter(const cx_rules *rules, const cx_conf_node *node, const char *where,
                           const char *const *known);

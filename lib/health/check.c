@@ -408,6 +408,8 @@ cx_health cx_health_of(const json_t *checks)
     json_array_foreach (checks, i, check) {
         const char *status = cx_json_text_or_empty(check, "status");
 
+        if (json_is_true(json_object_get(check, "informational")))
+            continue;
         for (cx_health health = worst; cx_health_word(health) != NULL; health++)
             if (strcmp(cx_health_word(health), status) == 0)
                 worst = health;

@@ -103,5 +103,5 @@ void cx_health_check_cluster(const cx_health_policy *policy, const json_t *clust
                              const cx_err *error, const cx_health_node *nodes, size_t count,
                              int64_t wall_ms, json_t *checks);
 
-/* The gravest status of all. */
+/* The gravest status of all, but for checks that are `informational`. */
 cx_health cx_health_of(const json_t *checks);

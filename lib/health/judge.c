@@ -100,6 +100,13 @@ static bool read_checks(const json_t *groups, cx_health_policy *policy, cx_err *
     return true;
 }
 
+/* Of two alerts about one value, the one that fires first draws the line. */
+static void keep_stricter(cx_condition *kept, const cx_condition *other)
+{
+    if (kept->compare == CX_BARE || cx_condition_holds(other, kept->value, 0))
+        *kept = *other;
+}
+
 static bool read_alerts(const json_t *alerts, const char *severity, cx_health_policy *policy,
                         cx_err *err)
 {
@@ -115,16 +122,14 @@ static bool read_alerts(const json_t *alerts, const char *severity, cx_health_po
         if (condition.compare == CX_BARE)
             continue;
         if (strcmp(condition.name, "node_unreachable") == 0)
-            policy->unreachable_seconds = condition.value;
+            policy->unreachable_seconds = fmin(policy->unreachable_seconds, condition.value);
 
         cx_check_kind kind = kind_of(condition.name);
 
         if (kind == CX_CHECKS)
             continue;
-        if (is_critical)
-            policy->rules[kind].alarm = condition;
-        else
-            policy->rules[kind].warning = condition;
+        keep_stricter(is_critical ? &policy->rules[kind].alarm : &policy->rules[kind].warning,
+                      &condition);
     }
     return true;
 }
@@ -134,7 +139,7 @@ bool cx_health_policy_read(const json_t *health, const json_t *alerts, cx_health
 {
     const json_t *rules = json_object_get(alerts, "alerts");
 
-    *policy = (cx_health_policy){.unreachable_seconds = 60};
+    *policy = (cx_health_policy){.unreachable_seconds = INFINITY};
     for (size_t i = 0; i < CX_CHECKS; i++) {
         cx_check_rule *rule = &policy->rules[i];
 
@@ -146,9 +151,12 @@ bool cx_health_policy_read(const json_t *health, const json_t *alerts, cx_health
             !parse_threshold(defaults[i].name, defaults[i].critical, &rule->critical, err))
             return false;
     }
-    return read_checks(json_object_get(health, "health_checks"), policy, err) &&
-           read_alerts(rules, "warning", policy, err) &&
-           read_alerts(rules, "critical", policy, err);
+    if (!read_checks(json_object_get(health, "health_checks"), policy, err) ||
+        !read_alerts(rules, "warning", policy, err) || !read_alerts(rules, "critical", policy, err))
+        return false;
+    if (isinf(policy->unreachable_seconds))
+        policy->unreachable_seconds = 60;
+    return true;
 }
 
 /* ---- a value */

@@ -50,6 +50,8 @@ void cx_health_nagios(const json_t *checks, cx_buffer *text)
     json_t *check;
 
     json_array_foreach (checks, i, check) {
+        if (json_is_true(json_object_get(check, "informational")))
+            continue;
         not_ok += status_of(check) != CX_HEALTH_OK;
         if (worst == NULL || status_of(check) > status_of(worst))
             worst = check;

@@ -1,23 +1,22 @@
 # When somebody is told: an alert fires when its condition has held for its duration (else at once).
-# A copy of this file in /etc/caxton/policies overrides it; `cx-config policy alerts` shows what is
-# in force. `alerts.actions` says what page_oncall and send_alert do; until then they write to the
-# log. A file with these lines alone keeps the alerts below:
+# /etc/caxton/policies/alerts.yaml adds to this file; `cx-config policy alerts` shows what is in force.
+# An alert there replaces the one of the same name, and `disabled` switches alerts off. `actions` says
+# what page_oncall and send_alert do; until then they write to the log:
 #   alerts:
 #     actions:
 #       page_oncall: {type: pagerduty, routing_key_file: /etc/caxton/pagerduty.key}
 #       send_alert: {type: slack, url_file: /etc/caxton/slack.url}
-# The types are log, exec, webhook, slack, pagerduty, alertmanager, smtp; `cx-health test-action NAME`
-# tries one.
+#     disabled: [high_cpu_usage]
+# The types are log, exec, webhook, ntfy, slack, pagerduty, alertmanager, smtp; `cx-health test-action NAME`
+# tries one. A critical alert is sent again every 4 hours, or as its `repeat` says; 0s is never.
 #
 # When a receiver refuses an alert, or can't be reached for 20 seconds, and `retries` more attempts don't
 # help:
 # - the alert alerts_not_delivered fires;
 # - another action tells the alert in its place: the first in this file that works, at last the log;
 # - the receiver is tried again every few minutes, and told of what still fires as soon as it works.
-# Four alerts are always there: alerts_not_delivered, agent_failed, watcher_down (a host has lost its
-# watcher) and configuration_bad (a certificate, key, configuration or policy on disk can't be loaded). An
-# alert of this file with the same condition (alert_delivery, agent_responsiveness, watcher, configuration)
-# takes the place of one.
+# More alerts are built in: for services, agents, watchers, backups, renewals, timers and files that can't be
+# loaded. `cx-config policy alerts` lists them as built_in. They are replaced and disabled by name, too.
 alerts:
   critical:
     - name: cluster_split_brain

@@ -125,6 +125,36 @@ groups:
           summary: "store_on_one_disk on {{ $labels.node_id }}"
           description: "the shared store has no synchronous standby: a message is lost when its one disk is"
           runbook: "caxton runbook store-down"
+      - alert: policies_differ
+        expr: "max by (job) ((cx_check_status{name=\"policy_consistency\"} > 0) < 3)"
+        for: 10m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "policies_differ on {{ $labels.job }}"
+          description: "the hosts have different alerts.yaml or health.yaml: copy the same files to every host"
+      - alert: backup_failed
+        expr: "max by (job, node_id) ((cx_check_status{name=\"backup\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 30s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "backup_failed on {{ $labels.node_id }}"
+          description: "backups are set up, and the last one has failed or is overdue, or their timer is missing"
+          runbook: "caxton runbook backup-failure"
+      - alert: renewal_failed
+        expr: "max by (job, node_id) ((cx_check_status{name=\"renewal\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 30s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "renewal_failed on {{ $labels.node_id }}"
+          description: "the renewal of the node's certificate has failed, or its timer is missing"
+          runbook: "caxton runbook certificate-expiry {{ $labels.node_id }}"
+      - alert: timer_failed
+        expr: "max by (job, node_id) ((cx_check_status{name=\"timers\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 30s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "timer_failed on {{ $labels.node_id }}"
+          description: "a timer of cx is missing or stopped, or its last run has failed"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

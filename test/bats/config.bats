@@ -144,10 +144,10 @@ YAML
     assert_json '[.alerts.critical[], .alerts.warning[] | .name]' \
         "$(cx-config policy alerts --file "$CX_ROOT/share/policies/alerts.yaml" | jq -c '[.alerts.critical[], .alerts.warning[] | .name]')"
     assert_json '.alerts.actions.page_oncall.type' exec
-    # A list that is empty, or another one, is an answer.
+    # A list adds to them, also an empty one.
     printf 'alerts: {critical: []}\n' >"$BATS_TEST_TMPDIR/a.yaml"
     run --separate-stderr cx-config policy alerts --file "$BATS_TEST_TMPDIR/a.yaml"
-    assert_json '[.alerts.critical[], .alerts.warning[]] | length' 0
+    assert_json '[.alerts.critical[], .alerts.warning[]] | length' 6
 }
 
 @test "policy: one in policy_dir overrides the installed one, --file overrides both" {

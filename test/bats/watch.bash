@@ -26,6 +26,16 @@ all_say() {
         \"GET /api/v1/cluster\": {json: $(cluster_says "${2:-.}")}}"
 }
 
+# disable_installed ALERTS_YAML: prints the line that switches off the installed alerts which the test does not name.
+disable_installed() {
+    local name names=""
+    for name in cluster_split_brain node_down high_error_rate high_cpu_usage disk_space_low certificate_expiring; do
+        [[ $1 == *"$name"* ]] || names+="$name, "
+    done
+    [[ $1 != *"condition: watcher"* ]] || names+="watcher_down, "
+    [[ $1 == *disabled:* ]] || echo "  disabled: [${names%, }]"
+}
+
 # write_policies [ALERTS_YAML]: every check each second; the alerts, and `page`, a webhook to $RECEIVER.
 write_policies() {
     local full_disk='  critical: [{name: disk, condition: disk_usage > 80%, action: page}]'
@@ -39,6 +49,7 @@ END
     {
         printf 'alerts:\n  actions:\n    page: {type: webhook, url: "http://%s/"}\n' "$RECEIVER"
         echo "${1:-$full_disk}"
+        disable_installed "${1-}"
     } >"$ALERTS"
 }
 

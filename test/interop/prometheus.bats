@@ -107,7 +107,11 @@ teardown() {
 ["ca_expiring","warning","0s","<31536000"]
 ["service_backup_failed","warning","0s",">0"]
 ["store_down","critical","10s",">0"]
-["store_on_one_disk","warning","5m",">0"]'
+["store_on_one_disk","warning","5m",">0"]
+["policies_differ","warning","10m",">0"]
+["backup_failed","warning","30s",">0"]
+["renewal_failed","warning","30s",">0"]
+["timer_failed","warning","30s",">0"]'
     policy=$(cx-config policy alerts --file share/policies/alerts.yaml |
         jq -c '.alerts | (.critical[] | [.name, "critical"]), (.warning[] | [.name, "warning"]), (.built_in[] | [.name, .severity])')
     assert_equal "$(jq -c '.[0:2]' <<<"$rules")" "$policy"

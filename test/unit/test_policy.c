@@ -229,8 +229,12 @@ static void an_alert_has_a_condition_and_a_known_action(void **state)
                                                                    "action: send_alert}\n",
          "5:14 alerts.warning[0].name: alert \"a\" is listed twice\n"},
         /* Nobody would be told. */
-        {"alerts: {actions: {page_oncal: {type: log}}}\n",
-         "1:32 alerts.actions.page_oncal: no alert uses the action \"page_oncal\"\n"},
+        {"alerts: {actions: {page_oncal: {type: log}}}\n", ""},
+        {"alerts: {disabled: [node_dwon]}\n",
+         "1:21 alerts.disabled[0]: unknown alert \"node_dwon\"\n"},
+        {ALERT("condition: watcher, action: send_alert, repeat: 0s"), ""},
+        {ALERT("condition: watcher, action: send_alert, repeat: 5s"),
+         "3:65 alerts.critical[0].repeat: must be at least 1m, or 0s for never\n"},
         {"alerts: {actions: {page_oncall: {type: log}, page_oncal2: {type: log}}}\n", ""},
         {ALERT("condition: partition_detected, action: page_oncal") "  actions:\n    page_oncal: "
                                                                     "{type: log}\n",

@@ -1,5 +1,6 @@
 /* check: everything that is wrong with configuration files and policies. */
 #include <glob.h>
+#include <string.h>
 
 #include "base/io.h"
 #include "commands.h"
@@ -43,10 +44,9 @@ static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *err
     if (!config_load(run, &config, &err))
         return;
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
-        CX_AUTO(cx_free) char *base = cx_format("%s.yaml", cx_policy_names[i]);
-        CX_AUTO(cx_free) char *path = cx_path_join(config->policy_dir, base);
+        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config->policy_dir);
 
-        if (cx_exists(path))
+        if (path != NULL)
             cx_list_add(files, path);
     }
     add_services(config, files);
@@ -73,6 +73,7 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
     CX_AUTO(cx_list_free) cx_list files = {0};
     CX_AUTO(cx_json_free) json_t *result = NULL;
+    CX_AUTO(cx_json_free) json_t *warnings = json_array();
     json_t *checked = NULL;
 
     (void)parsed;
@@ -84,11 +85,19 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
         if (!check_file(files.items[i], &errors, err))
             return false;
     checked = json_array();
-    for (size_t i = 0; i < files.count; i++)
+    for (size_t i = 0; i < files.count; i++) {
+        CX_AUTO(cx_json_free)
+        json_t *found =
+            strcmp(files.items[i], "-") != 0 ? cx_policy_warnings(files.items[i]) : NULL;
+
+        json_array_extend(warnings, found);
         json_array_append_new(checked, cx_json_text(files.items[i]));
+    }
     run->answer_no = errors.count > 0;
     result = json_pack("{s:b, s:o, s:o}", "ok", errors.count == 0, "errors",
                        cx_conf_errors_to_json(&errors), "files", checked);
+    if (json_array_size(warnings) > 0)
+        json_object_set(result, "warnings", warnings);
     return cx_emit(run, result, err);
 }
 
@@ -100,6 +109,7 @@ const cx_command config_check = {
         "A file with the top-level key of a policy, or with its name (backup.yaml), is "
         "checked as that policy, any other as a node's configuration. Without FILE: the "
         "node's configuration, the policies in its policy_dir, and the "
-        "descriptions of services, also who may write them. Exit 1 when something is wrong.",
+        "descriptions of services, also who may write them. Exit 1 when something is wrong. "
+        "`warnings` are probable mistakes in files that are used all the same.",
     .run = check_files,
 };
