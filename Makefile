@@ -99,7 +99,7 @@ TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1
 TOOL_PARTS := $(filter-out %/main.c,$(wildcard $(addprefix tools/, \
             bundle/obfuscate.c bundle/window.c bundle/redact/*.c ca/limit.c debug/folded.c debug/journey.c drain/guard.c \
             gossip/sim/world.c health/checks/guard.c health/checks/silence.c health/page/board.c \
-            health/services/outcome.c health/store/folder.c health/store/silences.c health/watch/quiet.c \
+            health/services/outcome.c health/store/folder.c health/store/silences.c health/watch/quiet.c lock/tick.c \
             node/*.c node/*/*.c queue/common.c starter/order.c starter/view.c)))
 
 # tool_of NAME,BUILD_FOLDER: the objects of tools/TOOL that test_TOOL_part or fuzz_TOOL_part links. It includes "TOOL/part.h".

@@ -97,19 +97,19 @@ static void take_vote(cx_lease_client *client, size_t granter, json_t **answer, 
 
 /* ---- messages */
 
+/* The time is relative, because faketime would shift an absolute one as if it were of the wall. */
 static void set_wake(cx_lease_client *client, int64_t at_ms)
 {
-    struct itimerspec when = {0};
+    struct itimerspec when = {0}; /* turns the timer off */
 
-    if (at_ms == INT64_MAX) {
-        timerfd_settime(client->wake_fd, TFD_TIMER_ABSTIME, &when, NULL);
-        return;
+    if (at_ms != INT64_MAX) {
+        int64_t in_ms = at_ms - cx_boot_ms();
+
+        in_ms = in_ms > 0 ? in_ms : 0;
+        when.it_value.tv_sec = in_ms / MS_PER_SECOND;
+        when.it_value.tv_nsec = in_ms % MS_PER_SECOND * 1000000 + 1;
     }
-    /* 0 would turn it off. */
-    at_ms = at_ms > 0 ? at_ms : 1;
-    when.it_value.tv_sec = at_ms / MS_PER_SECOND;
-    when.it_value.tv_nsec = at_ms % MS_PER_SECOND * 1000000;
-    timerfd_settime(client->wake_fd, TFD_TIMER_ABSTIME, &when, NULL);
+    timerfd_settime(client->wake_fd, 0, &when, NULL);
 }
 
 static struct message *new_message(cx_lease_client *client, size_t granter)
@@ -419,7 +419,7 @@ bool cx_lease_open(cx_api *api, const cx_api_nodes *nodes, int64_t expected,
     if (!cx_check_id("lease name", request->name, err))
         return false;
     if (request->ttl_ms < CX_LEASE_TTL_MIN_MS || request->ttl_ms > CX_LEASE_TTL_MAX_MS)
-        return cx_fail(err, CX_INVALID, "ttl: 1s to 1h") ||
+        return cx_fail(err, CX_INVALID, "ttl: 1s to 24h") ||
                cx_hint(err, "to keep a lease for longer, renew it, as cx-lock run does");
     client->api = api;
     client->name = cx_strdup(request->name);

@@ -38,7 +38,11 @@
 
 enum {
     CX_LEASE_TTL_MIN_MS = 1000,
-    CX_LEASE_TTL_MAX_MS = 60 * 60 * 1000, /* so long a granter without memory may have to wait */
+    CX_LEASE_TTL_MAX_MS = 24 * 60 * 60 * 1000,
+    /* A granter that lost its memory, and hears too few others, waits so long and then grants again.
+     * A longer lease can then get a second holder, with a higher fence. Waiting a day instead would
+     * stop all locks and placed agents of such a cluster for that day. */
+    CX_LEASE_TTL_SAFE_MS = 60 * 60 * 1000,
     CX_LEASE_ASKING_MS =
         10000, /* a provisional grant: a contender that dies blocks others so long */
     CX_LEASE_NAMES_MAX = 4096, /* of one granter; free ones make room */

@@ -6,7 +6,7 @@
 #include "lease/grant.h"
 
 /* Clocks differ in speed. */
-#define LONGEST_MS (CX_LEASE_TTL_MAX_MS + CX_LEASE_TTL_MAX_MS / 100)
+#define LONGEST_MS (CX_LEASE_TTL_SAFE_MS + CX_LEASE_TTL_SAFE_MS / 100)
 
 typedef struct peer {
     int64_t birth; /* 0: unknown */

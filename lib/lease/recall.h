@@ -11,7 +11,7 @@
  * - Its memory is there: until each other node has answered or failed once, for at most
  *   CX_RECALL_KEPT_MS.
  * - Its memory is lost: until enough nodes have answered that one of them knows of each lease that
- *   it granted, or until the longest lease has run out. It learns from the others that it had a
+ *   it granted, or until CX_LEASE_TTL_SAFE_MS is over. It learns from the others that it had a
  *   memory: each memory is named by the time of its birth.
  * - It is a new node: until enough other nodes count it as a member. Else a node that joins one
  *   half of a divided cluster could give that half a majority. It must also know of each lease that

@@ -187,7 +187,7 @@ SCRIPT
 acquire a/b
 acquire ..
 acquire x --ttl 10ms
-acquire x --ttl 61m
+acquire x --ttl 25h
 acquire x --owner a/b
 acquire x --pid 99999999999
 acquire
@@ -252,6 +252,45 @@ SCRIPT
     run --separate-stderr cx-lock run --once 20s --verbose once-1 -- touch "$BATS_TEST_TMPDIR/again"
     assert_success
     [[ $stderr == *skipped* && ! -e $BATS_TEST_TMPDIR/again ]]
+}
+
+# start_at NODE TIME NAME CMD…: as a scheduler on NODE would, whose clock shows that time of the next hour.
+start_at() {
+    local-cluster exec "$1" --dir "$dir" -- env FAKETIME_DONT_FAKE_MONOTONIC=1 TZ=UTC \
+        faketime "$next_hour:$2" cx-lock run --once 1m "$3" -- "${@:4}"
+}
+
+@test "run --once: each planned time runs once, also when --once is the whole period and the clocks differ" {
+    need faketime
+    local next_hour start ledger=$BATS_TEST_TMPDIR/ledger
+    next_hour=$(date -u -d '1 hour' '+%F %H')
+    # The clock of node-3 is a minute behind: it comes to each tick after the others have begun the next one.
+    for start in node-1,00:02 node-2,00:01 node-2,01:01 node-3,00:01 node-1,01:02 node-1,02:01 node-3,01:01 node-3,02:01; do
+        run --separate-stderr start_at "${start%,*}" "${start#*,}" ticks "$BASH" -c "echo $start >>$ledger"
+        assert_equal "$start: $status $stderr" "$start: 0 "
+    done
+    assert_equal "$(<"$ledger")" $'node-1,00:02\nnode-2,01:01\nnode-1,02:01'
+}
+
+@test "run --once: a planned time that no host runs, because an earlier run has not ended, is reported" {
+    local next_hour
+    next_hour=$(date -u -d '1 hour' '+%F %H')
+    start_daemon overlong cx-lock run --once 1m overlong -- sleep 600
+    wait_until 20 is_held overlong.once-1
+
+    run --separate-stderr start_at node-2 30:01 overlong echo ran
+
+    assert_success
+    assert_output ""
+    [[ $stderr == *"an earlier run has not ended"*"sleep 600"* ]] || fail "$stderr"
+    stop_daemon overlong
+}
+
+@test "acquire: a lease may last a day; run, which renews it, takes it for an hour" {
+    run -0 cx-lock acquire day --ttl 24h --owner day
+    run -0 cx-lock run hour --ttl 2h -- cx-lock list
+    assert_json '[.leases[] | select(.name == "day" or .name == "hour") | .ttl_seconds]' '[86400,3600]'
+    cx-lock release day --owner day
 }
 
 # bats test_tags=long

@@ -12,7 +12,8 @@
 
 enum {
     COMMAND_LINE_MAX = 4096,
-    GENERATIONS_MAX = 32, /* of subshells within subshells */
+    GENERATIONS_MAX = 32,      /* of subshells within subshells */
+    START_PRECISION_MS = 1000, /* /proc rounds down, which could give the minute before */
 };
 
 /* ---- scope */
@@ -117,6 +118,31 @@ pid_t lock_caller(void)
         caller = parent;
     }
     return caller > 0 ? caller : getpid();
+}
+
+static bool is_cron(pid_t pid)
+{
+    char name[16] = "";
+
+    read_proc(pid, "comm", name, sizeof name - 1);
+    return strcmp(name, "cron\n") == 0 || strcmp(name, "crond\n") == 0;
+}
+
+/* Cron forks once for each line that is due, and that process waits for the line to end. */
+int64_t lock_cron_started_ms(void)
+{
+    pid_t ancestor = getppid();
+    cx_mark mark;
+    cx_err err;
+
+    for (int i = 0; i < GENERATIONS_MAX && ancestor > 1; i++) {
+        pid_t parent = parent_of(ancestor);
+
+        if (is_cron(ancestor) && is_cron(parent) && cx_mark_of(ancestor, &mark, &err))
+            return mark.started_at_ms + START_PRECISION_MS;
+        ancestor = parent;
+    }
+    return 0;
 }
 
 bool lock_is_owner(const json_t *lease, const char *owner)

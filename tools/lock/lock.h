@@ -36,6 +36,8 @@ int64_t lock_majority(const lock_scope *scope);
 
 /* The process that called us: our parent, or, when that is only a subshell, the shell that it is of. */
 pid_t lock_caller(void);
+/* When cron started the line that this process belongs to, as cx_wall_ms(); 0: cron did not. */
+int64_t lock_cron_started_ms(void);
 
 /* The leases of all granters, one object a name and owner, in the order of names: as the API tells
  * them, with "granted_by", "held" (by a majority), "alive" as far as anybody knows. `errors` gets the

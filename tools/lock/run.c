@@ -21,6 +21,7 @@
 #include "lease/guard.h"
 #include "lease/wards.h"
 #include "lock.h"
+#include "once.h"
 
 enum { SIGNALLED = 128, LOOK_MS = 200, RENEW_MAX_MS = 1000 };
 
@@ -35,12 +36,12 @@ struct run_options {
 static const cx_option options[] = {
     {"once", CX_DURATION(struct run_options, once_ms), "DUR", NULL,
      "for the same cron line on every host: the command runs on one of them. The others skip it, "
-     "with status 0, while it runs and until DUR after its start (1s to 1h). If it ends "
-     "before that, they may skip it until --ttl after its end: keep DUR plus --ttl below the time "
-     "between two runs"},
+     "with status 0 and a line in the system log. Each minute that cron plans is a run of its own. "
+     "Other starts belong to the same run when they are less than DUR apart (1s to 1h); a schedule "
+     "may repeat every DUR. A start is also skipped while an earlier run has not ended"},
     {"ttl", CX_DURATION(struct run_options, ttl_ms), "DUR", "30s",
-     "how long the lease lasts without renewal (1s to 1h); it is renewed after a third of this "
-     "time"},
+     "how long the lease lasts without renewal (at least 1s; more than 1h counts as 1h); it is "
+     "renewed after a third of this time"},
     {"wait", CX_DURATION(struct run_options, wait_ms), "DUR", "0s",
      "wait this long for another holder to end"},
     {"reason", CX_TEXT(struct run_options, reason), "TEXT", NULL,
@@ -265,7 +266,8 @@ static bool watch_signals(struct job *job, sigset_t *before, cx_err *err)
     return !cx_interrupted() || cx_fail(err, CX_INTERRUPTED, "interrupted");
 }
 
-static bool supervise_command(cx_run *run, cx_lease_client *lease, int64_t ttl_ms, cx_err *err)
+static bool supervise_command(cx_run *run, cx_lease_client *lease, int64_t ttl_ms, bool *started,
+                              cx_err *err)
 {
     CX_AUTO(job_close)
     struct job job = {.lease = lease, .loop = cx_lease_loop(lease), .signal_fd = -1, .run = run};
@@ -278,6 +280,7 @@ static bool supervise_command(cx_run *run, cx_lease_client *lease, int64_t ttl_m
     cx_lease_on_lost(lease, on_lost, &job);
     if (!start_command(&job, run, &before, err))
         return false;
+    *started = true;
     if (event_base_dispatch(job.loop) < 0)
         return cx_fail(err, CX_INTERNAL, "the event loop failed");
     cx_guard_listen(job.guard); /* the guard may have ended the command */
@@ -302,54 +305,70 @@ static char *words_of(const cx_run *run)
     return cx_buffer_take_text(&text);
 }
 
-/* --once: the lease stays until its time is over, so that a host whose clock is behind finds it taken.
- * The same owner takes it anew, without a gap in which another host could have it. A grant never
- * gets shorter, so the lease may last longer than left_ms. */
-static bool keep_lease(lock_scope *scope, const cx_lease_request *request, int64_t left_ms,
-                       cx_err *err)
+static bool release_lease(const cx_run *run, cx_lease_client *lease, bool done)
 {
-    CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
-    cx_lease_request rest = *request;
-
-    rest.reason = "it has run: --once";
-    rest.ttl_ms = left_ms < CX_LEASE_TTL_MIN_MS ? CX_LEASE_TTL_MIN_MS : left_ms;
-    return cx_lease_open(scope->api, &scope->nodes, scope->expected, &rest, &lease, err) &&
-           cx_lease_acquire(lease, 0, NULL, NULL, err);
-}
-
-static bool run_leased(cx_run *run, lock_scope *scope, const struct run_options *option,
-                       const cx_lease_request *request, cx_err *err)
-{
-    CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
-    int64_t once_until_ms;
     cx_err late;
-    bool done;
 
-    if (!cx_lease_open(scope->api, &scope->nodes, scope->expected, request, &lease, err))
-        return false;
-    /* --once is for cron, which mails every line. */
-    if (!cx_lease_acquire(lease, option->wait_ms,
-                          option->once_ms == 0 || run->verbose ? lock_remark : NULL, run, err)) {
-        if (option->once_ms == 0 || err->code != CX_BUSY || !cx_lease_is_anothers(lease))
-            return false;
-        if (run->verbose)
-            cx_remark(run, "skipped: %s", err->message);
-        return true;
-    }
-    once_until_ms = cx_boot_ms() + option->once_ms;
-    done = supervise_command(run, lease, option->ttl_ms, err);
     /* The command's status is ours, whatever becomes of the lease: it expires by itself. */
-    if (done && cx_boot_ms() < once_until_ms
-            ? !keep_lease(scope, request, once_until_ms - cx_boot_ms(), &late)
-            : !cx_lease_release(lease, &late))
+    if (!cx_lease_release(lease, &late))
         cx_remark(run, "%s", late.message);
     return done;
+}
+
+static bool run_leased(cx_run *run, cx_lease_client *lease, const struct run_options *option,
+                       cx_err *err)
+{
+    bool started;
+
+    return cx_lease_acquire(lease, option->wait_ms, lock_remark, run, err) &&
+           release_lease(run, lease, supervise_command(run, lease, option->ttl_ms, &started, err));
+}
+
+/* Hosts of release 0.2.0 skip a job only while its lease is held. The same owner takes the lease
+ * anew, without a gap in which another host could have it. */
+static bool keep_for_old_hosts(lock_once *once)
+{
+    CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
+    cx_lease_request rest = *once->request;
+    lock_scope *scope = once->scope;
+    cx_err err;
+
+    rest.reason = "it has run: --once";
+    rest.ttl_ms = once->tick.started_ms + once->once_ms * 3 / 4 - cx_wall_ms();
+    return rest.ttl_ms >= CX_LEASE_TTL_MIN_MS && lock_has_old_member(scope) &&
+           cx_lease_open(scope->api, &scope->nodes, scope->expected, &rest, &lease, &err) &&
+           cx_lease_acquire(lease, 0, NULL, NULL, &err);
+}
+
+static bool run_once(cx_run *run, cx_lease_client *lease, const struct run_options *option,
+                     lock_once *once, cx_err *err)
+{
+    bool started = false, done;
+
+    if (lock_once_has_run(once))
+        return true;
+    /* --once is for cron, which mails every line. */
+    if (!cx_lease_acquire(lease, option->wait_ms, run->verbose ? lock_remark : NULL, run, err)) {
+        if (err->code != CX_BUSY || !cx_lease_is_anothers(lease))
+            return false;
+        lock_once_note_busy(once, err);
+        return true;
+    }
+    done = lock_once_record(once, err);
+    if (done && once->record != NULL)
+        done = supervise_command(run, lease, option->ttl_ms, &started, err);
+    if (!started)
+        lock_once_forget(once);
+    else if (done && keep_for_old_hosts(once))
+        return true;
+    return release_lease(run, lease, done);
 }
 
 static bool run_command(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct run_options *option = parsed;
     CX_AUTO(lock_close) lock_scope scope = {0};
+    CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
     CX_AUTO(cx_free) char *owner = NULL;
     CX_AUTO(cx_free) char *words = words_of(run);
     cx_lease_request request = {.name = run->args[0],
@@ -357,9 +376,9 @@ static bool run_command(cx_run *run, const void *parsed, cx_err *err)
                                 .ttl_ms = option->ttl_ms};
 
     if (option->once_ms != 0 &&
-        (option->once_ms < CX_LEASE_TTL_MIN_MS || option->once_ms > CX_LEASE_TTL_MAX_MS))
+        (option->once_ms < CX_LEASE_TTL_MIN_MS || option->once_ms > LOCK_ONCE_MAX_MS))
         return cx_fail(err, CX_USAGE, "--once: 1s to 1h") ||
-               cx_hint(err, "it must only be longer than the difference between the hosts' clocks");
+               cx_hint(err, "5m is right for every line of cron");
     if (!cx_check_id("lease name", request.name, err) || !cx_mark_of(getpid(), &request.mark, err))
         return false;
     owner = cx_mark_owner(&request.mark);
@@ -368,7 +387,18 @@ static bool run_command(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (run->dry_run)
         return lock_peek(run, &scope, request.name, owner, err);
-    return run_leased(run, &scope, option, &request, err);
+    /* It is renewed anyway, and a longer one would only keep others waiting after a crash. */
+    if (request.ttl_ms > CX_LEASE_TTL_SAFE_MS && request.ttl_ms <= CX_LEASE_TTL_MAX_MS)
+        request.ttl_ms = CX_LEASE_TTL_SAFE_MS;
+    if (!cx_lease_open(scope.api, &scope.nodes, scope.expected, &request, &lease, err))
+        return false;
+    if (option->once_ms == 0)
+        return run_leased(run, lease, option, err);
+
+    CX_AUTO(lock_once_close)
+    lock_once once = lock_once_open(run, &scope, &request, option->once_ms);
+
+    return run_once(run, lease, option, &once, err);
 }
 
 const cx_command lock_run = {

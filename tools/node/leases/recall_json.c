@@ -7,7 +7,6 @@
 enum {
     NAME_MAX_BYTES = 300,
     ABOUT_MAX_BYTES = 16 * 1024,
-    TTL_MAX_MS = 24 * 60 * 60 * 1000, /* an earlier version granted leases for so long */
 };
 
 static bool need_text(const json_t *json, const char *key, size_t max, char **text, cx_err *err)
@@ -48,8 +47,8 @@ bool node_recall_parse_lease(const json_t *json, int64_t now_ms, cx_lease *lease
         !need_text(json, "last_owner", CX_LEASE_OWNER_MAX, &lease->last_owner, err) ||
         !cx_json_need_int(json, "lease", "fence", 0, fence_max, &lease->fence, err) ||
         !cx_json_need_int(json, "lease", "last_fence", 0, fence_max, &lease->last_fence, err) ||
-        !cx_json_need_int(json, "lease", "ttl_ms", 0, TTL_MAX_MS, &lease->ttl_ms, err) ||
-        !cx_json_need_int(json, "lease", "expires_in_ms", 0, TTL_MAX_MS, &in_ms, err) ||
+        !cx_json_need_int(json, "lease", "ttl_ms", 0, CX_LEASE_TTL_MAX_MS, &lease->ttl_ms, err) ||
+        !cx_json_need_int(json, "lease", "expires_in_ms", 0, CX_LEASE_TTL_MAX_MS, &in_ms, err) ||
         !cx_json_get_bool(json, "lease", "closed", &lease->closed, err))
         return false;
     lease->granted_ms = now_ms;

@@ -146,7 +146,7 @@ static bool read_ttl(const json_t *body, int64_t *ttl_ms, cx_err *err)
     if (!cx_json_need_text(body, "lease", "ttl", &ttl, err) || !cx_duration_parse(ttl, ttl_ms, err))
         return cx_wrap(err, "ttl");
     if (*ttl_ms < CX_LEASE_TTL_MIN_MS || *ttl_ms > CX_LEASE_TTL_MAX_MS)
-        return cx_fail(err, CX_INVALID, "lease: ttl is 1s to 1h");
+        return cx_fail(err, CX_INVALID, "lease: ttl is 1s to 24h");
     return true;
 }
 
