@@ -398,6 +398,23 @@ need() {
     done
 }
 
+# has_right RIGHT: tries it, since root in a container may lack it.
+#   mount     mount in a namespace of its own
+#   firewall  change the rules of nftables
+#   network   make a network of its own
+has_right() {
+    case $1 in
+        mount) unshare --mount mount -t tmpfs trial /tmp ;;
+        firewall) nft --check add table ip cx_trial ;;
+        network) unshare --net --pid --mount --fork ip link add trial type bridge ;;
+    esac >/dev/null 2>&1
+}
+
+# need_right RIGHT: skips the test without it.
+need_right() {
+    has_right "$1" || skip "this host does not give the right: $1 (root, and in a container its capability)"
+}
+
 # ---- crashes
 
 # What makes a step durable. Each is a place to die just before.
