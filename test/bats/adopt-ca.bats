@@ -33,7 +33,6 @@ is_adopted() {
     [[ $(cx-ca list --json | jq .count) == 1 ]]
 }
 
-# bats test_tags=long
 @test "adopt-ca: moves the CA, closes it to the nodes' user, keeps the old path, writes the timers again" {
     earlier
     cx-backup keygen --output "$etc/backup" --quiet >/dev/null

@@ -26,7 +26,6 @@ ask() {
         jq -c '[.status, .reply, .error]'
 }
 
-# bats test_tags=long
 @test "filters are agents as they are, whatever they do with their output's buffer" {
     deploy_filter '{}' tr a-z A-Z
     assert_equal "$(ask '"hello"')" '["done","HELLO",null]'
@@ -49,7 +48,6 @@ ask() {
     assert_json .reply 3
 }
 
-# bats test_tags=long
 @test "text answers text, and JSON answers JSON, or text that is no JSON" {
     local row
     deploy_filter '{}' cat

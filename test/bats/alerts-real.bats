@@ -97,7 +97,7 @@ is_over() {
 # The minority knows it for a split. To the majority node-3 may be a node that is down, and to node-3, for a while
 # after the end, another one: that may be told, and is left out below.
 @test "a split, and its end" {
-    ((EUID == 0)) || skip "a split needs root"
+    need_right firewall
     cause_cluster_split_brain
     wait_until 30 was_told firing cluster_split_brain "$(subject_of cluster_split_brain)"
     end_cluster_split_brain
@@ -118,7 +118,7 @@ none_fires() {
         printf 'firing high_cpu_usage %s\n' node-1 node-2 node-3
         for status in firing resolved; do
             for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate node_down; do
-                [[ $name == cluster_split_brain && $EUID != 0 ]] || echo "$status $name $(subject_of "$name")"
+                { [[ $name == cluster_split_brain ]] && ! has_right firewall; } || echo "$status $name $(subject_of "$name")"
             done
         done
     )"

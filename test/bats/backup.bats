@@ -671,7 +671,7 @@ END
     make_node
     cx-ca init --ca-dir "$node/etc/ca" >/dev/null
     chown 65534 "$node/etc/ca/ca.key"
-    run -1 --separate-stderr setpriv --bounding-set=-dac_override,-dac_read_search cx-backup create --quiet --component certificates \
+    run -1 --separate-stderr setpriv --inh-caps=-all --bounding-set=-dac_override,-dac_read_search cx-backup create --quiet --component certificates \
         --repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key"
     assert_json '[.verified, .missing[].path]' '[false,"certs/ca/ca.key"]'
 }

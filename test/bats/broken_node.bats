@@ -114,7 +114,6 @@ knows() {
     assert_json .changed true
 }
 
-# bats test_tags=long
 @test "a node's own certificate deploys pinned agents only, and changes none of the cluster's" {
     write_node 1
     start_node 1
@@ -183,7 +182,6 @@ knows() {
     NODE=2 wait_until 10 knows old-1
 }
 
-# bats test_tags=long
 @test "members that gossip invents neither stop locks and placed agents nor count as nodes" {
     write_node 1
     write_node 2
@@ -288,7 +286,6 @@ knows() {
     NODE=2 wait_until 20 figure_is /api/v1/leases .expected 3
 }
 
-# bats test_tags=long
 @test "beside the name that a sender gives itself stands the one that was proved, also on other nodes" {
     nodes_up 1 2
     printf '%s\n' '#!/usr/bin/python3' 'import json, sys' 'for line in sys.stdin:' '    m = json.loads(line)' \
@@ -310,7 +307,6 @@ knows() {
     validate_schema cx-message
 }
 
-# bats test_tags=long
 @test "a viewer sees how things are, not what they say" {
     write_node 1
     start_node 1

@@ -140,7 +140,6 @@ same_key() {
     assert_equal "$daemon_status" 0
 }
 
-# bats test_tags=long
 @test "a token for two hosts: each with a new name, the same host again for nothing, no third one" {
     serve
     local token

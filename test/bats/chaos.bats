@@ -13,9 +13,8 @@ load common
     assert_success
 }
 
-# bats test_tags=long
 @test "five nodes under load and some seconds of faults keep all promises" {
-    ((EUID == 0)) || skip "a world of its own needs root"
+    need_right network
     run "$CX_ROOT/test/chaos/chaos" --seed 12 --seconds 15
     assert_success
 }

@@ -112,7 +112,7 @@ s = socket.create_server(('$ADDRESS', $port)); time.sleep(600)"
 
 # make_host: /etc and /run of a host that has the package and runs systemd. alice has no right there yet.
 make_host() {
-    ((EUID == 0)) || skip "needs root: mounts"
+    need_right mount
     HOST=$BATS_TEST_TMPDIR/host
     mkdir -p "$HOST/run/systemd/system" "$HOST/run/systemd/units" "$HOST/run/caxton" "$HOST/home"
     cp -a /etc "$HOST/etc"

@@ -19,7 +19,6 @@ well() {
         | select(.name | IN("cpu_usage", "message_processing_time", "disk_usage", "memory_usage") | not)] == []'
 }
 
-# bats test_tags=long
 @test "three hosts, three commands: one cluster, which counts who has joined" {
     need_hosts
     local next name
@@ -75,7 +74,6 @@ caxton_ends() {
     wait_until 30 on "$1" bash -c '! pgrep -f "[c]axton server start"'
 }
 
-# bats test_tags=long
 @test "remove-node: a node says farewell, a dead one is forgotten; both are trusted no more" {
     need_hosts
     cluster_of alpha beta gamma

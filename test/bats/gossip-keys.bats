@@ -37,7 +37,6 @@ refusals() {
     grep -c '"keys_not_fetched".*revoked' "$CX_CLUSTER_DIR/$1/log/gossip.log"
 }
 
-# bats test_tags=long
 @test "rotate: three nodes have a new key under a hostile fourth, which is no member any more" {
     local certs=$CX_CLUSTER_DIR/node-1/certs node old refused
     old=$(ring_of node-1)
@@ -74,7 +73,7 @@ refusals() {
     wait_until 20 is_refused_again
     for node in 1 2 3; do
         wait_until 20 sees_member "node-$node" node-4 left
-        ! sees_member node-4 "node-$node" alive
+        ! sees_member node-4 "node-$node" alive || fail "node-4 still counts node-$node as alive"
     done
 }
 

@@ -71,7 +71,7 @@ is_serving() {
     address=$(free_loopback)
     start_node 1
     chown 65534 "$ring"
-    start_daemon ca setpriv --bounding-set=-dac_override,-dac_read_search \
+    start_daemon ca setpriv --inh-caps=-all --bounding-set=-dac_override,-dac_read_search \
         cx-ca serve --config "$home/config.yaml" --ca-dir "$PKI/ca" --listen "$address:0"
     wait_until 10 is_serving
     url=https://$address:$(jq -r 'select(.event == "ready").port' "$BATS_TEST_TMPDIR/ca.log")

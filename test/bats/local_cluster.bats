@@ -151,7 +151,7 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
 }
 
 @test "partition: each side sees the other as failed, the smaller one knows that it is; heal brings them together" {
-    ((EUID == 0)) || skip "nftables needs root"
+    need_right firewall
     up 5
 
     local-cluster partition node-4,node-5

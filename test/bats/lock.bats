@@ -234,7 +234,6 @@ SCRIPT
     is_free signals
 }
 
-# bats test_tags=long
 @test "run --once: of the same job on every host one runs, the others skip it with status 0" {
     local node round pids ran=$BATS_TEST_TMPDIR/ran status_of=$BATS_TEST_TMPDIR/status
     for round in 1 2 3 4 5; do
@@ -293,7 +292,6 @@ start_at() {
     cx-lock release day --owner day
 }
 
-# bats test_tags=long
 @test "run --once: the next time is another run; a failure is the job's, a command that can't start leaves it to others" {
     run cx-lock run --once 1s --ttl 4s next -- false
     assert_failure 1

@@ -127,10 +127,10 @@ maintain() {
 
 @test "rotate_logs: while a daemon's files can't be looked at, what it may write to is not compressed" {
     ((EUID == 0)) || skip "only root can have less rights than the node's owner"
-    ! setpriv --bounding-set=-sys_ptrace ls "/proc/$(<"$dir/node-1/run/node.pid")/fd" >"$BATS_TEST_TMPDIR/out" 2>&1 ||
+    ! setpriv --inh-caps=-all --bounding-set=-sys_ptrace ls "/proc/$(<"$dir/node-1/run/node.pid")/fd" >"$BATS_TEST_TMPDIR/out" 2>&1 ||
         skip "here every process of root may look at the others' files"
     seq 1 40000 | sed 's/.*/{"time":"2026-01-01T00:00:00Z","level":"info","program":"test","event":"filler","n":&}/' >>"$log/node.log"
-    run --separate-stderr setpriv --bounding-set=-sys_ptrace "$CX_ROOT/scripts/tasks/rotate_logs"
+    run --separate-stderr setpriv --inh-caps=-all --bounding-set=-sys_ptrace "$CX_ROOT/scripts/tasks/rotate_logs"
     assert_success
     assert_json '[.findings[] | select(.message | test("may still write to this file"))] | length' 1
     [[ -e $(find "$log" -name 'node.log-*Z') ]]

@@ -266,7 +266,6 @@ says_bad() {
     figure_is /api/v1/node ".bad_files | if \"${1-}\" == \"\" then . == [] else any(.[]; .file + .message | contains(\"${1-}\")) end" true
 }
 
-# bats test_tags=long
 @test "files that the next start would fail at are told at once: certificates, keys, configuration, policies" {
     local folder=$BATS_TEST_TMPDIR/node-1 certs=$BATS_TEST_TMPDIR/certs row file
     cp -r "$PKI/node-1" "$certs" # the other tests work with that one at the same time
@@ -535,7 +534,7 @@ END
 }
 
 @test "the audit log on a full disk: what can't be written whole is not written, and the chain holds" {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     mkdir -p "$BATS_TEST_TMPDIR/node-1/data"
     mount -t tmpfs -o size=4m none "$BATS_TEST_TMPDIR/node-1/data"
     start_node 1

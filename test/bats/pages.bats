@@ -63,7 +63,6 @@ need_installed() {
     assert_output --partial "$page:3: sleep 1000: exit status 124"
 }
 
-# bats test_tags=long
 @test "doc/agents.md works as it stands" {
     run_page doc/agents.md --nodes 2 --no-watch
     run cat "$BATS_TEST_TMPDIR/page.log"
@@ -86,7 +85,6 @@ need_installed() {
     done
 }
 
-# bats test_tags=long
 @test "doc/tour.md works as it stands" {
     run_page doc/tour.md --nodes 3
 }

@@ -172,7 +172,7 @@ while True:
 }
 
 @test "split: the minority stops its copy before the majority starts one, and heals to one" {
-    ((EUID == 0)) || skip "nftables needs root"
+    need_right firewall
     local host asked
     deploy_any node-1
     host=$(await_host 15 node-1)

@@ -320,7 +320,7 @@ all_run_on() {
 
 # bats test_tags=long
 @test "a node whose disk is full gives its agents with placement any to others, and takes none; the log says so once" {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     mkdir -p "$BATS_TEST_TMPDIR/node-3/data"
     mount -t tmpfs -o size=16m none "$BATS_TEST_TMPDIR/node-3/data"
     up 1 2 3

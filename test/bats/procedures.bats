@@ -410,7 +410,7 @@ concludes() {
 }
 
 @test "disk-full: on the very host whose logs have filled the disk it makes room, and is found again" {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     here_is_there
     unset CX_RUNS
     export XDG_STATE_HOME=$BATS_TEST_TMPDIR/state

@@ -228,7 +228,6 @@ setup_file() {
     assert_json '[.discarded, (.old | length)]' '[0,1]'
 }
 
-# bats test_tags=long
 @test "run: ACLs and extended attributes come back; nobody has more access than before" {
     local file=agents/echo/notes/seven before plain
     make_node
@@ -390,7 +389,6 @@ is_done() {
     figure_is "/api/v1/messages/$1" .state "done"
 }
 
-# bats test_tags=long
 @test "run: messages accepted after the backup are counted, kept as failed, and done on demand" {
     write_node 1
     start_node 1

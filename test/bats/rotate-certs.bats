@@ -45,7 +45,6 @@ pids() { cx-node status --all | jq -c '[.nodes[] | .pid]'; }
 eve_reads() { CX_CERT_DIR=$BATS_TEST_TMPDIR/eve cx-node status --node "$1" >/dev/null 2>&1; }
 eve_is_out() { ! eve_reads "$1"; }
 
-# bats test_tags=long
 @test "distribute-crl: one command after cx-ca revoke, and no node accepts the certificate any more" {
     local node
     cx-ca issue --operator eve --role viewer --output "$BATS_TEST_TMPDIR/eve" >/dev/null

@@ -241,6 +241,7 @@ has_grown() {
 
 @test "network-partition: one that heals is waited for; one that stays is told with who does not reach whom" {
     need nft
+    need_right firewall
     begin_load
     local-cluster partition node-3 >/dev/null
     wait_until 20 is_failed node-3
@@ -288,7 +289,7 @@ served_until() {
 
 @test "disk-full: rotated logs give way on a small disk; a stranger's file is named and stays" {
     local place=$CLUSTER/node-3
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     local-cluster stop node-3 >/dev/null
     mv "$place" "$place.disk"
     mkdir "$place"

@@ -128,7 +128,7 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 }
 
 @test "killed before systemd was told, it tells systemd when it is run again" {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     mkdir "$BATS_TEST_TMPDIR/bin"
     # All units are enabled and active; the first to reload kills who asked.
     cat >"$BATS_TEST_TMPDIR/bin/systemctl" <<END

@@ -35,7 +35,7 @@ program() {
 }
 
 install_all() {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     run --separate-stderr unshare --mount --propagation private bash -c 'mount --bind "$HOST/sbin" /usr/sbin
         PATH=$HOST/bin:$PATH exec "$1" build' - "$CX_ROOT/scripts/setup"
 }
@@ -61,7 +61,6 @@ install_all() {
     assert_equal "$(<"$HOST/sbin/policy-rc.d")" own
 }
 
-# bats test_tags=long
 @test "setup: it installs a package for every program that the sources start" {
     cd "$CX_ROOT"
     run test/programs.py

@@ -104,7 +104,6 @@ shop() {
     assert_json .changed false
 }
 
-# bats test_tags=long
 @test "ack: an alert that somebody took is told again only when it is over, and comes back" {
     write_policies '  critical: [{name: disk, condition: disk_usage > 80%, action: page, repeat: 60s}]'
     start_receiver
@@ -146,7 +145,6 @@ has_beats() {
     (($(beats) >= $1))
 }
 
-# bats test_tags=long
 @test "the heartbeat calls an outside service while the watcher works" {
     start_beating
 }
@@ -245,7 +243,6 @@ log_has_told() {
     jq -se --arg name "$1" 'any(.[]; .event == "told" and .notice.name == $name)' "$BATS_TEST_TMPDIR/watch.log" >/dev/null
 }
 
-# bats test_tags=long
 @test "a page that is refused: seen, counted, told by another action, and told again when the receiver works" {
     write_policies
     start_receiver
@@ -475,7 +472,7 @@ END
 
 # small_disk: the watcher's folder is a file system of its own, of 2 MB.
 small_disk() {
-    ((EUID == 0)) || skip "only root may mount"
+    need_right mount
     mkdir -p "$BATS_TEST_TMPDIR/data"
     mount -t tmpfs -o size=2m none "$BATS_TEST_TMPDIR/data"
 }
@@ -680,7 +677,6 @@ teardown() {
     [[ $stderr == *alerts.yaml:4* ]]
 }
 
-# bats test_tags=long
 @test "a bad policy is seen at once, and an alert; a restart goes on with the last good one" {
     mkdir "$BATS_TEST_TMPDIR/policies"
     write_policies

@@ -266,7 +266,6 @@ restart_agent() {
     wait_until 20 sorted_pages $'firing disk node-1\nfiring disk node-2\nfiring disk node-3'
 }
 
-# bats test_tags=long
 @test "a watcher that died is missed by the others, until it is there again" {
     three
     printf '  critical: [{name: gone, condition: watcher, action: page}]\n' >"$BATS_TEST_TMPDIR/rule"

@@ -23,7 +23,7 @@ why_no_machines() {
     mkdir -p "$trial"/{lower,changes,work,root}
     if ((EUID != 0)); then
         echo "machines need root"
-    elif ! unshare --net --mount --pid --cgroup --fork ip link add switch type bridge 2>/dev/null; then
+    elif ! has_right network; then
         echo "machines need namespaces and a network of their own (CAP_SYS_ADMIN, CAP_NET_ADMIN)"
     elif [[ ! -w $groups ]]; then
         echo "machines need writable control groups, version 2"

@@ -14,6 +14,7 @@ balanced_to() {
     assert_equal "$(curl -s --noproxy '*' -m 2 "http://$front:8000/[1-12]" | sort -u | xargs)" "$1"
 }
 
+# bats test_tags=long
 @test "DNS and HAProxy follow the members, through a new gossip key, a failure and a return" {
     local front number
     cd "$BATS_TEST_TMPDIR"

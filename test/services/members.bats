@@ -75,6 +75,7 @@ start_as() {
     wait_until 5 is_quiet a
 }
 
+# bats test_tags=long
 @test "a command that hangs runs alone, does not delay gossip, and is ended by its time limit and with the agent" {
     write_hook 'echo $$ >>pids; exec sleep 1000'
     start_member a --on-members-change "$PWD/hook"
@@ -90,6 +91,7 @@ start_as() {
     assert_failure
 }
 
+# bats test_tags=long
 @test "on a node, the gossip key puts no address into the members: not by a new name, a node's name, or a revoked certificate" {
     local api seed lists='[[.members[].node_id], [.unconfirmed[].node_id]]'
     local-cluster up --base "$CX_NETWORK" --nodes 3 --no-watch
@@ -143,6 +145,7 @@ start_as() {
     validate_schema cx-health
 }
 
+# bats test_tags=long
 @test "a second host with the name of a living member ends, and a warning names both addresses" {
     local status=0
     start_member a
@@ -156,6 +159,7 @@ start_as() {
     ask a ping web
 }
 
+# bats test_tags=long
 @test "a node whose name was taken while it was away warns, and does not end" {
     local-cluster up --base "$CX_NETWORK" --nodes 2 --no-watch
     local-cluster kill node-2
@@ -167,6 +171,7 @@ start_as() {
     wait_until 20 warns cluster/node-2/run "$(<thief/address):"
 }
 
+# bats test_tags=long
 @test "a rotation goes on only when each member has the new key on disk, and no error shows a key" {
     local old
     mkdir disk
@@ -195,6 +200,7 @@ start_as() {
     assert_failure 64
 }
 
+# bats test_tags=long
 @test "a host that crashed and has another address is a member again within seconds" {
     has_moved() { ask a members --status alive | grep -F "$(<moved/address):"; }
     start_member a
@@ -209,6 +215,7 @@ start_as() {
     is_quiet moved
 }
 
+# bats test_tags=long
 @test "an advertised address that nobody reaches is named, and UDP is not blamed" {
     local wrong
     wrong=$(free_loopback):7946
@@ -235,6 +242,7 @@ start_as() {
     done
 }
 
+# bats test_tags=long
 @test "the state of a failed member is marked as old, also after the agent's restart" {
     start_member a --tag state=active
     join_a b --tag state=active

@@ -41,6 +41,7 @@ was_paged() {
     [[ $(pages) == *"firing service_down $1"* ]]
 }
 
+# bats test_tags=long
 @test "doc/recipes.md works as it stands" {
     local node
     move_host_folders

@@ -83,6 +83,7 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     run -1 grep -vE '^caxton service [a-z]+ shop( --timeout [0-9]+s)?( --dry-run)?$' "$shop/sent"
 }
 
+# bats test_tags=long
 @test "restart: no copy goes out while another is down or drained, also one that --nodes leaves alone" {
     touch "$shop/node-3/down"
     run -1 rolling-restart --service shop --nodes node-2 --health-timeout 1s
@@ -96,6 +97,7 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     assert_log drain@1 resume@1 "$(turns 2)"
 }
 
+# bats test_tags=long
 @test "restart: a host that is down, or has a bad description, stops all; one without the service does not" {
     echo "drain: [/no/such/program]" >"$(description_of node-2)"
     run --separate-stderr rolling-restart --service shop
@@ -113,12 +115,14 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     assert_log "$(turns 1)"
 }
 
+# bats test_tags=long
 @test "restart: --resume without any run begins one" {
     run -66 rolling-restart --service shop --resume no-such-run
     rolling-restart --service shop --nodes node-2 --resume
     assert_log "$(turns 2)"
 }
 
+# bats test_tags=long
 @test "restart: a drain that fails or hangs restarts nothing, and the copy goes back" {
     touch "$shop/node-2/fail-drain"
     run -1 rolling-restart --service shop
@@ -145,6 +149,7 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     assert_log {drain,upgrade:2.0:1.0,restart,resume}@2
 }
 
+# bats test_tags=long
 @test "upgrade: a version that breaks all copies later can still be rolled back, the primary last" {
     touch "$shop/node-3/primary"
     rolling-upgrade "${quick[@]}" --to 2.0
@@ -157,6 +162,7 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
 
+# bats test_tags=long
 @test "upgrade: when the canary breaks during the next copy's turn, that copy stays in service until the canary is back" {
     touch "$shop/node-3/hold-resume"
     start_daemon terminal rolling-upgrade "${quick[@]}" --to 2.0
@@ -186,6 +192,7 @@ kill_at() {
     assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
 
+# bats test_tags=long
 @test "upgrade: killed in a drain, --resume looks at the other copies again, and --rollback puts the copy back" {
     kill_at drain rolling-upgrade "${quick[@]}" --to 2.0
     touch "$shop/node-3/down"
@@ -195,6 +202,7 @@ kill_at() {
     assert_log drain@2 resume@2
 }
 
+# bats test_tags=long
 @test "upgrade: without a known version it says that there is no way back, and remembers the new one" {
     rm "$(description_of node-2)" "$(description_of node-3)"
     sed -i /^version/d "$(description_of node-1)"
@@ -217,6 +225,7 @@ kill_at() {
     assert_json '[.state, .well]' '["drained",false]'
 }
 
+# bats test_tags=long
 @test "run: a lost connection without a reboot is a failure; without --service the node is drained" {
     run -1 caxton rolling-run --service shop -- sh -c 'exit 255'
     assert_log drain@2 resume@2
@@ -240,6 +249,7 @@ is_published() { # CHECK STATUS TEXT
     is_published in_service warning "caxton service resume shop"
 }
 
+# bats test_tags=long
 @test "upgrade: the service is backed up first where backups are set up; when that fails, no copy goes out" {
     rm "$(description_of node-2)" "$(description_of node-3)"
     echo "backup: {streams: {dump: {save: [cat, $shop/dump]}}}" >>"$(description_of node-1)"
@@ -285,6 +295,7 @@ is_published() { # CHECK STATUS TEXT
     assert_log
 }
 
+# bats test_tags=long
 @test "doc/rolling.md works as it stands" {
     debian_jq
     rm "$(description_of node-3)"

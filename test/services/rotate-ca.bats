@@ -100,6 +100,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     run -1 grep -rlF --include=ca.crt -e "$(tail -n 3 old/ca.crt | head -n 1)" c nginx haproxy
 }
 
+# bats test_tags=long
 @test "killed in every round, it is resumed; agents that were deployed before survive a restart" {
     local moment resume=() id
     up 2
@@ -126,6 +127,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     run -1 grep -r agent_unreadable c/node-*/log
 }
 
+# bats test_tags=long
 @test "it waits for a host that is away, and for a colleague, whose certificate follows by itself" {
     up 2
     serve
@@ -143,6 +145,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cx-ca verify --cert bob/.config/caxton/operator.crt
 }
 
+# bats test_tags=long
 @test "an agent that a thief of the old key has deployed is not signed again" {
     up 1
     cp -r c/node-1/certs/ca stolen
@@ -166,6 +169,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     wait_until 60 grep -r 'ca_expiring' c/node-1/log
 }
 
+# bats test_tags=long
 @test "doc/certificates.md works as it stands" {
     up 2
     serve

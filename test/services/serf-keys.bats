@@ -82,6 +82,7 @@ rotate_by_both() {
     rotate_by_both
 }
 
+# bats test_tags=long
 @test "nodes with gossip_keys_by: gossip: serf and cx-gossip each rotate the key of all six" {
     local node
     start_nodes
@@ -93,6 +94,7 @@ rotate_by_both() {
     rotate_by_both
 }
 
+# bats test_tags=long
 @test "nodes by default: who has only the gossip key neither changes nor learns a key, and both sides name the setting" {
     local before
     start_nodes

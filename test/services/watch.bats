@@ -70,6 +70,7 @@ reads() {
     assert_equal "$(jq -c .console <<<"$answer")" '[]'
 }
 
+# bats test_tags=long
 @test "a node that dies again soon after its return pages once, and its alert says that it flaps" {
     write_policies '  critical: [{name: down, condition: node_unreachable > 7s, action: page}]'
     start_receiver

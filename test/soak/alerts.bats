@@ -138,7 +138,7 @@ ends_within() {
 # To the majority node-3 may be a node that is down, and to node-3, for a while after the end, another one: that
 # may be told too (see alerts-real.bats).
 @test "a split, and its end" {
-    ((EUID == 0)) || skip "a split needs root"
+    need_right firewall
     local from=$EPOCHSECONDS number
     cause_cluster_split_brain
     wait_until 60 was_told firing cluster_split_brain local
@@ -160,7 +160,7 @@ nothing_active() {
         for status in firing resolved; do
             printf "$status high_cpu_usage %s\n" node-1 node-2 node-3
             for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate node_down; do
-                [[ $name == cluster_split_brain && $EUID != 0 ]] || echo "$status $name $(subject_of "$name")"
+                { [[ $name == cluster_split_brain ]] && ! has_right firewall; } || echo "$status $name $(subject_of "$name")"
             done
         done
     )"
