@@ -74,6 +74,32 @@ break_three_things() {
     done
 }
 
+# served_certificate NUMBER: the one that the node shows to a client.
+served_certificate() {
+    outside openssl s_client -connect "10.0.0.$1:8080" </dev/null 2>/dev/null | openssl x509
+}
+
+lasts_days() { # NUMBER DAYS
+    served_certificate "$1" | openssl x509 -noout -checkend $(($2 * 86400))
+}
+
+ends_within_days() {
+    served_certificate "$1" && ! lasts_days "$@"
+}
+
+@test "readme: certificates renew themselves" {
+    on node-1 cx-ca issue --node-id node-3 --validity 29d --output /root/short >&2
+    # Into the files that are there, which keep their owner.
+    cp "$MACHINES"/node-1/root/short/node.{key,crt} "$MACHINES/node-3/etc/caxton/certs"
+    on node-3 systemctl reload caxton
+    wait_until 30 ends_within_days 3 30
+
+    on node-3 systemctl is-active cx-renew.timer
+    on node-3 systemctl start cx-renew.service # as the timer does
+
+    wait_until 60 lasts_days 3 80
+}
+
 @test "readme: the cron line runs its job" {
     local name line
     line=$(sed -n 's/^    0 3 \(.*cx-lock run.*\)/* * \1/p' "$CX_ROOT/README.md") # every minute, not every night
@@ -123,13 +149,23 @@ break_three_things() {
     wait_until 120 is_notified firing disk_space_low node-2
 }
 
+@test "recipes: a cron job that fails sends a mail" {
+    local name
+    for name in node-{2,3}; do
+        install /dev/stdin "$MACHINES/$name/usr/local/bin/import" <<<$'#!/bin/sh\nexit 3'
+        follow "$name" doc/recipes.md "A cron job" 1 's/0 3 \* /* * * /' >&2
+    done
+
+    wait_until 180 is_notified firing service_down jobs
+}
+
 @test "readme: the job had one run in each minute, whichever host was off, and nothing was mailed twice" {
     local subject
     wait_until 90 has_run_this_minute
 
     assert_equal "$(ledger)" "$(seq "$(ledger | head -n 1)" "$(ledger | tail -n 1)")"
     on node-2 journalctl --identifier cx-lock | grep -E 'report for .*: (skipped|started)'
-    for subject in "service_down "{shop,wiki,blog,forum} "node_down node-"{1,3} "disk_space_low node-2"; do
+    for subject in "service_down "{shop,wiki,blog,forum,jobs} "node_down node-"{1,3} "disk_space_low node-2"; do
         # shellcheck disable=SC2086 # two words
         [[ $(notices firing $subject) == 1 ]] || fail "$subject: $(mails)"
     done
