@@ -164,7 +164,9 @@ static bool is_user(const char *text)
 /* As systemctl does: `nginx` is nginx.service. */
 static void complete_units(json_t *units)
 {
-    static const char *const kinds[] = {".service", ".socket", ".target", ".timer", ".mount"};
+    static const char *const kinds[] = {".service", ".socket", ".target",    ".timer",
+                                        ".mount",   ".path",   ".automount", ".swap",
+                                        ".slice",   ".scope",  ".device"};
     size_t i;
     json_t *unit;
 
@@ -299,7 +301,7 @@ static json_t *read_stream(const cx_rules *rules, const cx_conf_node *node, cons
 
 static json_t *read_backup(const cx_rule_map *service)
 {
-    static const char *const known[] = {"paths", "exclude", "streams", NULL};
+    static const char *const known[] = {"paths", "exclude", "streams", "before", NULL};
     cx_rule_map map =
         cx_rule_enter(service->rules, cx_rule_at(service, "backup", false), "backup", known);
     json_t *backup = json_object();
@@ -307,6 +309,7 @@ static json_t *read_backup(const cx_rule_map *service)
     put_texts(&map, "paths", backup);
     check_each(&map, "paths", json_object_get(backup, "paths"), is_absolute, "absolute path");
     put_texts(&map, "exclude", backup);
+    put_command(&map, "before", false, backup);
     json_object_set_new(backup, "streams",
                         read_named(&map, "streams", ITEMS_MAX,
                                    "letters, digits, . _ and -, first a letter or digit", is_id,
@@ -593,6 +596,15 @@ bool cx_services_exist(const cx_config *config)
     cx_err ignored;
 
     return list_names(folder, &names, &ignored) && names.count > 0;
+}
+
+char *cx_service_notes(const cx_config *config)
+{
+    size_t size = strlen(config->data_dir);
+
+    while (size > 1 && config->data_dir[size - 1] == '/')
+        size--;
+    return cx_format("%.*s-services", (int)size, config->data_dir);
 }
 
 void cx_service_check_conf(const cx_conf *conf, cx_conf_errors *errors)

@@ -148,7 +148,8 @@ static void add_results(const cx_health_node *node, const cx_health_node *nodes,
 
 /* ---- beats */
 
-/* Of all hosts that expect this beat, the shortest time counts; of all reports the newest, wherever the job ran. */
+/* Of all hosts that expect this beat, the shortest time counts, and the host that has expected it longest; of all reports
+ * the newest, wherever the job ran. */
 static void collect_expected(const json_t *results, json_t *expected)
 {
     const json_t *service;
@@ -161,11 +162,19 @@ static void collect_expected(const json_t *results, json_t *expected)
         json_object_foreach (json_object_get(service, "beats"), key, beat) {
             CX_AUTO(cx_free)
             char *name = cx_format("%s.%s", cx_json_text_or_empty(service, "service"), key);
-            const json_t *known = json_object_get(expected, name);
+            json_t *known = json_object_get(expected, name);
 
-            if (known == NULL || json_number_value(json_object_get(beat, "seconds")) <
-                                     json_number_value(json_object_get(known, "seconds")))
-                json_object_set(expected, name, beat);
+            if (known == NULL) {
+                json_object_set_new(expected, name, json_copy(beat));
+                continue;
+            }
+            if (json_number_value(json_object_get(beat, "seconds")) <
+                json_number_value(json_object_get(known, "seconds")))
+                json_object_set(known, "seconds", json_object_get(beat, "seconds"));
+            /* Times in UTC sort as text. */
+            if (strcmp(cx_json_text_or_empty(beat, "since"),
+                       cx_json_text_or_empty(known, "since")) < 0)
+                json_object_set(known, "since", json_object_get(beat, "since"));
         }
     }
 }

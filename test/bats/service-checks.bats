@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the checks of a service say when it hangs, and when it is slow.
+# The checks of a service: time-outs, trying them through the daemon, jobs that never ran.
 
 load common
 
@@ -48,4 +48,48 @@ END
     assert_json '[.services[0].checks[] | {(.name): .status}] | add' \
         '{"frozen":"critical","brief":"critical","half":"critical","slow":"ok","plugin":"critical","deaf":"critical"}'
     validate_schema cx-health-run-checks
+}
+
+start_checks() {
+    start_daemon checks "$@" cx-health run-checks
+    wait_until 20 test -s "$BATS_TEST_TMPDIR/run-services/results.json"
+}
+
+# published FILTER: prints this of the first service, as the daemon has written it. False when it is null or false.
+published() {
+    jq -er ".services[0] | $1" "$BATS_TEST_TMPDIR/run-services/results.json"
+}
+
+@test "--once gives what the daemon gives, and says when there is no daemon" {
+    start_checks env ONLY_HERE=daemon
+    describe_service shop <<<"checks: {where: {exec: [sh, -c, 'echo \${ONLY_HERE:-terminal}']}}"
+
+    run -0 --separate-stderr cx-health run-checks shop --once
+    assert_json '.by_daemon, .services[0].checks[0].message' $'true\ndaemon'
+    validate_schema cx-health-run-checks
+    run --separate-stderr cx-health run-checks ship --once
+    assert_error not_found
+    assert_equal "$(stat -c %a "$BATS_TEST_TMPDIR/run-services/socket")" 600
+
+    stop_daemon checks
+    run -0 --separate-stderr cx-health run-checks --once
+    assert_json '.by_daemon, .services[0].checks[0].message' $'false\nterminal'
+    [[ $stderr == *sandbox* ]]
+}
+
+@test "a job that never ran gets no new time from an edit, a mistake in its description, or a restart" {
+    local since
+    describe_service jobs <<<'checks: {dump: {beat: 1m}}'
+    start_checks
+    since=$(published .beats.dump.since)
+
+    describe_service jobs <<<'cheks: {}'
+    wait_until 20 published .error
+    stop_daemon checks
+    describe_service jobs <<<'checks: {dump: {beat: 1m}, later: {beat: 1m}}'
+    start_checks
+    wait_until 20 published .beats.later
+
+    assert_equal "$(published .beats.dump.since)" "$since"
+    [[ $(published .beats.later.since) > $since ]]
 }

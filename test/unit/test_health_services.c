@@ -103,6 +103,108 @@ static void a_unit_is_judged_by_its_state(void **state)
     }
 }
 
+#define TIMER   "Id=a.timer\nLoadState=loaded\nActiveState=active\nTriggers=a.service\n\n"
+#define SOCKET  "Id=a.socket\nLoadState=loaded\nActiveState=active\nTriggers=a.service\n\n"
+#define SERVICE "Id=a.service\nLoadState=loaded\n"
+#define ONESHOT SERVICE "Type=oneshot\nRemainAfterExit=no\n"
+
+static void a_job_is_as_healthy_as_its_last_run(void **state)
+{
+    static const struct {
+        const char *properties, *health, *job;
+    } rows[] = {
+        {TIMER ONESHOT "ActiveState=failed\nResult=exit-code\n", "critical", "failed"},
+        {TIMER ONESHOT "ActiveState=inactive\nResult=success\n", "ok", ""},
+        {TIMER ONESHOT "ActiveState=activating\nSubState=start\n", "ok", "running"},
+        {TIMER ONESHOT "ActiveState=activating\nSubState=auto-restart\nResult=timeout\n",
+         "critical", "failed"},
+        {TIMER SERVICE "Type=simple\nActiveState=inactive\n", "ok", ""},
+        {TIMER "Id=a.service\nLoadState=not-found\nActiveState=inactive\n", "critical", "failed"},
+        {TIMER "Id=a.service\nLoadState=masked\nActiveState=inactive\n", "critical", "failed"},
+        {"Id=a.timer\nActiveState=inactive\nTriggers=a.service\n\n" ONESHOT
+         "ActiveState=inactive\n",
+         "critical", ""},
+        {ONESHOT "ActiveState=inactive\nResult=success\n", "ok", ""},
+        {ONESHOT "ActiveState=failed\nResult=exit-code\n", "critical", "failed"},
+        {SERVICE "ActiveState=inactive\nTriggeredBy=a.timer\n\n" TIMER, "ok", ""},
+        {ONESHOT "ActiveState=inactive\nTriggeredBy=a.timer\n\nId=a.timer\nActiveState=inactive\n",
+         "critical", ""},
+        {SERVICE "ActiveState=inactive\nTriggeredBy=a.socket\n\n" SOCKET, "ok", ""},
+        {SOCKET SERVICE "ActiveState=inactive\n", "ok", ""},
+        {SOCKET SERVICE "ActiveState=failed\n", "critical", ""},
+        /* These are no jobs: stopped, frozen, and hanging in the start. */
+        {SERVICE "Type=oneshot\nRemainAfterExit=yes\nActiveState=inactive\n", "critical", ""},
+        {SERVICE "ActiveState=active\nFreezerState=frozen\n", "critical", ""},
+        {SERVICE "ActiveState=activating\nInactiveExitTimestampMonotonic=1000\n", "critical", ""},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free)
+        json_t *outcome = service_unit_outcome(rows[i].properties, 100000, 60000);
+
+        if (strcmp(cx_json_text_or_empty(outcome, "status"), rows[i].health) != 0 ||
+            strcmp(cx_json_text_or_empty(outcome, "job"), rows[i].job) != 0)
+            fail_msg("row %zu: %s", i, json_dumps(outcome, 0));
+    }
+}
+
+static void the_relatives_of_a_unit_are_named_as_systemctl_takes_them(void **state)
+{
+    CX_AUTO(cx_list_free) cx_list units = {0};
+
+    (void)state;
+    service_unit_relatives("Triggers=\nTriggeredBy=a.timer \"b\\\\x2dc.path\"\n", &units);
+    assert_int_equal(units.count, 2);
+    assert_string_equal(units.items[0], "a.timer");
+    assert_string_equal(units.items[1], "b\\x2dc.path");
+}
+
+static void a_certificate_warns_long_before_it_expires(void **state)
+{
+    /* Days: it is day 1000, and a certificate lives for 90. 0: unknown. */
+    static const struct {
+        const char *name;
+        int file_ends, loaded_ends, attempted, expected_since;
+        const char *failure;
+        bool is_reload_due;
+        const char *health;
+    } rows[] = {
+        {"renewed", 1080, 1080, 1000, 900, "", false, "ok"},
+        {"the renewal failed", 1080, 1080, 1000, 900, "no CA", false, "warning"},
+        {"a reload is due", 1090, 1029, 1000, 900, "", true, "warning"},
+        {"the loaded one expires", 1060, 1002, 1000, 900, "", true, "critical"},
+        {"the timer stopped", 1080, 1080, 998, 900, "", false, "warning"},
+        {"the timer has not run yet", 1080, 0, 0, 1000, "", false, "ok"},
+        {"the timer never ran", 1080, 0, 0, 998, "", false, "warning"},
+        {"overdue", 1020, 1080, 1000, 900, "", false, "warning"},
+        {"expired", 999, 1080, 1000, 900, "", false, "critical"},
+        {"only the note can be read", 0, 1080, 1000, 900, "", false, "ok"},
+        {"nothing can be read", 0, 0, 0, 1000, "", false, "unknown"},
+    };
+    const int64_t day_ms = INT64_C(86400000);
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        service_certificate facts = {
+            .service = "shop",
+            .not_before_ms = (rows[i].file_ends - 90) * day_ms,
+            .not_after_ms = rows[i].file_ends * day_ms,
+            .is_reload_due = rows[i].is_reload_due,
+            .renewal = {.attempted_ms = rows[i].attempted * day_ms,
+                        .not_before_ms = (rows[i].loaded_ends - 90) * day_ms,
+                        .not_after_ms = rows[i].loaded_ends * day_ms},
+            .since_ms = rows[i].expected_since * day_ms};
+
+        strcpy(facts.renewal.failure, rows[i].failure);
+
+        CX_AUTO(cx_json_free) json_t *outcome = service_certificate_outcome(&facts, 1000 * day_ms);
+
+        if (strcmp(cx_json_text_or_empty(outcome, "status"), rows[i].health) != 0)
+            fail_msg("%s: %s", rows[i].name, json_dumps(outcome, 0));
+    }
+}
+
 /* ---- the cluster */
 
 enum { HOUR_MS = 3600 * 1000 };
@@ -175,6 +277,9 @@ int main(void)
         cmocka_unit_test(a_plugins_output_becomes_one_clean_line),
         cmocka_unit_test(a_line_without_end_is_cut),
         cmocka_unit_test(a_unit_is_judged_by_its_state),
+        cmocka_unit_test(a_job_is_as_healthy_as_its_last_run),
+        cmocka_unit_test(the_relatives_of_a_unit_are_named_as_systemctl_takes_them),
+        cmocka_unit_test(a_certificate_warns_long_before_it_expires),
         cmocka_unit_test(the_newest_beat_of_any_host_counts),
         cmocka_unit_test(checks_that_ended_are_unknown),
     };

@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "commands.h"
 #include "config/service.h"
+#include "config/service_certificate.h"
 #include "holder.h"
 #include "leaf.h"
 #include "pki/authority.h"
@@ -121,6 +122,7 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_token_wipe) cx_token token = {0};
     CX_AUTO(ca_source_free) ca_source source = {.run = run, .options = &option->ca};
     CX_AUTO(ca_holder_close) ca_holder holder = {.lock = -1};
+    cx_err unnoted;
 
     if ((option->token_file != NULL && !read_token(option->token_file, &token, err)) ||
         !cx_config_load(run->config_path, run->config_is_default, &config, err) ||
@@ -146,6 +148,10 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
         (holder.cert != NULL && !ca_holder_write_cert(&holder, &source, err)) ||
         !ca_holder_reload(&holder, config->node_id, err))
         return cx_wrap(err, "%s", name);
+    if (!run->dry_run &&
+        !cx_service_renewal_write(config, name, cx_cert_not_before_ms(holder.cert),
+                                  cx_cert_not_after_ms(holder.cert), NULL, &unnoted))
+        cx_remark(run, "%s", unnoted.message);
     if (config->ca_url[0] == '\0' && (!option->approve || option->ca.passphrase_file != NULL))
         cx_remark(run, "the timer needs ca_url in %s to renew this certificate", config->path);
     document = ca_holder_describe(&holder);

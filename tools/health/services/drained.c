@@ -5,17 +5,16 @@
 #include <sys/stat.h>
 
 #include "base/time.h"
+#include "config/service.h"
 #include "outcome.h"
 
 enum { NOTE_MAX = 64 };
 
 static char *path_of_note(const cx_config *config, const char *service, const char *note)
 {
-    size_t size = strlen(config->data_dir);
+    CX_AUTO(cx_free) char *folder = cx_service_notes(config);
 
-    while (size > 0 && config->data_dir[size - 1] == '/')
-        size--;
-    return cx_format("%.*s-services/%s/%s", (int)size, config->data_dir, service, note);
+    return cx_format("%s/%s/%s", folder, service, note);
 }
 
 static bool is_quiet(const cx_config *config, const char *service)

@@ -14,7 +14,7 @@ enum {
     SLACK_SECONDS = 2 * 3600, /* the delay that is allowed, as for the node's backup */
 };
 
-/* Since when the file is as it is now. */
+/* Since when the file is as it is now. What it asks for has been expected for at least that long. */
 static int64_t changed_ms(const char *path)
 {
     struct stat about;
@@ -38,17 +38,17 @@ static json_t *make_outline(const json_t *service)
                      streams);
 }
 
-static json_t *list_beats(const json_t *service, int64_t since_ms)
+static json_t *list_beats(const json_t *service, service_expected *expected)
 {
     json_t *beats = json_object(), *check;
     const char *name;
 
     json_object_foreach (json_object_get(service, "checks"), name, check)
         if (strcmp(cx_json_text_or_empty(check, "kind"), "beat") == 0)
-            json_object_set_new(beats, name,
-                                json_pack("{s:O, s:o}", "seconds",
-                                          json_object_get(check, "beat_seconds"), "since",
-                                          cx_json_time(since_ms)));
+            json_object_set_new(
+                beats, name,
+                json_pack("{s:O, s:o}", "seconds", json_object_get(check, "beat_seconds"), "since",
+                          cx_json_time(service_expects_since(expected, service, name))));
     return beats;
 }
 
@@ -75,9 +75,10 @@ static int days_between_backups(const cx_config *config)
     return days;
 }
 
-static void add_backup(const cx_config *config, const json_t *service, int64_t since_ms,
+static void add_backup(const cx_config *config, const json_t *service, service_expected *expected,
                        json_t *entry)
 {
+    int64_t since_ms = changed_ms(cx_json_text_or_empty(service, "source"));
     const json_t *content = json_object_get(service, "backup");
     CX_AUTO(cx_free) char *policy = cx_path_join(config->policy_dir, "backup.yaml");
     CX_AUTO(cx_json_free) json_t *note = NULL;
@@ -90,17 +91,24 @@ static void add_backup(const cx_config *config, const json_t *service, int64_t s
         return;
     if (cx_exists(policy) && changed_ms(policy) > since_ms)
         since_ms = changed_ms(policy);
+    since_ms = service_expected_since(expected, cx_json_text_or_empty(service, "service"),
+                                      "backup_age", since_ms);
     json_object_set_new(note, "since", cx_json_time(since_ms));
     json_object_set_new(note, "max_age_seconds",
                         json_integer(days_between_backups(config) * DAY_SECONDS + SLACK_SECONDS));
     json_object_set(entry, "backup", note);
 }
 
-void service_add_facts(const cx_config *config, const json_t *service, json_t *entry)
+int64_t service_expects_since(service_expected *expected, const json_t *service, const char *check)
 {
-    int64_t since_ms = changed_ms(cx_json_text_or_empty(service, "source"));
+    return service_expected_since(expected, cx_json_text_or_empty(service, "service"), check,
+                                  changed_ms(cx_json_text_or_empty(service, "source")));
+}
 
-    json_object_set_new(entry, "beats", list_beats(service, since_ms));
+void service_add_facts(const cx_config *config, const json_t *service, service_expected *expected,
+                       json_t *entry)
+{
+    json_object_set_new(entry, "beats", list_beats(service, expected));
     json_object_set_new(entry, "outline", make_outline(service));
-    add_backup(config, service, since_ms, entry);
+    add_backup(config, service, expected, entry);
 }

@@ -2,11 +2,15 @@
  * passwords. */
 #pragma once
 
-#include "config/config.h"
+#include "expected.h"
+
+/* Since when the description has this check. */
+int64_t service_expects_since(service_expected *expected, const json_t *service, const char *check);
 
 /* Adds to the service's entry in the results (share/schemas/cx-health-run-checks.json):
  * - "outline": the names of its units, checks and streams, and its paths;
  * - "beats": the reports that are expected;
  * - "backup": how its backups went, and how old one may be. Only if the service has something to back up, and the host
  *   has a backup policy of its own or has tried such a backup. */
-void service_add_facts(const cx_config *config, const json_t *service, json_t *entry);
+void service_add_facts(const cx_config *config, const json_t *service, service_expected *expected,
+                       json_t *entry);

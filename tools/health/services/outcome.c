@@ -1,5 +1,6 @@
 #include "outcome.h"
 
+#include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,10 @@ enum {
     FIGURE_NAME_MAX = 64,
     FIGURE_UNIT_MAX = 8,
     RESTARTS_MAX = 3, /* by systemd: a unit that ended so often by itself has no excuse */
+    RENEWAL_PAUSE_MAX_MS = 26 * 3600 * 1000,
+    /* Parts of a certificate's life that are left. cx-ca renews it at a third. */
+    OVERDUE_PART = 4,
+    URGENT_PART = 30, /* 3 of 90 days */
 };
 
 /* ---- text of plugins */
@@ -153,50 +158,245 @@ json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms)
 
 /* ---- units */
 
-/* The value of a property, up to the end of its line. Caller owns; "" when it is missing. */
+/* The value of a property of the first unit, up to the end of its line. Caller owns; "" when it is missing. */
 static char *property_of(const char *properties, const char *name)
 {
     size_t size = strlen(name);
 
-    for (const char *at = properties; *at != '\0'; at += strcspn(at, "\n"), at += *at == '\n')
+    for (const char *at = properties; *at != '\0' && *at != '\n';
+         at += strcspn(at, "\n"), at += *at == '\n')
         if (strncmp(at, name, size) == 0 && at[size] == '=')
             return cx_strndup(at + size + 1, strcspn(at + size + 1, "\n"));
     return cx_strdup("");
 }
 
-json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms)
+static bool has_property(const char *unit, const char *name, const char *value)
 {
-    CX_AUTO(cx_free) char *id = property_of(properties, "Id");
-    CX_AUTO(cx_free) char *load = property_of(properties, "LoadState");
-    CX_AUTO(cx_free) char *active = property_of(properties, "ActiveState");
-    CX_AUTO(cx_free) char *sub = property_of(properties, "SubState");
-    CX_AUTO(cx_free) char *result = property_of(properties, "Result");
-    CX_AUTO(cx_free) char *started = property_of(properties, "InactiveExitTimestampMonotonic");
-    CX_AUTO(cx_free) char *restarts = property_of(properties, "NRestarts");
-    CX_AUTO(cx_free) char *text = NULL;
-    bool is_up = strcmp(active, "active") == 0 || strcmp(active, "reloading") == 0;
-    bool is_starting = strcmp(active, "activating") == 0;
-    bool is_stopping = strcmp(active, "deactivating") == 0;
-    int64_t running_ms = is_up || is_starting ? now_ms - strtoll(started, NULL, 10) / 1000 : -1;
-    cx_health health = is_up                        ? CX_HEALTH_OK
-                       : is_starting || is_stopping ? CX_HEALTH_WARNING
-                                                    : CX_HEALTH_CRITICAL;
+    CX_AUTO(cx_free) char *found = property_of(unit, name);
 
-    if (strcmp(load, "not-found") == 0) {
-        text = cx_format("%s: this host has no such unit", id);
-    } else if (running_ms >= 0 && running_ms < ready_ms &&
-               strtol(restarts, NULL, 10) >= RESTARTS_MAX) {
-        text = cx_format("%s keeps ending: systemd has restarted it %s times", id, restarts);
-        health = CX_HEALTH_CRITICAL;
-        running_ms = -1;
-    } else {
-        text = cx_format("%s is %s (%s)", id, active, strcmp(active, "failed") == 0 ? result : sub);
-    }
+    return strcmp(found, value) == 0;
+}
 
-    json_t *outcome = service_outcome_of(health, text);
+static bool property_contains(const char *unit, const char *name, const char *part)
+{
+    CX_AUTO(cx_free) char *found = property_of(unit, name);
+
+    return strstr(found, part) != NULL;
+}
+
+static int64_t number_of(const char *unit, const char *name)
+{
+    CX_AUTO(cx_free) char *found = property_of(unit, name);
+
+    return strtoll(found, NULL, 10);
+}
+
+/* The properties of the unit after this one; NULL: there is none. */
+static const char *next_unit(const char *unit)
+{
+    const char *gap = strstr(unit, "\n\n");
+
+    return gap != NULL && gap[2] != '\0' ? gap + 2 : NULL;
+}
+
+static bool is_up(const char *unit)
+{
+    return has_property(unit, "ActiveState", "active") ||
+           has_property(unit, "ActiveState", "reloading") ||
+           has_property(unit, "ActiveState", "refreshing");
+}
+
+static bool is_loaded(const char *unit)
+{
+    return has_property(unit, "LoadState", "loaded");
+}
+
+/* A oneshot that remains after its exit stands for something that must be up, as postgresql.service does. */
+static bool is_oneshot(const char *unit)
+{
+    return has_property(unit, "Type", "oneshot") && !has_property(unit, "RemainAfterExit", "yes");
+}
+
+/* With Restart=, a unit that has failed waits in the state `activating`. */
+static bool has_failed(const char *unit)
+{
+    return has_property(unit, "ActiveState", "failed") ||
+           (property_contains(unit, "SubState", "auto-restart") &&
+            !has_property(unit, "Result", "success"));
+}
+
+static int64_t started_ago_ms(const char *unit, int64_t now_ms)
+{
+    return now_ms - number_of(unit, "InactiveExitTimestampMonotonic") / 1000;
+}
+
+static void describe_unit(const char *unit, cx_buffer *text)
+{
+    CX_AUTO(cx_free) char *id = property_of(unit, "Id");
+    CX_AUTO(cx_free) char *load = property_of(unit, "LoadState");
+    CX_AUTO(cx_free) char *active = property_of(unit, "ActiveState");
+    CX_AUTO(cx_free) char *detail = property_of(unit, has_failed(unit) ? "Result" : "SubState");
+
+    if (strcmp(load, "not-found") == 0)
+        cx_buffer_addf(text, "%s: this host has no such unit", id);
+    else
+        cx_buffer_addf(text, "%s is %s (%s)", id, active,
+                       is_up(unit) || load[0] == '\0' || is_loaded(unit) ? detail : load);
+    if (has_failed(unit) && strcmp(detail, "exit-code") == 0 &&
+        number_of(unit, "ExecMainStatus") != 0)
+        cx_buffer_addf(text, ", exit status %" PRId64, number_of(unit, "ExecMainStatus"));
+}
+
+static json_t *unit_outcome(cx_health health, const cx_buffer *text, int64_t running_ms)
+{
+    json_t *outcome = service_outcome_of(health, (const char *)text->data);
 
     json_object_set_new(outcome, "running_ms", json_integer(running_ms));
     return outcome;
+}
+
+/* A unit that must run all the time. */
+static json_t *judge_daemon(const char *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
+{
+    bool is_starting = has_property(unit, "ActiveState", "activating");
+    int64_t running_ms = is_up(unit) || is_starting ? started_ago_ms(unit, now_ms) : -1;
+
+    if (running_ms >= 0 && running_ms < ready_ms && number_of(unit, "NRestarts") >= RESTARTS_MAX) {
+        CX_AUTO(cx_free) char *id = property_of(unit, "Id");
+
+        cx_buffer_addf(text, "%s keeps ending: systemd has restarted it %" PRId64 " times", id,
+                       number_of(unit, "NRestarts"));
+        return unit_outcome(CX_HEALTH_CRITICAL, text, -1);
+    }
+    describe_unit(unit, text);
+    if (has_property(unit, "FreezerState", "frozen")) {
+        cx_buffer_add_text(text, ", but frozen");
+        return unit_outcome(CX_HEALTH_CRITICAL, text, -1);
+    }
+    if (is_up(unit))
+        return unit_outcome(CX_HEALTH_OK, text, running_ms);
+    if ((is_starting && running_ms < ready_ms) || has_property(unit, "ActiveState", "deactivating"))
+        return unit_outcome(CX_HEALTH_WARNING, text, running_ms);
+    return unit_outcome(CX_HEALTH_CRITICAL, text, -1);
+}
+
+/* A unit that runs now and then. One that goes on for longer than ready_ms, and is no oneshot, has started well. */
+static json_t *judge_job(const char *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
+{
+    bool is_idle = has_property(unit, "ActiveState", "inactive");
+    bool is_broken = has_failed(unit) || (is_idle && !is_loaded(unit));
+    json_t *outcome;
+
+    describe_unit(unit, text);
+    if (is_idle && !is_broken)
+        cx_buffer_add_text(text, number_of(unit, "InactiveExitTimestampMonotonic") > 0
+                                     ? ": its last run worked"
+                                     : ": no run has failed");
+    outcome =
+        service_outcome_of(is_broken ? CX_HEALTH_CRITICAL : CX_HEALTH_OK, (const char *)text->data);
+    if (is_broken)
+        json_object_set_new(outcome, "job", json_string("failed"));
+    else if (!is_idle && (is_oneshot(unit) || started_ago_ms(unit, now_ms) < ready_ms))
+        json_object_set_new(outcome, "job", json_string("running"));
+    return outcome;
+}
+
+static bool is_any_up(const char *units)
+{
+    while (units != NULL && !is_up(units))
+        units = next_unit(units);
+    return units != NULL;
+}
+
+void service_unit_relatives(const char *properties, cx_list *units)
+{
+    CX_AUTO(cx_free) char *triggers = property_of(properties, "Triggers");
+    CX_AUTO(cx_free) char *triggered_by = property_of(properties, "TriggeredBy");
+    char *rest = triggers[0] != '\0' ? triggers : triggered_by, *name;
+
+    /* systemctl quotes a name that has a backslash, and doubles the backslash. */
+    while ((name = strtok_r(rest, " \"", &rest)) != NULL) {
+        for (char *at = name; (at = strstr(at, "\\\\")) != NULL; at++)
+            memmove(at, at + 1, strlen(at));
+        cx_list_add(units, name);
+    }
+}
+
+json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms)
+{
+    const char *relatives = next_unit(properties);
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    bool is_trigger = !has_property(properties, "Triggers", "");
+    bool is_idle = has_property(properties, "ActiveState", "inactive");
+    bool is_job = is_oneshot(properties) || property_contains(properties, "TriggeredBy", ".timer");
+
+    if (is_trigger && relatives != NULL && is_up(properties)) {
+        describe_unit(properties, &text);
+        cx_buffer_add_text(&text, "; ");
+        /* The service of a socket starts for its clients, and may be as young as a daemon after its start. */
+        if (!property_contains(properties, "Id", ".socket") ||
+            has_property(relatives, "ActiveState", "inactive"))
+            return judge_job(relatives, now_ms, ready_ms, &text);
+        return judge_daemon(relatives, now_ms, ready_ms, &text);
+    }
+    if (!is_trigger && relatives != NULL && is_idle && !is_any_up(relatives)) {
+        describe_unit(properties, &text);
+        cx_buffer_add_text(&text, ", and nothing starts it: ");
+        describe_unit(relatives, &text);
+        return unit_outcome(CX_HEALTH_CRITICAL, &text, -1);
+    }
+    if (is_job || (!is_trigger && relatives != NULL && is_idle))
+        return judge_job(properties, now_ms, ready_ms, &text);
+    return judge_daemon(properties, now_ms, ready_ms, &text);
+}
+
+/* ---- certificates */
+
+/* Of what the service has loaded: an older certificate than that of the file, while a reload is due. */
+static void find_life(const service_certificate *facts, int64_t *not_before_ms,
+                      int64_t *not_after_ms)
+{
+    const cx_service_renewal *noted = &facts->renewal;
+    bool is_noted = facts->not_after_ms == 0 || (facts->is_reload_due && noted->not_after_ms != 0 &&
+                                                 noted->not_after_ms < facts->not_after_ms);
+
+    *not_before_ms = is_noted ? noted->not_before_ms : facts->not_before_ms;
+    *not_after_ms = is_noted ? noted->not_after_ms : facts->not_after_ms;
+}
+
+json_t *service_certificate_outcome(const service_certificate *facts, int64_t wall_ms)
+{
+    int64_t attempted_ms = facts->renewal.attempted_ms, not_before_ms, not_after_ms;
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    cx_health health = CX_HEALTH_WARNING;
+    char time[CX_TIME_TEXT_SIZE];
+
+    find_life(facts, &not_before_ms, &not_after_ms);
+
+    int64_t life_ms = not_after_ms - not_before_ms, left_ms = not_after_ms - wall_ms;
+
+    if (not_after_ms == 0)
+        cx_buffer_add_text(&text, "no certificate is known");
+    else
+        cx_buffer_addf(&text, "the certificate %s at %s", left_ms > 0 ? "expires" : "expired",
+                       cx_time_text(not_after_ms, time));
+    if (facts->file_problem != NULL)
+        cx_buffer_addf(&text, "; %s: see cx-ca certify %s", facts->file_problem, facts->service);
+    else if (facts->renewal.failure[0] != '\0')
+        cx_buffer_addf(&text, "; the last renewal failed: %s", facts->renewal.failure);
+    else if (facts->is_reload_due)
+        cx_buffer_add_text(&text,
+                           "; the service has not reloaded its files: cx-ca refresh --services");
+    else if (wall_ms - (attempted_ms != 0 ? attempted_ms : facts->since_ms) > RENEWAL_PAUSE_MAX_MS)
+        cx_buffer_add_text(
+            &text, "; no renewal has run for a day: systemctl status caxton-certificates.timer");
+    else if (not_after_ms != 0 && left_ms < life_ms / OVERDUE_PART)
+        cx_buffer_add_text(&text, "; its renewal is overdue: cx-ca refresh --services");
+    else
+        health = not_after_ms != 0 ? CX_HEALTH_OK : CX_HEALTH_UNKNOWN;
+    if (not_after_ms != 0 && left_ms <= life_ms / URGENT_PART)
+        health = CX_HEALTH_CRITICAL;
+    return service_outcome_of(health, (const char *)text.data);
 }
 
 bool service_all_ok(const json_t *document)

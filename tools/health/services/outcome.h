@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/proc.h"
+#include "config/service_certificate.h"
 #include "health/check.h"
 
 enum { SERVICE_MESSAGE_MAX = 300, SERVICE_FIGURES_MAX = 20 };
@@ -14,7 +15,32 @@ enum { SERVICE_MESSAGE_MAX = 300, SERVICE_FIGURES_MAX = 20 };
 json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms);
 /* The same of a check that says why it has none. */
 json_t *service_outcome_of(cx_health health, const char *message);
-/* The outcome of a systemd unit, from the lines NAME=VALUE of `systemctl show`. Its "running_ms" says how long ago the unit
- * was started; -1 when it does not run, or keeps ending: when systemd had to restart it again and again, and it runs for less
- * than ready_ms. now_ms is the monotonic clock. */
+
+/* What `systemctl show` is asked for. */
+#define SERVICE_UNIT_PROPERTIES                                                            \
+    "Id,LoadState,ActiveState,SubState,FreezerState,Result,ExecMainStatus,NRestarts,Type," \
+    "RemainAfterExit,Triggers,TriggeredBy,InactiveExitTimestampMonotonic"
+
+/* Adds the units that are needed to judge this one: what a timer, path or socket starts, or what starts a service. */
+void service_unit_relatives(const char *properties, cx_list *units);
+/* The outcome of a systemd unit, from the lines NAME=VALUE of `systemctl show`. Those of its relatives follow, each after an
+ * empty line. now_ms is the monotonic clock.
+ *
+ * A unit that must run has "running_ms": how long ago it was started; -1 when it is critical. It is also critical when it
+ * starts for longer than ready_ms, and when systemd had to restart it again and again and it runs for less than ready_ms.
+ * A job, and what starts one, is as healthy as the job's last run. Its "job" is "failed", or "running": then systemd has
+ * forgotten how the run before went. */
 json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms);
+
+typedef struct service_certificate {
+    const char *service;
+    int64_t not_before_ms, not_after_ms; /* of the file; 0: unknown */
+    const char *file_problem;            /* NULL, unless the file is missing or damaged */
+    bool is_reload_due;
+    cx_service_renewal renewal;
+    int64_t since_ms; /* since when renewals are expected */
+} service_certificate;
+
+/* A warning when the renewal or the reload has failed, is overdue or does not run; critical when the certificate is about
+ * to expire. */
+json_t *service_certificate_outcome(const service_certificate *facts, int64_t wall_ms);

@@ -1,5 +1,5 @@
 /* run-checks: runs the checks of this host's services, each on its own interval, and writes what came of them to a file that
- * the node publishes. It listens to nothing, so nobody can make it run a command but who may write the descriptions. */
+ * the node publishes. It does not listen to the network, and runs only the commands of the descriptions. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +12,7 @@
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "certificate.h"
 #include "config/service_command.h"
 #include "drained.h"
 #include "facts.h"
@@ -19,19 +20,22 @@
 #include "loop/timer.h"
 #include "outcome.h"
 #include "services.h"
+#include "trial.h"
 
 enum {
     WORKERS = 32, /* checks at the same time: those that hang must not hold up the others */
     TURN_MS = 250,
     DESCRIPTIONS_MS = 5000, /* so often the descriptions are read again */
     UNITS_MS = 10000,       /* and systemd is asked */
+    CERTIFICATE_MS = 5000,  /* and certificates are read, at most */
     DOUBT_MS = 5000,        /* a check that begins to fail is run again after this time, */
     FAILING_MS = 30000,     /* then so often, so that a repair is seen soon */
     ALIVE_MS = 15000,       /* the file is written at least so often: an older one is out of date */
     PROBE_GRACE_MS = 2000,  /* a built-in probe keeps its own time-out, and then says what hung */
     STUCK_MS = 10000,       /* so long after its time-out, a check's process has survived SIGKILL */
     OUTPUT_MAX = 16 * 1024,
-    DETAILS_MAX = 1024 * 1024,
+    RESULTS_MAX = 16 * 1024 * 1024,
+    TRIAL_MS = 3600 * 1000, /* every check has its own time-out, too */
 };
 
 /* One check of one service. */
@@ -42,8 +46,11 @@ typedef struct service_check {
     int64_t ready_ms;    /* of a unit: what runs for longer is no longer starting */
     uint64_t generation; /* of the descriptions that name it */
     bool is_running;
-    bool was_critical; /* the last time that it ran */
-    json_t *outcome;   /* with "name", "since" and "checked_at"; NULL: none yet */
+    bool was_critical;       /* the last time that it ran */
+    bool has_failed_job;     /* of a unit: the last run that ended */
+    int64_t started_wall_ms; /* of the last run */
+    json_t *last_failure;    /* {"at","message"} of the last run that was critical; NULL: none */
+    json_t *outcome;         /* with "name", "since" and "checked_at"; NULL: none yet */
 } service_check;
 
 struct runner {
@@ -52,9 +59,13 @@ struct runner {
     cx_config *config;
     cx_log log;
     cx_pool *pool;
+    service_trials *trials;
+    service_expected expected;
+    char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
     char *results_path;
-    json_t *services; /* as cx_services_load reads them */
-    cx_map *checks;   /* service_check, by key */
+    json_t *published; /* with is_once: the results of the daemon, if there are any */
+    json_t *services;  /* as cx_services_load reads them */
+    cx_map *checks;    /* service_check, by key */
     uint64_t generation;
     int64_t read_ms, written_ms;
     bool is_changed; /* since the file was written */
@@ -80,6 +91,7 @@ static void free_check(service_check *check)
 {
     cx_free(&check->key);
     cx_json_free(&check->outcome);
+    cx_json_free(&check->last_failure);
     cx_free(&check);
 }
 
@@ -111,11 +123,25 @@ static void doubt_outcome(struct runner *runner, service_check *check, json_t *o
     check->was_critical = is_critical;
 }
 
+/* Rolling procedures ask what has happened since they changed a copy, so a failure is remembered before any excuse. */
+static void remember_failure(service_check *check, json_t *outcome)
+{
+    if (has_status(outcome, CX_HEALTH_CRITICAL)) {
+        cx_json_free(&check->last_failure);
+        check->last_failure = json_pack("{s:o, s:O}", "at", cx_json_time(check->started_wall_ms),
+                                        "message", json_object_get(outcome, "message"));
+    }
+    if (check->last_failure != NULL)
+        json_object_set(outcome, "last_failure", check->last_failure);
+}
+
 /* "since" stays as long as the status does. */
 static void keep_outcome(struct runner *runner, service_check *check, json_t *outcome)
 {
     json_t *now = cx_json_time(cx_wall_ms()), *since = now;
 
+    if (!runner->is_once)
+        remember_failure(check, outcome);
     if (!runner->is_once && service_excuse_drained(runner->config, check->key, outcome))
         check->due_ms = cx_now_ms() + DOUBT_MS;
     doubt_outcome(runner, check, outcome);
@@ -131,15 +157,45 @@ static void keep_outcome(struct runner *runner, service_check *check, json_t *ou
     runner->is_changed = true;
 }
 
-static void run_job(void *arg)
+static bool run_command(const check_job *job, cx_proc_result *result, cx_err *err)
 {
-    check_job *job = arg;
     const cx_proc_spec spec = {.argv = (const char *const *)job->argv.items,
                                .env = (const char *const *)job->env.items,
                                .timeout_ms = job->timeout_ms,
                                .output_max = OUTPUT_MAX};
 
-    job->is_done = cx_proc_run(&spec, &job->result, &job->err);
+    return cx_proc_run(&spec, result, err);
+}
+
+static void run_job(void *arg)
+{
+    check_job *job = arg;
+    size_t word_count = job->argv.count;
+
+    job->is_done = run_command(job, &job->result, &job->err);
+    if (!job->is_done || !job->is_unit || job->result.output.size == 0)
+        return;
+    service_unit_relatives((const char *)job->result.output.data, &job->argv);
+    if (job->argv.count == word_count)
+        return;
+    cx_proc_result_free(&job->result);
+    job->is_done = run_command(job, &job->result, &job->err);
+}
+
+/* A job that fails every time must not be healthy while it runs: that would page again for each run. */
+static void judge_by_last_run(service_check *check, json_t *outcome)
+{
+    const char *job = cx_json_text_or_empty(outcome, "job");
+
+    if (strcmp(job, "running") != 0) {
+        check->has_failed_job = strcmp(job, "failed") == 0;
+    } else if (check->has_failed_job) {
+        json_object_set_new(outcome, "status", json_string(cx_health_word(CX_HEALTH_CRITICAL)));
+        json_object_set_new(
+            outcome, "message",
+            json_sprintf("%s; the run before failed", cx_json_text_or_empty(outcome, "message")));
+    }
+    json_object_del(outcome, "job");
 }
 
 static json_t *outcome_of_unit(check_job *job)
@@ -157,7 +213,10 @@ static json_t *outcome_of_unit(check_job *job)
         cx_format("%.*s", (int)job->result.output.size,
                   job->result.output.size > 0 ? (const char *)job->result.output.data : "");
 
-    return service_unit_outcome(text, cx_now_ms(), job->check->ready_ms);
+    json_t *outcome = service_unit_outcome(text, cx_now_ms(), job->check->ready_ms);
+
+    judge_by_last_run(job->check, outcome);
+    return outcome;
 }
 
 static void end_job(void *arg)
@@ -208,9 +267,7 @@ static bool build_command(const struct runner *runner, const json_t *service, co
     if (strcmp(kind, "exec") == 0) {
         words = json_incref(json_object_get(check, "exec"));
     } else {
-        CX_AUTO(cx_free) char *program = realpath("/proc/self/exe", NULL);
-
-        words = json_pack("[s, s, o, s, s]", program, "probe",
+        words = json_pack("[s, s, o, s, s]", runner->program, "probe",
                           json_sprintf("--timeout=%" PRId64 "ms", ms_of(check, "timeout_seconds")),
                           "--", cx_json_text_or_empty(check, kind));
         job->timeout_ms = PROBE_GRACE_MS;
@@ -237,11 +294,8 @@ static void start_check(struct runner *runner, const json_t *service, const json
 
 static void start_unit_check(struct runner *runner, const char *unit, service_check *check)
 {
-    static const char *const command[] = {
-        "systemctl", "show",
-        "--property=Id,LoadState,ActiveState,SubState,Result,NRestarts,"
-        "InactiveExitTimestampMonotonic",
-        "--"};
+    static const char *const command[] = {"systemctl", "show",
+                                          ("--property=" SERVICE_UNIT_PROPERTIES), "--"};
     check_job *job = cx_alloc(1, sizeof *job);
 
     job->is_unit = true;
@@ -279,6 +333,7 @@ static bool is_due(const struct runner *runner, service_check *check)
         (runner->is_once && check->due_ms != 0))
         return false;
     check->due_ms = now_ms + check->interval_ms;
+    check->started_wall_ms = cx_wall_ms();
     return true;
 }
 
@@ -415,6 +470,54 @@ static void excuse_start(const json_t *service, json_t *checks)
     }
 }
 
+static void add_certificate(struct runner *runner, const json_t *service, json_t *checks)
+{
+    const char *name = service_certificate_name(service);
+    service_check *check;
+    int64_t since_ms;
+
+    if (json_object_get(service, "certificate") == NULL)
+        return;
+    since_ms = service_expects_since(&runner->expected, service, name);
+    check = find_check(runner, cx_json_text_or_empty(service, "service"), name, CERTIFICATE_MS, 0);
+    if (check->outcome == NULL || cx_now_ms() >= check->due_ms) {
+        check->due_ms = cx_now_ms() + CERTIFICATE_MS;
+        check->started_wall_ms = cx_wall_ms();
+        keep_outcome(runner, check, service_check_certificate(runner->config, service, since_ms));
+        json_object_set_new(check->outcome, "kind", json_string("certificate"));
+    }
+    json_array_append_new(checks, json_copy(check->outcome));
+}
+
+static json_t *find_named(const json_t *list, const char *key, const char *name)
+{
+    json_t *item;
+    size_t i;
+
+    json_array_foreach (list, i, item)
+        if (strcmp(cx_json_text_or_empty(item, key), name) == 0)
+            return item;
+    return NULL;
+}
+
+/* A single run also tells what the daemon has seen. */
+static void add_last_failures(const struct runner *runner, const char *service, json_t *checks)
+{
+    const json_t *published =
+        find_named(json_object_get(runner->published, "services"), "service", service);
+    json_t *check;
+    size_t i;
+
+    json_array_foreach (checks, i, check) {
+        json_t *failure = json_object_get(find_named(json_object_get(published, "checks"), "name",
+                                                     cx_json_text_or_empty(check, "name")),
+                                          "last_failure");
+
+        if (failure != NULL)
+            json_object_set(check, "last_failure", failure);
+    }
+}
+
 static json_t *describe_service(struct runner *runner, const json_t *service)
 {
     const char *name = cx_json_text_or_empty(service, "service"), *key;
@@ -440,10 +543,12 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
             json_array_append_new(checks, json_copy(check->outcome));
     }
     excuse_start(service, checks);
+    add_certificate(runner, service, checks);
+    add_last_failures(runner, name, checks);
     if (!runner->is_once)
         service_warn_drained(runner->config, name, checks);
     entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
-    service_add_facts(runner->config, service, entry);
+    service_add_facts(runner->config, service, &runner->expected, entry);
     return entry;
 }
 
@@ -456,12 +561,14 @@ static json_t *describe_all(struct runner *runner)
     json_array_foreach (runner->services, i, service) {
         json_t *error = json_object_get(service, "error");
 
-        if (error != NULL)
-            json_array_append_new(services,
-                                  json_pack("{s:O, s:O}", "service",
-                                            json_object_get(service, "service"), "error", error));
-        else
+        if (error == NULL) {
             json_array_append_new(services, describe_service(runner, service));
+            continue;
+        }
+        service_expected_keep(&runner->expected, cx_json_text_or_empty(service, "service"));
+        json_array_append_new(services,
+                              json_pack("{s:O, s:O}", "service",
+                                        json_object_get(service, "service"), "error", error));
     }
     return json_pack("{s:o, s:o}", "written_at", cx_json_time(cx_wall_ms()), "services", services);
 }
@@ -479,6 +586,8 @@ static void write_results(struct runner *runner)
     runner->written_ms = cx_now_ms();
     document = describe_all(runner);
     text = cx_json_line(document);
+    if (runner->services != NULL && !service_expected_save(&runner->expected, &err))
+        cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);
     if (cx_replace(runner->results_path, 0644, cx_bytes_of(text), &err)) {
         runner->write_error = (cx_err){0};
         return;
@@ -511,11 +620,14 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
 
 struct runner_options {
     bool once;
+    bool here;
 };
 
 static const cx_option options[] = {
     {"once", CX_FLAG(struct runner_options, once), NULL, NULL,
      "run each check now, print the results, and end; with SERVICE: only those of this service"},
+    {"here", CX_FLAG(struct runner_options, here), NULL, NULL,
+     "with --once: don't ask the daemon; the checks run without its sandbox"},
     {0},
 };
 
@@ -524,6 +636,7 @@ static void runner_close(struct runner *runner)
     size_t cursor = 0;
     void *value = NULL;
 
+    service_trials_close(&runner->trials);
     cx_pool_close(&runner->pool);
     while (runner->checks != NULL && cx_map_next(runner->checks, &cursor, NULL, &value))
         free_check(value);
@@ -533,6 +646,9 @@ static void runner_close(struct runner *runner)
     if (runner->loop != NULL)
         event_base_free(runner->loop);
     cx_json_free(&runner->services);
+    service_expected_close(&runner->expected);
+    cx_json_free(&runner->published);
+    cx_free(&runner->program);
     cx_free(&runner->results_path);
     cx_config_free(&runner->config);
 }
@@ -555,6 +671,10 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
                         (size_t)(strrchr(runner->results_path, '/') - runner->results_path));
     if (!is_once && !cx_make_folders(folder, 0755, NULL, err))
         return false;
+    runner->program = realpath("/proc/self/exe", NULL);
+    if (runner->program == NULL)
+        return cx_fail_errno(err, "/proc/self/exe");
+    service_expected_open(runner->config, &runner->expected);
     runner->checks = cx_map_open();
     runner->loop = event_base_new();
     if (runner->loop == NULL)
@@ -564,26 +684,58 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
     return cx_pool_open(runner->loop, WORKERS, WORKERS, &runner->pool, err);
 }
 
+static bool run_here(struct runner *runner, json_t **document, cx_err *err)
+{
+    cx_err ignored;
+
+    event_base_dispatch(runner->loop);
+    if (runner->read_error.code != CX_OK) {
+        *err = runner->read_error;
+        return false;
+    }
+    if (!cx_json_read_file(runner->results_path, RESULTS_MAX, &runner->published, &ignored))
+        runner->published = NULL;
+    *document = describe_all(runner);
+    return true;
+}
+
+static bool run_once(cx_run *run, struct runner *runner, bool is_here, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    bool is_by_daemon;
+
+    if (!is_here && !service_trial_ask(runner->config, runner->only, cx_timeout_or(run, TRIAL_MS),
+                                       &document, err))
+        return false;
+    is_by_daemon = document != NULL;
+    if (!is_by_daemon && !run_here(runner, &document, err))
+        return false;
+    if (!is_by_daemon && !is_here)
+        cx_remark(run, "cx-service-checks does not run: these checks ran without its sandbox, and "
+                       "nothing repeats them");
+    json_object_set_new(document, "by_daemon", json_boolean(is_by_daemon));
+    run->answer_no = !service_all_ok(document);
+    return cx_emit(run, document, err);
+}
+
 static bool run_checks(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct runner_options *option = parsed;
     CX_AUTO(runner_close) struct runner runner = {0};
-    CX_AUTO(cx_json_free) json_t *document = NULL;
+    cx_err problem;
 
+    if (option->here && !option->once)
+        return cx_fail(err, CX_USAGE, "--here goes with --once");
     if (!runner_open(run, option->once, &runner, err))
         return false;
-    if (!option->once)
-        cx_proc_notify("READY=1");
+    if (option->once)
+        return run_once(run, &runner, option->here, err);
+    /* The checks matter more than the way to try them. */
+    if (!service_trials_open(runner.loop, runner.config, runner.program, &runner.trials, &problem))
+        cx_log_error(&runner.log, CX_ERROR, "socket_not_opened", &problem);
+    cx_proc_notify("READY=1");
     event_base_dispatch(runner.loop);
-    if (!option->once)
-        return true;
-    if (runner.read_error.code != CX_OK) {
-        *err = runner.read_error;
-        return false;
-    }
-    document = describe_all(&runner);
-    run->answer_no = !service_all_ok(document);
-    return cx_emit(run, document, err);
+    return true;
 }
 
 const cx_command health_run_checks = {
@@ -594,7 +746,7 @@ const cx_command health_run_checks = {
     .description =
         "The daemon of cx-service-checks.service. Each check runs as the user of the service's "
         "description. The results are shown by `cx-health services` on every node. --once tries "
-        "new descriptions.",
+        "new descriptions: the daemon starts the checks, so they have its sandbox.",
     .options = options,
     .options_size = sizeof(struct runner_options),
     .is_daemon = true,
