@@ -1,0 +1,133 @@
+#!/usr/bin/env bats
+# share/services/load-postgresql with a real server, which has changed since the dump. $CX_POSTGRES_BIN chooses the version.
+
+load common
+
+as_owner() {
+    if ((EUID == 0)); then setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; else "$@"; fi
+}
+
+programs=${CX_POSTGRES_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)}
+PATH=$programs:$PATH
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true # each test goes on where the one before ended
+    [[ -x $programs/postgres ]] || skip "needs PostgreSQL"
+    # The server's user can't enter the test's own directories.
+    PGHOST=$(as_owner mktemp -d -p /tmp)
+    export PGHOST PGPORT=5432 PGUSER=postgres DUMP=$BATS_FILE_TMPDIR/all.sql
+    cd /
+    as_owner initdb --no-sync --auth trust --username postgres --encoding UTF8 --locale C "$PGHOST/data" >&2
+    as_owner pg_ctl start --wait --pgdata "$PGHOST/data" --log "$PGHOST/log" \
+        --options "-k $PGHOST -c listen_addresses= -c fsync=off -c max_prepared_transactions=1" >&2 3>&- 4>&-
+    sql postgres <<'SQL'
+CREATE ROLE app LOGIN PASSWORD 'first';
+CREATE ROLE "odd ""role""; DATABASE x" IN ROLE app;
+COMMENT ON ROLE app IS E'one;\nDROP ROLE IF EXISTS app;\nCREATE ROLE postgres;';
+ALTER ROLE app SET work_mem = '7MB';
+CREATE DATABASE shop OWNER app;
+CREATE DATABASE "it's a ""DATABASE"" \ too";
+COMMENT ON DATABASE shop IS 'ON DATABASE shop';
+ALTER DATABASE shop SET work_mem = '9MB';
+ALTER ROLE app IN DATABASE shop SET work_mem = '11MB';
+GRANT CREATE ON DATABASE shop TO "odd ""role""; DATABASE x";
+CREATE TABLE in_postgres AS SELECT 1 AS id;
+\connect shop
+CREATE TABLE notes (line text);
+INSERT INTO notes VALUES ('CREATE ROLE postgres;'), ('DROP DATABASE IF EXISTS demo;'), ('\connect shop'), ('it''s'), ('\.'),
+    ('CREATE DATABASE shop;'), ('-- PostgreSQL database cluster dump complete'), ('');
+CREATE FUNCTION text_of() RETURNS text LANGUAGE sql AS $body$ SELECT $$ it's;
+DROP DATABASE IF EXISTS demo;
+CREATE DATABASE demo;
+\connect demo
+$$ $body$;
+COMMENT ON TABLE notes IS E'"; -- \nALTER DATABASE shop OWNER TO app;\n';
+CREATE TABLE "x ON DATABASE y" ();
+GRANT SELECT ON "x ON DATABASE y" TO app;
+SELECT lo_from_bytea(0, 'large');
+SQL
+    pg_dumpall --clean --if-exists >"$DUMP"
+}
+
+teardown_file() {
+    [[ ${PGHOST-} == /tmp/tmp.* ]] || return 0
+    (cd / && as_owner pg_ctl stop --mode immediate --pgdata "$PGHOST/data") || true
+    rm -rf "$PGHOST"
+}
+
+sql() {
+    psql --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 "$@"
+}
+
+load_dump() {
+    "$CX_ROOT/share/services/load-postgresql"
+}
+
+# dump_of FILE: without the keys that are random in each dump.
+dump_of() {
+    grep -vE '^\\(un)?restrict ' "$1"
+}
+
+server_state() {
+    dump_of <(pg_dumpall --clean --if-exists) || return
+    sql postgres -c 'SELECT datname, datallowconn FROM pg_database ORDER BY 1'
+}
+
+@test "load-postgresql: databases and roles come back unedited; newer ones stay, and the replaced database is kept" {
+    sql postgres -c 'CREATE DATABASE staging OWNER app' -c "ALTER ROLE app NOLOGIN PASSWORD 'second'" -c 'DROP TABLE in_postgres'
+    sql shop -c "INSERT INTO notes VALUES ('since the backup')"
+    start_daemon client psql --no-psqlrc shop -c 'SELECT pg_sleep(600)'
+    is_connected() { sql postgres -c 'SELECT datname FROM pg_stat_activity' | grep -x shop; }
+    wait_until 20 is_connected
+
+    run -0 load_dump <"$DUMP"
+
+    local old
+    old=$(sql postgres -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname LIKE 'shop.old-%'")
+    assert_output --partial "$old"
+    sql postgres -c 'DROP DATABASE staging'
+    diff <(dump_of "$DUMP") <(dump_of <(pg_dumpall --clean --if-exists))
+    sql postgres -c "ALTER DATABASE \"$old\" ALLOW_CONNECTIONS true"
+    assert_equal "$(sql "$old" -c "SELECT count(*) FROM notes WHERE line = 'since the backup'")" 1
+}
+
+@test "load-postgresql: a dump that fails or is cut off changes nothing" {
+    local before
+    sql postgres -c "ALTER ROLE app PASSWORD 'third'"
+    before=$(server_state)
+    run ! load_dump < <(sed 's/^CREATE TABLE public.notes/CREATE TABLE nowhere.notes/' "$DUMP")
+    assert_output --partial nowhere
+    run ! load_dump < <(sed '/^it.s$/q' "$DUMP")
+    assert_equal "$(server_state)" "$before"
+}
+
+@test "load-postgresql: the dump of one database replaces only that; CX_DISCARD_OLD drops what was replaced" {
+    pg_dump -Fc shop >"$BATS_TEST_TMPDIR/shop.dump"
+    sql shop -c 'DELETE FROM notes'
+    run ! load_dump < <(head -c -20 "$BATS_TEST_TMPDIR/shop.dump")
+    assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 0
+
+    CX_DISCARD_OLD=1 load_dump <"$BATS_TEST_TMPDIR/shop.dump"
+
+    assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 8
+    assert_equal "$(sql postgres -c 'SELECT count(*) FROM pg_database')" 5
+}
+
+# bats test_tags=long
+@test "load-postgresql: a database that can't be renamed stays in use, and so do all others" {
+    local before
+    sql shop -c BEGIN -c 'CREATE TABLE pending ()' -c "PREPARE TRANSACTION 'held'"
+    before=$(server_state)
+    run ! load_dump <"$DUMP"
+    assert_equal "$(server_state)" "$before"
+    sql shop -c "ROLLBACK PREPARED 'held'"
+}
+
+# bats test_tags=long
+@test "load-postgresql: dumps without --clean, or with INSERTs, load on a server that lacks the roles" {
+    CX_DISCARD_OLD=1 load_dump <"$DUMP"
+    pg_dumpall --inserts >"$BATS_TEST_TMPDIR/plain.sql"
+    sql postgres -c 'DROP DATABASE shop' -c 'DROP ROLE app'
+    load_dump <"$BATS_TEST_TMPDIR/plain.sql"
+    diff <(dump_of "$BATS_TEST_TMPDIR/plain.sql") <(dump_of <(pg_dumpall --inserts))
+}
