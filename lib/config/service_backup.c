@@ -4,8 +4,15 @@
 #include <string.h>
 
 #include "base/io.h"
+#include "base/proc.h"
+#include "config/service_command.h"
 
-enum { NOTE_MAX = 4096, FAILURE_MAX = 300 };
+enum {
+    NOTE_MAX = 4096,
+    FAILURE_MAX = 300,
+    OUTPUT_MAX = 16 * 1024,
+    BEFORE_TIMEOUT_MINUTES = 60, /* a command that hangs must not stop all later backups */
+};
 
 static char *notes_folder(const cx_config *config)
 {
@@ -66,4 +73,28 @@ bool cx_service_backup_write(const cx_config *config, const char *service, int64
     text = cx_json_line(note);
     return cx_make_folders(folder, 0750, NULL, err) &&
            cx_replace(path, 0640, cx_bytes_of(text), err);
+}
+
+bool cx_service_backup_prepare(const cx_config *config, const json_t *service, cx_err *err)
+{
+    const json_t *words = json_object_get(json_object_get(service, "backup"), "before");
+    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(cx_list_free) cx_list env = {0};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+
+    if (words == NULL)
+        return true;
+    if (!cx_service_command(service, words, config->node_id, false, &argv, &env, err) ||
+        !cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+                                     .env = (const char *const *)env.items,
+                                     .timeout_ms = BEFORE_TIMEOUT_MINUTES * 60 * 1000,
+                                     .output_max = OUTPUT_MAX},
+                     &result, err))
+        return cx_wrap(err, "backup.before");
+    if (result.timed_out)
+        return cx_fail(err, CX_TIMEOUT, "backup.before: timed out after %d minutes",
+                       BEFORE_TIMEOUT_MINUTES);
+    return result.status == 0 ||
+           cx_fail(err, CX_UNAVAILABLE, "backup.before: exit status %d: %.300s", result.status,
+                   result.errors.size > 0 ? (const char *)result.errors.data : "it says nothing");
 }

@@ -15,6 +15,7 @@
 #include "base/time.h"
 #include "repo/content.h"
 #include "repo/create_private.h"
+#include "repo/create_snapshot.h"
 #include "repo/files/beneath.h"
 #include "seal/sha256.h"
 
@@ -210,7 +211,7 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
     create->created->skipped += part->walk.skipped;
     cx_faults_add_all(&create->created->missing, component->name, &part->walk.faults);
     return check_sizes(create, part, err) && cx_create_compare(create, part, err) &&
-           take_snapshots(create, part, err);
+           take_snapshots(create, part, err) && cx_create_add_journals(part, err);
 }
 
 /* The queues are captured before the registry. So if an agent gets its first message in between,

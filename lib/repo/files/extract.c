@@ -38,7 +38,8 @@ struct cx_extract {
     char *name;
     bool is_root;
     bool is_trusted; /* nothing is withheld */
-    bool has_owner;  /* is known whose the folder will be */
+    bool has_open_parents;
+    bool has_owner; /* is known whose the folder will be */
     uid_t uid;
     gid_t gid;
     struct folder *folders;
@@ -106,6 +107,11 @@ void cx_extract_trust(cx_extract *extract)
     extract->is_trusted = true;
 }
 
+void cx_extract_open_parents(cx_extract *extract)
+{
+    extract->has_open_parents = true;
+}
+
 bool cx_extract_owner(const cx_extract *extract, uid_t *uid, gid_t *gid)
 {
     *uid = extract->uid;
@@ -134,7 +140,8 @@ static bool make_parents(cx_extract *extract, const char *parent, cx_err *err)
 
         if (slash != NULL)
             *slash = '\0';
-        if (mkdirat(fd, at, 0700) < 0 && errno != EEXIST)
+        if (mkdirat(fd, at, 0700) == 0 ? extract->has_open_parents && fchmodat(fd, at, 0755, 0) < 0
+                                       : errno != EEXIST)
             return fail_entry(extract, parent, err);
 
         int next = cx_open_beneath(fd, at, O_RDONLY | O_DIRECTORY, 0);

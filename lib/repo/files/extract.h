@@ -25,6 +25,8 @@ void cx_extract_close(cx_extract **owner);
 void cx_extract_set_owner(cx_extract *extract, uid_t uid, gid_t gid);
 /* Nobody but root can have made the backup: everything comes back as it was. */
 void cx_extract_trust(cx_extract *extract);
+/* Directories on the way that the backup has no entry for get the mode 755, not 700: for files that go back in place. */
+void cx_extract_open_parents(cx_extract *extract);
 /* The entry of the folder itself, which nothing is made of: whose it says the folder is. */
 void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry);
 /* False when nobody was named and no entry came. */

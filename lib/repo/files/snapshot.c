@@ -1,18 +1,55 @@
 #include "repo/files/snapshot.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/db.h"
 #include "base/db_files.h"
+#include "base/interrupt.h"
 #include "base/io.h"
+#include "base/time.h"
 
-enum { BUSY_TIMEOUT_MS = 10000, BUSY_RETRY_MS = 20 };
+enum {
+    BUSY_TIMEOUT_MS = 10000,
+    BUSY_RETRY_MS = 20,
+    LOCK_WAIT_MS = 1000,
+    HEAD_SIZE = 32,       /* the header of a -wal */
+    READ_VERSION_AT = 19, /* in a database's header; 2 means WAL mode */
+    SHM_LOCK_BYTE = 128,
+};
+
+const char *const cx_snapshot_companions[] = {"-wal", "-shm", "-journal", NULL};
 
 static const char magic[16] = "SQLite format 3";
+
+/* -1 with errno. A pipe or device is not opened, since that could block or do something. */
+static int open_regular(const char *path)
+{
+    struct stat info;
+
+    if (lstat(path, &info) < 0)
+        return -1;
+    errno = ENOENT;
+    return S_ISREG(info.st_mode)
+               ? open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
+               : -1;
+}
+
+bool cx_snapshot_is_companion(const char *path, const char *database)
+{
+    size_t size = strlen(database);
+
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++)
+        if (strncmp(path, database, size) == 0 &&
+            strcmp(path + size, cx_snapshot_companions[i]) == 0)
+            return true;
+    return false;
+}
 
 bool cx_snapshot_is_header(cx_bytes head)
 {
@@ -36,13 +73,7 @@ static bool copy_pages(sqlite3 *from, sqlite3 *to, const char *path, cx_err *err
 
     if (backup == NULL)
         return cx_db_fail(to, sqlite3_extended_errcode(to), path, err);
-    /* Not asked of the busy handler: the step itself tells BUSY. */
-    for (int waited_ms = 0;; waited_ms += BUSY_RETRY_MS) {
-        fault = sqlite3_backup_step(backup, -1);
-        if ((fault != SQLITE_BUSY && fault != SQLITE_LOCKED) || waited_ms >= BUSY_TIMEOUT_MS)
-            break;
-        sqlite3_sleep(BUSY_RETRY_MS);
-    }
+    fault = sqlite3_backup_step(backup, -1);
     sqlite3_backup_finish(backup);
     return fault == SQLITE_DONE || cx_db_fail(NULL, fault, path, err);
 }
@@ -64,51 +95,140 @@ static bool has_room(const char *path, int copy, cx_err *err)
                    path, (long long)file.st_size, (long long)free_bytes);
 }
 
-/* Read-write, although the source is not written: a reader of a database in WAL mode must be able to make its -shm. */
+/* ---- through SQLite's locks */
+
+/* A program that has a database in WAL mode open holds a lock on this byte of the -shm (sqlite.org/walformat.html). */
+static bool is_wal_in_use(const char *path)
+{
+    CX_AUTO(cx_free) char *shm = cx_format("%s-shm", path);
+    struct flock lock = {.l_type = F_WRLCK, .l_start = SHM_LOCK_BYTE, .l_len = 1};
+    CX_AUTO(cx_fd_close) int fd = open_regular(shm);
+
+    return fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+}
+
+/* The first bytes of a file; zeros where it has none. */
+static void read_head(const char *path, uint8_t head[HEAD_SIZE])
+{
+    CX_AUTO(cx_fd_close) int fd = open_regular(path);
+
+    memset(head, 0, HEAD_SIZE);
+    if (fd >= 0)
+        (void)!read(fd, head, HEAD_SIZE);
+}
+
+/* Whether SQLite would make or recover a -wal and a -shm to read it. */
+static bool is_wal_mode(const char *path)
+{
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path);
+    uint8_t head[HEAD_SIZE];
+
+    read_head(path, head);
+    return head[READ_VERSION_AT] == 2 || cx_exists(wal);
+}
+
+/* Read-only: such a connection neither rolls a journal back nor makes a checkpoint. It fails instead. */
 static bool copy_shared(const char *path, sqlite3 *to, cx_err *err)
 {
     CX_AUTO(cx_db_disconnect) sqlite3 *from = NULL;
-    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path);
-    int number = 0;
 
-    if (!cx_db_connect(path, CX_DB_WRITE, &from, err))
+    if (!cx_db_connect(path, CX_DB_READ, &from, err))
         return false;
-    /* A checkpoint at close would write to somebody else's database. Without a -wal there is nothing
-     * to write, and what we made for reading goes away at close. */
-    if (cx_exists(wal))
-        sqlite3_db_config(from, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, &number);
+    sqlite3_busy_timeout(from, LOCK_WAIT_MS);
     return copy_pages(from, to, path, err);
 }
 
-static bool is_same_time(struct timespec a, struct timespec b)
+/* ---- without locks: good only if nobody wrote meanwhile */
+
+/* What must stay the same while the files are copied. The -wal may grow, since a commit in it counts whole or not at all; its
+ * head changes when it starts over. */
+struct state {
+    struct stat file, journal;
+    uint8_t wal_head[HEAD_SIZE];
+    bool has_journal;
+};
+
+static struct state read_state(const char *path)
 {
-    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path);
+    CX_AUTO(cx_free) char *journal = cx_format("%s-journal", path);
+    struct state state = {0};
+
+    (void)lstat(path, &state.file);
+    state.has_journal = lstat(journal, &state.journal) == 0 || cx_exists(wal);
+    read_head(wal, state.wal_head);
+    return state;
 }
 
-/* Copies a database that nobody has open, without the -shm by which SQLite would keep writers off. BUSY when somebody wrote
- * to the database meanwhile. */
-static bool copy_unshared(const char *path, sqlite3 *to, cx_err *err)
+static bool is_same_file(const struct stat *a, const struct stat *b)
 {
-    static const char *const journals[] = {"-wal", "-journal"};
-    CX_AUTO(cx_db_disconnect) sqlite3 *from = NULL;
-    struct stat before, after;
+    return a->st_ino == b->st_ino && a->st_size == b->st_size &&
+           a->st_ctim.tv_sec == b->st_ctim.tv_sec && a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
+}
 
-    if (lstat(path, &before) < 0)
-        return cx_fail_errno(err, "database %s", path);
-    for (size_t i = 0; i < CX_COUNT(journals); i++) {
-        CX_AUTO(cx_free) char *journal = cx_format("%s%s", path, journals[i]);
+static bool check_unchanged(const char *path, const struct state *before, cx_err *err)
+{
+    struct state after = read_state(path);
 
-        if (cx_exists(journal))
-            return cx_fail(err, CX_BUSY, "database %s: somebody writes to it", path);
-    }
-    if (!cx_db_connect(path, CX_DB_READ_ALONE, &from, err) || !copy_pages(from, to, path, err))
-        return false;
-    if (lstat(path, &after) < 0)
-        return cx_fail_errno(err, "database %s", path);
-    return (before.st_ino == after.st_ino && before.st_size == after.st_size &&
-            is_same_time(before.st_mtim, after.st_mtim) &&
-            is_same_time(before.st_ctim, after.st_ctim)) ||
+    return (is_same_file(&before->file, &after.file) &&
+            is_same_file(&before->journal, &after.journal) &&
+            memcmp(before->wal_head, after.wal_head, HEAD_SIZE) == 0) ||
            cx_fail(err, CX_BUSY, "database %s: somebody writes to it", path);
+}
+
+/* As much as the file has at the start; one that is not there is no error. */
+static bool copy_file(const char *path, const char *copy, const char *suffix, cx_err *err)
+{
+    CX_AUTO(cx_free) char *from = cx_format("%s%s", path, suffix);
+    CX_AUTO(cx_free) char *to = cx_format("%s%s", copy, suffix);
+    CX_AUTO(cx_fd_close) int in = open_regular(from);
+    CX_AUTO(cx_fd_close) int out = -1;
+    struct stat info;
+
+    if (in < 0 || fstat(in, &info) < 0)
+        return errno == ENOENT || cx_fail_errno(err, "open %s", from);
+    out = open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (out < 0)
+        return cx_fail_errno(err, "create %s", to);
+    if (!has_room(from, out, err))
+        return false;
+    for (ssize_t left = info.st_size, copied = 1; left > 0 && copied > 0; left -= copied) {
+        copied = sendfile(out, in, NULL, (size_t)left);
+        if (cx_interrupted())
+            return cx_fail(err, CX_INTERRUPTED, "interrupted");
+        if (copied < 0)
+            return cx_fail_errno(err, "copy %s", from);
+    }
+    return true;
+}
+
+static void remove_database(char **path)
+{
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++) {
+        CX_AUTO(cx_free) char *companion = cx_format("%s%s", *path, cx_snapshot_companions[i]);
+
+        (void)unlink(companion);
+    }
+    (void)unlink(*path);
+    cx_free(path);
+}
+
+/* SQLite recovers a copy of the files, not the source. */
+static bool copy_unshared(const char *path, const char *copy, sqlite3 *to, cx_err *err)
+{
+    CX_AUTO(remove_database) char *files = cx_format("%s.files", copy);
+    CX_AUTO(cx_db_disconnect) sqlite3 *from = NULL;
+    const struct state before = read_state(path);
+
+    if (!before.has_journal) {
+        bool copied =
+            cx_db_connect(path, CX_DB_READ_ALONE, &from, err) && copy_pages(from, to, path, err);
+
+        return check_unchanged(path, &before, err) && copied;
+    }
+    return copy_file(path, files, "", err) && copy_file(path, files, "-wal", err) &&
+           copy_file(path, files, "-journal", err) && check_unchanged(path, &before, err) &&
+           cx_db_connect(files, CX_DB_WRITE, &from, err) && copy_pages(from, to, path, err);
 }
 
 /* The copy is read once and thrown away: it needs neither journal nor fsync. */
@@ -116,22 +236,20 @@ bool cx_snapshot_take(const char *path, const char *copy, cx_err *err)
 {
     CX_AUTO(cx_db_disconnect) sqlite3 *to = NULL;
     CX_AUTO(cx_fd_close) int fd = open(copy, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const int64_t deadline_ms = cx_now_ms() + BUSY_TIMEOUT_MS;
 
     if (fd < 0)
         return cx_fail_errno(err, "create %s", copy);
     if (!has_room(path, fd, err) || !cx_db_connect(copy, CX_DB_WRITE, &to, err))
         return false;
     sqlite3_exec(to, "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF", NULL, NULL, NULL);
-    for (int waited_ms = 0;; waited_ms += BUSY_RETRY_MS) {
-        if (copy_shared(path, to, err))
+    for (int tries = 1;; tries++) {
+        if ((!is_wal_mode(path) || is_wal_in_use(path)) && copy_shared(path, to, err))
             return true;
-        /* Who may read the folder and not write there, as the nodes' user that of the CA, can't make a -shm. It is there while
-         * somebody has the database open; else nobody is disturbed. */
-        if (err->code != CX_PERMISSION)
-            return false;
-        if (copy_unshared(path, to, err))
+        if (copy_unshared(path, copy, to, err))
             return true;
-        if (err->code != CX_BUSY || waited_ms >= BUSY_TIMEOUT_MS)
+        /* A large copy may take all the time, while its program has only just opened it. */
+        if (err->code != CX_BUSY || (tries > 1 && cx_now_ms() >= deadline_ms) || cx_interrupted())
             return false;
         sqlite3_sleep(BUSY_RETRY_MS);
     }

@@ -16,8 +16,6 @@
 #include "repo/files/exclude.h"
 #include "repo/files/snapshot.h"
 
-static const char *const companions[] = {"-wal", "-shm", "-journal", NULL};
-
 static void close_directory(DIR **owner)
 {
     if (*owner != NULL)
@@ -162,10 +160,10 @@ static char *database_of(int folder, const cx_list *names, const char *name)
 {
     size_t size = strlen(name);
 
-    for (size_t i = 0; companions[i] != NULL; i++) {
-        size_t tail = strlen(companions[i]);
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++) {
+        size_t tail = strlen(cx_snapshot_companions[i]);
 
-        if (size <= tail || strcmp(name + size - tail, companions[i]) != 0)
+        if (size <= tail || strcmp(name + size - tail, cx_snapshot_companions[i]) != 0)
             continue;
 
         CX_AUTO(cx_free) char *base = cx_strndup(name, size - tail);
@@ -197,6 +195,8 @@ static void note_database(int folder, const cx_list *names, const char *name, cx
     entry->is_database = true;
     if (fstatat(folder, wal, &info, AT_SYMLINK_NOFOLLOW) == 0) {
         entry->identity.wal_size = info.st_size;
+        entry->identity.wal_mtime_ns = to_ns(info.st_mtim);
+    } else if (fstatat(folder, journal, &info, AT_SYMLINK_NOFOLLOW) == 0) {
         entry->identity.wal_mtime_ns = to_ns(info.st_mtim);
     }
 }
@@ -480,6 +480,24 @@ bool cx_walk_add_file(cx_walk *walk, const char *path, cx_err *err)
     return add_entry(walk, entry, err);
 }
 
+bool cx_walk_add_companion(cx_walk *walk, size_t database, const char *suffix, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_format("%s%s", walk->entries[database].path, suffix);
+    cx_walk_entry entry = {.kind = CX_TAR_FILE, .path = path, .root = walk->entries[database].root};
+    CX_AUTO(cx_fd_close) int fd = cx_walk_open(walk, &entry, O_PATH);
+    struct stat info;
+
+    if (fd < 0 || fstat(fd, &info) < 0)
+        return errno == ENOENT || cx_fail_errno(err, "open %s", path);
+    if (!S_ISREG(info.st_mode))
+        return true;
+    entry.identity = cx_identity_from(&info);
+    if (!add_entry(walk, entry, err))
+        return false;
+    path = NULL;
+    return true;
+}
+
 void cx_walk_free(cx_walk *walk)
 {
     cx_faults_free(&walk->faults);
@@ -515,8 +533,9 @@ int cx_walk_open_folder(const cx_walk *walk, const cx_walk_entry *entry, const c
     char *slash = strrchr(path, '/');
 
     if (slash == NULL) {
-        *name = top->file != NULL        ? top->file
-                : strcmp(path, ".") == 0 ? "."
+        /* A root that is a file may have another name in the stream; its companions do not. */
+        *name = top->file != NULL && strcmp(path, top->file) == 0 ? top->file
+                : strcmp(path, ".") == 0                          ? "."
                                          : entry->path + strlen(entry->path) - strlen(path);
         return fcntl(top->folder, F_DUPFD_CLOEXEC, 0);
     }

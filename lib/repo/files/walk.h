@@ -30,7 +30,7 @@ typedef struct cx_identity {
     int64_t size;
     struct timespec mtime;
     int64_t ctime_ns;               /* here and below: the nearest that an int64 holds */
-    int64_t wal_size, wal_mtime_ns; /* of a database's -wal; 0: none */
+    int64_t wal_size, wal_mtime_ns; /* of a database's -wal, else the time of its -journal */
     uint32_t mode, uid, gid;
     bool is_sparse; /* it takes less room than it has bytes */
 } cx_identity;
@@ -91,6 +91,10 @@ CX_MUST_CHECK bool cx_walk_run(const cx_walk_root *roots, size_t count, cx_walk 
 CX_MUST_CHECK bool cx_walk_all(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err *err);
 /* Adds a file that is on no disk: of this user, for him alone, from now. */
 CX_MUST_CHECK bool cx_walk_add_file(cx_walk *walk, const char *path, cx_err *err);
+/* Adds the -wal or -journal of the entry number `database` at the end, if it is there: for a database that gets no snapshot.
+ * The entries may move. */
+CX_MUST_CHECK bool cx_walk_add_companion(cx_walk *walk, size_t database, const char *suffix,
+                                         cx_err *err);
 void cx_walk_free(cx_walk *walk);
 /* Opens the folder that an entry is in, through no link and not out of its root: -1 with errno, as
  * cx_open_beneath(). *name is the entry's name there. */
