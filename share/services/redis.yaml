@@ -5,6 +5,8 @@ package: redis-server
 primary: [/usr/share/cx/services/is-primary, redis]
 checks:
   port: {tcp: "127.0.0.1:6379"}
+  answer: {exec: [redis-cli, ping]}     # a server that hangs still takes connections
 backup:
-  paths: [/etc/redis, /var/lib/redis]   # Redis replaces its dump as a whole: a copy of it is always good
+  before: [/usr/share/cx/services/save-redis]   # Redis writes its data to disk first
+  paths: [/etc/redis, /var/lib/redis]
 logs: [/var/log/redis/*.log]
