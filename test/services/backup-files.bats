@@ -158,6 +158,7 @@ differences() {
     # Rights come from backups that only root could make.
     ((EUID == 0)) || return 0
     chmod 644 "$BATS_TEST_TMPDIR/etc/caxton/backup/sign.key"
+    rm -r "$out"
     run -0 on_bare_host cx-restore run --quiet --repo "$BATS_TEST_TMPDIR/repo" --target "$out"
     assert_json '.withheld_count > 0' true
     [[ -z $(find "$out" -perm /6000 -o -type b -o -type c) ]]
@@ -234,7 +235,7 @@ END
     validate_schema cx-restore-run
     assert_json '[.started, .loaded]' '[true,["shop.dump"]]'
     [[ $(cat "$BATS_TEST_TMPDIR/stopped" "$BATS_TEST_TMPDIR/started" "$shop.old-"*/file) == $'two\none\ntwo' ]]
-    [[ ! -e $shop/left.tmp && -e $shop/sub/file ]]
+    [[ -e $shop/left.tmp && -e $shop/sub/file ]] # what is excluded is in no backup, and stays
     cmp "$BATS_TEST_TMPDIR/state" "$loaded"
     # Folders of the same kind of name that a person has made are left alone.
     mkdir "$shop.old-mine" "$shop.new-mine"
@@ -246,6 +247,7 @@ END
     [[ $status != 0 && -e $BATS_TEST_TMPDIR/again ]]
     run -0 restore --service shop --target "$BATS_TEST_TMPDIR/out"
     cmp "$BATS_TEST_TMPDIR/state" "$BATS_TEST_TMPDIR/out/shop.dump"
+    [[ -e $BATS_TEST_TMPDIR/out$shop/file && ! -e $BATS_TEST_TMPDIR/out$shop/left.tmp ]]
     # By the policy, beside the node and on its own.
     sed -e "s,/backup/caxton,$repo.daily," -e "/type: s3/,/region/d" "$CX_ROOT/share/policies/backup.yaml" \
         >"$node/etc/policies/backup.yaml"

@@ -1,8 +1,11 @@
 /* Which components of a backup are restored, and which folders they replace. */
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/io.h"
+#include "repo/files/snapshot.h"
 #include "restore.h"
 
 static const char *const data_components[] = {"agent_registry", "agent_state", "message_queues",
@@ -14,6 +17,29 @@ bool restore_is_data(const char *name)
         if (strcmp(data_components[i], name) == 0)
             return true;
     return false;
+}
+
+const char *restore_below(const char *path, const char *folder)
+{
+    size_t size = strlen(folder);
+
+    if (size == 0)
+        return path;
+    if (strncmp(path, folder, size) != 0 || (path[size] != '/' && path[size] != '\0'))
+        return NULL;
+    return path + size + (path[size] == '/');
+}
+
+/* A path with a backslash or a star in it need not be written as a pattern. */
+bool restore_is_named(const char *glob, const char *path)
+{
+    return glob == NULL || restore_below(path, glob) != NULL ||
+           fnmatch(glob, path, FNM_LEADING_DIR) == 0 || cx_snapshot_is_companion(path, glob);
+}
+
+static bool is_in_place(const restore_job *job)
+{
+    return job->target != NULL && strcmp(job->target, "/") == 0;
 }
 
 static bool choose_components(restore_job *job, const cx_list *names, cx_err *err)
@@ -31,40 +57,35 @@ static bool choose_components(restore_job *job, const cx_list *names, cx_err *er
     /* In place, configuration and certificates only when they are asked for: yesterday's would undo
      * what was renewed or revoked since. */
     for (size_t i = 0; names->count == 0 && i < manifest->component_count; i++)
-        if (job->target != NULL ||
-            (job->service != NULL ? strcmp(manifest->components[i].name, cx_manifest_files) == 0
-                                  : restore_is_data(manifest->components[i].name)))
+        if ((job->target != NULL && !is_in_place(job)) ||
+            (job->service != NULL || is_in_place(job)
+                 ? strcmp(manifest->components[i].name, cx_manifest_files) == 0
+                 : restore_is_data(manifest->components[i].name)))
             cx_list_add(&job->components, manifest->components[i].name);
     return true;
+}
+
+static char *without_last_slashes(const char *path)
+{
+    size_t size = strlen(path);
+
+    while (size > 1 && path[size - 1] == '/')
+        size--;
+    return cx_strndup(path, size);
 }
 
 static void add_place(restore_job *job, const char *path, const char *prefix, bool is_file,
                       bool is_data)
 {
-    char *end;
     restore_place *place = &job->places[job->place_count++];
 
-    *place = (restore_place){.path = cx_strdup(path),
+    *place = (restore_place){.path = without_last_slashes(path),
                              .prefix = prefix,
                              .is_file = is_file,
                              .is_data = is_data,
                              .parent_fd = -1,
                              .stage_fd = -1};
-    /* "/var/lib/caxton/" too has its folder beside it. */
-    for (end = place->path + strlen(place->path); end > place->path + 1 && end[-1] == '/'; end--)
-        end[-1] = '\0';
     place->named = cx_strdup(place->path);
-}
-
-/* What is replaced is renamed: that takes a name. */
-static bool check_target(const restore_job *job, cx_err *err)
-{
-    const char *name = restore_name(job->places[0].path);
-
-    if (name[0] != '\0' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
-        return true;
-    cx_fail(err, CX_USAGE, "--target: '%s' does not name a folder", job->target);
-    return cx_hint(err, "the whole folder is replaced, so give its name, like /tmp/restored");
 }
 
 /* Refuses a place that holds what the next restore needs, such as backups or keys: what a
@@ -76,13 +97,15 @@ static bool check_places(const restore_job *job, cx_err *err)
     for (size_t i = 0; i < job->place_count; i++)
         for (size_t j = 0; j < needed->count; j++) {
             const restore_place *place = &job->places[i];
+            const char *path = place->merged_into != NULL ? place->merged_into : place->path;
 
-            if (place->is_file || !cx_exists(needed->items[j]) || !cx_exists(place->path) ||
-                (!cx_path_is_within(needed->items[j], place->path) &&
-                 !cx_path_is_within(place->path, needed->items[j])))
+            if (place->is_file || (place->merged_into != NULL && job->glob != NULL) ||
+                !cx_exists(needed->items[j]) || !cx_exists(path) ||
+                (!cx_path_is_within(needed->items[j], path) &&
+                 !cx_path_is_within(path, needed->items[j])))
                 continue;
             cx_fail(err, CX_INVALID, "replacing %s would remove %s, which the next restore needs",
-                    place->path, needed->items[j]);
+                    path, needed->items[j]);
             return cx_hint(
                 err, "move it to another place first, or restore into a new folder with --target");
         }
@@ -100,11 +123,15 @@ static const cx_content_entry *find_file(const restore_job *job, const char *pat
     return NULL;
 }
 
-static bool path_is_below(const char *path, const char *folder)
+/* The configuration file is the first entry of its component, whatever its name was. */
+static const char *find_config(const restore_job *job)
 {
-    size_t size = strlen(folder);
+    const cx_content_index *index = &job->backup->index;
 
-    return strncmp(path, folder, size) == 0 && (path[size] == '/' || path[size] == '\0');
+    for (size_t i = 0; i < index->count; i++)
+        if (strcmp(index->entries[i].component, "configuration") == 0)
+            return index->entries[i].path;
+    return "config/config.yaml";
 }
 
 static int compare_paths(const void *left, const void *right)
@@ -119,12 +146,23 @@ static void list_service_paths(const json_t *service, cx_list *sorted)
     size_t i;
 
     json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), i, path)
-        cx_list_add(sorted, json_string_value(path));
+        cx_list_take(sorted, without_last_slashes(json_string_value(path)));
     if (sorted->count > 0)
         qsort(sorted->items, sorted->count, sizeof *sorted->items, compare_paths);
 }
 
-/* The folders that the description names, as far as the backup has them. One that is in another of them comes back with
+/* An exchange of the whole directory would take along what is mounted in it, and what no backup has on purpose. */
+static bool must_merge(const restore_job *job, const char *path)
+{
+    struct stat info;
+
+    return stat(path, &info) == 0 && S_ISDIR(info.st_mode) &&
+           (job->glob != NULL || restore_has_mounts(path) ||
+            json_array_size(json_object_get(json_object_get(job->service, "backup"), "exclude")) >
+                0);
+}
+
+/* The directories that the description names, as far as the backup has them. One that is in another of them comes back with
  * that one. */
 static bool lay_out_service(restore_job *job, cx_err *err)
 {
@@ -132,29 +170,67 @@ static bool lay_out_service(restore_job *job, cx_err *err)
 
     list_service_paths(job->service, &paths);
     for (size_t at = 0; at < paths.count; at++) {
-        const cx_content_entry *entry;
-        restore_place *place;
+        const char *path = paths.items[at];
+        const cx_content_entry *entry = find_file(job, path + 1);
         bool is_within = false;
 
+        for (size_t i = 0; i < at && !is_within; i++)
+            is_within = restore_below(path, paths.items[i]) != NULL &&
+                        !cx_list_has(&job->absent, paths.items[i]);
+        if (is_within)
+            continue;
         if (job->place_count == RESTORE_PLACES_MAX)
             return cx_fail(err, CX_TOO_LARGE, "more than %d folders", RESTORE_PLACES_MAX);
-        add_place(job, paths.items[at], "", false, false);
-        place = &job->places[job->place_count - 1];
-        place->prefix = place->named + 1;
-        entry = find_file(job, place->prefix);
-        for (size_t i = 0; i + 1 < job->place_count && !is_within; i++)
-            is_within = path_is_below(place->path, job->places[i].path);
-        if (entry == NULL || is_within) {
-            if (!is_within)
-                cx_list_add(&job->absent, place->path);
-            cx_free(&place->path);
-            cx_free(&place->named);
-            job->place_count--;
-            continue;
+        if (entry == NULL) {
+            cx_list_add(&job->absent, path);
+        } else if (entry->kind == CX_TAR_FOLDER && must_merge(job, path)) {
+            if (!restore_plan_merge(job, path, path + 1, err))
+                return false;
+        } else {
+            add_place(job, path, entry->path, entry->kind != CX_TAR_FOLDER, false);
         }
-        place->is_file = entry->kind != CX_TAR_FOLDER;
     }
     return true;
+}
+
+static bool has_name(const char *path)
+{
+    const char *name = restore_name(path);
+
+    return name[0] != '\0' && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+}
+
+/* A new target appears in one step. One that exists is merged into. */
+static bool lay_out_target(restore_job *job, cx_err *err)
+{
+    CX_AUTO(cx_free) char *target = without_last_slashes(job->target);
+    bool has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
+
+    if (!has_name(target) && !(has_files && cx_exists(target))) {
+        cx_fail(err, CX_USAGE, "--target: '%s' does not name a folder", job->target);
+        return cx_hint(err, "give its name, like /tmp/restored");
+    }
+    for (size_t i = 0; i < job->backup->needed.count && !is_in_place(job); i++)
+        if (cx_exists(job->backup->needed.items[i]) &&
+            cx_path_is_within(target, job->backup->needed.items[i]))
+            return cx_fail(err, CX_INVALID, "--target: %s is in %s, which the next restore needs",
+                           target, job->backup->needed.items[i]);
+    if (!cx_exists(target)) {
+        add_place(job, target, "", false, false);
+        return true;
+    }
+    return restore_plan_merge(job, target, "", err);
+}
+
+static bool check_glob(const restore_job *job, cx_err *err)
+{
+    const cx_content_index *index = &job->backup->index;
+
+    for (size_t i = 0; job->glob != NULL && i < index->count; i++)
+        if (restore_is_named(job->glob, index->entries[i].path))
+            return true;
+    return job->glob == NULL || cx_fail(err, CX_NOT_FOUND, "no path of backup %s matches %s",
+                                        job->backup->manifest->id, job->glob);
 }
 
 bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
@@ -162,17 +238,15 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     const cx_config *config = job->config;
 
     job->lock_fd = job->node_lock_fd = -1;
-    if (!choose_components(job, names, err))
+    if (!choose_components(job, names, err) || !check_glob(job, err))
         return false;
-    if (job->target != NULL) {
-        add_place(job, job->target, "", false, false);
-        return check_target(job, err) && check_places(job, err);
-    }
+    if (job->target != NULL)
+        return lay_out_target(job, err);
     if (job->service != NULL)
         return lay_out_service(job, err) && check_places(job, err);
     if (cx_list_has(&job->components, "configuration")) {
         add_place(job, config->path[0] != '\0' ? config->path : "/etc/caxton/config.yaml",
-                  "config/config.yaml", true, false);
+                  find_config(job), true, false);
         job->places[0].is_config = true;
         add_place(job, config->policy_dir, "config/policies", false, false);
     }
@@ -186,12 +260,15 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     if (job->place_count == 0) {
         cx_fail(err, CX_USAGE, "--target is missing: backup %s has nothing of a node's data folder",
                 job->backup->manifest->id);
-        return cx_hint(err, "--target DIR brings all of it back in a new folder");
+        return cx_hint(
+            err,
+            "--target DIR restores into a directory; --path PATH puts one path back in its place");
     }
     return check_places(job, err);
 }
 
-void restore_add_place(restore_job *job, const char *path)
+restore_place *restore_add_place(restore_job *job, const char *path)
 {
     add_place(job, path, "", false, false);
+    return &job->places[job->place_count - 1];
 }

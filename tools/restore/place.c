@@ -11,6 +11,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"
 
@@ -77,9 +78,12 @@ void restore_job_close(restore_job *job)
     cx_list_free(&job->databases);
     cx_list_free(&job->absent);
     cx_map_close(&job->stand_ins);
+    cx_map_close(&job->folders);
+    cx_list_free(&job->texts);
     cx_json_free(&job->messages);
     cx_faults_free(&job->withheld);
     cx_faults_free(&job->left);
+    cx_faults_free(&job->damaged);
     cx_fd_close(&job->node_lock_fd);
     release_lock(job); /* its path may begin at a held folder */
     for (size_t i = 0; i < job->place_count; i++)
@@ -237,12 +241,13 @@ bool restore_make_stages(restore_job *job, cx_err *err)
 
 static bool lock_node(restore_job *job, const restore_place *place, cx_err *err)
 {
-    CX_AUTO(cx_free) char *lock = cx_path_join(place->path, "node.lock");
+    const char *folder = place->merged_into != NULL ? place->merged_into : place->path;
+    CX_AUTO(cx_free) char *lock = cx_path_join(folder, "node.lock");
 
-    if (!cx_exists(lock) || cx_lock(lock, &job->node_lock_fd, err))
+    if (job->node_lock_fd >= 0 || !cx_exists(lock) || cx_lock(lock, &job->node_lock_fd, err))
         return true;
     if (job->target != NULL) {
-        cx_wrap(err, "a node runs on %s", place->path);
+        cx_wrap(err, "a node runs on %s", folder);
         return cx_hint(err, "stop it, or choose a folder that no node uses");
     }
     cx_wrap(err, "the node runs");
@@ -263,6 +268,22 @@ static bool move_path(const char *from, const char *to, cx_err *err)
     return sync_parent(to, err);
 }
 
+/* A database and its journals are exchanged together: SQLite would apply the old journal to the restored file. */
+static bool swap_journals(const restore_place *place, const char *from, const char *old,
+                          cx_err *err)
+{
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++) {
+        CX_AUTO(cx_free) char *live = cx_format("%s%s", place->path, cx_snapshot_companions[i]);
+        CX_AUTO(cx_free) char *kept = cx_format("%s%s", old, cx_snapshot_companions[i]);
+        CX_AUTO(cx_free) char *staged = cx_format("%s%s", from, cx_snapshot_companions[i]);
+
+        if ((cx_exists(live) && !move_path(live, kept, err)) ||
+            (cx_exists(staged) && !move_path(staged, live, err)))
+            return false;
+    }
+    return true;
+}
+
 /* The old file keeps a second name until the new one has its place. */
 static bool swap_file(restore_place *place, const char *old, cx_err *err)
 {
@@ -270,6 +291,8 @@ static bool swap_file(restore_place *place, const char *old, cx_err *err)
 
     if (place->existed && link(place->path, old) < 0)
         return cx_fail_errno(err, "link %s to %s", place->path, old);
+    if (cx_snapshot_is_database(AT_FDCWD, from) && !swap_journals(place, from, old, err))
+        return false;
     return sync_parent(place->path, err) && move_path(from, place->path, err) &&
            cx_remove_tree(place->stage, err);
 }
@@ -300,12 +323,14 @@ static bool swap_folder(restore_place *place, const char *old, cx_err *err)
     return false;
 }
 
-static bool swap_place(restore_place *place, cx_err *err)
+static bool swap_place(const restore_job *job, restore_place *place, cx_err *err)
 {
     const char *suffix = place->stage + strlen(place->path) + strlen(".new-");
     CX_AUTO(cx_free) char *old = cx_format("%s.old-%s", place->path, suffix);
 
     place->existed = cx_exists(place->path);
+    if (place->existed && job->target != NULL)
+        return cx_fail(err, CX_EXISTS, "%s was made during the restore", place->named);
     if (place->is_file ? !swap_file(place, old, err) : !swap_folder(place, old, err))
         return false;
     place->old = place->existed ? cx_format("%s.old-%s", place->named, suffix) : NULL;
@@ -327,15 +352,22 @@ bool restore_swap(restore_job *job, cx_err *err)
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
 
-        if (((place->is_data || job->target != NULL) && !lock_node(job, place, err)) ||
-            (place->is_used && !restore_carry_over(job, place, err)) ||
+        if ((place->is_data || job->target != NULL) && !lock_node(job, place, err))
+            return false;
+        if (place->merged_into != NULL)
+            continue;
+        if ((place->is_used && !restore_carry_over(job, place, err)) ||
             !restore_keep_undone(job, place, err) ||
             (place->is_used && !place->is_file && !restore_hand_over(job, place, err)))
             return false;
     }
-    for (size_t i = 0; i < job->place_count; i++)
-        if (job->places[i].is_used && !swap_place(&job->places[i], err))
+    for (size_t i = 0; i < job->place_count; i++) {
+        restore_place *place = &job->places[i];
+
+        if (place->is_used && !(place->merged_into != NULL ? restore_merge(job, place, err)
+                                                           : swap_place(job, place, err)))
             return false;
+    }
     return true;
 }
 
@@ -405,6 +437,17 @@ static bool discard_old(const restore_place *place, const char *path, void *arg,
     return cx_remove_tree(path, err);
 }
 
+/* A merge may have its old files beside the directory. The way there begins at the directory, which may be held. */
+static bool discard_beside(const restore_place *place, struct discarding *discarding, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
+    CX_AUTO(cx_free) char *path = cx_format("%s/../%s", folder, restore_name(place->merged_into));
+    CX_AUTO(cx_free) char *named = cx_strdup(place->merged_into);
+
+    return visit_siblings(&(restore_place){.path = path, .named = named}, "old", discard_old,
+                          discarding, err);
+}
+
 bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count, cx_err *err)
 {
     struct discarding discarding = {.run = run};
@@ -415,8 +458,15 @@ bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *coun
                   "the old data is kept, because some of it could not be copied to the new folder");
         return true;
     }
+    if (job->backup != NULL && job->backup->manifest != NULL &&
+        job->backup->manifest->missing > 0) {
+        cx_remark(run, "the old data is kept, because it may have files that the backup lacks");
+        return true;
+    }
     for (size_t i = 0; i < job->place_count && done; i++)
-        done = visit_siblings(&job->places[i], "old", discard_old, &discarding, err);
+        done =
+            visit_siblings(&job->places[i], "old", discard_old, &discarding, err) &&
+            (!job->places[i].has_old_beside || discard_beside(&job->places[i], &discarding, err));
     *count = discarding.count;
     return done;
 }

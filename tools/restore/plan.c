@@ -23,8 +23,10 @@ static json_t *place_to_json(const restore_place *place)
 {
     CX_AUTO(cx_free) char *parent = restore_parent(place->path);
     struct statvfs about;
-    json_t *json = json_pack("{s:o, s:b}", "path", cx_json_text(place->path), "replaces",
-                             cx_exists(place->path));
+    json_t *json =
+        json_pack("{s:o, s:b}", "path",
+                  cx_json_text(place->merged_into != NULL ? place->merged_into : place->path),
+                  "replaces", cx_exists(place->path));
 
     if (statvfs(parent, &about) == 0)
         json_object_set_new(json, "free_bytes",

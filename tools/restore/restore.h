@@ -25,13 +25,16 @@ typedef struct restore_source {
     const char *name;
     const char *identity;
     const char *trusted_key;
+    const char *path; /* --path: the newest backup of files that has it is chosen */
     bool latest;
     const char *at;
 } restore_source;
 
 #define RESTORE_SOURCE_OPTIONS(type, field)                                                      \
     {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup (the default)"},      \
-        {"at", CX_TEXT(type, field.at), "TIME", NULL, "the newest one made up to then"},         \
+        {"at", CX_TEXT(type, field.at), "TIME", NULL,                                            \
+         "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "    \
+         "3339"},                                                                                \
         {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                \
          "age identity that opens it; default: identity.txt in the folder `backup` beside the "  \
          "configuration"},                                                                       \
@@ -57,6 +60,8 @@ typedef struct restore_backup {
     cx_content_index index;        /* empty without an identity */
     bool is_trusted;               /* the signature is of a key that was given */
     bool is_roots;                 /* on this host only root can make such a signature */
+    bool
+        is_key_shared; /* it is this host's key by default, and another user than root can sign with it */
     cx_list needed; /* paths of what the next restore needs too: repositories on this host, keys */
 } restore_backup;
 
@@ -67,10 +72,16 @@ CX_MUST_CHECK bool restore_open(const cx_run *run, const cx_config *config,
                                 const restore_source *source, bool restores, restore_backup *backup,
                                 cx_err *err);
 void restore_close(restore_backup *backup);
+/* The part of restore_open that chooses; caller owns the id. With source->path it reads indexes, by the key and the backup's
+ * identities. */
+CX_MUST_CHECK bool restore_choose(const cx_run *run, const restore_source *source,
+                                  const restore_backup *backup, const cx_minisign_public *key,
+                                  char **id, cx_err *err);
 
 /* ---- where it goes */
 
-/* A folder (or one file) that is replaced as a whole. */
+/* A directory (or one file) that is replaced as a whole, or a directory that is merged into. For a merge, `named` and `path` are
+ * restore_merge_name in that directory: no such file exists, and so stage and lock, which stand beside it, are inside. */
 typedef struct restore_place {
     char *named; /* "/var/lib/caxton" */
     char *path;  /* the same, or after restore_hold_parent a path that begins at parent_fd */
@@ -80,6 +91,8 @@ typedef struct restore_place {
     bool is_config;     /* the configuration, whatever its name was */
     bool is_data;       /* data_dir: components that are not restored are carried over */
     bool is_used;       /* something was restored into it */
+    const char *merged_into; /* the directory; NULL: the place is replaced as a whole */
+    bool has_old_beside;     /* of a merge: replaced files go to DIRECTORY.old-…, if possible */
     bool existed;
     bool is_exchanged; /* what has the stage's name is the old one now */
     bool has_owner;    /* by the backup; an old folder's own owner, mode and ACL count more */
@@ -94,10 +107,15 @@ typedef struct restore_place {
     char *old;    /* where the old one was moved; NULL: there was none */
 } restore_place;
 
-extern const char restore_mark_name[];
+extern const char restore_mark_name[], restore_merge_name[];
 bool restore_is_data(const char *component);
 char *restore_parent(const char *path);     /* its folder; caller owns */
 const char *restore_name(const char *path); /* its name there */
+/* The rest of the path below the directory; "" for the directory itself; NULL when it is elsewhere. All is below "". */
+const char *restore_below(const char *path, const char *folder);
+/* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
+ * that is NULL asks for all. */
+bool restore_is_named(const char *glob, const char *path);
 
 typedef struct restore_job {
     const cx_config *config;
@@ -109,8 +127,13 @@ typedef struct restore_job {
     cx_list absent;        /* paths of the service that the backup does not have */
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
     bool gives_rights;
+    bool discards_old;
+    bool keeps_existing; /* a merge only adds the files that are missing */
     /* With a glob: of a file whose name is not wanted, the wanted hard link that gets its content. */
     cx_map *stand_ins;
+    cx_map *folders; /* the directories that are restored themselves, by their path in the backup */
+    size_t replaced; /* files that a merge replaces */
+    cx_list texts;   /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     cx_progress progress;
@@ -118,6 +141,7 @@ typedef struct restore_job {
     size_t attributes_lost; /* extended ones and ACLs that the file system or the user can't have */
     cx_faults withheld;     /* entries that got fewer rights than the backup says, and why */
     cx_faults left;         /* what could not be carried over: it is in the old folder alone */
+    cx_faults damaged;      /* databases of agents that are damaged in the backup */
     json_t *messages;       /* what restore_keep_undone found; NULL: the queues are not restored */
     char *lock;             /* its path; beside the place */
     int lock_fd;
@@ -139,6 +163,9 @@ void restore_explain(const restore_job *job, cx_err *err);
 CX_MUST_CHECK bool restore_make_stages(restore_job *job, cx_err *err);
 /* Restores into the stages and checks what came. */
 CX_MUST_CHECK bool restore_fill_stages(restore_job *job, cx_err *err);
+bool restore_has_place(restore_job *job, const cx_content_entry *entry);
+/* [{"kind","name","reason"}], for a job that is laid out. is_whole: no component was asked for. New reference. */
+json_t *restore_left_out(restore_job *job, bool is_whole);
 /* Whether a process has the node's lock. */
 CX_MUST_CHECK bool restore_node_runs(const cx_config *config, bool *runs, cx_err *err);
 /* Copies into a stage what stays as it is, and names what can't be read. */
@@ -154,8 +181,17 @@ void restore_tell_undone(const cx_run *run,
 /* Takes the node's lock (of a target too: a node may run on it), carries over what is not restored, and
  * exchanges new and old. */
 CX_MUST_CHECK bool restore_swap(restore_job *job, cx_err *err);
-/* A folder, for the two below. */
-void restore_add_place(restore_job *job, const char *path);
+/* Adds the places for a merge into `folder`, which is `prefix` in the backup. EXISTS: a directory stands where the backup
+ * has a file, or the other way round. */
+CX_MUST_CHECK bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix,
+                                      cx_err *err);
+/* Whether the directory is a mount point or has one in it; true when that can't be found out. */
+bool restore_has_mounts(const char *folder);
+/* Moves the stage's entries into place. Other files stay, except in a restore of a whole service: there they join the
+ * replaced files, unless the description excludes them or they are mounted. */
+CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);
+/* A directory, such as for the two below. */
+restore_place *restore_add_place(restore_job *job, const char *path);
 /* Paths of what restores have replaced. */
 CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_err *err);
 /* Removes what was replaced, by this run and by earlier ones; not what has backups in it, and nothing
@@ -194,8 +230,21 @@ CX_MUST_CHECK bool restore_start(const cx_run *run, const cx_config *config,
 /* verb: stop, start. */
 CX_MUST_CHECK bool restore_switch_units(const cx_run *run, const json_t *service, const char *verb,
                                         const restore_services *services, cx_err *err);
-/* Gives each stream of the backup to the command `load` of its description, and adds its name to the list. Then
+/* Restores one component into SCRATCH/COMPONENT, in a new temporary directory. */
+CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
+                                   const char *component, char **scratch, cx_err *err);
+void restore_remove_scratch(char **path);
+char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
+/* Installs the description that the backup has, and the files that it names and the host lacks. PERMISSION: it has commands
+ * for root, and the backup's key is shared. */
+CX_MUST_CHECK bool restore_take_description(const cx_run *run, const cx_config *config,
+                                            restore_backup *backup, const char *name,
+                                            json_t **service, cx_err *err);
+/* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. *scratch stays
+ * NULL when there are none. */
+CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, char **scratch, cx_err *err);
+/* Gives each fetched stream to the command `load` of its description, and adds its name to the list. Then
  * systemd starts the units once more: one that could not start without its data can start now. */
-CX_MUST_CHECK bool restore_load_streams(const cx_run *run, const cx_config *config,
-                                        const json_t *service, const restore_services *services,
-                                        restore_backup *backup, json_t *loaded, cx_err *err);
+CX_MUST_CHECK bool restore_load_streams(const cx_run *run, const restore_job *job,
+                                        const restore_services *services, const char *scratch,
+                                        json_t *loaded, cx_err *err);

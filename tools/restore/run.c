@@ -1,5 +1,6 @@
 /* run: restores a backup. */
 #include <string.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/time.h"
@@ -23,15 +24,17 @@ struct run_options {
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct run_options, source),
     {"target", CX_TEXT(struct run_options, target), "DIR", NULL,
-     "restore all of it into this folder, and leave the node alone"},
+     "restore into this directory, and leave the node alone; what is there and not in the backup "
+     "stays; / puts backed-up directories back in their place"},
     {"service", CX_TEXT(struct run_options, service), "NAME", NULL,
      "restore this service: its folders with its units stopped, then what its commands printed, "
-     "with the units running"},
+     "with the units running; a description that the host lacks comes from the backup"},
     {"component", CX_LIST(struct run_options, components), "C", NULL,
      "only this component; default: everything in the node's data folder (with --target: "
      "everything)"},
     {"path", CX_TEXT(struct run_options, path), "GLOB", NULL,
-     "only paths that match, or that are in a matching folder; everything else stays as it is"},
+     "only paths that match, or that are in a matching directory, from the newest backup that has "
+     "any; without --target they go back in their place; everything else stays as it is"},
     RESTORE_SERVICE_OPTIONS(struct run_options, services),
     {"discard-old", CX_FLAG(struct run_options, discard_old), NULL, NULL,
      "if the restore succeeds, remove the old data that this and earlier restores replaced"},
@@ -146,7 +149,8 @@ static void remark_withheld(const cx_run *run, const restore_job *job)
                   job->withheld.total - REMARKS_MAX, CX_FAULTS_MAX);
 }
 
-static json_t *result_of(const cx_run *run, const restore_job *job, bool started, size_t discarded)
+static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left_out, bool started,
+                         size_t discarded)
 {
     json_t *restored = json_array();
     json_t *places = json_array();
@@ -161,23 +165,28 @@ static json_t *result_of(const cx_run *run, const restore_job *job, bool started
             continue;
         if (previous_of(place) != NULL) /* the data's is the last */
             previous = place->old;
-        json_array_append_new(places, json_pack("{s:o, s:o}", "path", cx_json_text(place->named),
-                                                "previous", cx_json_text(previous_of(place))));
+        json_array_append_new(
+            places,
+            json_pack("{s:o, s:o}", "path",
+                      cx_json_text(place->merged_into != NULL ? place->merged_into : place->named),
+                      "previous", cx_json_text(previous_of(place))));
     }
     return json_pack(
-        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:o}",
+        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:O, "
+        "s:o}",
         "changed", true, "id", job->backup->manifest->id, "node_id", job->backup->manifest->node_id,
         "created_at", cx_json_time(job->backup->manifest->created_ms), "restored", restored,
-        "places", places, "previous", cx_json_text(previous), "verified", true, "started", started,
-        "discarded", (json_int_t)discarded, "missing_count",
+        "places", places, "previous", cx_json_text(previous), "verified", job->damaged.total == 0,
+        "started", started, "discarded", (json_int_t)discarded, "missing_count",
         (json_int_t)job->backup->manifest->missing, "attributes_lost",
         (json_int_t)job->attributes_lost, "not_carried_over", (json_int_t)job->left.total,
         "withheld_count", (json_int_t)job->withheld.total, "withheld", withheld_to_json(job),
-        "duration_seconds", cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+        "replaced_count", (json_int_t)job->replaced, "left_out", left_out, "duration_seconds",
+        cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
 }
 
 static bool restore_folders(cx_run *run, const struct run_options *option, restore_job *job,
-                            bool *started, size_t *discarded, cx_err *err)
+                            bool *started, cx_err *err)
 {
     const cx_manifest *manifest = job->backup->manifest;
 
@@ -191,9 +200,11 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
                   "%lld files or folders could not be read when the backup was made, and are "
                   "not in it",
                   (long long)manifest->missing);
-    if (!swap_data(run, option, job, started, err) ||
-        (option->discard_old && !restore_discard_old(run, job, discarded, err)))
+    if (!swap_data(run, option, job, started, err))
         return false;
+    for (size_t i = 0; i < job->damaged.count; i++)
+        cx_remark(run, "%.200s was damaged before the backup, and is restored as it was: %s",
+                  job->damaged.items[i].path, job->damaged.items[i].error.message);
     for (size_t i = 0; i < job->left.count; i++)
         cx_remark(run, "%.200s could not be copied and is only in the old folder: %s",
                   job->left.items[i].path, job->left.items[i].error.message);
@@ -203,26 +214,101 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
                   "can't have them",
                   job->attributes_lost);
     remark_withheld(run, job);
-    if (job->target != NULL && previous_of(&job->places[0]) != NULL &&
-        cx_manifest_find(manifest, cx_manifest_files) != NULL)
-        cx_remark(run, "%s was replaced as a whole: what was in it is now in %s", job->target,
-                  job->places[0].old);
     return true;
 }
 
-/* Finds the description of --service, and its newest backup; else the backup that the options name. */
-static bool open_backup(const cx_run *run, const cx_config *config,
-                        const struct run_options *option, json_t **service, restore_backup *backup,
-                        cx_err *err)
+static void remark_result(const cx_run *run, const restore_job *job, const json_t *left_out)
+{
+    const json_t *item;
+    size_t at;
+
+    for (size_t i = 0; i < job->place_count; i++)
+        if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
+            cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
+    json_array_foreach (left_out, at, item)
+        cx_remark(run, "not restored: %s %s: %s", cx_json_text_or_empty(item, "kind"),
+                  cx_json_text_or_empty(item, "name"), cx_json_text_or_empty(item, "reason"));
+}
+
+/* --path as the backup writes it: without "." and without slashes at its ends. A path that begins with ./ is taken from the
+ * working directory. NULL: everything. */
+static char *clean_path(const char *path)
+{
+    CX_AUTO(cx_free) char *here = strncmp(path, "./", 2) == 0 ? getcwd(NULL, 0) : NULL;
+    CX_AUTO(cx_free) char *whole = cx_format("%s/%s", here != NULL ? here : "", path);
+    CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
+    char *rest = whole;
+
+    for (const char *part; (part = strsep(&rest, "/")) != NULL;)
+        if (part[0] != '\0' && strcmp(part, ".") != 0)
+            cx_buffer_addf(&clean, "%s%s", clean.size > 0 ? "/" : "", part);
+    return clean.size > 0 ? cx_strdup((const char *)clean.data) : NULL;
+}
+
+static bool has_description(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *path = restore_description_path(config, service);
+
+    return cx_exists(path);
+}
+
+/* Opens the backup that the options name, and for a restore of a service in place its description. */
+static bool open_backup(const cx_run *run, const struct run_options *option, restore_job *job,
+                        json_t **service, cx_err *err)
 {
     restore_source source = option->source;
+    bool needs_description = option->service != NULL && option->target == NULL;
 
-    if (option->service != NULL) {
+    source.path = job->glob;
+    if (option->service != NULL)
         source.name = option->service;
-        if (!cx_service_find(config, option->service, service, err))
-            return false;
-    }
-    return restore_open(run, config, &source, true, backup, err);
+    if (needs_description && !cx_service_find(job->config, option->service, service, err) &&
+        (err->code != CX_NOT_FOUND || has_description(job->config, option->service)))
+        return false;
+    if (!restore_open(run, job->config, &source, true, job->backup, err))
+        return needs_description && *service == NULL &&
+               cx_wrap(err, "this host has no service %s", option->service);
+    return !needs_description || *service != NULL ||
+           restore_take_description(run, job->config, job->backup, option->service, service, err);
+}
+
+static bool plan_job(const cx_run *run, const struct run_options *option, restore_job *job,
+                     json_t **service, cx_err *err)
+{
+    bool has_files;
+
+    /* As from a variable that is not set: it must not mean everything. */
+    if (option->path != NULL && option->path[0] == '\0')
+        return cx_fail(err, CX_USAGE, "--path is empty");
+    if (!open_backup(run, option, job, service, err))
+        return false;
+    has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
+    job->service = *service;
+    job->target = option->target;
+    if (job->target == NULL && job->service == NULL && job->glob != NULL && has_files)
+        job->target = "/";
+    job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
+    job->discards_old = option->discard_old;
+    if (!restore_lay_out(job, &option->components, err))
+        return false;
+    return job->place_count > 0 || (job->service != NULL && job->glob == NULL) ||
+           cx_fail(err, CX_NOT_FOUND,
+                   "what is asked for of backup %s has no place on this host: give --target DIR",
+                   job->backup->manifest->id);
+}
+
+/* The old data is discarded last: until the streams are loaded it may still be needed. */
+static bool restore_job_data(cx_run *run, const struct run_options *option, restore_job *job,
+                             json_t *loaded, bool *started, size_t *discarded, cx_err *err)
+{
+    CX_AUTO(restore_remove_scratch) char *streams = NULL;
+
+    return (job->service == NULL || job->glob != NULL ||
+            restore_fetch_streams(job, &streams, err)) &&
+           (job->place_count == 0 || restore_folders(run, option, job, started, err)) &&
+           (streams == NULL ||
+            restore_load_streams(run, job, &option->services, streams, loaded, err)) &&
+           (!option->discard_old || restore_discard_old(run, job, discarded, err));
 }
 
 static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
@@ -230,47 +316,38 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     const struct run_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL;
+    CX_AUTO(cx_free) char *glob = option->path != NULL ? clean_path(option->path) : NULL;
     CX_AUTO(restore_close) restore_backup backup = {0};
-    CX_AUTO(restore_job_close) restore_job job = {.lock_fd = -1, .node_lock_fd = -1};
+    CX_AUTO(restore_job_close)
+    restore_job job = {.backup = &backup, .glob = glob, .lock_fd = -1, .node_lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_json_free) json_t *left_out = NULL;
     CX_AUTO(cx_json_free) json_t *loaded = json_array();
     bool started = false;
     size_t discarded = 0;
 
-    if (!restore_config(run, &config, err) ||
-        !open_backup(run, config, option, &service, &backup, err))
+    if (!restore_config(run, &config, err))
         return false;
     job.config = config;
-    job.backup = &backup;
-    job.target = option->target;
-    job.service = option->target == NULL ? service : NULL;
-    /* As on disk, or as in the backup. */
-    job.glob = option->path != NULL ? option->path + strspn(option->path, "/") : NULL;
-    if (!restore_lay_out(&job, &option->components, err))
+    if (!plan_job(run, option, &job, &service, err))
         return false;
-    for (size_t i = 0; i < job.absent.count; i++)
-        cx_remark(run, "backup %s does not have %s: it stays as it is", backup.manifest->id,
-                  job.absent.items[i]);
-    job.gives_rights = cx_manifest_find(backup.manifest, cx_manifest_files) != NULL &&
-                       (option->with_rights || backup.is_roots);
+    left_out = restore_left_out(&job, option->components.count == 0);
+    if (!run->dry_run && !restore_job_data(run, option, &job, loaded, &started, &discarded, err)) {
+        restore_explain(&job, err);
+        return false;
+    }
+    remark_result(run, &job, left_out);
+    document = result_of(run, &job, left_out, started, discarded);
     if (run->dry_run) {
-        document = result_of(run, &job, false, 0);
         json_object_set_new(document, "changed", json_false());
         json_object_set_new(document, "verified", json_false());
         return cx_emit(run, document, err);
     }
-    if (job.place_count > 0 && !restore_folders(run, option, &job, &started, &discarded, err)) {
-        restore_explain(&job, err);
-        return false;
-    }
-    if (job.service != NULL && job.glob == NULL &&
-        !restore_load_streams(run, config, service, &option->services, &backup, loaded, err))
-        return false;
-    document = result_of(run, &job, started, discarded);
     json_object_set(document, "loaded", loaded);
     json_object_set_new(document, "messages",
                         job.messages != NULL ? json_incref(job.messages) : json_null());
     restore_tell_undone(run, &job);
+    run->answer_no = job.damaged.total > 0;
     return cx_emit(run, document, err);
 }
 
@@ -280,7 +357,10 @@ const cx_command restore_run = {
     .arguments_max = 1,
     .summary = "restore a backup",
     .description =
-        "Everything is read, checked and written into a fresh folder beside the old one while "
+        "With --target or --path, files are merged into what is there: each file appears whole, "
+        "and "
+        "those that it replaces are kept in the directory that `previous` names. For the node, "
+        "everything is read, checked and written into a fresh folder beside the old one while "
         "the node runs; then the node is stopped, the folders are exchanged in one step, and it "
         "is started again. The old data stays as NAME.old-… until --discard-old. If the command "
         "is killed, either the old or the new data is in place, and the next run finishes. A "

@@ -3,7 +3,6 @@
 #include <sys/stat.h>
 
 #include "base/io.h"
-#include "base/time.h"
 #include "repo/home.h"
 #include "restore.h"
 
@@ -93,6 +92,7 @@ static bool trusted_key(const cx_run *run, const restore_source *source, bool re
 
     backup->is_trusted = source->trusted_key != NULL || cx_exists(path);
     backup->is_roots = source->trusted_key == NULL && is_only_roots(sign_key);
+    backup->is_key_shared = source->trusted_key == NULL && cx_exists(sign_key) && !backup->is_roots;
     if (backup->is_trusted)
         return cx_minisign_read_public(path, key, err);
     if (!restores)
@@ -100,45 +100,6 @@ static bool trusted_key(const cx_run *run, const restore_source *source, bool re
     cx_fail(err, CX_USAGE, "--trusted-key is missing, and %s does not exist", path);
     return cx_hint(err,
                    "use the node's sign.pub: without it, files from anybody could be restored");
-}
-
-static bool find_at(cx_repo *repo, const cx_stored_backups *stored, const char *at, char **id,
-                    cx_err *err)
-{
-    int64_t limit_ms = 0;
-
-    if (!cx_time_parse(at, &limit_ms, err))
-        return cx_wrap(err, "--at");
-    for (size_t i = stored->count; i-- > 0;) {
-        CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-
-        if (!stored->items[i].is_complete)
-            continue;
-        if (!cx_repo_manifest(repo, stored->items[i].id, NULL, &manifest, NULL, err))
-            return false;
-        if (manifest->created_ms <= limit_ms) {
-            *id = cx_strdup(manifest->id);
-            return true;
-        }
-    }
-    return cx_fail(err, CX_NOT_FOUND, "%s has no backup of node %s up to %s",
-                   cx_dest_name(repo->dest), repo->node_id, at);
-}
-
-static bool choose_backup(const cx_run *run, cx_repo *repo, const restore_source *source, char **id,
-                          cx_err *err)
-{
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
-
-    if ((run->arg_count > 0) + (source->at != NULL) + source->latest > 1)
-        return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
-    if (run->arg_count > 0) {
-        *id = cx_strdup(run->args[0]);
-        return true;
-    }
-    if (source->at == NULL)
-        return cx_repo_newest_id(repo, id, err);
-    return cx_repo_backups(repo, &stored, err) && find_at(repo, &stored, source->at, id, err);
 }
 
 /* Which identity would open it. */
@@ -173,8 +134,9 @@ bool restore_open(const cx_run *run, const cx_config *config, const restore_sour
     }
     if ((identity != NULL && !cx_age_read_identities(identity, &backup->identities, err)) ||
         !open_repo(config, source, &backup->repo, err) ||
-        !choose_backup(run, backup->repo, source, &id, err) ||
-        !trusted_key(run, source, restores, backup, &key, err) ||
+        (restores && !trusted_key(run, source, restores, backup, &key, err)) ||
+        !restore_choose(run, source, backup, &key, &id, err) ||
+        (!restores && !trusted_key(run, source, restores, backup, &key, err)) ||
         !cx_repo_manifest(backup->repo, id, &key, &backup->manifest, NULL, err))
         return false;
     list_needed(run, config, source, backup);

@@ -1,11 +1,11 @@
 /* Filling the stages: what the backup has, and what is carried over from the old data. */
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/db_files.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
@@ -60,35 +60,33 @@ static void free_restoring(struct restoring *restoring)
 /* The entry's path below the place; "" for the place itself; NULL when it is none of this place. */
 static const char *path_below(const restore_place *place, const char *path)
 {
-    size_t size = strlen(place->prefix);
-
-    if (place->is_file && !place->is_config)
+    if (place->is_config) /* whatever the configuration was called */
         return strcmp(path, place->prefix) == 0 ? restore_name(place->path) : NULL;
-    if (place->is_file) /* whatever the configuration was called */
-        return strncmp(path, "config/", 7) == 0 && strchr(path + 7, '/') == NULL &&
-                       strcmp(path, "config/policies") != 0
-                   ? restore_name(place->path)
+    if (place->is_file)
+        return strcmp(path, place->prefix) == 0 || cx_snapshot_is_companion(path, place->prefix)
+                   ? restore_name(path)
                    : NULL;
-    if (size == 0)
-        return path;
-    if (strncmp(path, place->prefix, size) != 0 || (path[size] != '/' && path[size] != '\0'))
-        return NULL;
-    return path[size] == '/' ? path + size + 1 : path + size;
+    return restore_below(path, place->prefix);
 }
 
+/* Of places that are within each other, the innermost. */
 static restore_place *find_place(restore_job *job, const char *component, const char *path,
                                  const char **below, size_t *at)
 {
-    for (*at = 0; *at < job->place_count; (*at)++) {
-        restore_place *place = &job->places[*at];
+    restore_place *found = NULL;
 
-        if (job->target == NULL && place->is_data != restore_is_data(component))
+    for (size_t i = 0; i < job->place_count; i++) {
+        restore_place *place = &job->places[i];
+        const char *rest = path_below(place, path);
+
+        if (rest == NULL || (job->target == NULL && place->is_data != restore_is_data(component)) ||
+            (found != NULL && strlen(found->prefix) >= strlen(place->prefix)))
             continue;
-        *below = path_below(place, path);
-        if (*below != NULL)
-            return place;
+        found = place;
+        *below = rest;
+        *at = i;
     }
-    return NULL;
+    return found;
 }
 
 /* The entry of the folder that a place is: it counts where there is no old folder. */
@@ -140,6 +138,9 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     if (strcmp(below, restore_mark_name) == 0 || /* of an earlier restore */
         (restore_is_data(restoring->component) && is_never_restored(below)))
         return true;
+    if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
+        restore_is_named(restoring->job->glob, entry->path))
+        cx_map_put(restoring->job->folders, entry->path, place);
     moved.path = below;
     cx_free(&restoring->path);
     restoring->path = cx_strdup(below);
@@ -170,28 +171,6 @@ static bool end_entry(void *arg, cx_err *err)
     return restoring->current == NULL || cx_extract_end(restoring->current, err);
 }
 
-/* A path with a backslash or a star in it need not be written as a pattern. */
-static bool matches(const char *glob, const char *path)
-{
-    return strcmp(glob, path) == 0 || fnmatch(glob, path, 0) == 0;
-}
-
-/* A pattern that names a folder takes all that is in it. */
-static bool is_named(const char *glob, const char *path)
-{
-    CX_AUTO(cx_free) char *part = cx_strdup(path);
-
-    for (;;) {
-        char *slash = strrchr(part, '/');
-
-        if (matches(glob, part))
-            return true;
-        if (slash == NULL)
-            return false;
-        *slash = '\0';
-    }
-}
-
 /* A hard link that is wanted needs the file, whose own name may not be. */
 static void choose_stand_ins(restore_job *job)
 {
@@ -201,8 +180,8 @@ static void choose_stand_ins(restore_job *job)
     for (size_t i = 0; job->glob != NULL && i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
 
-        if (entry->target != NULL && is_named(job->glob, entry->path) &&
-            !is_named(job->glob, entry->target) &&
+        if (entry->target != NULL && restore_is_named(job->glob, entry->path) &&
+            !restore_is_named(job->glob, entry->target) &&
             cx_map_get(job->stand_ins, entry->target) == NULL)
             cx_map_put(job->stand_ins, entry->target, entry->path);
     }
@@ -216,13 +195,13 @@ static bool is_wanted(const cx_content_entry *entry, void *arg)
     const cx_content_index *index = &job->backup->index;
     size_t size = strlen(entry->path);
 
-    if (is_named(job->glob, entry->path) || cx_map_get(job->stand_ins, entry->path) != NULL)
+    if (restore_is_named(job->glob, entry->path) || cx_map_get(job->stand_ins, entry->path) != NULL)
         return true;
     for (const cx_content_entry *next = entry + 1;
          entry->kind == CX_TAR_FOLDER && next < index->entries + index->count &&
          strncmp(next->path, entry->path, size) == 0 && next->path[size] == '/';
          next++)
-        if (matches(job->glob, next->path))
+        if (restore_is_named(job->glob, next->path))
             return true;
     return false;
 }
@@ -234,11 +213,19 @@ static void add_progress(void *arg, int64_t stored_bytes)
     cx_progress_set(progress, progress->done + stored_bytes, cx_now_ms());
 }
 
-static bool check_databases(const restore_job *job, cx_err *err)
+/* Checks the databases from number `first` on. One with a journal beside it was saved as it was, and only SQLite's recovery
+ * makes it whole. One of an agent that was damaged before the backup must not keep all else from coming back. */
+static bool check_databases(restore_job *job, const char *component, size_t first, cx_err *err)
 {
-    for (size_t i = 0; i < job->databases.count; i++)
-        if (!cx_snapshot_check(job->databases.items[i], err))
+    for (size_t i = first; i < job->databases.count; i++) {
+        const char *path = job->databases.items[i];
+
+        if (cx_db_has_companions(path) || cx_snapshot_check(path, err))
+            continue;
+        if (err->code != CX_CORRUPT || strcmp(component, "agent_state") != 0)
             return cx_wrap(err, "what was restored");
+        cx_faults_add(&job->damaged, NULL, restore_name(path), err);
+    }
     return true;
 }
 
@@ -247,13 +234,22 @@ static bool check_databases(const restore_job *job, cx_err *err)
 static void set_owner(const restore_job *job, const restore_place *place, cx_extract *extract)
 {
     CX_AUTO(cx_free)
-    char *folder = place->is_file ? restore_parent(place->path) : cx_strdup(place->path);
+    char *folder = place->is_file || place->merged_into != NULL ? restore_parent(place->path)
+                                                                : cx_strdup(place->path);
     struct stat info;
 
     if (stat(folder, &info) == 0)
         cx_extract_set_owner(extract, info.st_uid, info.st_gid);
     else if (job->target != NULL)
         cx_extract_set_owner(extract, geteuid(), getegid());
+}
+
+bool restore_has_place(restore_job *job, const cx_content_entry *entry)
+{
+    const char *below;
+    size_t at;
+
+    return find_place(job, entry->component, entry->path, &below, &at) != NULL;
 }
 
 bool restore_fill_stages(restore_job *job, cx_err *err)
@@ -279,11 +275,17 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         set_owner(job, &job->places[i], restoring.extracts[i]);
         if (job->gives_rights)
             cx_extract_trust(restoring.extracts[i]);
+        if (job->target != NULL && strcmp(job->target, "/") == 0)
+            cx_extract_open_parents(restoring.extracts[i]);
     }
     choose_stand_ins(job);
+    job->folders = cx_map_open();
     for (size_t i = 0; i < job->components.count; i++) {
+        size_t first_database = job->databases.count;
+
         restoring.component = job->components.items[i];
-        if (!cx_content_read(&spec, cx_manifest_find(spec.manifest, restoring.component), err))
+        if (!cx_content_read(&spec, cx_manifest_find(spec.manifest, restoring.component), err) ||
+            !check_databases(job, restoring.component, first_database, err))
             return false;
     }
     for (size_t i = 0; i < job->place_count; i++) {
@@ -301,7 +303,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
     /* A component may be empty; what is there now is replaced by nothing all the same. */
     for (size_t i = 0; i < job->place_count && !any; i++)
         job->places[i].is_used = job->places[i].is_data;
-    return check_databases(job, err);
+    return true;
 }
 
 /* ---- carrying over */
@@ -430,6 +432,9 @@ static bool is_replaced(const restore_job *job, const restore_place *place, cons
 {
     CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
 
+    for (size_t i = 0; i < job->databases.count; i++)
+        if (cx_snapshot_is_companion(staged, job->databases.items[i]))
+            return true;
     return cx_exists(staged) ||
            (job->glob == NULL && is_selected(job, "agent_state") && belongs_to_agents(path));
 }
@@ -442,7 +447,7 @@ static bool is_only_parent(const restore_job *job, const restore_place *place, c
     struct stat info;
 
     return job->glob != NULL && lstat(staged, &info) == 0 && S_ISDIR(info.st_mode) &&
-           !is_named(job->glob, path);
+           !restore_is_named(job->glob, path);
 }
 
 /* Marks the copied leases as the latest ones. Without the mark, the node would take them for an
@@ -459,9 +464,14 @@ bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
 {
     CX_AUTO(cx_extract_close) cx_extract *extract = NULL;
     CX_AUTO(cx_walk_free) cx_walk walk = {0};
+    CX_AUTO(cx_free) bool *is_copied = NULL;
     const char *except[EXCEPT_MAX];
-    cx_walk_root root = {
-        .path = place->path, .name = "", .except = except, .optional = true, .raw = true};
+    cx_walk_root root = {.path = place->path,
+                         .name = "",
+                         .except = except,
+                         .optional = true,
+                         .raw = true,
+                         .every_kind = true};
 
     /* A place that is replaced as a whole keeps nothing. */
     if (place->is_file || (!place->is_data && job->glob == NULL))
@@ -469,18 +479,26 @@ bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
     list_exceptions(job, except);
     if (!cx_walk_run(&root, 1, &walk, err) || !cx_extract_open(place->inside, &extract, err))
         return false;
+    is_copied = cx_alloc(walk.count + 1, sizeof *is_copied);
     cx_extract_set_owner(extract, 0, 0); /* what is root's here is so in truth */
     for (size_t i = 0; i < walk.faults.count; i++)
         if (!is_replaced(job, place, walk.faults.items[i].path))
             cx_faults_add(&job->left, NULL, walk.faults.items[i].path, &walk.faults.items[i].error);
     for (size_t i = 0; i < walk.count; i++) {
-        const cx_walk_entry *entry = &walk.entries[i];
+        cx_walk_entry *entry = &walk.entries[i];
+        size_t left = job->left.total;
 
         if (is_replaced(job, place, entry->path) &&
             (entry->kind != CX_TAR_FOLDER || !is_only_parent(job, place, entry->path)))
             continue;
+        /* A second name keeps the old content if the first one is restored, or can't be copied. */
+        if (entry->kind == CX_TAR_HARD_LINK && !is_copied[entry->file]) {
+            entry->kind = CX_TAR_FILE;
+            cx_free(&entry->target);
+        }
         if (!copy_entry(job, &walk, entry, extract, err))
             return cx_wrap(err, "carry over");
+        is_copied[i] = job->left.total == left;
     }
     if (!cx_extract_finish(extract, err))
         return false;

@@ -12,12 +12,26 @@
 
 enum { UNIT_TIMEOUT_MS = 300 * 1000, OUTPUT_MAX = 64 * 1024 };
 
-static bool run_command(const cx_proc_spec *spec, const char *what, cx_err *err)
+static const char note_mark[] = "note: ";
+
+/* What a command wants the operator to know, such as where it has put the old data. */
+static void remark_notes(const cx_run *run, const cx_buffer *errors)
+{
+    CX_AUTO(cx_free) char *text = cx_strdup(errors->size > 0 ? (const char *)errors->data : "");
+    char *rest = text;
+
+    for (const char *line; (line = strsep(&rest, "\n")) != NULL;)
+        if (strncmp(line, note_mark, strlen(note_mark)) == 0)
+            cx_remark(run, "%s", line + strlen(note_mark));
+}
+
+static bool run_command(const cx_run *run, const cx_proc_spec *spec, const char *what, cx_err *err)
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
 
     if (!cx_proc_run(spec, &result, err))
         return cx_wrap(err, "%s", what);
+    remark_notes(run, &result.errors);
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "%s: no end after %lld s", what,
                        (long long)spec->timeout_ms / 1000);
@@ -57,7 +71,8 @@ bool restore_switch_units(const cx_run *run, const json_t *service, const char *
     } else {
         return true;
     }
-    return run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+    return run_command(run,
+                       &(cx_proc_spec){.argv = (const char *const *)argv.items,
                                        .timeout_ms = restore_step_ms(run, UNIT_TIMEOUT_MS),
                                        .output_max = OUTPUT_MAX,
                                        .is_repair = strcmp(verb, "start") == 0},
@@ -66,7 +81,7 @@ bool restore_switch_units(const cx_run *run, const json_t *service, const char *
 
 /* ---- streams */
 
-static void remove_scratch(char **path)
+void restore_remove_scratch(char **path)
 {
     cx_err ignored;
 
@@ -88,75 +103,93 @@ static bool make_scratch(char **path, cx_err *err)
     return true;
 }
 
-/* All of it is read and checked before a command gets the first byte. */
-static bool extract_streams(const cx_config *config, restore_backup *backup, const char *folder,
-                            cx_err *err)
+bool restore_extract(const cx_config *config, restore_backup *backup, const char *component,
+                     char **scratch, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list component = {0};
+    CX_AUTO(cx_list_free) cx_list components = {0};
+    CX_AUTO(cx_free) char *folder = NULL;
     CX_AUTO(restore_job_close)
-    restore_job job = {
-        .config = config, .backup = backup, .target = folder, .lock_fd = -1, .node_lock_fd = -1};
+    restore_job job = {.config = config, .backup = backup, .lock_fd = -1, .node_lock_fd = -1};
 
-    cx_list_add(&component, cx_manifest_streams);
-    return restore_lay_out(&job, &component, err) && restore_make_stages(&job, err) &&
+    if (!make_scratch(scratch, err))
+        return false;
+    job.target = folder = cx_path_join(*scratch, component);
+    cx_list_add(&components, component);
+    return restore_lay_out(&job, &components, err) && restore_make_stages(&job, err) &&
            restore_fill_stages(&job, err) && restore_swap(&job, err);
 }
 
-static bool load_stream(const cx_config *config, const json_t *service, const char *name,
-                        const json_t *words, const char *path, bool starts_units, cx_err *err)
+static json_t *streams_of(const restore_job *job)
+{
+    return json_object_get(json_object_get(job->service, "backup"), "streams");
+}
+
+bool restore_fetch_streams(const restore_job *job, char **scratch, cx_err *err)
+{
+    const char *name;
+    json_t *stream;
+
+    if (cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
+        return true;
+    json_object_foreach (streams_of(job), name, stream) {
+        const json_t *words = json_object_get(stream, "load");
+        CX_AUTO(cx_list_free) cx_list argv = {0};
+        CX_AUTO(cx_list_free) cx_list env = {0};
+
+        if (words != NULL && !cx_service_command(job->service, words, job->config->node_id, false,
+                                                 &argv, &env, err)) {
+            cx_wrap(err, "load %s", name);
+            return cx_hint(err, "install the service's package first; no data was restored");
+        }
+    }
+    return restore_extract(job->config, job->backup, cx_manifest_streams, scratch, err);
+}
+
+static bool load_stream(const cx_run *run, const restore_job *job, const json_t *words,
+                        const char *path, bool starts_units, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
-    CX_AUTO(cx_free) char *what = cx_format("load %s", name);
+    CX_AUTO(cx_free) char *what = cx_format("load %s", restore_name(path));
     CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0)
         return cx_fail_errno(err, "open %s", path);
     cx_list_add(&env, starts_units ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
-    return cx_service_command(service, words, config->node_id, false, &argv, &env, err) &&
-           run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+    cx_list_add(&env, job->discards_old ? "CX_DISCARD_OLD=1" : "CX_DISCARD_OLD");
+    return cx_service_command(job->service, words, job->config->node_id, false, &argv, &env, err) &&
+           run_command(run,
+                       &(cx_proc_spec){.argv = (const char *const *)argv.items,
                                        .env = (const char *const *)env.items,
                                        .input_fd = fd,
                                        .output_max = OUTPUT_MAX},
                        what, err);
 }
 
-bool restore_load_streams(const cx_run *run, const cx_config *config, const json_t *service,
-                          const restore_services *services, restore_backup *backup, json_t *loaded,
+bool restore_load_streams(const cx_run *run, const restore_job *job,
+                          const restore_services *services, const char *scratch, json_t *loaded,
                           cx_err *err)
 {
-    json_t *streams = json_object_get(json_object_get(service, "backup"), "streams"), *stream;
-    CX_AUTO(remove_scratch) char *scratch = NULL;
-    CX_AUTO(cx_free) char *folder = NULL;
     bool starts_units =
-        !services->no_services && services->start_command == NULL && has_units(service);
+        !services->no_services && services->start_command == NULL && has_units(job->service);
     const char *name;
+    json_t *stream;
     cx_err ignored;
 
-    if (cx_manifest_find(backup->manifest, cx_manifest_streams) == NULL)
-        return true;
-    if (!make_scratch(&scratch, err))
-        return false;
-    folder = cx_path_join(scratch, "streams");
-    if (!extract_streams(config, backup, folder, err))
-        return false;
-    json_object_foreach (streams, name, stream) {
+    json_object_foreach (streams_of(job), name, stream) {
         const json_t *words = json_object_get(stream, "load");
-        CX_AUTO(cx_free) char *path = cx_path_join(folder, name);
+        CX_AUTO(cx_free) char *path = cx_format("%s/%s/%s", scratch, cx_manifest_streams, name);
 
-        if (!cx_exists(path))
+        if (words == NULL || !cx_exists(path))
             continue;
-        if (words == NULL) {
-            cx_remark(run, "%s is not loaded: the description has no `load` for it", name);
-            continue;
-        }
-        if (!load_stream(config, service, name, words, path, starts_units, err)) {
+        if (!load_stream(run, job, words, path, starts_units, err)) {
             if (starts_units)
-                (void)!restore_switch_units(run, service, "start", services, &ignored);
-            return cx_hint(err, "the folders of the service are restored; cx-restore run --target "
-                                "DIR brings the stream back as a file");
+                (void)!restore_switch_units(run, job->service, "start", services, &ignored);
+            return cx_hint(err, "%scx-restore run --target DIR brings the stream back as a file",
+                           job->place_count > 0 ? "the directories of the service are restored; "
+                                                : "");
         }
         json_array_append_new(loaded, json_string(name));
     }
-    return !starts_units || restore_switch_units(run, service, "start", services, err);
+    return !starts_units || restore_switch_units(run, job->service, "start", services, err);
 }

@@ -1,0 +1,228 @@
+#!/usr/bin/env bats
+# cx-restore among files that are not the node's: directories in use, single files, several names, SQLite, descriptions.
+# shellcheck disable=SC2016 # scripts for inner shells
+
+load common
+load backup
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    W=$(pwd -P)
+    mkdir -p etc/services src
+    printf 'cluster: prod\nnode_id: web-1\ndata_dir: %s/data\n' "$W" >etc/config.yaml
+    export W CX_CONFIG=$W/etc/config.yaml XDG_CACHE_HOME=$W/cache
+    cx-backup keygen --quiet >.keygen
+}
+
+save() {
+    cx-backup create --quiet --repo repo --path "$W/src" "$@"
+}
+
+bring() {
+    cx-restore run --repo repo --progress none "$@"
+}
+
+# state DIRECTORY: what tells that nothing in it was moved, copied or written to.
+state() {
+    find "$1" -printf '%p %y %i %n %m %s %T@\n' | sort
+    find "$1" -type f -exec sha256sum {} + | sort
+}
+
+@test "--target: what is there and not in the backup stays untouched; what is replaced is kept" {
+    local before previous
+    echo saved | tee src/a >src/b
+    save
+    mkdir -p srv/shop "srv$W/src"
+    echo live | tee srv/shop/db "srv$W/src/a" >"srv$W/src/new"
+    ln srv/shop/db srv/shop/link
+    mkfifo srv/shop/pipe
+    chmod 4755 srv/shop/db
+    before=$(state srv/shop)
+
+    run -0 --separate-stderr bring --target srv --dry-run
+    assert_json '[.changed, .replaced_count]' '[false,1]'
+    run -0 --separate-stderr bring --target srv
+    validate_schema cx-restore-run
+    previous=$(jq -r .previous <<<"$output")
+    assert_equal "$(cat "srv$W"/src/{a,b,new})" $'saved\nsaved\nlive'
+    assert_equal "$(find "$previous" -type f -exec cat {} +)" live
+
+    bring --target srv --path "$W/src/a" --discard-old
+    assert_equal "$(state srv/shop)" "$before"
+    [[ -e srv$W/src/new && ! -e $previous && -z $(find . -name '*cx-restore*') ]]
+}
+
+@test "--target: a file as target, or a directory or link in the way, is refused before anything is written" {
+    local target before
+    echo saved >src/a
+    save
+    mkdir -p t/elsewhere "t/directory$W/src/a" "t/link$W"
+    echo mine | tee t/file >"t/directory$W/src/a/kept"
+    ln -s "$W/t/elsewhere" "t/link$W/src"
+    before=$(state t)
+    for target in file directory link; do
+        run --separate-stderr bring --target "t/$target"
+        assert_error exists
+    done
+    assert_equal "$(state t)" "$before"
+}
+
+@test "--target: a mount point works, and so does a disk that is mounted in the target" {
+    mkdir src/disk out
+    echo saved | tee src/a >src/disk/b
+    save
+    run -0 with_mounts bash -ec 'mount -t tmpfs none out
+        cx-restore run --quiet --repo repo --target out >/dev/null
+        mount -t tmpfs none "out$W/src/disk"
+        echo live | tee "out$W/src/disk/b" >"out$W/src/disk/c"
+        cx-restore run --quiet --repo repo --target out --discard-old >/dev/null
+        cat "out$W"/src/{a,disk/b,disk/c}
+        find . -name "*.old-*"'
+    assert_output $'saved\nsaved\nlive'
+}
+
+@test "--path: a file or directory goes back in its place, and nothing else changes" {
+    mkdir -m 750 src/www
+    echo saved | tee src/a src/b >src/www/index
+    save
+    echo changed | tee src/a src/b >src/www/new
+    rm src/www/index
+    chmod 777 src/www
+    chmod 711 src
+
+    bring --path "$W/src/a"
+    assert_equal "$(cat src/a src/b)" $'saved\nchanged'
+    bring --path "$W/src/www/"
+    assert_equal "$(
+        cat src/www/index src/www/new
+        stat -c %a src src/www
+    )" $'saved\nchanged\n711\n750'
+    rm -r src
+    bring --target /
+    assert_equal "$(cat src/a src/b src/www/index)" $'saved\nsaved\nsaved'
+    run --separate-stderr bring --path ''
+    assert_error usage
+}
+
+@test "--path: the backup that has the path is found among several names, also when the newest ones lack it" {
+    mkdir more
+    echo first | tee src/a src/gone >more/b
+    save
+    cx-backup create --quiet --repo repo --path "$W/more"
+    echo second >src/a
+    rm src/gone
+    save
+    bring --path "$W/src" --target out
+    bring --path "$W/more/b" --target out
+    assert_equal "$(cat "out$W"/{src/*,more/b})" $'second\nfirst'
+
+    run -0 --separate-stderr bring --path "$W/src/gone"
+    [[ $(<src/gone) == first && $stderr == *"$(jq -r .id <<<"$output")"* ]]
+    run --separate-stderr bring --path "$W/src/gone" --latest
+    assert_error not_found
+    run --separate-stderr bring --path "$W/never"
+    assert_error not_found
+}
+
+@test "--at: the last backup up to a time, as the page writes it, in local time" {
+    local time at
+    need faketime
+    for time in '2025-11-30 23:00' '2025-12-01 09:30' '2025-12-01 10:30' '2025-12-02 09:00'; do
+        echo "$time" >src/a
+        TZ=UTC ASAN_OPTIONS=${ASAN_OPTIONS-}:verify_asan_link_order=0 NO_FAKE_STAT=1 FAKETIME_DONT_FAKE_MONOTONIC=1 \
+            faketime "$time" cx-backup create --quiet --type full --repo repo --path "$W/src"
+    done
+    content_at() {
+        TZ=EET-2 bring --quiet --at "$@" --target out >.restored && cat "out$W/src/a"
+    }
+    at=$(grep -o -m 1 -- "--at '[^']*'" "$CX_ROOT/doc/disaster-recovery.md" | cut -d "'" -f 2)
+    assert_equal "$(content_at "${at/2026/2025}")" '2025-12-01 09:30'
+    assert_equal "$(content_at 2025-12-01T12:00:00Z)" '2025-12-01 10:30'
+    assert_equal "$(content_at 2025-12-01)" '2025-12-01 10:30'
+    assert_equal "$(content_at '2025-12-01 11:29:59' --path "$W/src/a")" '2025-11-30 23:00'
+    run --separate-stderr bring --at 2025-11-29 --target out
+    assert_error not_found
+    run --separate-stderr bring --at '2025-02-30 12:00' --target out
+    assert_error invalid
+}
+
+@test "--service: excluded files and mounted disks stay in place; other new files are kept with the old ones" {
+    echo "backup: {paths: [$W/src], exclude: [uploads/]}" >etc/services/shop.yaml
+    mkdir src/uploads
+    echo saved >src/a
+    cx-backup create --quiet --repo repo --service shop
+    mkdir -p src/new/disk
+    echo live | tee src/a src/new/file >src/uploads/photo
+    run -0 with_mounts bash -ec 'mount -t tmpfs none src/new/disk
+        echo live >src/new/disk/file
+        cx-restore run --quiet --repo repo --service shop >/dev/null
+        grep -r . src | sort'
+    assert_output $'src/a:saved\nsrc/new/disk/file:live\nsrc/uploads/photo:live'
+    assert_equal "$(cat src.old-*/a src.old-*/new/file)" $'live\nlive'
+}
+
+# ---- SQLite
+
+# crash DATABASE SQL: its program dies after the SQL, without closing it.
+crash() {
+    /usr/bin/python3 -c 'import os, sqlite3, sys
+db = sqlite3.connect(sys.argv[1], isolation_level=None)
+db.executescript(sys.argv[2])
+os._exit(0)' "$@"
+}
+
+rows='CREATE TABLE t (x); INSERT INTO t VALUES (1);'
+spill='PRAGMA cache_size=1; BEGIN; WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT randomblob(4000) FROM n;'
+
+@test "SQLite: databases that crashed or are held exclusively are saved, and the source is never written to" {
+    local name before
+    crash src/journal.db "$rows $spill"
+    crash src/wal.db "PRAGMA journal_mode=WAL; $rows"
+    start_daemon holder /usr/bin/python3 -c 'import signal, sqlite3, sys
+held = [sqlite3.connect(f"src/held-{mode}.db", isolation_level=None) for mode in ("wal", "delete")]
+for db, mode in zip(held, ("wal", "delete")):
+    db.executescript(f"PRAGMA locking_mode=exclusive; PRAGMA journal_mode={mode}; {sys.argv[1]}")
+open("held", "w").close()
+signal.pause()' "$rows"
+    wait_until 20 test -e held
+    [[ -s src/journal.db-journal && -s src/wal.db-wal ]]
+    before=$(state src)
+
+    save --dry-run
+    run -0 save
+    assert_json '[.verified, .files, .changed_while_read]' '[true,4,0]'
+    assert_equal "$(state src)" "$before"
+    bring --target out
+    for name in journal wal held-wal held-delete; do
+        assert_equal "$name $(sqlite3 "out$W/src/$name.db" 'SELECT count(*) FROM t')" "$name 1"
+    done
+}
+
+@test "SQLite: a damaged database is saved as it is, with its journal and a remark" {
+    local type
+    sqlite3 src/shop.db "$rows"
+    printf '\377\377\377\377\377\377' | dd of=src/shop.db bs=1 seek=16 conv=notrunc status=none
+    head -c 600 /dev/zero >src/shop.db-journal
+    wait_until 5 is_settled src
+    for type in full incremental; do
+        run -0 save --type "$type"
+        assert_json '[.missing_count, .changed_files[].path]' "[0,\"${W#/}/src/shop.db\"]"
+        bring --target "$type"
+        diff -r src "$type$W/src"
+    done
+    cx-backup create --quiet --repo repo --path "$W/src/shop.db"
+    bring --path "$W/src/shop.db" --target alone
+    diff -r src "alone$W/src"
+}
+
+@test "SQLite: a database that goes back in its place does not meet the journal of the one that it replaces" {
+    local way
+    sqlite3 src/shop.db "PRAGMA journal_mode=WAL; $rows"
+    echo "backup: {paths: [$W/src/shop.db]}" >etc/services/shop.yaml
+    cx-backup create --quiet --repo repo --service shop
+    for way in "--path=$W/src/shop.db" --service=shop; do
+        crash src/shop.db 'DELETE FROM t'
+        bring "$way"
+        assert_equal "$(sqlite3 src/shop.db 'SELECT count(*) FROM t')" 1
+    done
+}

@@ -1,0 +1,139 @@
+/* A host that lacks the description of a service gets it from the service's backup. A description names commands, so it is
+ * taken only from a backup whose signature was checked, and the commands are shown. */
+#include <pwd.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "config/service.h"
+#include "restore.h"
+
+enum { DESCRIPTION_MAX = 1024 * 1024 };
+
+static const char component[] = "description";
+static const char files_prefix[] = "cx-service/files";
+
+static bool has_root_commands(const json_t *service)
+{
+    const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
+
+    return (user != NULL && user->pw_uid == 0) || json_object_get(service, "upgrade") != NULL ||
+           json_object_get(service, "drain") != NULL ||
+           json_object_get(service, "resume") != NULL ||
+           json_object_get(service, "certificate") != NULL;
+}
+
+/* Adds the files that the description names, that the backup has, and that this host lacks. */
+static void list_lacking_files(const restore_backup *backup, cx_list *paths)
+{
+    for (size_t i = 0; i < backup->index.count; i++) {
+        const cx_content_entry *entry = &backup->index.entries[i];
+        const char *below = restore_below(entry->path, files_prefix);
+
+        if (below != NULL && strcmp(entry->component, component) == 0 && !cx_exists(below - 1))
+            cx_list_add(paths, below - 1);
+    }
+}
+
+/* Another user of this host can sign backups with the node's key. That user must not get root's rights by it. */
+static bool check_trust(const restore_backup *backup, const char *name, const char *path,
+                        const cx_list *lacking, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+
+    if (geteuid() != 0 || !backup->is_key_shared ||
+        (lacking->count == 0 && cx_service_load(path, &service, err) &&
+         !has_root_commands(service)))
+        return true;
+    cx_fail(err, CX_PERMISSION,
+            "the description of %s in backup %s brings programs or commands for root, and other "
+            "users than root can sign backups on this host",
+            name, backup->manifest->id);
+    return cx_hint(err, "read it first: --target DIR puts it into DIR/cx-service; then confirm by "
+                        "naming the key: --trusted-key FILE");
+}
+
+static bool install_files(const cx_config *config, restore_backup *backup, cx_err *err)
+{
+    CX_AUTO(restore_job_close)
+    restore_job job = {.config = config,
+                       .backup = backup,
+                       .target = "/",
+                       .keeps_existing = true,
+                       .lock_fd = -1,
+                       .node_lock_fd = -1};
+
+    cx_list_add(&job.components, component);
+    return restore_plan_merge(&job, "/", files_prefix, err) && restore_make_stages(&job, err) &&
+           restore_fill_stages(&job, err) && restore_swap(&job, err);
+}
+
+static bool install_description(const char *from, const char *to, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = restore_parent(to);
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    struct stat info;
+
+    if (lstat(from, &info) < 0)
+        return cx_fail_errno(err, "stat %s", from);
+    return cx_read_file(from, DESCRIPTION_MAX, &text, err) &&
+           cx_make_folders(folder, 0755, NULL, err) &&
+           cx_create(to, info.st_mode & 0644, cx_buffer_bytes(&text), err);
+}
+
+static void remark_commands(const cx_run *run, const json_t *service)
+{
+    json_t *streams = json_object_get(json_object_get(service, "backup"), "streams"), *stream;
+    const char *name;
+
+    json_object_foreach (streams, name, stream) {
+        const json_t *words = json_object_get(stream, "load");
+        CX_AUTO(cx_free) char *command = words == NULL ? NULL : cx_json_line(words);
+
+        if (command != NULL)
+            cx_remark(run, "it loads %s as the user %s with %s", name,
+                      cx_json_text_or_empty(service, "user"), command);
+    }
+}
+
+char *restore_description_path(const cx_config *config, const char *name)
+{
+    CX_AUTO(cx_free) char *folder = cx_config_beside(config, "services");
+
+    return cx_format("%s/%s.yaml", folder, name);
+}
+
+bool restore_take_description(const cx_run *run, const cx_config *config, restore_backup *backup,
+                              const char *name, json_t **service, cx_err *err)
+{
+    CX_AUTO(restore_remove_scratch) char *scratch = NULL;
+    CX_AUTO(cx_free) char *installed = restore_description_path(config, name);
+    CX_AUTO(cx_free) char *path = NULL;
+    CX_AUTO(cx_list_free) cx_list lacking = {0};
+    const char *verb = run->dry_run ? "would be" : "is";
+
+    if (cx_manifest_find(backup->manifest, component) == NULL) {
+        cx_fail(err, CX_NOT_FOUND, "%s does not exist, and backup %s has no description", installed,
+                backup->manifest->id);
+        return cx_hint(err, "write the description again, or restore the files with --target DIR");
+    }
+    if (!restore_extract(config, backup, component, &scratch, err))
+        return false;
+    path = cx_format("%s/%s/cx-service/%s.yaml", scratch, component, name);
+    list_lacking_files(backup, &lacking);
+    /* The owner that the backup names must not decide whether the description may be used. */
+    if (lchown(path, geteuid(), getegid()) < 0)
+        return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);
+    if (!check_trust(backup, name, path, &lacking, err) ||
+        (!run->dry_run && lacking.count > 0 && !install_files(config, backup, err)))
+        return false;
+    for (size_t i = 0; i < lacking.count; i++)
+        cx_remark(run, "%s %s restored: the description names it", lacking.items[i], verb);
+    if (!cx_service_load(path, service, err) ||
+        (!run->dry_run && !install_description(path, installed, err)))
+        return cx_wrap(err, "the description in backup %s", backup->manifest->id);
+    cx_remark(run, "%s %s restored from backup %s", installed, verb, backup->manifest->id);
+    remark_commands(run, *service);
+    return true;
+}

@@ -1,0 +1,96 @@
+/* What a restore does not bring back although it is in the repository, or although the description names it. */
+#include <string.h>
+
+#include "restore.h"
+
+enum { LEFT_OUT_MAX = 100 };
+
+static void add(json_t *list, const char *kind, const char *name, const char *reason)
+{
+    if (json_array_size(list) < LEFT_OUT_MAX)
+        json_array_append_new(list, json_pack("{s:s, s:o, s:o}", "kind", kind, "name",
+                                              cx_json_text(name), "reason", cx_json_text(reason)));
+}
+
+/* A directory stands for all that is in it. */
+static void add_unplaced(restore_job *job, json_t *list)
+{
+    const cx_content_index *index = &job->backup->index;
+    const char *last = NULL;
+
+    for (size_t i = 0; i < index->count; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+
+        if (!cx_list_has(&job->components, entry->component) ||
+            (last != NULL && restore_below(entry->path, last) != NULL) ||
+            restore_has_place(job, entry))
+            continue;
+        last = entry->path;
+        add(list, "path", entry->path,
+            job->service != NULL ? "the description does not name it; --target DIR restores it"
+                                 : "it is not put in place; --target DIR restores it");
+    }
+}
+
+static void add_streams(const restore_job *job, json_t *list)
+{
+    json_t *streams = json_object_get(json_object_get(job->service, "backup"), "streams"), *stream;
+    const cx_content_index *index = &job->backup->index;
+    CX_AUTO(cx_list_free) cx_list saved = {0};
+    const char *name;
+
+    for (size_t i = 0; i < index->count; i++) {
+        name = index->entries[i].path;
+        if (strcmp(index->entries[i].component, cx_manifest_streams) != 0)
+            continue;
+        cx_list_add(&saved, name);
+        if (json_object_get(json_object_get(streams, name), "load") == NULL)
+            add(list, "stream", name,
+                "the description has no `load` for it; --target DIR restores it as a file");
+    }
+    json_object_foreach (streams, name, stream)
+        if (!cx_list_has(&saved, name))
+            add(list, "stream", name, "the backup does not have it; is it of the primary's host?");
+}
+
+static void add_other_backups(const restore_job *job, json_t *list)
+{
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups all = {0};
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    cx_err err;
+
+    if (!cx_repo_all_backups(job->backup->repo, &all, &err))
+        add(list, "backup", "other backups", err.message);
+    for (size_t i = 0; i < all.count; i++) {
+        const char *name = all.items[i].name;
+
+        if (name == NULL || cx_list_has(&names, name))
+            continue;
+        cx_list_add(&names, name);
+        add(list, "backup", name, "it has backups of its own; --service or --name restores it");
+    }
+}
+
+json_t *restore_left_out(restore_job *job, bool is_whole)
+{
+    const cx_manifest *manifest = job->backup->manifest;
+    CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < job->absent.count; i++)
+        add(list, "path", job->absent.items[i], "the backup does not have it; it stays as it is");
+    if (job->glob != NULL)
+        return list;
+    add_unplaced(job, list);
+    if (job->service != NULL) {
+        add_streams(job, list);
+        return list;
+    }
+    for (size_t i = 0; is_whole && i < manifest->component_count; i++)
+        if (!cx_list_has(&job->components, manifest->components[i].name))
+            add(list, "component", manifest->components[i].name,
+                "it was not asked for; --component or --target DIR restores it");
+    if (is_whole && name == NULL)
+        add_other_backups(job, list);
+    return list;
+}

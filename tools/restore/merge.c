@@ -1,0 +1,306 @@
+/* Moves a finished stage into a directory that is in use, entry by entry. What an entry replaces goes into the directory of
+ * old files. Others may change the directory meanwhile, so every step begins at a descriptor and follows no link. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "repo/files/beneath.h"
+#include "repo/files/exclude.h"
+#include "repo/files/snapshot.h"
+#include "restore.h"
+
+enum { FOLDER_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC };
+
+/* One directory: in the stage, in use, and among the old files. */
+struct level {
+    restore_job *job;
+    restore_place *place;
+    struct level *above; /* NULL: the top */
+    char *path;          /* in the backup */
+    int stage;           /* -1: the backup does not have it */
+    int live;
+    int old; /* -1 until something is put there */
+};
+
+static void close_level(struct level *level)
+{
+    cx_free(&level->path);
+    cx_fd_close(&level->stage);
+    cx_fd_close(&level->live);
+    cx_fd_close(&level->old);
+}
+
+static char *path_of(const struct level *level, const char *name)
+{
+    return level->path[0] == '\0' ? cx_strdup(name) : cx_path_join(level->path, name);
+}
+
+static bool fail_entry(const struct level *level, const char *name, cx_err *err)
+{
+    return cx_fail_errno(err, "restore %s/%s", level->path, name);
+}
+
+static bool has_entry(int folder, const char *name, struct stat *info)
+{
+    return fstatat(folder, name, info, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+static bool list_names(const struct level *level, int folder, cx_list *names, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_beneath_path(folder, ".");
+    DIR *directory = opendir(path);
+    int failure;
+
+    if (directory == NULL)
+        return fail_entry(level, "", err);
+    for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            cx_list_add(names, entry->d_name);
+    failure = errno;
+    closedir(directory);
+    errno = failure;
+    return failure == 0 || fail_entry(level, "", err);
+}
+
+/* Gives `to` the owner, ACL and times of `from`, and the mode in `info`, which is that of `from`. */
+static bool copy_access(restore_job *job, int from, const struct stat *info, int to)
+{
+    CX_AUTO(cx_attributes_free) cx_attributes attributes = {0};
+    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, info->st_mtim};
+
+    if ((geteuid() == 0 && fchown(to, info->st_uid, info->st_gid) < 0) ||
+        fchmod(to, info->st_mode & 07777) < 0)
+        return false;
+    cx_attributes_read(from, &attributes);
+    job->attributes_lost += cx_attributes_apply(&attributes, to);
+    return fchmod(to, info->st_mode & 07777) == 0 && futimens(to, times) == 0;
+}
+
+/* ---- the old files */
+
+/* Made in the stage, where nobody else can put another directory in its place, and then moved out: beside the place if that
+ * is wanted and possible, else into it. */
+static bool make_old_top(struct level *top)
+{
+    restore_place *place = top->place;
+    const char *suffix = place->stage + strlen(place->path) + strlen(".new-");
+    CX_AUTO(cx_free) char *inside = cx_format("%s.old-%s", restore_merge_name, suffix);
+    CX_AUTO(cx_free)
+    char *beside = cx_format("../%s.old-%s", restore_name(place->merged_into), suffix);
+
+    if (mkdirat(top->stage, inside, 0700) < 0 ||
+        (top->old = openat(top->stage, inside, FOLDER_FLAGS)) < 0)
+        return false;
+    if (place->has_old_beside && renameat(top->stage, inside, top->live, beside) == 0) {
+        place->old = cx_format("%s.old-%s", place->merged_into, suffix);
+        return true;
+    }
+    place->old = cx_path_join(place->merged_into, inside);
+    return renameat(top->stage, inside, top->live, inside) == 0;
+}
+
+/* False with errno. */
+static bool open_old(struct level *level)
+{
+    const char *name = restore_name(level->path);
+
+    if (level->old >= 0)
+        return true;
+    if (level->above == NULL)
+        return make_old_top(level);
+    return open_old(level->above) &&
+           (mkdirat(level->above->old, name, 0700) == 0 || errno == EEXIST) &&
+           (level->old = openat(level->above->old, name, FOLDER_FLAGS)) >= 0;
+}
+
+static bool move_to_old(struct level *level, const char *name, cx_err *err)
+{
+    return (open_old(level) && renameat(level->live, name, level->old, name) == 0) ||
+           errno == ENOENT || fail_entry(level, name, err);
+}
+
+/* SQLite would apply the journal of the old database to the restored one. */
+static bool move_journals(struct level *level, const char *name, cx_err *err)
+{
+    for (size_t i = 0; cx_snapshot_companions[i] != NULL; i++) {
+        CX_AUTO(cx_free) char *journal = cx_format("%s%s", name, cx_snapshot_companions[i]);
+        struct stat info;
+
+        if (has_entry(level->live, journal, &info) && S_ISREG(info.st_mode) &&
+            cx_snapshot_is_database(level->stage, name) && !move_to_old(level, journal, err))
+            return false;
+    }
+    return true;
+}
+
+/* ---- merging */
+
+static bool merge_level(struct level *level, cx_err *err);
+
+/* The old file gets a second name first, so that the path never lacks a file. */
+static bool merge_file(struct level *level, const char *name, cx_err *err)
+{
+    struct stat info;
+
+    if (has_entry(level->live, name, &info)) {
+        if (level->job->keeps_existing)
+            return true;
+        if (S_ISDIR(info.st_mode))
+            return errno = EISDIR, fail_entry(level, name, err);
+        if (!open_old(level))
+            return fail_entry(level, name, err);
+        if (linkat(level->live, name, level->old, name, 0) < 0 && !move_to_old(level, name, err))
+            return false;
+    }
+    return renameat(level->stage, name, level->live, name) == 0 || fail_entry(level, name, err);
+}
+
+/* A user who is not root needs the right to write to his own directory, also to move it. */
+static void allow_changes(int folder, const struct stat *info)
+{
+    if (geteuid() != 0 && (info->st_mode & S_IRWXU) != S_IRWXU)
+        (void)fchmod(folder, (info->st_mode & 07777) | S_IRWXU);
+}
+
+static struct level level_below(struct level *level, const char *name)
+{
+    return (struct level){.job = level->job,
+                          .place = level->place,
+                          .above = level,
+                          .path = path_of(level, name),
+                          .stage = level->stage < 0 ? -1 : openat(level->stage, name, FOLDER_FLAGS),
+                          .live = openat(level->live, name, FOLDER_FLAGS),
+                          .old = -1};
+}
+
+/* A directory that is only on the way to a restored entry keeps its owner and mode. */
+static bool merge_folder(struct level *level, const char *name, const struct stat *staged,
+                         cx_err *err)
+{
+    CX_AUTO(close_level) struct level below = level_below(level, name);
+    struct stat live;
+
+    if (below.stage < 0)
+        return fail_entry(level, name, err);
+    allow_changes(below.stage, staged);
+    if (below.live < 0)
+        return (renameat(level->stage, name, level->live, name) == 0 &&
+                fchmod(below.stage, staged->st_mode & 07777) == 0) ||
+               fail_entry(level, name, err);
+    if (fstat(below.live, &live) < 0)
+        return fail_entry(level, name, err);
+    allow_changes(below.live, &live);
+    if (!merge_level(&below, err))
+        return false;
+    if (below.old >= 0 && geteuid() == 0)
+        (void)copy_access(level->job, below.live, &live, below.old);
+    if (cx_map_get(level->job->folders, below.path) == NULL) {
+        if (geteuid() != 0)
+            (void)fchmod(below.live, live.st_mode & 07777);
+    } else if (!copy_access(level->job, below.stage, staged, below.live)) {
+        level->job->attributes_lost++; /* it belongs to another user */
+    }
+    (void)fchmod(below.stage, S_IRWXU); /* to be removed */
+    return true;
+}
+
+/* What no backup of the service has, on purpose, and what belongs to a restore or to the file system. */
+static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
+{
+    const json_t *backup = json_object_get(level->job->service, "backup"), *pattern;
+    CX_AUTO(cx_free) char *path = path_of(level, name);
+    size_t at;
+
+    json_array_foreach (json_object_get(backup, "exclude"), at, pattern)
+        if (cx_exclude_matches(json_string_value(pattern), path, S_ISDIR(info->stx_mode)))
+            return true;
+    return (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
+           strstr(name, restore_merge_name) != NULL;
+}
+
+/* A service must find its files as they were: a newer log of a database, or a broken configuration file, would undo the
+ * restore. */
+static bool move_newer_files(struct level *level, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    if (!list_names(level, level->live, &names, err))
+        return false;
+    for (size_t i = 0; i < names.count; i++) {
+        const char *name = names.items[i];
+        struct statx info;
+        struct stat folder;
+
+        if (has_entry(level->stage, name, &folder) ||
+            statx(level->live, name, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &info) < 0 ||
+            is_left_alone(level, name, &info))
+            continue;
+        if (!S_ISDIR(info.stx_mode)) {
+            if (!move_to_old(level, name, err))
+                return false;
+            continue;
+        }
+
+        CX_AUTO(close_level) struct level below = level_below(level, name);
+
+        if (below.live < 0 || fstat(below.live, &folder) < 0 || !open_old(&below))
+            return fail_entry(level, name, err);
+        if (!move_newer_files(&below, err))
+            return false;
+        (void)copy_access(level->job, below.live, &folder, below.old);
+        (void)unlinkat(level->live, name, AT_REMOVEDIR); /* unless something has stayed in it */
+    }
+    return true;
+}
+
+static bool merge_level(struct level *level, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    if (!list_names(level, level->stage, &names, err) ||
+        (level->job->service != NULL && level->job->glob == NULL && !move_newer_files(level, err)))
+        return false;
+    for (size_t i = 0; i < names.count; i++)
+        if (!move_journals(level, names.items[i], err))
+            return false;
+    for (size_t i = 0; i < names.count; i++) {
+        const char *name = names.items[i];
+        struct stat info;
+
+        if (level->above == NULL && strcmp(name, restore_mark_name) == 0)
+            continue;
+        if (!has_entry(level->stage, name, &info))
+            return fail_entry(level, name, err);
+        if (!(S_ISDIR(info.st_mode) ? merge_folder(level, name, &info, err)
+                                    : merge_file(level, name, err)))
+            return false;
+    }
+    return true;
+}
+
+bool restore_merge(restore_job *job, restore_place *place, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = restore_parent(place->path);
+    CX_AUTO(close_level)
+    struct level top = {.job = job,
+                        .place = place,
+                        .path = cx_strdup(place->prefix),
+                        .stage = open(place->inside, FOLDER_FLAGS),
+                        .live = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                        .old = -1};
+
+    if (top.stage < 0 || top.live < 0)
+        return cx_fail_errno(err, "open %s", place->merged_into);
+    if (!merge_level(&top, err))
+        return cx_hint(err, "%s is restored in part%s%s; run the restore again", place->merged_into,
+                       place->old != NULL ? ", and the replaced files are in " : "",
+                       place->old != NULL ? place->old : "");
+    if (syncfs(top.live) < 0)
+        return cx_fail_errno(err, "flush the file system of %s", place->merged_into);
+    return cx_remove_tree(place->stage, err);
+}
