@@ -19,6 +19,20 @@ static bool drop_overlong(cx_lines *lines)
     return true;
 }
 
+/* Leaves out the middle of an unfinished line that is too long. */
+static void keep_ends(cx_lines *lines)
+{
+    uint8_t *start = lines->buffer.data + lines->taken;
+
+    if (lines->scanned <= lines->line_max)
+        return;
+    memmove(start + lines->ends_size, start + lines->scanned - lines->ends_size, lines->ends_size);
+    lines->scanned = 2 * lines->ends_size;
+    lines->buffer.size = lines->taken + lines->scanned;
+    lines->buffer.data[lines->buffer.size] = '\0';
+    lines->skipping = true;
+}
+
 void cx_lines_add(cx_lines *lines, cx_bytes bytes)
 {
     drop_taken(lines);
@@ -37,6 +51,10 @@ node_line_kind cx_lines_next(cx_lines *lines, cx_bytes *line)
 
         if (end == NULL) {
             lines->scanned = left;
+            if (lines->ends_size > 0) {
+                keep_ends(lines);
+                return NODE_LINE_NONE;
+            }
             if (lines->skipping) {
                 lines->taken = lines->buffer.size;
                 lines->scanned = 0;
@@ -49,17 +67,15 @@ node_line_kind cx_lines_next(cx_lines *lines, cx_bytes *line)
         }
 
         size_t size = (size_t)(end - start);
+        bool was_cut = lines->skipping;
 
         lines->taken += size + 1;
         lines->scanned = 0;
-        if (lines->skipping) {
-            lines->skipping = false;
+        lines->skipping = false;
+        if (was_cut && lines->ends_size == 0)
             continue;
-        }
-        if (size > lines->line_max)
-            return NODE_LINE_TOO_LONG;
         *line = (cx_bytes){start, size};
-        return NODE_LINE_WHOLE;
+        return was_cut || size > lines->line_max ? NODE_LINE_TOO_LONG : NODE_LINE_WHOLE;
     }
 }
 

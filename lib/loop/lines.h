@@ -8,6 +8,9 @@
 
 typedef struct cx_lines {
     size_t line_max;
+    /* Not 0: a line that is too long is reported at its end, and *line has at least so many of its first and of
+     * its last bytes. Less than half of line_max. */
+    size_t ends_size;
     cx_buffer buffer;
     size_t taken;   /* bytes at the front that were given out already */
     size_t scanned; /* bytes known to hold no newline */

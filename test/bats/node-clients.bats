@@ -95,7 +95,7 @@ drained() {
     assert_equal "$(awk '{print $2}' "$AGENT_LOG" | cmp - <(seq 0 499) && echo same)" same
 }
 
-@test "a slow agent is found and restarted, its message is delivered again" {
+@test "a slow agent is found and restarted, and its message is done" {
     write_agent noter
     start_node
     deploy noter
@@ -109,7 +109,7 @@ drained() {
     assert_json '.agents[0].restarts' 1
     validate_schema cx-agents-restart
     wait_until 15 drained
-    assert_equal "$(cx-queue messages show slow | jq .attempts)" 2
+    assert_equal "$(cx-queue messages show slow | jq .attempts)" 1
 }
 
 @test "a failed message is listed, and goes again by retry" {

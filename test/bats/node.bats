@@ -739,7 +739,7 @@ END
     assert_equal "$daemon_status" 0
     logged node-1 '.event == "drain_timeout"'
     start_node 1
-    wait_until 5 figure_is /api/v1/messages/long '"\(.state) \(.attempts)"' 'in_flight 2'
+    wait_until 5 figure_is /api/v1/messages/long '"\(.state) \(.attempts)"' 'in_flight 1'
 }
 
 @test "a queue that is full is busy, with Retry-After" {

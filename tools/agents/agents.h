@@ -29,6 +29,10 @@ void agents_change_add(agents_change *change, const cx_api_node *node, const cha
                        json_t *agent, bool changed);
 void agents_change_fail(agents_change *change, const cx_api_node *node, const char *id,
                         const cx_err *error);
+/* For --wait of commands that replace a process: 10 s, counted from when the old one has finished its messages. */
+enum { AGENTS_WAIT_DEFAULT = -1 };
+/* Reads such a --wait; text is NULL when it was not given. */
+CX_MUST_CHECK bool agents_read_wait(const char *text, int64_t *wait_ms, cx_err *err);
 /* Waits until every agent of the change is in the state, or failed, or the time is over: then the
  * answer is no. */
 CX_MUST_CHECK bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *change,
@@ -36,6 +40,6 @@ CX_MUST_CHECK bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *
 /* Prints the change. If nothing was done, fails with the first error instead. */
 CX_MUST_CHECK bool agents_change_emit(cx_run *run, agents_change *change, cx_err *err);
 
-/* POST /api/v1/agents/ID/VERB for each selected agent, then waits for the state. */
+/* POST /api/v1/agents/ID/VERB for each selected agent, then waits for the state. verb may end with a query. */
 CX_MUST_CHECK bool agents_post(cx_run *run, const cx_target *target, cx_agent_selection selection,
                                const char *verb, const char *state, int64_t wait_ms, cx_err *err);

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "base/time.h"
 
-enum { LOOK_MS = 50, LOOK_MS_MAX = 500 };
+enum { LOOK_MS = 50, LOOK_MS_MAX = 500, START_MS = 10000 };
 
 static void open_lists(agents_change *change)
 {
@@ -72,6 +72,16 @@ static bool is_well(const json_t *agent, const char *state)
            (strcmp(cx_json_text_or_empty(agent, "state"), "failed") != 0);
 }
 
+static bool is_finishing(const json_t *agent)
+{
+    return json_is_true(json_object_get(agent, "finishing"));
+}
+
+static bool is_restart(const char *verb)
+{
+    return strncmp(verb, "restart", strlen("restart")) == 0;
+}
+
 /* Looks at one agent again. */
 static bool refresh_agent(cx_api_scope *scope, json_t *agent, cx_err *err)
 {
@@ -86,14 +96,29 @@ static bool refresh_agent(cx_api_scope *scope, json_t *agent, cx_err *err)
     return true;
 }
 
+bool agents_read_wait(const char *text, int64_t *wait_ms, cx_err *err)
+{
+    *wait_ms = AGENTS_WAIT_DEFAULT;
+    if (text == NULL || cx_duration_parse(text, wait_ms, err))
+        return true;
+    err->code = CX_USAGE;
+    return cx_wrap(err, "--wait");
+}
+
 bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *change, const char *state,
                  int64_t wait_ms, cx_err *err)
 {
-    int64_t deadline_ms = cx_now_ms() + wait_ms;
+    int64_t deadline_ms = cx_now_ms() + (wait_ms == AGENTS_WAIT_DEFAULT ? START_MS : wait_ms);
     int64_t pause_ms = LOOK_MS;
     size_t at, waiting;
     json_t *agent;
 
+    json_array_foreach (change->agents, at, agent)
+        if (is_finishing(agent))
+            cx_remark(run,
+                      "%s first finishes its messages in flight; `cx-agents restart --now %s` ends "
+                      "it at once",
+                      cx_json_text_or_empty(agent, "id"), cx_json_text_or_empty(agent, "id"));
     do {
         waiting = 0;
         json_array_foreach (change->agents, at, agent) {
@@ -103,6 +128,8 @@ bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *change, const 
                 return cx_wrap(err, "wait until %s is %s", cx_json_text_or_empty(agent, "id"),
                                state);
             waiting += !is_settled(agent, state);
+            if (wait_ms == AGENTS_WAIT_DEFAULT && is_finishing(agent))
+                deadline_ms = cx_now_ms() + START_MS;
         }
         if (waiting == 0 || cx_now_ms() >= deadline_ms)
             break;
@@ -168,7 +195,7 @@ static bool would_change(const json_t *agent, const char *verb, const char *stat
 {
     const char *current_state = cx_json_text_or_empty(agent, "state");
 
-    if (strcmp(verb, "restart") == 0)
+    if (is_restart(verb))
         return true;
     if (strcmp(verb, "resume") == 0)
         return strcmp(current_state, "suspended") == 0;
@@ -182,7 +209,7 @@ static void post_one(cx_api_scope *scope, const json_t *agent, const char *verb,
     const cx_api_node *node = node_of(scope, agent);
     CX_AUTO(cx_free) char *path = cx_format("/api/v1/agents/%s/%s", id, verb);
     CX_AUTO(cx_json_free) json_t *answer = NULL;
-    const cx_api_change api_change = {.agent = strcmp(verb, "restart") == 0 ? NULL : id,
+    const cx_api_change api_change = {.agent = is_restart(verb) ? NULL : id,
                                       .kind = strcmp(verb, "suspend") == 0 ? CX_API_SUSPEND
                                                                            : CX_API_RESUME};
     bool changed = false;

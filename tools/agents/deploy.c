@@ -6,13 +6,13 @@ enum { SPEC_MAX = 1024 * 1024 };
 
 struct deploy_options {
     cx_target target;
-    int64_t wait_ms;
+    const char *wait;
 };
 
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct deploy_options, target),
-    {"wait", CX_DURATION(struct deploy_options, wait_ms), "DUR", "10s",
-     "wait this long until they run"},
+    {"wait", CX_TEXT(struct deploy_options, wait), "DUR", NULL,
+     "wait this long until they run; default: 10s after their messages in flight are over"},
     {0},
 };
 
@@ -93,8 +93,9 @@ static bool deploy_agents(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(agents_change_free) agents_change change = {0};
     CX_AUTO(cx_json_free) json_t *specs = NULL;
+    int64_t wait_ms = 0;
 
-    if (!read_specs(run, &specs, err) ||
+    if (!agents_read_wait(option->wait, &wait_ms, err) || !read_specs(run, &specs, err) ||
         !cx_api_scope_open(run, &option->target, false, &scope, err))
         return false;
     cx_api_keep_connections(scope.api);
@@ -106,7 +107,7 @@ static bool deploy_agents(cx_run *run, const void *parsed, cx_err *err)
                 return false;
         first += group.count;
     }
-    if (!run->dry_run && !agents_wait(run, &scope, &change, "running", option->wait_ms, err))
+    if (!run->dry_run && !agents_wait(run, &scope, &change, "running", wait_ms, err))
         return false;
     return agents_change_emit(run, &change, err);
 }
@@ -120,7 +121,8 @@ const cx_command agents_deploy = {
         "A spec is {\"id\":\"upper\",\"command\":[\"tr\",\"a-z\",\"A-Z\"],\"protocol\":\"lines\"}; "
         "`man cx-agent` tells what else it may say, and how to write an agent. A file holds one "
         "spec or an array, `-` reads "
-        "stdin. The same spec again changes nothing.\n"
+        "stdin. The same spec again changes nothing. An agent whose spec changes first finishes "
+        "its messages in flight.\n"
         "A spec with placement any is signed with your certificate, which must be an "
         "administrator's, and every node checks "
         "that; a node's own certificate deploys pinned agents only. Exit status 1: some agent does "

@@ -10,6 +10,7 @@
 struct endorse_options {
     cx_target target;
     cx_list signers;
+    bool unsigned_too;
 };
 
 static const cx_option options[] = {
@@ -17,6 +18,8 @@ static const cx_option options[] = {
     {"signer", CX_LIST(struct endorse_options, signers), "KEY_SHA256", NULL,
      "refuse specs that none of these keys has signed: administrator_keys of cx-ca authority "
      "status"},
+    {"unsigned", CX_FLAG(struct endorse_options, unsigned_too), NULL, NULL,
+     "also sign the specs that nobody has signed, as the node has them"},
     {0},
 };
 
@@ -73,15 +76,42 @@ static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_n
     agents_change_fail(change, node, id, &error);
 }
 
+static bool is_signed(const json_t *registry, const char *id)
+{
+    const char *text = cx_json_text_or_empty(json_object_get(registry, "orders"), id);
+    CX_AUTO(cx_json_free) json_t *orders = json_loads(text, 0, NULL);
+
+    return json_is_object(json_object_get(orders, "deploy"));
+}
+
+/* Only the node vouches for such a spec, so the administrator has to ask for this, and can look at it first. */
+static void sign_unsigned(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
+                          const char *id, const json_t *spec, agents_change *change)
+{
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    CX_AUTO(cx_free)
+    char *path = cx_format("/api/v1/agents/%s%s", id, run->dry_run ? "?dry_run=1" : "");
+    cx_err error = {0};
+
+    if (cx_check_id("agent", id, &error) &&
+        cx_api_change_agent(scope->api, node, &(cx_api_change){id, spec, CX_API_DEPLOY}, "PUT",
+                            path, scope->timeout_ms, &answer, &error))
+        agents_change_add(change, node, id, json_object_get(answer, "agent"),
+                          json_is_true(json_object_get(answer, "changed")));
+    else
+        agents_change_fail(change, node, id, &error);
+}
+
 static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                         cx_tls *tls, X509 *authority, const cx_list *signers,
+                         cx_tls *tls, X509 *authority, const struct endorse_options *option,
                          agents_change *change, cx_err *err)
 {
     const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
                           "/api/v1/registry"};
     CX_AUTO(cx_json_free) json_t *registry = NULL;
     const char *id;
-    json_t *text;
+    json_t *text, *placed;
+    size_t at;
 
     if (!cx_peer_call(&peer, NULL, scope->timeout_ms, &registry, err))
         return cx_api_wrap(err, node);
@@ -92,7 +122,18 @@ static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_no
 
         if (!cx_order_is_under(deploy, authority) ||
             (suspend != NULL && !cx_order_is_under(suspend, authority)))
-            endorse_agent(run, scope, node, tls, signers, id, deploy, change);
+            endorse_agent(run, scope, node, tls, &option->signers, id, deploy, change);
+    }
+    json_array_foreach (json_object_get(registry, "placed"), at, placed) {
+        const json_t *spec = json_object_get(placed, "spec");
+
+        id = cx_json_text_or_empty(placed, "id");
+        if (!json_is_object(spec) || is_signed(registry, id))
+            continue;
+        if (option->unsigned_too)
+            sign_unsigned(run, scope, node, id, spec, change);
+        else
+            cx_remark(run, "nobody has signed the agent %s: --unsigned signs it", id);
     }
     return true;
 }
@@ -109,18 +150,20 @@ static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
         !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
         return false;
     for (size_t i = 0; i < scope.nodes.count; i++)
-        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, &option->signers,
-                          &change, err))
+        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, option, &change, err))
             return false;
     return agents_change_emit(run, &change, err);
 }
 
 const cx_command agents_endorse = {
     .name = "endorse",
-    .summary = "sign the specs of agents again, after the cluster got a new authority",
-    .description = "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
-                   "is restarted. It needs the key of this host's node, and your certificate, "
-                   "which must be an administrator's and of the new authority.",
+    .summary = "sign the specs of agents: again after a new authority, or those of 0.1.0",
+    .description =
+        "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
+        "is restarted. It needs the key of this host's node, and your certificate, "
+        "which must be an administrator's and of the new authority.\nAgents with placement any "
+        "that 0.1.0 deployed are unsigned, and a node that joins later does not run them. When all "
+        "nodes are upgraded, look at them with --unsigned --all --dry-run, then sign them.",
     .options = options,
     .options_size = sizeof(struct endorse_options),
     .changes = true,

@@ -101,6 +101,16 @@ void agent_end_process(node_agent *agent, bool restart)
     node_process_end(agent->process, END_GRACE_MS);
 }
 
+/* A new process takes the place of this one, which first finishes what it has: message_timeout bounds that. */
+static void replace_process(node_agent *agent)
+{
+    agent->restarting = true;
+    if (agent->flight_count == 0)
+        agent_end_process(agent, true);
+    else
+        agent_set_state(agent, NODE_AGENT_STARTING);
+}
+
 void agent_leave_if_idle(node_agent *agent)
 {
     /* What it has answered the process need not wait for, whenever the disk takes it. */
@@ -136,6 +146,7 @@ static void schedule_start(node_agent *agent, int64_t ran_ms)
         return;
     }
     if (agent->wish == SUSPEND) { /* it starts when it is resumed */
+        agent->restarting = false;
         agent_set_state(agent, NODE_AGENT_SUSPENDED);
         return;
     }
@@ -211,7 +222,8 @@ static void on_ended(const node_process_exit *how, void *arg)
 {
     node_agent *agent = arg;
     node_agents *agents = agent->agents;
-    CX_AUTO(cx_free) char *why = NULL;
+    bool is_stopped =
+        agent->ending || agents->options.until_ms(agent->spec, agents->options.arg) <= cx_boot_ms();
 
     agent_end_turn(agent);
     describe_exit(agent, how);
@@ -222,15 +234,11 @@ static void on_ended(const node_process_exit *how, void *arg)
     }
     agent->ending = true; /* so it takes nothing more */
     agent_settle_answer(agent);
-    why = agent->timed_out ? cx_strdup(agent_timeout_reason(agent))
-                           : cx_format("the agent ended (%s)", agent->last_exit);
-    agent->timed_out = false;
     node_process_close(&agent->process);
     agents->processes--;
     agent->ending = false;
     agent->pending++; /* keeps it here until the end of this function */
-    for (size_t i = agent->flight_count; i-- > 0;)
-        agent_fail_attempt(agent, i, why);
+    agent_end_attempts(agent, is_stopped);
     agent_set_deadline(agent);
     schedule_start(agent, cx_now_ms() - agent->started_ms);
     agent_tell_watchers(agent, false);
@@ -367,12 +375,12 @@ static node_agent *change_spec(node_agent *agent, node_spec *spec)
     }
     node_spec_free(&agent->spec);
     agent->spec = spec;
-    agent->unstartable = false;
+    agent->unstartable = agent->lacks_access = false;
     agent->last_error[0] = agent->last_exit[0] = '\0';
     agent->full[0] = '\0'; /* it may have another limit now */
     cx_backoff_reset(&agent->backoff);
     if (agent->process != NULL)
-        agent_end_process(agent, true);
+        replace_process(agent);
     else if (agent->wish == RUN)
         agent_start(agent);
     return agent;
@@ -458,12 +466,14 @@ void node_agents_queued(node_agents *agents, const char *lane)
         agent_pump(agent);
 }
 
-void node_agent_restart(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,
-                        void *arg)
+void node_agent_restart(node_agent *agent, bool at_once, int64_t timeout_ms,
+                        node_agent_reached *reached, void *arg)
 {
     cx_backoff_reset(&agent->backoff);
-    if (agent->process != NULL) {
+    if (agent->process != NULL && at_once) {
         agent_end_process(agent, true);
+    } else if (agent->process != NULL) {
+        replace_process(agent);
     } else {
         agent_set_state(agent, NODE_AGENT_STARTING);
         cx_timer_set(agent->start_timer, 0);

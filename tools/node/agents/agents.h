@@ -2,7 +2,8 @@
  * with back-off when it ends, suspended and measured here; nothing here touches a disk.
  *
  * An attempt at a message is over when the agent answered, when its time-out passed (the agent is then
- * started anew, so that two attempts never overlap), or when the process ended. */
+ * started anew, so that two attempts never overlap), or when the process ended. An attempt that the node has cut
+ * short does not count against max_attempts. */
 #pragma once
 
 #include <event2/event.h>
@@ -70,7 +71,7 @@ typedef struct node_agents_options {
 node_agents *node_agents_open(const node_agents_options *options);
 void node_agents_close(node_agents **owner); /* kills what still runs */
 
-/* A new agent, or another spec for a known one, which then starts anew. Takes the spec. */
+/* A new agent, or another spec for a known one, which finishes its messages in flight and starts anew. Takes the spec. */
 node_agent *node_agents_put(node_agents *agents, node_spec *spec, bool suspended);
 node_agent *node_agents_find(const node_agents *agents, const char *id); /* NULL: none */
 /* Removed, but its process is not gone yet. */
@@ -87,8 +88,9 @@ void node_agents_queued(node_agents *agents, const char *lane);
  * anew, stopped by SIGSTOP with nothing in flight, running, gone with its process), false when
  * timeout_ms passed first or another request overtook it. After `remove` reached, agent is gone. */
 typedef void node_agent_reached(node_agent *agent, bool reached, void *arg);
-void node_agent_restart(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,
-                        void *arg);
+/* The messages in flight are finished first, unless at_once. */
+void node_agent_restart(node_agent *agent, bool at_once, int64_t timeout_ms,
+                        node_agent_reached *reached, void *arg);
 void node_agent_suspend(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,
                         void *arg);
 void node_agent_resume(node_agent *agent, int64_t timeout_ms, node_agent_reached *reached,

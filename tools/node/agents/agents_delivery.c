@@ -75,7 +75,7 @@ static void finish_flight(node_agent *agent, size_t at, node_message_state state
     const node_agents_options *options = &agent->agents->options;
     finishing *done = cx_alloc(1, sizeof *done);
     int64_t fence = agent->flights[at].fence;
-    bool undelivered;
+    bool is_free;
 
     done->agent = agent;
     done->message = agent->flights[at].message;
@@ -83,7 +83,7 @@ static void finish_flight(node_agent *agent, size_t at, node_message_state state
     done->reply = cx_strdup(reply);
     done->error = cx_strdup(error);
     done->done_before = agent->flights[at].done_before;
-    undelivered = agent->flights[at].undelivered;
+    is_free = agent->flights[at].is_free;
     agent->flight_count--;
     memmove(&agent->flights[at], &agent->flights[at + 1],
             (agent->flight_count - at) * sizeof *agent->flights);
@@ -99,25 +99,66 @@ static void finish_flight(node_agent *agent, size_t at, node_message_state state
                         .reply = reply,
                         .error = error,
                         .done_before = done->done_before,
-                        .undelivered = undelivered,
+                        .undelivered = is_free,
                         .durable = options->is_awaited(done->message.id, options->arg)},
         on_finished, done);
 }
 
-/* The attempt failed: another one, unless this was the last or the agent is being removed. */
-void agent_fail_attempt(node_agent *agent, size_t at, const char *why)
+/* Back to its place in the queue. is_stop: the agent had it, and was stopped by cx. */
+static void requeue_flight(node_agent *agent, size_t at, const char *why, bool is_stop)
+{
+    int64_t stops = node_message_stops(&agent->flights[at].message) + is_stop;
+    CX_AUTO(cx_free) char *error = node_message_note_stops(why, stops);
+
+    agent->flights[at].is_free |= is_stop;
+    finish_flight(agent, at, NODE_QUEUED, NULL, error);
+}
+
+/* Another attempt follows, unless this was the last or the agent is being removed. */
+static void end_attempt(node_agent *agent, size_t at, const char *why, bool is_stop)
 {
     const node_message *message = &agent->flights[at].message;
     CX_AUTO(cx_free)
     char *text = cx_format("attempt %lld: %s", (long long)message->attempts, why);
-    bool last = agent->retiring
-                    ? false
-                    : agent->wish == REMOVE || message->attempts >= agent->spec->attempts_max;
+    bool last = !agent->retiring && (agent->wish == REMOVE ||
+                                     (!is_stop && message->attempts >= agent->spec->attempts_max));
 
     cx_log_write(agent->agents->options.log, CX_WARN, last ? "message_failed" : "message_retried",
-                 "{s:s, s:s, s:I, s:s}", "agent", agent->spec->id, "message_id", message->id,
-                 "attempt", (json_int_t)message->attempts, "reason", why);
-    finish_flight(agent, at, last ? NODE_FAILED : NODE_QUEUED, NULL, text);
+                 "{s:s, s:s, s:I, s:o}", "agent", agent->spec->id, "message_id", message->id,
+                 "attempt", (json_int_t)message->attempts, "reason", cx_json_text(why));
+    if (last)
+        finish_flight(agent, at, NODE_FAILED, NULL, text);
+    else
+        requeue_flight(agent, at, text, is_stop);
+}
+
+/* Caller owns the text. */
+static char *timeout_reason(const node_agent *agent)
+{
+    if (agent->protocol == NODE_PROTOCOL_LINES)
+        return cx_strdup(
+            "no line within message_timeout (does the program keep its output in a buffer?)");
+    if (agent->refused_line[0] == '\0')
+        return cx_strdup("no answer within message_timeout");
+    return cx_format("no answer within message_timeout; a line was refused: %s",
+                     agent->refused_line);
+}
+
+void agent_end_attempts(node_agent *agent, bool is_stopped)
+{
+    CX_AUTO(cx_free) char *late = timeout_reason(agent);
+    CX_AUTO(cx_free) char *ended = cx_format("the agent ended (%s)", agent->last_exit);
+
+    for (size_t i = agent->flight_count; i-- > 0;) {
+        if (agent->flights[i].is_late)
+            end_attempt(agent, i, late, false);
+        else if (agent->at_fault)
+            end_attempt(agent, i, agent->last_error, false);
+        else
+            end_attempt(agent, i, ended, is_stopped);
+    }
+    agent->at_fault = false;
+    agent->refused_line[0] = '\0';
 }
 
 void agent_set_deadline(node_agent *agent)
@@ -137,23 +178,19 @@ void agent_set_deadline(node_agent *agent)
     cx_timer_set(agent->deadline_timer, wait_ms);
 }
 
-const char *agent_timeout_reason(const node_agent *agent)
-{
-    return agent->protocol == NODE_PROTOCOL_LINES
-               ? "no line within message_timeout (does the program keep its output in a buffer?)"
-               : "no answer within message_timeout";
-}
-
 void agent_on_deadline(evutil_socket_t fd, short what, void *arg)
 {
     node_agent *agent = arg;
+    CX_AUTO(cx_free) char *why = timeout_reason(agent);
     int64_t now_ms = cx_now_ms();
     bool late = false;
 
     (void)fd;
     (void)what;
-    for (size_t i = agent->flight_count; i-- > 0;)
-        late |= agent->flights[i].deadline_ms <= now_ms;
+    for (size_t i = agent->flight_count; i-- > 0;) {
+        agent->flights[i].is_late = agent->flights[i].deadline_ms <= now_ms;
+        late |= agent->flights[i].is_late;
+    }
     if (!late) {
         agent_set_deadline(agent);
         return;
@@ -161,12 +198,11 @@ void agent_on_deadline(evutil_socket_t fd, short what, void *arg)
     agent->timeouts++;
     if (agent->failing_since_ms == 0)
         agent->failing_since_ms = now_ms - agent->spec->message_timeout_ms;
-    agent_set_error(agent, agent_timeout_reason(agent));
+    agent_set_error(agent, why);
     cx_log_write(agent->agents->options.log, CX_WARN, "agent_timeout", "{s:s}", "agent",
                  agent->spec->id);
-    /* Its end fails the attempts, so none overlaps with the next one. */
-    agent->timed_out = true;
-    agent_end_process(agent, false);
+    /* Its end fails the late attempts, so none overlaps with the next one. */
+    agent_end_process(agent, agent->restarting);
 }
 
 static void deliver_message(node_agent *agent, node_message *message, int64_t attempt)
@@ -229,16 +265,20 @@ static void take_later(node_agent *agent)
 /* The message is over without the agent: it is put back, or another node has done it. */
 static void finish_undelivered(node_agent *agent, node_message *message, bool done_before)
 {
-    node_message_state state =
-        agent->wish == REMOVE && !agent->retiring ? NODE_FAILED : NODE_QUEUED;
+    static const char why[] = "the agent ended before it was asked";
+    size_t at = agent->flight_count;
 
     agent->flights[agent->flight_count++] = (flight){.message = *message,
                                                      .fence = agent->fence,
                                                      .done_before = done_before,
-                                                     .undelivered = !done_before};
+                                                     .is_free = !done_before};
     *message = (node_message){0};
-    finish_flight(agent, agent->flight_count - 1, done_before ? NODE_DONE : state, NULL,
-                  done_before ? NULL : "the agent ended before it was asked");
+    if (done_before)
+        finish_flight(agent, at, NODE_DONE, NULL, NULL);
+    else if (agent->wish == REMOVE && !agent->retiring)
+        finish_flight(agent, at, NODE_FAILED, NULL, why);
+    else
+        requeue_flight(agent, at, why, false);
 }
 
 /* Messages on their way from the queue to the agent. */
@@ -266,7 +306,7 @@ static void give_to_agent(const taken *given, bool allowed, const node_start_ans
 
         if (takes && !done_before)
             deliver_message(agent, message,
-                            answers != NULL ? answers[i].attempt : message->attempts);
+                            answers != NULL ? answers[i].attempt : node_message_attempt(message));
         else
             finish_undelivered(agent, message, done_before);
     }
@@ -326,6 +366,8 @@ void agent_pump(node_agent *agent)
     size_t limit = (size_t)agent->spec->in_flight_max;
     node_counts counts;
 
+    if (agent_is_finishing(agent) && agent->flight_count == 0)
+        agent_end_process(agent, true);
     agent_suspend_if_idle(agent);
     if (!can_take(agent) || agent->taking || agent->flight_count >= limit)
         return;
@@ -347,19 +389,24 @@ void agent_pump(node_agent *agent)
 static void count_garbage(node_agent *agent, const char *why)
 {
     agent_set_error(agent, why);
+    snprintf(agent->refused_line, sizeof agent->refused_line, "%.255s",
+             agent->flight_count > 0 ? why : "");
     agent->garbage++;
     if (agent->garbage == 1 || agent->garbage == GARBAGE_MAX)
         cx_log_write(agent->agents->options.log, CX_WARN, "agent_garbage", "{s:s, s:I, s:o}",
                      "agent", agent->spec->id, "lines", (json_int_t)agent->garbage, "reason",
                      cx_json_text(why));
-    if (agent->garbage >= GARBAGE_MAX)
-        agent_end_process(agent, false);
+    if (agent->garbage < GARBAGE_MAX || agent->ending)
+        return;
+    agent->at_fault = true;
+    agent_end_process(agent, false);
 }
 
 void agent_finish_answered(node_agent *agent, size_t at, node_message_state state,
                            const char *content, const char *error)
 {
     agent->timeouts = 0;
+    agent->refused_line[0] = '\0';
     agent->failing_since_ms = 0;
     agent->active_wall_ms = cx_wall_ms();
     finish_flight(agent, at, state, content, error);
@@ -380,30 +427,53 @@ static void take_reply(node_agent *agent, const node_output *output)
     if (at == agent->flight_count) {
         cx_log_write(agent->agents->options.log, CX_WARN, "reply_unknown", "{s:s, s:s}", "agent",
                      agent->spec->id, "message_id", output->in_reply_to);
+        if (agent->flight_count > 0)
+            snprintf(agent->refused_line, sizeof agent->refused_line,
+                     "in_reply_to %.128s names no message in flight", output->in_reply_to);
         return;
     }
     agent_finish_answered(agent, at, output->failure ? NODE_FAILED : NODE_DONE, output->content,
                           output->failure ? "the agent answered with a failure" : NULL);
 }
 
-void agent_on_line(cx_bytes line, void *arg)
+/* If the line was meant as an answer, the work is done: doing it again would only bring the same line. */
+static void refuse_line(node_agent *agent, cx_bytes line, const char *why)
+{
+    for (size_t at = 0; at < agent->flight_count; at++) {
+        const char *id = agent->flights[at].message.id;
+
+        if (!node_output_seems_to_answer(line, id))
+            continue;
+
+        CX_AUTO(cx_free) char *error = cx_format("the agent's answer was refused: %s", why);
+
+        agent_set_error(agent, error);
+        cx_log_write(agent->agents->options.log, CX_WARN, "answer_refused", "{s:s, s:s, s:o}",
+                     "agent", agent->spec->id, "message_id", id, "reason", cx_json_text(why));
+        agent_finish_answered(agent, at, NODE_FAILED, NULL, error);
+        return;
+    }
+    count_garbage(agent, why);
+}
+
+void agent_on_line(cx_bytes line, bool is_cut, void *arg)
 {
     node_agent *agent = arg;
     node_output output = {0};
     cx_err err;
 
     if (agent->protocol == NODE_PROTOCOL_LINES) {
-        agent_take_answer(agent, line);
+        agent_take_answer(agent, is_cut ? (cx_bytes){0} : line);
         return;
     }
-    if (line.data == NULL) {
-        count_garbage(agent, "a line is longer than 1 MiB");
+    if (is_cut) {
+        refuse_line(agent, line, "a line is longer than 1 MiB");
         return;
     }
     if (line.size == 0)
         return;
     if (!node_output_parse(line, agent->spec->id, &output, &err)) {
-        count_garbage(agent, err.message);
+        refuse_line(agent, line, err.message);
         return;
     }
     agent->garbage = 0;
@@ -419,6 +489,26 @@ void agent_on_line(cx_bytes line, void *arg)
     node_output_free(&output);
 }
 
+const char agent_access_hint[] =
+    "an agent sees only the system, its program and its own directory, and nothing of the node: "
+    "name other paths in `read` or `write` of its spec (man cx-agent)";
+
+static void notice_lack_of_access(node_agent *agent, cx_bytes line)
+{
+    static const char *const signs[] = {"No such file", "Directory nonexistent",
+                                        "Permission denied", "Read-only file system",
+                                        "not a node yet"};
+
+    for (size_t i = 0; i < CX_COUNT(signs) && !agent->lacks_access; i++) {
+        agent->lacks_access = memmem(line.data, line.size, signs[i], strlen(signs[i])) != NULL;
+        if (agent->lacks_access)
+            cx_log_write(agent->agents->options.log, CX_WARN, "agent_lacks_access",
+                         "{s:s, s:o, s:s}", "agent", agent->spec->id, "text",
+                         cx_json_text_n((const char *)line.data, line.size), "hint",
+                         agent_access_hint);
+    }
+}
+
 void agent_on_error_line(cx_bytes line, void *arg)
 {
     node_agent *agent = arg;
@@ -428,9 +518,11 @@ void agent_on_error_line(cx_bytes line, void *arg)
         agent->error_second = second;
         agent->error_lines = 0;
     }
-    if (line.size > 0)
+    if (line.size > 0) {
         snprintf(agent->last_error, sizeof agent->last_error, "%.*s", (int)line.size,
                  (const char *)line.data);
+        notice_lack_of_access(agent, line);
+    }
     if (agent->error_lines++ < ERROR_LINES_MAX)
         cx_log_write(agent->agents->options.log, CX_INFO, "agent_stderr", "{s:s, s:o}", "agent",
                      agent->spec->id, "text", cx_json_text_n((const char *)line.data, line.size));

@@ -131,6 +131,9 @@ json_t *node_agent_to_json(const node_agent *agent)
                         cx_json_texts(&spec->read), "write", cx_json_texts(&spec->write)));
     json_object_set_new(json, "waited_seconds",
                         cx_json_figure(agent->waited_ms > 0 ? (double)agent->waited_ms / 1000 : 0));
+    json_object_set_new(json, "finishing", json_boolean(agent_is_finishing(agent)));
+    if (agent->lacks_access)
+        json_object_set_new(json, "hint", json_string(agent_access_hint));
     json_object_update_new(json, describe_process(agent->process));
     return json;
 }

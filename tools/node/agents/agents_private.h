@@ -25,7 +25,8 @@ typedef struct flight {
     int64_t fence; /* with which it was taken */
     int64_t deadline_ms;
     bool done_before; /* by another node: the agent does not get it */
-    bool undelivered; /* it goes back, and the agent has not seen it */
+    bool is_late;     /* its deadline has passed */
+    bool is_free;     /* it goes back, and this attempt does not count */
 } flight;
 
 typedef struct agent_watcher {
@@ -43,10 +44,11 @@ struct node_agent {
     char *folder;
     node_agent_state state;
     wish wish;
-    bool ending;      /* its process was told to end */
-    bool timed_out;   /* because it did not answer in time */
-    bool restarting;  /* and it is to start again without waiting */
-    bool retiring;    /* REMOVE, but its messages stay queued: another node goes on with them */
+    bool ending;   /* its process was told to end */
+    bool at_fault; /* because of what it printed */
+    bool
+        restarting; /* it is to start again without waiting, once its messages in flight are over */
+    bool retiring;  /* REMOVE, but its messages stay queued: another node goes on with them */
     bool unstartable; /* the last start failed, for a reason that lies with this node */
     bool near_limit;  /* of its state folder, */
     char full[256];   /* and why it may not run until there is room; "": there is */
@@ -80,6 +82,8 @@ struct node_agent {
     int64_t started_wall_ms, started_ms, active_wall_ms, deployed_wall_ms;
     char last_error[256];
     char last_exit[256];
+    char refused_line[256]; /* why the last line since the last answer was refused; "": none was */
+    bool lacks_access;      /* its stderr has told of something that the sandbox may hide */
     node_latency latency;
     int64_t cpu_ms, measured_ms, rss_bytes;
     double cpu_percent;
@@ -113,6 +117,12 @@ struct node_agents {
 static inline bool agent_is_idle(const node_agent *agent)
 {
     return agent->flight_count == 0 && agent->finishing == 0 && !agent->taking;
+}
+
+/* A new process waits until this one has finished its messages. */
+static inline bool agent_is_finishing(const node_agent *agent)
+{
+    return agent->restarting && agent->process != NULL && !agent->ending;
 }
 
 /* ---- agents.c */
@@ -160,19 +170,19 @@ void agents_on_turn(evutil_socket_t fd, short what, void *arg);
 /* Takes from the lane what the agent may have in flight. */
 void agent_pump(node_agent *agent);
 void agent_suspend_if_idle(node_agent *agent);
-/* The attempt at flights[at] failed: another one, unless this was the last or the agent is being
- * removed. */
-void agent_fail_attempt(node_agent *agent, size_t at, const char *why);
+/* The process has ended, so all attempts in flight are over. is_stopped: the node has ended it, or its lease has. */
+void agent_end_attempts(node_agent *agent, bool is_stopped);
 void agent_set_deadline(node_agent *agent);
 void agent_on_deadline(evutil_socket_t fd, short what, void *arg);
 /* The agent has answered flights[at]; content is JSON text. */
 void agent_finish_answered(node_agent *agent, size_t at, node_message_state state,
                            const char *content, const char *error);
-/* Why an attempt is over that took too long. */
-const char *agent_timeout_reason(const node_agent *agent);
 /* A line that the process printed, on stdout and on stderr. */
-void agent_on_line(cx_bytes line, void *arg);
+void agent_on_line(cx_bytes line, bool is_cut, void *arg);
 void agent_on_error_line(cx_bytes line, void *arg);
+
+/* What to try for an agent that lacks_access. */
+extern const char agent_access_hint[];
 
 /* ---- agents_lines.c */
 

@@ -29,6 +29,7 @@ enum {
     READ_SIZE = 64 * 1024,
     READS_MAX = 16, /* in one turn of the loop: a chatty agent doesn't starve the others */
     ERROR_LINE_MAX = 4096,
+    CUT_LINE_ENDS = 4096, /* an answer names its message before its content, or after it */
     ENVIRON_MAX = 256 * 1024,
     SIGNAL_STATUS = 128,
     LEAVE_MS = 1000, /* for processes that were killed */
@@ -90,7 +91,7 @@ static bool take_output(node_process *process, pipe_end *channel, cx_lines *line
 
 static void output_line(node_process *process, node_line_kind kind, cx_bytes line)
 {
-    process->options.line(kind == NODE_LINE_WHOLE ? line : (cx_bytes){0}, process->options.arg);
+    process->options.line(line, kind != NODE_LINE_WHOLE, process->options.arg);
 }
 
 static void error_line(node_process *process, node_line_kind kind, cx_bytes line)
@@ -446,6 +447,7 @@ bool node_process_start(node_processes *all, const node_process_options *options
     process->status.fd = process->program_fd = -1;
     process->how = (node_process_exit){.status = -1};
     process->lines.line_max = NODE_REPLY_MAX;
+    process->lines.ends_size = CUT_LINE_ENDS;
     process->error_lines.line_max = ERROR_LINE_MAX;
     if (!process_launch(process, err) || !watch_all(process, err))
         return false;

@@ -42,8 +42,8 @@ typedef struct node_process_options {
     const char *mark;           /* for the guard, and in env; NULL: it may run for ever */
     int64_t until_ms;           /* with a mark: until when it may run */
     void (*started)(void *arg); /* the program runs */
-    /* A line of stdout; too long for NODE_REPLY_MAX: data is NULL. */
-    void (*line)(cx_bytes line, void *arg);
+    /* A line of stdout; is_cut: it was longer than NODE_REPLY_MAX, and its middle is left out. */
+    void (*line)(cx_bytes line, bool is_cut, void *arg);
     void (*error_line)(cx_bytes line, void *arg); /* of stderr, cut after 4 KiB */
     /* It is gone, all that it printed was told. Closing the process is the caller's. */
     void (*ended)(const node_process_exit *how, void *arg);

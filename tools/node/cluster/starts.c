@@ -585,7 +585,7 @@ void node_starts_begin(node_starts *starts, const char *agent, const node_messag
         told->starts[i] =
             (node_start){.message = node_message_name(&messages[i]),
                          .delivery = 1 + (int64_t)cx_rng_below(&starts->rng, NODE_DELIVERY_MAX),
-                         .attempt = messages[i].attempts};
+                         .attempt = node_message_attempt(&messages[i])};
     told->next = starts->deliveries;
     starts->deliveries = told;
     ask_majority(starts, told);

@@ -70,6 +70,19 @@ static int by_id(const void *a, const void *b)
     return strcmp(node_agent_spec(*left)->id, node_agent_spec(*right)->id);
 }
 
+/* Agents with placement any that 0.1.0 has left: no node that joins later runs them. */
+static json_t *unsigned_ids(const node_registry *registry)
+{
+    json_t *ids = json_array();
+    const node_placed *placed;
+    size_t cursor = 0;
+
+    while ((placed = node_registry_next_placed(registry, &cursor)) != NULL)
+        if (placed->spec != NULL && !placed->is_signed)
+            json_array_append_new(ids, json_string(placed->id));
+    return ids;
+}
+
 void node_get_agents(node_call *call)
 {
     const node_self *node = call->node;
@@ -91,9 +104,10 @@ void node_get_agents(node_call *call)
     json_array_foreach (agents, i, json)
         node_hide_agent(call, json);
     node_answer(call, 200,
-                json_pack("{s:s, s:I, s:I, s:o}", "node_id", node->config->node_id, "count",
+                json_pack("{s:s, s:I, s:I, s:o, s:o}", "node_id", node->config->node_id, "count",
                           (json_int_t)json_array_size(agents), "revision",
-                          (json_int_t)node_registry_revision(node->registry), "agents", agents));
+                          (json_int_t)node_registry_revision(node->registry), "agents", agents,
+                          "unsigned", unsigned_ids(node->registry)));
 }
 
 void node_get_agent(node_call *call)
@@ -314,6 +328,7 @@ void node_delete_agent(node_call *call)
 
 void node_restart_agent(node_call *call)
 {
+    const char *now = cx_exchange_query(call->exchange, "now");
     node_agent *agent = need_agent(call);
     cx_err err;
 
@@ -328,7 +343,8 @@ void node_restart_agent(node_call *call)
     if (call->dry_run)
         answer_agent(call, agent, true, true);
     else
-        node_agent_restart(agent, SETTLE_MS, on_reached, call);
+        node_agent_restart(agent, now != NULL && strcmp(now, "1") == 0, SETTLE_MS, on_reached,
+                           call);
 }
 
 static void on_suspend_kept(const cx_err *err, void *arg)

@@ -1,6 +1,7 @@
 #include "message.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/json_exact.h"
@@ -9,6 +10,7 @@
 #include "base/time.h"
 
 static const char capability_prefix[] = "capability:";
+static const char stops_prefix[] = "; stops by cx: ";
 static const char *const message_keys[] = {"message_id",      "receiver", "sender", "performative",
                                            "conversation_id", "content",  NULL};
 static const char *const peer_keys[] = {"message_id",      "receiver", "sender", "performative",
@@ -410,6 +412,29 @@ char *node_message_name(const node_message *message)
     return cx_format("%s/%s", origin[0] != '\0' ? origin : message->receiver, message->id);
 }
 
+int64_t node_message_stops(const node_message *message)
+{
+    const char *note = message->error == NULL ? NULL : strrchr(message->error, ';');
+    char *end = NULL;
+    int64_t stops;
+
+    if (note == NULL || strncmp(note, stops_prefix, sizeof stops_prefix - 1) != 0)
+        return 0;
+    stops = strtoll(note + sizeof stops_prefix - 1, &end, 10);
+    return *end == '\0' && stops > 0 && stops < INT32_MAX ? stops : 0;
+}
+
+char *node_message_note_stops(const char *error, int64_t stops)
+{
+    return stops == 0 ? cx_strdup(error)
+                      : cx_format("%s%s%lld", error, stops_prefix, (long long)stops);
+}
+
+int64_t node_message_attempt(const node_message *message)
+{
+    return message->attempts + node_message_stops(message);
+}
+
 void node_message_deliver(const node_message *message, int64_t attempt, int64_t reply_by_ms,
                           cx_buffer *line)
 {
@@ -590,6 +615,35 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
         .content = cx_json_line(json_object_get(json, "content")),
     };
     return true;
+}
+
+static bool is_one_of(const char *characters, cx_bytes line, size_t at)
+{
+    return at < line.size && memchr(characters, line.data[at], strlen(characters)) != NULL;
+}
+
+static size_t skip_all(const char *characters, cx_bytes line, size_t at)
+{
+    while (is_one_of(characters, line, at))
+        at++;
+    return at;
+}
+
+bool node_output_seems_to_answer(cx_bytes line, const char *id)
+{
+    static const char key[] = "in_reply_to";
+    size_t at = skip_all(" \t\xEF\xBB\xBF", line, 0), size = strlen(id);
+    const uint8_t *found;
+
+    if (!is_one_of("{[\"", line, at)) /* chatter may quote an answer that is still to come */
+        return false;
+    while ((found = memmem(line.data + at, line.size - at, key, sizeof key - 1)) != NULL) {
+        at = skip_all("\"': \t", line, (size_t)(found - line.data) + sizeof key - 1);
+        if (size <= line.size - at && memcmp(line.data + at, id, size) == 0 &&
+            is_one_of("\"',} ", line, at + size))
+            return true;
+    }
+    return false;
 }
 
 void node_output_free(node_output *output)

@@ -12,6 +12,8 @@ enum {
     NODE_REPLY_MAX = 1024 * 1024,                    /* of a line that an agent prints */
     NODE_MESSAGE_ID_MAX = 128,
     NODE_HOPS_MAX = 8,
+    NODE_LIST_BYTES_MAX = 4 * 1024 * 1024, /* of the contents and replies in a list, */
+    NODE_LIST_SMALL_BYTES = 4096, /* beside those of messages that have at most this much */
 };
 
 /* Beside the sender, which callers write as they like, stands `by`: "operator/alice", "node/node-2" or "agent/worker",
@@ -48,6 +50,7 @@ typedef struct node_message {
     bool from_agent; /* to be accepted: an agent here has sent it */
     bool
         imported; /* kept: it was in an embedded store, so the nodes may know of its starts (once.h) */
+    bool is_omitted; /* listed: without its content and reply, see node_queue_list */
     node_message_state state;
     int64_t attempts;
     int64_t accepted_at_ms, started_at_ms, done_at_ms; /* wall; 0: not yet */
@@ -74,6 +77,14 @@ const char *node_capability_of(const char *receiver);
 /* What names the message in the whole cluster, "RECEIVER/ID": the receiver as its sender wrote it,
  * whichever agent has got it. Caller owns the text. */
 char *node_message_name(const node_message *message);
+
+/* An attempt that cx itself has cut short is not among a message's `attempts`, but the agent must hear that the work
+ * may have begun. The number of such stops is kept at the end of the queued message's `error`: every store, also one
+ * that older nodes share, keeps that from one attempt to the next. */
+int64_t node_message_stops(const node_message *message);
+char *node_message_note_stops(const char *error, int64_t stops); /* caller owns the text */
+/* The `attempt` that the agent is told: it grows with each delivery. */
+int64_t node_message_attempt(const node_message *message);
 
 /* The line for an agent's stdin, with its newline. reply_by is wall time. */
 void node_message_deliver(const node_message *message, int64_t attempt, int64_t reply_by_ms,
@@ -112,6 +123,8 @@ typedef struct node_output {
 
 CX_MUST_CHECK bool node_output_parse(cx_bytes line, const char *agent, node_output *output,
                                      cx_err *err);
+/* For a line that was refused: whether it looks like an object, or a field of one, whose in_reply_to is this id. */
+bool node_output_seems_to_answer(cx_bytes line, const char *id);
 void node_output_free(node_output *output);
 
 const char *node_message_state_word(node_message_state state);
