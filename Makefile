@@ -112,7 +112,7 @@ $(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*,$(BUILD)
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
 
 # The assembler includes the schemas of the shared store, and tells nobody.
-$(addsuffix /tools/node/shared/connection.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
+$(addsuffix /tools/node/shared/database.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
 
 # ---- fuzz
 

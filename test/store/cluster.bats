@@ -42,7 +42,7 @@ teardown() {
 }
 
 @test "ten failovers under 300 messages a second keep all promises" {
-    ((EUID == 0)) || skip "a world of its own needs root"
+    need_right network
     run "$CX_ROOT/test/chaos/failover"
     echo "# $output" >&3
     assert_success

@@ -206,8 +206,9 @@ static void replace_by_size(json_t *message, const char *key, const char *size_k
     if (text == NULL)
         return;
     json_object_set_new(message, size_key,
-                        is_hidden(message, key) ? json_null()
-                                                : json_integer((json_int_t)strlen(text)));
+                        is_hidden(message, key) || json_object_get(message, "omitted") != NULL
+                            ? json_null()
+                            : json_integer((json_int_t)strlen(text)));
     json_object_del(message, key);
 }
 

@@ -3,8 +3,18 @@
 #include "node/commands/commands.h"
 
 static const cx_command *const commands[] = {
-    &node_run,   &node_status,       &node_checkpoint,  &node_compact,     &node_schema,
-    &node_check, &node_audit_verify, &node_keep_undone, &node_revocations, &cx_guard_command,
+    &node_run,
+    &node_status,
+    &node_checkpoint,
+    &node_compact,
+    &node_schema,
+    &node_check,
+    &node_audit_verify,
+    &node_keep_undone,
+    &node_revocations,
+    &node_review_agents,
+    &node_store_accept,
+    &cx_guard_command,
     NULL,
 };
 

@@ -19,6 +19,7 @@
 #include "node/cluster/hosting.h"
 #include "node/routes/drain.h"
 #include "node/routes/routes.h"
+#include "node/shared/seen.h"
 #include "node/store/queue_embedded.h"
 #include "sharing.h"
 
@@ -150,11 +151,7 @@ static int64_t fence_of(const node_spec *spec, void *arg)
 
 static void on_hosted(const node_spec *spec, void *arg)
 {
-    node_self *node = arg;
-    int64_t fence = fence_of(spec, node);
-
-    if (node->shared != NULL && (fence != 0 || spec->placement == NODE_PINNED))
-        node_shared_claim(node->shared, spec->id, fence);
+    node_sharing_claim(arg, spec);
 }
 
 static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg)
@@ -255,7 +252,8 @@ static bool open_queue(node_self *node, cx_err *err)
 
     return node->config->store[0] != '\0'
                ? node_sharing_open(node, &options, err)
-               : node_queue_open(node->loop, node->storage, &options, &node->queue, err);
+               : shared_seen_forget(node->data_dir, err) &&
+                     node_queue_open(node->loop, node->storage, &options, &node->queue, err);
 }
 
 static bool open_storage(node_self *node, cx_err *err)

@@ -39,6 +39,16 @@ static void on_changed(void *arg)
     node->changed(node);
 }
 
+static void on_replaced(void *arg)
+{
+    node_self *node = arg;
+    const node_agent *agent;
+    size_t cursor = 0;
+
+    while ((agent = node_agents_next(node->agents, &cursor)) != NULL)
+        node_sharing_claim(node, node_agent_spec(agent));
+}
+
 bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err *err)
 {
     CX_AUTO(cx_free) char *ca = cx_config_cert(node->config, "ca.crt");
@@ -48,16 +58,28 @@ bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err 
                                                  .storage = node->storage,
                                                  .url = node->config->store,
                                                  .ca_file = ca,
+                                                 .tls = node->tls,
+                                                 .data_dir = node->data_dir,
                                                  .cluster = node->config->cluster,
                                                  .node_id = node->config->node_id,
                                                  .queue = *queue,
                                                  .finished = on_finished_elsewhere,
                                                  .changed = on_changed,
+                                                 .replaced = on_replaced,
                                                  .arg = node},
                           &node->shared, err))
         return false;
     node->queue = node_shared_queue(node->shared);
     return true;
+}
+
+void node_sharing_claim(node_self *node, const node_spec *spec)
+{
+    int64_t fence =
+        spec->placement == NODE_PINNED ? 0 : node_tenures_fence(node->tenures, spec->id);
+
+    if (node->shared != NULL && (fence != 0 || spec->placement == NODE_PINNED))
+        node_shared_claim(node->shared, spec->id, fence);
 }
 
 void node_sharing_admit(node_self *node)
@@ -79,7 +101,7 @@ bool node_sharing_start(const node_message *messages, size_t count, node_agents_
     for (size_t i = 0; i < count; i++) {
         if (messages[i].imported)
             return false;
-        answers[i].attempt = messages[i].attempts;
+        answers[i].attempt = node_message_attempt(&messages[i]);
     }
     done(answers, arg);
     return true;

@@ -11,3 +11,5 @@ void node_sharing_admit(node_self *node);
  * an embedded store. */
 bool node_sharing_start(const node_message *messages, size_t count, node_agents_started *done,
                         void *arg);
+/* Tells the shared store, if there is one, that this node hosts the agent. */
+void node_sharing_claim(node_self *node, const node_spec *spec);

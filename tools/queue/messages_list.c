@@ -27,7 +27,7 @@ static const cx_option options[] = {
 /* For people: content and hops don't fit a line. */
 static void shorten_messages(json_t *messages)
 {
-    static const char *const long_ones[] = {"content", "reply", "hops"};
+    static const char *const long_ones[] = {"content", "reply", "hops", "omitted"};
     size_t at;
     json_t *message;
 
@@ -36,12 +36,46 @@ static void shorten_messages(json_t *messages)
             json_object_del(message, long_ones[i]);
 }
 
+/* A node leaves large contents out of a long list. A message that can't be fetched keeps its field "omitted". */
+static void fetch_omitted(const cx_run *run, const cx_api_scope *scope, const cx_api_node *node,
+                          const json_t *messages)
+{
+    size_t at;
+    json_t *message;
+
+    json_array_foreach (messages, at, message) {
+        const char *id = cx_json_text_or_empty(message, "message_id");
+        CX_AUTO(cx_free) char *path = cx_format("/api/v1/messages/%s", id);
+        CX_AUTO(cx_json_free) json_t *whole = NULL;
+        cx_err err;
+
+        if (json_object_get(message, "omitted") == NULL)
+            continue;
+        if (!cx_api_check_message_id(id, &err) ||
+            !cx_api_call(scope->api, node, "GET", path, NULL, scope->timeout_ms, &whole, &err)) {
+            cx_remark(run, "the content of %s is omitted: %s", id, err.message);
+            if (err.code != CX_NOT_FOUND)
+                return;
+            continue;
+        }
+        json_object_del(message, "omitted");
+        json_object_set(message, "content", json_object_get(whole, "content"));
+        json_object_set(message, "reply", json_object_get(whole, "reply"));
+        json_object_set(message, "hidden", json_object_get(whole, "hidden"));
+    }
+}
+
 static json_t *view(const cx_run *run, const void *options_given, const cx_api_scope *scope,
                     const cx_gathered *gathered)
 {
-    json_t *messages = cx_gathered_list(gathered, &scope->nodes, "messages");
+    json_t *messages;
 
     (void)options_given;
+    cx_api_keep_connections(scope->api);
+    for (size_t i = 0; i < gathered->count && !run->table; i++)
+        fetch_omitted(run, scope, &scope->nodes.items[i],
+                      json_object_get(gathered->answers[i], "messages"));
+    messages = cx_gathered_list(gathered, &scope->nodes, "messages");
     if (run->table)
         shorten_messages(messages);
     return json_pack("{s:o, s:I}", "messages", messages, "count",

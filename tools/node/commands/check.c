@@ -22,6 +22,7 @@ const cx_command node_check = {
     .description =
         "Reads the databases in data_dir directly, so it also shows what a dead node had "
         "accepted. Exit status 1: a database is damaged or missing; if that is queues.db, "
-        "`messages` is null. Nothing is changed.",
+        "`messages` is null. A database that the release which last ran here did not have is left "
+        "out. Nothing is changed.",
     .run = run_check,
 };

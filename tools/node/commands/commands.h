@@ -12,3 +12,5 @@ extern const cx_command node_check;
 extern const cx_command node_audit_verify;
 extern const cx_command node_keep_undone;
 extern const cx_command node_revocations;
+extern const cx_command node_review_agents;
+extern const cx_command node_store_accept;

@@ -48,10 +48,13 @@ static void on_listed(node_message *messages, size_t count, const cx_err *err, v
         return;
     }
     list = json_array();
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(
-            list, node_hide_message(
-                      call, node_message_to_json(&messages[i], call->node->config->node_id)));
+    for (size_t i = 0; i < count; i++) {
+        json_t *message = node_message_to_json(&messages[i], call->node->config->node_id);
+
+        if (messages[i].is_omitted)
+            json_object_set_new(message, "omitted", json_pack("[s, s]", "content", "reply"));
+        json_array_append_new(list, node_hide_message(call, message));
+    }
     node_answer(call, 200, json_pack("{s:I, s:o}", "count", (json_int_t)count, "messages", list));
 }
 

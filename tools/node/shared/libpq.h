@@ -11,7 +11,8 @@
 /* The functions that we use, without their prefix "PQ". */
 #define LIBPQ_FUNCTIONS(X) \
     X(clear)               \
-    X(connectdbParams)     \
+    X(connectPoll)         \
+    X(connectStartParams)  \
     X(conninfoFree)        \
     X(conninfoParse)       \
     X(consumeInput)        \
@@ -36,6 +37,7 @@
     X(setNoticeReceiver)   \
     X(setnonblocking)      \
     X(socket)              \
+    X(sslStruct)           \
     X(status)
 
 typedef struct libpq_functions {

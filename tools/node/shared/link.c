@@ -21,6 +21,8 @@ enum {
     ANSWER_MAX = 16 * 1024 * 1024, /* one message with its reply, as JSON in JSON */
 };
 
+static const char read_sql[] = "SELECT * FROM cx.read($1, $2)";
+
 typedef struct job_list {
     shared_job *first, *last;
 } job_list;
@@ -29,6 +31,7 @@ typedef struct job_list {
 typedef struct attempt {
     shared_link *link;
     const shared_address *address;
+    shared_checks checks;
     shared_connection connection;
     cx_err err;
 } attempt;
@@ -42,11 +45,13 @@ struct shared_link {
     job_list waiting, sent;
     int64_t last_number; /* of a step */
     bool is_connecting, is_greeted, is_stopped;
-    bool is_asking;   /* a request is under way */
-    bool is_command;  /* that request is plain SQL, not steps */
-    PGresult *result; /* of this request; it counts only once the commit is confirmed */
-    cx_err warning;   /* of the server, during this request */
-    cx_err problem;   /* why the store is away; CX_OK: it is not */
+    cx_list authorities; /* that the node had when it connected */
+    bool is_outdated;    /* it has another one now */
+    bool is_asking;      /* a request is under way */
+    bool is_command;     /* that request is plain SQL, not steps */
+    PGresult *result;    /* of this request; it counts only once the commit is confirmed */
+    cx_err warning;      /* of the server, during this request */
+    cx_err problem;      /* why the store is away; CX_OK: it is not */
 };
 
 /* ---- jobs */
@@ -178,13 +183,15 @@ static void disconnect(shared_link *link)
 }
 
 /* If a working connection breaks (is_passing), the link connects again at once, and its jobs just wait.
- * After any other failure the store counts as away. */
+ * After any other failure the store counts as away, and the next host is tried first: a server may take connections
+ * and no writes, such as an old primary whose commits wait for a standby that has taken its place. */
 static void lose_connection(shared_link *link, const cx_err *why, bool is_passing)
 {
     CX_AUTO(cx_json_free) json_t *server = shared_link_server(link);
     cx_err err = *why;
 
     is_passing &= link->is_greeted && link->problem.code == CX_OK;
+    link->connection.host += !is_passing;
     disconnect(link);
     cx_timer_set(link->connect_timer, is_passing ? 0 : CONNECT_AGAIN_MS);
     expect_answer(link, 0);
@@ -222,8 +229,8 @@ static void flush_request(shared_link *link)
         event_add(link->writable, NULL);
 }
 
-/* steps: each with a comma before it. */
-static bool send_steps(shared_link *link, cx_buffer *steps)
+/* steps: each with a comma before it. sql: what a link that reads gives them to. */
+static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
 {
     CX_AUTO(cx_free) char *schema = cx_format("%d", SHARED_SCHEMA);
     CX_AUTO(cx_free) char *session = cx_format("%lld", (long long)link->connection.session);
@@ -236,8 +243,7 @@ static bool send_steps(shared_link *link, cx_buffer *steps)
                                   session};
 
     return libpq->sendQueryParams(link->connection.pg,
-                                  writes ? "SELECT * FROM cx.work($1, $3, $4, $2)"
-                                         : "SELECT * FROM cx.read($1, $2)",
+                                  writes ? "SELECT * FROM cx.work($1, $3, $4, $2)" : sql,
                                   writes ? 4 : 2, NULL, values, NULL, NULL, 0);
 }
 
@@ -269,17 +275,22 @@ static void send_request(shared_link *link)
     link->is_command = link->is_greeted && link->waiting.first->command != NULL;
     link->warning = (cx_err){0};
     if (link->is_command) {
-        append_job(&link->sent, take_job(&link->waiting));
-        is_sent = libpq->sendQuery(link->connection.pg, link->sent.first->command);
+        shared_job *job = take_job(&link->waiting);
+
+        append_job(&link->sent, job);
+        if (job->count > 0)
+            cx_buffer_add(&steps, job->steps.data, job->steps.size);
+        is_sent = job->count > 0 ? send_steps(link, &steps, job->command)
+                                 : libpq->sendQuery(link->connection.pg, job->command);
     } else if (link->is_greeted) {
         collect_steps(link, &steps);
-        is_sent = send_steps(link, &steps);
+        is_sent = send_steps(link, &steps, read_sql);
     } else {
         shared_job greeting = {0};
 
         add_steps(link, &greeting, link->options.greeting(link->options.arg));
         steps = greeting.steps;
-        is_sent = send_steps(link, &steps);
+        is_sent = send_steps(link, &steps, read_sql);
     }
     more_ms = (int64_t)(steps.size / BYTES_A_MS);
     expect_answer(link, more_ms);
@@ -420,6 +431,11 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     refuse_jobs(link);
+    if (link->is_outdated && link->connection.pg != NULL && !link->is_asking) {
+        disconnect(link);
+        cx_timer_set(link->connect_timer, 0);
+        expect_answer(link, 0);
+    }
     send_request(link);
 }
 
@@ -445,7 +461,6 @@ static void on_silent(evutil_socket_t fd, short what, void *arg)
     (void)what;
     cx_fail(&err, CX_UNAVAILABLE,
             "no answer: the server hangs, or waits for its synchronous standby");
-    link->connection.host++;
     lose_connection(link, &err, false);
 }
 
@@ -462,6 +477,8 @@ static void take_attempt(shared_link *link, attempt *tried)
         return;
     }
     link->connection = tried->connection;
+    cx_list_free(&link->authorities);
+    shared_list_authorities(tried->checks.trust, &link->authorities);
     libpq->setNoticeReceiver(link->connection.pg, on_notice, link);
     link->readable = event_new(loop, fd, EV_READ | EV_PERSIST, on_readable, link);
     link->writable = event_new(loop, fd, EV_WRITE, on_writable, link);
@@ -469,26 +486,38 @@ static void take_attempt(shared_link *link, attempt *tried)
     link->is_greeted = link->options.leader != NULL;
     if (link->is_greeted)
         set_back(link);
-    event_active(link->turn, 0, 0);
+    shared_link_check(link); /* the files may have changed meanwhile */
 }
 
 static void connect_work(void *arg)
 {
     attempt *tried = arg;
 
-    (void)!shared_connect(tried->address, &tried->connection, &tried->err);
+    (void)!shared_connect(tried->address, &tried->checks, &tried->connection, &tried->err);
+}
+
+/* The leader has gone to another server meanwhile: reads must not stay with the old one. */
+static void retry_attempt(shared_link *link, attempt *tried)
+{
+    libpq->finish(tried->connection.pg);
+    cx_timer_set(link->connect_timer, 0);
 }
 
 static void connect_done(void *arg)
 {
     CX_AUTO(cx_free) attempt *tried = arg;
     shared_link *link = tried->link;
+    const shared_link *leader = link->options.leader;
 
     link->is_connecting = false;
     if (link->is_stopped)
         libpq->finish(tried->connection.pg);
+    else if (leader != NULL && leader->connection.pg != NULL &&
+             leader->connection.host != tried->connection.host && tried->connection.pg != NULL)
+        retry_attempt(link, tried);
     else
         take_attempt(link, tried);
+    cx_trust_close(&tried->checks.trust);
 }
 
 static void on_connect(evutil_socket_t fd, short what, void *arg)
@@ -506,10 +535,15 @@ static void on_connect(evutil_socket_t fd, short what, void *arg)
         link->connection.host = link->options.leader->connection.host;
     }
     next = cx_alloc(1, sizeof *next);
-    *next = (attempt){link, link->options.address, {.host = link->connection.host}, {0}};
+    *next = (attempt){
+        link, link->options.address, *link->options.checks, {.host = link->connection.host}, {0}};
+    next->checks.purpose = link->options.leader == NULL ? SHARED_TO_WRITE : SHARED_TO_READ;
+    cx_trust_keep(next->checks.trust);
     link->is_connecting = cx_pool_add(link->pool, connect_work, connect_done, next);
-    if (!link->is_connecting)
-        cx_free(&next);
+    if (link->is_connecting)
+        return;
+    cx_trust_close(&next->checks.trust);
+    cx_free(&next);
 }
 
 /* ---- public */
@@ -531,7 +565,7 @@ bool shared_link_open(const shared_link_options *options, shared_link **result, 
 
 bool shared_link_start(shared_link *link, cx_err *err)
 {
-    attempt first = {.address = link->options.address};
+    attempt first = {.address = link->options.address, .checks = *link->options.checks};
 
     connect_work(&first);
     if (first.connection.pg == NULL && first.err.code == CX_CONFIG) {
@@ -555,6 +589,24 @@ void shared_link_follow(shared_link *link)
     cx_timer_set(link->connect_timer, 0);
 }
 
+void shared_link_check(shared_link *link)
+{
+    CX_AUTO(cx_list_free) cx_list authorities = {0};
+    cx_err err;
+
+    if (link->connection.pg == NULL)
+        return;
+    if (!shared_check_server(link->options.checks->trust, link->connection.pg, &err)) {
+        lose_connection(link, &err, false);
+        return;
+    }
+    shared_list_authorities(link->options.checks->trust, &authorities);
+    link->is_outdated = false;
+    for (size_t i = 0; i < authorities.count && link->options.leader == NULL; i++)
+        link->is_outdated |= !cx_list_has(&link->authorities, authorities.items[i]);
+    event_active(link->turn, 0, 0);
+}
+
 void shared_link_stop(shared_link *link)
 {
     link->is_stopped = true;
@@ -574,6 +626,7 @@ void shared_link_close(shared_link **owner)
         return;
     shared_link_stop(link);
     cx_pool_close(&link->pool);
+    cx_list_free(&link->authorities);
     event_free(link->turn);
     event_free(link->late_timer);
     event_free(link->silent_timer);
@@ -608,4 +661,9 @@ json_t *shared_link_server(const shared_link *link)
     char *text = pg == NULL ? NULL : cx_format("%s:%s", libpq->host(pg), libpq->port(pg));
 
     return cx_json_text(text);
+}
+
+const shared_mark *shared_link_found(const shared_link *link)
+{
+    return &link->connection.found;
 }

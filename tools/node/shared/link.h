@@ -27,7 +27,8 @@ typedef enum shared_patience {
 /* First member of a job's struct. */
 typedef struct shared_job {
     shared_patience patience;
-    const char *command; /* SQL that runs alone, in place of steps; NULL: none */
+    const char *
+        command; /* SQL that runs alone; NULL: none. If the job has steps, they are its $2, and $1 is the node */
     /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0; NULL: err says why. */
     void (*done)(struct shared_job *job, const json_t *answers, const cx_err *err);
     int sent; /* how often the job was sent */
@@ -43,6 +44,7 @@ typedef struct shared_link_options {
     struct event_base *loop;
     const shared_address *address;
     const char *node_id;
+    const shared_checks *checks; /* its owner keeps them up to date */
     /* Not NULL: the link only reads, and the store counts as away also while this other link says so. */
     const shared_link *leader;
     /* Of a link that writes: the steps that begin each connection, as a list; new reference. */
@@ -61,13 +63,17 @@ CX_MUST_CHECK bool shared_link_start(shared_link *link, cx_err *err);
 /* For a link that reads, after its leader has changed. If the store is away, the link fails its jobs. Else it
  * connects to the leader's server. */
 void shared_link_follow(shared_link *link);
+/* After a change of checks->trust. A revoked server is left at once. For a new authority the link connects again between
+ * two requests, which adds that to the store's label. */
+void shared_link_check(shared_link *link);
 /* Ends the connection for good. All jobs fail, also later ones. */
 void shared_link_stop(shared_link *link);
 void shared_link_close(shared_link **owner);
 
-/* Takes the steps, a list of objects that is not empty (NULL with a command), and the job. */
+/* Takes the steps, a list of objects that is not empty (may be NULL with a command), and the job. */
 void shared_link_add(shared_link *link, shared_job *job, json_t *steps);
 
 const cx_err *shared_link_problem(
     const shared_link *link);                        /* why the store is away; NULL: it is not */
 json_t *shared_link_server(const shared_link *link); /* "HOST:PORT" or null; new reference */
+const shared_mark *shared_link_found(const shared_link *link); /* by its last connection */

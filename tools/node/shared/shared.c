@@ -115,7 +115,9 @@ static void on_news(const json_t *list, bool is_complete, void *arg)
         forget_views(shared);
         shared->views = cx_map_open();
         shared_link_follow(shared->reader);
+        shared_watch_greeted(shared);
     }
+    shared_watch_news(shared, list);
     json_array_foreach (list, i, news)
         if (json_object_get(news, "totals") != NULL)
             learn_node(shared, news);
@@ -235,6 +237,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     (void)what;
     cx_timer_set(shared->tick, TICK_MS);
     check_usable(shared);
+    shared_watch_tick(shared);
     vacuum_if_due(shared);
     if (shared->is_purging)
         return;
@@ -271,6 +274,7 @@ static void close_shared(node_queue *queue)
     shared_link_close(&shared->reader);
     shared_link_close(&shared->writer);
     shared_import_close(shared);
+    shared_watch_close(shared);
     event_free(shared->tick);
     forget_views(shared);
     while (cx_map_next(shared->held, &cursor, NULL, &value))
@@ -297,6 +301,7 @@ static bool open_links(node_shared *shared, cx_err *err)
     shared_link_options options = {.loop = shared->options.loop,
                                    .address = shared->address,
                                    .node_id = shared->options.node_id,
+                                   .checks = &shared->checks,
                                    .greeting = make_greeting,
                                    .news = on_news,
                                    .changed = on_changed,
@@ -326,7 +331,8 @@ bool node_shared_open(const node_shared_options *options, node_shared **result, 
     shared->tick = evtimer_new(options->loop, on_tick, shared);
     if (!shared_address_parse(options->url, options->ca_file, options->cluster, options->node_id,
                               &shared->address, err) ||
-        !open_links(shared, err) || !shared_import_open(shared, err))
+        !shared_watch_open(shared, err) || !open_links(shared, err) ||
+        !shared_import_open(shared, err))
         return false;
     cx_timer_set(shared->tick, TICK_MS);
     *result = (node_shared *)CX_TAKE(queue);
@@ -380,7 +386,9 @@ json_t *node_shared_to_json(const node_shared *shared)
                                                                : "on one disk";
     int64_t away_ms = shared->away_ms == 0 ? 0 : cx_now_ms() - shared->away_ms;
 
-    return json_pack("{s:s, s:o, s:o, s:o, s:b}", "state", state, "server",
+    return json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:b}", "state", state, "store_id",
+                     cx_json_text_or_null(shared->checks.seen.id), "hint",
+                     cx_json_text_or_null(problem != NULL ? problem->hint : NULL), "server",
                      shared_link_server(shared->writer), "problem",
                      cx_json_text(problem != NULL ? problem->message : NULL), "away_seconds",
                      cx_json_figure((double)away_ms / 1000), "handing_over", shared->is_importing);

@@ -12,6 +12,7 @@
 #pragma once
 
 #include "node/store/queue.h"
+#include "pki/tls.h"
 
 typedef struct node_shared node_shared;
 
@@ -21,11 +22,15 @@ typedef struct node_shared_options {
     node_storage *storage; /* what its queues.db still holds goes to the shared store */
     const char *url;       /* see shared_address_parse */
     const char *ca_file;
+    cx_tls *tls;          /* the node's, for its CA and revocation list */
+    const char *data_dir; /* outlives the store */
     const char *cluster, *node_id;
     node_queue_options queue;
     /* A message that was accepted as `awaited` has ended on another node. NULL: any of them may have. */
     void (*finished)(const char *message_id, void *arg);
     void (*changed)(void *arg); /* node_shared_is_usable has changed */
+    void (*replaced)(
+        void *arg); /* somebody has accepted another database: all claims must be made again */
     void *arg;
 } node_shared_options;
 

@@ -5,6 +5,27 @@
 #include "base/time.h"
 #include "shared_private.h"
 
+/* The step `list` of cx.read() gives the content of every message. This statement reads only as much as fits: the
+ * size of a text is known without reading it. */
+static const char list_sql[] =
+    "SELECT number, row_to_json(entry) FROM ("
+    " SELECT step.number, its_seq, size <= ($2::json -> 0 ->> 'small_bytes')::bigint OR"
+    "  sum(size) OVER (ORDER BY its_seq DESC) <= ($2::json -> 0 ->> 'bytes_max')::bigint AS fits"
+    " FROM json_populate_recordset(NULL::cx.step, $2::json) step, cx.list($1, step) its_seq,"
+    "  LATERAL (SELECT (SELECT octet_length(content) FROM cx.message WHERE seq = its_seq) +"
+    "   coalesce((SELECT octet_length(reply) FROM cx.outcome WHERE seq = its_seq), 0) AS size) s"
+    ") listed, LATERAL ("
+    " SELECT m.id, m.receiver, m.sender, m.conversation_id, m.performative, m.hops, m.accepted_at,"
+    "  CASE WHEN fits THEN m.content END AS content, CASE WHEN fits THEN o.reply END AS reply,"
+    "  l.agent, coalesce(o.node, l.holder) AS host, o.done_at, coalesce(o.error, w.error) AS error,"
+    "  coalesce(o.state, CASE WHEN w.taken_by IS NULL THEN 'queued' ELSE 'in_flight' END) AS state,"
+    "  coalesce(o.attempts, w.attempts) AS attempts,"
+    "  coalesce(o.started_at, w.started_at) AS started_at"
+    " FROM cx.message m LEFT JOIN cx.waiting w ON w.seq = its_seq"
+    "  LEFT JOIN cx.outcome o ON o.seq = its_seq JOIN cx.lane l ON l.id = coalesce(w.lane, o.lane)"
+    " WHERE m.seq = its_seq OFFSET 0"
+    ") entry ORDER BY its_seq DESC";
+
 /* One call. Which callback it has follows from job.done. */
 typedef struct call {
     shared_job job;
@@ -75,7 +96,8 @@ static node_message read_message(const json_t *body)
         .receiver = cx_strdup(cx_json_text_or_empty(body, "receiver")),
         .sender = cx_strdup(cx_json_text_or_empty(body, "sender")),
         .performative = cx_strdup(cx_json_text_or_empty(body, "performative")),
-        .content = cx_strdup(cx_json_text_or_empty(body, "content")),
+        .content = copy_text(body, "content"),
+        .is_omitted = !json_is_string(json_object_get(body, "content")),
         .conversation_id = copy_text(body, "conversation_id"),
         .reply = copy_text(body, "reply"),
         .error = copy_text(body, "error"),
@@ -431,10 +453,12 @@ void shared_list(node_queue *queue, const node_query *query, node_queue_found *d
     call *started = new_call(queue, SHARED_HURRIED, find_done, arg);
 
     started->found = done;
+    started->job.command = list_sql;
     start_read(started,
-               json_pack("[{s:s, s:s*, s:o, s:o, s:I}]", "verb", "list", "state", query->state,
-                         "conversation_id", cx_json_text(query->conversation), "agent",
-                         cx_json_text(query->lane), "amount", (json_int_t)query->limit));
+               json_pack("[{s:i, s:i, s:s*, s:o, s:o, s:I}]", "small_bytes", NODE_LIST_SMALL_BYTES,
+                         "bytes_max", NODE_LIST_BYTES_MAX, "state", query->state, "conversation_id",
+                         cx_json_text(query->conversation), "agent", cx_json_text(query->lane),
+                         "amount", (json_int_t)query->limit));
 }
 
 static void measure_done(shared_job *job, const json_t *answers, const cx_err *err)

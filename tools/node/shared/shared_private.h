@@ -1,8 +1,10 @@
 /* What the files of the shared store share. shared.c: the links, the counts and the state; shared_calls.c: the calls
- * of the queue; shared_import.c: what the embedded store still holds. */
+ * of the queue; shared_import.c: what the embedded store still holds;
+ * shared_watch.c: what connections are checked against. */
 #pragma once
 
 #include "link.h"
+#include "loop/pool.h"
 #include "node/store/queue_engine.h"
 #include "shared.h"
 
@@ -23,6 +25,12 @@ struct node_shared {
     bool is_greeted; /* a greeting was answered at least once */
     bool is_synchronous, is_usable, is_purging, is_stopped;
     struct event *tick;
+
+    shared_checks checks;
+    cx_pool *saver; /* writes `saving`, a copy of checks.seen */
+    shared_mark saving;
+    cx_err save_error;
+    bool is_unsaved, is_saving, save_has_failed;
 
     bool is_importing;
     struct event *import_timer;
@@ -59,3 +67,14 @@ void shared_measure(node_queue *queue, bool counts_lost, node_queue_measured *do
 
 CX_MUST_CHECK bool shared_import_open(node_shared *shared, cx_err *err);
 void shared_import_close(node_shared *shared);
+
+/* ---- shared_watch.c */
+
+CX_MUST_CHECK bool shared_watch_open(node_shared *shared, cx_err *err);
+void shared_watch_close(node_shared *shared);
+/* Saves what was seen, and follows the node's ca.crt and crl.pem. */
+void shared_watch_tick(node_shared *shared);
+/* A greeting was answered; before its news. */
+void shared_watch_greeted(node_shared *shared);
+/* News of the link that writes, which follow a commit. */
+void shared_watch_news(node_shared *shared, const json_t *list);

@@ -76,9 +76,9 @@ typedef struct node_outcome {
     const char *error;        /* FAILED: why; QUEUED: why the attempt failed; else NULL */
     bool forwarded;           /* DONE: a peer has it now */
     bool done_before;         /* DONE: by another node, so it counts as a duplicate */
-    bool undelivered;         /* QUEUED: nobody was given it, so the attempt does not count */
-    bool aimed;               /* QUEUED: the node that it was sent to may have it */
-    bool durable;             /* somebody waits for it: on disk before `done` */
+    bool undelivered; /* QUEUED: nobody had it, or had the time: the attempt does not count */
+    bool aimed;       /* QUEUED: the node that it was sent to may have it */
+    bool durable;     /* somebody waits for it: on disk before `done` */
 } node_outcome;
 /* While the disk refuses it, it is tried again: `done` hears of an error only when the node ends. */
 void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
@@ -99,7 +99,7 @@ typedef struct node_query {
     const char *lane;         /* NULL: any */
     int64_t limit;
 } node_query;
-/* The latest first. */
+/* The latest first. Once NODE_LIST_BYTES_MAX of contents and replies are listed, larger messages come is_omitted. */
 void node_queue_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
 
 /* For each lane in which something waits: since when its first message does. lost: accepted ones that

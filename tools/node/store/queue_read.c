@@ -1,5 +1,7 @@
 /* The embedded queue's reads. They go through the storage thread too: the loop never waits for a
  * disk. */
+#include <string.h>
+
 #include "base/time.h"
 #include "queue_private.h"
 
@@ -48,10 +50,24 @@ static bool prepare_query(const read_job *job, cx_db *db, cx_statement **stateme
     return true;
 }
 
+/* *listed counts the bytes of all messages so far. */
+static void omit_if_too_much(node_message *message, size_t *listed)
+{
+    size_t size = strlen(message->content) + (message->reply != NULL ? strlen(message->reply) : 0);
+
+    *listed += size;
+    message->is_omitted = size > NODE_LIST_SMALL_BYTES && *listed > NODE_LIST_BYTES_MAX;
+    if (!message->is_omitted)
+        return;
+    cx_free(&message->content);
+    cx_free(&message->reply);
+}
+
 static bool read_work(node_storage *storage, node_job *base, cx_err *err)
 {
     read_job *job = (read_job *)base;
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+    size_t listed = 0;
     bool row = false;
 
     for (size_t i = 0; i < job->count; i++)
@@ -66,7 +82,7 @@ static bool read_work(node_storage *storage, node_job *base, cx_err *err)
             break;
         if (!queue_read_row(statement, &job->messages[job->count], err))
             return false;
-        job->count++;
+        omit_if_too_much(&job->messages[job->count++], &listed);
     }
     return true;
 }

@@ -495,6 +495,17 @@ static bool count_messages(cx_db *db, json_t *counts, cx_err *err)
     return true;
 }
 
+/* 0.1.0 had no starts.db. If a later release has run here, a missing one was lost. */
+static bool is_not_made_yet(const char *data_dir, size_t database, const char *path)
+{
+    CX_AUTO(cx_db_close) cx_db *registry = NULL;
+    bool has_orders = true;
+    cx_err ignored; /* the check of registry.db reports it */
+
+    return database == NODE_STARTS_DB && !cx_exists(path) &&
+           node_storage_read_registry(data_dir, &registry, &has_orders, &ignored) && !has_orders;
+}
+
 bool node_storage_check(const char *data_dir, json_t **document, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *list = json_array();
@@ -507,6 +518,10 @@ bool node_storage_check(const char *data_dir, json_t **document, cx_err *err)
         CX_AUTO(cx_free) char *path = cx_path_join(data_dir, databases[i].file);
         CX_AUTO(cx_db_close) cx_db *db = NULL;
         cx_err problem = {0};
+
+        if (is_not_made_yet(data_dir, i, path))
+            continue;
+
         bool intact =
             cx_db_open(path, databases[i].migrations, databases[i].count, true, &db, &problem) &&
             check_whole(db, path, &problem);
@@ -529,6 +544,17 @@ bool node_storage_check(const char *data_dir, json_t **document, cx_err *err)
     *document = json_pack("{s:b, s:O, s:o}", "ok", ok, "databases", list, "messages",
                           counts != NULL ? json_incref(counts) : json_null());
     return true;
+}
+
+bool node_storage_read_registry(const char *data_dir, cx_db **db, bool *has_orders, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_path_join(data_dir, databases[NODE_REGISTRY_DB].file);
+    CX_AUTO(cx_statement_done) cx_statement *table = NULL;
+
+    return cx_db_open(path, registry_migrations, CX_COUNT(registry_migrations), true, db, err) &&
+           cx_db_prepare(*db, "SELECT 1 FROM sqlite_schema WHERE name = 'placed_order'", &table,
+                         err) &&
+           cx_step(table, has_orders, err);
 }
 
 bool node_storage_open_queues(const char *data_dir, bool read_only, cx_db **db, cx_err *err)

@@ -55,6 +55,9 @@ CX_MUST_CHECK bool node_storage_schema(const char *data_dir, json_t **document, 
  * while a node runs, and when it is dead: what it committed last is in the write-ahead log, which is read
  * too. NOT_FOUND without a folder; CONFIG for a database of another version. */
 CX_MUST_CHECK bool node_storage_check(const char *data_dir, json_t **document, cx_err *err);
+/* registry.db in data_dir, read-only. *has_orders: it has the table placed_order, which 0.1.0 did not make. */
+CX_MUST_CHECK bool node_storage_read_registry(const char *data_dir, cx_db **db, bool *has_orders,
+                                              cx_err *err);
 /* queues.db in data_dir, for a command that works on it while no node does. */
 CX_MUST_CHECK bool node_storage_open_queues(const char *data_dir, bool read_only, cx_db **db,
                                             cx_err *err);
