@@ -47,6 +47,8 @@ was_paged() {
     move_host_folders
     moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                     # members-recipe.bats runs these
     moved+="; /cp .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/hosts/rolling.bats these
+    cp -r "$CX_ROOT/share/services" "$PGHOST/services"
+    moved+="; s,/usr/share/cx/services/load,$PGHOST/services/load,"
     start_postgresql
     sql postgres 'CREATE DATABASE shop'
     sql shop 'CREATE TABLE orders AS SELECT 1 AS id'
