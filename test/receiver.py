@@ -4,6 +4,8 @@
 Each request is a line of FOLDER/received: {"path", "headers", "body"}; each mail {"from", "to",
 "mail"}; and "at", when it came (seconds since 1970). It answers the status in
 FOLDER/status (else 200), and then does not keep what came, and as many bytes as FOLDER/answer says (else 2).
+With FOLDER/echo, a refusal repeats the request. The mail server waits FOLDER/delay seconds before it
+answers the end of a mail, and then says the lines of FOLDER/reply, if there is one.
 """
 import http.server
 import json
@@ -33,6 +35,8 @@ def answer_size():
 
 
 class Web(http.server.BaseHTTPRequestHandler):
+    error_message_format = "%(explain)s"
+
     def log_message(self, *_):
         pass
 
@@ -47,7 +51,10 @@ class Web(http.server.BaseHTTPRequestHandler):
         status = wanted_status()
         if status < 300:
             keep({"path": self.path, "headers": {k.lower(): v for k, v in self.headers.items()},
-                  "body": json.loads(body)})
+                  "body": json.loads(body) if "json" in self.headers["Content-Type"] else body.decode()})
+        elif (FOLDER / "echo").exists():
+            self.send_error(status, explain=f"{self.path} {self.headers} {body.decode()}")
+            return
         self.send_response(status)
         if status == 429:
             self.send_header("Retry-After", "6")
@@ -67,6 +74,9 @@ class Mail(socketserver.StreamRequestHandler):
             word = line.split(":")[0].split(" ")[0].upper()
             if word == "MAIL":
                 sender, to = line.split(":", 1)[1].split(" ")[0], []
+                if sender.startswith("<stranger"):
+                    self.say("550 5.7.1 Sender address is not verified")
+                    continue
             elif word == "RCPT":
                 address = line.split(":", 1)[1].split(" ")[0]
                 if address.startswith("<gone"):
@@ -81,8 +91,13 @@ class Mail(socketserver.StreamRequestHandler):
                 mail = b""
                 while not mail.endswith(b"\r\n.\r\n"):
                     mail += self.rfile.readline()
+                if (FOLDER / "reply").exists():
+                    self.say("\r\n".join((FOLDER / "reply").read_text().splitlines()))
+                    continue
                 if wanted_status() == 200:
                     keep({"from": sender, "to": to, "mail": mail.decode()})
+                    if (FOLDER / "delay").exists():
+                        time.sleep(float((FOLDER / "delay").read_text()))
                 else:
                     self.say("451 not now")
                     continue

@@ -4,25 +4,30 @@
 #include <string.h>
 #include <sysexits.h>
 
-#include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "health/action_files.h"
 #include "health/action_mail.h"
 #include "health/action_words.h"
 #include "http/client.h"
 
 enum {
-    SECRET_MAX = 8 * 1024,
     ANSWER_MAX = 64 * 1024,
     OUTPUT_MAX = 16 * 1024,
     SAID_MAX = 200, /* of an answer, in a message */
     DOUBLINGS_MAX = 16,
     ASKED_MAX_SECONDS = 3600, /* the longest pause that a receiver gets */
+    /* Alertmanager ends a firing alert after this time: three refreshes may get lost. */
+    ALERTMANAGER_ENDS_MS = 4 * 60 * 1000,
+    NTFY_GROUP_MAX = 4, /* so many fit into one of its messages */
 };
 
-/* Alertmanager ends a firing alert by itself after this time, unless it is sent again: long
- * after a person has seen it. */
-static const int64_t alertmanager_ends_ms = INT64_C(7) * 86400 * 1000;
+/* One attempt to send. */
+struct sending {
+    const json_t *definition, *notices;
+    cx_action_secrets secrets;
+    cx_action_outcome *outcome;
+};
 
 static const char *text_of(const json_t *object, const char *key)
 {
@@ -36,41 +41,24 @@ static int64_t timeout_of(const json_t *definition)
     return seconds > 0 ? (int64_t)(seconds * 1000) : 10000;
 }
 
-/* The first line of a secret's file; *secret stays NULL when the definition names none. */
-static bool read_secret(const json_t *definition, const char *key, char **secret, cx_err *err)
+/* What a receiver has said, for the end of a message: ": WORDS", or "". It may repeat the request, so
+ * secrets are hidden before the text is cut. */
+static char *quote_words(const struct sending *sending, const cx_buffer *said)
 {
-    const char *path = text_of(definition, key);
-    cx_buffer data = {0};
-    bool read;
+    CX_AUTO(cx_free)
+    char *text = said->size > 0 ? cx_strndup((const char *)said->data, said->size) : cx_strdup("");
+    size_t size = strnlen(text, SAID_MAX);
 
-    if (path[0] == '\0')
-        return true;
-    read = cx_read_secret_file(path, SECRET_MAX, &data, err);
-    if (read) {
-        *secret = cx_strndup((const char *)data.data, data.size);
-        (*secret)[strcspn(*secret, "\r\n")] = '\0';
-    }
-    if (data.data != NULL)
-        explicit_bzero(data.data, data.capacity);
-    cx_buffer_free(&data);
-    if (read && (*secret)[0] == '\0')
-        return cx_fail(err, CX_CONFIG, "%s is empty", path);
-    return read || cx_wrap(err, "%s", key);
+    cx_action_secrets_hide(&sending->secrets, text);
+    for (size_t i = 0; i < size; i++)
+        if ((unsigned char)text[i] < ' ' || text[i] == 0x7F)
+            text[i] = ' ';
+    while (size > 0 && text[size - 1] == ' ')
+        size--;
+    return cx_format("%s%.*s", size > 0 ? ": " : "", (int)size, text);
 }
 
 /* ---- HTTP */
-
-/* The receiver's answer to a refused notice, without control characters. */
-static char *answer_text(const cx_http_answer *answer)
-{
-    char *text = cx_strndup((const char *)answer->body.data,
-                            answer->body.size < SAID_MAX ? answer->body.size : SAID_MAX);
-
-    for (char *at = text; *at != '\0'; at++)
-        if ((unsigned char)*at < ' ' || *at == 0x7F)
-            *at = ' ';
-    return text;
-}
 
 /* Retry-After, in seconds. */
 static int64_t asked_wait_ms(const cx_http_answer *answer)
@@ -82,8 +70,9 @@ static int64_t asked_wait_ms(const cx_http_answer *answer)
                        : 0;
 }
 
-static bool judge_answer(const cx_http_answer *answer, cx_action_outcome *outcome, cx_err *err)
+static bool judge_answer(const struct sending *sending, const cx_http_answer *answer, cx_err *err)
 {
+    cx_action_outcome *outcome = sending->outcome;
     CX_AUTO(cx_free) char *words = NULL;
 
     outcome->status = answer->status;
@@ -91,18 +80,29 @@ static bool judge_answer(const cx_http_answer *answer, cx_action_outcome *outcom
         return true;
     outcome->passing = answer->status >= 500 || answer->status == 408 || answer->status == 429;
     outcome->wait_ms = asked_wait_ms(answer);
-    words = answer->body.size > 0 ? answer_text(answer) : cx_strdup("");
-    return cx_fail(err, outcome->passing ? CX_UNAVAILABLE : CX_INVALID, "HTTP status %d%s%s",
-                   answer->status, words[0] != '\0' ? ": " : "", words);
+    words = quote_words(sending, &answer->body);
+    return cx_fail(err, outcome->passing ? CX_UNAVAILABLE : CX_INVALID, "HTTP status %d%s",
+                   answer->status, words);
 }
 
-/* `url` may be a secret: it is in no message. */
-static bool post_document(const char *url, const char *const *headers, const json_t *document,
-                          int64_t timeout_ms, cx_action_outcome *outcome, cx_err *err)
+static const char *url_of(const struct sending *sending)
+{
+    return sending->secrets.url != NULL ? sending->secrets.url
+                                        : text_of(sending->definition, "url");
+}
+
+/* `own_headers`: up to three, then NULL. */
+static bool post_text(const struct sending *sending, const char *url,
+                      const char *const *own_headers, const char *body, cx_err *err)
 {
     CX_AUTO(cx_http_close) cx_http *http = cx_http_open();
     CX_AUTO(cx_http_answer_free) cx_http_answer answer = {0};
-    CX_AUTO(cx_free) char *body = cx_json_line(document);
+    CX_AUTO(cx_free_secret) char *bearer = NULL;
+    CX_AUTO(cx_free)
+    char *key =
+        cx_format("Idempotency-Key: %s", text_of(json_array_get(sending->notices, 0), "id"));
+    const char *headers[6] = {key};
+    size_t count = 1;
     cx_http_request request = {
         .method = "POST",
         .url = url,
@@ -110,81 +110,77 @@ static bool post_document(const char *url, const char *const *headers, const jso
         .body = cx_bytes_of(body),
         .answer_max = ANSWER_MAX,
         .answer_cut = true,
-        .timeout_ms = timeout_ms,
-        .verify_by_name = strncmp(url, "https:", 6) == 0,
+        .timeout_ms = timeout_of(sending->definition),
+        .verify_by_name = strncasecmp(url, "https:", 6) == 0,
     };
 
+    while (*own_headers != NULL)
+        headers[count++] = *own_headers++;
+    if (sending->secrets.token != NULL)
+        headers[count] = bearer = cx_format("Authorization: Bearer %s", sending->secrets.token);
     if (!cx_http_do(http, &request, &answer, err)) {
-        outcome->passing = err->code != CX_INVALID;
+        sending->outcome->passing = err->code != CX_INVALID;
         return false;
     }
-    return judge_answer(&answer, outcome, err);
+    return judge_answer(sending, &answer, err);
 }
 
-static bool send_json(const json_t *definition, const char *url, const json_t *notices,
-                      const json_t *document, cx_action_outcome *outcome, cx_err *err)
+static bool post_json(const struct sending *sending, const char *url, const json_t *document,
+                      cx_err *err)
 {
-    CX_AUTO(cx_free_secret) char *token = NULL;
-    CX_AUTO(cx_free_secret) char *bearer = NULL;
-    CX_AUTO(cx_free)
-    char *key = cx_format("Idempotency-Key: %s", text_of(json_array_get(notices, 0), "id"));
-    const char *headers[4] = {"Content-Type: application/json", key};
+    CX_AUTO(cx_free_secret) char *body = cx_json_line(document);
 
-    if (!read_secret(definition, "token_file", &token, err))
-        return false;
-    if (token != NULL)
-        headers[2] = bearer = cx_format("Authorization: Bearer %s", token);
-    return post_document(url, headers, document, timeout_of(definition), outcome, err);
+    return post_text(sending, url, (const char *[]){"Content-Type: application/json", NULL}, body,
+                     err);
 }
 
-static bool send_webhook(const json_t *definition, const json_t *notices,
-                         cx_action_outcome *outcome, cx_err *err)
+static bool send_webhook(const struct sending *sending, cx_err *err)
 {
-    CX_AUTO(cx_free_secret) char *secret_url = NULL;
-    CX_AUTO(cx_json_free) json_t *document = cx_notices_document(notices);
+    CX_AUTO(cx_json_free) json_t *document = cx_notices_document(sending->notices);
 
-    if (!read_secret(definition, "url_file", &secret_url, err))
-        return false;
-    return send_json(definition, secret_url != NULL ? secret_url : text_of(definition, "url"),
-                     notices, document, outcome, err);
+    return post_json(sending, url_of(sending), document, err);
 }
 
-static bool send_slack(const json_t *definition, const json_t *notices, cx_action_outcome *outcome,
-                       cx_err *err)
+static bool send_slack(const struct sending *sending, cx_err *err)
 {
-    CX_AUTO(cx_free_secret) char *url = NULL;
     CX_AUTO(cx_json_free)
-    json_t *document = cx_notices_slack(notices, text_of(definition, "channel"));
+    json_t *document = cx_notices_slack(sending->notices, text_of(sending->definition, "channel"));
 
-    if (!read_secret(definition, "url_file", &url, err))
-        return false;
-    return send_json(definition, url, notices, document, outcome, err);
+    return post_json(sending, url_of(sending), document, err);
 }
 
-static bool send_pagerduty(const json_t *definition, const json_t *notices,
-                           cx_action_outcome *outcome, cx_err *err)
+static bool send_pagerduty(const struct sending *sending, cx_err *err)
 {
-    CX_AUTO(cx_free_secret) char *routing_key = NULL;
-    CX_AUTO(cx_json_free) json_t *event = cx_notice_pagerduty(json_array_get(notices, 0));
+    CX_AUTO(cx_json_free) json_t *event = cx_notice_pagerduty(json_array_get(sending->notices, 0));
 
-    if (!read_secret(definition, "routing_key_file", &routing_key, err))
-        return false;
-    json_object_set_new(event, "routing_key", cx_json_text(routing_key));
-    return send_json(definition, text_of(definition, "url"), notices, event, outcome, err);
+    json_object_set_new(event, "routing_key", cx_json_text(sending->secrets.routing_key));
+    return post_json(sending, url_of(sending), event, err);
 }
 
-static bool send_alertmanager(const json_t *definition, const json_t *notices,
-                              cx_action_outcome *outcome, cx_err *err)
+static bool send_alertmanager(const struct sending *sending, cx_err *err)
 {
-    const char *base = text_of(definition, "url");
+    const char *base = url_of(sending);
     size_t size = strlen(base);
     CX_AUTO(cx_free)
     char *url = cx_format("%.*s/api/v2/alerts",
                           (int)(size > 0 && base[size - 1] == '/' ? size - 1 : size), base);
     CX_AUTO(cx_json_free)
-    json_t *list = cx_notices_alertmanager(notices, cx_wall_ms() + alertmanager_ends_ms);
+    json_t *list = cx_notices_alertmanager(sending->notices, cx_wall_ms() + ALERTMANAGER_ENDS_MS);
 
-    return send_json(definition, url, notices, list, outcome, err);
+    return post_json(sending, url, list, err);
+}
+
+/* ntfy shows the body as the message (docs.ntfy.sh/publish). */
+static bool send_ntfy(const struct sending *sending, cx_err *err)
+{
+    CX_AUTO(cx_free) char *title = cx_notices_title(sending->notices);
+    CX_AUTO(cx_free) char *title_header = cx_format("Title: %s", title);
+    CX_AUTO(cx_free) char *text = cx_notices_text(sending->notices);
+    const char *headers[] = {
+        "Content-Type: text/plain; charset=utf-8", title_header,
+        cx_notices_are_urgent(sending->notices) ? "Priority: high" : "Priority: default", NULL};
+
+    return post_text(sending, url_of(sending), headers, text, err);
 }
 
 /* ---- programs, mail, log */
@@ -213,9 +209,11 @@ static const char **texts_of(const json_t *list)
     return texts;
 }
 
-static bool send_exec(const json_t *definition, const json_t *notices, cx_action_outcome *outcome,
-                      cx_err *err)
+static bool send_exec(const struct sending *sending, cx_err *err)
 {
+    const json_t *definition = sending->definition, *notices = sending->notices;
+    cx_action_outcome *outcome = sending->outcome;
+    CX_AUTO(cx_free) char *words = NULL;
     CX_AUTO(cx_free) const char **argv = texts_of(json_object_get(definition, "command"));
     CX_AUTO(cx_list_free) cx_list env = {0};
     CX_AUTO(cx_json_free) json_t *document = cx_notices_document(notices);
@@ -238,17 +236,15 @@ static bool send_exec(const json_t *definition, const json_t *notices, cx_action
     outcome->passing = result.timed_out || result.status == EX_TEMPFAIL;
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "%s took too long", argv[0]);
+    words = quote_words(sending, &result.errors);
     return result.status == 0 ||
-           cx_fail(err, CX_INVALID, "%s: exit status %d", argv[0], result.status);
+           cx_fail(err, CX_INVALID, "%s: exit status %d%s", argv[0], result.status, words);
 }
 
-static bool send_mail(const json_t *definition, const json_t *notices, cx_action_outcome *outcome,
-                      cx_err *err)
+static bool send_mail(const struct sending *sending, cx_err *err)
 {
-    CX_AUTO(cx_free_secret) char *password = NULL;
-
-    return read_secret(definition, "password_file", &password, err) &&
-           cx_action_mail(definition, notices, password, timeout_of(definition), outcome, err);
+    return cx_action_mail(sending->definition, sending->notices, sending->secrets.password,
+                          timeout_of(sending->definition), sending->outcome, err);
 }
 
 static void write_log(const char *name, const json_t *notices, const cx_log *log)
@@ -270,14 +266,14 @@ static void write_log(const char *name, const json_t *notices, const cx_log *log
 static const struct kind {
     const char *type;
     size_t group_max;
-    bool (*send)(const json_t *definition, const json_t *notices, cx_action_outcome *outcome,
-                 cx_err *err);
+    bool (*send)(const struct sending *sending, cx_err *err);
 } kinds[] = {
     {"exec", CX_ACTION_GROUP_MAX, send_exec},
     {"webhook", CX_ACTION_GROUP_MAX, send_webhook},
     {"slack", CX_ACTION_GROUP_MAX, send_slack},
     {"pagerduty", 1, send_pagerduty},
     {"alertmanager", CX_ACTION_GROUP_MAX, send_alertmanager},
+    {"ntfy", NTFY_GROUP_MAX, send_ntfy},
     {"smtp", CX_ACTION_GROUP_MAX, send_mail},
 };
 
@@ -298,10 +294,17 @@ size_t cx_action_group_max(const json_t *definition)
     return kind != NULL ? kind->group_max : CX_ACTION_GROUP_MAX;
 }
 
+bool cx_action_needs_refresh(const json_t *definition)
+{
+    return strcmp(text_of(definition, "type"), "alertmanager") == 0;
+}
+
 bool cx_action_send(const char *name, const json_t *definition, const json_t *notices,
                     const cx_log *log, cx_action_outcome *outcome, cx_err *err)
 {
     const struct kind *kind = kind_of(definition);
+    struct sending sending = {.definition = definition, .notices = notices, .outcome = outcome};
+    bool is_sent;
 
     /* A missing file or program may be added later, so the notice is tried again. */
     *outcome = (cx_action_outcome){.passing = true};
@@ -309,7 +312,18 @@ bool cx_action_send(const char *name, const json_t *definition, const json_t *no
         write_log(name, notices, log);
         return true;
     }
-    return kind->send(definition, notices, outcome, err);
+    if (!cx_action_secrets_read(definition, &sending.secrets, err)) {
+        cx_action_secrets_free(&sending.secrets);
+        return false;
+    }
+    is_sent = kind->send(&sending, err);
+    if (!is_sent) {
+        cx_action_secrets_hide(&sending.secrets, err->message);
+        cx_action_secrets_hide(&sending.secrets, err->hint);
+    }
+    cx_action_secrets_hide(&sending.secrets, outcome->refused);
+    cx_action_secrets_free(&sending.secrets);
+    return is_sent;
 }
 
 int64_t cx_action_wait_ms(int64_t failures, uint32_t random)

@@ -1,7 +1,7 @@
 /* Actions: the receivers of alerts.yaml (`alerts.actions`), and how a group of notices reaches one.
  *
  * A definition is as cx_policy_load has it: {"type":"log|exec|webhook|slack|pagerduty|alertmanager|
- * smtp",…,"timeout_seconds","retries","send_resolved"}. Secrets are read from their files at each
+ * ntfy|smtp",…,"timeout_seconds","retries","send_resolved"}. Secrets are read from their files at each
  * sending, so that a new one is used without a restart; they are in no message. Answers are bounded.
  *
  * Each notice has its `id` and `key` in all that is sent; a webhook has the first id as
@@ -21,6 +21,9 @@ enum {
 /* How many notices one message may carry. */
 size_t cx_action_group_max(const json_t *definition);
 
+/* Whether the receiver ends an alert that it does not hear of each minute. */
+bool cx_action_needs_refresh(const json_t *definition);
+
 typedef struct cx_action_outcome {
     bool passing;      /* the receiver may take it later; else it was refused */
     int64_t wait_ms;   /* the receiver asked for so long a pause; 0: it did not */
@@ -28,7 +31,7 @@ typedef struct cx_action_outcome {
     char refused[160]; /* sent, but not to all of a mail's recipients: the server's word; "" else */
 } cx_action_outcome;
 
-/* Sends, blocking, at most for the action's time-out. `log` is where an action of type log writes.
+/* Sends, blocking, at most for the action's time-out (a mail: see action_mail.h). `log` is where an action of type log writes.
  * Passing are: no connection, no answer in time, HTTP 408, 429 and 5xx, a program's exit status 75,
  * SMTP's 4xx. */
 CX_MUST_CHECK bool cx_action_send(const char *name, const json_t *definition, const json_t *notices,

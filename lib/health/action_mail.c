@@ -1,11 +1,32 @@
 #include "health/action_mail.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "base/interrupt.h"
 #include "base/text.h"
+#include "base/time.h"
 #include "health/action_words.h"
 #include "http/curl.h"
+
+enum {
+    CONNECT_MS = 10 * 1000, /* a host that is off is not waited for as long as a busy server */
+    /* RFC 5321, 4.5.3.2.6: the server has the mail by then, so giving up early makes duplicates. */
+    FINAL_MS = 10 * 60 * 1000,
+    TLS_PORT = 465, /* RFC 8314: TLS from the first byte */
+};
+
+/* How far the dialogue with the server is. */
+struct dialogue {
+    CURL *curl;
+    cx_bytes rest; /* of the mail */
+    cx_action_outcome *outcome;
+    int64_t step_ms, started_ms;
+    int64_t deadline_ms;           /* of the current step; monotonic */
+    bool is_greeted, is_continued; /* is_continued: the last line was not the last of its reply */
+    char refusal[300];             /* the last reply with a code of 400 or more */
+};
 
 /* The tls words of the policy. */
 static const struct mode {
@@ -18,10 +39,8 @@ static const struct mode {
     {"none", "smtp", 25, CURLUSESSL_NONE},
 };
 
-static const struct mode *mode_of(const json_t *definition)
+static const struct mode *find_mode(const char *word)
 {
-    const char *word = cx_json_text_or_empty(definition, "tls");
-
     for (size_t i = 0; i < CX_COUNT(modes); i++)
         if (strcmp(modes[i].word, word) == 0)
             return &modes[i];
@@ -43,12 +62,16 @@ static char *date_text(time_t now)
 
 static size_t read_mail(char *to, size_t size, size_t count, void *arg)
 {
-    cx_bytes *rest = arg;
+    struct dialogue *dialogue = arg;
+    cx_bytes *rest = &dialogue->rest;
     size_t taken = size * count < rest->size ? size * count : rest->size;
 
     if (taken > 0)
         memcpy(to, rest->data, taken);
     *rest = (cx_bytes){rest->data + taken, rest->size - taken};
+    dialogue->deadline_ms =
+        cx_now_ms() +
+        (rest->size > 0 || dialogue->step_ms > FINAL_MS ? dialogue->step_ms : FINAL_MS);
     return taken;
 }
 
@@ -59,23 +82,56 @@ static size_t ignore_output(char *from, size_t size, size_t count, void *arg)
     return size * count;
 }
 
+/* Appends a line of the server to a text, as far as it fits, without control characters. */
+static void append_line(char *text, size_t capacity, const char *line, size_t size)
+{
+    size_t end = strlen(text);
+
+    if (end > 0 && end < capacity - 1)
+        text[end++] = ' ';
+    for (size_t i = 0; i < size && end < capacity - 1 && line[i] != '\r' && line[i] != '\n'; i++)
+        text[end++] = (unsigned char)line[i] < ' ' || line[i] == 0x7F ? ' ' : line[i];
+    text[end] = '\0';
+}
+
 /* Called for each line of the server's answer. If the server refuses one recipient, the others
  * must still get the mail, and the refusal must be reported. The codes 450 to 452 and 550 to 553
  * refuse only a recipient (RFC 5321, 4.3.2). */
 static size_t on_reply(char *line, size_t item_size, size_t size, void *arg)
 {
-    cx_action_outcome *outcome = arg;
-    size_t kept = 0;
+    struct dialogue *dialogue = arg;
+    char *refused = dialogue->outcome->refused;
 
-    if (size < 4 || (line[0] != '4' && line[0] != '5') || line[1] != '5' ||
-        outcome->refused[0] != '\0')
+    dialogue->deadline_ms = cx_now_ms() + dialogue->step_ms;
+    dialogue->is_greeted = true;
+    if (size < 4 || (line[0] != '4' && line[0] != '5'))
         return item_size * size;
-    while (kept < size && kept < sizeof outcome->refused - 1 && strchr("\r\n", line[kept]) == NULL)
-        kept++;
-    for (size_t i = 0; i < kept; i++)
-        outcome->refused[i] = (unsigned char)line[i] < ' ' || line[i] == 0x7F ? ' ' : line[i];
-    outcome->refused[kept] = '\0';
+    if (line[1] == '5' && refused[0] == '\0')
+        append_line(refused, sizeof dialogue->outcome->refused, line, size);
+    if (!dialogue->is_continued)
+        dialogue->refusal[0] = '\0';
+    append_line(dialogue->refusal, sizeof dialogue->refusal, line, size);
+    dialogue->is_continued = line[3] == '-';
     return item_size * size;
+}
+
+static bool is_connected(const struct dialogue *dialogue)
+{
+    curl_off_t took_us = 0;
+
+    cx_curl->easy_getinfo(dialogue->curl, CURLINFO_CONNECT_TIME_T, &took_us);
+    return dialogue->is_greeted || took_us > 0;
+}
+
+/* libcurl calls it about once a second, also while it waits. Not 0: give up. */
+static int on_progress(void *arg, curl_off_t to_get, curl_off_t got, curl_off_t to_send,
+                       curl_off_t sent)
+{
+    const struct dialogue *dialogue = arg;
+
+    (void)to_get, (void)got, (void)to_send, (void)sent;
+    return cx_now_ms() > dialogue->deadline_ms || cx_interrupted() ||
+           (cx_now_ms() > dialogue->started_ms + CONNECT_MS && !is_connected(dialogue));
 }
 
 static struct curl_slist *recipients_of(const json_t *definition)
@@ -93,17 +149,16 @@ static struct curl_slist *recipients_of(const json_t *definition)
 }
 
 static void set_options(CURL *curl, const json_t *definition, const char *url, const char *from,
-                        const char *password, int64_t timeout_ms)
+                        const char *password, const struct mode *mode)
 {
     const char *username = cx_json_text_or_empty(definition, "username");
 
     cx_curl->easy_setopt(curl, CURLOPT_URL, url);
     cx_curl->easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
-    cx_curl->easy_setopt(curl, CURLOPT_USE_SSL, mode_of(definition)->use_ssl);
+    cx_curl->easy_setopt(curl, CURLOPT_USE_SSL, mode->use_ssl);
     cx_curl->easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     cx_curl->easy_setopt(curl, CURLOPT_PROXY, "");
     cx_curl->easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    cx_curl->easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
     cx_curl->easy_setopt(curl, CURLOPT_MAIL_FROM, from);
     cx_curl->easy_setopt(curl, CURLOPT_UPLOAD, 1L);
     cx_curl->easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_output);
@@ -113,47 +168,80 @@ static void set_options(CURL *curl, const json_t *definition, const char *url, c
         cx_curl->easy_setopt(curl, CURLOPT_PASSWORD, password);
 }
 
-static bool explain_failure(CURL *curl, CURLcode code, const char *server, const char *detail,
-                            cx_action_outcome *outcome, cx_err *err)
+/* The steps have their own deadlines. libcurl's limits end a server that keeps talking. */
+static void set_dialogue(CURL *curl, struct dialogue *dialogue)
 {
+    int64_t longest_ms = dialogue->step_ms + FINAL_MS;
+
+    dialogue->curl = curl;
+    dialogue->started_ms = cx_now_ms();
+    dialogue->deadline_ms = dialogue->started_ms + dialogue->step_ms;
+    cx_curl->easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)longest_ms);
+    cx_curl->easy_setopt(curl, CURLOPT_SERVER_RESPONSE_TIMEOUT, (long)(longest_ms / 1000));
+    cx_curl->easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)(2 * longest_ms));
+    cx_curl->easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L); /* so QUIT is a step, too */
+    cx_curl->easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    cx_curl->easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    cx_curl->easy_setopt(curl, CURLOPT_XFERINFODATA, dialogue);
+    cx_curl->easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
+    cx_curl->easy_setopt(curl, CURLOPT_READDATA, dialogue);
+    cx_curl->easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
+    cx_curl->easy_setopt(curl, CURLOPT_HEADERDATA, dialogue);
+}
+
+static bool explain_failure(CURL *curl, CURLcode code, const char *server, const char *detail,
+                            const struct dialogue *dialogue, cx_err *err)
+{
+    cx_action_outcome *outcome = dialogue->outcome;
+    const char *refusal = dialogue->refusal;
     long status = 0;
 
     cx_curl->easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
-    outcome->status = (int)status;
-    outcome->passing = code != CURLE_LOGIN_DENIED && code != CURLE_PEER_FAILED_VERIFICATION &&
-                       code != CURLE_USE_SSL_FAILED && status < 500;
-    return cx_fail(err, code == CURLE_OPERATION_TIMEDOUT ? CX_TIMEOUT : CX_UNAVAILABLE,
-                   "mail by %s: %s", server,
+    outcome->status = refusal[0] != '\0' ? (int)strtol(refusal, NULL, 10) : (int)status;
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "mail by %s: interrupted", server);
+    if (code == CURLE_ABORTED_BY_CALLBACK || code == CURLE_OPERATION_TIMEDOUT)
+        return cx_fail(
+            err, CX_TIMEOUT, "mail by %s: %s", server,
+            dialogue->is_greeted ? "the server did not answer in time"
+            : !is_connected(dialogue)
+                ? "no connection in time"
+                : "no greeting in time; if this port speaks TLS at once, set `tls: tls`");
+    outcome->passing = refusal[0] == '4' ||
+                       (code != CURLE_LOGIN_DENIED && code != CURLE_PEER_FAILED_VERIFICATION &&
+                        code != CURLE_USE_SSL_FAILED && outcome->status < 500);
+    if (refusal[0] != '\0')
+        return cx_fail(err, CX_UNAVAILABLE, "mail by %s: the server says: %s", server, refusal);
+    return cx_fail(err, CX_UNAVAILABLE, "mail by %s: %s", server,
                    detail[0] != '\0' ? detail : cx_curl->easy_strerror(code));
 }
 
-static bool deliver_mail(CURL *curl, const json_t *definition, cx_bytes mail,
-                         cx_action_outcome *outcome, cx_err *err)
+static bool deliver_mail(CURL *curl, const json_t *definition, struct dialogue *dialogue,
+                         cx_err *err)
 {
     char detail[CURL_ERROR_SIZE] = "";
     struct curl_slist *to = recipients_of(definition);
     CURLcode code;
 
+    set_dialogue(curl, dialogue);
     cx_curl->easy_setopt(curl, CURLOPT_ERRORBUFFER, detail);
     cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT, to);
-    cx_curl->easy_setopt(curl, CURLOPT_READFUNCTION, read_mail);
-    cx_curl->easy_setopt(curl, CURLOPT_READDATA, &mail);
     cx_curl->easy_setopt(curl, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
-    cx_curl->easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_reply);
-    cx_curl->easy_setopt(curl, CURLOPT_HEADERDATA, outcome);
     code = cx_curl->easy_perform(curl);
+    cx_curl->easy_setopt(curl, CURLOPT_ERRORBUFFER, NULL);
     cx_curl->slist_free_all(to);
     if (code == CURLE_OK)
         return true;
-    outcome->refused[0] = '\0'; /* every recipient was refused: the error says so */
-    return explain_failure(curl, code, cx_json_text_or_empty(definition, "server"), detail, outcome,
-                           err);
+    dialogue->outcome->refused[0] = '\0'; /* nobody has got the mail: the error says why */
+    return explain_failure(curl, code, cx_json_text_or_empty(definition, "server"), detail,
+                           dialogue, err);
 }
 
 bool cx_action_mail(const json_t *definition, const json_t *notices, const char *password,
                     int64_t timeout_ms, cx_action_outcome *outcome, cx_err *err)
 {
-    const struct mode *mode = mode_of(definition);
+    const struct mode *mode = find_mode(cx_json_text_or_empty(definition, "tls"));
+    struct dialogue dialogue = {.outcome = outcome, .step_ms = timeout_ms};
     const char *from = cx_json_text_or_empty(definition, "from");
     CX_AUTO(cx_free) char *host = NULL;
     CX_AUTO(cx_free) char *url = NULL;
@@ -167,6 +255,8 @@ bool cx_action_mail(const json_t *definition, const json_t *notices, const char 
     if (!cx_parse_host_port(cx_json_text_or_empty(definition, "server"), mode->port, &host, &port,
                             err))
         return cx_wrap(err, "server");
+    if (port == TLS_PORT && mode == find_mode("starttls"))
+        mode = find_mode("tls");
     if (!cx_notices_mail(notices, from, json_object_get(definition, "to"), date, &mail, err))
         return false;
     url = cx_format(strchr(host, ':') != NULL ? "%s://[%s]:%u" : "%s://%s:%u", mode->scheme, host,
@@ -176,8 +266,9 @@ bool cx_action_mail(const json_t *definition, const json_t *notices, const char 
     curl = cx_curl->easy_init();
     if (curl == NULL)
         return cx_fail(err, CX_INTERNAL, "libcurl can't be initialised");
-    set_options(curl, definition, url, sender, password, timeout_ms);
-    sent = deliver_mail(curl, definition, cx_buffer_bytes(&mail), outcome, err);
+    set_options(curl, definition, url, sender, password, mode);
+    dialogue.rest = cx_buffer_bytes(&mail);
+    sent = deliver_mail(curl, definition, &dialogue, err);
     cx_curl->easy_cleanup(curl);
     return sent;
 }

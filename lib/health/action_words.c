@@ -68,6 +68,38 @@ char *cx_notices_title(const json_t *notices)
     return cx_buffer_take_text(&text);
 }
 
+char *cx_notices_text(const json_t *notices)
+{
+    enum { RUNBOOK_MAX = 150, NOTICE_MAX = 800 };
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    size_t at;
+    json_t *notice;
+
+    json_array_foreach (notices, at, notice) {
+        CX_AUTO(cx_free) char *line = cx_notice_line(notice);
+        const char *runbook = text_of(notice, "runbook");
+        size_t size = strnlen(line, NOTICE_MAX);
+
+        while (size > 0 && ((unsigned char)line[size] & 0xC0) == 0x80) /* whole characters */
+            size--;
+        cx_buffer_addf(&text, "%s%.*s", at > 0 ? "\n\n" : "", (int)size, line);
+        if (is_firing(notice) && runbook[0] != '\0' && strlen(runbook) <= RUNBOOK_MAX)
+            cx_buffer_addf(&text, "\nrunbook: %s", runbook);
+    }
+    return cx_buffer_take_text(&text);
+}
+
+bool cx_notices_are_urgent(const json_t *notices)
+{
+    size_t at;
+    json_t *notice;
+
+    json_array_foreach (notices, at, notice)
+        if (is_firing(notice) && strcmp(text_of(notice, "severity"), "critical") == 0)
+            return true;
+    return false;
+}
+
 /* ---- for programs */
 
 json_t *cx_notices_document(const json_t *notices)

@@ -10,6 +10,9 @@
 char *cx_notice_line(const json_t *notice);
 /* "[prod] 2 alerts firing, 1 resolved: node_down node-3, …", one line; caller owns. */
 char *cx_notices_title(const json_t *notices);
+/* The lines of the notices, each with its runbook: under 1000 bytes for each. Caller owns. */
+char *cx_notices_text(const json_t *notices);
+bool cx_notices_are_urgent(const json_t *notices); /* a critical alert fires */
 
 /* {"version":1,"cluster","watcher","status":"firing|resolved","title","alerts":[notice…]}: of a webhook
  * and on an exec's stdin. status is firing when any of them is. New reference, as the next three. */

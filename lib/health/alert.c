@@ -142,6 +142,7 @@ cx_alert *cx_alerts_add(cx_alerts *alerts, const char *name, const char *subject
 static void free_alert(cx_alert *alert)
 {
     cx_free(&alert->message);
+    cx_json_free(&alert->parts);
     cx_free(&alert);
 }
 
@@ -219,6 +220,7 @@ void cx_alerts_close(cx_alerts **owner)
         cx_free(&alerts->notices[i]);
     cx_map_close(&alerts->by_key);
     cx_map_close(&alerts->notice_by_key);
+    cx_json_free(&alerts->abilities);
     cx_free(&alerts->items);
     cx_free(&alerts->notices);
     cx_free(owner);
@@ -252,6 +254,7 @@ struct look {
     const cx_alert_rule *rule;
     const char *subject, *message, *unit;
     enum seen seen;
+    const json_t *parts; /* names; NULL: none */
     bool has_value;
     double value;
     int64_t since_ms; /* 0: now */
@@ -287,7 +290,8 @@ static void begin_alert(cx_alert *alert, const struct look *look)
     alert->has_returned = alert->state == CX_ALERT_RESOLVED && alert->resolved_ms > 0;
     alert->state = CX_ALERT_PENDING;
     alert->since_ms = not_after(look->since_ms > 0 ? look->since_ms : look->wall_ms, look->wall_ms);
-    alert->holds_ms = alert->fired_ms = alert->resolved_ms = 0;
+    alert->holds_ms = alert->fired_ms = alert->resolved_ms = alert->worse_ms = 0;
+    cx_json_free(&alert->parts);
     alert->clears = 0;
     alert->observed_ms = look->wall_ms;
 }
@@ -336,13 +340,12 @@ static void update_trouble(cx_alerts *alerts, cx_alert *alert, const struct look
         begin_alert(alert, look);
     take_values(alert, look);
     alert->clears = 0;
-    if (alert->state == CX_ALERT_FIRING) {
-        alert->observed_ms = look->wall_ms;
-        return;
-    }
-    if (look->wall_ms - alert->observed_ms > gap_ms(look->rule))
+    if (alert->state != CX_ALERT_FIRING && look->wall_ms - alert->observed_ms > gap_ms(look->rule))
         alert->holds_ms = 0;
     alert->observed_ms = look->wall_ms;
+    cx_alerts_see_parts(alerts, alert, look->rule, look->parts, look->wall_ms);
+    if (alert->state == CX_ALERT_FIRING)
+        return;
     if (look->seen == SEEN_COMING)
         alert->holds_ms = 0;
     else if (alert->holds_ms == 0 || alert->holds_ms > look->wall_ms)
@@ -375,8 +378,9 @@ static void update_clear(cx_alerts *alerts, cx_alert *alert, const struct look *
     cx_alert_key(alerts->cluster, look->rule->name, look->subject, key);
     notice = cx_alerts_notice(alerts, key);
     /* Another watcher reported that the alert fires, and its state is not known here. So its end
-     * has to be reported as well. */
-    if (alert == NULL && notice != NULL && notice->firing) {
+     * has to be reported as well. But a host's own watcher may see more than this one. */
+    if (alert == NULL && notice != NULL && notice->firing &&
+        (look->rule->about != CX_ALERT_OF_WATCHER || strcmp(look->subject, alerts->self) == 0)) {
         alert = cx_alerts_add(alerts, look->rule->name, look->subject);
         if (alert == NULL)
             return;
@@ -394,6 +398,7 @@ static void update_clear(cx_alerts *alerts, cx_alert *alert, const struct look *
         cx_alerts_remove(alerts, alert);
         return;
     case CX_ALERT_FIRING:
+        cx_alerts_see_parts(alerts, alert, look->rule, NULL, look->wall_ms);
         if (alert->clears == 0)
             alert->clear_ms = look->wall_ms;
         if (look->seen == SEEN_NEAR)
@@ -502,6 +507,7 @@ void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t
                               .message = cx_json_text_or_empty(check, "message"),
                               .unit = cx_json_text_or_empty(check, "unit"),
                               .seen = judge_check(&rules->items[i], check, max_agents),
+                              .parts = json_object_get(check, "parts"),
                               .has_value = json_is_number(value),
                               .value = json_number_value(value),
                               .wall_ms = wall_ms,

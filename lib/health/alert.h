@@ -12,8 +12,11 @@
  * figures and the cluster's complaint about it. When the cause is over, what followed stays quiet
  * until it has been looked at again.
  *
- * Many watchers hold the same state; the subject of an alert is assigned to one of them by
- * rendezvous hashing; who told the beginning tells the end. A notice is what they tell each other: that somebody has been told, of which
+ * An alert may stand for several things, its parts: the failing checks of a service, the agents of a
+ * node. It is told again when it gets a part that nobody was told of.
+ *
+ * Many watchers hold the same state; the subject of an alert is assigned by rendezvous hashing to one
+ * of those that are best able to send it (cx_alert_ability); who told the beginning tells the end. A notice is what they tell each other: that somebody has been told, of which
  * alert, and by whom. The key of an alert is the same on all of them, in every episode: it is the
  * deduplication key of each page.
  *
@@ -21,6 +24,7 @@
 #pragma once
 
 #include "config/policy.h"
+#include "health/fingerprint.h"
 
 enum {
     CX_ALERT_KEY_SIZE = 33,
@@ -78,6 +82,17 @@ const cx_alert_rule *cx_alert_rule_find(const cx_alert_rules *rules, const char 
 /* The command of the runbook that helps, for this subject; "" when there is none, or no rule (NULL). Caller owns. */
 char *cx_alert_runbook(const cx_alert_rule *rule, const char *subject);
 
+/* How well a watcher can send an alert. Watchers exchange these numbers. */
+typedef enum cx_alert_ability {
+    CX_ALERT_NO_RULE, /* its policy has no such alert */
+    CX_ALERT_LOGS,    /* its actions are of type log */
+    CX_ALERT_FAILS,   /* it has receivers, but none works */
+    CX_ALERT_SENDS,
+} cx_alert_ability;
+/* {"ALERT": ability} of this watcher. `failing`: names of the actions whose receivers don't take
+ * their notices. New reference. */
+json_t *cx_alert_abilities(const cx_alert_rules *rules, const cx_list *failing);
+
 /* ---- state */
 
 typedef enum cx_alert_state { CX_ALERT_PENDING, CX_ALERT_FIRING, CX_ALERT_RESOLVED } cx_alert_state;
@@ -99,13 +114,22 @@ typedef struct cx_alert {
     bool has_value;
     double value;
     char *message;
-    bool muted;                            /* it was silenced when it was last looked through */
+    /* {"PART":{"since_ms","seen_ms","holds"}}; holds: for the rule's duration. NULL: it has none. */
+    json_t *parts;
+    int64_t worse_ms; /* when it last got another part while it fired; 0: never */
+    bool muted;       /* it was silenced when it was last looked through */
     char silence_id[CX_ALERT_NAME_SIZE];   /* by which it is silenced now, "" else */
     char inhibited_by[CX_ALERT_NAME_SIZE]; /* the name of the alert that it follows from, "" else */
 } cx_alert;
 
-/* Somebody was told. `by` is the watcher that tells, `delivered` that at least its first action was
- * done. */
+typedef enum cx_alert_audience { /* the better one first */
+                                 CX_ALERT_TO_RECEIVER,
+                                 CX_ALERT_TO_UNKNOWN, /* a watcher of release 0.2 or older does not say */
+                                 CX_ALERT_TO_LOG,
+} cx_alert_audience;
+
+/* Somebody was told. `by` is the watcher that tells, `delivered` that a receiver has taken it: the log
+ * is none. */
 typedef struct cx_alert_notice {
     char key[CX_ALERT_KEY_SIZE];
     char by[CX_ALERT_NAME_SIZE];
@@ -113,6 +137,8 @@ typedef struct cx_alert_notice {
     bool delivered;
     bool given_up; /* some receiver never took it: it is told again while the alert fires */
     int64_t at_ms;
+    cx_alert_audience audience;
+    cx_fingerprints receivers, parts; /* who was told since it began to fire, and of what */
 } cx_alert_notice;
 
 typedef struct cx_alerts {
@@ -124,6 +150,12 @@ typedef struct cx_alerts {
     size_t notice_count;
     struct cx_map *by_key, *notice_by_key;
     int64_t nodes_looked_ms, split_looked_ms; /* cx_alerts_looked_for, 0: not since the start */
+    /* {"NODE": its cx_alert_abilities}, this watcher's too; set by the caller, freed with the alerts.
+     * A watcher that is not in it is of an older release. NULL: all are alike. */
+    json_t *abilities;
+    /* Set by the caller: receivers are not told of what they have missed. After a change of policy,
+     * the other watchers need a moment to learn of it, or to say that they have the same change. */
+    bool is_settling;
 } cx_alerts;
 
 cx_alerts *cx_alerts_open(const char *cluster, const char *self);
@@ -135,7 +167,7 @@ const cx_alert *cx_alerts_find(const cx_alerts *alerts, const char *name, const 
 /* ---- looks: each change of a state is appended to `changes` as cx_alert_to_json prints it, with
  * "at" and, for a pending one that went away, the state "cleared" */
 
-/* Check objects (health/check.h) of one look. max_agents: what the conditions' symbol stands for. Gossip
+/* Check objects (health/check.h) of one look; one may have "parts", a list of names. max_agents: what the conditions' symbol stands for. Gossip
  * takes any text for a node's name; one that is no id (cx_check_id) has no alerts of its own. */
 void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t *checks,
                     double max_agents, int64_t wall_ms, json_t *changes);
@@ -162,7 +194,8 @@ typedef struct cx_silence {
     char name[CX_ALERT_NAME_SIZE];    /* the alert's, or "*": all */
     char subject[CX_ALERT_NAME_SIZE]; /* "": any */
     int64_t from_ms, until_ms;
-    /* Somebody has taken the alert: the silence counts only for alerts that began before from_ms. */
+    /* Somebody has taken the alert: the silence counts only for alerts that began, and last got
+     * worse, before from_ms. */
     bool until_over;
 } cx_silence;
 
@@ -187,12 +220,20 @@ void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_sil
  * for ever, the key all of one alert; again: the same was told before. */
 void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_list *watchers,
                     int64_t wall_ms, json_t *notices);
+/* For receivers that forget what they don't hear again: a notice with "refresh": true for each alert that
+ * this watcher answers for and whose end was not told, silenced or not. They do not count as told. */
+void cx_alerts_refresh(const cx_alerts *alerts, const cx_alert_rules *rules,
+                       const cx_list *watchers, int64_t wall_ms, json_t *notices);
+/* For state that an older release has saved with these rules: its notices went to their receivers. */
+void cx_alerts_upgrade(cx_alerts *alerts, const cx_alert_rules *rules);
 /* Takes over a notice of a peer, or of the own outbox; the newer one counts. Returns whether it said
  * anything new. */
 bool cx_alerts_heard(cx_alerts *alerts, const cx_alert_notice *notice);
 /* A notice that cx_alerts_tell returned has reached somebody. One that was told before the last about the
  * same alert says nothing of that one. */
 void cx_alerts_delivered(cx_alerts *alerts, const json_t *notice);
+/* Which receiver that was. It differs from the one that was meant when the policy changed meanwhile. */
+void cx_alerts_received(cx_alerts *alerts, const json_t *notice, json_int_t receiver);
 /* One of its actions had no success for so long that the notice is not sent any more. */
 void cx_alerts_given_up(cx_alerts *alerts, const json_t *notice);
 const cx_alert_notice *cx_alerts_notice(const cx_alerts *alerts, const char *key);

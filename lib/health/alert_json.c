@@ -9,6 +9,10 @@ enum { KEY_DIGITS = CX_ALERT_KEY_SIZE - 1, MESSAGE_MAX = 4096, STATE_VERSION = 1
 
 static const int64_t time_max_ms = INT64_C(253402300799999); /* the year 9999 */
 
+static const char *const audiences[] = {[CX_ALERT_TO_RECEIVER] = "receiver",
+                                        [CX_ALERT_TO_UNKNOWN] = "unknown",
+                                        [CX_ALERT_TO_LOG] = "log"};
+
 /* ---- one alert */
 
 json_t *cx_alert_to_json(const cx_alert *alert)
@@ -30,9 +34,12 @@ json_t *cx_alert_to_json(const cx_alert *alert)
 
 json_t *cx_alert_notice_to_json(const cx_alert_notice *notice)
 {
-    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:I}", "key", notice->key, "by", notice->by,
-                     "firing", notice->firing, "delivered", notice->delivered, "given_up",
-                     notice->given_up, "at_ms", (json_int_t)notice->at_ms);
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:I, s:s, s:o, s:o}", "key", notice->key, "by",
+                     notice->by, "firing", notice->firing, "delivered", notice->delivered,
+                     "given_up", notice->given_up, "at_ms", (json_int_t)notice->at_ms, "audience",
+                     audiences[notice->audience], "receivers",
+                     cx_fingerprints_to_json(&notice->receivers), "parts",
+                     cx_fingerprints_to_json(&notice->parts));
 }
 
 /* ---- reading */
@@ -66,9 +73,14 @@ static bool need_id(const json_t *json, const char *where, const char *field, ch
 bool cx_alert_notice_from_json(const json_t *json, const char *where, cx_alert_notice *notice,
                                cx_err *err)
 {
-    *notice = (cx_alert_notice){0};
+    *notice = (cx_alert_notice){.audience = CX_ALERT_TO_UNKNOWN};
     if (!json_is_object(json))
         return cx_fail(err, CX_INVALID, "%s: not an object", where);
+    for (size_t i = 0; i < CX_COUNT(audiences); i++)
+        if (strcmp(cx_json_text_or_empty(json, "audience"), audiences[i]) == 0)
+            notice->audience = (cx_alert_audience)i;
+    cx_fingerprints_from_json(&notice->receivers, json_object_get(json, "receivers"));
+    cx_fingerprints_from_json(&notice->parts, json_object_get(json, "parts"));
     return need_key(json, where, notice->key, err) && need_id(json, where, "by", notice->by, err) &&
            cx_json_get_bool(json, where, "firing", &notice->firing, err) &&
            cx_json_get_bool(json, where, "delivered", &notice->delivered, err) &&
@@ -144,6 +156,7 @@ static bool get_times(const json_t *json, const char *where, cx_alert *alert, cx
         {"since_ms", &alert->since_ms},       {"holds_ms", &alert->holds_ms},
         {"observed_ms", &alert->observed_ms}, {"fired_ms", &alert->fired_ms},
         {"resolved_ms", &alert->resolved_ms}, {"clear_ms", &alert->clear_ms},
+        {"worse_ms", &alert->worse_ms},
     };
 
     for (size_t i = 0; i < CX_COUNT(rows); i++)
@@ -152,10 +165,24 @@ static bool get_times(const json_t *json, const char *where, cx_alert *alert, cx
     return true;
 }
 
+static bool check_parts(const json_t *parts, const char *where, cx_err *err)
+{
+    const char *name;
+    json_t *part;
+    int64_t ms;
+
+    json_object_foreach ((json_t *)parts, name, part)
+        if (!cx_json_need_int(part, where, "since_ms", 0, time_max_ms, &ms, err) ||
+            !cx_json_need_int(part, where, "seen_ms", 0, time_max_ms, &ms, err))
+            return false;
+    return true;
+}
+
 static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where, cx_err *err)
 {
     char name[CX_ALERT_NAME_SIZE], subject[CX_ALERT_NAME_SIZE];
     const json_t *value = json_object_get(json, "value");
+    const json_t *parts = json_object_get(json, "parts");
     const char *message = "";
     int64_t clears = 0;
     cx_alert read = {0};
@@ -172,7 +199,7 @@ static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where,
         !cx_json_get_bool(json, where, "muted", &read.muted, err) ||
         !cx_json_get_bool(json, where, "has_returned", &read.has_returned, err) ||
         !get_text(json, where, "inhibited_by", read.inhibited_by, sizeof read.inhibited_by, err) ||
-        !cx_json_get_text(json, where, "message", &message, err))
+        !cx_json_get_text(json, where, "message", &message, err) || !check_parts(parts, where, err))
         return false;
     if (strlen(message) > MESSAGE_MAX)
         return cx_fail(err, CX_INVALID, "%s.message: too long", where);
@@ -191,6 +218,8 @@ static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where,
     alert->clear_ms = read.clear_ms;
     alert->has_returned = read.has_returned;
     alert->muted = read.muted;
+    alert->worse_ms = read.worse_ms;
+    alert->parts = json_is_object(parts) ? json_deep_copy(parts) : NULL;
     alert->has_value = json_is_number(value);
     alert->value = json_number_value(value);
     cx_alert_copy(alert->severity, sizeof alert->severity, read.severity);
@@ -254,6 +283,9 @@ static json_t *alert_state(const cx_alert *alert)
 
     json_object_set_new(json, "clear_ms", json_integer((json_int_t)alert->clear_ms));
     json_object_set_new(json, "has_returned", json_boolean(alert->has_returned));
+    json_object_set_new(json, "worse_ms", json_integer((json_int_t)alert->worse_ms));
+    if (alert->parts != NULL)
+        json_object_set_new(json, "parts", json_deep_copy(alert->parts));
     if (alert->has_value)
         json_object_set_new(json, "value", cx_json_figure(alert->value));
     return json;

@@ -14,14 +14,49 @@ static json_t *check_of(const char *name, const char *service, const char *statu
                      cx_json_text(message));
 }
 
-static void add_line(cx_buffer *lines, const json_t *check, const char *name)
+/* The checks that make one alert. */
+struct failures {
+    cx_buffer lines;
+    json_t *parts;
+};
+
+static void failures_free(struct failures *failures)
+{
+    cx_buffer_free(&failures->lines);
+    cx_json_free(&failures->parts);
+}
+
+/* "page on node-2"; caller owns. */
+static char *part_name(const json_t *check, const char *name)
 {
     const char *node_id = cx_json_text_or_empty(check, "node_id");
 
+    return cx_format("%s%s%s", name, node_id[0] != '\0' ? " on " : "", node_id);
+}
+
+static void add_failure(struct failures *failures, const json_t *check, const char *name)
+{
+    CX_AUTO(cx_free) char *part = part_name(check, name);
+    cx_buffer *lines = &failures->lines;
+
+    if (failures->parts == NULL)
+        failures->parts = json_array();
+    json_array_append_new(failures->parts, cx_json_text(part));
     if (lines->size < MESSAGE_MAX)
-        cx_buffer_addf(lines, "%s%s%s%s: %.*s", lines->size > 0 ? "; " : "", name,
-                       node_id[0] != '\0' ? " on " : "", node_id, MESSAGE_MAX,
+        cx_buffer_addf(lines, "%s%s: %.*s", lines->size > 0 ? "; " : "", part, MESSAGE_MAX,
                        cx_json_text_or_empty(check, "message"));
+}
+
+static json_t *look_of(const char *name, const char *service, const struct failures *failures,
+                       const char *status, const char *all_well)
+{
+    json_t *look;
+
+    if (failures->parts == NULL)
+        return check_of(name, service, "ok", all_well);
+    look = check_of(name, service, status, (const char *)failures->lines.data);
+    json_object_set(look, "parts", failures->parts);
+    return look;
 }
 
 static bool has_own_rule(const cx_alert_rules *rules, const char *check)
@@ -37,28 +72,31 @@ static void add_worst(json_t *looks, const json_t *check, const char *service)
 {
     const char *name = cx_json_text_or_empty(check, "name");
     const char *status = cx_json_text_or_empty(check, "status");
-    json_t *look = check_of(name, service, status, cx_json_text_or_empty(check, "message"));
-    const json_t *known;
+    CX_AUTO(cx_free) char *part = part_name(check, name);
+    json_t *look = NULL, *known;
     size_t i;
 
-    json_array_foreach (looks, i, known) {
-        const char *before = cx_json_text_or_empty(known, "status");
-
-        if (strcmp(cx_json_text_or_empty(known, "name"), name) != 0)
-            continue;
-        if (strcmp(before, "ok") == 0 || strcmp(status, "critical") == 0)
-            json_array_set_new(looks, i, look);
-        else
-            json_decref(look);
-        return;
+    json_array_foreach (looks, i, known)
+        if (strcmp(cx_json_text_or_empty(known, "name"), name) == 0)
+            look = known;
+    if (look == NULL) {
+        look = check_of(name, service, "ok", "");
+        json_object_set_new(look, "parts", json_array());
+        json_array_append_new(looks, look);
     }
-    json_array_append_new(looks, look);
+    if (strcmp(cx_json_text_or_empty(look, "status"), "ok") == 0 ||
+        strcmp(status, "critical") == 0) {
+        json_object_set_new(look, "status", json_string(status));
+        json_object_set_new(look, "message", cx_json_text(cx_json_text_or_empty(check, "message")));
+    }
+    if (strcmp(status, "critical") == 0 || strcmp(status, "warning") == 0)
+        json_array_append_new(json_object_get(look, "parts"), cx_json_text(part));
 }
 
 static void look_at_service(const cx_alert_rules *rules, const json_t *checks, const char *service,
                             json_t *looks)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer critical = {0}, backup = {0}, other = {0};
+    CX_AUTO(failures_free) struct failures critical = {0}, backup = {0}, other = {0};
     size_t size = strlen(service), i;
     const json_t *check;
 
@@ -75,20 +113,17 @@ static void look_at_service(const cx_alert_rules *rules, const json_t *checks, c
             continue;
         }
         if (strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0)
-            add_line(&critical, check, own);
+            add_failure(&critical, check, own);
         else if (strcmp(status, cx_health_word(CX_HEALTH_OK)) != 0)
-            add_line(strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other, check,
-                     own);
+            add_failure(strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other,
+                        check, own);
     }
     json_array_append_new(
-        looks, check_of("service_critical", service, critical.size > 0 ? "critical" : "ok",
-                        critical.size > 0 ? (const char *)critical.data : "no check is critical"));
+        looks, look_of("service_critical", service, &critical, "critical", "no check is critical"));
     json_array_append_new(looks,
-                          check_of("service_warning", service, other.size > 0 ? "warning" : "ok",
-                                   other.size > 0 ? (const char *)other.data : "no check warns"));
+                          look_of("service_warning", service, &other, "warning", "no check warns"));
     json_array_append_new(
-        looks, check_of("service_backup", service, backup.size > 0 ? "warning" : "ok",
-                        backup.size > 0 ? (const char *)backup.data : "no backup is missing"));
+        looks, look_of("service_backup", service, &backup, "warning", "no backup is missing"));
 }
 
 void cx_alerts_look_at_services(cx_alerts *alerts, const cx_alert_rules *rules,

@@ -1,9 +1,8 @@
-/* Which watcher sends which notices: silences, inhibition, assignment. */
+/* Which notices are sent: silences, inhibition, reminders, and what other watchers have sent. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/map.h"
-#include "base/rendezvous.h"
 #include "base/time.h"
 #include "health/alert_private.h"
 #include "health/check.h"
@@ -15,7 +14,8 @@ static bool is_silenced_by(const cx_alert *alert, const cx_silence *silence, int
     bool all = strcmp(silence->name, "*") == 0;
 
     return silence->from_ms <= wall_ms && wall_ms < silence->until_ms &&
-           (!silence->until_over || alert->since_ms <= silence->from_ms) &&
+           (!silence->until_over ||
+            (alert->since_ms <= silence->from_ms && alert->worse_ms <= silence->from_ms)) &&
            (all || strcmp(silence->name, alert->name) == 0) &&
            (silence->subject[0] == '\0' || strcmp(silence->subject, alert->subject) == 0);
 }
@@ -183,26 +183,91 @@ void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_sil
     }
 }
 
-/* ---- who tells */
+/* ---- what is told */
 
-static bool is_watching(const cx_alerts *alerts, const cx_list *watchers, const char *node_id)
+enum telling {
+    TELL_NOTHING,
+    TELL_FIRING,
+    TELL_INSTEAD, /* of a watcher whose receivers don't work */
+    TELL_WORSE,
+    TELL_MISSED, /* to receivers that have not heard of it */
+    TELL_AGAIN,
+    TELL_RESOLVED,
+};
+
+/* The fingerprint of whom an action reaches; 0: the log. */
+static json_int_t receiver_of(const cx_alert_rules *rules, const json_t *action)
 {
-    return strcmp(node_id, alerts->self) == 0 || cx_list_has(watchers, node_id);
+    return cx_json_int_or_zero(json_object_get(rules->receivers, json_string_value(action)),
+                               "receiver");
 }
 
-enum telling { TELL_NOTHING, TELL_FIRING, TELL_AGAIN, TELL_RESOLVED };
+/* The actions of the rule whose receivers are not among `told`. New reference. */
+static json_t *untold_actions(const cx_alert_rules *rules, const cx_alert_rule *rule,
+                              const cx_fingerprints *told)
+{
+    json_t *actions = json_array(), *action;
+    size_t at;
+
+    json_array_foreach (rule->actions, at, action)
+        if (receiver_of(rules, action) != 0 &&
+            !cx_fingerprints_have(told, receiver_of(rules, action)))
+            json_array_append(actions, action);
+    return actions;
+}
+
+/* Notes in the notice that the receivers of the rule are told. */
+static void add_receivers(const cx_alert_rules *rules, const cx_alert_rule *rule,
+                          cx_alert_notice *notice)
+{
+    size_t at;
+    json_t *action;
+
+    notice->audience = rules->receivers != NULL ? CX_ALERT_TO_LOG : CX_ALERT_TO_RECEIVER;
+    json_array_foreach (rule->actions, at, action)
+        if (receiver_of(rules, action) != 0) {
+            notice->audience = CX_ALERT_TO_RECEIVER;
+            cx_fingerprints_add(&notice->receivers, receiver_of(rules, action));
+        }
+}
+
+/* What an alert needs that was told, and still fires. */
+static enum telling telling_of_news(const cx_alerts *alerts, const cx_alert_rules *rules,
+                                    const cx_alert *alert, const cx_alert_rule *rule,
+                                    const cx_alert_notice *notice)
+{
+    CX_AUTO(cx_free) char *new_parts = cx_alert_new_parts(alert, &notice->parts);
+    CX_AUTO(cx_json_free) json_t *untold = untold_actions(rules, rule, &notice->receivers);
+
+    if (alert->clears > 0)
+        return TELL_NOTHING;
+    if (new_parts != NULL)
+        return TELL_WORSE;
+    if (alerts->is_settling)
+        return TELL_NOTHING;
+    if (notice->audience == CX_ALERT_TO_RECEIVER && !notice->delivered &&
+        cx_alerts_ability(alerts, notice->by, alert->name) <
+            cx_alerts_ability(alerts, alerts->self, alert->name))
+        return TELL_INSTEAD;
+    if (json_array_size(untold) == 0)
+        return TELL_NOTHING;
+    return notice->audience == CX_ALERT_TO_LOG ? TELL_FIRING : TELL_MISSED;
+}
 
 /* What a firing alert needs. */
-static enum telling telling_of_firing(const cx_alerts *alerts, cx_alert *alert,
-                                      const cx_alert_rule *rule, const cx_alert_notice *notice,
+static enum telling telling_of_firing(const cx_alerts *alerts, const cx_alert_rules *rules,
+                                      cx_alert *alert, const cx_alert_rule *rule,
                                       const cx_list *watchers, int64_t wall_ms)
 {
+    const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
     bool was_muted = alert->muted;
     bool was_told =
         notice != NULL &&
         (notice->firing || alert->fired_ms <= notice->at_ms); /* else an earlier episode */
     bool lost = notice != NULL && notice->firing && !notice->delivered &&
-                !is_watching(alerts, watchers, notice->by);
+                notice->audience != CX_ALERT_TO_LOG &&
+                !cx_alerts_is_watching(alerts, watchers, notice->by);
+    enum telling news;
 
     alert->muted = alert->silence_id[0] != '\0';
     if (alert->muted || alert->inhibited_by[0] != '\0')
@@ -212,12 +277,16 @@ static enum telling telling_of_firing(const cx_alerts *alerts, cx_alert *alert,
         return alert->clears > 0 ? TELL_NOTHING : TELL_FIRING;
     if (!notice->firing)
         return TELL_NOTHING;
+    news = telling_of_news(alerts, rules, alert, rule, notice);
+    if (news != TELL_NOTHING && news != TELL_MISSED)
+        return news;
     /* When a silence ends while the alert still fires, it is reported again, so that nobody
      * believes that it is over. */
-    if (was_muted || (rule->repeat_ms > 0 && wall_ms - notice->at_ms >= rule->repeat_ms) ||
+    if (was_muted ||
+        (rule->repeat_ms > 0 && wall_ms - notice->at_ms >= rule->repeat_ms && alert->clears == 0) ||
         (notice->given_up && wall_ms - notice->at_ms >= CX_ALERT_AGAIN_MS))
         return TELL_AGAIN;
-    return TELL_NOTHING;
+    return news;
 }
 
 /* A node that has just come back may fail again. While the all-clear waits, the first page still stands, and the next
@@ -234,8 +303,9 @@ static bool all_clear_waits(const cx_alert *alert, const cx_alert_rule *rule, in
                                  (rule->condition.value * 1000 + (double)rule->duration_ms);
 }
 
-static enum telling telling_of(const cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
-                               const cx_list *watchers, int64_t wall_ms)
+static enum telling telling_of(const cx_alerts *alerts, const cx_alert_rules *rules,
+                               cx_alert *alert, const cx_alert_rule *rule, const cx_list *watchers,
+                               int64_t wall_ms)
 {
     const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
 
@@ -243,7 +313,7 @@ static enum telling telling_of(const cx_alerts *alerts, cx_alert *alert, const c
     case CX_ALERT_PENDING: return TELL_NOTHING;
     case CX_ALERT_FIRING:
         return rule == NULL ? TELL_NOTHING
-                            : telling_of_firing(alerts, alert, rule, notice, watchers, wall_ms);
+                            : telling_of_firing(alerts, rules, alert, rule, watchers, wall_ms);
     case CX_ALERT_RESOLVED:
         return notice != NULL && notice->firing && !all_clear_waits(alert, rule, wall_ms)
                    ? TELL_RESOLVED
@@ -261,46 +331,40 @@ static json_t *make_notice(const cx_alerts *alerts, const cx_alert *alert,
     CX_AUTO(cx_free) char *runbook = cx_alert_runbook(rule, alert->subject);
     json_t *actions = rule != NULL ? json_deep_copy(rule->actions) : json_array();
 
-    return json_pack(
-        "{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
-        "s:o, s:b}",
-        "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
-        cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing", "subject",
-        cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher", alerts->self, "since",
-        cx_json_time(alert->since_ms), "at", cx_json_time(wall_ms), "value",
-        alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit", alert->unit,
-        "message", cx_json_text(alert->message), "description",
-        cx_json_text(rule != NULL ? rule->description : ""), "runbook", cx_json_text(runbook),
-        "actions", actions != NULL ? actions : json_array(), "again", telling == TELL_AGAIN);
+    return json_pack("{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
+                     "s:o, s:b}",
+                     "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
+                     cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing",
+                     "subject", cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher",
+                     alerts->self, "since", cx_json_time(alert->since_ms), "at",
+                     cx_json_time(wall_ms), "value",
+                     alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit",
+                     alert->unit, "message", cx_json_text(alert->message), "description",
+                     cx_json_text(rule != NULL ? rule->description : ""), "runbook",
+                     cx_json_text(runbook), "actions", actions != NULL ? actions : json_array(),
+                     "again", telling == TELL_AGAIN || telling == TELL_MISSED);
 }
 
-/* The one of the watchers that tells about a subject. */
-static const char *teller_of(const cx_alerts *alerts, const cx_list *watchers, const char *subject)
+/* Adapts the document to what `before` says of who knows what. */
+static void address_notice(const cx_alert_rules *rules, const cx_alert *alert,
+                           const cx_alert_rule *rule, enum telling telling,
+                           const cx_alert_notice *before, json_t *document)
 {
-    CX_AUTO(cx_free) const char **names = cx_alloc(watchers->count + 1, sizeof *names);
-    size_t count = 0;
+    json_t *actions = json_object_get(document, "actions");
 
-    names[count++] = alerts->self;
-    for (size_t i = 0; i < watchers->count; i++)
-        names[count++] = watchers->items[i];
-    return names[cx_rendezvous(subject, names, count)];
-}
+    if (telling == TELL_MISSED)
+        json_object_set_new(document, "actions", untold_actions(rules, rule, &before->receivers));
+    if (telling == TELL_WORSE) {
+        CX_AUTO(cx_free) char *names = cx_alert_new_parts(alert, &before->parts);
+        CX_AUTO(cx_free) char *message = cx_format("also failing: %s. %s", names, alert->message);
 
-/* The end is told by who told the beginning, while that one is there: what a side of a split alone
- * had seen, the others do not know of. */
-static bool is_teller(const cx_alerts *alerts, const cx_alert_rules *rules, const cx_alert *alert,
-                      const cx_list *watchers)
-{
-    const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
-
-    if (about_of(rules, alert) == CX_ALERT_OF_WATCHER &&
-        is_watching(alerts, watchers, alert->subject))
-        return strcmp(alert->subject, alerts->self) == 0;
-
-    if (alert->state == CX_ALERT_RESOLVED && notice != NULL && notice->firing &&
-        is_watching(alerts, watchers, notice->by))
-        return strcmp(notice->by, alerts->self) == 0;
-    return strcmp(teller_of(alerts, watchers, alert->subject), alerts->self) == 0;
+        json_object_set_new(document, "message", cx_json_text(message));
+    }
+    /* A receiver that has not heard of the beginning does not get the end. */
+    if (telling == TELL_RESOLVED && before->audience == CX_ALERT_TO_LOG)
+        for (size_t i = json_array_size(actions); i-- > 0;)
+            if (receiver_of(rules, json_array_get(actions, i)) != 0)
+                json_array_remove(actions, i);
 }
 
 static void tell_alert(cx_alerts *alerts, const cx_alert_rules *rules, cx_alert *alert,
@@ -309,22 +373,34 @@ static void tell_alert(cx_alerts *alerts, const cx_alert_rules *rules, cx_alert 
     const cx_alert_rule *rule = cx_alert_rule_find(rules, alert->name);
     enum telling telling;
     cx_alert_notice *notice;
+    json_t *document;
 
-    if (!is_teller(alerts, rules, alert, watchers)) {
+    if (!cx_alerts_is_teller(alerts, rule, alert, watchers)) {
         alert->muted = alert->silence_id[0] != '\0';
         return;
     }
-    telling = telling_of(alerts, alert, rule, watchers, wall_ms);
+    telling = telling_of(alerts, rules, alert, rule, watchers, wall_ms);
     if (telling == TELL_NOTHING)
         return;
     notice = cx_alerts_notice_of(alerts, alert->key);
     if (notice == NULL)
         return;
+    /* Two watchers then try to send the same notice. When one succeeds, the other drops it. */
+    if (telling != TELL_INSTEAD)
+        notice->at_ms = wall_ms;
+    document = make_notice(alerts, alert, rule, telling, notice->at_ms);
+    address_notice(rules, alert, rule, telling, notice, document);
+    json_array_append_new(notices, document);
+
     notice->firing = telling != TELL_RESOLVED;
     notice->delivered = notice->given_up = false;
-    notice->at_ms = wall_ms;
     cx_alert_copy(notice->by, sizeof notice->by, alerts->self);
-    json_array_append_new(notices, make_notice(alerts, alert, rule, telling, wall_ms));
+    if (telling == TELL_FIRING || telling == TELL_INSTEAD || telling == TELL_RESOLVED)
+        notice->receivers.count = notice->parts.count = 0;
+    if (notice->firing) {
+        add_receivers(rules, rule, notice);
+        cx_alert_add_parts(alert, &notice->parts);
+    }
 }
 
 void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_list *watchers,
@@ -341,6 +417,43 @@ void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_lis
                 tell_alert(alerts, rules, alerts->items[i], watchers, wall_ms, notices);
 }
 
+void cx_alerts_refresh(const cx_alerts *alerts, const cx_alert_rules *rules,
+                       const cx_list *watchers, int64_t wall_ms, json_t *notices)
+{
+    for (size_t i = 0; i < alerts->count; i++) {
+        const cx_alert *alert = alerts->items[i];
+        const cx_alert_rule *rule = cx_alert_rule_find(rules, alert->name);
+        const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
+        json_t *document;
+
+        if (notice == NULL || !notice->firing || notice->audience == CX_ALERT_TO_LOG ||
+            (strcmp(notice->by, alerts->self) != 0 &&
+             !cx_alerts_is_teller(alerts, rule, alert, watchers)))
+            continue;
+        document = make_notice(alerts, alert, rule, TELL_AGAIN, wall_ms);
+        json_object_set_new(document, "refresh", json_true());
+        json_array_append_new(notices, document);
+    }
+}
+
+void cx_alerts_upgrade(cx_alerts *alerts, const cx_alert_rules *rules)
+{
+    for (size_t i = 0; i < alerts->count; i++) {
+        cx_alert *alert = alerts->items[i];
+        const cx_alert_rule *rule = cx_alert_rule_find(rules, alert->name);
+        cx_alert_notice *notice = cx_map_get(alerts->notice_by_key, alert->key);
+
+        /* Watchers that were upgraded earlier have silenced this one: that is no reason for a reminder. */
+        alert->muted = false;
+        if (rule == NULL || notice == NULL || notice->audience != CX_ALERT_TO_UNKNOWN)
+            continue;
+        add_receivers(rules, rule, notice);
+        if (notice->audience == CX_ALERT_TO_LOG && strcmp(notice->by, alerts->self) != 0)
+            notice->audience = CX_ALERT_TO_UNKNOWN;
+        notice->delivered &= notice->audience != CX_ALERT_TO_LOG;
+    }
+}
+
 void cx_alerts_delivered(cx_alerts *alerts, const json_t *notice)
 {
     const cx_alert_notice *current = cx_alerts_notice(alerts, cx_json_text_or_empty(notice, "key"));
@@ -355,6 +468,18 @@ void cx_alerts_delivered(cx_alerts *alerts, const json_t *notice)
     delivered = *current;
     delivered.delivered = true;
     cx_alerts_heard(alerts, &delivered);
+}
+
+void cx_alerts_received(cx_alerts *alerts, const json_t *notice, json_int_t receiver)
+{
+    cx_alert_notice *current =
+        cx_map_get(alerts->notice_by_key, cx_json_text_or_empty(notice, "key"));
+
+    if (current == NULL || !current->firing ||
+        strcmp(cx_json_text_or_empty(notice, "status"), "firing") != 0)
+        return;
+    cx_fingerprints_add(&current->receivers, receiver);
+    current->audience = CX_ALERT_TO_RECEIVER;
 }
 
 void cx_alerts_given_up(cx_alerts *alerts, const json_t *notice)
@@ -374,17 +499,28 @@ bool cx_alerts_heard(cx_alerts *alerts, const cx_alert_notice *notice)
     bool same =
         own != NULL && !is_new && own->at_ms == notice->at_ms && own->firing == notice->firing;
 
-    if (own == NULL || notice->at_ms < own->at_ms || (same && own->delivered == notice->delivered))
+    if (own == NULL)
+        return false;
+    /* What went to a receiver counts, whenever another watcher wrote the same to its log. */
+    if (own->firing && notice->firing && own->audience != notice->audience) {
+        bool is_better = notice->audience < own->audience;
+
+        if (is_better)
+            *own = *notice;
+        return is_better;
+    }
+    if (notice->at_ms < own->at_ms ||
+        (same && own->delivered == notice->delivered && strcmp(own->by, notice->by) == 0 &&
+         notice->receivers.count <= own->receivers.count) ||
+        (same && own->delivered && strcmp(own->by, notice->by) != 0))
         return false;
     /* Two watchers reported the same. Our notice is on its way, whatever happens to the other
      * one, and stays. Else this watcher would report again if the other notice is lost. */
     if (!is_new && own->firing == notice->firing && strcmp(own->by, alerts->self) == 0 &&
         !notice->delivered)
         return false;
-    if (same) {
-        own->delivered |= notice->delivered;
-        return true;
-    }
+    if (same && own->delivered && !notice->delivered)
+        return false;
     *own = *notice;
     return true;
 }

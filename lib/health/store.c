@@ -628,8 +628,9 @@ bool cx_health_store_silences(cx_health_store *store, bool all, int64_t wall_ms,
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
     if (!cx_db_prepare(store->db,
-                       "SELECT document FROM silence WHERE ends_ms > ? ORDER BY ends_ms DESC, id"
-                       " LIMIT ?",
+                       "SELECT document FROM silence WHERE ends_ms > ?"
+                       " AND id NOT LIKE '" CX_HEALTH_HANDOVER
+                       "%' ORDER BY ends_ms DESC, id LIMIT ?",
                        &statement, err))
         return false;
     cx_bind_int(statement, 1, all ? 0 : wall_ms);

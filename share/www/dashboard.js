@@ -222,6 +222,7 @@ function toldWords(alert) {
   if (alert.state !== 'firing' || alert.inhibited_by) return '';
   if (!alert.told) return 'nobody was told yet';
   const how = listOf(alert.actions).map(textOf).join(', ');
+  if (alert.told.only_logged) return `nobody was told: ${how} only writes to the log`;
   return `${alert.told.delivered ? 'sent' : 'not delivered yet'}: ${how}, at ${bothClocks(alert.told.at)}`;
 }
 

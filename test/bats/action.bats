@@ -182,3 +182,98 @@ END
     assert_error not_found
     [[ $stderr == *page_oncall* ]]
 }
+
+@test "ntfy: text for people, with a title" {
+    start_receiver
+    action "type: ntfy, url: 'http://$RECEIVER/topic'"
+
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+
+    assert_success
+    validate_schema cx-health-test-action
+    assert_equal "$(received '.[0] | .path, .headers.title')" $'"/topic"\n"[test] 1 alert firing: test node-1"'
+    [[ $(received '.[0].body') == '"[FIRING] test node-1: this is a test'* ]]
+}
+
+@test "blanks, empty lines and a byte order mark around a secret are dropped, also behind a link" {
+    local shape
+    start_receiver
+    ln -s token "$BATS_TEST_TMPDIR/link"
+    for shape in '%s ' ' %s' '\xef\xbb\xbf%s\r' '\n\t%s\n\n'; do
+        # shellcheck disable=SC2059 # the shapes are formats
+        action "type: pagerduty, url: 'http://$RECEIVER/', routing_key_file: $(secret_file key "$(printf "$shape" KEY)"), send_resolved: false}
+    hook: {type: webhook, url_file: $(secret_file url "$(printf "$shape" "http://$RECEIVER/T0")"), token_file: $BATS_TEST_TMPDIR/link"
+        # shellcheck disable=SC2059
+        secret_file token "$(printf "$shape" TOKEN)"
+        cx-health test-action tell --alerts "$ALERTS"
+        cx-health test-action hook --alerts "$ALERTS"
+    done
+
+    assert_equal "$(received 'map([.path, .body.routing_key // .headers.authorization]) | unique')" '[["/","KEY"],["/T0","Bearer TOKEN"]]'
+}
+
+@test "no error quotes a secret's file: a wrong URL, a host that is down, a receiver that repeats the request" {
+    local url down
+    down=$(free_loopback):$(free_port)
+    start_receiver
+    echo 404 >"$RECEIVED/status"
+    touch "$RECEIVED/echo"
+    for url in "http://$RECEIVER/T0/SEC RET/SECRET" "$RECEIVER/SECRET" "http:///SECRET" "http://$down/SECRET" "http://$RECEIVER/T0/SECRET?x=1"; do
+        action "type: webhook, url_file: $(secret_file url "$url"), token_file: $(secret_file token SECRET-TOKEN)"
+
+        run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+
+        assert_failure
+        [[ $stderr != *SEC* && $stderr != *"${down%:*}"* && $stderr != *"${RECEIVER%:*}"* ]] || fail "$url: $stderr"
+    done
+    [[ $stderr == *404*/T0/* ]]
+}
+
+@test "smtp: a server may take longer than the time-out for its answer to the whole mail" {
+    start_receiver smtp
+    echo 2.5 >"$RECEIVED/delay"
+    action "type: smtp, server: '$RECEIVER', from: cx@example.org, to: [ann@example.org], tls: none, timeout: 1s, send_resolved: false"
+
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+
+    assert_success
+    assert_equal "$(received length)" 1
+}
+
+@test "a refusal is shown in the words of the mail server, or of the program" {
+    start_receiver smtp
+    printf '554-5.7.1 Message rejected\n554 5.7.1 as spam\n' >"$RECEIVED/reply"
+    action "type: smtp, server: '$RECEIVER', from: cx@example.org, to: [ann@example.org], tls: none"
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+    [[ $stderr == *'554-5.7.1 Message rejected 554 5.7.1 as spam'* ]]
+
+    action "type: smtp, server: '$RECEIVER', from: stranger@example.org, to: [ann@example.org], tls: none"
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+    [[ $stderr == *'550 5.7.1 Sender address is not verified'* ]]
+
+    action "type: exec, command: [/bin/sh, -c, 'echo no credit >&2; exit 1']"
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+    [[ $stderr == *'no credit'* ]]
+}
+
+@test "smtp: a server that does not greet is given up at the time-out, with a word about TLS" {
+    start_receiver http
+    action "type: smtp, server: '$RECEIVER', from: cx@example.org, to: [ann@example.org], timeout: 500ms"
+
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+
+    assert_error timeout
+    [[ $stderr == *'tls: tls'* ]]
+}
+
+@test "smtp: port 465 speaks TLS from the first byte" {
+    ((EUID == 0)) || skip "port 465 needs root"
+    RECEIVER=$(free_loopback):465
+    start_receiver smtp # greets in plain text, which is no handshake
+    action "type: smtp, server: '$RECEIVER', from: cx@example.org, to: [ann@example.org]"
+
+    run --separate-stderr cx-health test-action tell --alerts "$ALERTS"
+
+    assert_error unavailable
+    [[ $stderr == *'wrong version number'* ]]
+}

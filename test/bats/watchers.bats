@@ -47,9 +47,15 @@ disk() {
         \"GET /api/v1/agents\": {json: {agents: [], count: 0}}}"
 }
 
+# watcher NUMBER [PROGRAM]
 watcher() {
     CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml start_daemon "watch-$1" \
-        cx-health watch --policy "$HEALTH" --alerts "$ALERTS"
+        "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$(alerts_of "$1")"
+}
+
+# alerts_of NUMBER: the alerts.yaml of that host: its own, if the test has made one, else the common one.
+alerts_of() {
+    if [[ -e $ALERTS.$1 ]]; then echo "$ALERTS.$1"; else echo "$ALERTS"; fi
 }
 
 # watching NUMBER COUNT: so many watchers are known to node-NUMBER's agent.
@@ -57,17 +63,21 @@ watching() {
     [[ $(ask "node-$1" members --status alive | jq '[.members[] | select(.tags.watch)] | length') == "$2" ]]
 }
 
+# three [CHANGE NUMBER…]: three hosts with watchers. On the named ones, alerts.yaml has that change (sed).
 three() {
     new_receiver
     write_policies
     start_receiver
     local number
+    for number in "${@:2}"; do
+        sed "$1" "$ALERTS" >"$ALERTS.$number"
+    done
     for number in 1 2 3; do
         member "$number"
     done
     for number in 1 2 3; do
         wait_until 10 sees "node-$number" 3 alive
-        watcher "$number"
+        watcher "$number" "${PROGRAMS[number]-}"
     done
     for number in 1 2 3; do
         wait_until 15 watching "$number" 3
@@ -275,4 +285,80 @@ restart_agent() {
     wait_until 20 paged 'firing gone node-2'
     watcher 2
     wait_until 20 paged $'firing gone node-2\nresolved gone node-2'
+}
+
+# ---- hosts that differ
+
+ALL_FIRE=$'firing disk node-1\nfiring disk node-2\nfiring disk node-3'
+ALL_END=$'resolved disk node-1\nresolved disk node-2\nresolved disk node-3'
+ONLY_LOG='s/page: {.*}/page: {type: log}/'
+
+# all_come_once: the disks of all hosts fill up, and are emptied again.
+all_come_once() {
+    disks 95
+    wait_until "${1:-20}" sorted_pages "$ALL_FIRE"
+    all_looked
+    disks 50
+    wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
+}
+
+# status_says FILTER: of the checks of `cx-health all` on node-1.
+status_says() {
+    CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml cx-health all --all | jq -e ".checks[] | select($1)"
+}
+
+@test "with the receiver on one host of three, every alert arrives once, and not again when the others get it" {
+    three "$ONLY_LOG" 1 3
+    disks 95
+    wait_until 20 sorted_pages "$ALL_FIRE"
+
+    tee "$ALERTS.1" "$ALERTS.3" <"$ALERTS" >/dev/null
+    wait_until 10 grep -q reloaded "$BATS_TEST_TMPDIR/watch-1.log"
+    wait_until 10 grep -q reloaded "$BATS_TEST_TMPDIR/watch-3.log"
+    all_looked
+    all_looked
+
+    disks 50
+    wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
+}
+
+# bats test_tags=long
+@test "a receiver that all hosts get at the same moment hears once of what fires already" {
+    three "$ONLY_LOG" 1 2 3
+    disks 95
+    all_become firing
+    all_looked
+
+    tee "$ALERTS".{1,2,3} <"$ALERTS" >/dev/null
+
+    wait_until 20 sorted_pages "$ALL_FIRE"
+    all_looked
+    assert_equal "$(pages | sort)" "$ALL_FIRE"
+}
+
+# bats test_tags=long
+@test "an alert that only one host's policy has is sent by that host" {
+    three 's/disk_usage > 80%/cpu_usage > 99%/; s/name: disk/name: cpu/' 1 2
+    all_come_once
+}
+
+# bats test_tags=long
+@test "hosts that can't read the receiver's secret leave the alerts to one that can" {
+    three "s,url: [^}]*,url_file: $BATS_TEST_TMPDIR/missing," 1 2
+    disks 95
+    disks_came() { [[ $(pages | grep ' disk ' | sort) == "$ALL_FIRE" ]]; }
+    wait_until 20 disks_came
+}
+
+# bats test_tags=long
+@test "what hosts can't send, as their way to the receiver is down, another host sends" {
+    three "s,url: [^}]*,url: 'http://$(free_loopback):$(free_port)/'," 1 2
+    disks 95
+    disks_came() { [[ $(pages | grep ' disk ' | sort) == "$ALL_FIRE" ]]; }
+    wait_until 90 disks_came
+    nothing_waits() { CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml cx-health alerts | jq -e '.outbox == {}'; }
+    wait_until 20 nothing_waits 1
+    wait_until 20 nothing_waits 2
+    all_looked
+    disks_came
 }

@@ -1,4 +1,6 @@
 /* test-action: send a test alert to one receiver, then resolve it. */
+#include "try_action.h"
+
 #include <string.h>
 
 #include "base/text.h"
@@ -7,6 +9,12 @@
 #include "config/config.h"
 #include "health/action.h"
 #include "health/alert.h"
+#include "health/watcher.h"
+
+enum {
+    ANSWER_MS = 10 * 1000,
+    SEND_MS = 30 * 60 * 1000, /* two mails; the action's own time-outs end it earlier */
+};
 
 struct test_options {
     const char *alerts;
@@ -51,16 +59,71 @@ static bool find_action(const json_t *policy, const char *name, const json_t **d
     return cx_hint(err, "there are: %s", names.size > 0 ? (const char *)names.data : "none");
 }
 
-static bool send_test(const cx_run *run, const cx_config *config, const char *name,
+static bool send_test(const cx_log *log, const cx_config *config, const char *name,
                       const json_t *definition, const char *status, cx_action_outcome *outcome,
                       cx_err *err)
 {
-    cx_log log = {.program = run->program, .level = CX_INFO, .fd = 2};
     CX_AUTO(cx_json_free) json_t *notices = json_array();
 
     json_array_append_new(notices, test_notice(config, status));
-    return cx_action_send(name, definition, notices, &log, outcome, err) ||
+    return cx_action_send(name, definition, notices, log, outcome, err) ||
            cx_wrap(err, "action %s", name);
+}
+
+bool health_try_action(const cx_config *config, const json_t *policy, const char *name,
+                       bool is_dry_run, const cx_log *log, json_t **result, cx_err *err)
+{
+    const json_t *definition = NULL;
+    cx_action_outcome outcome = {0};
+    int64_t started_ms = cx_now_ms();
+
+    if (!find_action(policy, name, &definition, err))
+        return false;
+
+    const char *type = cx_json_text_or_empty(definition, "type");
+    bool resolves = json_is_true(json_object_get(definition, "send_resolved"));
+
+    if (!is_dry_run &&
+        (!send_test(log, config, name, definition, "firing", &outcome, err) ||
+         (resolves && !send_test(log, config, name, definition, "resolved", &outcome, err))))
+        return false;
+    *result = json_pack(
+        "{s:b, s:o, s:s, s:b, s:b, s:s, s:o, s:o, s:o}", "changed", !is_dry_run, "action",
+        cx_json_text(name), "type", type, "delivered", !is_dry_run && strcmp(type, "log") != 0,
+        "resolved", resolves && !is_dry_run, "source", cx_json_text_or_empty(policy, "source"),
+        "receiver_status", outcome.status > 0 ? json_integer(outcome.status) : json_null(),
+        "refused", cx_json_text_or_null(outcome.refused), "duration_ms",
+        json_integer((json_int_t)(cx_now_ms() - started_ms)));
+    if (is_dry_run)
+        json_object_set_new(*result, "dry_run", json_true());
+    return true;
+}
+
+/* *result stays NULL when no watcher runs. `policy` NULL: the watcher's own. */
+static bool try_in_watcher(const cx_run *run, const cx_config *config, const json_t *policy,
+                           json_t **result, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *request = json_pack("{s:s, s:o, s:b, s:O*}", "command", "test_action", "action",
+                                cx_json_text(run->args[0]), "dry_run", 1, "policy", policy);
+
+    /* A dry run first: a watcher that hangs is not waited for as long as a slow receiver. */
+    if (!cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, ANSWER_MS), result, err))
+        return false;
+    if (*result == NULL || run->dry_run)
+        return true;
+    cx_json_free(result);
+    json_object_del(request, "dry_run");
+    return cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, SEND_MS), result, err);
+}
+
+static const char *find_warning(const json_t *result, bool is_by_watcher)
+{
+    if (strcmp(cx_json_text_or_empty(result, "type"), "log") == 0)
+        return "this action only writes to the log: nobody is notified";
+    return is_by_watcher ? NULL
+                         : "no watcher answers on this host: this test does not show that real "
+                           "alerts arrive";
 }
 
 static bool test_action(cx_run *run, const void *parsed, cx_err *err)
@@ -68,34 +131,22 @@ static bool test_action(cx_run *run, const void *parsed, cx_err *err)
     const struct test_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *policy = NULL;
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    const char *name = run->args[0];
-    const json_t *definition = NULL;
-    cx_action_outcome outcome = {0};
+    CX_AUTO(cx_json_free) json_t *result = NULL;
+    cx_log log = {.program = run->program, .level = CX_INFO, .fd = 2};
+    bool is_by_watcher;
 
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
         !cx_policy_load("alerts", option->alerts, config->policy_dir, &policy, err) ||
-        !find_action(policy, name, &definition, err))
+        !try_in_watcher(run, config, option->alerts != NULL ? policy : NULL, &result, err))
         return false;
-
-    bool resolves = json_is_true(json_object_get(definition, "send_resolved"));
-    int64_t started_ms = cx_now_ms();
-
-    if (!run->dry_run &&
-        (!send_test(run, config, name, definition, "firing", &outcome, err) ||
-         (resolves && !send_test(run, config, name, definition, "resolved", &outcome, err))))
+    is_by_watcher = result != NULL;
+    if (!is_by_watcher &&
+        !health_try_action(config, policy, run->args[0], run->dry_run, &log, &result, err))
         return false;
-    document = json_pack(
-        "{s:b, s:o, s:s, s:b, s:s, s:o, s:o, s:o}", "changed", !run->dry_run, "action",
-        cx_json_text(name), "type", cx_json_text_or_empty(definition, "type"), "resolved",
-        resolves && !run->dry_run, "source", cx_json_text_or_empty(policy, "source"),
-        "receiver_status", outcome.status > 0 ? json_integer(outcome.status) : json_null(),
-        "refused", cx_json_text_or_null(outcome.refused), "duration_ms",
-        json_integer((json_int_t)(cx_now_ms() - started_ms)));
-    run->answer_no = outcome.refused[0] != '\0';
-    if (run->dry_run)
-        json_object_set_new(document, "dry_run", json_true());
-    return cx_emit(run, document, err);
+    json_object_set_new(result, "by_watcher", json_boolean(is_by_watcher));
+    json_object_set_new(result, "warning", cx_json_text(find_warning(result, is_by_watcher)));
+    run->answer_no = json_is_string(json_object_get(result, "refused"));
+    return cx_emit(run, result, err);
 }
 
 const cx_command health_test_action = {
@@ -107,7 +158,9 @@ const cx_command health_test_action = {
     .description =
         "Sends an alert named `test` about this node by the action NAME of alerts.actions, and "
         "then that it is resolved (unless send_resolved is false), once each, with the action's "
-        "time-out. An action of type log writes to stderr. If the mail server refuses a "
+        "time-out. The running watcher of this host sends it, with its own user and sandbox, as it "
+        "sends real alerts. Without a watcher this command sends it, and `warning` says so. An "
+        "action of type log notifies nobody: `delivered` is false. If the mail server refuses a "
         "recipient, `refused` says why, and the exit status is 1.",
     .options = options,
     .options_size = sizeof(struct test_options),

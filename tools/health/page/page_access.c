@@ -6,13 +6,14 @@
 #include <sodium.h>
 
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/share.h"
 #include "health/checks/silence.h"
 #include "page_private.h"
 
-enum { FILE_MAX = 512 * 1024, TOKEN_MAX = 4096, HOST_SIZE = 256 };
+enum { FILE_MAX = 512 * 1024, HOST_SIZE = 256 };
 
 /* The dashboard loads nothing from other servers, runs no inline scripts, and can't be put into
  * a frame. */
@@ -94,14 +95,10 @@ static void read_files(watch_page *page)
 
 static bool read_token(const char *path, health_guard *guard, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer token = {0};
-    bool good;
+    CX_AUTO(cx_free_secret) char *token = NULL;
 
-    if (!cx_read_secret_file(path, TOKEN_MAX, &token, err))
-        return false;
-    good = health_guard_set_token(guard, cx_buffer_bytes(&token), err) || cx_wrap(err, "%s", path);
-    sodium_memzero(token.data, token.size);
-    return good;
+    return cx_secret_read(path, &token, err) &&
+           (health_guard_set_token(guard, cx_bytes_of(token), err) || cx_wrap(err, "%s", path));
 }
 
 bool watch_access_open(watch_page *page, cx_err *err)

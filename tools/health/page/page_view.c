@@ -17,8 +17,9 @@ static json_t *told_json(const cx_alert_notice *notice)
 {
     return notice == NULL || !notice->firing
                ? json_null()
-               : json_pack("{s:o, s:b, s:s}", "at", cx_json_time(notice->at_ms), "delivered",
-                           notice->delivered, "by", notice->by);
+               : json_pack("{s:o, s:b, s:s, s:b}", "at", cx_json_time(notice->at_ms), "delivered",
+                           notice->delivered, "by", notice->by, "only_logged",
+                           notice->audience == CX_ALERT_TO_LOG);
 }
 
 /* Beside the alert, what a person needs at night: who was told, and what helps. */

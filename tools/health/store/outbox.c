@@ -176,6 +176,13 @@ void watch_outbox_add_refusals(const watch_outbox *outbox, json_t *list)
         }
 }
 
+void watch_outbox_add_failing(const watch_outbox *outbox, cx_list *names)
+{
+    for (size_t i = 0; i < outbox->action_count; i++)
+        if (outbox->actions[i]->late > 0 && !outbox->actions[i]->works)
+            cx_list_add(names, outbox->actions[i]->name);
+}
+
 json_t *watch_outbox_actions(const watch_outbox *outbox)
 {
     json_t *actions = json_array();

@@ -40,7 +40,7 @@ void watch_outbox_close(watch_outbox **owner); /* after watch_folder_finish */
 void watch_outbox_set_policies(watch_outbox *outbox, const watch_policies *policies);
 /* Changes of alerts, for the history. */
 void watch_outbox_add_changes(watch_outbox *outbox, const json_t *changes);
-/* Notices of cx_alerts_tell, maybe none: saves them with the state, and sends them. */
+/* Notices of cx_alerts_tell or cx_alerts_refresh, maybe none: saves them with the state, and sends them. */
 void watch_outbox_add_notices(watch_outbox *outbox, const json_t *notices);
 /* Something may be due. */
 void watch_outbox_wake(watch_outbox *outbox);
@@ -64,6 +64,8 @@ size_t watch_outbox_failures(const watch_outbox *outbox, const cx_err **why);
 int64_t watch_outbox_late(const watch_outbox *outbox);
 /* Appends "page_oncall refused: HTTP status 404" for each action whose notices are late. */
 void watch_outbox_add_refusals(const watch_outbox *outbox, json_t *list);
+/* Appends the names of those actions. */
+void watch_outbox_add_failing(const watch_outbox *outbox, cx_list *names);
 /* {"name","type","settled","failures","failures_total","not_delivered","error"} of each action. New
  * reference. */
 json_t *watch_outbox_actions(const watch_outbox *outbox);

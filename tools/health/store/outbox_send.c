@@ -190,13 +190,17 @@ static void send_work(void *data)
 
 /* ---- in the loop */
 
-static void mark_delivered(watch_outbox *outbox, const json_t *notices)
+static void mark_delivered(watch_outbox *outbox, const json_t *notices, json_int_t receiver)
 {
     size_t at;
     json_t *notice;
 
-    json_array_foreach (notices, at, notice)
+    if (receiver == 0) /* the log is no delivery */
+        return;
+    json_array_foreach (notices, at, notice) {
+        cx_alerts_received(outbox->options.alerts, notice, receiver);
         cx_alerts_delivered(outbox->options.alerts, notice);
+    }
 }
 
 static void mark_given_up(watch_outbox *outbox, const json_t *notices)
@@ -216,8 +220,9 @@ static void log_end(watch_action *action, const struct send_job *job)
     if (job->trouble.code != CX_OK)
         cx_log_error(log, CX_ERROR, "outbox_failed", &job->trouble);
     if (job->sent)
-        cx_log_write(log, CX_INFO, "sent", "{s:s, s:I, s:I}", "action", action->name, "notices",
-                     count, "failures_before", (json_int_t)action->waiting_failures);
+        cx_log_write(log, CX_INFO, job->receiver != 0 ? "sent" : "logged", "{s:s, s:I, s:I}",
+                     "action", action->name, "notices", count, "failures_before",
+                     (json_int_t)action->waiting_failures);
     if (job->sent && job->outcome.refused[0] != '\0')
         cx_log_write(log, CX_WARN, "not_to_all", "{s:s, s:o}", "action", action->name, "reason",
                      cx_json_text(job->outcome.refused));
@@ -333,7 +338,7 @@ static void send_done(void *data)
     log_end(action, job);
     judge_action(action, job);
     if (job->sent) {
-        mark_delivered(outbox, job->parcel.notices);
+        mark_delivered(outbox, job->parcel.notices, job->receiver);
         outbox->options.told(job->parcel.notices, outbox->options.arg);
     } else if (job->gave_up) {
         mark_given_up(outbox, job->parcel.notices);

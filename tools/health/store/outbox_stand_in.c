@@ -51,6 +51,11 @@ static bool has_name(const json_t *names, const char *name)
     return false;
 }
 
+static bool is_refresh(const json_t *notice)
+{
+    return json_is_true(json_object_get(notice, "refresh"));
+}
+
 static void queue_notice(watch_outbox *outbox, const char *action, const json_t *notice)
 {
     const json_t *definition = json_object_get(actions_of(outbox), action);
@@ -162,7 +167,7 @@ void watch_stand_in(watch_outbox *outbox, const json_t *notices)
     json_t *notice;
 
     json_array_foreach ((json_t *)notices, at, notice)
-        if (strcmp(cx_json_text_or_empty(notice, "status"), "firing") == 0)
+        if (strcmp(cx_json_text_or_empty(notice, "status"), "firing") == 0 && !is_refresh(notice))
             stand_in(outbox, notice);
 }
 
@@ -195,6 +200,19 @@ static void distribute_delivery(watch_outbox *outbox, const json_t *notice)
     }
 }
 
+static void distribute_refresh(watch_outbox *outbox, const json_t *notice)
+{
+    const json_t *entry = json_object_get(outbox->stand_ins, cx_json_text_or_empty(notice, "key"));
+    const char *name;
+    json_t *definition;
+
+    json_object_foreach ((json_t *)actions_of(outbox), name, definition)
+        if (cx_action_needs_refresh(definition) &&
+            (has_name(json_object_get(notice, "actions"), name) ||
+             has_name(json_object_get(entry, "told"), name)))
+            queue_notice(outbox, name, notice);
+}
+
 static void distribute_notice(watch_outbox *outbox, const json_t *notice)
 {
     const cx_alert_rule *rule =
@@ -220,5 +238,8 @@ void watch_distribute(watch_outbox *outbox, const json_t *notices)
     json_t *notice;
 
     json_array_foreach ((json_t *)notices, at, notice)
-        distribute_notice(outbox, notice);
+        if (is_refresh(notice))
+            distribute_refresh(outbox, notice);
+        else
+            distribute_notice(outbox, notice);
 }

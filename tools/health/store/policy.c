@@ -47,8 +47,9 @@ static bool read_policy(const char *name, const char *file, const char *folder, 
 {
     if (cx_policy_load(name, file, folder, policy, err))
         return true;
-    json_array_append_new(bad, json_pack("{s:s, s:o}", "file", file != NULL ? file : name,
-                                         "message", cx_json_text(err->message)));
+    json_array_append_new(bad, json_pack("{s:s, s:s, s:o}", "policy", name, "file",
+                                         file != NULL ? file : name, "message",
+                                         cx_json_text(err->message)));
     return false;
 }
 

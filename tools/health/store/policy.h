@@ -17,7 +17,7 @@ typedef struct watch_policy_files {
 } watch_policy_files;
 
 /* Reads both policies. `bad` becomes the list of the files that could not be read,
- * {"file","message"}. */
+ * {"policy","file","message"}. */
 CX_MUST_CHECK bool watch_policies_load(const watch_policy_files *files, watch_policies *policies,
                                        json_t *bad, cx_err *err);
 /* The same, but a bad file is replaced by the policy in `last` ({"health","alerts"}, the

@@ -4,6 +4,7 @@
 
 #include "base/time.h"
 #include "gossip/control.h"
+#include "health/watchers.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 
@@ -20,6 +21,7 @@ struct watch_gossip {
     cx_control *control; /* NULL: not connected */
     cx_pool *pool; /* a thread of its own, so that it does not wait behind questions to nodes */
     struct event *readable, *retry, *ask;
+    char *tag, *sent_tag; /* what it should be; what the agent has, or is being sent */
     bool asking, closing;
 };
 
@@ -28,23 +30,35 @@ struct watch_gossip {
 struct connect_job {
     watch_gossip *gossip;
     const char *socket_path, *address;
+    char *tag;
     cx_control *control;
+    bool is_tagged;
 };
 
-static bool announce_address(cx_control *control, const char *address, cx_err *err)
+/* Both tags at once: without the second, others take this watcher for one of an older release. */
+static bool set_tags(cx_control *control, const char *address, const char *tag, cx_err *err)
 {
     CX_AUTO(cx_json_free)
-    json_t *tag = json_pack("{s:s, s:{s:s?}, s:b}", "command", "tags_set", "tags", "watch", address,
-                            "while_connected", 1);
+    json_t *request = json_pack("{s:s, s:{s:s, s:s*}, s:b}", "command", "tags_set", "tags", "watch",
+                                address, CX_WATCHER_TAG, tag, "while_connected", 1);
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+
+    return cx_control_ask(control, request, ASK_MS, &answer, err);
+}
+
+static bool announce_address(struct connect_job *job, cx_err *err)
+{
     CX_AUTO(cx_json_free)
     json_t *monitor = json_pack("{s:s, s:[s, s, s, s, s, s]}", "command", "monitor", "events",
                                 "member_joined", "member_suspect", "member_failed", "member_left",
                                 "member_updated", "partition_changed");
-    CX_AUTO(cx_json_free) json_t *tagged = NULL;
     CX_AUTO(cx_json_free) json_t *monitored = NULL;
 
-    return (address == NULL || cx_control_ask(control, tag, ASK_MS, &tagged, err)) &&
-           cx_control_ask(control, monitor, ASK_MS, &monitored, err);
+    /* The member's own tags may leave room for only one more. */
+    job->is_tagged = job->address != NULL && set_tags(job->control, job->address, job->tag, err);
+    return (job->address == NULL || job->is_tagged ||
+            (err->code != CX_TIMEOUT && set_tags(job->control, job->address, NULL, err))) &&
+           cx_control_ask(job->control, monitor, ASK_MS, &monitored, err);
 }
 
 static void connect_work(void *data)
@@ -53,8 +67,37 @@ static void connect_work(void *data)
     cx_err err = {0};
 
     if (cx_control_open(job->socket_path, ASK_MS, &job->control, &err) &&
-        !announce_address(job->control, job->address, &err))
+        !announce_address(job, &err))
         cx_control_close(&job->control);
+}
+
+/* ---- another value of the tag, set in the worker */
+
+struct tag_job {
+    watch_gossip *gossip;
+    const char *socket_path;
+    json_t *request;
+    bool is_set;
+};
+
+/* The lasting connection only gets events. The tag still goes when that one ends. */
+static void tag_work(void *data)
+{
+    struct tag_job *job = data;
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    cx_err ignored;
+
+    job->is_set = cx_control_once(job->socket_path, job->request, ASK_MS, &answer, &ignored);
+}
+
+static void tag_done(void *data)
+{
+    struct tag_job *job = data;
+
+    if (!job->is_set && job->gossip->sent_tag != NULL)
+        job->gossip->sent_tag[0] = '\0';
+    cx_json_free(&job->request);
+    cx_free(&job);
 }
 
 /* ---- who is there, asked in the worker */
@@ -115,6 +158,7 @@ static void disconnect(watch_gossip *gossip)
         event_free(gossip->readable);
     gossip->readable = NULL;
     cx_control_close(&gossip->control);
+    cx_free(&gossip->sent_tag);
 }
 
 /* A suspected member may still answer, and tags say nothing about health. */
@@ -159,6 +203,7 @@ static void connect_done(void *data)
 
     gossip->control = CX_TAKE(job->control);
     if (gossip->control != NULL) {
+        gossip->sent_tag = job->is_tagged ? CX_TAKE(job->tag) : NULL;
         gossip->readable = event_new(gossip->options.loop, cx_control_fd(gossip->control),
                                      EV_READ | EV_PERSIST, on_readable, gossip);
         event_add(gossip->readable, NULL);
@@ -169,6 +214,7 @@ static void connect_done(void *data)
     } else if (!gossip->closing) {
         cx_timer_set(gossip->retry, RETRY_MS);
     }
+    cx_free(&job->tag);
     cx_free(&job);
 }
 
@@ -176,8 +222,10 @@ static void start(watch_gossip *gossip)
 {
     struct connect_job *job = cx_alloc(1, sizeof *job);
 
-    *job = (struct connect_job){
-        .gossip = gossip, .socket_path = gossip->socket_path, .address = gossip->options.address};
+    *job = (struct connect_job){.gossip = gossip,
+                                .socket_path = gossip->socket_path,
+                                .address = gossip->options.address,
+                                .tag = cx_strdup(gossip->tag)};
     if (!cx_pool_add(gossip->pool, connect_work, connect_done, job))
         connect_done(job);
 }
@@ -196,12 +244,32 @@ bool watch_gossip_open(const watch_gossip_options *options, watch_gossip **owner
     *owner = gossip;
     gossip->options = *options;
     gossip->socket_path = cx_strdup(options->socket_path);
+    gossip->tag = cx_strdup(options->tag);
     gossip->retry = evtimer_new(options->loop, on_retry, gossip);
     gossip->ask = evtimer_new(options->loop, on_ask, gossip);
     if (!cx_pool_open(options->loop, 1, JOBS_MAX, &gossip->pool, err))
         return false;
     start(gossip);
     return true;
+}
+
+void watch_gossip_set_tag(watch_gossip *gossip, const char *tag)
+{
+    struct tag_job *job;
+
+    cx_free(&gossip->tag);
+    gossip->tag = cx_strdup(tag);
+    if (gossip->sent_tag == NULL || strcmp(gossip->sent_tag, tag) == 0)
+        return;
+    cx_free(&gossip->sent_tag);
+    gossip->sent_tag = cx_strdup(tag);
+    job = cx_alloc(1, sizeof *job);
+    *job = (struct tag_job){
+        .gossip = gossip,
+        .socket_path = gossip->socket_path,
+        .request = json_pack("{s:s, s:{s:s}}", "command", "tags_set", "tags", CX_WATCHER_TAG, tag)};
+    if (!cx_pool_add(gossip->pool, tag_work, tag_done, job))
+        tag_done(job);
 }
 
 void watch_gossip_close(watch_gossip **owner)
@@ -216,5 +284,6 @@ void watch_gossip_close(watch_gossip **owner)
     event_free(gossip->retry);
     event_free(gossip->ask);
     cx_free(&gossip->socket_path);
+    cx_free(&gossip->tag);
     cx_free(owner);
 }

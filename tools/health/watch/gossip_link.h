@@ -15,6 +15,7 @@ typedef struct watch_gossip_options {
     struct event_base *loop;
     const char *socket_path;
     const char *address; /* where other watchers reach this one; NULL: nowhere, so no tag is set */
+    const char *tag;     /* the first value of the tag `alerting` (health/watchers.h) */
     /* The membership, and when it was asked for (monotonic). */
     void (*members)(const json_t *cluster, int64_t asked_ms, void *arg);
     void (*changed)(void *arg); /* a member came, failed or left: look at the nodes now */
@@ -23,4 +24,6 @@ typedef struct watch_gossip_options {
 
 CX_MUST_CHECK bool watch_gossip_open(const watch_gossip_options *options, watch_gossip **gossip,
                                      cx_err *err);
+/* Another value for the tag `alerting`. Call it now and then: a failed attempt is repeated by the next call. */
+void watch_gossip_set_tag(watch_gossip *gossip, const char *tag);
 void watch_gossip_close(watch_gossip **owner);

@@ -1,17 +1,17 @@
 #include "heartbeat.h"
 
-#include <string.h>
-
-#include "base/io.h"
 #include "base/time.h"
+#include "health/action_files.h"
 #include "http/client.h"
 
-enum { CALL_MS = 10000, URL_MAX = 4096, ANSWER_MAX = 4096, STATUS_ERROR = 400 };
+enum { CALL_MS = 10000, ANSWER_MAX = 4096, STATUS_ERROR = 400 };
 
 struct watch_heartbeat {
     const cx_log *log;
     cx_http_loop *http;
     int64_t due_ms;
+    cx_action_secrets
+        secrets;     /* of the last call: who knows the URL can pretend that somebody watches */
     bool has_failed; /* the last time: the log knows */
 };
 
@@ -28,6 +28,7 @@ void watch_heartbeat_close(watch_heartbeat **owner)
     if (*owner == NULL)
         return;
     cx_http_loop_close(&(*owner)->http);
+    cx_action_secrets_free(&(*owner)->secrets);
     cx_free(owner);
 }
 
@@ -42,29 +43,19 @@ static void note_result(watch_heartbeat *heartbeat, const cx_err *err)
 
 static void on_answer(cx_http_answer *answer, void *arg)
 {
+    const watch_heartbeat *heartbeat = arg;
+
+    cx_action_secrets_hide(&heartbeat->secrets, answer->error.message);
+    cx_action_secrets_hide(&heartbeat->secrets, answer->error.hint);
     if (answer->error.code == CX_OK && answer->status >= STATUS_ERROR)
         cx_fail(&answer->error, CX_UNAVAILABLE, "the heartbeat's service answers with status %d",
                 answer->status);
     note_result(arg, &answer->error);
 }
 
-/* The address is a secret: who knows it can pretend that somebody watches. */
-static bool read_url(const json_t *definition, cx_buffer *url, cx_err *err)
-{
-    const char *path = cx_json_text_or_empty(definition, "url_file");
-
-    if (path[0] == '\0')
-        cx_buffer_add_text(url, cx_json_text_or_empty(definition, "url"));
-    else if (!cx_read_secret_file(path, URL_MAX, url, err))
-        return cx_wrap(err, "heartbeat");
-    cx_buffer_add(url, "", 1);
-    url->data[strcspn((const char *)url->data, "\r\n")] = '\0';
-    return true;
-}
-
 void watch_heartbeat_look(watch_heartbeat *heartbeat, const json_t *definition)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer url = {0};
+    cx_action_secrets *secrets = &heartbeat->secrets;
     cx_err err = {0};
 
     if (definition == NULL || cx_now_ms() < heartbeat->due_ms)
@@ -72,12 +63,15 @@ void watch_heartbeat_look(watch_heartbeat *heartbeat, const json_t *definition)
     heartbeat->due_ms =
         cx_now_ms() +
         (int64_t)(json_number_value(json_object_get(definition, "every_seconds")) * 1000);
-    if (!read_url(definition, &url, &err)) {
+    cx_action_secrets_free(secrets);
+    if (!cx_action_secrets_read(definition, secrets, &err)) {
         note_result(heartbeat, &err);
         return;
     }
     cx_http_loop_start(heartbeat->http,
-                       &(cx_http_request){.url = (const char *)url.data,
+                       &(cx_http_request){.url = secrets->url != NULL
+                                                     ? secrets->url
+                                                     : cx_json_text_or_empty(definition, "url"),
                                           .timeout_ms = CALL_MS,
                                           .answer_max = ANSWER_MAX,
                                           .answer_cut = true,

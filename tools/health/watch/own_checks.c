@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "health/judge.h"
+#include "health/watchers.h"
 
 /* After this time the watcher of a node was removed on purpose. */
 enum { WATCHER_MISSED_MS = 86400 * 1000 };
@@ -80,8 +81,10 @@ json_t *watch_own_checks(const watch_own *own)
     json_t *checks = json_array();
 
     judge_files(own, checks);
-    if (own->members != NULL)
+    if (own->members != NULL) {
         judge_watchers(own, checks);
+        cx_health_check_policies(own->members->cluster, checks);
+    }
     judge_delivery(own, checks);
     return checks;
 }

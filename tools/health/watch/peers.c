@@ -36,6 +36,7 @@ struct watch_peers {
     size_t asked; /* first questions that are not answered yet */
     bool asking, known;
     json_t *superseded; /* keys of alerts that another watcher told while our notice waited */
+    json_t *questioned; /* {"NODE":true}: asked for its abilities, and not answered yet */
     char *address;
     watch_blind *blind; /* NULL: it does not matter whether it is blind */
 };
@@ -88,8 +89,13 @@ static void drop_superseded(watch_peers *peers)
 static void take_news(watch_peers *peers, const json_t *document)
 {
     const json_t *silences = json_object_get(document, "silences");
+    const char *node_id = cx_json_text_or_empty(document, "node_id");
+    json_t *abilities = json_object_get(document, "abilities");
     bool news = false;
 
+    if (json_is_object(abilities) && strcmp(node_id, peers->options.alerts->self) != 0 &&
+        cx_list_has(&peers->options.members->watchers, node_id))
+        json_object_set(peers->options.alerts->abilities, node_id, abilities);
     hear_notices(peers, json_object_get(document, "notices"), &news);
     if (json_is_array(silences) && json_array_size(silences) > 0 &&
         json_array_size(silences) <= CX_HEALTH_SILENCES_MAX)
@@ -105,12 +111,14 @@ static void take_news(watch_peers *peers, const json_t *document)
 
 static json_t *all_that_we_know(const watch_peers *peers)
 {
+    const cx_alerts *alerts = peers->options.alerts;
     json_t *notices = json_array();
 
-    for (size_t i = 0; i < peers->options.alerts->notice_count; i++)
-        json_array_append_new(notices, cx_alert_notice_to_json(peers->options.alerts->notices[i]));
-    return json_pack("{s:o, s:O, s:o, s:b}", "notices", notices, "silences",
-                     peers->options.silences(peers->options.arg), "watchers",
+    for (size_t i = 0; i < alerts->notice_count; i++)
+        json_array_append_new(notices, cx_alert_notice_to_json(alerts->notices[i]));
+    return json_pack("{s:s, s:O?, s:o, s:O, s:o, s:b}", "node_id", alerts->self, "abilities",
+                     json_object_get(alerts->abilities, alerts->self), "notices", notices,
+                     "silences", peers->options.silences(peers->options.arg), "watchers",
                      cx_json_texts(&peers->options.members->watchers), "blind",
                      watch_peers_is_blind(peers));
 }
@@ -335,6 +343,60 @@ void watch_peers_tell_silences(watch_peers *peers)
             post_document(peers, &peers->options.members->watcher_nodes.items[i], document);
 }
 
+static const cx_api_node *find_watcher(const watch_peers *peers, const char *node_id)
+{
+    const cx_api_nodes *watchers = &peers->options.members->watcher_nodes;
+
+    for (size_t i = 0; peers->http != NULL && i < watchers->count; i++)
+        if (strcmp(watchers->items[i].node_id, node_id) == 0)
+            return &watchers->items[i];
+    return NULL;
+}
+
+void watch_peers_send_silences(watch_peers *peers, const char *node_id, const json_t *silences)
+{
+    CX_AUTO(cx_json_free) json_t *document = json_pack("{s:O}", "silences", silences);
+    const cx_api_node *node = find_watcher(peers, node_id);
+
+    if (node != NULL)
+        post_document(peers, node, document);
+}
+
+/* ---- what others are able to send */
+
+struct question {
+    watch_peers *peers;
+    char *node_id;
+};
+
+static void on_abilities(json_t **answer, const cx_err *error, void *arg)
+{
+    struct question *question = arg;
+    watch_peers *peers = question->peers;
+
+    json_object_del(peers->questioned, question->node_id);
+    if (*answer != NULL)
+        take_news(peers, *answer);
+    else if (error->code != CX_INTERRUPTED)
+        json_object_set_new(peers->options.alerts->abilities, question->node_id, json_object());
+    cx_free(&question->node_id);
+    cx_free(&question);
+}
+
+void watch_peers_ask_abilities(watch_peers *peers, const char *node_id)
+{
+    const cx_api_node *node = find_watcher(peers, node_id);
+    struct question *question;
+
+    if (node == NULL || json_object_get(peers->questioned, node_id) != NULL)
+        return;
+    json_object_set_new(peers->questioned, node_id, json_true());
+    question = cx_alloc(1, sizeof *question);
+    *question = (struct question){.peers = peers, .node_id = cx_strdup(node_id)};
+    cx_api_call_on(peers->api, peers->http, node, "GET", notices_path, NULL, CALL_MS, on_abilities,
+                   question);
+}
+
 /* ---- opening */
 
 static bool open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
@@ -404,6 +466,7 @@ bool watch_peers_open(const watch_peers_options *options, watch_peers **owner, c
     *owner = peers;
     peers->options = *options;
     peers->superseded = json_array();
+    peers->questioned = json_object();
     peers->first_timer = evtimer_new(options->loop, on_first_late, peers);
     peers->http = cx_http_loop_open(options->loop, PARALLEL_MAX);
     if (open_doors(peers, err)) {
@@ -436,6 +499,7 @@ void watch_peers_close(watch_peers **owner)
     watch_peers_finish(peers);
     event_free(peers->first_timer);
     cx_json_free(&peers->superseded);
+    cx_json_free(&peers->questioned);
     cx_free(owner);
 }
 

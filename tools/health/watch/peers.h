@@ -52,3 +52,8 @@ bool watch_peers_is_blind(const watch_peers *peers);
 /* Sends our notices of these alerts (a list of notice documents) to the watchers that would take over. */
 void watch_peers_tell(watch_peers *peers, const json_t *notices);
 void watch_peers_tell_silences(watch_peers *peers);
+/* Sends a list of silences to one watcher. */
+void watch_peers_send_silences(watch_peers *peers, const char *node_id, const json_t *silences);
+/* Asks a watcher which alerts it is able to send, for alerts->abilities. One that does not answer
+ * counts as able to send none. */
+void watch_peers_ask_abilities(watch_peers *peers, const char *node_id);

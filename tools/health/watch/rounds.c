@@ -140,6 +140,11 @@ static void plan_group(watch_rounds *rounds, watch_group group)
     /* Members and reachable nodes are always checked. */
     if (group != WATCH_AGENTS)
         round_of(rounds, group, interval_ms, timeout_ms);
+    /* A host's own watcher judges its files, but may have no receiver to tell. */
+    if (group == WATCH_NODES)
+        round_of(rounds, group, interval_ms, timeout_ms)
+            ->policy.rules[CX_CHECK_CONFIGURATION]
+            .wanted = true;
     for (size_t i = 0; i < groups[group].count; i++) {
         cx_check_kind kind = groups[group].kinds[i];
         const json_t *check = said_of(said, kind);

@@ -58,6 +58,7 @@ static bool take_membership(watch_self *watch, const json_t *cluster, int64_t as
     if (!watch_members_take(&watch->members, cluster, asked_ms, cx_wall_ms()))
         return false;
     health_board_keep(watch->board, &watch->members.subjects);
+    watch_learn_abilities(watch);
     watch_peers_members_changed(watch->peers);
     return true;
 }
@@ -178,6 +179,9 @@ static json_t *state_of(void *arg)
         json_deep_copy(watch->policies.alerts), "agents", health_board_to_json(watch->board));
 
     json_object_set_new(state, "services", json_deep_copy(watch->services));
+    json_object_set_new(
+        state, "abilities",
+        json_deep_copy(json_object_get(watch->alerts->abilities, watch->alerts->self)));
     watch_members_to_state(&watch->members, state);
     watch_outbox_to_state(watch->outbox, state);
     return state;
@@ -198,7 +202,7 @@ static bool settle_notices(cx_alerts *alerts, cx_health_store *store, cx_err *er
 
         json_array_foreach (keys, at, key)
             waits |= strcmp(json_string_value(key), notice->key) == 0;
-        if (!waits && strcmp(notice->by, alerts->self) == 0)
+        if (!waits && strcmp(notice->by, alerts->self) == 0 && notice->audience != CX_ALERT_TO_LOG)
             notice->delivered = true;
     }
     return true;
@@ -250,6 +254,7 @@ static bool open_folder(watch_self *watch, cx_err *err)
                                                    .arg = watch},
                            &watch->folder, err))
         return false;
+    watch_upgrade_state(watch);
     watch_members_from_state(&watch->members, watch->saved);
     json_array_extend(watch->quiet, json_object_get(watch->saved, "quiet"));
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
@@ -368,14 +373,46 @@ static bool open_gossip(watch_self *watch, cx_err *err)
 {
     CX_AUTO(cx_free) char *socket = cx_config_run(watch->config, "gossip.sock");
 
+    watch_announce(watch);
     return watch->options->once ||
            watch_gossip_open(&(watch_gossip_options){.loop = watch->loop,
                                                      .socket_path = socket,
                                                      .address = watch_peers_address(watch->peers),
+                                                     .tag = watch->tag,
                                                      .members = on_members,
                                                      .changed = on_member_changed,
                                                      .arg = watch},
                              &watch->gossip, err);
+}
+
+/* A test right after a change must not be made with the policy from before it. */
+static json_t *policy_for_test(void *arg, cx_err *err)
+{
+    watch_self *watch = arg;
+    size_t at;
+    json_t *file;
+
+    if (watch_look_at_policies(watch))
+        watch_look_at_policies(watch);
+    json_array_foreach (watch->bad_policies, at, file)
+        if (strcmp(cx_json_text_or_empty(file, "policy"), "alerts") == 0) {
+            cx_fail(err, CX_CONFIG, "the watcher can't load its alerts: %s",
+                    cx_json_text_or_empty(file, "message"));
+            return NULL;
+        }
+    return json_deep_copy(watch->next_policies != NULL ? watch->next_policies->alerts
+                                                       : watch->policies.alerts);
+}
+
+static bool open_control(watch_self *watch, cx_err *err)
+{
+    return watch->options->once ||
+           watch_control_open(&(watch_control_options){.loop = watch->loop,
+                                                       .log = &watch->log,
+                                                       .config = watch->config,
+                                                       .policy = policy_for_test,
+                                                       .arg = watch},
+                              &watch->control, err);
 }
 
 bool watch_open(const cx_run *run, const watch_options *options, watch_self **owner, cx_err *err)
@@ -392,6 +429,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .options = options,
         .bad_policies = json_array(),
         .quiet = json_array(),
+        .handovers_due = json_object(),
         .services = json_object(),
         .board = health_board_open(),
     };
@@ -404,7 +442,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         return cx_fail(err, CX_INTERNAL, "no event loop");
     opened = open_folder(watch, err) && watch_load_first_policies(watch, err) &&
              open_outbox(watch, err) && open_rounds(watch, err) && open_page(watch, err) &&
-             open_peers(watch, err) && open_gossip(watch, err);
+             open_peers(watch, err) && open_gossip(watch, err) && open_control(watch, err);
     cx_json_free(&watch->saved);
     return opened;
 }
@@ -417,6 +455,7 @@ static void finish_watch(watch_self *watch)
     if (watch->page != NULL)
         watch_page_finish(watch->page);
     watch_gossip_close(&watch->gossip);
+    watch_control_close(&watch->control);
     if (watch->peers != NULL)
         watch_peers_finish(watch->peers);
     if (watch->outbox != NULL)
@@ -458,6 +497,8 @@ void watch_close(watch_self **owner)
     watch_policies_free(&watch->seen_policies);
     cx_json_free(&watch->bad_policies);
     cx_json_free(&watch->bad_secrets);
+    cx_json_free(&watch->handovers_due);
+    cx_free(&watch->tag);
     cx_json_free(&watch->node_bad);
     cx_json_free(&watch->quiet);
     cx_json_free(&watch->services);
@@ -477,6 +518,7 @@ static void on_files(evutil_socket_t fd, short what, void *arg)
     (void)what;
     watch_folder_look(watch->folder);
     cx_timer_set(watch->files_timer, watch_look_at_policies(watch) ? FILES_SOON_MS : FILES_LOOK_MS);
+    watch_tick(watch);
     watch_silences_look(watch->silences);
     if (watch_rounds_failed(watch->rounds, NULL, NULL) == 0 &&
         watch_outbox_late(watch->outbox) == 0)

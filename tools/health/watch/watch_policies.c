@@ -6,6 +6,8 @@
 #include "health/action_files.h"
 #include "watch_private.h"
 
+enum { SETTLE_MS = 3000 }; /* a gossip tag needs about a second */
+
 static watch_policy_files policy_files(const watch_self *watch)
 {
     return (watch_policy_files){.given = &watch->options->policy,
@@ -43,6 +45,10 @@ void watch_adopt_policies(watch_self *watch)
     cx_free(&watch->next_policies);
     watch_outbox_set_policies(watch->outbox, &watch->policies);
     watch_rounds_set_policies(watch->rounds, &watch->policies);
+    watch->alerts->is_settling = true;
+    watch->settled_ms = cx_now_ms() + SETTLE_MS;
+    watch_announce(watch);
+    watch_learn_abilities(watch);
     cx_log_write(&watch->log, CX_INFO, "reloaded", NULL);
 }
 
@@ -106,4 +112,17 @@ bool watch_reload_policies(watch_self *watch, cx_err *err)
         return false;
     take_policies(watch, &policies);
     return true;
+}
+
+void watch_upgrade_state(watch_self *watch)
+{
+    json_t *policy = json_object_get(json_object_get(watch->saved, "policies"), "alerts");
+    CX_AUTO(cx_alert_rules_free) cx_alert_rules rules = {0};
+    cx_err ignored;
+
+    if (policy == NULL || json_object_get(watch->saved, "abilities") != NULL ||
+        !cx_alert_rules_read(policy, &rules, &ignored))
+        return;
+    rules.receivers = cx_action_receivers(policy);
+    cx_alerts_upgrade(watch->alerts, &rules);
 }

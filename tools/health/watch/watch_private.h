@@ -2,6 +2,7 @@
 #pragma once
 
 #include "config/config.h"
+#include "control.h"
 #include "gossip_link.h"
 #include "health/page/board.h"
 #include "health/page/page.h"
@@ -28,6 +29,11 @@ struct watch_self {
     json_t *bad_secrets;           /* as cx_action_check_files, of the policies in force */
     json_t *bad_policies;          /* files that could not be read: [{"file","message"}] */
     struct event *files_timer;
+    int64_t settled_ms;    /* monotonic: when alerts->is_settling ends */
+    int64_t refresh_ms;    /* monotonic: when Alertmanagers hear of all alerts again */
+    json_int_t settings;   /* fingerprint of what is read only at the start; 0: not yet */
+    char *tag;             /* as cx_watcher_tag */
+    json_t *handovers_due; /* {"NODE":ms}, monotonic: when an older watcher gets silences again */
 
     watch_members members;
     cx_alerts *alerts;
@@ -46,6 +52,7 @@ struct watch_self {
     watch_gossip *gossip; /* NULL with `once` */
     watch_page *page;     /* NULL: nobody listens */
     watch_heartbeat *heartbeat;
+    watch_control *control; /* NULL with `once` */
 
     bool stopping;
 };
@@ -63,8 +70,20 @@ CX_MUST_CHECK bool watch_reload_policies(watch_self *watch, cx_err *err);
 /* Puts the policies that were taken in force, unless a round still uses the old ones. */
 void watch_adopt_policies(watch_self *watch);
 
+/* State that an older release has saved is judged by the policies that were saved with it. */
+void watch_upgrade_state(watch_self *watch);
+
+/* ---- watch_share.c */
+
+/* Notes which alerts this watcher is able to send, and says so in its gossip tag. */
+void watch_announce(watch_self *watch);
+/* Brings what is known of the other watchers up to their tags. After watch_announce. */
+void watch_learn_abilities(watch_self *watch);
+
 /* ---- watch_turn.c */
 
+/* Does what is due by the clock. Call it every few seconds. */
+void watch_tick(watch_self *watch);
 /* Something was found, heard or silenced: tells what is to be told, and saves. */
 void watch_turn(watch_self *watch);
 /* What a round has found goes to the alerts and to the board. */

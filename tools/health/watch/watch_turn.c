@@ -6,6 +6,8 @@
 #include "quiet.h"
 #include "watch_private.h"
 
+enum { REFRESH_MS = 58 * 1000 }; /* with the time between two ticks: a minute */
+
 /* ---- what was found */
 
 static json_t *own_checks(const watch_self *watch)
@@ -205,4 +207,23 @@ void watch_turn(watch_self *watch)
     watch_outbox_add_notices(watch->outbox, notices);
     if (watch->page != NULL)
         watch_page_changed(watch->page);
+}
+
+void watch_tick(watch_self *watch)
+{
+    CX_AUTO(cx_json_free) json_t *notices = json_array();
+
+    watch_announce(watch);
+    watch_learn_abilities(watch);
+    if (watch->alerts->is_settling && cx_now_ms() >= watch->settled_ms) {
+        watch->alerts->is_settling = false;
+        watch_turn(watch);
+    }
+    if (cx_now_ms() < watch->refresh_ms || !watch_peers_may_tell(watch->peers))
+        return;
+    watch->refresh_ms = cx_now_ms() + REFRESH_MS;
+    cx_alerts_refresh(watch->alerts, &watch->policies.rules, &watch->members.watchers, cx_wall_ms(),
+                      notices);
+    if (json_array_size(notices) > 0)
+        watch_outbox_add_notices(watch->outbox, notices);
 }

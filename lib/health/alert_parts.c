@@ -1,0 +1,85 @@
+/* The parts of an alert that stands for several things, and which of them are new. */
+#include "base/map.h"
+#include "health/alert_private.h"
+
+enum { NAMES_MAX = 300 }; /* bytes in a message; no name is added behind them */
+
+static bool holds(const json_t *part)
+{
+    return json_is_true(json_object_get(part, "holds"));
+}
+
+/* A part that comes and goes is told once: it is new again only after it has been gone for a while. */
+static void drop_gone_parts(cx_alerts *alerts, cx_alert *alert, int64_t wall_ms)
+{
+    cx_alert_notice *notice = cx_map_get(alerts->notice_by_key, alert->key);
+    const char *name;
+    json_t *part;
+    void *next;
+
+    json_object_foreach_safe(alert->parts, next, name, part)
+    {
+        int64_t seen_ms = cx_json_int_or_zero(part, "seen_ms");
+
+        if (seen_ms == wall_ms || (holds(part) && wall_ms - seen_ms < CX_ALERT_SETTLE_MS))
+            continue;
+        if (notice != NULL)
+            cx_fingerprints_remove(&notice->parts, cx_fingerprint(name));
+        json_object_del(alert->parts, name);
+    }
+}
+
+void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
+                         const json_t *names, int64_t wall_ms)
+{
+    /* Else this is its first look, or an older release has saved it. */
+    bool can_get_worse = alert->parts != NULL && alert->state == CX_ALERT_FIRING;
+    const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
+
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        json_t *part = name != NULL ? json_object_get(alert->parts, name) : NULL;
+
+        if (name == NULL || (part == NULL && json_object_size(alert->parts) >= CX_FINGERPRINTS_MAX))
+            continue;
+        if (alert->parts == NULL)
+            alert->parts = json_object();
+        if (part == NULL) {
+            part = json_pack("{s:I}", "since_ms", (json_int_t)wall_ms);
+            json_object_set_new(alert->parts, name, part);
+        }
+        json_object_set_new(part, "seen_ms", json_integer(wall_ms));
+        if (holds(part) || wall_ms - cx_json_int_or_zero(part, "since_ms") < rule->duration_ms)
+            continue;
+        json_object_set_new(part, "holds", json_true());
+        if (can_get_worse)
+            alert->worse_ms = wall_ms;
+    }
+    drop_gone_parts(alerts, alert, wall_ms);
+    /* A notice of an older release names no parts: it was about those that there are. */
+    if (notice != NULL && notice->firing && notice->parts.count == 0 && alert->worse_ms == 0)
+        cx_alert_add_parts(alert, &cx_alerts_notice_of(alerts, alert->key)->parts);
+}
+
+char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    const char *name;
+    json_t *part;
+
+    json_object_foreach (alert->parts, name, part)
+        if (holds(part) && cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
+            !cx_fingerprints_have(told, cx_fingerprint(name)) && names.size < NAMES_MAX)
+            cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "", name);
+    return names.size > 0 ? cx_buffer_take_text(&names) : NULL;
+}
+
+void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told)
+{
+    const char *name;
+    json_t *part;
+
+    json_object_foreach (alert->parts, name, part)
+        if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms)
+            cx_fingerprints_add(told, cx_fingerprint(name));
+}

@@ -1,0 +1,195 @@
+#include "health/watchers.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+char *cx_watcher_tag(const cx_watcher_facts *facts)
+{
+    return cx_format("%x,%x,%x,%x,%x,%s%s%s", facts->abilities, facts->alerts, facts->health,
+                     facts->backup, facts->actions, facts->only_logs ? "L" : "",
+                     facts->fails ? "F" : "", facts->is_stale ? "S" : "");
+}
+
+bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
+{
+    const char *tag = cx_json_text_or_empty(json_object_get(member, "tags"), CX_WATCHER_TAG);
+    uint32_t *numbers[] = {&facts->abilities, &facts->alerts, &facts->health, &facts->backup,
+                           &facts->actions};
+
+    for (size_t i = 0; i < CX_COUNT(numbers); i++) {
+        char *end;
+
+        *numbers[i] = (uint32_t)strtoul(tag, &end, 16);
+        if (end == tag || *end != ',')
+            return false;
+        tag = end + 1;
+    }
+    facts->only_logs = strchr(tag, 'L') != NULL;
+    facts->fails = strchr(tag, 'F') != NULL;
+    facts->is_stale = strchr(tag, 'S') != NULL;
+    return true;
+}
+
+/* ---- checks */
+
+/* The watchers that are alive. Each value is a text that names hosts. */
+struct census {
+    size_t count, log_count;
+    json_t *alerts, *health, *backup, *actions; /* by fingerprint */
+    json_t *flags;                              /* by "logs", "fails", "stale" */
+};
+
+static void census_free(struct census *census)
+{
+    cx_json_free(&census->alerts);
+    cx_json_free(&census->health);
+    cx_json_free(&census->backup);
+    cx_json_free(&census->actions);
+    cx_json_free(&census->flags);
+}
+
+static void add_host(json_t *groups, const char *key, const json_t *member)
+{
+    const char *hosts = cx_json_text_or_empty(groups, key);
+    CX_AUTO(cx_free)
+    char *more = cx_format("%s%s%s", hosts, hosts[0] != '\0' ? ", " : "",
+                           cx_json_text_or_empty(member, "node_id"));
+
+    json_object_set_new(groups, key, cx_json_text(more));
+}
+
+static void add_version(json_t *groups, uint32_t fingerprint, const json_t *member)
+{
+    CX_AUTO(cx_free) char *key = cx_format("%x", fingerprint);
+
+    add_host(groups, key, member);
+}
+
+static struct census count_watchers(const json_t *cluster)
+{
+    struct census census = {.alerts = json_object(),
+                            .health = json_object(),
+                            .backup = json_object(),
+                            .actions = json_object(),
+                            .flags = json_object()};
+    cx_watcher_facts facts;
+    size_t at;
+    json_t *member;
+
+    json_array_foreach (json_object_get(cluster, "members"), at, member) {
+        const char *status = cx_json_text_or_empty(member, "status");
+
+        if ((strcmp(status, "alive") != 0 && strcmp(status, "suspect") != 0) ||
+            !cx_watcher_facts_of(member, &facts))
+            continue;
+        census.count++;
+        census.log_count += facts.only_logs;
+        add_version(census.alerts, facts.alerts, member);
+        add_version(census.health, facts.health, member);
+        add_version(census.backup, facts.backup, member);
+        add_version(census.actions, facts.actions, member);
+        if (facts.only_logs)
+            add_host(census.flags, "logs", member);
+        if (facts.fails)
+            add_host(census.flags, "fails", member);
+        if (facts.is_stale)
+            add_host(census.flags, "stale", member);
+    }
+    return census;
+}
+
+enum weight { FINE, INFORMATIONAL, ADVISORY };
+
+static void add_check(const char *name, enum weight weight, const char *message, json_t *checks)
+{
+    json_t *check =
+        json_pack("{s:s, s:n, s:s, s:n, s:s, s:s, s:s, s:o}", "scope", "cluster", "node_id", "name",
+                  name, "value", "unit", "", "threshold", "", "status",
+                  weight == FINE ? "ok" : "warning", "message", cx_json_text(message));
+
+    if (weight != FINE)
+        json_object_set_new(check, "advisory", json_true());
+    if (weight == INFORMATIONAL)
+        json_object_set_new(check, "informational", json_true());
+    json_array_append_new(checks, check);
+}
+
+static void add_difference(const char *what, json_t *groups, cx_buffer *message)
+{
+    const char *key, *separator = "";
+    json_t *hosts;
+
+    if (json_object_size(groups) < 2)
+        return;
+    cx_buffer_addf(message, "%s%s differs between", message->size > 0 ? "; " : "", what);
+    json_object_foreach (groups, key, hosts) {
+        cx_buffer_addf(message, "%s (%s)", separator, json_string_value(hosts));
+        separator = " and";
+    }
+}
+
+static void check_policies(const struct census *census, json_t *checks)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    enum weight weight;
+
+    add_difference("alerts.yaml or a secret of it", census->alerts, &message);
+    add_difference("health.yaml", census->health, &message);
+    /* Hosts may send mail, or keep their backups, in different ways on purpose. */
+    weight = message.size > 0 ? ADVISORY : INFORMATIONAL;
+    if (json_object_size(census->alerts) == 1)
+        add_difference("a setting of the actions in alerts.yaml", census->actions, &message);
+    add_difference("backup.yaml", census->backup, &message);
+    if (message.size == 0)
+        add_check("policy_consistency", FINE, "the hosts have the same policies", checks);
+    else
+        add_check("policy_consistency", weight, (const char *)message.data, checks);
+}
+
+static void check_receivers(const struct census *census, json_t *checks)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    const char *logs = cx_json_text_or_empty(census->flags, "logs");
+    const char *fails = cx_json_text_or_empty(census->flags, "fails");
+    bool is_new = census->log_count == census->count && fails[0] == '\0';
+
+    if (logs[0] != '\0')
+        cx_buffer_addf(&message,
+                       "critical alerts go only to the log on %s: set page_oncall in "
+                       "policies/alerts.yaml",
+                       logs);
+    if (fails[0] != '\0')
+        cx_buffer_addf(&message,
+                       "%sa receiver does not work on %s: run cx-health test-action there",
+                       message.size > 0 ? "; " : "", fails);
+    if (message.size == 0)
+        add_check("receivers", FINE, "every critical alert has a receiver", checks);
+    else
+        add_check("receivers", is_new ? INFORMATIONAL : ADVISORY, (const char *)message.data,
+                  checks);
+}
+
+void cx_health_check_policies(const json_t *cluster, json_t *checks)
+{
+    CX_AUTO(census_free) struct census census = count_watchers(cluster);
+
+    if (census.count > 0)
+        check_policies(&census, checks);
+}
+
+void cx_health_check_watchers(const json_t *cluster, json_t *checks)
+{
+    CX_AUTO(census_free) struct census census = count_watchers(cluster);
+    const char *stale = cx_json_text_or_empty(census.flags, "stale");
+    CX_AUTO(cx_free)
+    char *message = cx_format("config.yaml or the dashboard's token has changed on %s, and the "
+                              "watcher still uses the old one: systemctl restart cx-health-watch",
+                              stale);
+
+    if (census.count == 0)
+        return;
+    check_policies(&census, checks);
+    check_receivers(&census, checks);
+    if (stale[0] != '\0')
+        add_check("watcher_settings", ADVISORY, message, checks);
+}

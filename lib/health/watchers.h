@@ -1,0 +1,32 @@
+/* What each watcher says of itself in its gossip tag `alerting`, and the checks that compare them.
+ *
+ * The tag is "ABILITIES,ALERTS,HEALTH,BACKUP,ACTIONS,FLAGS": fingerprints, in hex, of its
+ * cx_alert_abilities and of its policies, and a letter for each thing that is wrong. A later release may add to both lists.
+ *
+ * Pure. */
+#pragma once
+
+#include "base/json.h"
+
+#define CX_WATCHER_TAG "alerting"
+
+typedef struct cx_watcher_facts {
+    uint32_t abilities;
+    uint32_t alerts; /* the rules, and whom they reach */
+    uint32_t health, backup;
+    uint32_t actions; /* how they are reached: mail servers, time-outs */
+    bool only_logs;   /* a critical alert has no receiver */
+    bool fails;       /* a receiver does not work */
+    bool is_stale;    /* config.yaml or the token file has changed since its start */
+} cx_watcher_facts;
+
+char *cx_watcher_tag(const cx_watcher_facts *facts); /* caller owns */
+/* Of a member of the gossip agent's list. False: it has no watcher, or one of release 0.2 or older. */
+bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts);
+
+/* Appends the check policy_consistency of `cluster`, the membership; nothing when no watcher has the
+ * tag. It is advisory: no procedure waits for it. */
+void cx_health_check_policies(const json_t *cluster, json_t *checks);
+/* The same, then the check `receivers`, and `watcher_settings` if a watcher is stale. When no host has a
+ * receiver, as in a new cluster, the warning is informational: it does not count for the overall status. */
+void cx_health_check_watchers(const json_t *cluster, json_t *checks);

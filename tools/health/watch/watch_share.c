@@ -1,0 +1,178 @@
+/* How the watchers share the work: this one says what it is able to send, and learns that of the others.
+ *
+ * Its gossip tag has a fingerprint of its abilities. Another watcher is asked for its own only when its
+ * fingerprint is not known here. */
+#include <string.h>
+
+#include "base/secret.h"
+#include "base/time.h"
+#include "health/checks/silence.h"
+#include "health/watchers.h"
+#include "watch_private.h"
+
+enum {
+    HANDOVER_EVERY_MS = 10 * 1000,
+    HANDOVER_MS = 45 * 1000,         /* less than node_down takes, if this host fails */
+    HANDOVER_EARLY_MS = 3600 * 1000, /* for a host whose clock is behind */
+};
+
+/* ---- this watcher */
+
+/* Of what the watcher reads only at its start. */
+static json_int_t fingerprint_settings(const cx_config *config, const char *token_file)
+{
+    CX_AUTO(cx_free_secret) char *token = NULL;
+    CX_AUTO(cx_free) char *text = NULL;
+    cx_err ignored;
+    bool has_token = token_file != NULL && cx_secret_read(token_file, &token, &ignored);
+
+    text = cx_format("%s %s %s %s %s %s %s %lld", config->cluster, config->node_id,
+                     config->api_addr, config->data_dir, config->cert_dir, config->run_dir,
+                     config->policy_dir != NULL ? config->policy_dir : "",
+                     has_token ? (long long)cx_fingerprint(token) : -1);
+    return cx_fingerprint(text);
+}
+
+/* A config.yaml that can't be loaded is a matter of the check `configuration`. */
+static bool is_stale(watch_self *watch)
+{
+    CX_AUTO(cx_config_free) cx_config *on_disk = NULL;
+    const char *token_file = watch->options->token_file;
+    cx_err ignored;
+    bool is_loaded = watch->config->path[0] != '\0' &&
+                     cx_config_load(watch->config->path, false, &on_disk, &ignored);
+
+    if (watch->settings == 0)
+        watch->settings = fingerprint_settings(watch->config, token_file);
+    return fingerprint_settings(is_loaded ? on_disk : watch->config, token_file) != watch->settings;
+}
+
+static uint32_t fingerprint_rules(const watch_policies *policies)
+{
+    CX_AUTO(cx_json_free) json_t *rules = json_copy(json_object_get(policies->alerts, "alerts"));
+    json_t *receivers = json_object(), *receiver;
+    const char *name;
+
+    json_object_foreach (policies->rules.receivers, name, receiver)
+        json_object_set(receivers, name, json_object_get(receiver, "receiver"));
+    json_object_set_new(rules, "actions", receivers);
+    json_object_del(rules, "heartbeat"); /* each host may have its own */
+    return (uint32_t)cx_fingerprint_json(rules);
+}
+
+static uint32_t fingerprint_backup(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    cx_err ignored;
+
+    return cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored)
+               ? (uint32_t)cx_fingerprint_json(json_object_get(policy, "backup"))
+               : 0;
+}
+
+void watch_announce(watch_self *watch)
+{
+    const watch_policies *policies = &watch->policies;
+    CX_AUTO(cx_list_free) cx_list failing = {0};
+    cx_watcher_facts facts = {
+        .alerts = fingerprint_rules(policies),
+        .health = (uint32_t)cx_fingerprint_json(json_object_get(policies->health, "health_checks")),
+        .backup = fingerprint_backup(watch->config),
+        .actions = (uint32_t)cx_fingerprint_json(watch_policies_actions(policies)),
+        .is_stale = is_stale(watch)};
+    json_t *abilities;
+
+    watch_outbox_add_failing(watch->outbox, &failing);
+    abilities = cx_alert_abilities(&policies->rules, &failing);
+    for (size_t i = 0; i < policies->rules.count; i++) {
+        const cx_alert_rule *rule = &policies->rules.items[i];
+        int64_t ability = cx_json_int_or_zero(abilities, rule->name);
+
+        facts.only_logs |= ability == CX_ALERT_LOGS && strcmp(rule->severity, "critical") == 0;
+        facts.fails |= ability == CX_ALERT_FAILS;
+    }
+    facts.abilities = (uint32_t)cx_fingerprint_json(abilities);
+    if (watch->alerts->abilities == NULL)
+        watch->alerts->abilities = json_object();
+    json_object_set_new(watch->alerts->abilities, watch->alerts->self, abilities);
+    cx_free(&watch->tag);
+    watch->tag = cx_watcher_tag(&facts);
+    if (watch->gossip != NULL)
+        watch_gossip_set_tag(watch->gossip, watch->tag);
+}
+
+/* ---- watchers of release 0.2 and older */
+
+/* Such a watcher sends its share of the alerts, even if only to its log, and nobody can tell which it was.
+ * So it gets short silences for the alerts that this watcher can send. They end when this one fails. */
+static json_t *handover_silences(const watch_self *watch)
+{
+    const json_t *abilities = json_object_get(watch->alerts->abilities, watch->alerts->self);
+    json_t *silences = json_array();
+
+    for (size_t i = 0; i < watch->policies.rules.count; i++) {
+        const cx_alert_rule *rule = &watch->policies.rules.items[i];
+        CX_AUTO(cx_free)
+        char *id = cx_format(CX_HEALTH_HANDOVER "%llx", (long long)cx_fingerprint(rule->name));
+        json_t *silence = NULL;
+        cx_err ignored;
+
+        if (cx_json_int_or_zero(abilities, rule->name) != CX_ALERT_SENDS ||
+            strcmp(rule->condition.name, cx_check_name(CX_CHECK_DELIVERY)) == 0 ||
+            !health_silence_make(
+                &(health_silence_wish){.name = rule->name,
+                                       .reason = "upgraded hosts send this alert for this one",
+                                       .owner = watch->alerts->self,
+                                       .for_ms = HANDOVER_MS},
+                &silence, &ignored))
+            continue;
+        json_object_set_new(silence, "id", json_string(id));
+        json_object_set_new(silence, "starts_at", cx_json_time(cx_wall_ms() - HANDOVER_EARLY_MS));
+        json_array_append_new(silences, silence);
+    }
+    return silences;
+}
+
+static void take_over_from(watch_self *watch, const char *node_id)
+{
+    CX_AUTO(cx_json_free) json_t *silences = NULL;
+
+    if (watch->options->once || watch_peers_is_blind(watch->peers) ||
+        watch_rounds_failed(watch->rounds, NULL, NULL) > 0 ||
+        cx_now_ms() < cx_json_int_or_zero(watch->handovers_due, node_id))
+        return;
+    silences = handover_silences(watch);
+    if (json_array_size(silences) == 0)
+        return;
+    json_object_set_new(watch->handovers_due, node_id,
+                        json_integer(cx_now_ms() + HANDOVER_EVERY_MS));
+    watch_peers_send_silences(watch->peers, node_id, silences);
+}
+
+/* ---- the others */
+
+void watch_learn_abilities(watch_self *watch)
+{
+    json_t *known = watch->alerts->abilities, *own = json_object_get(known, watch->alerts->self);
+    json_int_t own_fingerprint = cx_fingerprint_json(own);
+    cx_watcher_facts facts;
+    size_t at;
+    json_t *member;
+
+    json_array_foreach (json_object_get(watch->members.cluster, "members"), at, member) {
+        const char *node_id = cx_json_text_or_empty(member, "node_id");
+        const json_t *last = json_object_get(known, node_id);
+
+        if (strcmp(node_id, watch->alerts->self) == 0 ||
+            !cx_list_has(&watch->members.watchers, node_id))
+            continue;
+        if (!cx_watcher_facts_of(member, &facts)) {
+            json_object_del(known, node_id);
+            take_over_from(watch, node_id);
+        } else if (facts.abilities == own_fingerprint) {
+            json_object_set(known, node_id, own);
+        } else if (last == NULL || facts.abilities != cx_fingerprint_json(last)) {
+            watch_peers_ask_abilities(watch->peers, node_id);
+        }
+    }
+}
