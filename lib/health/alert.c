@@ -254,7 +254,7 @@ struct look {
     const cx_alert_rule *rule;
     const char *subject, *message, *unit;
     enum seen seen;
-    const json_t *parts; /* names; NULL: none */
+    const json_t *check; /* for its parts; NULL: none */
     bool has_value;
     double value;
     int64_t since_ms; /* 0: now */
@@ -343,7 +343,7 @@ static void update_trouble(cx_alerts *alerts, cx_alert *alert, const struct look
     if (alert->state != CX_ALERT_FIRING && look->wall_ms - alert->observed_ms > gap_ms(look->rule))
         alert->holds_ms = 0;
     alert->observed_ms = look->wall_ms;
-    cx_alerts_see_parts(alerts, alert, look->rule, look->parts, look->wall_ms);
+    cx_alerts_see_parts(alerts, alert, look->rule, look->check, look->wall_ms);
     if (alert->state == CX_ALERT_FIRING)
         return;
     if (look->seen == SEEN_COMING)
@@ -507,7 +507,7 @@ void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t
                               .message = cx_json_text_or_empty(check, "message"),
                               .unit = cx_json_text_or_empty(check, "unit"),
                               .seen = judge_check(&rules->items[i], check, max_agents),
-                              .parts = json_object_get(check, "parts"),
+                              .check = check,
                               .has_value = json_is_number(value),
                               .value = json_number_value(value),
                               .wall_ms = wall_ms,

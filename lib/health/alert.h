@@ -114,7 +114,8 @@ typedef struct cx_alert {
     bool has_value;
     double value;
     char *message;
-    /* {"PART":{"since_ms","seen_ms","holds"}}; holds: for the rule's duration. NULL: it has none. */
+    /* {"PART":{"since_ms","seen_ms","holds","is_implied"}}; holds: for the rule's duration;
+     * is_implied: it is another sign of a failure that an earlier part stands for. NULL: it has none. */
     json_t *parts;
     int64_t worse_ms; /* when it last got another part while it fired; 0: never */
     bool muted;       /* it was silenced when it was last looked through */
@@ -167,7 +168,8 @@ const cx_alert *cx_alerts_find(const cx_alerts *alerts, const char *name, const 
 /* ---- looks: each change of a state is appended to `changes` as cx_alert_to_json prints it, with
  * "at" and, for a pending one that went away, the state "cleared" */
 
-/* Check objects (health/check.h) of one look; one may have "parts", a list of names. max_agents: what the conditions' symbol stands for. Gossip
+/* Check objects (health/check.h) of one look; one may have "parts", a list of names, and
+ * "causes", {"PART": the part that it fails with}. max_agents: what the conditions' symbol stands for. Gossip
  * takes any text for a node's name; one that is no id (cx_check_id) has no alerts of its own. */
 void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t *checks,
                     double max_agents, int64_t wall_ms, json_t *changes);

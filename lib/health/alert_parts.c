@@ -1,12 +1,40 @@
 /* The parts of an alert that stands for several things, and which of them are new. */
+#include <string.h>
+
 #include "base/map.h"
 #include "health/alert_private.h"
 
-enum { NAMES_MAX = 300 }; /* bytes in a message; no name is added behind them */
+enum {
+    NAMES_MAX = 300,           /* bytes in a message; no name is added behind them */
+    CAUSE_LATE_MS = 60 * 1000, /* a cause may be noticed so much later than what follows from it */
+};
 
 static bool holds(const json_t *part)
 {
     return json_is_true(json_object_get(part, "holds"));
+}
+
+/* When a unit stops, its checks fail one after the other, in any order. That is one failure. */
+static bool is_implied(const cx_alert *alert, const json_t *check, const char *name,
+                       int64_t wall_ms)
+{
+    json_t *causes = json_object_get(check, "causes"), *cause;
+    const json_t *own_cause = json_object_get(causes, name);
+    const char *other;
+    size_t at;
+
+    json_array_foreach (json_object_get(check, "parts"), at, cause)
+        if (json_equal(cause, own_cause) &&
+            holds(json_object_get(alert->parts, json_string_value(cause))))
+            return true;
+    json_object_foreach (causes, other, cause) {
+        const json_t *part = json_object_get(alert->parts, other);
+
+        if (json_is_string(cause) && strcmp(json_string_value(cause), name) == 0 && holds(part) &&
+            wall_ms - cx_json_int_or_zero(part, "since_ms") <= CAUSE_LATE_MS)
+            return true;
+    }
+    return false;
 }
 
 /* A part that comes and goes is told once: it is new again only after it has been gone for a while. */
@@ -30,8 +58,9 @@ static void drop_gone_parts(cx_alerts *alerts, cx_alert *alert, int64_t wall_ms)
 }
 
 void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
-                         const json_t *names, int64_t wall_ms)
+                         const json_t *check, int64_t wall_ms)
 {
+    const json_t *names = json_object_get(check, "parts");
     /* Else this is its first look, or an older release has saved it. */
     bool can_get_worse = alert->parts != NULL && alert->state == CX_ALERT_FIRING;
     const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
@@ -51,9 +80,11 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
         json_object_set_new(part, "seen_ms", json_integer(wall_ms));
         if (holds(part) || wall_ms - cx_json_int_or_zero(part, "since_ms") < rule->duration_ms)
             continue;
-        json_object_set_new(part, "holds", json_true());
-        if (can_get_worse)
+        if (is_implied(alert, check, name, wall_ms))
+            json_object_set_new(part, "is_implied", json_true());
+        else if (can_get_worse)
             alert->worse_ms = wall_ms;
+        json_object_set_new(part, "holds", json_true());
     }
     drop_gone_parts(alerts, alert, wall_ms);
     /* A notice of an older release names no parts: it was about those that there are. */
@@ -68,7 +99,8 @@ char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told)
     json_t *part;
 
     json_object_foreach (alert->parts, name, part)
-        if (holds(part) && cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
+        if (holds(part) && json_object_get(part, "is_implied") == NULL &&
+            cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
             !cx_fingerprints_have(told, cx_fingerprint(name)) && names.size < NAMES_MAX)
             cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "", name);
     return names.size > 0 ? cx_buffer_take_text(&names) : NULL;

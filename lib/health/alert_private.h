@@ -11,9 +11,9 @@ void cx_alerts_remove(cx_alerts *alerts, cx_alert *alert);
 cx_alert_notice *cx_alerts_notice_of(cx_alerts *alerts, const char *key);
 void cx_alerts_notice_remove(cx_alerts *alerts, const char *key);
 void cx_alert_say(cx_alert *alert, const char *message);
-/* alert_parts.c. Takes the parts that a look has seen: a list of names, or NULL for none. */
+/* alert_parts.c. Takes the parts that a look has seen: those of a check object, or none (NULL). */
 void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
-                         const json_t *names, int64_t wall_ms);
+                         const json_t *check, int64_t wall_ms);
 /* The names of the parts that hold now and are not among `told`, with commas; NULL: none. Caller owns. */
 char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told);
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told);

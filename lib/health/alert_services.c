@@ -18,12 +18,16 @@ static json_t *check_of(const char *name, const char *service, const char *statu
 struct failures {
     cx_buffer lines;
     json_t *parts;
+    json_t *units; /* {"NODE":"PART"}: the first of its units that fails */
+    json_t *hosts; /* {"PART":"NODE"}: the other checks that run on a host */
 };
 
 static void failures_free(struct failures *failures)
 {
     cx_buffer_free(&failures->lines);
     cx_json_free(&failures->parts);
+    cx_json_free(&failures->units);
+    cx_json_free(&failures->hosts);
 }
 
 /* "page on node-2"; caller owns. */
@@ -37,10 +41,18 @@ static char *part_name(const json_t *check, const char *name)
 static void add_failure(struct failures *failures, const json_t *check, const char *name)
 {
     CX_AUTO(cx_free) char *part = part_name(check, name);
+    const char *node_id = cx_json_text_or_empty(check, "node_id");
+    /* Of several units, each check has its unit's name. No other check has a dot. */
+    bool is_unit = strcmp(name, "unit") == 0 || strchr(name, '.') != NULL;
     cx_buffer *lines = &failures->lines;
 
     if (failures->parts == NULL)
-        failures->parts = json_array();
+        *failures = (struct failures){
+            .parts = json_array(), .units = json_object(), .hosts = json_object()};
+    if (!is_unit)
+        json_object_set_new(failures->hosts, part, cx_json_text(node_id));
+    else if (json_object_get(failures->units, node_id) == NULL)
+        json_object_set_new(failures->units, node_id, cx_json_text(part));
     json_array_append_new(failures->parts, cx_json_text(part));
     if (lines->size < MESSAGE_MAX)
         cx_buffer_addf(lines, "%s%s: %.*s", lines->size > 0 ? "; " : "", part, MESSAGE_MAX,
@@ -50,12 +62,19 @@ static void add_failure(struct failures *failures, const json_t *check, const ch
 static json_t *look_of(const char *name, const char *service, const struct failures *failures,
                        const char *status, const char *all_well)
 {
-    json_t *look;
+    json_t *look, *causes, *host;
+    const char *part;
 
     if (failures->parts == NULL)
         return check_of(name, service, "ok", all_well);
     look = check_of(name, service, status, (const char *)failures->lines.data);
     json_object_set(look, "parts", failures->parts);
+    causes = json_object();
+    json_object_foreach (failures->hosts, part, host)
+        if (json_object_get(failures->units, json_string_value(host)) != NULL)
+            json_object_set(causes, part,
+                            json_object_get(failures->units, json_string_value(host)));
+    json_object_set_new(look, "causes", causes);
     return look;
 }
 

@@ -14,6 +14,7 @@
 #include <sodium.h>
 
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "pki/openssl.h"
 
@@ -138,19 +139,38 @@ bool cx_key_read(const char *path, const char *passphrase, EVP_PKEY **key, cx_er
            cx_key_from_pem(cx_buffer_bytes(&pem), path, passphrase, key, err);
 }
 
+/* Without a byte order mark and the blanks around it, unless nothing else is left. NULL stays NULL. */
+static char *trim_passphrase(const char *passphrase)
+{
+    cx_bytes line = cx_secret_line(cx_bytes_of(passphrase != NULL ? passphrase : ""));
+
+    if (line.size == 0)
+        return passphrase != NULL ? cx_strdup(passphrase) : NULL;
+    return cx_strndup((const char *)line.data, line.size);
+}
+
+static EVP_PKEY *decode_key(cx_bytes pem, struct passphrase_ask *ask)
+{
+    CX_AUTO(cx_bio_free) BIO *bio = cx_bio_of(pem);
+
+    return PEM_read_bio_PrivateKey(bio, NULL, give_passphrase, ask);
+}
+
 bool cx_key_from_pem(cx_bytes pem, const char *name, const char *passphrase, EVP_PKEY **key,
                      cx_err *err)
 {
     CX_AUTO(cx_key_free) EVP_PKEY *found = NULL;
-    CX_AUTO(cx_bio_free) BIO *bio = NULL;
-    struct passphrase_ask ask = {.passphrase = passphrase};
+    CX_AUTO(cx_free_secret) char *trimmed = trim_passphrase(passphrase);
+    struct passphrase_ask ask = {.passphrase = trimmed};
 
     if (pem.size > CX_KEY_BYTES_MAX)
         return cx_fail(err, CX_TOO_LARGE, "%s: too large for a private key", name);
-    bio = cx_bio_of(pem);
     found = decode_usual_key(pem);
     if (found == NULL)
-        found = PEM_read_bio_PrivateKey(bio, NULL, give_passphrase, &ask);
+        found = decode_key(pem, &ask);
+    /* OpenSSL, and release 0.2 and older, encrypt with the blanks. */
+    if (found == NULL && passphrase != NULL && strcmp(passphrase, trimmed) != 0)
+        found = decode_key(pem, &(struct passphrase_ask){.passphrase = passphrase});
     ERR_clear_error();
     if (found == NULL && ask.asked && passphrase == NULL) {
         cx_fail(err, CX_PERMISSION, "%s: the key is encrypted with a passphrase", name);
@@ -169,8 +189,9 @@ bool cx_key_from_pem(cx_bytes pem, const char *name, const char *passphrase, EVP
 bool cx_key_to_pem(const EVP_PKEY *key, const char *passphrase, cx_buffer *pem, cx_err *err)
 {
     CX_AUTO(cx_bio_free) BIO *bio = cx_bio_new();
+    CX_AUTO(cx_free_secret) char *trimmed = trim_passphrase(passphrase);
     bool written = passphrase != NULL
-                       ? write_encrypted(key, passphrase, bio)
+                       ? write_encrypted(key, trimmed, bio)
                        : PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1;
 
     if (!written)
@@ -238,17 +259,21 @@ bool cx_passphrase_is_piped(const char *path)
 bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer text = {0};
+    cx_bytes line;
     size_t size;
 
     if (!(cx_passphrase_is_piped(path) ? cx_read_file(path, CX_PASSPHRASE_MAX, &text, err)
                                        : cx_read_secret_file(path, CX_PASSPHRASE_MAX, &text, err)))
         return false;
-    size = text.size > 0 ? strcspn((const char *)text.data, "\r\n") : 0;
+    line = (cx_bytes){text.data, text.size > 0 ? strcspn((const char *)text.data, "\r\n") : 0};
+    if (cx_secret_line(line).size == 0 && cx_secret_line(cx_buffer_bytes(&text)).size > 0)
+        line = cx_secret_line(cx_buffer_bytes(&text));
+    size = line.size;
     if (size == 0)
         return cx_fail(err, CX_INVALID, "%s: the passphrase is empty", path);
     if (sodium_init() < 0 || (*passphrase = sodium_malloc(size + 1)) == NULL)
         return cx_fail(err, CX_INTERNAL, "no secret memory");
-    memcpy(*passphrase, text.data, size);
+    memcpy(*passphrase, line.data, size);
     (*passphrase)[size] = '\0';
     return true;
 }

@@ -6,6 +6,7 @@
 #include <sodium.h>
 
 #include "base/json.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "pki/key.h"
 
@@ -70,8 +71,7 @@ bool cx_token_parse(const char *text, cx_token *token, cx_err *err)
     CX_AUTO(cx_json_free) json_t *json = NULL;
     cx_err ignored = {0};
 
-    while (isspace((unsigned char)*text))
-        text++;
+    text = (const char *)cx_secret_line(cx_bytes_of(text)).data;
 
     size_t size = strlen(text);
 

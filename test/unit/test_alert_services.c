@@ -47,7 +47,7 @@ static const char *look_at_all(struct scene *scene, const char *first, const cha
     return told(scene, at_s);
 }
 
-static void a_service_pages_once_wherever_it_fails(void **state)
+static void a_service_pages_once_for_each_host_on_which_it_fails(void **state)
 {
     CX_AUTO(scene_close) struct scene scene;
     const json_t *notice;
@@ -61,8 +61,77 @@ static void a_service_pages_once_wherever_it_fails(void **state)
     assert_string_equal(cx_json_text_or_empty(notice, "runbook"),
                         "caxton runbook service-down shop");
     assert_string_equal(cx_json_text_or_empty(notice, "message"), "port on node-1: refused");
-    assert_string_equal(look_at_all(&scene, "critical", "critical", "ok", 20), "");
+    assert_string_equal(look_at_all(&scene, "critical", "critical", "ok", 20),
+                        "service_down/shop/firing");
+    assert_non_null(strstr(cx_json_text_or_empty(json_array_get(scene.notices, 0), "message"),
+                           "also failing: port on node-2."));
+    assert_string_equal(look_at_all(&scene, "critical", "critical", "ok", 30), "");
     assert_string_equal(state_of(&scene, "service_down", "shop-2"), "");
+}
+
+/* Each step names the checks of shop that are critical: u for unit, p for page and q for queue on
+ * node-1, capitals on node-2. */
+static void what_gets_worse_pages_and_one_failure_pages_once(void **state)
+{
+    static const struct {
+        const char *name;
+        struct {
+            int64_t at_s;
+            const char *critical;
+            bool pages;
+        } steps[5];
+    } rows[] = {
+        {"a second check", {{0, "p", true}, {10, "pq", true}, {20, "pq", false}}},
+        {"another check while the all-clear waits",
+         {{0, "p", true}, {10, "", false}, {20, "q", true}}},
+        {"a check that flaps", {{0, "pq", true}, {10, "p", false}, {20, "pq", false}}},
+        {"a check that was healthy for long",
+         {{0, "pq", true}, {10, "p", false}, {400, "p", false}, {410, "pq", true}}},
+        {"a unit, then its page, which recovers last",
+         {{0, "u", true}, {60, "up", false}, {90, "p", false}}},
+        {"a page, then its unit", {{0, "p", true}, {10, "up", false}, {20, "upq", false}}},
+        {"a unit long after a check", {{0, "q", true}, {100, "uq", true}}},
+        {"the unit of another host", {{0, "up", true}, {10, "upUP", true}, {20, "upUPQ", false}}},
+        {"the page of another host", {{0, "u", true}, {10, "uP", true}}},
+    };
+    static const char letters[] = "upqUPQ", *const names[] = {"shop.unit", "shop.page",
+                                                              "shop.queue"};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(scene_close) struct scene scene;
+
+        open_services(&scene);
+        for (size_t j = 0; rows[i].steps[j].critical != NULL; j++) {
+            CX_AUTO(cx_json_free) json_t *checks = json_array();
+            int64_t at_s = rows[i].steps[j].at_s;
+
+            for (size_t k = 0; letters[k] != '\0'; k++)
+                add(checks, names[k % 3], k < 3 ? "node-1" : "node-2",
+                    strchr(rows[i].steps[j].critical, letters[k]) != NULL ? "critical" : "ok");
+            cx_alerts_look_at_services(scene.alerts, &scene.rules, checks, start_ms + at_s * 1000,
+                                       scene.changes);
+            if (strcmp(told(&scene, at_s),
+                       rows[i].steps[j].pages ? "service_down/shop/firing" : "") != 0)
+                fail_msg("%s: step %zu", rows[i].name, j);
+        }
+    }
+}
+
+static void a_second_warning_is_told_when_it_has_lasted_as_long_as_the_first(void **state)
+{
+    CX_AUTO(scene_close) struct scene scene;
+
+    (void)state;
+    open_services(&scene);
+    assert_string_equal(look_at_all(&scene, "warning", "ok", "ok", 0), "");
+    assert_string_equal(look_at_all(&scene, "warning", "ok", "ok", 150), "");
+    assert_string_equal(look_at_all(&scene, "warning", "ok", "ok", 300),
+                        "service_not_well/shop/firing");
+    assert_string_equal(look_at_all(&scene, "warning", "warning", "ok", 310), "");
+    assert_string_equal(look_at_all(&scene, "warning", "warning", "ok", 600), "");
+    assert_string_equal(look_at_all(&scene, "warning", "warning", "ok", 610),
+                        "service_not_well/shop/firing");
 }
 
 static void a_service_that_flaps_pages_once_and_resolves_when_it_is_steady(void **state)
@@ -179,7 +248,9 @@ static void a_bad_backup_has_an_alert_of_its_own(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_service_pages_once_wherever_it_fails),
+        cmocka_unit_test(a_service_pages_once_for_each_host_on_which_it_fails),
+        cmocka_unit_test(what_gets_worse_pages_and_one_failure_pages_once),
+        cmocka_unit_test(a_second_warning_is_told_when_it_has_lasted_as_long_as_the_first),
         cmocka_unit_test(a_service_that_flaps_pages_once_and_resolves_when_it_is_steady),
         cmocka_unit_test(what_warns_or_is_unknown_is_told_later_and_elsewhere),
         cmocka_unit_test(a_check_that_the_policy_names_has_an_alert_of_its_own),

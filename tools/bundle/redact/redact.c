@@ -5,6 +5,7 @@
 
 #include <sodium.h>
 
+#include "base/secret.h"
 #include "redact_private.h"
 
 enum {
@@ -392,11 +393,10 @@ void cx_redactor_know(cx_redactor *redactor, cx_bytes secret)
     while (at < secret.size) {
         const uint8_t *end = memchr(secret.data + at, '\n', secret.size - at);
         size_t size = end == NULL ? secret.size - at : (size_t)(end - secret.data) - at;
-        const char *line = (const char *)secret.data + at;
-        CX_AUTO(cx_free_secret) char *text = cx_strndup(line, size);
+        cx_bytes line = cx_secret_line((cx_bytes){secret.data + at, size});
+        CX_AUTO(cx_free_secret) char *text = cx_strndup((const char *)line.data, line.size);
 
         at += size + 1;
-        text[strcspn(text, "\r")] = '\0';
         if (strlen(text) >= CX_KNOWN_SECRET_MIN && strncmp(text, "-----", 5) != 0 &&
             text[0] != '#' && strncmp(text, "untrusted comment:", 18) != 0 &&
             !cx_list_has(&redactor->known, text) && redactor->known.count < KNOWN_LINES_MAX)
