@@ -73,7 +73,8 @@ compare_prerelease() {
 }
 
 # upgrade_problem FROM TO: prints why a running cluster can't be upgraded from FROM to TO; nothing when it can. During an
-# upgrade both versions run together. That is tested within a major version, for the next minor version.
+# upgrade both versions run together. That is tested within a major version, for the next minor version; and from
+# 0.x to 1.0, which continues it.
 upgrade_problem() {
     local from
     split_version "$2" || {
@@ -86,7 +87,9 @@ upgrade_problem() {
     }
     from=("${version_parts[@]}")
     split_version "$2"
-    if ((version_parts[0] != from[0])); then
+    if ((from[0] == 0 && version_parts[0] == 1)); then
+        ((version_parts[1] == 0)) || echo "from $1 to $2: only one minor version at a time is allowed; upgrade to 1.0 first"
+    elif ((version_parts[0] != from[0])); then
         echo "from $1 to $2: this is another major version"
     elif [[ $(version_compare "$1" "$2") == 1 ]]; then
         echo "from $1 to $2: this is an older version; use --rollback to go back"

@@ -103,12 +103,18 @@ journal() {
 
 @test "upgrade: another major version, two minors at once and a downgrade are refused before anything is touched" {
     local version
-    for version in 1.0.0 0.3.0 0.0.9 0.1.0-rc1; do
+    for version in 2.0.0 1.1.0 0.3.0 0.0.9 0.1.0-rc1; do
         run --separate-stderr upgrade "$version"
         assert_error invalid
     done
     assert_equal "$(grep -cE '^(cx-drain|fake-upgrade|cx-lock)' "$FAKE/calls" || true)" 0
     [[ ! -e $CX_RUNS ]]
+}
+
+@test "upgrade: 0.x goes to 1.0" {
+    run --separate-stderr upgrade 1.0.0
+    assert_success
+    grep -q '^fake-upgrade' "$FAKE/calls"
 }
 
 @test "upgrade: what is no version is a usage error" {
