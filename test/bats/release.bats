@@ -106,9 +106,11 @@ refused() {
 
     refused permission "$tree"
     refused permission "$package" # no signature
+    [[ $stderr == *--run-unsigned* ]]
     minisign -S -s "$BATS_TEST_TMPDIR/other.key" -m "$package" >"$BATS_TEST_TMPDIR/.minisign"
     refused permission "$package"
     refused not_found "$package" --trusted-key "$BATS_TEST_TMPDIR/none.pub"
+    [[ $stderr == *--run-unsigned* ]]
     minisign -S -s "$BATS_TEST_TMPDIR/release.key" -m "$package" >"$BATS_TEST_TMPDIR/.minisign"
     cp "$package" "$BATS_TEST_TMPDIR/whole"
     echo more >>"$package"
