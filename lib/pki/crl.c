@@ -95,6 +95,35 @@ static cx_crl_reason reason_of(const X509_REVOKED *revoked)
     return (cx_crl_reason)number;
 }
 
+/* Whether `other` has a revocation, made at since_ms or later, that crl lacks. That a key is compromised counts as one. */
+static bool lacks_entry(X509_CRL *crl, X509_CRL *other, int64_t since_ms)
+{
+    STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(other);
+
+    for (int i = 0; i < sk_X509_REVOKED_num(entries); i++) {
+        const X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i);
+        X509_REVOKED *found = NULL;
+
+        if (cx_asn1_time_ms(X509_REVOKED_get0_revocationDate(entry)) < since_ms)
+            continue;
+        if (X509_CRL_get0_by_serial(crl, &found, X509_REVOKED_get0_serialNumber(entry)) != 1 ||
+            (reason_of(entry) == CX_REVOKED_KEY_COMPROMISE &&
+             reason_of(found) != CX_REVOKED_KEY_COMPROMISE))
+            return true;
+    }
+    return false;
+}
+
+/* The same, but for entries so old that crl may have dropped them on purpose. */
+static bool undoes(X509_CRL *crl, X509_CRL *other)
+{
+    bool is_later = cx_crl_number(crl) > cx_crl_number(other);
+
+    return lacks_entry(crl, other,
+                       is_later ? cx_crl_this_update_ms(crl) + CX_CERT_BACKDATE_MS - CX_CRL_KEEP_MS
+                                : INT64_MIN);
+}
+
 const char *cx_crl_reason_word(cx_crl_reason reason)
 {
     switch (reason) {
@@ -216,6 +245,26 @@ int64_t cx_crl_this_update_ms(const X509_CRL *crl)
 int64_t cx_crl_next_update_ms(const X509_CRL *crl)
 {
     return cx_asn1_time_ms(X509_CRL_get0_nextUpdate(crl));
+}
+
+cx_crl_verdict cx_crl_compare(X509_CRL *offered, X509_CRL *present)
+{
+    if (present == NULL)
+        return CX_CRL_TAKE;
+
+    bool has_news = undoes(present, offered);
+
+    if (undoes(offered, present))
+        return has_news ? CX_CRL_DIVERGED : CX_CRL_KEEP;
+    return has_news || cx_crl_number(offered) > cx_crl_number(present) ? CX_CRL_TAKE : CX_CRL_KEEP;
+}
+
+bool cx_crl_would_undo(cx_bytes offered, cx_bytes present, X509 *ca)
+{
+    CX_AUTO(cx_crl_free) X509_CRL *offered_crl = cx_crl_find(offered, ca);
+    CX_AUTO(cx_crl_free) X509_CRL *present_crl = cx_crl_find(present, ca);
+
+    return offered_crl != NULL && present_crl != NULL && undoes(offered_crl, present_crl);
 }
 
 void cx_crl_entries(X509_CRL *crl, cx_crl_entry **entries, size_t *count)

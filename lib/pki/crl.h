@@ -40,5 +40,19 @@ bool cx_crl_is_signed_by(X509_CRL *crl, X509 *ca);
 int64_t cx_crl_number(const X509_CRL *crl); /* -1: it has none */
 int64_t cx_crl_this_update_ms(const X509_CRL *crl);
 int64_t cx_crl_next_update_ms(const X509_CRL *crl); /* 0: it has none */
+/* How long a revocation stays on the list at least. The CA may drop it later, once the certificate is long expired. */
+#define CX_CRL_KEEP_MS (INT64_C(366) * 24 * 60 * 60 * 1000)
+
+/* What to do with a list of the same CA as the present one. The entries decide; the number only where both have the same.
+ * A CA that was put back from an old copy uses its numbers again. */
+typedef enum cx_crl_verdict {
+    CX_CRL_KEEP,     /* the offered list revokes nothing new */
+    CX_CRL_TAKE,     /* it is newer, and undoes no revocation */
+    CX_CRL_DIVERGED, /* each list has revocations that the other lacks */
+} cx_crl_verdict;
+cx_crl_verdict cx_crl_compare(X509_CRL *offered,
+                              X509_CRL *present); /* present NULL: there is none */
+/* Whether writing the PEM text `offered` over `present` would undo a revocation of ca. */
+bool cx_crl_would_undo(cx_bytes offered, cx_bytes present, X509 *ca);
 /* The entries; caller frees *entries with cx_free. Serials longer than 20 bytes are left out. */
 void cx_crl_entries(X509_CRL *crl, cx_crl_entry **entries, size_t *count);

@@ -266,12 +266,26 @@ bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem, boo
             continue;
         }
         is_signed = true;
-        has_newer |= present == NULL || cx_crl_number(present) < cx_crl_number(offered);
-        has_older |= present != NULL && cx_crl_number(present) > cx_crl_number(offered);
+        switch (cx_crl_compare(offered, present)) {
+        case CX_CRL_TAKE: has_newer = true; break;
+        case CX_CRL_KEEP:
+            has_older |= cx_crl_number(present) > cx_crl_number(offered) ||
+                         cx_crl_would_undo(cx_bytes_of(pem), cx_buffer_bytes(&file), root);
+            break;
+        case CX_CRL_DIVERGED:
+            return cx_fail(err, CX_EXISTS,
+                           "the list lacks revocations that %s has: is the CA from an old copy?",
+                           crl) ||
+                   cx_hint(err,
+                           "on the CA's host, `caxton security distribute-crl` merges the lists");
+        }
     }
     if (!is_signed)
         return cx_fail(err, CX_CERT_INVALID, "the revocation list is not signed by a CA in %s", ca);
-    *is_newer = has_newer && !has_older;
+    if (has_newer && has_older)
+        return cx_fail(err, CX_EXISTS, "the list is older than %s for one of two CAs", crl) ||
+               cx_hint(err, "on the CA's host, `caxton security distribute-crl` merges the lists");
+    *is_newer = has_newer;
     if (*is_newer && lacks_one)
         return cx_fail(err, CX_CERT_INVALID, "one of the CAs in %s would have no list", ca) ||
                cx_hint(err, "if that CA is retired, run cx-ca refresh on this host");

@@ -25,7 +25,8 @@ CX_MUST_CHECK bool cx_trust_open(const char *ca, const char *crl, const char *cl
 CX_MUST_CHECK bool cx_trust_drop_foreign_crl(const char *ca, const char *crl, bool *dropped,
                                              cx_err *err);
 /* Whether pem is a revocation list that a CA of the file ca has signed and that is newer than the one in the file
- * crl. CERT_INVALID when no CA there signed it, or when it lacks the list of one of two authorities. */
+ * crl (cx_crl_compare). If not, that file revokes all that pem does. CERT_INVALID when no CA there signed it, or when it
+ * lacks the list of one of two authorities; EXISTS when each has revocations that the other lacks. */
 CX_MUST_CHECK bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem,
                                          bool *is_newer, cx_err *err);
 /* Another owner of the same trust; each closes it. */

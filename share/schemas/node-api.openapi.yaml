@@ -499,11 +499,54 @@ paths:
                   cluster: {type: string}
                   gossip_keyring: {type: array, minItems: 1, items: {type: string, contentEncoding: base64}}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/cluster/reach:
+    post:
+      summary: |
+        For a host that is about to join, with its node's certificate. This node connects to both addresses. The answer
+        does not wait for that: the host sees whether the connections arrive.
+      parameters: [{$ref: "#/components/parameters/DryRun"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [gossip_addr, api_addr]
+              properties:
+                gossip_addr: {type: string}
+                api_addr: {type: string}
+      responses:
+        "200":
+          description: The connections are under way.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, node_id]
+                properties:
+                  changed: {type: boolean}
+                  node_id: {type: string}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/cluster/crl:
+    get:
+      summary: The node's list of revoked certificates, and its own certificate. The CA reads them before it signs.
+      responses:
+        "200":
+          description: crl_pem is null when the node has no list.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node_id, crl_pem, certificate_pem]
+                properties:
+                  node_id: {type: string}
+                  crl_pem: {type: [string, "null"]}
+                  certificate_pem: {type: string}
+        default: {$ref: "#/components/responses/Error"}
     put:
       summary: |
-        The CA's list of revoked certificates, which the node uses within seconds. The CA must have signed it; an older
-        list than the node has changes nothing. Other nodes may bring it.
+        The CA's list of revoked certificates. The CA must have signed it. A list that lacks one of the node's revocations
+        is never taken: it changes nothing, or is refused (409) if it has new ones too. Other nodes may bring it.
       parameters: [{$ref: "#/components/parameters/DryRun"}]
       requestBody:
         required: true
@@ -524,6 +567,7 @@ paths:
                 required: [changed, node_id]
                 properties:
                   changed: {type: boolean}
+                  enforced: {type: boolean, description: The node refuses every certificate on that list.}
                   node_id: {type: string}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/registry:

@@ -40,6 +40,7 @@ static void each_role_may_what_the_contract_says(void **state)
         {node_post_checkpoint, false, true, false}, {node_get_leases, true, true, true},
         {node_post_lease, false, true, true},       {node_delete_lease, false, true, true},
         {node_get_keyring, false, false, true},     {node_put_crl, false, true, true},
+        {node_get_crl, true, true, true},
     };
     size_t known = 0;
 

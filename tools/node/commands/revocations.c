@@ -33,6 +33,10 @@ static bool run_revocations(cx_run *run, const void *target, cx_err *err)
                                    answers[i] != NULL, "changed", has_changed);
 
         changed = changed || has_changed;
+        /* A node of 0.2.0 does not say it, and ignores a list whose number is not higher. */
+        json_object_set_new(result, "enforced",
+                            json_boolean(json_is_true(json_object_get(answers[i], "enforced")) ||
+                                         (has_changed && !run->dry_run)));
         if (answers[i] == NULL) {
             json_object_set_new(result, "reason", cx_json_text(errors[i].message));
             run->answer_no = true;
@@ -50,8 +54,10 @@ const cx_command node_revocations = {
     .arguments_min = 1,
     .arguments_max = 1,
     .summary = "give nodes the CA's list of revoked certificates",
-    .description = "FILE: crl.pem of the CA. A node takes a newer list that its CA has signed, and "
-                   "uses it within seconds. Exit status 1 when a node did not answer.",
+    .description =
+        "FILE: crl.pem of the CA. A node takes a list that its CA has signed, unless that "
+        "would undo a revocation. `enforced`: the node has confirmed that it refuses every "
+        "certificate on the list. Exit status 1 when a node refused it or did not answer.",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),
     .changes = true,

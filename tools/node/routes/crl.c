@@ -1,5 +1,6 @@
-/* /api/v1/cluster/crl: the CA's list of revoked certificates, for a node to use from now on. Anybody may bring it who may
- * do anything here: the CA has signed it, and an older list is not taken. */
+/* /api/v1/cluster/crl: the CA's list of revoked certificates. Anybody may bring it who may do anything here: the CA has
+ * signed it, and a list that would undo a revocation is not taken. The CA reads it back, in case its own records are from
+ * an old copy. */
 #include "base/io.h"
 #include "node/store/storage.h"
 #include "pki/trust.h"
@@ -22,20 +23,82 @@ static bool crl_work(node_storage *storage, node_job *base, cx_err *err)
             cx_replace(job->path, 0644, cx_bytes_of(job->pem), err));
 }
 
+/* A list on disk refuses nobody until it is loaded. With a revoked or expired own certificate, it is loaded too. */
+static bool load_crl(node_self *node, cx_err *err)
+{
+    return cx_tls_reload(node->tls, NULL, err) || err->code == CX_REVOKED ||
+           err->code == CX_CERT_EXPIRED || cx_wrap(err, "the list is saved, but not in use");
+}
+
 static void crl_done(node_job *base)
 {
     crl_job *job = (crl_job *)base;
+    node_call *call = job->call;
 
-    if (base->ok)
-        node_answer_changed(job->call, job->changed, 200,
-                            json_pack("{s:b, s:s}", "changed", job->changed, "node_id",
-                                      job->call->node->config->node_id));
+    if (base->ok && load_crl(call->node, &base->err))
+        node_answer_changed(call, job->changed, 200,
+                            json_pack("{s:b, s:s, s:b}", "changed", job->changed, "node_id",
+                                      call->node->config->node_id, "enforced",
+                                      !call->dry_run || !job->changed));
     else
-        node_answer_error(job->call, &base->err);
+        node_answer_error(call, &base->err);
     cx_free(&job->ca);
     cx_free(&job->path);
     cx_free(&job->pem);
     cx_free(&job);
+}
+
+typedef struct read_job {
+    node_job job;
+    node_call *call;
+    char *crl_path, *cert_path;
+    cx_buffer crl, cert;
+} read_job;
+
+/* The certificate is written anew, since its file may hold the key too. */
+static bool read_work(node_storage *storage, node_job *base, cx_err *err)
+{
+    read_job *job = (read_job *)base;
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+
+    (void)storage;
+    return (cx_read_file(job->crl_path, CX_CERTS_BYTES_MAX, &job->crl, err) ||
+            err->code == CX_NOT_FOUND) &&
+           cx_cert_read(job->cert_path, &cert, err) && cx_cert_to_pem(cert, &job->cert, err);
+}
+
+static json_t *text_or_null(const cx_buffer *text)
+{
+    return text->size > 0 ? cx_json_text_n((const char *)text->data, text->size) : json_null();
+}
+
+static void read_done(node_job *base)
+{
+    read_job *job = (read_job *)base;
+
+    if (base->ok)
+        node_answer(job->call, 200,
+                    json_pack("{s:s, s:o, s:o}", "node_id", job->call->node->config->node_id,
+                              "crl_pem", text_or_null(&job->crl), "certificate_pem",
+                              text_or_null(&job->cert)));
+    else
+        node_answer_error(job->call, &base->err);
+    cx_free(&job->crl_path);
+    cx_free(&job->cert_path);
+    cx_buffer_free(&job->crl);
+    cx_buffer_free(&job->cert);
+    cx_free(&job);
+}
+
+void node_get_crl(node_call *call)
+{
+    read_job *job = cx_alloc(1, sizeof *job);
+
+    job->job = (node_job){.work = read_work, .done = read_done, .no_transaction = true};
+    job->call = call;
+    job->crl_path = cx_config_cert(call->node->config, "crl.pem");
+    job->cert_path = cx_config_cert(call->node->config, "node.crt");
+    node_storage_add(call->node->storage, &job->job);
 }
 
 void node_put_crl(node_call *call)

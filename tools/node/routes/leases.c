@@ -350,11 +350,14 @@ void node_get_leases(node_call *call)
 {
     const char *agents = cx_exchange_query(call->exchange, "agents");
     json_t *leases = json_array();
+    CX_AUTO(cx_json_free)
+    json_t *counted = node_recall_nodes(node_leases_recall(call->node->leases));
 
     node_leases_each(call->node->leases, add_lease,
                      &(lease_list){leases, agents != NULL && strcmp(agents, "1") == 0});
     node_answer(call, 200,
-                json_pack("{s:s, s:o, s:I, s:I}", "node_id", call->node->config->node_id, "leases",
-                          leases, "count", (json_int_t)json_array_size(leases), "expected",
-                          (json_int_t)node_leases_expected(call->node->leases)));
+                json_pack("{s:s, s:o, s:I, s:I, s:O?}", "node_id", call->node->config->node_id,
+                          "leases", leases, "count", (json_int_t)json_array_size(leases),
+                          "expected", (json_int_t)node_leases_expected(call->node->leases),
+                          "counted_nodes", json_object_get(counted, "nodes")));
 }

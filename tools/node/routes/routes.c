@@ -26,6 +26,8 @@ const node_route node_routes[] = {
     {"GET", "/api/v1/cluster", CX_ROLE_VIEWER, true, NULL, node_get_cluster},
     {"POST", "/api/v1/cluster/farewells", CX_ROLE_OPERATOR, true, "farewell", node_post_farewell},
     {"GET", "/api/v1/cluster/keyring", NODE_NO_OPERATOR, true, "read_keyring", node_get_keyring},
+    {"POST", "/api/v1/cluster/reach", NODE_NO_OPERATOR, true, "reach", node_post_reach},
+    {"GET", "/api/v1/cluster/crl", CX_ROLE_VIEWER, true, NULL, node_get_crl},
     {"PUT", "/api/v1/cluster/crl", CX_ROLE_OPERATOR, true, "take_crl", node_put_crl},
     {"GET", "/api/v1/registry", CX_ROLE_VIEWER, true, NULL, node_get_registry},
     /* Leases audit themselves: a renewal every few seconds is no news. */

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -142,6 +143,7 @@ bool node_audit_open(node_storage *storage, const char *path, const cx_log *log,
                      node_audit **result, cx_err *err)
 {
     CX_AUTO(node_audit_close) node_audit *audit = cx_alloc(1, sizeof *audit);
+    bool is_new = !cx_exists(path);
 
     audit->storage = storage;
     audit->log = log;
@@ -149,8 +151,8 @@ bool node_audit_open(node_storage *storage, const char *path, const cx_log *log,
     memset(audit->previous, '0', HEX_SIZE - 1);
     audit->fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (audit->fd < 0)
-        return cx_fail_errno(err, "open %s", path);
-    if (!read_end(audit, err))
+        return cx_fail_errno(err, "open %s", path) || cx_advise_rights(err, path);
+    if ((is_new && !cx_give_to_owner(audit->fd, path, err)) || !read_end(audit, err))
         return false;
     *result = CX_TAKE(audit);
     return true;
