@@ -31,6 +31,7 @@ struct cx_statement {
 };
 
 struct cx_db {
+    bool is_copy; /* in memory */
     sqlite3 *handle;
     char *path;
     cx_statement **statements;
@@ -321,6 +322,31 @@ bool cx_db_open(const char *path, const char *const *migrations, size_t count, b
     return true;
 }
 
+bool cx_db_open_copy(const char *path, const char *const *migrations, size_t count, cx_db **db,
+                     cx_err *err)
+{
+    CX_AUTO(cx_db_close) cx_db *file = cx_alloc(1, sizeof(*file));
+    CX_AUTO(cx_db_close) cx_db *copy = cx_alloc(1, sizeof(*copy));
+    sqlite3_backup *backup;
+    int fault;
+
+    file->path = cx_strdup(path);
+    *copy = (cx_db){.is_copy = true, .path = cx_strdup(path)};
+    if (!cx_db_connect(path, CX_DB_READ, &file->handle, err) ||
+        !check_version(file, count, false, err) || !cx_db_connect_memory(&copy->handle, err))
+        return false;
+    sqlite3_db_config(copy->handle, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, NULL);
+    backup = sqlite3_backup_init(copy->handle, "main", file->handle, "main");
+    fault = backup != NULL ? sqlite3_backup_step(backup, -1) : sqlite3_errcode(copy->handle);
+    sqlite3_backup_finish(backup);
+    if (fault != SQLITE_DONE)
+        return fail_db(copy, fault, err);
+    if (!migrate_db(copy, migrations, count, err))
+        return false;
+    *db = CX_TAKE(copy);
+    return true;
+}
+
 void cx_db_close(cx_db **owner)
 {
     cx_db *db = CX_TAKE(*owner);
@@ -328,7 +354,10 @@ void cx_db_close(cx_db **owner)
     if (!db)
         return;
     free_statements(db);
-    cx_db_disconnect(&db->handle);
+    if (db->is_copy)
+        sqlite3_close(db->handle);
+    else
+        cx_db_disconnect(&db->handle);
     cx_free(&db->path);
     cx_free(&db);
 }

@@ -20,6 +20,10 @@ typedef struct cx_statement cx_statement;
  * it has not seen all migrations, since it runs none. */
 CX_MUST_CHECK bool cx_db_open(const char *path, const char *const *migrations, size_t count,
                               bool read_only, cx_db **db, cx_err *err);
+/* A copy in memory of a database of this or any earlier version, migrated. The file is only read: changes end with the
+ * copy. NOT_FOUND when it isn't there. */
+CX_MUST_CHECK bool cx_db_open_copy(const char *path, const char *const *migrations, size_t count,
+                                   cx_db **db, cx_err *err);
 void cx_db_close(cx_db **owner);
 /* How many migrations the database at path has seen, whatever this program knows; nothing is written.
  * NOT_FOUND when it isn't there. */

@@ -407,6 +407,14 @@ static char *own_advertise_addr(const char *bind_addr)
     return cx_address_combine(address, bind_addr);
 }
 
+/* 0.0.0.0 means every address of the host. For a node that others know by an IPv6 address, that is [::]. */
+static const char *listening_address(cx_config *config, const char *listens, const char *advertised)
+{
+    if (advertised[0] != '[' || listens[0] == '[' || !cx_address_is_any(listens))
+        return listens;
+    return keep_text(config, cx_address_combine("[::]:0", listens));
+}
+
 static bool has_ca(const char *folder)
 {
     CX_AUTO(cx_free) char *key = cx_path_join(folder, "ca.key");
@@ -438,6 +446,8 @@ static void derive_settings(cx_config *config)
             keep_text(config, cx_address_is_any(config->api_addr)
                                   ? cx_address_combine(config->advertise_addr, config->api_addr)
                                   : cx_strdup(config->api_addr));
+    config->bind_addr = listening_address(config, config->bind_addr, config->advertise_addr);
+    config->api_addr = listening_address(config, config->api_addr, config->api_advertise_addr);
 }
 
 static void blame_unknown(const cx_conf *conf, cx_conf_errors *errors)

@@ -93,6 +93,8 @@ bool ca_admission_add_gossip(const cx_config *config, const ca_store *store, jso
     if (config->path[0] == '\0' || !cx_certs_hold(ca, store->cert))
         return true;
     add_seeds(config, document);
+    if (config->ca_url[0] != '\0')
+        json_object_set_new(document, "ca_url", cx_json_text(config->ca_url));
     return add_keyring(config, store, document, err);
 }
 

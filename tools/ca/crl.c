@@ -2,6 +2,7 @@
 #include <openssl/x509.h>
 
 #include "base/io.h"
+#include "catch_up.h"
 #include "commands.h"
 #include "owned.h"
 #include "revocation.h"
@@ -11,6 +12,7 @@ struct crl_options {
     ca_key_options ca;
     const char *output;
     const char *url;
+    cx_list merged;
     int64_t next_update_ms;
     bool force;
 };
@@ -23,6 +25,8 @@ static const cx_option options[] = {
     {"url", CX_TEXT(struct crl_options, url), "https://HOST:PORT", NULL,
      "fetch the list from this cx-ca serve into --output. Its CA is --ca-cert, else the first "
      "ca.crt of: --ca-dir, this host, the folder of --output"},
+    {"merge", CX_LIST(struct crl_options, merged), "FILE", NULL,
+     "first record the revocations of this list, such as crl.pem of a node that is down"},
     {"force", CX_FLAG(struct crl_options, force), NULL, NULL,
      "make a new list even if nothing changed"},
     CA_KEY_OPTIONS(struct crl_options, ca),
@@ -63,9 +67,10 @@ static bool print_fetched(cx_run *run, const char *path, X509_CRL *crl, bool cha
 
 static bool fetch_crl(cx_run *run, const struct crl_options *option, cx_err *err)
 {
-    if (option->output == NULL || option->force || option->next_update_ms != CA_CRL_LIFE_MS)
+    if (option->output == NULL || option->force || option->merged.count > 0 ||
+        option->next_update_ms != CA_CRL_LIFE_MS)
         return cx_fail(err, CX_USAGE,
-                       "--url needs --output, and takes no --force or --next-update");
+                       "--url needs --output, and takes no --force, --merge or --next-update");
 
     CX_AUTO(cx_free) char *beside = ca_folder_of(option->output);
     CX_AUTO(cx_free) char *host_ca = NULL;
@@ -91,6 +96,25 @@ static bool fetch_crl(cx_run *run, const struct crl_options *option, cx_err *err
            print_fetched(run, option->output, crl, is_newer || crl == NULL, err);
 }
 
+static bool merge_lists(const cx_run *run, const struct crl_options *option, ca_store *store,
+                        cx_err *err)
+{
+    for (size_t i = 0; i < option->merged.count; i++) {
+        const char *path = option->merged.items[i];
+        CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
+
+        if (!cx_crl_read(path, &crl, err))
+            return cx_wrap(err, "--merge");
+        if (!cx_crl_is_signed_by(crl, store->cert) &&
+            (store->other_cert == NULL || !cx_crl_is_signed_by(crl, store->other_cert)))
+            return cx_fail(err, CX_CERT_INVALID, "--merge: %s is not signed by this CA", path);
+    }
+    for (size_t i = 0; i < option->merged.count; i++)
+        if (!ca_catch_up_with(run, store, option->merged.items[i], err))
+            return false;
+    return option->output == NULL || ca_catch_up_with(run, store, option->output, err);
+}
+
 static bool publish_crl(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct crl_options *option = parsed;
@@ -102,7 +126,7 @@ static bool publish_crl(cx_run *run, const void *parsed, cx_err *err)
         return fetch_crl(run, option, err);
     if (option->next_update_ms < 60 * 1000 || option->next_update_ms > CX_CERT_VALIDITY_MAX_MS)
         return cx_fail(err, CX_USAGE, "--next-update: must be from 1m to 100 years");
-    if (!ca_store_open(run, &option->ca, &store, err) ||
+    if (!ca_store_open(run, &option->ca, &store, err) || !merge_lists(run, option, store, err) ||
         !ca_crl_update(store, option->next_update_ms, option->force, &result, err) ||
         (option->output != NULL && !run->dry_run &&
          !copy_crl(store, option->output, &result.changed, err)))
@@ -118,6 +142,8 @@ const cx_command ca_crl = {
     .summary = "sign the list of revoked certificates, or fetch it",
     .description =
         "Makes a new list if something was revoked, or if half of the last list's time is over. "
+        "Like every command that signs, it first records the revocations that this host or any "
+        "reachable node knows. "
         "Nodes read crl.pem in their cert_dir, and load a new one automatically.",
     .options = options,
     .options_size = sizeof(struct crl_options),

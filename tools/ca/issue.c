@@ -130,6 +130,27 @@ static void add_paths(json_t *document, const ca_leaf_files *files, const ca_sto
         json_object_set_new(document, "serial", json_null());
 }
 
+/* A host that has only the CA's certificate gets its node's by a request: the CA's key stays where it is. Returns false. */
+static bool advise_request(const cx_run *run, const struct issue_options *option, cx_err *err)
+{
+    enum { NAME_IN_HINT_MAX = 40 }; /* a hint has room for three of these */
+    CX_AUTO(ca_place_free) ca_place place = {0};
+    const char *name = option->subject.node_id;
+    cx_err unused;
+
+    if (err->code != CX_NOT_FOUND || name == NULL ||
+        !ca_place_find(run, &option->ca.place, &place, &unused) || cx_exists(place.key) ||
+        !cx_exists(place.cert))
+        return false;
+    if (strlen(name) > NAME_IN_HINT_MAX)
+        name = "ID";
+    return cx_hint(
+        err,
+        "as root, with the CA's host for HOST: cx-join csr --node-id %s | ssh HOST cx-ca "
+        "sign --node-id %s | cx-join install --node-id %s",
+        name, name, name);
+}
+
 static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct issue_options *option = parsed;
@@ -148,9 +169,10 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
     }
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");
-    if (!ca_leaf_wish_make(&option->subject, &option->sans, option->validity_ms, &wish, err) ||
-        !ca_store_open(run, &option->ca, &store, err))
+    if (!ca_leaf_wish_make(&option->subject, &option->sans, option->validity_ms, &wish, err))
         return false;
+    if (!ca_store_open(run, &option->ca, &store, err))
+        return advise_request(run, option, err);
     ca_leaf_wish_bind(&wish, store);
     if (!ca_leaf_files_open(run, option->output, wish.identity.kind, &files, err) ||
         !make_or_keep(run, option, store, &wish, &files, &cert, revoked, &changed, err))

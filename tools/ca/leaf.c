@@ -257,13 +257,30 @@ static bool check_recorded(ca_store *store, X509 *cert, const cx_identity *ident
            cx_hint(err, "while the authority is replaced, only cx-ca issue or sign replaces it");
 }
 
+/* After the CA came back from an old copy, revoking a name misses the certificates that were made since. They must not
+ * outlive their own end by renewal. */
+static bool check_predecessor(ca_store *store, const EVP_PKEY *key, X509 *old,
+                              const cx_identity *identity, cx_err *err)
+{
+    CX_AUTO(cx_cert_free) X509 *latest = NULL;
+    bool is_recorded, revoked = false;
+
+    if (!ca_store_is_recorded(store, old, identity, &is_recorded, err) ||
+        (!is_recorded && !ca_store_latest_of_key(store, identity, key, &latest, err)) ||
+        (latest != NULL && !is_revoked(store, latest, &revoked, err)))
+        return false;
+    return !revoked || cx_fail(err, CX_REVOKED, "the last recorded certificate of %s is revoked",
+                               identity->name);
+}
+
 bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X509 *old, bool anew,
                    X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *found = NULL;
 
     if (!check_role(store, &wish->identity, err) || !check_names(store, key, wish, err) ||
-        !check_recorded(store, old, &wish->identity, err))
+        !check_recorded(store, old, &wish->identity, err) ||
+        !check_predecessor(store, key, old, &wish->identity, err))
         return false;
     if (!anew && ends_with_ca(store, old)) {
         X509_up_ref(old);
@@ -428,7 +445,8 @@ static bool publish_ca(const ca_store *store, const ca_leaf_files *files, bool *
 /* Writes the CA's revocation list. If the CA has none, a list of another CA is removed. */
 static bool publish_crl(const ca_store *store, ca_leaf_files *files, bool *changed, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0}, present = {0};
+    cx_err unused;
 
     if (is_same_file(files->crl, store->place.crl))
         return true;
@@ -438,7 +456,10 @@ static bool publish_crl(const ca_store *store, ca_leaf_files *files, bool *chang
         *changed = *changed || files->dropped_crl;
         return true;
     }
-    return cx_read_file(store->place.crl, CX_CERTS_BYTES_MAX, &pem, err) &&
+    if (!cx_read_file(store->place.crl, CX_CERTS_BYTES_MAX, &pem, err))
+        return false;
+    return (cx_read_file(files->crl, CX_CERTS_BYTES_MAX, &present, &unused) &&
+            cx_crl_would_undo(cx_buffer_bytes(&pem), cx_buffer_bytes(&present), store->cert)) ||
            write_if_changed(files->crl, cx_buffer_bytes(&pem), changed, err);
 }
 

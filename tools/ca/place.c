@@ -1,6 +1,9 @@
 #include "place.h"
 
+#include <pwd.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "config/config.h"
@@ -57,6 +60,25 @@ void ca_place_free(ca_place *place)
     cx_free(&place->audit);
     cx_free(&place->lock);
     cx_free(&place->crl);
+}
+
+bool ca_place_advise(const ca_place *place, cx_err *err)
+{
+    struct passwd entry, *owner = NULL;
+    char texts[1024];
+    struct stat info;
+
+    if (err->code != CX_PERMISSION || geteuid() == 0 || stat(place->folder, &info) < 0)
+        return false;
+    if (info.st_uid == geteuid())
+        return (stat(place->key, &info) == 0 && info.st_uid != geteuid()) &&
+               cx_hint(err, "the CA's files belong to another user than its directory: sudo caxton "
+                            "security adopt-ca");
+    (void)getpwuid_r(info.st_uid, &entry, texts, sizeof texts, &owner);
+    return cx_hint(err,
+                   "the CA belongs to %s: run it as root, with sudo or from root's crontab. "
+                   "cx-ca renew and cx-ca refresh need no root where ca_url is set",
+                   owner != NULL ? owner->pw_name : "another user");
 }
 
 char *ca_folder_of(const char *path)

@@ -35,5 +35,7 @@ typedef struct ca_place {
 CX_MUST_CHECK bool ca_place_find(const cx_run *run, const ca_place_options *options,
                                  ca_place *place, cx_err *err);
 void ca_place_free(ca_place *place);
+/* After an error of rights: names the CA's user, and what other users can do. Returns false. */
+bool ca_place_advise(const ca_place *place, cx_err *err);
 /* The folder of a path: "." for a bare name; caller owns. */
 char *ca_folder_of(const char *path);

@@ -7,10 +7,6 @@
 #include "base/io.h"
 #include "base/time.h"
 
-/* How long after its end a revoked certificate stays on the list: renewal of expired ones asks it.
- * An operator's stays for good: nodes check what it signed (pki/order.h), which outlives it. */
-#define KEEP_MS (INT64_C(366) * 24 * 60 * 60 * 1000)
-
 struct entries {
     cx_crl_entry *items;
     size_t count;
@@ -22,6 +18,8 @@ static void entries_free(struct entries *entries)
     entries->count = 0;
 }
 
+/* A certificate stays on the list for CX_CRL_KEEP_MS after its end, since renewal of expired ones asks the list, and as long
+ * after its revocation. An operator's stays for good: nodes check what it signed (pki/order.h), which outlives it. */
 static bool read_entries(ca_store *store, struct entries *entries, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
@@ -31,11 +29,11 @@ static bool read_entries(ca_store *store, struct entries *entries, cx_err *err)
     if (!cx_db_prepare(store->db,
                        "SELECT r.serial, r.revoked_at_ms, r.reason FROM revoked r "
                        "LEFT JOIN issued i ON i.serial = r.serial "
-                       "WHERE i.serial IS NULL OR i.not_after_ms > ? "
+                       "WHERE i.serial IS NULL OR max(i.not_after_ms, r.revoked_at_ms + 1000) >= ? "
                        "OR i.uri LIKE 'spiffe://%/operator/%' ORDER BY r.serial",
                        &statement, err))
         return false;
-    cx_bind_int(statement, 1, store->now_ms - KEEP_MS);
+    cx_bind_int(statement, 1, store->now_ms - CX_CRL_KEEP_MS);
     for (bool row = true;;) {
         cx_crl_entry *entry;
         cx_err unused;
@@ -158,18 +156,12 @@ static bool has_right_signers(const ca_store *store, const char *pem)
     return pem == NULL;
 }
 
-/* Records revocations that only the published list has. *number becomes at least the list's
- * number. */
-static bool take_over(ca_store *store, int64_t *number, cx_err *err)
+static bool record_entries(ca_store *store, X509_CRL *crl, size_t *news, cx_err *err)
 {
-    CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
     CX_AUTO(entries_free) struct entries entries = {0};
-    cx_err unused;
 
-    if (!cx_crl_read(store->place.crl, &crl, &unused) || !cx_crl_is_signed_by(crl, store->cert))
-        return true;
-    if (cx_crl_number(crl) > *number)
-        *number = cx_crl_number(crl);
+    if (cx_crl_number(crl) > store->crl_number_seen)
+        store->crl_number_seen = cx_crl_number(crl);
     cx_crl_entries(crl, &entries.items, &entries.count);
     for (size_t i = 0; i < entries.count; i++) {
         const cx_crl_entry *entry = &entries.items[i];
@@ -178,18 +170,9 @@ static bool take_over(ca_store *store, int64_t *number, cx_err *err)
         if (!ca_db_revoke(store->db, entry->serial, entry->revoked_at_ms, entry->reason, &changed,
                           err))
             return false;
+        *news += changed;
     }
     return true;
-}
-
-static bool take_over_in_transaction(ca_store *store, int64_t *number, cx_err *err)
-{
-    if (!cx_db_begin(store->db, err))
-        return false;
-    if (take_over(store, number, err) && cx_db_commit(store->db, err))
-        return true;
-    cx_db_rollback(store->db);
-    return false;
 }
 
 /* Whether the list has all revocations, and more than half of its life, and of the life that is
@@ -209,7 +192,7 @@ static bool publish_crl(ca_store *store, const char *pem, bool *changed, cx_err 
     if (cx_read_file(store->place.crl, CX_CERTS_BYTES_MAX, &old, &unused) &&
         cx_bytes_equal(cx_buffer_bytes(&old), cx_bytes_of(pem)))
         return true;
-    *changed = true;
+    *changed = store->has_new_crl = true;
     return cx_replace(store->place.crl, 0644, cx_bytes_of(pem), err);
 }
 
@@ -236,6 +219,25 @@ static bool make_new(ca_store *store, const struct entries *entries, int64_t kno
     return false;
 }
 
+bool ca_crl_take_in(ca_store *store, cx_bytes pem, size_t *news, cx_err *err)
+{
+    X509 *const certs[] = {store->cert, store->other_cert};
+
+    for (size_t i = 0; i < CX_COUNT(certs) && certs[i] != NULL && store->db != NULL; i++) {
+        CX_AUTO(cx_crl_free) X509_CRL *crl = cx_crl_find(pem, certs[i]);
+
+        if (crl == NULL)
+            continue;
+        if (!cx_db_begin(store->db, err))
+            return false;
+        if (!record_entries(store, crl, news, err) || !cx_db_commit(store->db, err)) {
+            cx_db_rollback(store->db);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool ca_crl_update(ca_store *store, int64_t life_ms, bool anew, ca_crl_result *result, cx_err *err)
 {
     CX_AUTO(entries_free) struct entries entries = {0};
@@ -244,9 +246,9 @@ bool ca_crl_update(ca_store *store, int64_t life_ms, bool anew, ca_crl_result *r
 
     if (!read_last(store, result, &known_to_last, &pem, err))
         return false;
-    number = result->number;
-    if ((!store->dry_run && !take_over_in_transaction(store, &number, err)) ||
-        !count_known(store, &known, err) || !read_entries(store, &entries, err))
+    number = result->number > store->crl_number_seen ? result->number : store->crl_number_seen;
+    result->changed = store->has_new_crl;
+    if (!count_known(store, &known, err) || !read_entries(store, &entries, err))
         return false;
     result->count = entries.count;
     if ((anew || !has_right_signers(store, pem) || number > result->number ||

@@ -14,9 +14,11 @@ typedef struct ca_crl_result {
     size_t count;
 } ca_crl_result;
 
+/* Records the revocations of the lists in pem that this CA has signed; other text is ignored. Adds to *news how many the
+ * record lacked. The next list gets a higher number than these. */
+CX_MUST_CHECK bool ca_crl_take_in(ca_store *store, cx_bytes pem, size_t *news, cx_err *err);
 /* Brings crl.pem up to date: a new list when something was revoked since the last one, when half of
- * its life is over, or when `anew`. What an older list revokes and the record doesn't know (it came
- * from a backup) is recorded again first. */
+ * its life is over, or when `anew`. */
 CX_MUST_CHECK bool ca_crl_update(ca_store *store, int64_t life_ms, bool anew, ca_crl_result *result,
                                  cx_err *err);
 /* The same where there is a list or something to put on it: where nothing was ever revoked there is no

@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "catch_up.h"
 #include "commands.h"
 #include "revocation.h"
 #include "withdraw.h"
@@ -138,7 +139,7 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_list_free) cx_list serials = {0};
     CX_AUTO(cx_json_free) json_t *revoked = json_array();
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    bool changed = false;
+    bool changed = false, was_behind = false;
     cx_crl_reason reason;
     ca_crl_result list;
 
@@ -152,8 +153,14 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
         !find_serials(store, option, &serials, err) ||
         !add_same_key(run, store, reason, &serials, err) ||
         !ca_withdraw(store, &serials, reason, revoked, &changed, err) ||
-        !ca_crl_update(store, option->next_update_ms, false, &list, err))
+        !ca_crl_update(store, option->next_update_ms, false, &list, err) ||
+        !ca_was_behind(store, &was_behind, err))
         return false;
+    if (was_behind && (option->operator_name != NULL || option->service != NULL))
+        cx_remark(run,
+                  "this CA came back from an old copy, and does not know certificates that were "
+                  "made after that copy: revoke such a one by --serial S --force, or end them "
+                  "all by caxton security rotate-ca");
     document =
         json_pack("{s:b, s:O, s:I, s:s, s:o, s:I}", "changed", changed || list.changed, "revoked",
                   revoked, "count", (json_int_t)serials.count, "reason", option->reason, "crl",

@@ -8,6 +8,7 @@
 #include "base/proc.h"
 #include "base/time.h"
 #include "commands.h"
+#include "config/config.h"
 
 enum {
     BODY_MAX = 64 * 1024,
@@ -122,15 +123,31 @@ static void *get_server_context(void *tls)
     return cx_tls_server_optional(tls);
 }
 
+/* Without a host, the server listens on all IPv4 addresses; on IPv6 too where this host is known by such an address. */
+static char *listen_address(const serve_self *self)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    const char *listen = self->option->listen;
+    cx_err unused;
+
+    if (listen[0] == ':' && cx_config_load(self->run->config_path, true, &config, &unused) &&
+        (config->advertise_addr[0] == '[' || config->bind_addr[0] == '[' ||
+         strchr(config->ca_url, '[') != NULL))
+        return cx_format("[::]%s", listen);
+    return cx_strdup(listen);
+}
+
 static bool open_server(serve_self *self, cx_err *err)
 {
+    CX_AUTO(cx_free) char *address = listen_address(self);
+
     self->loop = event_base_new();
     if (self->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");
     /* Hosts that join have no certificate yet, hosts that were off for long none that is valid. */
     return cx_pool_open(self->loop, 1, JOBS_MAX, &self->pool, err) &&
            cx_httpd_open(self->loop,
-                         &(cx_httpd_options){.address = self->option->listen,
+                         &(cx_httpd_options){.address = address,
                                              .tls = get_server_context,
                                              .tls_arg = self->tls,
                                              .body_max = BODY_MAX,

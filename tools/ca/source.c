@@ -170,5 +170,5 @@ bool ca_source_has_newer_crl(const ca_source *source, cx_bytes present)
     CX_AUTO(cx_crl_free) X509_CRL *offered = cx_crl_find(cx_bytes_of(source->crl_pem), signer);
     CX_AUTO(cx_crl_free) X509_CRL *known = cx_crl_find(present, signer);
 
-    return known == NULL || cx_crl_number(known) < cx_crl_number(offered);
+    return cx_crl_compare(offered, known) == CX_CRL_TAKE;
 }

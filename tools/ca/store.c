@@ -8,6 +8,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "catch_up.h"
 
 enum { LOCK_WAIT_MS = 10000 };
 
@@ -240,7 +241,8 @@ bool ca_store_begin(const cx_run *run, const ca_key_options *options, ca_store *
         if (!cx_lock_wait(new_store->place.lock, cx_timeout_for(run, LOCK_WAIT_MS),
                           &new_store->lock, err) ||
             !cx_sweep_stages(new_store->place.folder, err))
-            return cx_wrap(err, "the CA in %s", new_store->place.folder);
+            return cx_wrap(err, "the CA in %s", new_store->place.folder) ||
+                   ca_place_advise(&new_store->place, err);
     }
     *store = CX_TAKE(new_store);
     return true;
@@ -252,7 +254,7 @@ bool ca_store_open_db(ca_store *store, cx_err *err)
 
     if (store->dry_run)
         return !cx_exists(store->place.db) ||
-               cx_db_open(store->place.db, MIGRATIONS, CX_COUNT(MIGRATIONS), true, &store->db, err);
+               cx_db_open_copy(store->place.db, MIGRATIONS, CX_COUNT(MIGRATIONS), &store->db, err);
     return cx_db_open(store->place.db, MIGRATIONS, CX_COUNT(MIGRATIONS), false, &store->db, err) &&
            audit_recover(store->db, store->place.audit, &recovered, err) &&
            audit_flush(store->db, store->place.audit, err);
@@ -267,7 +269,7 @@ bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **
         !cx_cert_check_key(new_store->cert, new_store->place.cert, new_store->key,
                            new_store->place.key, err) ||
         !check_in_date(new_store, err) || !ca_store_open_db(new_store, err) ||
-        !ca_store_record_ca(new_store, err))
+        !ca_store_record_ca(new_store, err) || !ca_catch_up(run, new_store, err))
         return false;
     *store = CX_TAKE(new_store);
     return true;
@@ -294,8 +296,11 @@ bool ca_db_open_read(const ca_place *place, cx_db **db, cx_err *err)
 {
     if (cx_db_open(place->db, MIGRATIONS, CX_COUNT(MIGRATIONS), true, db, err))
         return true;
+    /* An earlier release may still have to use the file, so it is not migrated. */
+    if (err->code == CX_CONFIG)
+        return cx_db_open_copy(place->db, MIGRATIONS, CX_COUNT(MIGRATIONS), db, err);
     if (err->code != CX_NOT_FOUND)
-        return false;
+        return ca_place_advise(place, err);
     cx_fail(err, CX_NOT_FOUND, "%s: no CA has kept its records here", place->db);
     return cx_hint(err, "--ca-dir or --ca-key names another place; cx-ca show FILE reads a single "
                         "certificate");
@@ -348,7 +353,7 @@ bool ca_store_record(ca_store *store, X509 *cert, const char *how, const char *t
         cx_db_rollback(store->db);
         return false;
     }
-    return audit_flush(store->db, store->place.audit, err);
+    return store->dry_run || audit_flush(store->db, store->place.audit, err);
 }
 
 bool ca_store_newest(ca_store *store, const char *uri, X509 **cert, cx_err *err)
@@ -408,7 +413,8 @@ bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identi
         return true;
     if (!cx_db_prepare(store->db,
                        "SELECT 1 FROM issued WHERE serial = ? AND uri = ? AND key_sha256 = ? "
-                       "AND (certificate_pem IS NULL OR certificate_pem = ?)",
+                       "AND (certificate_pem IS NULL OR certificate_pem = ?) "
+                       "AND how <> '" CA_HOW_FOUND "'",
                        &statement, err))
         return false;
     cx_cert_serial(cert, serial);

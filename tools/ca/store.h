@@ -22,8 +22,10 @@ typedef struct ca_store {
     ca_change_state state;
     X509 *other_cert; /* the next or the last authority, one of certs; NULL: none */
     EVP_PKEY *other_key;
-    char *passphrase; /* of both keys; NULL: none */
-    cx_db *db;        /* NULL in a dry run where there is none yet */
+    char *passphrase;        /* of both keys; NULL: none */
+    cx_db *db;               /* in a dry run a copy in memory, or NULL where there is none yet */
+    int64_t crl_number_seen; /* the highest one of a list that was taken in */
+    bool has_new_crl;        /* crl.pem was replaced since the store was opened */
     char cluster[CX_ID_SIZE];
     int64_t now_ms; /* read once, so that all of a command has one time */
     bool dry_run;
@@ -43,7 +45,7 @@ typedef struct ca_key_options {
             "holds the passphrase of the CA's key"                             \
     }
 
-/* Opens it to sign: lock, certificate, key, database, repairs after a crash. NOT_FOUND with a hint
+/* Opens it to sign: lock, certificate, key, database, repairs after a crash, catch_up.h. NOT_FOUND with a hint
  * when there is no CA. In a dry run nothing is made or changed. */
 CX_MUST_CHECK bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **store,
                                  cx_err *err);
@@ -63,7 +65,7 @@ X509 *ca_store_older(const ca_store *store);
 /* Whether one of the authorities has signed the certificate. */
 bool ca_store_has_signed(const ca_store *store, X509 *cert);
 
-/* Only to read; fails with NOT_FOUND when there is no database. */
+/* Only to read, whichever release wrote it; fails with NOT_FOUND when there is no database. */
 CX_MUST_CHECK bool ca_db_open_read(const ca_place *place, cx_db **db, cx_err *err);
 
 /* Records this CA, if it is not the recorded one already. */
@@ -72,6 +74,9 @@ CX_MUST_CHECK bool ca_store_record_ca(ca_store *store, cx_err *err);
  * NULL. */
 CX_MUST_CHECK bool ca_store_recorded_ca(ca_store *store, const char *cluster, X509 **cert,
                                         cx_err *err);
+
+/* The `how` of a certificate that a node uses and the records lacked. */
+#define CA_HOW_FOUND "found"
 
 /* Records a certificate before anybody gets it. how: "issued", "signed", "renewed", "token".
  * token_id: the token that is spent on it, in the same transaction (TOKEN_USED when it can't be any
@@ -83,7 +88,7 @@ CX_MUST_CHECK bool ca_store_newest(ca_store *store, const char *uri, X509 **cert
 /* The certificate that was recorded last for this identity and key, revoked or not; NULL: none is kept. */
 CX_MUST_CHECK bool ca_store_latest_of_key(ca_store *store, const cx_identity *identity,
                                           const EVP_PKEY *key, X509 **cert, cx_err *err);
-/* Whether the record has this very certificate. */
+/* Whether the record says that this CA made this very certificate. One that was only found may be a thief's. */
 CX_MUST_CHECK bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
                                         bool *is_recorded, cx_err *err);
 /* The role in the certificate that an operator got last, revoked or not; "" when there is none. */

@@ -10,11 +10,10 @@
 static bool explain_missing(const ca_store *store, const char *path, cx_err *err)
 {
     if (err->code != CX_NOT_FOUND)
-        return false;
+        return ca_place_advise(&store->place, err);
     if (strcmp(path, store->place.key) == 0 && cx_exists(store->place.cert)) {
         cx_fail(err, CX_NOT_FOUND, "%s: no CA key here, only its certificate", path);
-        return cx_hint(err, "sign on the CA's host: cx-join csr | ssh HOST cx-ca sign --node-id "
-                            "ID, or name the key with --ca-key");
+        return cx_hint(err, "run this on the CA's host, or name the key with --ca-key");
     }
     cx_fail(err, CX_NOT_FOUND, "%s: no CA here", path);
     return cx_hint(err,

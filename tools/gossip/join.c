@@ -118,6 +118,31 @@ static void tell_removal(cx_run *run, const cx_api_nodes *nodes, json_t *answer)
                    "--operator NAME --role operator makes one");
 }
 
+/* Whether one of the nodes counts the one that is to be removed. Gossip may have forgotten it, or never seen its node. */
+static bool is_counted(const cx_run *run, const cx_api_nodes *nodes)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_api_close) cx_api *api = NULL;
+    CX_AUTO(cx_free) json_t **answers = cx_alloc(nodes->count + 1, sizeof *answers);
+    CX_AUTO(cx_free) cx_err *errors = cx_alloc(nodes->count + 1, sizeof *errors);
+    bool counted = false;
+    cx_err ignored;
+
+    if (nodes->count == 0 || !cx_api_start(run->config_path, &config, &api, &ignored) ||
+        !cx_api_call_all(api, nodes, "GET", "/api/v1/leases", NULL,
+                         cx_timeout_within(run, GOSSIP_ASK_TIMEOUT_MS), answers, errors, &ignored))
+        return false;
+    for (size_t i = 0; i < nodes->count; i++) {
+        const json_t *name;
+        size_t at;
+
+        json_array_foreach (json_object_get(answers[i], "counted_nodes"), at, name)
+            counted |= json_is_string(name) && strcmp(json_string_value(name), run->args[0]) == 0;
+        cx_json_free(&answers[i]);
+    }
+    return counted;
+}
+
 static bool remove_member(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct join_options *option = parsed;
@@ -128,14 +153,20 @@ static bool remove_member(cx_run *run, const void *parsed, cx_err *err)
     bool is_node = false;
 
     if (run->dry_run)
-        return ask_and_emit(run, option, request, err);
+        json_object_set_new(request, "dry_run", json_true());
     if (!find_nodes(run, option, &nodes, &is_node, err)) {
         json_decref(request);
         return false;
     }
-    if (!gossip_ask(run, option->run_dir, request, &answer, err))
-        return false;
-    if (is_node)
+    is_node = is_node || is_counted(run, &nodes);
+    if (!gossip_ask(run, option->run_dir, request, &answer, err)) {
+        if (err->code != CX_NOT_FOUND || !is_node)
+            return false;
+        answer = json_pack("{s:b, s:s}", "changed", false, "node_id", run->args[0]);
+        if (run->dry_run)
+            json_object_set_new(answer, "dry_run", json_true());
+    }
+    if (is_node && !run->dry_run)
         tell_removal(run, &nodes, answer);
     if (!cx_emit(run, answer, err))
         return false;

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "pki/cert.h"
+#include "pki/crl.h"
 #include "pki/csr.h"
 #include "pki/key.h"
 #include "pki/trust.h"
@@ -147,6 +148,17 @@ static bool write_ca(struct place *place, const char *text, cx_err *err)
     return true;
 }
 
+static bool would_undo(const char *text, const char *path, const char *ca_path)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer present = {0};
+    CX_AUTO(cx_cert_free) X509 *ca = NULL;
+    cx_err ignored;
+
+    return cx_read_file(path, CX_CERTS_BYTES_MAX, &present, &ignored) &&
+           cx_cert_read(ca_path, &ca, &ignored) &&
+           cx_crl_would_undo(cx_bytes_of(text), cx_buffer_bytes(&present), ca);
+}
+
 /* The CA's revocation list; where it has none, none of another CA may stay. */
 static bool write_crl(struct place *place, const char *text, cx_err *err)
 {
@@ -155,7 +167,7 @@ static bool write_crl(struct place *place, const char *text, cx_err *err)
     bool dropped = false;
 
     if (text != NULL)
-        return write_file(place, "crl", "crl.pem", text, err);
+        return would_undo(text, path, ca) || write_file(place, "crl", "crl.pem", text, err);
     if (place->run->dry_run)
         return true;
     if (!cx_trust_drop_foreign_crl(ca, path, &dropped, err))
@@ -207,6 +219,9 @@ bool admit_write(struct place *place, EVP_PKEY *key, const json_t *document, cx_
     struct parts parts = {0};
 
     take_seeds(place, document);
+    if (json_is_string(json_object_get(document, "ca_url")) &&
+        json_object_get(place->config, "ca_url") == NULL)
+        json_object_set(place->config, "ca_url", json_object_get(document, "ca_url"));
     return read_parts(document, &parts, err) && check_parts(place, &parts, key, err) &&
            write_ca(place, parts.ca, err) && write_crl(place, parts.crl, err) &&
            (!parts.keyring || admit_write_keyring(place, parts.keyring, err)) &&

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "pki/cert.h"
+#include "reach.h"
 
 enum {
     WAIT_MS = 30000,
@@ -175,6 +176,8 @@ static bool enroll_node(cx_run *run, const void *parsed, cx_err *err)
     if (!cx_config_load(run->config_path, true, &config, err))
         return false;
     if (is_complete(config, &option)) {
+        if (!reach_check(run, config, option.seeds.count ? &option.seeds : &config->seeds, err))
+            return false;
         result = json_pack("{s:b, s:s, s:s, s:s, s:s, s:s, s:[]}", "changed", 0, "cluster",
                            config->cluster, "node_id", config->node_id, "config", config->path,
                            "cert_dir", config->cert_dir, "data_dir", config->data_dir, "steps");
@@ -191,7 +194,7 @@ static bool enroll_node(cx_run *run, const void *parsed, cx_err *err)
         return false;
     place.typed = &option;
     if (!get_keyring(&place, err) || !place_make_folders(&place, err) ||
-        !place_write_config(&place, err))
+        !reach_write_config(&place, NULL, err))
         return false;
     result = place_result(&place);
     return cx_emit(run, result, err);

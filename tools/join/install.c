@@ -6,6 +6,7 @@
 #include "admit.h"
 #include "base/io.h"
 #include "pki/key.h"
+#include "reach.h"
 
 struct install_options {
     struct place_options place;
@@ -13,7 +14,7 @@ struct install_options {
 
 static const cx_option options[] = {
     {"cluster", CX_TEXT(struct install_options, place.cluster), "NAME", NULL,
-     "the cluster's name; default: caxton"},
+     "the cluster's name; default: that of the configuration, else the certificate's"},
     {"node-id", CX_TEXT(struct install_options, place.node_id), "ID", NULL, "this node's name"},
     PLACE_OPTIONS(struct install_options),
     {0},
@@ -44,12 +45,14 @@ static bool install_certificate(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *result = NULL;
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
+    struct place_options wanted = option->place;
     bool is_new_key;
 
     if (!cx_json_read_file(run->arg_count ? run->args[0] : "-", ADMIT_BYTES_MAX, &document, err))
         return cx_hint(err, "the input must be the output of cx-ca sign");
-
-    if (!place_open(run, &option->place, &place, err))
+    if (wanted.cluster == NULL && !cx_exists(run->config_path))
+        wanted.cluster = json_string_value(json_object_get(document, "cluster"));
+    if (!place_open(run, &wanted, &place, err))
         return false;
     if (json_object_get(document, "certificate_pem") == NULL &&
         json_is_string(json_object_get(document, "crl_pem"))) {
@@ -71,7 +74,7 @@ static bool install_certificate(cx_run *run, const void *parsed, cx_err *err)
         return cx_hint(err, "cx-join csr makes the key and the request");
     }
     if (!place_make_folders(&place, err) || !admit_key(&place, &key, &is_new_key, err) ||
-        !admit_write(&place, key, document, err) || !place_write_config(&place, err))
+        !admit_write(&place, key, document, err) || !reach_write_config(&place, NULL, err))
         return false;
     result = place_result(&place);
     return cx_emit(run, result, err);

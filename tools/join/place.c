@@ -7,6 +7,7 @@
 
 #include "base/io.h"
 #include "base/text.h"
+#include "config/address.h"
 
 static const char lock_name[] = ".join.lock";
 
@@ -124,6 +125,20 @@ static json_t *wanted_values(const struct place *place)
     return values;
 }
 
+/* Whether both are all addresses of the host at one port: the configuration reads 0.0.0.0 as [::] where the node needs that. */
+static bool is_same_listener(const char *key, const json_t *present, const json_t *wanted)
+{
+    CX_AUTO(cx_free) char *address = NULL;
+    cx_err ignored;
+
+    if (strcmp(key, "bind_addr") != 0 && strcmp(key, "api_addr") != 0)
+        return false;
+    return cx_address_normal(json_string_value(wanted), cx_address_port(json_string_value(present)),
+                             &address, &ignored) &&
+           cx_address_is_any(address) && cx_address_is_any(json_string_value(present)) &&
+           cx_address_port(address) == cx_address_port(json_string_value(present));
+}
+
 /* A configuration that is there already must say what the options say: nothing is overwritten. */
 static bool check_same(const struct place *place, cx_err *err)
 {
@@ -134,7 +149,8 @@ static bool check_same(const struct place *place, cx_err *err)
     json_object_foreach (place->config, key, value) {
         json_t *old = json_object_get(present, key);
 
-        if (!is_given(place->typed, key) || json_equal(old, value))
+        if (!is_given(place->typed, key) || json_equal(old, value) ||
+            is_same_listener(key, old, value))
             continue;
 
         CX_AUTO(cx_free) char *old_text = old ? json_dumps(old, JSON_ENCODE_ANY) : NULL;

@@ -2,11 +2,14 @@
  * clock, disk. */
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <netdb.h>
 #include <poll.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/timex.h>
 #include <unistd.h>
@@ -195,6 +198,38 @@ static bool is_usable(const char *path, cx_err *err)
     return cx_fail_errno(err, "%s", at);
 }
 
+/* Names the daemons' files in the folder that its owner, as whom they run, can't use: a run as root may have left them. */
+static void find_foreign_files(const char *folder, const char *names, mode_t needed,
+                               cx_buffer *detail)
+{
+    CX_AUTO(cx_free) char *pattern = cx_path_join(folder, names);
+    struct stat of_folder, of_file;
+    glob_t found;
+
+    if (stat(folder, &of_folder) < 0 || of_folder.st_uid == 0 ||
+        glob(pattern, GLOB_BRACE, NULL, &found) != 0)
+        return;
+
+    const struct passwd *user = getpwuid(of_folder.st_uid);
+    CX_AUTO(cx_free)
+    char *owner = user != NULL ? cx_strdup(user->pw_name) : cx_format("%u", of_folder.st_uid);
+
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        const char *path = found.gl_pathv[i];
+
+        if (stat(path, &of_file) < 0 || of_file.st_uid == of_folder.st_uid)
+            continue;
+
+        bool is_in_group = of_file.st_gid == (user != NULL ? user->pw_gid : of_folder.st_gid);
+
+        if (((is_in_group ? of_file.st_mode >> 3 : of_file.st_mode) & needed) != needed)
+            cx_buffer_addf(detail,
+                           "%s%s can't be used by %s, who runs the daemons (chown -h %s: %s)",
+                           detail->size ? "; " : "", path, owner, owner, path);
+    }
+    globfree(&found);
+}
+
 static void check_folders(struct preflight *preflight)
 {
     const cx_config *config = preflight->config;
@@ -207,6 +242,12 @@ static void check_folders(struct preflight *preflight)
         if (!is_usable(folders[i], &err))
             cx_buffer_addf(&detail, "%s%s", detail.size ? "; " : "", err.message);
     }
+    find_foreign_files(config->data_dir, "{*.db,*.db-wal,*.db-shm,*.lock,audit.log,agents}",
+                       S_IROTH | S_IWOTH, &detail);
+    find_foreign_files(config->data_dir, "gossip.state", S_IROTH, &detail);
+    find_foreign_files(config->run_dir, "gossip.lock", S_IROTH | S_IWOTH, &detail);
+    find_foreign_files(config->cert_dir, "{ca.crt,crl.pem,node.crt,node.key,gossip.keys}", S_IROTH,
+                       &detail);
     join_checks_add(preflight->document, "data_directories", detail.size == 0,
                     detail.size ? (char *)detail.data : "all can be written");
 }

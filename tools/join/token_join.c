@@ -18,6 +18,7 @@
 #include "pki/key.h"
 #include "pki/tls.h"
 #include "pki/token.h"
+#include "reach.h"
 
 struct join_options {
     const char *token, *token_file, *node_id;
@@ -243,7 +244,7 @@ static bool request_admission(struct place *place, const cx_token *token, cx_htt
     }
     if (!admit_write(place, key, document, err))
         return false;
-    return place_write_config(place, err);
+    return reach_write_config(place, token->url, err);
 }
 
 /* A dry run does not spend the token: it looks at everything up to the question. */
@@ -279,7 +280,8 @@ static bool join_cluster(cx_run *run, const void *parsed, cx_err *err)
         return false;
     /* A configuration that somebody wrote before stays as it is. */
     json_object_set_new(place.config, "ca_url", json_string(token.url));
-    if ((!is_joined(&place, &token) && !join_by_token(&place, &token, err)))
+    if (is_joined(&place, &token) ? !reach_check(run, place.present, &place.present->seeds, err)
+                                  : !join_by_token(&place, &token, err))
         return false;
     result = place_result(&place);
     return cx_emit(run, result, err);
