@@ -15,13 +15,14 @@ enum { ANSWER_MAX = 1024 * 1024, SKEW_NOTED_MS = 5000 };
  * holder may still renew. */
 static bool open_tls(const cx_renewal *renewal, cx_tls **tls, cx_err *err)
 {
-    cx_tls_files with = {.ca = renewal->ca, .cert = renewal->cert, .key = renewal->key};
+    CX_AUTO(cx_free) char *crl = cx_trust_crl_beside(renewal->ca);
+    cx_tls_files with = {.ca = renewal->ca, .cert = renewal->cert, .key = renewal->key, .crl = crl};
 
     if (cx_tls_open(&with, tls, err))
         return true;
     if (err->code != CX_CERT_EXPIRED)
         return false;
-    return cx_tls_open(&(cx_tls_files){.ca = renewal->ca}, tls, err);
+    return cx_tls_open(&(cx_tls_files){.ca = renewal->ca, .crl = crl}, tls, err);
 }
 
 static bool make_body(const cx_renewal *renewal, X509 *old, EVP_PKEY *key, char **body, cx_err *err)

@@ -292,6 +292,17 @@ bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem, boo
     return true;
 }
 
+char *cx_trust_crl_beside(const char *ca)
+{
+    const char *slash = strrchr(ca, '/');
+    CX_AUTO(cx_free)
+    char *crl = cx_format("%.*scrl.pem", slash != NULL ? (int)(slash + 1 - ca) : 0, ca);
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    cx_err ignored;
+
+    return cx_exists(crl) && cx_trust_open(ca, crl, NULL, &trust, &ignored) ? CX_TAKE(crl) : NULL;
+}
+
 cx_trust *cx_trust_keep(cx_trust *trust)
 {
     atomic_fetch_add(&trust->owners, 1);

@@ -29,6 +29,9 @@ CX_MUST_CHECK bool cx_trust_drop_foreign_crl(const char *ca, const char *crl, bo
  * lacks the list of one of two authorities; EXISTS when each has revocations that the other lacks. */
 CX_MUST_CHECK bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem,
                                          bool *is_newer, cx_err *err);
+/* The path of crl.pem in the directory of ca, if it opens beside ca; else NULL. For clients of cx-ca serve, which must still
+ * be able to fetch a good list. Caller owns. */
+char *cx_trust_crl_beside(const char *ca);
 /* Another owner of the same trust; each closes it. */
 cx_trust *cx_trust_keep(cx_trust *trust);
 void cx_trust_close(cx_trust **owner);

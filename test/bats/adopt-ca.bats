@@ -77,3 +77,14 @@ is_adopted() {
     assert_json .changed false
     [[ -e $etc/certs/ca/ca.key ]]
 }
+
+@test "adopt-ca: a CA that root has copied into its directory is given to the CA's user" {
+    earlier
+    cp -R "$etc/certs/ca/." "$BATS_TEST_TMPDIR/kit"
+    rm -r "$etc/certs/ca"
+    cp -a "$BATS_TEST_TMPDIR/kit/." "$etc/ca"
+    chown 4321 "$etc/ca/audit.log" # the CA's user had another number on the lost host
+    run --separate-stderr adopt
+    assert_json .changed true
+    is_adopted 'done'
+}
