@@ -51,7 +51,7 @@ alone() {
     assert_error revoked
     run --separate-stderr cx-ca renew --cert eve/operator.crt --key eve/operator.key --force
     assert_error revoked
-    run --separate-stderr cx-ca issue --operator mallory --role admin --output eve
+    run --separate-stderr cx-ca issue --operator eve --role admin --output eve
     assert_error revoked
     assert_equal "$(cx-ca token list | jq .count)" 0
 
