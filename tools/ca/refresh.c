@@ -3,6 +3,7 @@
 #include "base/io.h"
 #include "commands.h"
 #include "config/service.h"
+#include "config/service_certificate.h"
 #include "holder.h"
 #include "pki/authority.h"
 
@@ -119,11 +120,25 @@ static bool check_approved(const ca_holder *holder, const char *service, cx_err 
     return cx_hint(err, "run cx-ca certify %s with --approve or --token-file", service);
 }
 
+/* For the service's check `certificate`. problem NULL: the service has loaded cert. */
+static void note_renewal(const struct refresh *refresh, const json_t *service, const X509 *cert,
+                         const cx_err *problem)
+{
+    cx_err err;
+
+    if (!refresh->run->dry_run && json_object_get(service, "certificate") != NULL &&
+        !cx_service_renewal_write(refresh->config, cx_json_text_or_empty(service, "service"),
+                                  cert != NULL ? cx_cert_not_before_ms(cert) : 0,
+                                  cert != NULL ? cx_cert_not_after_ms(cert) : 0, problem, &err))
+        cx_remark(refresh->run, "%s", err.message);
+}
+
 static void refresh_service(struct refresh *refresh, const json_t *service)
 {
     const char *name = cx_json_text_or_empty(service, "service");
     CX_AUTO(ca_holder_close) ca_holder holder = {.lock = -1};
     cx_err problem = {0};
+    bool is_ok = false;
 
     if (json_object_get(service, "error") != NULL)
         cx_err_from_json(service, &problem);
@@ -134,7 +149,10 @@ static void refresh_service(struct refresh *refresh, const json_t *service)
     else if (!check_approved(&holder, name, &problem))
         add_result(refresh, name, &holder, "not_approved", &problem);
     else
+        is_ok = true;
+    if (is_ok)
         add_result(refresh, name, &holder, "ok", NULL);
+    note_renewal(refresh, service, holder.cert, is_ok ? NULL : &problem);
 }
 
 /* The services with a certificate. A description that can't be read may have one, too. */
@@ -179,8 +197,11 @@ static bool refresh_certificates(cx_run *run, const void *parsed, cx_err *err)
 
     ca_source_choose(run, &option->ca, config, option->url, folder, &source);
     if ((has_work && !ca_source_fetch(&source, wants_crl, err)) ||
-        (!option->services_only && !refresh_folder(&refresh, folder, err)))
+        (!option->services_only && !refresh_folder(&refresh, folder, err))) {
+        json_array_foreach (services, i, service)
+            note_renewal(&refresh, service, NULL, err);
         return false;
+    }
     json_array_foreach (services, i, service)
         refresh_service(&refresh, service);
     document = json_pack("{s:b, s:b, s:O}", "ok", !run->answer_no, "changed", refresh.changed,
