@@ -1,0 +1,245 @@
+#!/usr/bin/env bats
+# doc/operators.md, the recipes for a new gossip key and a new CA, and a node made by the operators' document.
+# The hosts share 10.0.0.0/24, and each has its default route on another network, which the others don't reach.
+# shellcheck disable=SC2016 # scripts for the machines
+
+load journey
+
+DOCUMENT=test/reference/operational-procedures.md
+
+setup_file() {
+    local number
+    begin_journey 3
+    for number in 1 2 3; do
+        add_default_route "node-$number" "172.16.$number.1/24" "172.16.$number.254"
+    done
+}
+
+# add_default_route NAME ADDRESS GATEWAY: on a network that leads nowhere.
+add_default_route() {
+    on "$1" bash -ec 'ip link add public type veth peer name void; ip link set void up; ip link set public up
+        ip address add "$1" dev public; ip route replace default via "$2"' - "$2" "$3"
+}
+
+# as_root NAME PAGE HEADING [NUMBER]: for the pages whose commands are root's.
+as_root() {
+    local commands
+    commands=$(block "${@:2}") || return
+    as_user "$1" "sudo bash -ec ${commands@Q}"
+}
+
+# take FOLDER NAME: copies a person's certificate from node-1 to the test, as NAME.
+take() {
+    cp -R "$MACHINES/node-1$1" "$BATS_FILE_TMPDIR/$2"
+}
+
+# is_let_in NAME NUMBER: that node answers curl with this person's certificate.
+is_let_in() {
+    outside curl --silent --fail --insecure --max-time 10 --output /dev/null --cert "$BATS_FILE_TMPDIR/$1/operator.crt" \
+        --key "$BATS_FILE_TMPDIR/$1/operator.key" "https://10.0.0.$2:8080/api/v1/node"
+}
+
+# shown_certificate NUMBER: the certificate that this node shows in a handshake.
+shown_certificate() {
+    outside timeout 10 openssl s_client -connect "10.0.0.$1:8080" </dev/null 2>/dev/null | openssl x509
+}
+
+members() {
+    on node-1 cx-gossip members | jq -r '[.members[] | "\(.node_id) \(.addr) \(.status)"] | sort | join(", ")'
+}
+
+counts() {
+    [[ $(on "$1" cx-gossip status | jq -c '[.alive, .expected]') == "[$2,$2]" ]]
+}
+
+# document_block HEADING: the shell block below this heading of the operators' document.
+document_block() {
+    awk -v heading="#### $1" '$0 == heading {there = 1} there && /^```$/ {exit} inside; there && /^```bash$/ {inside = 1}' "$CX_ROOT/$DOCUMENT"
+}
+
+# start_ssh NAME…: root logs in from each of them to each.
+start_ssh() {
+    local name key=$BATS_FILE_TMPDIR/ssh-key
+    [[ -e $key ]] || ssh-keygen -q -t ed25519 -N '' -f "$key"
+    for name; do
+        install -D -m 600 "$key" "$MACHINES/$name/root/.ssh/id_ed25519"
+        install -m 600 "$key.pub" "$MACHINES/$name/root/.ssh/authorized_keys"
+        on "$name" bash -ec 'ssh-keygen -A >/dev/null; systemctl start ssh'
+    done
+    for name; do
+        # shellcheck disable=SC2046 # addresses
+        on "$name" ssh-keyscan -t ed25519 $(printf '10.0.0.%s\n' "${@#node-}") 2>/dev/null |
+            sed -E 's/^10\.0\.0\.([0-9]+)/node-\1,&/' >"$MACHINES/$name/root/.ssh/known_hosts"
+    done
+}
+
+@test "operators: a host joins with the address that reaches the cluster, and never with one that no member reaches" {
+    local line
+    make_cluster 2 --advertise-addr 10.0.0.1
+    line="echo $(as_root node-1 doc/operators.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
+
+    run --separate-stderr as_user node-3 "$line --advertise-addr 172.16.3.1"
+    assert_failure
+    [[ $stderr == *172.16.3.1* ]]
+    counts node-1 2
+    as_user node-1 'sudo cx-lock run try -- true'
+
+    as_user node-3 "$line"
+    assert_equal "$(members)" "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive, node-3 10.0.0.3:7946 alive"
+    wait_until 30 counts node-1 3
+}
+
+@test "operators: who was revoked stays out after the CA's directory is put back from an old copy" {
+    local number
+    as_root node-1 doc/operators.md "Your certificate" 1
+    as_user node-1 'sudo cx-ca issue --operator bob --role admin --output bob'
+    take /home/ops/eve-certificate eve
+    take /home/ops/bob bob
+    on node-1 cp -a /etc/caxton/ca /root/copy
+    is_let_in eve 2
+    as_root node-1 doc/operators.md "Your certificate" 2
+    run ! is_let_in eve 2
+
+    # The whole host is from an old snapshot, so only the other nodes know of it. Root's copy has root's files.
+    on node-1 bash -ec 'systemctl stop cx-ca-serve; rm -r /etc/caxton/ca/* /etc/caxton/certs/crl.pem
+        cp -R /root/copy/. /etc/caxton/ca; caxton security adopt-ca; systemctl start cx-ca-serve'
+    run --separate-stderr on node-1 cx-ca renew --cert /home/ops/eve-certificate/operator.crt --key /home/ops/eve-certificate/operator.key \
+        --before-expiry 100d --url https://10.0.0.1:8443
+    assert_error revoked
+
+    is_let_in bob 3
+    as_user node-1 'sudo cx-ca revoke --operator bob; sudo caxton security distribute-crl'
+    for number in 1 2 3; do
+        run ! is_let_in eve $number
+        run ! is_let_in bob $number
+    done
+}
+
+@test "recipes: a new gossip key is the only one on every host, and the old one lets nobody in" {
+    local name old=$BATS_TEST_TMPDIR/old.keys
+    install -m 600 "$MACHINES/node-1/etc/caxton/certs/gossip.keys" "$old"
+    follow node-2 doc/recipes.md "A new gossip key"
+
+    for name in node-{1,2,3}; do
+        assert_equal "$(jq -c --slurpfile old "$old" '[length, (. - $old[0] | length)]' "$MACHINES/$name/etc/caxton/certs/gossip.keys")" '[1,1]'
+        assert_equal "$(jq -c . "$MACHINES/$name/etc/caxton/certs/gossip.keys")" "$(jq -c . "$MACHINES/node-1/etc/caxton/certs/gossip.keys")"
+    done
+    start_outside former "$CX_BUILD/cx-gossip" agent --config /dev/null --bind 10.0.0.254:7946 --node-id former \
+        --run-dir "$BATS_TEST_TMPDIR/run" --keyring-file "$old"
+    wait_until 20 cx-gossip status --run-dir "$BATS_TEST_TMPDIR/run"
+    run ! cx-gossip join --run-dir "$BATS_TEST_TMPDIR/run" 10.0.0.1:7946
+    counts node-1 3
+}
+
+@test "recipes: after a new certificate authority, nodes show its certificates and refuse those of the old one" {
+    local number old=$BATS_TEST_TMPDIR/old.crt
+    start_ssh node-{1,2,3}
+    cp "$MACHINES/node-1/etc/caxton/certs/ca.crt" "$old"
+    take /home/ops/.config/caxton before
+    is_let_in before 2
+    follow node-1 doc/recipes.md "A new certificate authority" 1 's/--dry-run/--yes/'
+
+    for number in 1 2 3; do
+        shown_certificate $number >"$BATS_TEST_TMPDIR/shown.crt"
+        openssl verify -CAfile "$MACHINES/node-1/etc/caxton/ca/ca.crt" "$BATS_TEST_TMPDIR/shown.crt"
+        run ! openssl verify -CAfile "$old" "$BATS_TEST_TMPDIR/shown.crt"
+        run ! is_let_in before $number
+    done
+    as_user node-1 'sudo cx-agents list --all'
+}
+
+has_failed() {
+    [[ $(members) == *"$1 "*":7946 failed"* ]]
+}
+
+@test "operators: remove-node of a lost host needs no operator's certificate, and the others count one less" {
+    local suffix
+    cp -R "$MACHINES/node-3/etc/caxton/certs" "$BATS_FILE_TMPDIR/lost"
+    for suffix in crt key; do mv "$BATS_FILE_TMPDIR/lost/"{node,operator}.$suffix; done
+    is_let_in lost 2
+    power_off node-3
+    wait_until 90 has_failed node-3
+    as_user node-1 'mv .config/caxton certificate'
+
+    as_user node-1 "sudo $(block doc/operators.md "Remove a node") --yes"
+    wait_until 30 counts node-1 2
+    wait_until 30 counts node-2 2
+    run ! is_let_in lost 1
+    run ! is_let_in lost 2
+}
+
+is_serving() {
+    on "$1" cx-node status
+}
+
+@test "document: a node made by its steps has a watcher and a log, restarts under systemd, and renews its certificate" {
+    power_off node-1
+    power_off node-2
+    new_machines node-1
+    document_block "Initial Cluster Formation" >"$MACHINES/node-1/root/steps"
+    # The last step gets the signal that ends the unit.
+    sed -i 's/^caxton server start/exec &/' "$MACHINES/node-1/root/steps"
+    on node-1 systemd-run --quiet --unit by-hand --property KillMode=mixed bash -e /root/steps
+    wait_until 60 is_serving node-1
+    wait_until 30 grep -q '"program":"cx-health"' "$MACHINES/node-1/var/log/caxton/caxton.log"
+    grep -q '"program":"cx-node"' "$MACHINES/node-1/var/log/caxton/caxton.log"
+    on node-1 systemctl is-active cx-renew.timer
+    on node-1 systemctl stop by-hand
+
+    as_user node-1 'sudo caxton maintenance schedule --remove --yes; sudo systemctl restart caxton'
+    is_serving node-1
+    assert_equal "$(on node-1 find /var/lib/caxton /run/caxton -user root)" ""
+    on node-1 systemctl is-active cx-renew.timer
+
+    on node-1 cx-ca issue --node-id node-1 --validity 10d --force --output /etc/caxton/certs
+    on node-1 systemctl start cx-renew.service
+    shown_certificate 1 | openssl x509 -checkend $((80 * 86400))
+}
+
+# bats test_tags=long
+@test "document: its join fails for want of the CA's key, and the line in the hint makes the host a member" {
+    local hint
+    new_machines node-2
+    start_ssh node-{1,2}
+    on node-2 scp -q 10.0.0.1:/etc/caxton/ca.crt /etc/caxton/
+    run --separate-stderr on node-2 bash -ec "$(document_block "Adding Nodes to Cluster" | sed -n '/Step 2/,/Step 3/p')"
+    assert_error not_found
+    hint=$(jq -r '.error.hint | sub(".*: "; "") | sub("HOST"; "10.0.0.1")' <<<"$stderr")
+
+    on node-2 bash -o pipefail -ec "$hint"
+    on node-2 systemctl enable --now caxton
+    assert_equal "$(members)" "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive"
+}
+
+# bats test_tags=long
+@test "document: a file that root has left is named by preflight, by bootstrap and by the runbook" {
+    on node-1 bash -c 'systemctl stop cx-node; chown root: /var/lib/caxton/audit.log; ! systemctl start cx-node'
+
+    run --separate-stderr on node-1 cx-join preflight
+    assert_json '.checks[] | select(.name == "data_directories") | [.ok, (.detail | contains("/var/lib/caxton/audit.log"))]' '[false,true]'
+    run --separate-stderr on node-1 caxton bootstrap
+    assert_failure 77
+    [[ $stderr == *"/var/lib/caxton/audit.log"* ]]
+    run on node-1 caxton runbook node-failure node-1 --yes
+    assert_failure
+    assert_output --partial "its last error: cx-node: open /var/lib/caxton/audit.log: Permission denied"
+}
+
+# bats test_tags=long
+@test "operators: hosts that have only IPv6 form a cluster, and renew at the CA" {
+    local file number
+    for file in "$MACHINES"/node-*.pid; do
+        power_off "$(basename "$file" .pid)"
+    done
+    new_machines node-{1,2}
+    for number in 1 2; do
+        on "node-$number" bash -ec 'device=$(ip -o -4 address show scope global | cut -d" " -f2)
+            ip -4 address flush dev "$device"; ip address add "$1/64" dev "$device" nodad' - "fd00::$number"
+    done
+
+    make_cluster 2
+    assert_equal "$(members)" "node-1 [fd00::1]:7946 alive, node-2 [fd00::2]:7946 alive"
+    as_user node-2 'sudo cx-lock run try -- true'
+    run --separate-stderr on node-2 cx-ca renew --cert /etc/caxton/certs/node.crt --key /etc/caxton/certs/node.key --force
+    assert_json .changed true
+}
