@@ -160,6 +160,7 @@ typedef struct cx_gossip_member {
     bool self;
     bool remembered;   /* failed, as far as is known: nothing was heard of it since our own start */
     bool is_uncounted; /* it has an API, and the host's node does not know it by its certificate */
+    bool is_node;      /* it counts as a node for the majority, whether or not its node runs */
 } cx_gossip_member;
 
 typedef struct cx_gossip_notice {

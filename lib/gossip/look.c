@@ -159,6 +159,8 @@ cx_gossip_member cx_look_at(const cx_gossip *core, const cx_member *member)
         .remembered = member->remembered,
         .is_uncounted = core->nodes != NULL && member->is_node && !member_left(member) &&
                         !is_counted(core, member, true),
+        .is_node = !member_left(member) &&
+                   (core->nodes != NULL ? is_counted(core, member, true) : member->is_node),
     };
 
     memcpy(view.versions, member->versions, sizeof(view.versions));

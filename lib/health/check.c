@@ -4,6 +4,7 @@
 
 #include "base/time.h"
 #include "health/judge.h"
+#include "health/timers.h"
 
 /* So many messages, or failures, make a share of failures worth a judgement. */
 enum { MESSAGES_MIN = 20, FAILURES_MIN = 3 };
@@ -81,19 +82,24 @@ static void check_disk_failures(const cx_health_policy *policy, const cx_health_
                                 json_t *checks)
 {
     const json_t *disks = json_object_get(node->node, "disks"), *disk;
+    CX_AUTO(cx_json_free) json_t *paths = json_array();
     const char *first = NULL;
-    size_t count = 0, i;
+    size_t at = json_array_size(checks), i;
 
     if (!json_is_array(disks)) /* an earlier version, or nobody: that has its own check */
         return;
     json_array_foreach (disks, i, disk) {
         const char *problem = cx_json_text_or_empty(disk, "problem");
 
-        if (problem[0] != '\0' && count++ == 0)
-            first = problem;
+        if (problem[0] == '\0')
+            continue;
+        first = first != NULL ? first : problem;
+        json_array_append_new(paths, cx_json_text(cx_json_text_or_empty(disk, "path")));
     }
-    cx_judge(policy, (cx_judged){"node", node->node_id, CX_CHECK_DISK_FAILURES}, (double)count, 0,
-             first, checks);
+    cx_judge(policy, (cx_judged){"node", node->node_id, CX_CHECK_DISK_FAILURES},
+             (double)json_array_size(paths), 0, first, checks);
+    if (first != NULL && at < json_array_size(checks))
+        json_object_set(json_array_get(checks, at), "parts", paths);
 }
 
 /* While the store is away nothing is known of its standby. */
@@ -166,7 +172,9 @@ static bool is_silent(const json_t *agent, const cx_condition *healthy, double *
            !cx_condition_holds(healthy, *seconds, 0);
 }
 
-static struct silence look_for_silence(const json_t *agents, const cx_condition *healthy)
+/* Appends the ids of those agents to `ids`. */
+static struct silence look_for_silence(const json_t *agents, const cx_condition *healthy,
+                                       json_t *ids)
 {
     struct silence silence = {.first = ""};
     size_t i;
@@ -179,8 +187,11 @@ static struct silence look_for_silence(const json_t *agents, const cx_condition 
         if (strcmp(state, "suspended") == 0 || strcmp(state, "stopped") == 0)
             continue;
         silence.wanted++;
-        if (is_silent(agent, healthy, &seconds) && silence.count++ == 0)
-            silence.first = cx_json_text_or_empty(agent, "id");
+        if (is_silent(agent, healthy, &seconds)) {
+            json_array_append_new(ids, cx_json_text(cx_json_text_or_empty(agent, "id")));
+            if (silence.count++ == 0)
+                silence.first = cx_json_text_or_empty(agent, "id");
+        }
         if (seconds > silence.longest_seconds)
             silence.longest_seconds = seconds;
     }
@@ -192,7 +203,8 @@ static void check_responsiveness(const cx_health_policy *policy, const cx_health
 {
     cx_judged subject = {"agents", node->node_id, CX_CHECK_RESPONSIVENESS};
     cx_check_rule lines = policy->rules[CX_CHECK_RESPONSIVENESS];
-    struct silence silence = look_for_silence(node->agents, &lines.healthy);
+    CX_AUTO(cx_json_free) json_t *ids = json_array();
+    struct silence silence = look_for_silence(node->agents, &lines.healthy, ids);
     cx_health health = CX_HEALTH_OK, by_lines;
     CX_AUTO(cx_free) char *message = NULL;
 
@@ -213,8 +225,9 @@ static void check_responsiveness(const cx_health_policy *policy, const cx_health
                   ? cx_format("all %zu agents respond", silence.wanted)
                   : cx_format("%zu of %zu agents failed or don't respond (%s%s)", silence.count,
                               silence.wanted, silence.first, silence.count > 1 ? ", …" : "");
-    cx_judge_as(policy, subject, cx_json_figure(silence.longest_seconds),
-                policy->rules[CX_CHECK_RESPONSIVENESS].healthy.threshold, health, message, checks);
+    cx_judge_parts(policy, subject, cx_json_figure(silence.longest_seconds),
+                   policy->rules[CX_CHECK_RESPONSIVENESS].healthy.threshold, health, message, ids,
+                   checks);
 }
 
 /* Agents that this host can't isolate from the node's files. An agent that runs as another user
@@ -300,6 +313,27 @@ static void check_ca_expiry(const cx_health_policy *policy, const cx_health_node
                  ((double)end_ms - (double)wall_ms) / 1000, 0, text, checks);
 }
 
+/* The usual alert has the same limit as the renewal, which waits for its timer. So it is held back until the timer is late. */
+static void judge_expiry(const cx_health_policy *policy, const cx_health_node *node,
+                         double seconds_left, const char *end, json_t *checks)
+{
+    cx_judged subject = {"node", node->node_id, CX_CHECK_CERT_EXPIRY};
+    cx_health_policy excusing = *policy;
+    CX_AUTO(cx_free) char *detail = NULL;
+    size_t at = json_array_size(checks);
+
+    if (!cx_health_is_renewal_pending(node, seconds_left) ||
+        !cx_condition_holds(&policy->rules[subject.kind].healthy, seconds_left, 0)) {
+        cx_judge(policy, subject, seconds_left, 0, end, checks);
+        return;
+    }
+    excusing.rules[subject.kind].warning = excusing.rules[subject.kind].alarm = (cx_condition){0};
+    detail = cx_format("%s; a timer will renew it", end);
+    cx_judge(&excusing, subject, seconds_left, 0, detail, checks);
+    if (at < json_array_size(checks))
+        json_object_set_new(json_array_get(checks, at), "excused", json_true());
+}
+
 void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node *node,
                            int64_t wall_ms, json_t *checks)
 {
@@ -315,14 +349,12 @@ void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node 
     else if (!cx_time_parse(text, &not_after_ms, &error))
         cx_judge_unknown(policy, subject, error.message, checks);
     else
-        cx_judge(policy, subject, ((double)not_after_ms - (double)wall_ms) / 1000, 0, text, checks);
+        judge_expiry(policy, node, ((double)not_after_ms - (double)wall_ms) / 1000, text, checks);
     check_ca_expiry(policy, node, wall_ms, checks);
 }
 
-void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, const json_t *files,
-                           json_t *checks)
+static void describe_files(const json_t *files, cx_buffer *message, json_t *names)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     size_t i;
     json_t *file;
 
@@ -330,16 +362,36 @@ void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, 
         const char *name = cx_json_text_or_empty(file, "file");
         const char *why = cx_json_text_or_empty(file, "message");
 
-        cx_buffer_addf(&message, "%s%s%s%s", i > 0 ? "; " : "",
+        cx_buffer_addf(message, "%s%s%s%s", message->size > 0 ? "; " : "",
                        strstr(why, name) != NULL ? "" : name, strstr(why, name) != NULL ? "" : ": ",
                        why);
+        json_array_append_new(names, cx_json_text(name));
     }
-    /* Nothing has failed yet, but the next start will. So a restart has to wait, too. */
-    cx_judge_as(policy, (cx_judged){"node", node_id, CX_CHECK_CONFIGURATION},
-                json_integer((json_int_t)i), "", i > 0 ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
-                i > 0 ? (const char *)message.data
-                      : "certificates, keys, configuration and policies can be loaded",
-                checks);
+}
+
+/* With a bad file nothing has failed yet, but the next start will. So it is critical: a restart has to wait. */
+static void judge_files(const cx_health_policy *policy, const char *node_id, const json_t *bad,
+                        const json_t *warnings, json_t *checks)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    CX_AUTO(cx_json_free) json_t *names = json_array();
+    cx_health health = json_array_size(warnings) > 0 ? CX_HEALTH_WARNING : CX_HEALTH_OK;
+
+    describe_files(bad, &message, names);
+    describe_files(warnings, &message, names);
+    cx_judge_parts(policy, (cx_judged){"node", node_id, CX_CHECK_CONFIGURATION},
+                   json_integer((json_int_t)json_array_size(names)), "",
+                   json_array_size(bad) > 0 ? CX_HEALTH_CRITICAL : health,
+                   message.size > 0
+                       ? (const char *)message.data
+                       : "certificates, keys, configuration and policies can be loaded",
+                   names, checks);
+}
+
+void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, const json_t *files,
+                           json_t *checks)
+{
+    judge_files(policy, node_id, files, NULL, checks);
 }
 
 void cx_health_check_files(const cx_health_policy *policy, const cx_health_node *node,
@@ -358,7 +410,31 @@ void cx_health_check_files(const cx_health_policy *policy, const cx_health_node 
         if (!certs_only || strcmp(kind, "certificates") == 0 || strcmp(kind, "keys") == 0)
             json_array_append(files, file);
     }
-    cx_health_judge_files(policy, node->node_id, files, checks);
+    judge_files(policy, node->node_id, files,
+                certs_only ? NULL : json_object_get(node->node, "file_warnings"), checks);
+}
+
+void cx_health_check_watcher(const cx_health_policy *policy, const cx_health_node *node,
+                             const json_t *cluster, json_t *checks)
+{
+    const json_t *member;
+    size_t i;
+
+    if (!json_is_true(json_object_get(node->node, "expects_watcher")))
+        return;
+    json_array_foreach (json_object_get(cluster, "members"), i, member) {
+        bool runs = get_field(member, "tags", "watch") != NULL;
+
+        if (strcmp(cx_json_text_or_empty(member, "node_id"), node->node_id) == 0)
+            cx_judge_as(
+                policy, (cx_judged){"node", node->node_id, CX_CHECK_WATCHER}, NULL, "",
+                runs ? CX_HEALTH_OK : CX_HEALTH_WARNING,
+                runs
+                    ? "its watcher runs"
+                    : "no watcher runs, so this host sends no alerts: `sudo systemctl enable --now "
+                      "caxton cx-health-watch`, or `cx-health watch` without systemd",
+                checks);
+    }
 }
 
 /* A node that never had a backup: a warning as soon as one is late, and how to get one from the beginning. */
@@ -372,12 +448,14 @@ static void judge_no_backup(const cx_health_policy *policy, cx_judged subject, c
     bool is_new =
         cx_time_parse(since, &since_ms, &ignored) &&
         cx_condition_holds(&rule->healthy, ((double)wall_ms - (double)since_ms) / 1000, 0);
+    CX_AUTO(cx_free)
+    char *message = cx_format(
+        "%s; %s", is_new ? "no backup yet, the node is new" : "there is no backup yet",
+        json_object_get(backup, "expected_since") != NULL ? "`sudo cx-backup run` makes one"
+                                                          : "begin with `sudo cx-backup keygen`");
 
     cx_judge_as(policy, subject, NULL, rule->healthy.threshold,
-                is_new ? CX_HEALTH_OK : CX_HEALTH_WARNING,
-                is_new ? "no backup yet, the node is new; begin with `sudo cx-backup keygen`"
-                       : "there is no backup yet; begin with `sudo cx-backup keygen`",
-                checks);
+                is_new ? CX_HEALTH_OK : CX_HEALTH_WARNING, message, checks);
 }
 
 void cx_health_check_backups(const cx_health_policy *policy, const cx_health_node *node,

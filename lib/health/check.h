@@ -40,6 +40,9 @@ typedef enum cx_check_kind {
     CX_CHECK_CERT_EXPIRY,
     CX_CHECK_CA_EXPIRY,
     CX_CHECK_BACKUP_AGE,
+    CX_CHECK_TIMERS, /* these three: timers.h */
+    CX_CHECK_RENEWAL,
+    CX_CHECK_BACKUP,
     CX_CHECK_CONFIGURATION,
     CX_CHECK_WATCHER,  /* of a host, by the watchers of others */
     CX_CHECK_DELIVERY, /* of a host's watcher, which judges it itself */
@@ -72,6 +75,7 @@ typedef struct cx_health_node {
     const json_t *agents;  /* GET /api/v1/agents */
     const json_t *cluster; /* GET /api/v1/cluster: its own view of the membership */
     const cx_err *error;
+    bool is_renewed_elsewhere; /* a node renews the certificates of all */
 } cx_health_node;
 
 /* Each appends check objects to the JSON array `checks`. */
@@ -85,12 +89,15 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
 void cx_health_check_certs(const cx_health_policy *policy, const cx_health_node *node,
                            int64_t wall_ms, json_t *checks);
 /* What the node says of files on disk that its host's daemons could not start with; certs_only:
- * certificates and keys. A node of an older release says nothing. */
+ * certificates and keys. Files that are not in force, or not usable, are a warning. A node of an older release says nothing. */
 void cx_health_check_files(const cx_health_policy *policy, const cx_health_node *node,
                            bool certs_only, json_t *checks);
 /* The same of a list of such files: [{"file","message"}]. */
 void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, const json_t *files,
                            json_t *checks);
+/* Whether the host of the node runs a watcher, by the membership. Only for a node that says that it should have one. */
+void cx_health_check_watcher(const cx_health_policy *policy, const cx_health_node *node,
+                             const json_t *cluster, json_t *checks);
 void cx_health_check_backups(const cx_health_policy *policy, const cx_health_node *node,
                              int64_t wall_ms, json_t *checks);
 /* The services of these nodes: outcomes of their checks, named SERVICE.CHECK, and beats of jobs, which count for the whole

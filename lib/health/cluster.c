@@ -16,6 +16,8 @@ struct census {
     int64_t alive, suspect, failed;
     double longest_failed_seconds;
     const char *first_failed;
+    int64_t without_node; /* alive, but cx-node does not run there */
+    const char *first_without_node;
 };
 
 static struct census count_members(const json_t *members, int64_t wall_ms)
@@ -31,6 +33,9 @@ static struct census count_members(const json_t *members, int64_t wall_ms)
 
         census.alive += strcmp(status, "alive") == 0;
         census.suspect += strcmp(status, "suspect") == 0;
+        if (strcmp(status, "alive") == 0 && json_is_true(json_object_get(member, "node_missing")) &&
+            census.without_node++ == 0)
+            census.first_without_node = cx_json_text_or_empty(member, "node_id");
         if (strcmp(status, "failed") != 0)
             continue;
         if (census.failed++ == 0)
@@ -56,7 +61,8 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
 
     if (census.failed > 0 || up < expected || census.suspect > 0)
         health = CX_HEALTH_WARNING;
-    if (census.longest_failed_seconds > policy->unreachable_seconds || up * 2 <= expected)
+    if (census.longest_failed_seconds > policy->unreachable_seconds || up * 2 <= expected ||
+        census.without_node > 0)
         health = CX_HEALTH_CRITICAL;
     cx_buffer_addf(&message, "%" PRId64 " members are alive", census.alive);
     if (expected > 0)
@@ -66,6 +72,9 @@ static void check_membership(const cx_health_policy *policy, const json_t *clust
     if (census.failed > 0)
         cx_buffer_addf(&message, ", %" PRId64 " failed (%s%s)", census.failed, census.first_failed,
                        census.failed > 1 ? ", …" : "");
+    if (census.without_node > 0)
+        cx_buffer_addf(&message, ", but cx-node does not run on %s%s", census.first_without_node,
+                       census.without_node > 1 ? ", …" : "");
     if (census.failed == 0 && up < expected && cx_json_int_or_zero(status, "left") > 0)
         cx_buffer_add_text(&message, "; if the cluster stays smaller, lower bootstrap_expect on "
                                      "every node and restart the nodes");

@@ -34,6 +34,9 @@ static const struct {
     [CX_CHECK_CA_EXPIRY] = {"ca_expiry", "> 365d", "> 7d", false},
     /* With a backup a day: a warning after one missed backup, critical after two. */
     [CX_CHECK_BACKUP_AGE] = {"backup_age", "< 26h", "< 50h", false},
+    [CX_CHECK_TIMERS] = {"timers", NULL, NULL, false},
+    [CX_CHECK_RENEWAL] = {"renewal", NULL, NULL, false},
+    [CX_CHECK_BACKUP] = {"backup", NULL, NULL, false},
     [CX_CHECK_CONFIGURATION] = {"configuration", NULL, NULL, false},
     [CX_CHECK_WATCHER] = {"watcher", NULL, NULL, false},
     [CX_CHECK_DELIVERY] = {"alert_delivery", NULL, NULL, false},
@@ -244,6 +247,17 @@ void cx_judge_as(const cx_health_policy *policy, cx_judged subject, json_t *valu
                   cx_subject_unit(defaults[subject.kind].name), "threshold",
                   cx_json_text(threshold), "status", cx_health_word(health), "message",
                   cx_json_text(message)));
+}
+
+void cx_judge_parts(const cx_health_policy *policy, cx_judged subject, json_t *value,
+                    const char *threshold, cx_health health, const char *message, json_t *parts,
+                    json_t *checks)
+{
+    size_t at = json_array_size(checks);
+
+    cx_judge_as(policy, subject, value, threshold, health, message, checks);
+    if (at < json_array_size(checks) && json_array_size(parts) > 0)
+        json_object_set(json_array_get(checks, at), "parts", parts);
 }
 
 void cx_judge_unknown(const cx_health_policy *policy, cx_judged subject, const char *why,

@@ -17,6 +17,10 @@ void cx_judge(const cx_health_policy *policy, cx_judged subject, double value, d
 /* Appends a result whose status and message the caller gives. Takes `value` (NULL: null). */
 void cx_judge_as(const cx_health_policy *policy, cx_judged subject, json_t *value,
                  const char *threshold, cx_health health, const char *message, json_t *checks);
+/* The same for a check that stands for several things. `parts` (borrowed) are the names of those that fail. */
+void cx_judge_parts(const cx_health_policy *policy, cx_judged subject, json_t *value,
+                    const char *threshold, cx_health health, const char *message, json_t *parts,
+                    json_t *checks);
 /* Appends the result "unknown", for a value that could not be measured. */
 void cx_judge_unknown(const cx_health_policy *policy, cx_judged subject, const char *why,
                       json_t *checks);

@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "commands.h"
 #include "config/policy.h"
+#include "config/policy_strays.h"
 #include "config/service.h"
 
 static void add_services(const cx_config *config, cx_list *files)
@@ -34,8 +35,11 @@ static void blame_yml_files(const cx_config *config, cx_conf_errors *errors)
 
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
-static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *errors)
+static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *errors,
+                          json_t *warnings)
 {
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors strays = {0};
+    CX_AUTO(cx_json_free) json_t *found = NULL;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     cx_err err = {0};
 
@@ -51,6 +55,9 @@ static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *err
     }
     add_services(config, files);
     blame_yml_files(config, errors);
+    cx_policy_find_strays(config, errors, &strays);
+    found = cx_conf_errors_to_json(&strays);
+    json_array_extend(warnings, found);
 }
 
 /* A description whose text is right is still not used if others may change it, or a program that root runs for it. */
@@ -80,7 +87,7 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     for (size_t i = 0; i < run->arg_count; i++)
         cx_list_add(&files, run->args[i]);
     if (run->arg_count == 0)
-        add_own_files(run, &files, &errors);
+        add_own_files(run, &files, &errors, warnings);
     for (size_t i = 0; i < files.count; i++)
         if (!check_file(files.items[i], &errors, err))
             return false;

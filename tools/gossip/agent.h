@@ -113,7 +113,7 @@ CX_MUST_CHECK bool agent_run(const char *program, const struct agent_settings *s
 
 /* agent_json.c: what the tools print. New references. since_offset_ms leads from the core's clock
  * to wall time. */
-json_t *agent_members_json(cx_gossip *core, int64_t since_offset_ms);
+json_t *agent_members_json(const struct agent *agent, int64_t since_offset_ms);
 json_t *agent_status_json(const struct agent *agent);
 json_t *agent_notice_json(const cx_gossip_notice *notice, int64_t since_offset_ms);
 /* MEMBER with its accusations, newest last; NULL when it is unknown. */

@@ -499,7 +499,7 @@ static bool on_members(struct client *client, const json_t *request, cx_err *err
     if (!cx_json_get_text(request, "request", "why", &why, err))
         return false;
     if (!why) {
-        json_t *members = agent_members_json(agent->core, agent_since_offset_ms());
+        json_t *members = agent_members_json(agent, agent_since_offset_ms());
 
         json_object_set_new(members, "unseen_seeds",
                             json_integer((json_int_t)agent_unseen_seeds(agent)));

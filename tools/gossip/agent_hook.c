@@ -66,7 +66,7 @@ static json_t *describe_member(const json_t *member)
  * *is_complete is false while a member known before the restart, or a proof, is missing. */
 static json_t *make_view(struct agent_hook *hook, bool *is_complete)
 {
-    CX_AUTO(cx_json_free) json_t *all = agent_members_json(hook->agent->core, 0);
+    CX_AUTO(cx_json_free) json_t *all = agent_members_json(hook->agent, 0);
     CX_AUTO(cx_json_free) json_t *living = json_array();
     json_t *members = json_object(), *unconfirmed = json_object(), *member;
     size_t i;

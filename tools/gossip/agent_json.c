@@ -36,19 +36,28 @@ static json_t *member_json(const cx_gossip_member *member, int64_t since_offset_
         json_object_set_new(json, "remembered", json_true());
     if (member->is_uncounted)
         json_object_set_new(json, "counted", json_false());
+    if (member->is_node && api == NULL)
+        json_object_set_new(json, "node_missing", json_true());
     return json;
 }
 
-json_t *agent_members_json(cx_gossip *core, int64_t since_offset_ms)
+json_t *agent_members_json(const struct agent *agent, int64_t since_offset_ms)
 {
+    cx_gossip *core = agent->core;
     size_t count = 0;
     const cx_gossip_member *members = cx_gossip_members(core, &count);
     json_t *list = json_array(), *gone = json_array();
     size_t cursor = 0;
     const char *name;
 
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(list, member_json(&members[i], since_offset_ms));
+    for (size_t i = 0; i < count; i++) {
+        cx_gossip_member member = members[i];
+
+        /* The core remembers what the others are, but not what it is itself. */
+        member.is_node |=
+            member.self && member.status == CX_GOSSIP_ALIVE && agent->settings->is_node;
+        json_array_append_new(list, member_json(&member, since_offset_ms));
+    }
     while ((name = cx_gossip_next_gone(core, &cursor)) != NULL)
         json_array_append_new(gone, cx_json_text(name));
     return json_pack("{s:o, s:I, s:o, s:s}", "members", list, "count", (json_int_t)count, "gone",

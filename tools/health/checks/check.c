@@ -38,11 +38,13 @@ struct session {
     cx_health_policy policy;
     health_session ask;
     json_t *checks;
+    json_t *cluster; /* the membership, if it was checked */
 };
 
 static void session_close(struct session *session)
 {
     cx_json_free(&session->checks);
+    cx_json_free(&session->cluster);
     cx_api_close(&session->api);
     cx_config_free(&session->config);
 }
@@ -113,6 +115,7 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
         cx_health_node node = health_answer(&answers, i);
 
         health_check_one(&session->ask, &node, parts, wall_ms, session->checks);
+        cx_health_check_watcher(&session->policy, &node, session->cluster, session->checks);
     }
     if (parts.services)
         check_services(&answers, nodes->count, wall_ms, session->checks);
@@ -121,9 +124,7 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
 
 static bool check_cluster(struct session *session, int64_t settle_ms, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *cluster = NULL;
-
-    return health_check_cluster(&session->ask, settle_ms, &cluster, session->checks, err);
+    return health_check_cluster(&session->ask, settle_ms, &session->cluster, session->checks, err);
 }
 
 /* Keeps the checks of one service: those whose name is its name, or begins with it and a dot. A node that does not answer may
@@ -170,6 +171,24 @@ static bool print_checks(cx_run *run, const struct check_options *option, json_t
     return cx_emit(run, document, err);
 }
 
+/* With a bad revocation list this command can't ask any node, and the next start of the host's node will fail in the same way.
+ * False: `failure` is about something else. */
+static bool blame_revocations(struct session *session, const cx_err *failure)
+{
+    CX_AUTO(cx_free) char *path = cx_config_cert(session->config, "crl.pem");
+    CX_AUTO(cx_free) char *message = NULL;
+    CX_AUTO(cx_json_free) json_t *files = NULL;
+
+    if ((failure->code != CX_CERT_INVALID && failure->code != CX_MALFORMED) ||
+        strstr(failure->message, path) == NULL)
+        return false;
+    message = cx_format("%s, so nothing else could be checked: copy the CA's own crl.pem",
+                        failure->message);
+    files = json_pack("[{s:o, s:o}]", "file", cx_json_text(path), "message", cx_json_text(message));
+    cx_health_judge_files(&session->policy, session->config->node_id, files, session->checks);
+    return true;
+}
+
 static bool check(cx_run *run, const struct check_options *option, health_parts parts,
                   struct session *session, cx_err *err)
 {
@@ -177,9 +196,11 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     bool is_about_service = parts.services && !parts.node;
 
     session->checks = json_array();
-    if (!cx_api_start(run->config_path, &session->config, &session->api, err) ||
+    if (!cx_config_load(run->config_path, false, &session->config, err) ||
         !load_policy(session, option, err))
         return false;
+    if (!cx_api_open_person(session->config, &session->api, err))
+        return (parts.node || parts.certs) && blame_revocations(session, err);
     cx_api_keep_connections(session->api);
     session->ask = (health_session){.api = session->api,
                                     .policy = &session->policy,
@@ -318,7 +339,7 @@ const cx_command health_services = {
 const cx_command health_all = {
     .name = "all",
     .arguments = "[NODE…|-]",
-    .summary = "all checks, including services and the age of the last backup",
+    .summary = "all checks, including services, timers and backups",
     .description = DESCRIPTION,
     .options = options,
     .options_size = sizeof(struct check_options),

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "health/timers.h"
 
 enum { SETTLE_LOOK_MS = 200 };
 
@@ -70,6 +71,24 @@ static bool ask_agents(health_session *session, health_answers *answers, int64_t
     return done;
 }
 
+/* What only all answers together show. */
+static void complete_answers(health_answers *answers)
+{
+    for (size_t i = 0; i < answers->nodes->count; i++) {
+        const cx_api_node *node = &answers->nodes->items[i];
+
+        answers->has_renewer |= cx_health_renews_all(answers->node_documents[i]);
+        if (node->api_addr[0] == '\0' && strcmp(node->status, "alive") == 0)
+            cx_fail(
+                &answers->node_errors[i], CX_UNAVAILABLE,
+                "%s is up, but cx-node does not run: `sudo journalctl -u cx-node` there shows why",
+                node->node_id);
+        else if (node->api_addr[0] == '\0' && strcmp(node->status, "failed") == 0)
+            cx_fail(&answers->node_errors[i], CX_UNAVAILABLE, "%s: the host does not answer",
+                    node->node_id);
+    }
+}
+
 bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                 health_answers *answers, cx_err *err)
 {
@@ -77,9 +96,11 @@ bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
     int64_t timeout_ms = left_ms(session);
 
     *answers = (health_answers){.nodes = nodes};
-    return ask_nodes(session, nodes, "/api/v1/node", timeout_ms, &answers->node_documents,
-                     &answers->node_errors, err) &&
-           (!agents || ask_agents(session, answers, timeout_ms, err));
+    if (!ask_nodes(session, nodes, "/api/v1/node", timeout_ms, &answers->node_documents,
+                   &answers->node_errors, err))
+        return false;
+    complete_answers(answers);
+    return !agents || ask_agents(session, answers, timeout_ms, err);
 }
 
 cx_health_node health_answer(const health_answers *answers, size_t at)
@@ -93,6 +114,7 @@ cx_health_node health_answer(const health_answers *answers, size_t at)
         .node = node,
         .agents = agents ? answers->agent_documents[at] : NULL,
         .error = node != NULL && agents ? &answers->agent_errors[at] : &answers->node_errors[at],
+        .is_renewed_elsewhere = answers->has_renewer,
     };
 }
 
@@ -109,8 +131,10 @@ void health_check_one(const health_session *session, const cx_health_node *node,
         cx_health_check_certs(session->policy, node, wall_ms, checks);
     if (parts.node || parts.certs)
         cx_health_check_files(session->policy, node, !parts.node, checks);
-    if (parts.backups)
+    if (parts.backups) {
         cx_health_check_backups(session->policy, node, wall_ms, checks);
+        cx_health_check_timers(session->policy, node, wall_ms, checks);
+    }
 }
 
 /* ---- the cluster */
@@ -124,7 +148,8 @@ void health_members(const json_t *cluster, cx_api_nodes *nodes)
         const char *status = cx_json_text_or_empty(member, "status");
 
         if (strcmp(status, "left") != 0 && strcmp(status, "leaving") != 0 &&
-            cx_api_member_address(member)[0] != '\0')
+            (cx_api_member_address(member)[0] != '\0' ||
+             json_is_true(json_object_get(member, "node_missing"))))
             cx_api_nodes_add(nodes, cx_json_text_or_empty(member, "node_id"),
                              cx_api_member_address(member), status);
     }

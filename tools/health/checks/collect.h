@@ -8,7 +8,7 @@
 
 /* What is looked at. */
 typedef struct health_parts {
-    bool node, cluster, agents, certs, backups, services;
+    bool node, cluster, agents, certs, backups, services; /* backups: with all timers */
 } health_parts;
 
 typedef struct health_session {
@@ -24,6 +24,7 @@ typedef struct health_answers {
     json_t **node_documents,
         **agent_documents; /* [i] belongs to nodes->items[i]; NULL: errors[i] says why */
     cx_err *node_errors, *agent_errors;
+    bool has_renewer; /* one of them renews the certificates of all */
 } health_answers;
 
 /* Asks all nodes for GET /api/v1/node and, with `agents`, those that answer for GET /api/v1/agents. */
@@ -36,8 +37,8 @@ cx_health_node health_answer(const health_answers *answers, size_t at);
 void health_check_one(const health_session *session, const cx_health_node *node, health_parts parts,
                       int64_t wall_ms, json_t *checks);
 
-/* Every member that should be there and has a node API. Failed members are included: a check
- * reports them. */
+/* Every member that should have a node. Failed members are included, and so are hosts whose node has not started, without
+ * an address: a check reports them. */
 void health_members(const json_t *cluster, cx_api_nodes *nodes);
 
 /* Appends the checks of the cluster. *cluster is the membership (new reference), or NULL when

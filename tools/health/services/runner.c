@@ -16,6 +16,7 @@
 #include "config/service_command.h"
 #include "drained.h"
 #include "facts.h"
+#include "health/checks/timers.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 #include "outcome.h"
@@ -59,6 +60,7 @@ struct runner {
     cx_config *config;
     cx_log log;
     cx_pool *pool;
+    health_timers *timers;
     service_trials *trials;
     service_expected expected;
     char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
@@ -637,6 +639,7 @@ static void runner_close(struct runner *runner)
     void *value = NULL;
 
     service_trials_close(&runner->trials);
+    health_timers_close(&runner->timers);
     cx_pool_close(&runner->pool);
     while (runner->checks != NULL && cx_map_next(runner->checks, &cursor, NULL, &value))
         free_check(value);
@@ -681,7 +684,9 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
         return cx_fail(err, CX_INTERNAL, "no event loop");
     runner->timer = evtimer_new(runner->loop, on_turn, runner);
     cx_timer_set(runner->timer, 0);
-    return cx_pool_open(runner->loop, WORKERS, WORKERS, &runner->pool, err);
+    return cx_pool_open(runner->loop, WORKERS, WORKERS, &runner->pool, err) &&
+           (is_once ||
+            health_timers_open(runner->loop, runner->config, &runner->log, &runner->timers, err));
 }
 
 static bool run_here(struct runner *runner, json_t **document, cx_err *err)

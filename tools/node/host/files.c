@@ -7,7 +7,9 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/policy.h"
+#include "config/policy_strays.h"
 #include "gossip/wire/crypt.h"
+#include "health/action_files.h"
 #include "pki/cert.h"
 #include "pki/tls.h"
 
@@ -16,8 +18,10 @@ enum { LOOK_AGAIN_MS = 60 * 1000 };
 struct node_files {
     const cx_config *config;
     const cx_log *log;
-    json_t *bad;
-    char *stamps; /* of the files as they were looked at */
+    json_t *bad, *warnings;
+    cx_config *stored; /* the configuration on disk; NULL: it can't be loaded */
+    json_t *alerts;    /* the policy on disk; NULL likewise */
+    char *stamps;      /* of the files as they were looked at */
     int64_t looked_ms;
 };
 
@@ -67,11 +71,10 @@ static void look_at_certificates(const cx_config *config, const char *cluster, c
 
 static void look_at_ca(const cx_config *config, json_t *bad)
 {
-    CX_AUTO(cx_free) char *folder = cx_config_cert(config, "ca");
-    CX_AUTO(cx_free) char *own = cx_path_join(folder, "serve");
+    CX_AUTO(cx_free) char *own = cx_path_join(config->ca_dir, "serve");
 
     if (cx_exists(own))
-        look_at_certificates(config, NULL, folder, own, bad);
+        look_at_certificates(config, NULL, config->ca_dir, own, bad);
 }
 
 static void look_at_keys(const cx_config *config, json_t *bad)
@@ -92,13 +95,14 @@ static void look_at_keys(const cx_config *config, json_t *bad)
     cx_buffer_free(&text);
 }
 
-static void look_at_configuration(const cx_config *config, json_t *bad)
+static void look_at_configuration(node_files *files, json_t *bad)
 {
-    CX_AUTO(cx_config_free) cx_config *read = NULL;
+    const char *path = files->config->path;
     cx_err err = {0};
 
-    if (config->path[0] != '\0' && !cx_config_load(config->path, false, &read, &err))
-        add_fault(bad, "configuration", config->path, &err);
+    cx_config_free(&files->stored);
+    if (path[0] != '\0' && !cx_config_load(path, false, &files->stored, &err))
+        add_fault(bad, "configuration", path, &err);
 }
 
 static char *policy_path(const cx_config *config, const char *name)
@@ -108,16 +112,67 @@ static char *policy_path(const cx_config *config, const char *name)
     return cx_path_join(config->policy_dir != NULL ? config->policy_dir : "", base);
 }
 
-static void look_at_policies(const cx_config *config, json_t *bad)
+static void look_at_policies(node_files *files, const cx_config *config, json_t *bad)
 {
+    cx_json_free(&files->alerts);
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
-        CX_AUTO(cx_free) char *path = policy_path(config, cx_policy_names[i]);
+        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config->policy_dir);
         CX_AUTO(cx_json_free) json_t *policy = NULL;
         cx_err err = {0};
 
-        if (cx_exists(path) && !cx_policy_load(cx_policy_names[i], path, NULL, &policy, &err))
+        if (path != NULL && !cx_policy_load(cx_policy_names[i], path, NULL, &policy, &err))
             add_fault(bad, "policy", path, &err);
+        if (strcmp(cx_policy_names[i], "alerts") == 0)
+            files->alerts = CX_TAKE(policy);
     }
+}
+
+/* ---- warnings */
+
+static void add_warning(json_t *warnings, const char *file, const char *message, const char *hint)
+{
+    CX_AUTO(cx_free) char *text = cx_format("%s: %s", message, hint);
+
+    json_array_append_new(warnings, json_pack("{s:o, s:o}", "file", cx_json_text(file), "message",
+                                              cx_json_text(text)));
+}
+
+/* The keys in `ignored` matter only while a node joins, or only to commands, or are not kept after a reload. */
+static void warn_of_changes(const cx_config *running, const cx_config *stored, json_t *warnings)
+{
+    static const char *const ignored[] = {"seeds", "bootstrap_expect", "ca_url", "ca_dir",
+                                          "log_level"};
+    CX_AUTO(cx_json_free) json_t *before = cx_config_to_json(running, false);
+    CX_AUTO(cx_json_free) json_t *after = cx_config_to_json(stored, false);
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    const char *key;
+    json_t *value;
+
+    for (size_t i = 0; i < CX_COUNT(ignored); i++)
+        json_object_del(after, ignored[i]);
+    json_object_foreach (after, key, value)
+        if (!json_equal(value, json_object_get(before, key)))
+            cx_buffer_addf(&message, "%s%s",
+                           message.size > 0 ? ", " : "changed, but not in force: ", key);
+    if (message.size > 0)
+        add_warning(warnings, running->path, (const char *)message.data,
+                    "`sudo systemctl restart caxton`");
+}
+
+static void find_warnings(node_files *files)
+{
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors strays = {0};
+
+    cx_json_free(&files->warnings);
+    files->warnings = json_array();
+    cx_policy_find_strays(files->config, &strays, &strays);
+    for (size_t i = 0; i < strays.count; i++)
+        add_warning(files->warnings, strays.items[i].file, strays.items[i].message,
+                    strays.items[i].hint);
+    if (files->alerts != NULL)
+        cx_action_check_files(files->alerts, files->warnings);
+    if (files->stored != NULL)
+        warn_of_changes(files->config, files->stored, files->warnings);
 }
 
 /* ---- when */
@@ -146,6 +201,7 @@ static char *stamps_of(const cx_config *config)
         add_stamp(&stamps, path);
     }
     add_stamp(&stamps, config->path);
+    add_stamp(&stamps, config->policy_dir);
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
         CX_AUTO(cx_free) char *path = policy_path(config, cx_policy_names[i]);
 
@@ -180,27 +236,45 @@ static void compare_faults(node_files *files, json_t *bad)
         cx_log_write(files->log, CX_INFO, "files_good", NULL);
 }
 
-void node_files_look(node_files *files)
+/* The next start will find its files by the configuration on disk, not by the one that runs. */
+static const cx_config *next_config(const node_files *files)
 {
-    const cx_config *config = files->config;
-    char *stamps = stamps_of(config);
-    bool is_same = files->stamps != NULL && strcmp(files->stamps, stamps) == 0;
-    json_t *bad;
+    return files->stored != NULL ? files->stored : files->config;
+}
 
-    cx_free(&files->stamps);
-    files->stamps = stamps;
-    if (is_same && cx_now_ms() - files->looked_ms < LOOK_AGAIN_MS)
-        return;
-    files->looked_ms = cx_now_ms();
-    bad = json_array();
+static void find_faults(node_files *files)
+{
+    json_t *bad = json_array();
+    const cx_config *config;
+
+    look_at_configuration(files, bad);
+    config = next_config(files);
     look_at_certificates(config, config->cluster, config->cert_dir, config->cert_dir, bad);
     look_at_keys(config, bad);
-    look_at_configuration(config, bad);
-    look_at_policies(config, bad);
+    look_at_policies(files, config, bad);
     look_at_ca(config, bad);
     compare_faults(files, bad);
     cx_json_free(&files->bad);
     files->bad = bad;
+}
+
+void node_files_look(node_files *files)
+{
+    char *stamps = stamps_of(next_config(files));
+    bool is_same = files->stamps != NULL && strcmp(files->stamps, stamps) == 0;
+
+    cx_free(&files->stamps);
+    files->stamps = stamps;
+    if (!is_same || cx_now_ms() - files->looked_ms >= LOOK_AGAIN_MS) {
+        files->looked_ms = cx_now_ms();
+        find_faults(files);
+    }
+    find_warnings(files);
+}
+
+json_t *node_files_warnings(const node_files *files)
+{
+    return files->warnings;
 }
 
 json_t *node_files_bad(const node_files *files)
@@ -212,7 +286,8 @@ node_files *node_files_open(const cx_config *config, const cx_log *log)
 {
     node_files *files = cx_alloc(1, sizeof *files);
 
-    *files = (node_files){.config = config, .log = log, .bad = json_array()};
+    *files =
+        (node_files){.config = config, .log = log, .bad = json_array(), .warnings = json_array()};
     return files;
 }
 
@@ -221,6 +296,9 @@ void node_files_close(node_files **owner)
     if (*owner == NULL)
         return;
     cx_json_free(&(*owner)->bad);
+    cx_json_free(&(*owner)->warnings);
+    cx_json_free(&(*owner)->alerts);
+    cx_config_free(&(*owner)->stored);
     cx_free(&(*owner)->stamps);
     cx_free(owner);
 }

@@ -8,7 +8,10 @@
 #include "base/time.h"
 #include "cli/cli.h"
 #include "node/cluster/hosting.h"
+#include "node/host/timers.h"
 #include "routes.h"
+
+enum { WATCHER_STARTS_MS = 5000 }; /* the watcher starts after the node */
 
 /* ---- health */
 
@@ -107,6 +110,20 @@ static json_t *backup_figures(const node_self *node)
                      cx_json_time(node_recall_name_of(node_leases_recall(node->leases)).birth));
 }
 
+static void add_host_work(const node_self *node, json_t *json)
+{
+    int64_t uptime_ms = cx_now_ms() - node->started_ms;
+    json_t *timers = node_timers_to_json(node->config, uptime_ms);
+
+    node_timers_expect_backups(node->config, timers,
+                               node_recall_name_of(node_leases_recall(node->leases)).birth,
+                               json_object_get(json, "backup"));
+    json_object_set_new(json, "timers", timers);
+    json_object_set_new(
+        json, "expects_watcher",
+        json_boolean(node_is_of_host(node->config) && uptime_ms > WATCHER_STARTS_MS));
+}
+
 static json_t *node_figures(const node_self *node)
 {
     const cx_config *config = node->config;
@@ -152,11 +169,14 @@ static json_t *node_figures(const node_self *node)
         json_object_set_new(json, "store", node_shared_to_json(node->shared));
     json_object_set_new(json, "services", node_services_results(node->services));
     json_object_set_new(json, "beats", node_services_beats(node->services));
+    json_object_set(json, "file_warnings", node_files_warnings(node->files));
+    add_host_work(node, json);
     return json;
 }
 
 void node_get_node(node_call *call)
 {
+    node_files_look(call->node->files); /* a check right after a change must not say ok */
     node_answer(call, 200, node_figures(call->node));
 }
 

@@ -1,0 +1,34 @@
+/* Timers: the work that cx does regularly on a host, and the checks `timers`, `renewal` and `backup`.
+ *
+ * Every unit cx-*.timer and caxton-*.timer, and every job of /etc/cron.d/cx-timers, is watched: a new timer needs no code.
+ * `cx-health run-checks` asks systemd about them. The node adds those of cron and those that are missing, and publishes
+ * `timers`: {"items":[{"name","by","state","detail","renews_all"}],"problem"}. `by` is systemd or cron; `state` is ok,
+ * missing, stopped or failed. All findings are warnings about a node, so no procedure waits for them.
+ *
+ * Pure: no clock, no I/O. */
+#pragma once
+
+#include "health/check.h"
+
+/* The directories of systemd's units, as a pattern of glob(3) with GLOB_BRACE. */
+#define CX_TIMERS_UNIT_DIRS "{/etc,/run,/usr/local/lib,/usr/lib,/lib}/systemd/system"
+/* The file of `cx-health run-checks`, as a format for run_dir. */
+#define CX_TIMERS_FILE "%s-services/timers.json"
+/* What `systemctl show` has to print for cx_timers_parse. */
+#define CX_TIMERS_PROPERTIES \
+    "--property=Id,LoadState,ActiveState,UnitFileState,Result,ExecMainStatus,ExecStart"
+
+/* The items, from what `systemctl show` printed of each NAME.timer and NAME.service. `previous` (may be NULL) are the items
+ * of the look before: a job that is running keeps its last result, and a timer counts as stopped at the second look, since it
+ * may be just being set up. New reference. */
+json_t *cx_timers_parse(const char *text, const json_t *previous);
+/* The item of this name; NULL: none. */
+json_t *cx_timers_find(const json_t *items, const char *name);
+
+/* Appends `timers`, `renewal` and `backup`, each only where the node has or needs such work. */
+void cx_health_check_timers(const cx_health_policy *policy, const cx_health_node *node,
+                            int64_t wall_ms, json_t *checks);
+/* Whether a timer of this node (GET /api/v1/node) renews the certificates of all nodes. */
+bool cx_health_renews_all(const json_t *node);
+/* Whether a working timer will renew the node's certificate, and is not late yet. */
+bool cx_health_is_renewal_pending(const cx_health_node *node, double seconds_left);

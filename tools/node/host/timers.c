@@ -1,0 +1,264 @@
+#include "timers.h"
+
+#include <glob.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/io.h"
+#include "base/time.h"
+#include "health/timers.h"
+
+enum {
+    FILE_MAX = 1024 * 1024,
+    STATES_OLD_MS = 2 * 60 * 1000,
+    START_MS = 60 * 1000, /* the daemons of a host start side by side */
+    HOUR_MS = 3600 * 1000,
+    DAY_SECONDS = 86400,
+};
+
+/* scripts/schedule makes cron write the exit status of each job to a file here. */
+static const char cron_results[] = "/var/lib/caxton-timers";
+
+static int64_t modified_ms(const char *path)
+{
+    struct stat about;
+
+    return stat(path, &about) == 0 ? (int64_t)about.st_mtim.tv_sec * 1000 : 0;
+}
+
+static bool any_exists(const char *pattern)
+{
+    glob_t found = {0};
+    bool exists = glob(pattern, GLOB_BRACE, NULL, &found) == 0;
+
+    globfree(&found);
+    return exists;
+}
+
+static json_t *add_item(json_t *items, const char *name, const char *by, const char *state,
+                        const char *detail)
+{
+    json_t *item = json_pack("{s:o, s:s, s:s, s:s}", "name", cx_json_text(name), "by", by, "state",
+                             state, "detail", detail);
+
+    json_array_append_new(items, item);
+    return item;
+}
+
+/* ---- systemd */
+
+static bool has_unit(const char *name)
+{
+    CX_AUTO(cx_free) char *pattern = cx_format(CX_TIMERS_UNIT_DIRS "/%s.timer", name);
+
+    return cx_exists("/run/systemd/system") && any_exists(pattern);
+}
+
+static void add_systemd(const cx_config *config, int64_t uptime_ms, json_t *timers)
+{
+    CX_AUTO(cx_free) char *path = cx_format(CX_TIMERS_FILE, config->run_dir);
+    CX_AUTO(cx_json_free) json_t *states = NULL;
+    const char *problem = "`sudo systemctl restart cx-service-checks`";
+    int64_t written_ms = 0;
+    json_t *item;
+    size_t i;
+    cx_err ignored;
+
+    if (cx_json_read_file(path, FILE_MAX, &states, &ignored) &&
+        cx_time_parse(cx_json_text_or_empty(states, "written_at"), &written_ms, &ignored) &&
+        cx_wall_ms() - written_ms < STATES_OLD_MS)
+        problem = cx_json_text_or_empty(states, "problem");
+    if (problem[0] != '\0' && uptime_ms > START_MS && any_exists("/etc/systemd/system/cx-*.timer"))
+        json_object_set_new(timers, "problem",
+                            json_sprintf("it is not known whether the timers work: %s", problem));
+    json_array_foreach (json_object_get(states, "items"), i, item)
+        if (has_unit(cx_json_text_or_empty(item, "name")))
+            json_array_append(json_object_get(timers, "items"), item);
+}
+
+/* ---- cron */
+
+/* The lines of the system's cron files, without comments: people may have written a job by hand. Caller owns. */
+static char *read_cron(void)
+{
+    cx_buffer lines = {0};
+    glob_t found = {0};
+
+    if (glob("/etc/{crontab,cron.{d,hourly,daily}/*}", GLOB_BRACE, NULL, &found) == 0)
+        for (size_t i = 0; i < found.gl_pathc; i++) {
+            CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+            char *rest, *line;
+            cx_err ignored;
+
+            /* Cron does not read such files as cx-timers.old. */
+            if (strpbrk(strrchr(found.gl_pathv[i], '/'), ".~") != NULL ||
+                !cx_read_file(found.gl_pathv[i], FILE_MAX, &text, &ignored))
+                continue;
+            rest = (char *)text.data;
+            while ((line = strsep(&rest, "\n")) != NULL)
+                if (line[strspn(line, " \t")] != '#')
+                    cx_buffer_addf(&lines, "%s\n", line);
+        }
+    globfree(&found);
+    cx_buffer_add_text(&lines, "");
+    return cx_buffer_take_text(&lines);
+}
+
+static void add_cron_job(const char *path, int64_t uptime_ms, json_t *items)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *name = strrchr(path, '/') + 1;
+    cx_err ignored;
+    long status = cx_read_file(path, 64, &text, &ignored) && text.size > 0
+                      ? strtol((const char *)text.data, NULL, 10)
+                      : 0;
+    CX_AUTO(cx_free) char *detail = cx_format("exit status %ld", status);
+
+    /* The samples are due every 15 minutes, so they show whether cron runs at all. */
+    if (strcmp(name, "cx-maintenance-sample") == 0 && uptime_ms > HOUR_MS &&
+        cx_wall_ms() - modified_ms(path) > HOUR_MS)
+        add_item(items, name, "cron", "stopped", "");
+    else
+        add_item(items, name, "cron", status != 0 ? "failed" : "ok", status != 0 ? detail : "");
+}
+
+static void add_cron(const char *cron, int64_t uptime_ms, json_t *items)
+{
+    CX_AUTO(cx_free) char *pattern = cx_path_join(cron_results, "*");
+    glob_t found = {0};
+
+    if (glob(pattern, 0, NULL, &found) == 0)
+        for (size_t i = 0; i < found.gl_pathc; i++) {
+            CX_AUTO(cx_free) char *line_end = cx_format(">%s\n", found.gl_pathv[i]);
+
+            if (strstr(cron, line_end) != NULL)
+                add_cron_job(found.gl_pathv[i], uptime_ms, items);
+        }
+    globfree(&found);
+}
+
+/* ---- what the policies ask for */
+
+/* Returns the job's item, and adds it if no result is known. `command` is how a line of cron calls the job. */
+static json_t *expect(json_t *items, const char *name, const char *cron, const char *command)
+{
+    json_t *item = cx_timers_find(items, name);
+
+    if (item != NULL)
+        return item;
+    if (strstr(cron, command) != NULL)
+        return add_item(items, name, "cron", "ok", "");
+    return add_item(items, name, "systemd", has_unit(name) ? "ok" : "missing", "");
+}
+
+static void expect_renewal(const cx_config *config, const json_t *policy, const char *cron,
+                           json_t *timers)
+{
+    const json_t *certificates = json_object_get(policy, "certificates");
+    bool renews_all = strstr(cron, "rotate-certs ") != NULL;
+    json_t *item;
+
+    if (!json_is_true(json_object_get(certificates, "renew")))
+        return;
+    item = expect(json_object_get(timers, "items"), "cx-renew", cron,
+                  renews_all ? "rotate-certs " : "cx-ca renew");
+    if (renews_all)
+        json_object_set_new(item, "renews_all", json_true());
+    if (strcmp(cx_json_text_or_empty(item, "state"), "missing") == 0 && config->ca_url[0] == '\0')
+        json_object_set_new(item, "detail",
+                            json_string("unless the CA is on this host, set ca_url in config.yaml "
+                                        "to https://CA_HOST:8443; then "));
+    json_object_set(timers, "renew_before_seconds",
+                    json_object_get(certificates, "before_expiry_seconds"));
+}
+
+/* A policy that can't be loaded asks for nothing: the check `configuration` reports it. */
+static void expect_jobs(const cx_config *config, const char *cron, json_t *timers)
+{
+    static const char *const periods[] = {"daily", "weekly", "monthly", "quarterly"};
+    CX_AUTO(cx_free) char *backup_policy = cx_policy_own_file("backup", config->policy_dir);
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    json_t *items = json_object_get(timers, "items");
+    const json_t *policy;
+    cx_err ignored;
+
+    if (backup_policy != NULL)
+        expect(items, "cx-backup", cron, "cx-backup run");
+    if (!cx_policy_load("maintenance", NULL, config->policy_dir, &document, &ignored))
+        return;
+    policy = json_object_get(document, "maintenance");
+    expect_renewal(config, policy, cron, timers);
+    for (size_t i = 0; i < CX_COUNT(periods); i++) {
+        CX_AUTO(cx_free) char *name = cx_format("cx-maintenance-%s", periods[i]);
+        CX_AUTO(cx_free) char *command = cx_format("maintenance %s", periods[i]);
+
+        if (json_array_size(json_object_get(policy, periods[i])) > 0)
+            expect(items, name, cron, command);
+    }
+}
+
+/* The shortest time between two backups of the policy, but at least a day. */
+static int64_t backup_period_seconds(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    int64_t days = 0;
+    const char *kind;
+    json_t *entry;
+    cx_err ignored;
+
+    if (!cx_policy_load("backup", NULL, config->policy_dir, &document, &ignored))
+        return DAY_SECONDS;
+    json_object_foreach (json_object_get(json_object_get(document, "backup"), "schedule"), kind,
+                         entry) {
+        const char *frequency = cx_json_text_or_empty(entry, "frequency");
+        int64_t own = strcmp(frequency, "monthly") == 0  ? 31
+                      : strcmp(frequency, "weekly") == 0 ? 7
+                                                         : 1;
+
+        if (frequency[0] != '\0' && (days == 0 || own < days))
+            days = own;
+    }
+    return (days > 0 ? days : 1) * DAY_SECONDS;
+}
+
+/* ---- public */
+
+bool node_is_of_host(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *own = realpath(config->path, NULL);
+    CX_AUTO(cx_free) char *usual = realpath("/etc/caxton/config.yaml", NULL);
+
+    return own != NULL && usual != NULL && strcmp(own, usual) == 0;
+}
+
+json_t *node_timers_to_json(const cx_config *config, int64_t uptime_ms)
+{
+    CX_AUTO(cx_free) char *cron = NULL;
+    bool has_systemd = cx_exists("/run/systemd/system");
+    json_t *timers;
+
+    if (!node_is_of_host(config) || (!has_systemd && !any_exists("/usr/sbin/cron*")))
+        return json_null();
+    timers = json_pack("{s:[]}", "items");
+    cron = read_cron();
+    if (has_systemd)
+        add_systemd(config, uptime_ms, timers);
+    add_cron(cron, uptime_ms, json_object_get(timers, "items"));
+    expect_jobs(config, cron, timers);
+    return timers;
+}
+
+void node_timers_expect_backups(const cx_config *config, const json_t *timers, int64_t birth_ms,
+                                json_t *backup)
+{
+    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config->policy_dir);
+    CX_AUTO(cx_free) char *keys = cx_config_beside(config, "backup/recipients.txt");
+    int64_t since_ms = modified_ms(policy != NULL ? policy : keys);
+
+    if (policy == NULL && cx_timers_find(json_object_get(timers, "items"), "cx-backup") == NULL)
+        return;
+    json_object_set_new(backup, "expected_since",
+                        cx_json_time(since_ms > birth_ms ? since_ms : birth_ms));
+    json_object_set_new(backup, "period_seconds", json_integer(backup_period_seconds(config)));
+}
