@@ -38,7 +38,7 @@ start_postgresql() {
 }
 
 was_paged() {
-    [[ $(pages) == *"firing service_down $1"* ]]
+    [[ $(received '.[].body') == *"[FIRING] service_down $1"* ]]
 }
 
 # bats test_tags=long
