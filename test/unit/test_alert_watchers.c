@@ -83,6 +83,26 @@ static void a_later_line_in_a_log_does_not_replace_what_a_receiver_got(void **st
     assert_string_equal(told(&scene, 10), "");
 }
 
+static void an_installed_critical_alert_is_repeated_after_four_hours(void **state)
+{
+    CX_AUTO(scene_close) struct scene scene;
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    cx_err err = {0};
+
+    (void)state;
+    scene_open(&scene, "node-1");
+    cx_alert_rules_free(&scene.rules);
+    if (!cx_policy_load("alerts", NULL, NULL, &policy, &err) ||
+        !cx_alert_rules_read(policy, &scene.rules, &err))
+        fail_msg("%s", err.message);
+    look(&scene, "error_rate", "node-2", 90, 0);
+    look(&scene, "disk_usage", "node-2", 90, 0);
+    assert_string_equal(told(&scene, 0),
+                        "high_error_rate/node-2/firing disk_space_low/node-2/firing");
+    assert_string_equal(told(&scene, 4 * 3600 - 1), "");
+    assert_string_equal(told(&scene, 4 * 3600), "high_error_rate/node-2/firing");
+}
+
 static void the_status_names_the_hosts_that_differ(void **state)
 {
     static const struct {
@@ -125,6 +145,7 @@ int main(void)
         cmocka_unit_test(exactly_one_of_the_ablest_watchers_sends),
         cmocka_unit_test(each_new_receiver_hears_once_of_what_fires),
         cmocka_unit_test(a_later_line_in_a_log_does_not_replace_what_a_receiver_got),
+        cmocka_unit_test(an_installed_critical_alert_is_repeated_after_four_hours),
         cmocka_unit_test(the_status_names_the_hosts_that_differ),
     };
 

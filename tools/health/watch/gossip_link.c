@@ -80,7 +80,7 @@ struct tag_job {
     bool is_set;
 };
 
-/* The lasting connection only gets events. The tag still goes when that one ends. */
+/* The lasting connection only gets events. It has set this tag, too, so the tag stays until that one ends. */
 static void tag_work(void *data)
 {
     struct tag_job *job = data;
@@ -264,10 +264,11 @@ void watch_gossip_set_tag(watch_gossip *gossip, const char *tag)
     cx_free(&gossip->sent_tag);
     gossip->sent_tag = cx_strdup(tag);
     job = cx_alloc(1, sizeof *job);
-    *job = (struct tag_job){
-        .gossip = gossip,
-        .socket_path = gossip->socket_path,
-        .request = json_pack("{s:s, s:{s:s}}", "command", "tags_set", "tags", CX_WATCHER_TAG, tag)};
+    *job =
+        (struct tag_job){.gossip = gossip,
+                         .socket_path = gossip->socket_path,
+                         .request = json_pack("{s:s, s:{s:s}, s:b}", "command", "tags_set", "tags",
+                                              CX_WATCHER_TAG, tag, "while_connected", 1)};
     if (!cx_pool_add(gossip->pool, tag_work, tag_done, job))
         tag_done(job);
 }

@@ -61,19 +61,26 @@ static void judge_delivery(const watch_own *own, json_t *checks)
 {
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     cx_judged about = {"node", own->node_id, CX_CHECK_DELIVERY};
-    size_t at;
+    CX_AUTO(cx_json_free) json_t *actions = json_array();
+    size_t count = json_array_size(checks), at;
     json_t *text;
 
     if (own->late < 0) {
         cx_judge_unknown(own->policy, about, "the outbox was not looked at yet", checks);
         return;
     }
-    json_array_foreach ((json_t *)own->refusals, at, text)
-        cx_buffer_addf(&message, "%s%s", at > 0 ? "; " : "", json_string_value(text));
+    json_array_foreach ((json_t *)own->refusals, at, text) {
+        const char *refusal = json_string_value(text);
+
+        cx_buffer_addf(&message, "%s%s", at > 0 ? "; " : "", refusal);
+        json_array_append_new(actions, cx_json_text_n(refusal, strcspn(refusal, " ")));
+    }
     cx_judge_as(own->policy, about, json_integer((json_int_t)own->late), "",
                 own->late > 0 ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
                 own->late > 0 ? (const char *)message.data : "no alert waits for its receiver",
                 checks);
+    if (own->late > 0 && json_array_size(checks) > count)
+        json_object_set(json_array_get(checks, count), "parts", actions);
 }
 
 json_t *watch_own_checks(const watch_own *own)

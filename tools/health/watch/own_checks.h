@@ -14,7 +14,7 @@ typedef struct watch_own {
     const json_t *bad_files[4];   /* lists of {"file","message"}, the first of the node */
     const watch_members *members; /* NULL: it is not known where watchers run */
     int64_t late;                 /* notices that their receivers do not take; -1: not known yet */
-    const json_t *refusals;       /* texts: which receivers, and why */
+    const json_t *refusals;       /* texts: the name of an action, a blank, and why */
 } watch_own;
 
 json_t *watch_own_checks(const watch_own *own); /* new reference */
