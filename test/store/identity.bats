@@ -104,12 +104,11 @@ postgres() {
     # The dump has that acceptance, which must not count a second time.
     postgres pg_dump -Fc -f "$BATS_TEST_TMPDIR/dump"
     wait_until 30 is_done third
-    for NODE in 2 1; do stop_daemon "node-$NODE"; done
-    postgres pg_restore --clean --single-transaction "$BATS_TEST_TMPDIR/dump"
-    for NODE in 2 1; do
-        start_node "$NODE"
-        wait_until 30 store_says 'older copy'
-    done
+    # node-2 keeps its connection through the restore, and node-1 starts afterwards.
+    stop_daemon node-1
+    wait_until 30 postgres pg_restore --clean --single-transaction "$BATS_TEST_TMPDIR/dump"
+    start_node 1
+    for NODE in 2 1; do wait_until 30 store_says 'older copy'; done
     accept
     wait_until 30 is_done fourth
 }

@@ -40,7 +40,7 @@ static const char store_sql[] = "SELECT schema, cluster, to_json(s) ->> 'label' 
 static const char add_label_sql[] = "ALTER TABLE cx.store ADD COLUMN IF NOT EXISTS label text";
 
 static const char progress_sql[] =
-    "SELECT session, session + accepted + processed + failed + duplicates + retried + purged,"
+    "SELECT session, " SHARED_CHANGES_SQL ","
     " (SELECT last_value FROM cx.lane_version), (SELECT sum(queued + in_flight) FROM cx.lane)"
     " FROM (SELECT) one LEFT JOIN cx.node ON id = $1";
 

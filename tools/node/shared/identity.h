@@ -22,6 +22,9 @@ typedef struct shared_mark {
     int64_t lane_version;   /* the highest one, of any node's change */
 } shared_mark;
 
+/* `changes`, of a row of cx.node. */
+#define SHARED_CHANGES_SQL "session + accepted + processed + failed + duplicates + retried + purged"
+
 typedef struct shared_label {
     shared_mark mark;
     cx_list authorities;

@@ -21,6 +21,12 @@ enum {
     ANSWER_MAX = 16 * 1024 * 1024, /* one message with its reply, as JSON in JSON */
 };
 
+/* A restore may replace the tables under a connection. If the store is behind what this node has seen ($5, $6), the
+ * session is not valid, and the checks of the next connection say why. */
+static const char write_sql[] =
+    "SELECT * FROM cx.work($1, $3, CASE WHEN"
+    " coalesce((SELECT " SHARED_CHANGES_SQL " FROM cx.node WHERE id = $1), 0) >= $5 AND"
+    " (SELECT last_value FROM cx.lane_version) >= $6 THEN $4::bigint ELSE -1 END, $2)";
 static const char read_sql[] = "SELECT * FROM cx.read($1, $2)";
 
 typedef struct job_list {
@@ -234,17 +240,20 @@ static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
 {
     CX_AUTO(cx_free) char *schema = cx_format("%d", SHARED_SCHEMA);
     CX_AUTO(cx_free) char *session = cx_format("%lld", (long long)link->connection.session);
+    /* A greeting follows the checks at once, which may have let an accepted store pass. */
+    const shared_mark *seen = link->is_greeted ? &link->options.checks->seen : &(shared_mark){0};
+    CX_AUTO(cx_free) char *changes = cx_format("%lld", (long long)seen->changes);
+    CX_AUTO(cx_free) char *version = cx_format("%lld", (long long)seen->lane_version);
     bool writes = link->options.leader == NULL;
 
     steps->data[0] = '[';
     cx_buffer_add_text(steps, "]");
 
     const char *const values[] = {link->options.node_id, (const char *)steps->data, schema,
-                                  session};
+                                  session, changes, version};
 
-    return libpq->sendQueryParams(link->connection.pg,
-                                  writes ? "SELECT * FROM cx.work($1, $3, $4, $2)" : sql,
-                                  writes ? 4 : 2, NULL, values, NULL, NULL, 0);
+    return libpq->sendQueryParams(link->connection.pg, writes ? write_sql : sql, writes ? 6 : 2,
+                                  NULL, values, NULL, NULL, 0);
 }
 
 static void collect_steps(shared_link *link, cx_buffer *steps)
