@@ -119,6 +119,7 @@ static void read_s3(const cx_rule_map *map, json_t *out)
     cx_buffer dest = {0};
     const char *prefix = NULL;
     const char *endpoint = NULL;
+    const char *storage_class = NULL;
 
     cx_rule_put_text(map, "bucket", true, NULL, out);
     check_bucket(map, cx_json_text_or_empty(out, "bucket"));
@@ -132,6 +133,9 @@ static void read_s3(const cx_rule_map *map, json_t *out)
     check_characters(map, "endpoint", endpoint, LETTERS_DIGITS ":/.[]_-");
     /* Servers of one's own seldom have a name for each bucket. */
     cx_rule_put_flag(map, "path_style", endpoint[0] != '\0', out);
+    cx_rule_put_text(map, "storage_class", false, NULL, out);
+    storage_class = cx_json_text_or_empty(out, "storage_class");
+    check_characters(map, "storage_class", storage_class, LETTERS_DIGITS "_-");
 
     prefix += strspn(prefix, "/");
     cx_buffer_addf(&dest, "s3://%s%s%s?region=%s", cx_json_text_or_empty(out, "bucket"),
@@ -141,6 +145,8 @@ static void read_s3(const cx_rule_map *map, json_t *out)
     /* Unsaid where it is the default, which a server named by the environment changes. */
     if (endpoint[0] != '\0' || json_is_true(json_object_get(out, "path_style")))
         cx_buffer_addf(&dest, "&path_style=%d", json_is_true(json_object_get(out, "path_style")));
+    if (storage_class[0] != '\0')
+        cx_buffer_addf(&dest, "&storage_class=%s", storage_class);
     CX_AUTO(cx_free) char *text = cx_buffer_take_text(&dest);
     json_object_set_new(out, "dest", cx_json_text(text));
 }
@@ -148,10 +154,11 @@ static void read_s3(const cx_rule_map *map, json_t *out)
 static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node, const char *where)
 {
     static const char *const local_keys[] = {"type", "path", NULL};
-    static const char *const s3_keys[] = {"type",     "bucket",     "region", "prefix",
-                                          "endpoint", "path_style", NULL};
-    static const char *const all_keys[] = {"type",   "path",     "bucket",     "region",
-                                           "prefix", "endpoint", "path_style", NULL};
+    static const char *const s3_keys[] = {"type",     "bucket",     "region",        "prefix",
+                                          "endpoint", "path_style", "storage_class", NULL};
+    static const char *const all_keys[] = {"type",       "path",          "bucket",
+                                           "region",     "prefix",        "endpoint",
+                                           "path_style", "storage_class", NULL};
     static const char *const types[] = {"local", "s3", NULL};
     const cx_conf_node *type_node = cx_conf_at(node, "type");
     bool is_s3 = type_node != NULL && strcmp(type_node->text, "s3") == 0;

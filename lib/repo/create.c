@@ -24,7 +24,8 @@ enum {
     STORE_THREADS = 4,
 };
 
-static const int64_t file_bytes_max = INT64_C(1) << 40;  /* a manifest can't describe more */
+static const int64_t file_bytes_max =
+    INT64_C(4000000000000); /* leaves room in the manifest for other files */
 static const int64_t total_bytes_max = INT64_C(1) << 53; /* what a reader of JSON can hold */
 static const int64_t seconds_max = INT64_MAX / 1000;     /* 292 million years */
 
@@ -174,6 +175,24 @@ static size_t list_excluded_folders(const struct create *create,
     return count;
 }
 
+/* Root follows no link in a directory of another user. The backup then has the link, but not what was meant. */
+static void note_unfollowed_links(struct create *create, const struct part *part)
+{
+    for (size_t i = 0; i < part->walk.count; i++) {
+        const cx_walk_entry *entry = &part->walk.entries[i];
+        const cx_walk_root *root = &part->component->roots[entry->root];
+        cx_err reason;
+
+        if (entry->kind != CX_TAR_LINK || strcmp(entry->path, root->name) != 0)
+            continue;
+        cx_fail(&reason, CX_PERMISSION,
+                "%s is a link in a directory of another user, which root does not follow: name its "
+                "target, %s, instead",
+                root->path, entry->target);
+        cx_faults_add(&create->created->missing, part->component->name, entry->path, &reason);
+    }
+}
+
 static bool walk_part(struct create *create, struct part *part, cx_err *err)
 {
     const cx_create_component *component = part->component;
@@ -210,6 +229,8 @@ static bool walk_part(struct create *create, struct part *part, cx_err *err)
     }
     create->created->skipped += part->walk.skipped;
     cx_faults_add_all(&create->created->missing, component->name, &part->walk.faults);
+    if (!create->spec->allow_missing)
+        note_unfollowed_links(create, part);
     return check_sizes(create, part, err) && cx_create_compare(create, part, err) &&
            take_snapshots(create, part, err) && cx_create_add_journals(part, err);
 }
@@ -261,7 +282,22 @@ static void count_part(const struct create *create, const struct part *part,
     create->created->bytes += counted->bytes;
 }
 
-/* Makes the lines of the index block by block. Adds their bytes to *size; with a sealer, compresses them. */
+static bool accept_entry(const cx_index_entry *entry, void *arg, cx_err *err)
+{
+    (void)entry, (void)arg, (void)err;
+    return true;
+}
+
+static bool pass_lines(cx_sealer *sealer, const cx_buffer *lines, cx_err *err)
+{
+    if (sealer != NULL)
+        return cx_seal_add(sealer, cx_buffer_bytes(lines), err);
+    return cx_index_read(cx_buffer_bytes(lines), accept_entry, NULL, err) ||
+           cx_wrap(err, "no restore could read this backup");
+}
+
+/* Makes the lines of the index block by block, and adds their bytes to *size. With a sealer it compresses them; without,
+ * it reads them as a restore will. */
 static bool make_index_lines(struct create *create, cx_sealer *sealer, size_t *size, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
@@ -286,13 +322,13 @@ static bool make_index_lines(struct create *create, cx_sealer *sealer, size_t *s
             cx_index_add(&entry, &lines);
             if (lines.size < INDEX_BLOCK)
                 continue;
-            if (sealer != NULL && !cx_seal_add(sealer, cx_buffer_bytes(&lines), err))
+            if (!pass_lines(sealer, &lines, err))
                 return false;
             *size += lines.size;
             cx_buffer_clear(&lines);
         }
     *size += lines.size;
-    return sealer == NULL || cx_seal_add(sealer, cx_buffer_bytes(&lines), err);
+    return pass_lines(sealer, &lines, err);
 }
 
 /* The lines are made twice: first to count their bytes, because the compressed frame begins with that
@@ -375,6 +411,7 @@ static cx_manifest *make_manifest(struct create *create, size_t at)
         .cluster = cx_strdup(target->repo->cluster),
         .node_id = cx_strdup(target->repo->node_id),
         .version = cx_strdup(create->spec->version),
+        .sealed_paths = cx_strdup(create->spec->sealed_paths),
         .created_ms = created->created_ms,
         .files = created->files,
         .bytes = created->bytes,
@@ -544,13 +581,18 @@ static bool make_backup(struct create *create, cx_err *err)
     if (!walk_parts(create, err))
         return false;
     refuse_inner_targets(create);
-    if (!cx_targets_alive(&create->targets, err) || !open_stream(create, err))
+    if (!cx_targets_alive(&create->targets, err) || !cx_create_check_not_empty(create, err) ||
+        !cx_create_check_limits(create, err) || !open_stream(create, err))
         return false;
     create->progress =
         cx_progress_start(spec->progress, "backing up", create->total_bytes, cx_now_ms());
     for (size_t i = 0; i < create->part_count; i++)
         if (!cx_create_write_part(create, &create->parts[i], err))
             return cx_wrap(err, "component %s", create->parts[i].component->name);
+    if (create->header_error.code != 0) {
+        *err = create->header_error;
+        return false;
+    }
     if (!cx_pieces_finish(create->stream, err))
         return false;
     for (size_t i = 0; i < create->part_count; i++)
@@ -630,6 +672,8 @@ bool cx_create_backup(const cx_create_spec *spec, cx_created *created, cx_err *e
                             .lock_fd = -1};
 
     *created = (cx_created){0};
+    if (spec->unprepared != NULL)
+        cx_faults_add(&created->missing, cx_manifest_files, "backup.before", spec->unprepared);
     for (size_t i = 0; i < spec->component_count; i++)
         create.parts[i].component = &spec->components[i];
     if (!prepare_folders(&create, err) || !make_backup(&create, err)) {

@@ -7,8 +7,10 @@
  * that its segments exist. In both, what is stored already is not stored again, and each backup
  * can be restored without any other.
  *
+ * Tar headers, index and manifest are parsed by the readers' own code before the backup is signed.
+ *
  * tools/backup/make.c is the caller. create.c runs the steps (see make_backup); create_cache.c,
- * create_snapshot.c and create_write.c each do one of them. What is stored is defined in
+ * create_limits.c, create_snapshot.c and create_write.c each do one of them. What is stored is defined in
  * repo/format/, and old backups must stay readable. */
 #pragma once
 
@@ -48,11 +50,14 @@ typedef struct cx_create_spec {
     const char *cache_dir; /* made when it is missing; a folder of this node */
     /* The folders that a restore replaces, NULL-terminated. No destination may be in them. */
     const char *const *replaced;
+    /* Why a service has not written its data to the files; NULL: it has. The backup then counts as incomplete. */
+    const cx_err *unprepared;
     const char *version;
-    const char *reason;   /* for the lock */
-    const char *progress; /* as cx_progress_start */
+    const char *sealed_paths; /* for the manifest; NULL: none */
+    const char *reason;       /* for the lock */
+    const char *progress;     /* as cx_progress_start */
     int64_t lock_wait_ms;
-    /* Go on even if a component has lost all its files, or a destination all its backups. */
+    /* Go on even if a component has lost all its files, a destination all its backups, or a first backup has no file. */
     bool allow_missing;
     bool dry_run;
 } cx_create_spec;

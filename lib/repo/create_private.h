@@ -69,6 +69,8 @@ struct create {
     char *cache_dir, *scratch; /* and paths that lead to them, whatever their names do */
     size_t snapshots;
     int64_t total_bytes;
+    int64_t spare_segments; /* that the limits leave for what commands print */
+    cx_err header_error;    /* of the first tar header that a reader would refuse; code 0: none */
     cx_progress progress;
     int64_t passed_bytes; /* read or taken over */
     cx_buffer window;     /* of a large file */
@@ -87,6 +89,13 @@ CX_MUST_CHECK bool cx_create_snapshot(struct create *create, const struct part *
                                       struct item *item, cx_err *err);
 /* Puts a component's stream into pieces. */
 CX_MUST_CHECK bool cx_create_write_part(struct create *create, struct part *part, cx_err *err);
+
+/* After the walk: TOO_LARGE if manifest or index could become larger than readers accept. */
+CX_MUST_CHECK bool cx_create_check_limits(struct create *create, cx_err *err);
+/* For each piece that a command prints, since its size is not known beforehand. */
+CX_MUST_CHECK bool cx_create_take_spare_segment(struct create *create, cx_err *err);
+/* After the walk: NOT_FOUND if it is the first backup of its name, and has no file. */
+CX_MUST_CHECK bool cx_create_check_not_empty(const struct create *create, cx_err *err);
 
 /* Opens the cache, if there is a usable one. */
 void cx_create_open_cache(struct create *create);

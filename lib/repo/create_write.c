@@ -178,11 +178,36 @@ static void read_attributes(const struct part *part, struct item *item, cx_attri
     cx_attributes_read(fd, attributes);
 }
 
+static bool give_header(void *arg, cx_bytes *piece, cx_err *err)
+{
+    cx_bytes *rest = arg;
+
+    (void)err;
+    *piece = *rest;
+    *rest = (cx_bytes){0};
+    return true;
+}
+
+/* Reads a header as a restore will. */
+static void check_header(struct create *create, const cx_tar_entry *written, cx_bytes header)
+{
+    CX_AUTO(cx_tar_close) cx_tar_reader *reader = cx_tar_open(give_header, &header);
+    cx_tar_entry entry;
+    bool found = false;
+    cx_err err;
+
+    if (create->header_error.code != 0 || cx_tar_next(reader, &entry, &found, &err))
+        return;
+    cx_wrap(&err, "no restore could read the header of %s", written->path);
+    create->header_error = err;
+}
+
 /* file: what is open of the entry; -1: nothing, or a snapshot of it. */
 static void add_header(struct create *create, const struct part *part, struct item *item, int file,
                        cx_buffer *stream)
 {
     CX_AUTO(cx_attributes_free) cx_attributes attributes = {0};
+    size_t start = stream->size;
     cx_tar_entry entry;
 
     if (file >= 0)
@@ -194,6 +219,7 @@ static void add_header(struct create *create, const struct part *part, struct it
     entry = cx_create_tar_entry(create, item);
     entry.attributes = &attributes;
     cx_tar_add_header(&entry, stream);
+    check_header(create, &entry, (cx_bytes){stream->data + start, stream->size - start});
     create->created->attributes_left_out += attributes.left_out;
 }
 
@@ -409,7 +435,7 @@ static bool add_window_piece(struct printing *printing, cx_err *err)
     printing->item->content_bytes += (int64_t)size;
     add_progress(create, (int64_t)size);
     cx_targets_renew(&create->targets, cx_now_ms());
-    return cx_pieces_add(create->stream, &piece, err);
+    return cx_create_take_spare_segment(create, err) && cx_pieces_add(create->stream, &piece, err);
 }
 
 static bool take_output(void *arg, cx_bytes output, cx_err *err)

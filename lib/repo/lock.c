@@ -18,6 +18,7 @@ enum {
     /* The pause after taking over the lock: another process that took it over at the same moment
      * has written its mark by then. */
     SETTLE_MS = 300,
+    OPENING_MS = 60 * 1000, /* a guest waits so long for the first writer to let others in */
     HOST_MAX = 64,
 };
 
@@ -29,6 +30,9 @@ struct cx_repo_lock {
     char *token;
     int64_t acquired_ms; /* wall time, for people */
     int64_t renewed_ms;
+    bool shares;  /* it lets others in, */
+    bool is_open; /* and does so by now */
+    bool is_guest;
 };
 
 static void close_lock(cx_repo_lock **owner)
@@ -69,6 +73,17 @@ static void host_name(char text[HOST_MAX + 1])
 
 /* ---- the mark */
 
+static const char *name_of(const cx_repo *repo)
+{
+    return repo->name != NULL ? repo->name : "";
+}
+
+/* No name begins with an underscore. */
+static char *guest_key(const cx_repo *repo)
+{
+    return cx_repo_key(repo, "locks/%s.json", repo->name != NULL ? repo->name : "_node");
+}
+
 static void write_mark(cx_repo_lock *lock)
 {
     char boot_id[40], namespace[64], host[HOST_MAX + 1];
@@ -84,6 +99,9 @@ static void write_mark(cx_repo_lock *lock)
                      "started", (json_int_t)cx_process_started(getpid()), "reason",
                      cx_json_text(lock->reason), "acquired_at", cx_json_time(lock->acquired_ms),
                      "lease_seconds", CX_REPO_LEASE_MS / 1000, "token", lock->token);
+    json_object_set_new(json, "shared", json_boolean(lock->is_open));
+    if (lock->shares)
+        json_object_set_new(json, "name", cx_json_text(name_of(lock->repo)));
     line = cx_json_line(json);
     cx_free(&lock->text);
     lock->text = cx_format("%s\n", line);
@@ -221,8 +239,120 @@ static bool try_once(cx_repo_lock *lock, bool *done, json_t **holder, cx_err *er
     return true;
 }
 
-bool cx_repo_lock_take(cx_repo *repo, const char *owner, const char *reason, int64_t wait_ms,
-                       cx_repo_lock **lock, cx_err *err)
+static bool put_mark(cx_repo_lock *lock, cx_err *err)
+{
+    write_mark(lock);
+    return cx_dest_put(lock->repo->dest, lock->key, cx_bytes_of(lock->text), CX_PUT_REPLACE, err);
+}
+
+/* If this fails, the mark that stays behind counts as dead once this process or its lease has ended. */
+static void remove_mark(cx_repo_lock *lock)
+{
+    CX_AUTO(cx_json_free) json_t *mark = NULL;
+    cx_err ignored;
+
+    if (read_mark(lock->repo, lock->key, &mark, &ignored) && is_ours(lock, mark))
+        (void)!cx_dest_remove(lock->repo->dest, lock->key, &ignored);
+}
+
+static bool can_share_with(const cx_repo_lock *lock, const json_t *mark)
+{
+    const char *name = json_string_value(json_object_get(mark, "name"));
+
+    return lock->shares && name != NULL && strcmp(name, name_of(lock->repo)) != 0;
+}
+
+static bool add_key(const cx_object *object, void *arg, cx_err *err)
+{
+    (void)err;
+    cx_list_add(arg, object->key);
+    return true;
+}
+
+/* For the holder of lock.json: removes the marks of dead guests. *holder is a guest that it has to wait for. */
+static bool check_guests(cx_repo_lock *lock, bool *is_alone, json_t **holder, cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(lock->repo, "locks/");
+    CX_AUTO(cx_list_free) cx_list keys = {0};
+
+    *is_alone = true;
+    if (!cx_dest_list(lock->repo->dest, prefix, add_key, &keys, err))
+        return false;
+    for (size_t i = 0; i < keys.count && *holder == NULL; i++) {
+        CX_AUTO(cx_json_free) json_t *mark = NULL;
+        bool dead = false;
+
+        if (!read_mark(lock->repo, keys.items[i], &mark, err) ||
+            (mark != NULL && !is_dead(lock->repo, keys.items[i], mark, &dead, err)) ||
+            (dead && !cx_dest_remove(lock->repo->dest, keys.items[i], err)))
+            return false;
+        if (mark == NULL || dead)
+            continue;
+        *is_alone = false;
+        if (!can_share_with(lock, mark))
+            *holder = CX_TAKE(mark);
+    }
+    return true;
+}
+
+/* Others are let in only after the sweep, which would remove their unfinished objects. */
+static bool begin_as_first(cx_repo_lock *lock, json_t **holder, cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(lock->repo, "%s", "");
+    bool is_alone;
+
+    if (!check_guests(lock, &is_alone, holder, err) ||
+        (is_alone && !cx_dest_sweep(lock->repo->dest, prefix, err)))
+        return false;
+    lock->is_open = lock->shares && *holder == NULL;
+    return !lock->is_open || (cx_repo_lock_held(lock, err) && put_mark(lock, err));
+}
+
+/* *holder is the first writer; afterwards it is whom to wait for, or NULL. */
+static bool try_as_guest(cx_repo_lock *lock, bool *done, json_t **holder, cx_err *err)
+{
+    CX_AUTO(cx_free) char *first_key = CX_TAKE(lock->key);
+    CX_AUTO(cx_json_free) json_t *first = CX_TAKE(*holder);
+    CX_AUTO(cx_json_free) json_t *after = NULL;
+    bool is_read;
+
+    lock->key = guest_key(lock->repo);
+    lock->is_guest = true;
+    if (!try_once(lock, done, holder, err))
+        return false;
+    if (!*done)
+        return true;
+    cx_json_free(holder);
+    is_read = read_mark(lock->repo, first_key, &after, err);
+    *done = json_equal(json_object_get(after, "token"), json_object_get(first, "token"));
+    if (!*done)
+        remove_mark(lock);
+    return is_read;
+}
+
+static bool try_either(cx_repo_lock *lock, bool *done, json_t **holder, cx_err *err)
+{
+    bool has_begun;
+
+    cx_free(&lock->key);
+    lock->key = cx_repo_key(lock->repo, "lock.json");
+    lock->is_guest = lock->is_open = false;
+    if (!try_once(lock, done, holder, err))
+        return false;
+    if (!*done)
+        return !can_share_with(lock, *holder) ||
+               !json_is_true(json_object_get(*holder, "shared")) ||
+               try_as_guest(lock, done, holder, err);
+    cx_json_free(holder); /* a dead one */
+    has_begun = begin_as_first(lock, holder, err);
+    *done = has_begun && *holder == NULL;
+    if (!*done)
+        remove_mark(lock);
+    return has_begun;
+}
+
+static bool take_lock(cx_repo *repo, const char *owner, const char *reason, bool shares,
+                      int64_t wait_ms, cx_repo_lock **lock, cx_err *err)
 {
     CX_AUTO(close_lock) cx_repo_lock *new_lock = cx_alloc(1, sizeof *new_lock);
     uint8_t token[TOKEN_SIZE];
@@ -231,20 +361,21 @@ bool cx_repo_lock_take(cx_repo *repo, const char *owner, const char *reason, int
 
     cx_random(token, sizeof token);
     *new_lock = (cx_repo_lock){.repo = repo,
-                               .key = cx_repo_key(repo, "lock.json"),
                                .owner = cx_strdup(owner),
                                .reason = cx_strdup(reason),
                                .token = cx_hex((cx_bytes){token, sizeof token}),
-                               .acquired_ms = cx_wall_ms()};
+                               .acquired_ms = cx_wall_ms(),
+                               .shares = shares};
     for (int tries = 0;; tries++) {
         CX_AUTO(cx_json_free) json_t *holder = NULL;
 
-        if (!try_once(new_lock, &done, &holder, err))
+        if (!try_either(new_lock, &done, &holder, err))
             return cx_wrap(err, "lock the repository");
         if (done)
             break;
         /* No holder: the lock was released a moment ago, so try again at once. */
-        if ((holder != NULL || tries > 10) && cx_now_ms() >= deadline_ms)
+        if ((holder != NULL || tries > 10) &&
+            cx_now_ms() >= deadline_ms + (can_share_with(new_lock, holder) ? OPENING_MS : 0))
             return fail_held(holder, err);
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED,
@@ -253,13 +384,37 @@ bool cx_repo_lock_take(cx_repo *repo, const char *owner, const char *reason, int
     }
     new_lock->renewed_ms = cx_now_ms();
     *lock = CX_TAKE(new_lock);
+    return true;
+}
 
-    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "%s", "");
+bool cx_repo_lock_take(cx_repo *repo, const char *owner, const char *reason, int64_t wait_ms,
+                       cx_repo_lock **lock, cx_err *err)
+{
+    return take_lock(repo, owner, reason, false, wait_ms, lock, err);
+}
 
-    if (cx_dest_sweep(repo->dest, prefix, err))
-        return true;
-    cx_repo_lock_release(lock);
-    return false;
+bool cx_repo_lock_share(cx_repo *repo, const char *owner, const char *reason, int64_t wait_ms,
+                        cx_repo_lock **lock, cx_err *err)
+{
+    return take_lock(repo, owner, reason, true, wait_ms, lock, err);
+}
+
+bool cx_repo_lock_is_guest(const cx_repo_lock *lock)
+{
+    return lock != NULL && lock->is_guest;
+}
+
+/* Releases up to 0.2 do not look for guests, so a guest gives way to their prune. Their marks lack "shared". */
+static bool check_no_old_prune(cx_repo_lock *lock, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(lock->repo, "lock.json");
+    CX_AUTO(cx_json_free) json_t *mark = NULL;
+
+    if (!read_mark(lock->repo, key, &mark, err))
+        return false;
+    return json_object_get(mark, "shared") != NULL ||
+           strcmp(cx_json_text_or_empty(mark, "owner"), "cx-backup prune") != 0 ||
+           fail_held(mark, err);
 }
 
 bool cx_repo_lock_held(cx_repo_lock *lock, cx_err *err)
@@ -269,7 +424,7 @@ bool cx_repo_lock_held(cx_repo_lock *lock, cx_err *err)
     if (!read_mark(lock->repo, lock->key, &mark, err))
         return cx_wrap(err, "read the repository's lock");
     if (is_ours(lock, mark))
-        return true;
+        return !lock->is_guest || check_no_old_prune(lock, err);
     cx_fail(err, CX_BUSY, "the repository's lock was lost%s%.60s", mark == NULL ? "" : " to ",
             cx_json_text_or_empty(mark, "owner"));
     return cx_hint(err, "this run did not renew its lock in time; run it again");
@@ -281,8 +436,7 @@ bool cx_repo_lock_renew(cx_repo_lock *lock, int64_t now_ms, cx_err *err)
         return true;
     if (!cx_repo_lock_held(lock, err))
         return false;
-    write_mark(lock);
-    if (!cx_dest_put(lock->repo->dest, lock->key, cx_bytes_of(lock->text), CX_PUT_REPLACE, err))
+    if (!put_mark(lock, err))
         return cx_wrap(err, "renew the repository's lock");
     lock->renewed_ms = now_ms;
     return true;
@@ -290,24 +444,26 @@ bool cx_repo_lock_renew(cx_repo_lock *lock, int64_t now_ms, cx_err *err)
 
 void cx_repo_lock_release(cx_repo_lock **owner)
 {
-    cx_err ignored;
-
-    /* If this fails, the mark that stays behind counts as dead once this process or its lease
-     * has ended. */
-    if (*owner != NULL && cx_repo_lock_held(*owner, &ignored))
-        (void)!cx_dest_remove((*owner)->repo->dest, (*owner)->key, &ignored);
+    if (*owner != NULL)
+        remove_mark(*owner);
     close_lock(owner);
 }
 
 bool cx_repo_lock_show(cx_repo *repo, json_t **mark, cx_err *err)
 {
-    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "lock.json");
+    CX_AUTO(cx_free) char *key = guest_key(repo);
     CX_AUTO(cx_json_free) json_t *read = NULL;
     bool dead = false;
 
     *mark = NULL;
     if (!read_mark(repo, key, &read, err))
         return false;
+    if (read == NULL) {
+        cx_free(&key);
+        key = cx_repo_key(repo, "lock.json");
+        if (!read_mark(repo, key, &read, err))
+            return false;
+    }
     if (read == NULL)
         return true;
     if (!is_dead(repo, key, read, &dead, err))

@@ -157,8 +157,12 @@ bool cx_pieces_add(cx_pieces *stream, cx_buffer *content, cx_err *err)
 
 bool cx_pieces_insert(cx_pieces *stream, size_t at, cx_buffer *content, cx_err *err)
 {
-    struct job *job = cx_alloc(1, sizeof *job);
+    struct job *job;
 
+    if (content->size > CX_SEGMENT_MAX) /* no reader would take it */
+        return cx_fail(err, CX_TOO_LARGE, "a segment of %zu bytes: files grew while they were read",
+                       content->size);
+    job = cx_alloc(1, sizeof *job);
     job->piece = add_piece(stream, (int64_t)content->size);
     memmove(stream->pieces + at + 1, stream->pieces + at,
             (stream->count - 1 - at) * sizeof *stream->pieces);

@@ -1,7 +1,9 @@
-/* Removes backups of the repository's name that the retention does not keep. Then removes the segments that no remaining
- * manifest has named for a grace period.
+/* Removes the backups that the retention does not keep, for each name on its own. Then removes the segments that no
+ * remaining manifest has named for a grace period.
  *
- * The program may be killed at any step. A backup is removed by its signature first. Segments
+ * A backup that is damaged, can't be read, or is signed by another key stays until it is discarded.
+ *
+ * The program may be killed at any step. A backup is marked as removed, then loses its signature. Segments
  * are removed only after a list of them (prune.json) was stored with the time since when nothing
  * names them, and after the grace period has passed. If a manifest that is kept can't be read,
  * nothing is removed, because it is not known which segments it names. */
@@ -14,6 +16,10 @@ typedef struct cx_prune_spec {
     cx_repo *repo;
     const cx_minisign_public *key; /* NULL: signatures are not checked */
     cx_retention_policy retention;
+    bool every_name; /* else only the backups of the repository's name */
+    /* Go on while backups of other names are being made. Segments are left for a later run then. */
+    bool shares;
+    bool allow_missing; /* remove segments although there is no backup at all */
     int64_t grace_ms;
     const cx_list *discard; /* ids that go whatever their age; not the node's last good full one */
     int64_t lock_wait_ms;
@@ -22,10 +28,14 @@ typedef struct cx_prune_spec {
 
 typedef struct cx_pruned_backup {
     char *id;
+    char *name; /* as in cx_repo */
     bool is_full;
     int64_t arrived_ms;
     bool kept;
-    const char *reason; /* of cx_retention_word, or "incomplete", "discarded" */
+    bool is_counted; /* its manifest could be read, so its segments are known */
+    /* Of cx_retention_word, or "incomplete", "discarded"; with a problem "damaged", "unreadable", "other_key". */
+    const char *reason;
+    char *problem; /* why it is not known to be good; NULL: it is good, or was never finished */
 } cx_pruned_backup;
 
 typedef struct cx_pruned {

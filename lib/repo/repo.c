@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/content.h"
 
 enum { REPO_JSON_MAX = 64 * 1024 };
 
@@ -108,7 +109,8 @@ static bool check_format(cx_repo *repo, cx_err *err)
 
     if (repo->is_known)
         return true;
-    if (!read_repo_json(repo, &json, err) && err->code == CX_CONFIG)
+    /* Without an answer the format is not known. */
+    if (!read_repo_json(repo, &json, err) && !cx_content_is_damage(err))
         return false;
     repo->is_known = true;
     return true;
@@ -202,7 +204,11 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
     backup = find_backup(listing->backups, text);
     if (is_signature || (!backup->is_complete && object->arrived_ms > backup->arrived_ms))
         backup->arrived_ms = object->arrived_ms;
-    backup->is_complete = backup->is_complete || is_signature;
+    backup->is_complete |= is_signature;
+    backup->has_manifest |= strcmp(slash, "/manifest.json") == 0;
+    backup->is_removed |= strcmp(slash, "/removed") == 0;
+    if (strcmp(slash, "/index.ndjson.zst.age") == 0)
+        backup->index_bytes = object->size;
     return true;
 }
 
@@ -238,9 +244,36 @@ bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
     return true;
 }
 
+bool cx_repo_check_exists(cx_repo *repo, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "repo.json");
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
+    cx_object object;
+
+    if (cx_dest_stat(repo->dest, key, &object, err))
+        return true;
+    if (!cx_repo_all_backups(repo, &stored, err))
+        return false;
+    return stored.count > 0 ||
+           cx_fail(err, CX_NOT_FOUND, "%s has no repository of node %s of cluster %s",
+                   cx_dest_name(repo->dest), repo->node_id, repo->cluster);
+}
+
+void cx_stored_names(const cx_stored_backups *all, cx_list *names)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (all->items[i].name != NULL && !cx_list_has(names, all->items[i].name))
+            cx_list_add(names, all->items[i].name);
+}
+
 static bool is_same_name(const char *a, const char *b)
 {
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+bool cx_stored_has_name(const cx_stored_backup *backup, const char *name)
+{
+    return is_same_name(name, backup->name);
 }
 
 bool cx_repo_has_name(const cx_repo *repo, const cx_stored_backup *backup)
@@ -360,16 +393,21 @@ bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
     CX_AUTO(cx_free) char *key = cx_repo_key(repo, "backups/%s/manifest.json", manifest->id);
     CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
     CX_AUTO(cx_free) char *comment = cx_format("cx-backup %s", manifest->id);
-    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest);
-    CX_AUTO(cx_free) char *line = cx_json_line(json);
-    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
+    CX_AUTO(cx_free) char *text = cx_manifest_text(manifest);
     CX_AUTO(cx_free) char *signature = cx_minisign_sign(sign_key, cx_bytes_of(text), comment);
+    CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
+    cx_err ignored;
 
-    if (strlen(text) > CX_MANIFEST_MAX) /* nobody could read it */
-        return cx_fail(err, CX_TOO_LARGE, "the backup is too large: its manifest has %zu bytes",
-                       strlen(text));
-    return cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err) &&
-           cx_dest_put(repo->dest, signature_key, cx_bytes_of(signature), CX_PUT_REPLACE, err);
+    if (!cx_manifest_parse(cx_bytes_of(text), key, &parsed, err))
+        return cx_wrap(err, "no restore could read this backup");
+    if (!cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err))
+        return false;
+    if (cx_dest_put(repo->dest, signature_key, cx_bytes_of(signature), CX_PUT_REPLACE, err))
+        return true;
+    /* A manifest alone looks like a backup that has lost its signature, and prune would keep it. */
+    if (cx_dest_remove(repo->dest, signature_key, &ignored))
+        (void)!cx_dest_remove(repo->dest, key, &ignored);
+    return false;
 }
 
 /* ---- segments */

@@ -2,9 +2,11 @@
  *
  *   CLUSTER/NODE/repo.json                           format, creation time, the key that signs
  *   CLUSTER/NODE/lock.json                           who writes now (repo/lock.h)
+ *   CLUSTER/NODE/locks/NAME.json                     backups that run beside that writer
  *   CLUSTER/NODE/segments/ab/abcdef….zst.age
  *   CLUSTER/NODE/backups/ID/manifest.json            and manifest.json.minisig, written last
  *   CLUSTER/NODE/backups/ID/index.ndjson.zst.age
+ *   CLUSTER/NODE/backups/ID/removed                  prune has begun to remove the backup
  *   CLUSTER/NODE/prune.json                          segments that nothing names, since when */
 #pragma once
 
@@ -36,11 +38,13 @@ typedef struct cx_repo_owner {
 /* A backup as a listing tells it, before anything of it was read. */
 typedef struct cx_stored_backup {
     char *id;
-    char *name;         /* as in cx_repo */
-    bool is_complete;   /* its signature is there */
-    int64_t created_ms; /* when it was made, to the second: by its id, which is signed with it, and
+    char *name;       /* as in cx_repo */
+    bool is_complete; /* its signature is there */
+    bool has_manifest, is_removed;
+    int64_t index_bytes; /* 0: there is no index */
+    int64_t created_ms;  /* when it was made, to the second: by its id, which is signed with it, and
                            never later than it arrived. The age of the data */
-    int64_t arrived_ms; /* of the signature, by the storage's clock; of an incomplete one: of the
+    int64_t arrived_ms;  /* of the signature, by the storage's clock; of an incomplete one: of the
                            last object that came. A copy arrives anew */
 } cx_stored_backup;
 
@@ -67,8 +71,14 @@ CX_MUST_CHECK bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key,
 CX_MUST_CHECK bool cx_repo_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err);
 /* The same, whatever their names. */
 CX_MUST_CHECK bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err);
+/* NOT_FOUND when the destination has neither repo.json nor a backup of this node: the path is wrong, or its disk is not
+ * mounted. */
+CX_MUST_CHECK bool cx_repo_check_exists(cx_repo *repo, cx_err *err);
+/* Adds each name once, in the order of their first backups. The node's own backups have none. */
+void cx_stored_names(const cx_stored_backups *all, cx_list *names);
 /* Finds the name, if that is to be done; USAGE when there are several. */
 CX_MUST_CHECK bool cx_repo_find_name(cx_repo *repo, const cx_stored_backups *all, cx_err *err);
+bool cx_stored_has_name(const cx_stored_backup *backup, const char *name);
 bool cx_repo_has_name(const cx_repo *repo, const cx_stored_backup *backup);
 /* The newest complete one; caller owns the id. NOT_FOUND when there is none. */
 CX_MUST_CHECK bool cx_repo_newest_id(cx_repo *repo, char **id, cx_err *err);
@@ -78,7 +88,7 @@ void cx_stored_backups_free(cx_stored_backups *backups);
  * is the one of this id, node and cluster always (CORRUPT). text (may be NULL) gets its bytes. */
 CX_MUST_CHECK bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *key,
                                     cx_manifest **manifest, cx_buffer *text, cx_err *err);
-/* Stores a manifest and, last, its signature. */
+/* Stores a manifest and, last, its signature; but only what cx_repo_manifest will be able to read. */
 CX_MUST_CHECK bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
                                         const cx_minisign_secret *sign_key, cx_err *err);
 /* All segments that are stored: id and stored_bytes; the slot's mark is the time of arrival. */

@@ -10,6 +10,7 @@ bool cx_retention_by_number(const cx_retention_policy *policy)
 const char *cx_retention_word(cx_retention_reason reason)
 {
     switch (reason) {
+    case CX_RETENTION_DOUBT: return "doubt";
     case CX_RETENTION_YOUNG: return "young";
     case CX_RETENTION_LAST_FULL: return "last_full";
     case CX_RETENTION_FUTURE: return "future";
@@ -44,16 +45,14 @@ static int64_t creation_if_whole(const cx_retention_backup *backup)
     return backup->is_partial ? INT64_MIN : backup->created_ms;
 }
 
-/* The newest good full backup; if none is good, the newest full one. Of two with the same time,
- * the later one in the list. */
+/* The newest good full backup. Of two with the same time, the later one in the list. */
 static size_t find_last_full(const cx_retention_backup *backups, size_t count, time_of *time)
 {
     size_t last = count;
 
     for (size_t i = 0; i < count; i++)
-        if (backups[i].is_full && (last == count || backups[i].is_good > backups[last].is_good ||
-                                   (backups[i].is_good == backups[last].is_good &&
-                                    time(&backups[i]) >= time(&backups[last]))))
+        if (backups[i].is_full && backups[i].is_good &&
+            (last == count || time(&backups[i]) >= time(&backups[last])))
             last = i;
     return last;
 }
@@ -133,7 +132,9 @@ void cx_retention_plan(const cx_retention_backup *backups, size_t count,
     for (size_t i = 0; i < count; i++) {
         int64_t keep_ms = backups[i].is_full ? policy->keep_full_ms : policy->keep_incremental_ms;
 
-        if (backups[i].arrived_ms > now_ms)
+        if (!backups[i].is_good)
+            reasons[i] = CX_RETENTION_DOUBT;
+        else if (backups[i].arrived_ms > now_ms)
             reasons[i] = CX_RETENTION_FUTURE;
         else if (now_ms - backups[i].arrived_ms < keep_ms)
             reasons[i] = CX_RETENTION_YOUNG;

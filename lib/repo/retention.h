@@ -1,12 +1,13 @@
 /* Retention: which backups are kept, and why.
  *
+ * Only a backup that is known to be good is ever removed. Every other one stays, and counts for no rule.
+ *
  * How long a backup stays counts from its arrival by the storage's clock: what a node says of its own
  * time removes nothing. The last good full backup is kept however old it is. That can be up to three:
  * the one that arrived last, the one with the newest data (they differ where backups were copied), and
  * the newest one that lacks no file.
  *
  * By number the newest ones are kept, and the newest of each of the last days, weeks and months, by when they were made.
- * Only good ones count.
  *
  * Pure: no clock, no I/O. */
 #pragma once
@@ -16,7 +17,7 @@
 typedef struct cx_retention_backup {
     int64_t arrived_ms;
     bool is_full;
-    bool is_good; /* all that it names is there; asked of full ones, and when a number is kept */
+    bool is_good; /* it was read, its signature is right, and all that it names is there */
     int64_t created_ms;
     int64_t day, month; /* of created_ms by the local calendar: counted from 1970 */
     bool is_partial;    /* it lacks files that could not be backed up */
@@ -29,8 +30,9 @@ typedef struct cx_retention_policy {
 } cx_retention_policy;
 
 typedef enum cx_retention_reason {
+    CX_RETENTION_DOUBT,     /* kept: it is not known to be good */
     CX_RETENTION_YOUNG,     /* kept: its time is not over */
-    CX_RETENTION_LAST_FULL, /* kept: the last good full one, or where none is good the last one */
+    CX_RETENTION_LAST_FULL, /* kept: the last good full one */
     CX_RETENTION_FUTURE,    /* kept: it arrived later than now, so a clock is wrong */
     CX_RETENTION_LAST,      /* kept: one of so many, */
     CX_RETENTION_DAILY,     /* or the newest of its day, */

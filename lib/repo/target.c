@@ -14,6 +14,9 @@ enum {
     CACHE_BYTES_MAX = 1024 * 1024 * 1024,
     HEAD_BYTES_MAX = 16 * 1024 * 1024,
     CACHE_FORMAT = 1,
+    SAVE_BYTES_PER_SEGMENT =
+        4096,             /* a large cache is saved more rarely: each segment is a line in it */
+    BACKUPS_SPARE = 1000, /* for those that are under way */
 };
 
 /* The state of a segment at one destination: the `mark` of its slot. */
@@ -132,16 +135,21 @@ static bool learn_manifests(cx_target *target, const cx_minisign_public *sign_ke
 
     if (!cx_repo_all_backups(target->repo, &stored, err))
         return false;
+    if (stored.count >= CX_REPO_BACKUPS_MAX - BACKUPS_SPARE) {
+        cx_fail(err, CX_TOO_LARGE, "%s has %zu backups of this node and can't take more",
+                cx_dest_name(target->repo->dest), stored.count);
+        return cx_hint(err, "cx-backup prune removes old ones");
+    }
     for (size_t i = 0; i < stored.count; i++) {
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
         const char *id = stored.items[i].id;
 
         if (!stored.items[i].is_complete)
             continue;
+        target->has_own_backups |= cx_repo_has_name(target->repo, &stored.items[i]);
         if (!cx_list_has(&target->backups, id)) {
             if (!cx_repo_manifest(target->repo, id, sign_key, &manifest, NULL, err)) {
-                if (err->code == CX_UNAVAILABLE || err->code == CX_TIMEOUT || err->code == CX_IO ||
-                    err->code == CX_INTERRUPTED)
+                if (!cx_content_is_damage(err) && err->code != CX_CONFIG)
                     return false;
                 continue;
             }
@@ -223,8 +231,8 @@ static bool open_target(cx_target *target, const cx_targets_spec *spec, cx_err *
     return check_place(target->repo, spec->replaced, err) &&
            (spec->allow_missing || check_history(target, err)) &&
            (spec->dry_run || (cx_repo_prepare(target->repo, spec->sign_key, cx_wall_ms(), err) &&
-                              cx_repo_lock_take(target->repo, "cx-backup create", spec->reason,
-                                                spec->wait_ms, &target->lock, err))) &&
+                              cx_repo_lock_share(target->repo, "cx-backup create", spec->reason,
+                                                 spec->wait_ms, &target->lock, err))) &&
            learn_manifests(target, spec->sign_key, known, err) &&
            match_segments(target, known, err);
 }
@@ -242,6 +250,7 @@ void cx_targets_open(cx_targets *targets, const cx_targets_spec *spec)
         cx_err err;
 
         target->repo = spec->repos[i];
+        cx_dest_allow_new(target->repo->dest);
         target->cache_path = cache_path(target->repo, spec->cache_dir);
         if (!open_target(target, spec, &err))
             cx_targets_fail(targets, i, &err);
@@ -305,11 +314,8 @@ void cx_targets_renew(cx_targets *targets, int64_t now_ms)
 
 /* ---- segments */
 
-bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE])
+static bool is_everywhere(const cx_targets *targets, const uint8_t *id)
 {
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-
-    pthread_mutex_lock(locked);
     for (size_t i = 0; i < targets->count; i++) {
         const cx_target *target = &targets->items[i];
         const cx_segment_slot *slot =
@@ -320,6 +326,36 @@ bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE])
             return false;
     }
     return true;
+}
+
+bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE])
+{
+    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
+
+    pthread_mutex_lock(locked);
+    return is_everywhere(targets, id);
+}
+
+/* Changes to the name that only backups of this name use: if this is a guest, or if a guest has stored it so. */
+static bool take_guest_name(const cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE])
+{
+    const char *name = targets->items[0].repo->name;
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    uint8_t guest_id[CX_SEGMENT_ID_SIZE];
+    bool is_taken = false;
+
+    cx_buffer_add(&text, id, CX_SEGMENT_ID_SIZE);
+    cx_buffer_addf(&text, "guest %s", name != NULL ? name : "");
+    cx_segment_id(targets->naming, cx_buffer_bytes(&text), guest_id);
+    for (size_t i = 0; i < targets->count; i++) {
+        const cx_target *target = &targets->items[i];
+
+        is_taken |= !target->failed && (cx_repo_lock_is_guest(target->lock) ||
+                                        cx_segments_find(target->segments, guest_id) != NULL);
+    }
+    if (is_taken)
+        memcpy(id, guest_id, sizeof guest_id);
+    return is_taken;
 }
 
 static bool is_untrusted(const cx_targets *targets, const uint8_t *id)
@@ -380,6 +416,8 @@ static bool check_stored(cx_targets *targets, size_t at, const uint8_t *id)
 /* Finds the first name under which every destination has either this very segment or nothing. */
 static bool find_name(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], cx_err *err)
 {
+    bool is_guest_name = false;
+
     for (int names = 1; names < NAMES_MAX;) {
         uint8_t next[CX_SEGMENT_ID_SIZE];
         bool waited = false;
@@ -388,6 +426,10 @@ static bool find_name(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], cx_er
             waited |= check_stored(targets, i, id);
         if (waited)
             continue;
+        if (!is_guest_name && !is_everywhere(targets, id) && take_guest_name(targets, id)) {
+            is_guest_name = true;
+            continue;
+        }
         if (!is_untrusted(targets, id))
             return true;
         names++;
@@ -454,7 +496,9 @@ static void store_segment(cx_targets *targets, size_t at, const cx_segment *segm
     slot->mark = VERIFIED;
     target->stored_bytes += segment->stored_bytes;
     target->unnoted_bytes += segment->stored_bytes;
-    if (target->unnoted_bytes >= SAVE_CACHE_AFTER_BYTES)
+    if (target->unnoted_bytes >= SAVE_CACHE_AFTER_BYTES &&
+        target->unnoted_bytes / SAVE_BYTES_PER_SEGMENT >=
+            (int64_t)cx_segments_count(target->segments))
         saved = save_cache(target, &err);
     pthread_mutex_unlock(&targets->mutex);
     if (!saved)
@@ -511,8 +555,9 @@ static bool finish_target(cx_target *target, const cx_manifest *manifest,
 {
     cx_err ignored;
 
-    if (!cx_dest_flush(target->repo->dest, err) || !check_segments(target, manifest, err) ||
-        !cx_repo_lock_held(target->lock, err) ||
+    /* The lock is checked before and after: in between, the segments must not have been removed. */
+    if (!cx_dest_flush(target->repo->dest, err) || !cx_repo_lock_held(target->lock, err) ||
+        !check_segments(target, manifest, err) || !cx_repo_lock_held(target->lock, err) ||
         !cx_repo_put_manifest(target->repo, manifest, sign_key, err))
         return false;
     cx_list_add(&target->backups, manifest->id);

@@ -7,6 +7,9 @@
  * a run that died on another host, named by somebody else's manifest), or that is damaged, is neither
  * trusted nor replaced: the segment gets the next name that its content yields.
  *
+ * Backups of different names may run at once, and may have the same content. So a guest (repo/lock.h) stores what is
+ * new under names that depend on its backup's name too, which no other writer uses.
+ *
  * A destination that fails is left out from then on; the others go on. */
 #pragma once
 
@@ -27,6 +30,7 @@ typedef struct cx_target {
     int64_t checked_bytes; /* of what was stored before, and read back */
     int64_t stored_bytes;  /* of new objects */
     int64_t unnoted_bytes; /* stored, but not yet in the cache */
+    bool has_own_backups;  /* of the repository's name */
     bool finished;
     bool failed;
     cx_err error; /* the first, when failed */

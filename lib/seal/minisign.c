@@ -11,6 +11,7 @@ enum { HASH_SIZE = 64, CHECKSUM_SIZE = 32 };
 
 static const char comment_prefix[] = "untrusted comment: ";
 static const char trusted_prefix[] = "trusted comment: ";
+static const char other_key_words[] = "not by the trusted key";
 
 /* The files' binary parts; byte arrays only, so there is no padding. */
 struct secret_blob {
@@ -99,6 +100,14 @@ static char *id_text(const uint8_t id[CX_MINISIGN_ID_SIZE])
     return cx_buffer_take_text(&text);
 }
 
+static char *public_file_text(const struct public_blob *public)
+{
+    CX_AUTO(cx_free) char *id = id_text(public->id);
+    CX_AUTO(cx_free) char *comment = cx_format("minisign public key %s", id);
+
+    return file_text(comment, public, sizeof *public);
+}
+
 void cx_minisign_generate(char **secret_text, char **public_text)
 {
     struct secret_blob secret = {.signature_algorithm = "Ed", .checksum_algorithm = "B2"};
@@ -110,12 +119,8 @@ void cx_minisign_generate(char **secret_text, char **public_text)
     crypto_sign_keypair(public.key, secret.key);
     memcpy(public.id, secret.id, sizeof public.id);
     compute_checksum(&secret, secret.checksum);
-
-    CX_AUTO(cx_free) char *id = id_text(secret.id);
-    CX_AUTO(cx_free) char *comment = cx_format("minisign public key %s", id);
-
     *secret_text = file_text("minisign secret key, without a password", &secret, sizeof secret);
-    *public_text = file_text(comment, &public, sizeof public);
+    *public_text = public_file_text(&public);
     sodium_memzero(&secret, sizeof secret);
 }
 
@@ -193,6 +198,17 @@ void cx_minisign_secret_free(cx_minisign_secret **owner)
     *owner = NULL;
 }
 
+char *cx_minisign_public_text(const cx_minisign_secret *secret)
+{
+    struct public_blob public = {.signature_algorithm = "Ed"};
+    cx_minisign_public key;
+
+    cx_minisign_public_of(secret, &key);
+    memcpy(public.id, key.id, sizeof public.id);
+    memcpy(public.key, key.key, sizeof public.key);
+    return public_file_text(&public);
+}
+
 void cx_minisign_public_of(const cx_minisign_secret *secret, cx_minisign_public *public_key)
 {
     memcpy(public_key->id, secret->id, sizeof public_key->id);
@@ -266,8 +282,8 @@ bool cx_minisign_verify(const cx_minisign_public *public_key, cx_bytes bytes, cx
         CX_AUTO(cx_free) char *signer = id_text(blob.id);
         CX_AUTO(cx_free) char *trusted = id_text(public_key->id);
 
-        return cx_fail(err, CX_PERMISSION, "it was signed by key %s, not by the trusted key %s",
-                       signer, trusted);
+        return cx_fail(err, CX_PERMISSION, "it was signed by key %s, %s %s", signer,
+                       other_key_words, trusted);
     }
     if (memcmp(blob.algorithm, "ED", 2) == 0) {
         crypto_generichash(hash, sizeof hash, bytes.data, bytes.size, NULL, 0);
@@ -287,4 +303,9 @@ bool cx_minisign_verify(const cx_minisign_public *public_key, cx_bytes bytes, cx
     if (trusted_comment)
         *trusted_comment = cx_strndup((const char *)comment.data, comment.size);
     return true;
+}
+
+bool cx_minisign_is_other_key(const cx_err *err)
+{
+    return err->code == CX_PERMISSION && strstr(err->message, other_key_words) != NULL;
 }

@@ -29,6 +29,7 @@ CX_MUST_CHECK bool cx_minisign_read_secret(const char *path, cx_minisign_secret 
 CX_MUST_CHECK bool cx_minisign_parse_secret(cx_bytes text, const char *name,
                                             cx_minisign_secret **secret, cx_err *err);
 void cx_minisign_secret_free(cx_minisign_secret **owner);
+char *cx_minisign_public_text(const cx_minisign_secret *secret); /* of its file; caller owns */
 void cx_minisign_public_of(const cx_minisign_secret *secret, cx_minisign_public *public_key);
 CX_MUST_CHECK bool cx_minisign_read_public(const char *path, cx_minisign_public *public_key,
                                            cx_err *err);
@@ -44,3 +45,5 @@ char *cx_minisign_sign(const cx_minisign_secret *secret, cx_bytes bytes,
  * MALFORMED when it is no signature. *trusted_comment (may be NULL) is the caller's. */
 CX_MUST_CHECK bool cx_minisign_verify(const cx_minisign_public *public_key, cx_bytes bytes,
                                       cx_bytes signature, char **trusted_comment, cx_err *err);
+/* Whether that is why it failed. A file that may not be read is PERMISSION, too. */
+bool cx_minisign_is_other_key(const cx_err *err);

@@ -527,7 +527,7 @@ END
     hostile_databases "$node/data/agents/echo" "$victim"
     run -0 timeout 30 cx-backup create --quiet --repo "$repo" --recipients-file "$keys/recipients.txt" \
         --sign-key "$keys/sign.key"
-    assert_json '[.verified, .skipped]' '[true,4]'
+    assert_json '[.verified, .skipped]' '[true,0]'
     cmp "$victim" "$victim.before"
     restore --latest --target "$BATS_TEST_TMPDIR/out" >/dev/null
     cmp "$victim" "$victim.before"
@@ -882,8 +882,9 @@ open(sys.argv[1], "wb").write(data)' "$file"
     jq -r '.components[].segments[].id' "$(here "$repo")"/backups/*/manifest.json | sort | uniq -u |
         comm -12 - "$BATS_TEST_TMPDIR/new" | head -n 1 >"$BATS_TEST_TMPDIR/lost"
     rm "$(here "$repo")/segments/"*/"$(<"$BATS_TEST_TMPDIR/lost")".zst.age
-    run -0 cx-backup prune --quiet --repo "$repo"
-    assert_json '[.kept[] | [.reason]]' '[["last_full"]]'
+    run -1 cx-backup prune --quiet --repo "$repo"
+    assert_json '[.kept[].reason]' '["last_full","damaged"]'
+    run -0 cx-backup prune --quiet --repo "$repo" --discard "$newest"
     assert_json "[.removed[].id] == [\"$newest\"]" true
     run -0 cx-backup verify --all --repo "$repo" --identity "$identity"
 }

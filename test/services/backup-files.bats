@@ -226,7 +226,7 @@ END
     echo one | tee "$shop/file" "$shop/sub/file" >"$shop/left.tmp"
     run -0 create --service shop
     validate_schema cx-backup-create
-    assert_json '[.name, .files, [.components[].name], .verified]' '["shop",3,["streams","files"],true]'
+    assert_json '[.name, .files, [.components[].name], .verified]' '["shop",5,["streams","files","description"],true]'
     run -0 cx-backup verify --repo "$repo" --name shop --identity "$identity"
     echo two >"$shop/file"
     # The commands run around the exchange.
@@ -261,7 +261,7 @@ END
     describe_service /bin/true
     echo 'primary: [/bin/sh, -c, exit 1]' >>"$node/etc/services/shop.yaml"
     run -0 create --service shop
-    assert_json '[.components[].name]' '["files"]'
+    assert_json '[.components[].name]' '["files","description"]'
     describe_service /bin/true
     echo 'primary: [/bin/sh, -c, exit 2]' >>"$node/etc/services/shop.yaml"
     run --separate-stderr create --service shop

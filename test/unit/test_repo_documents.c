@@ -87,6 +87,58 @@ static void a_manifest_comes_back_as_it_was(void **state)
     assert_null(cx_manifest_find(read, "other"));
 }
 
+static void a_manifest_of_half_a_terabyte_is_read(void **state)
+{
+    enum { COUNT = 450000 };
+    CX_AUTO(cx_manifest_free) cx_manifest *manifest = make_manifest();
+    CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
+    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest);
+    CX_AUTO(cx_free) char *line = cx_json_line(json);
+    CX_AUTO(cx_free) char *text = cx_manifest_text(manifest);
+    cx_manifest_component *component = &manifest->components[0];
+    cx_err err;
+
+    (void)state;
+    assert_memory_equal(text, line, strlen(line));
+    component->segments = cx_realloc(component->segments, COUNT, sizeof *component->segments);
+    component->segment_count = COUNT;
+    for (int i = 0; i < COUNT; i++)
+        component->segments[i] =
+            (cx_segment){.id = {(uint8_t)i}, .size = i, .stored_bytes = COUNT - i};
+    cx_free(&text);
+    text = cx_manifest_text(manifest);
+    assert_true(strlen(text) > CX_JSON_DOCUMENT_MAX);
+    assert_true(cx_manifest_parse(cx_bytes_of(text), "manifest", &parsed, &err));
+    assert_int_equal(parsed->components[0].segment_count, COUNT);
+    assert_true(memcmp(parsed->components[0].segments, component->segments,
+                       COUNT * sizeof(cx_segment)) == 0);
+}
+
+static bool count_segments(const cx_index_entry *entry, void *arg, cx_err *err)
+{
+    (void)err;
+    *(size_t *)arg += entry->segment_count;
+    return true;
+}
+
+static void the_index_of_a_file_of_a_hundred_gigabytes_is_read(void **state)
+{
+    enum { COUNT = 100000 };
+    CX_AUTO(cx_free) void *ids = cx_alloc(COUNT, CX_SEGMENT_ID_SIZE);
+    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
+    size_t count = 0;
+    cx_err err;
+
+    (void)state;
+    cx_index_add(&(cx_index_entry){.component = "files",
+                                   .tar = {.kind = CX_TAR_FILE, .path = "disk.img"},
+                                   .segments = (const uint8_t(*)[CX_SEGMENT_ID_SIZE])(uintptr_t)ids,
+                                   .segment_count = COUNT},
+                 &lines);
+    assert_true(cx_index_read(cx_buffer_bytes(&lines), count_segments, &count, &err));
+    assert_int_equal(count, COUNT);
+}
+
 static void a_manifest_with_a_wrong_field_is_refused(void **state)
 {
     static const struct {
@@ -479,6 +531,8 @@ int main(void)
         cmocka_unit_test(the_longest_names_make_an_id),
         cmocka_unit_test(what_a_storage_refuses_has_a_code_that_says_what_to_do),
         cmocka_unit_test(a_manifest_comes_back_as_it_was),
+        cmocka_unit_test(a_manifest_of_half_a_terabyte_is_read),
+        cmocka_unit_test(the_index_of_a_file_of_a_hundred_gigabytes_is_read),
         cmocka_unit_test(a_manifest_with_a_wrong_field_is_refused),
         cmocka_unit_test(an_entry_of_the_index_comes_back_whatever_its_name),
         cmocka_unit_test(a_wrong_line_of_an_index_is_refused),

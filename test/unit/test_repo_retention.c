@@ -32,9 +32,10 @@ static void each_backup_has_its_reason(void **state)
         {"a full one of today", 0, true, true, CX_RETENTION_YOUNG},
         {"a full one a day before its time is over", 29, true, true, CX_RETENTION_YOUNG},
         {"a full one at the end of its time", 30, true, true, CX_RETENTION_OLD},
-        {"an incremental one a day before", 6, false, false, CX_RETENTION_YOUNG},
-        {"an incremental one at the end", 7, false, false, CX_RETENTION_OLD},
-        {"one from the future", -1, false, false, CX_RETENTION_FUTURE},
+        {"an incremental one a day before", 6, false, true, CX_RETENTION_YOUNG},
+        {"an incremental one at the end", 7, false, true, CX_RETENTION_OLD},
+        {"one that is not known to be good, however old", 99, true, false, CX_RETENTION_DOUBT},
+        {"one from the future", -1, false, true, CX_RETENTION_FUTURE},
     };
     const cx_retention_policy policy = {.keep_full_ms = 30 * day_ms,
                                         .keep_incremental_ms = 7 * day_ms};
@@ -58,7 +59,7 @@ static void the_last_good_full_backup_stays_however_old(void **state)
         made_at(10 * day_ms, true, true),
         made_at(20 * day_ms, true, true),
         made_at(25 * day_ms, true, false),
-        made_at(26 * day_ms, false, false),
+        made_at(26 * day_ms, false, true),
     };
     cx_retention_reason reasons[4];
 
@@ -66,7 +67,7 @@ static void the_last_good_full_backup_stays_however_old(void **state)
     cx_retention_plan(backups, 4, &policy, 400 * day_ms, reasons);
     assert_int_equal(reasons[0], CX_RETENTION_OLD);
     assert_int_equal(reasons[1], CX_RETENTION_LAST_FULL);
-    assert_int_equal(reasons[2], CX_RETENTION_OLD);
+    assert_int_equal(reasons[2], CX_RETENTION_DOUBT);
     assert_int_equal(reasons[3], CX_RETENTION_OLD);
 }
 
@@ -98,7 +99,7 @@ static void the_newest_data_and_the_last_that_lacks_nothing_stay_too(void **stat
     assert_int_equal(reasons[3], CX_RETENTION_LAST_FULL);
 }
 
-static void where_no_full_backup_is_good_the_last_one_stays(void **state)
+static void where_no_backup_is_good_all_stay(void **state)
 {
     const cx_retention_policy policy = {.keep_full_ms = 30 * day_ms,
                                         .keep_incremental_ms = 7 * day_ms};
@@ -108,8 +109,8 @@ static void where_no_full_backup_is_good_the_last_one_stays(void **state)
 
     (void)state;
     cx_retention_plan(backups, 2, &policy, 400 * day_ms, reasons);
-    assert_int_equal(reasons[0], CX_RETENTION_OLD);
-    assert_int_equal(reasons[1], CX_RETENTION_LAST_FULL);
+    assert_int_equal(reasons[0], CX_RETENTION_DOUBT);
+    assert_int_equal(reasons[1], CX_RETENTION_DOUBT);
 }
 
 static void so_many_are_kept_and_the_newest_of_days_weeks_and_months(void **state)
@@ -140,8 +141,9 @@ static void so_many_are_kept_and_the_newest_of_days_weeks_and_months(void **stat
         size_t next = 0;
 
         cx_retention_plan(backups, DAYS * A_DAY, &rows[row].policy, DAYS * day_ms, reasons);
+        assert_int_equal(reasons[197], CX_RETENTION_DOUBT);
         for (int i = DAYS * A_DAY; i-- > 0;)
-            if (cx_retention_keeps(reasons[i]) && rows[row].kept[next++] != i)
+            if (i != 197 && cx_retention_keeps(reasons[i]) && rows[row].kept[next++] != i)
                 fail_msg("%s: keeps number %d", rows[row].name, i);
         if (rows[row].kept[next] != -1)
             fail_msg("%s: number %d is gone", rows[row].name, rows[row].kept[next]);
@@ -169,7 +171,7 @@ static size_t model_prune(const struct made *from, size_t count, int now_hour, s
         bool is_last = from[i].is_full && from[i].is_good && !has_last;
 
         has_last = has_last || is_last;
-        keeps[i] = now_hour - from[i].hour < limit_hours || is_last;
+        keeps[i] = now_hour - from[i].hour < limit_hours || is_last || !from[i].is_good;
     }
     for (size_t i = 0; i < count; i++)
         if (keeps[i])
@@ -188,7 +190,7 @@ static void a_year_of_backups_is_kept_as_the_model_says(void **state)
     for (int hour = 0; hour < YEAR_HOURS; hour++) {
         int day = hour / 24;
         bool is_full = hour % 24 == FULL_AT;
-        struct made made = {hour, is_full, day % 11 != 5};
+        struct made made = {hour, is_full, !is_full || day % 11 != 5};
 
         if (day < GAP_FROM || day >= GAP_FROM + GAP_DAYS) {
             model[model_count++] = made;
@@ -204,8 +206,7 @@ static void a_year_of_backups_is_kept_as_the_model_says(void **state)
         model_count = model_prune(model, model_count, hour, next);
         memcpy(model, next, model_count * sizeof *model);
         for (size_t i = 0; i < ours_count; i++)
-            backups[i] = made_at(ours[i].hour * hour_ms, ours[i].is_full,
-                                 ours[i].is_full && ours[i].is_good);
+            backups[i] = made_at(ours[i].hour * hour_ms, ours[i].is_full, ours[i].is_good);
         cx_retention_plan(backups, ours_count, &policy, hour * hour_ms, reasons);
         for (size_t i = 0; i < ours_count; i++)
             if (cx_retention_keeps(reasons[i]))
@@ -221,7 +222,7 @@ static void a_year_of_backups_is_kept_as_the_model_says(void **state)
         if (day > 0 && ours_count == 0)
             fail_msg("day %d: nothing is left", day);
     }
-    assert_in_range(most, 190, 200); /* 30 full ones and 7 days of 23 others */
+    assert_in_range(most, 215, 225); /* 30 full ones, the older damaged ones, 7 days of 23 others */
 }
 
 static void a_backup_is_due_when_the_last_is_older_than_the_schedules_last_moment(void **state)
@@ -257,7 +258,7 @@ int main(void)
         cmocka_unit_test(each_backup_has_its_reason),
         cmocka_unit_test(the_last_good_full_backup_stays_however_old),
         cmocka_unit_test(the_newest_data_and_the_last_that_lacks_nothing_stay_too),
-        cmocka_unit_test(where_no_full_backup_is_good_the_last_one_stays),
+        cmocka_unit_test(where_no_backup_is_good_all_stay),
         cmocka_unit_test(so_many_are_kept_and_the_newest_of_days_weeks_and_months),
         cmocka_unit_test(a_year_of_backups_is_kept_as_the_model_says),
         cmocka_unit_test(a_backup_is_due_when_the_last_is_older_than_the_schedules_last_moment),

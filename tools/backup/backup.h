@@ -3,6 +3,7 @@
 
 #include "cli/cli.h"
 #include "config/config.h"
+#include "config/named_files.h"
 #include "config/policy.h"
 #include "repo/create.h"
 #include "repo/prune.h"
@@ -33,7 +34,8 @@ typedef struct backup_place {
          "repository"},                                                                            \
     {                                                                                              \
         "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
-            "backups of a service or of folders, as list names them; default: the node's own"      \
+            "backups of a service or of folders, as list names them; default: the node's own, "    \
+            "and for list, prune and status all"                                                   \
     }
 
 /* The configuration; all defaults where no file was named and none is there. */
@@ -44,6 +46,7 @@ typedef struct backup_repos {
     size_t count;
 } backup_repos;
 
+CX_MUST_CHECK bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err);
 /* Every --repo, else every destination of the policy backup. */
 CX_MUST_CHECK bool backup_open_repos(const cx_config *config, const backup_place *place,
                                      backup_repos *repos, cx_err *err);
@@ -60,6 +63,7 @@ extern const char backup_identity_file[], backup_recipients_file[], backup_sign_
 /* The folder `backup` beside the configuration, where a node's keys are, and a file in it; caller owns. */
 char *backup_key_folder(const cx_run *run);
 char *backup_key_path(const cx_run *run, const char *name);
+char *backup_sibling_path(const char *path, const char *name); /* in the same folder; caller owns */
 
 typedef struct backup_keys {
     cx_age_recipients recipients;
@@ -97,6 +101,30 @@ CX_MUST_CHECK bool backup_make_keys(const cx_run *run, cx_err *err);
 CX_MUST_CHECK bool backup_trusted_key(const cx_run *run, const char *file, cx_repo *repo,
                                       cx_minisign_public *key, bool *is_trusted, cx_err *err);
 
+/* The naming key of a node that has no file for it. */
+void backup_derive_naming_key(const cx_minisign_secret *sign_key, cx_naming *naming);
+/* Whether one of the identities opens what is encrypted for these recipients. */
+bool backup_identity_fits(const cx_age_identities *identities, const cx_age_recipients *recipients);
+/* INVALID when the two files are not one pair. */
+CX_MUST_CHECK bool backup_check_sign_pair(const char *secret_path, const char *public_path,
+                                          cx_err *err);
+
+typedef struct backup_kit_keys { /* paths; only the identity must exist */
+    const char *identity, *trusted_key, *recipients_file;
+    const cx_list *repos; /* empty: those of the host's own policy */
+} backup_kit_keys;
+
+/* Fails unless the keys open what is backed up today, and the newest backup at each destination that answers. */
+CX_MUST_CHECK bool backup_check_kit_keys(const cx_run *run, const cx_config *config,
+                                         const backup_kit_keys *keys, cx_err *err);
+
+/* The paths of a backup, for its manifest; caller owns. */
+char *backup_seal_paths(const cx_naming *naming, const cx_list *paths);
+/* The list of them, from the manifest or from the index; new reference. NULL: these keys can't tell. */
+json_t *backup_unseal_paths(const cx_naming *naming, const cx_manifest *manifest);
+json_t *backup_index_paths(cx_repo *repo, const cx_manifest *manifest,
+                           const cx_age_identities *identities);
+
 /* The newest backup at a destination, and the newest full one, signed by the key; NULL: none. */
 typedef struct backup_newest {
     cx_manifest *last, *last_full;
@@ -118,11 +146,11 @@ bool backup_is_for(const cx_manifest *manifest, const cx_age_recipients *recipie
 
 /* ---- how long backups are kept */
 
-/* Prunes one repository; the document of `prune`. */
-CX_MUST_CHECK bool backup_prune_repo(const cx_run *run, const cx_retention_policy *retention,
-                                     int64_t grace_ms, cx_repo *repo, const char *trusted_key,
-                                     const cx_list *discard, int64_t wait_ms, json_t **document,
-                                     cx_err *err);
+/* The retention of the policy's part `backup`. */
+cx_retention_policy backup_retention(const json_t *backup);
+/* Prunes one repository; the document of `prune`. Its list `doubtful` is empty when all is well. */
+CX_MUST_CHECK bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec,
+                                     json_t **document, cx_err *err);
 
 /* ---- making backups */
 
@@ -138,6 +166,7 @@ typedef struct backup_content {
     cx_create_stream *streams;
     size_t stream_count;
     backup_command *commands; /* of the streams */
+    const json_t *service;    /* the description; borrowed. NULL: it is of no service */
     bool is_elsewhere;        /* the service has streams, but another host has its primary */
 } backup_content;
 
@@ -150,6 +179,11 @@ const char *backup_failure_of(const json_t *result);
 /* Notes for the alerts how the backup of a service went. failure: the reason; NULL: it is complete. */
 void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
                          const char *failure, bool with_streams);
+
+/* Adds the files that this user can read to the component's roots, and the others to left_out. Returns the new array of
+ * roots, which the caller frees. */
+cx_walk_root *backup_add_named(cx_named_files *named, cx_create_component *component);
+void backup_remark_left_out(const cx_run *run, const json_t *left_out);
 
 typedef struct backup_job {
     const char *type;              /* full, incremental, auto */

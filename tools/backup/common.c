@@ -5,6 +5,7 @@
 
 #include "backup.h"
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "repo/home.h"
 
@@ -28,7 +29,7 @@ char *backup_cache_dir(const cx_config *config)
 
 /* ---- repositories */
 
-static bool policy_destinations(const cx_config *config, cx_list *dests, cx_err *err)
+bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *policy = NULL;
     size_t at;
@@ -57,6 +58,8 @@ static bool open_repo(const cx_config *config, const backup_place *place, const 
     if (!cx_repo_open(dest, &owner, repo, err))
         return false;
     (*repo)->name = cx_strdup(place->name);
+    if (place->is_written)
+        cx_dest_allow_new((*repo)->dest);
     (*repo)->finds_name = !place->is_written && (place->repos.count > 0 || !is_own);
     return true;
 }
@@ -68,7 +71,7 @@ bool backup_open_repos(const cx_config *config, const backup_place *place, backu
     const cx_list *dests = &place->repos;
 
     if (dests->count == 0) {
-        if (!policy_destinations(config, &from_policy, err))
+        if (!backup_policy_destinations(config, &from_policy, err))
             return false;
         dests = &from_policy;
     }
@@ -94,13 +97,13 @@ bool backup_open_repo(const cx_config *config, const backup_place *place, cx_rep
 
     if (place->repos.count > 0)
         return open_repo(config, place, place->repos.items[0], repo, err);
-    return policy_destinations(config, &from_policy, err) &&
+    return backup_policy_destinations(config, &from_policy, err) &&
            open_repo(config, place, from_policy.items[0], repo, err);
 }
 
 /* ---- keys */
 
-static char *sibling_path(const char *path, const char *name)
+char *backup_sibling_path(const char *path, const char *name)
 {
     const char *slash = strrchr(path, '/');
     CX_AUTO(cx_free)
@@ -124,19 +127,22 @@ char *backup_key_path(const cx_run *run, const char *name)
 static bool read_naming_key(const char *path, cx_naming *naming, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    CX_AUTO(cx_free_secret) char *hex = NULL;
+    cx_bytes line;
     bool is_right;
 
     if (!cx_read_secret_file(path, NAMING_FILE_MAX, &text, err))
         return false;
-    text.data[strcspn((const char *)text.data, "\r\n")] = '\0';
-    is_right = cx_from_hex((const char *)text.data, naming->key, sizeof naming->key, err);
+    line = cx_secret_line(cx_buffer_bytes(&text));
+    hex = cx_strndup(line.size > 0 ? (const char *)line.data : "", line.size);
+    is_right = cx_from_hex(hex, naming->key, sizeof naming->key, err);
     sodium_memzero(text.data, text.size);
     return is_right || cx_fail(err, CX_INVALID, "%s is not a naming key (64 hex digits)", path);
 }
 
 /* The secret is a signature of a fixed text. Only the owner of the key can make it, and it is
  * the same each time (Ed25519 is deterministic). */
-static void derive_naming_key(const cx_minisign_secret *sign_key, cx_naming *naming)
+void backup_derive_naming_key(const cx_minisign_secret *sign_key, cx_naming *naming)
 {
     CX_AUTO(cx_free_secret)
     char *signature = cx_minisign_sign(sign_key, cx_bytes_of("cx naming key"), "cx naming key");
@@ -147,10 +153,11 @@ static void derive_naming_key(const cx_minisign_secret *sign_key, cx_naming *nam
 static bool open_naming_key(const char *file, const char *sign_path, backup_keys *keys, cx_err *err)
 {
     CX_AUTO(cx_free)
-    char *path = file != NULL ? cx_strdup(file) : sibling_path(sign_path, backup_naming_file);
+    char *path =
+        file != NULL ? cx_strdup(file) : backup_sibling_path(sign_path, backup_naming_file);
 
     if (file == NULL && !cx_exists(path)) {
-        derive_naming_key(keys->sign_key, &keys->naming);
+        backup_derive_naming_key(keys->sign_key, &keys->naming);
         return true;
     }
     return read_naming_key(path, &keys->naming, err);

@@ -171,6 +171,14 @@ static bool choose_backups(const cx_run *run, const struct copy_options *option,
                                      cx_dest_name(from->dest), from->node_id);
 }
 
+static bool prepare_copy(const struct copy_options *option, struct copying *copying, cx_err *err)
+{
+    cx_dest_allow_new(copying->to->dest);
+    return copying->dry_run || (cx_repo_prepare(copying->to, &copying->key, cx_wall_ms(), err) &&
+                                cx_repo_lock_take(copying->to, "cx-backup copy", "copy",
+                                                  option->wait_ms, &copying->lock, err));
+}
+
 static bool open_copying(const cx_run *run, const struct copy_options *option,
                          const cx_config *config, struct copying *copying, cx_err *err)
 {
@@ -183,9 +191,7 @@ static bool open_copying(const cx_run *run, const struct copy_options *option,
                         &(cx_repo_owner){.cluster = copying->from->cluster,
                                          .node_id = copying->from->node_id},
                         &copying->to, err) &&
-           (run->dry_run || (cx_repo_prepare(copying->to, &copying->key, cx_wall_ms(), err) &&
-                             cx_repo_lock_take(copying->to, "cx-backup copy", "copy",
-                                               option->wait_ms, &copying->lock, err)));
+           prepare_copy(option, copying, err);
 }
 
 static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)

@@ -43,7 +43,7 @@ static const cx_option options[] = {
      "wait this long for another writer to end"},
     {"allow-missing", CX_FLAG(struct create_options, allow_missing), NULL, NULL,
      "go on even if all files of a component or folder, or all backups of a destination, are "
-     "missing since the last backup"},
+     "missing since the last backup, or if a first backup has no file"},
     {0},
 };
 
@@ -200,7 +200,11 @@ const cx_command backup_create = {
         "any other. A full backup also reads back the stored parts that it uses again, "
         "and replaces damaged ones; an incremental backup only checks that they exist. "
         "With several --repo, the backup is written to all of them. Files that can't be "
-        "read are left out and named in `missing`. Exit status 1: something is missing, "
+        "read are left out and named in `missing`. The files that settings name are backed up too; "
+        "`left_out` names those that are not. One backup holds about 5 TB or 3 million files, and "
+        "one "
+        "file up to 4 TB; more is refused before the upload. Backups of different names can run at "
+        "the same time. Exit status 1: something is missing, "
         "or some destinations did not get the backup; everything else is backed up.",
     .options = options,
     .options_size = sizeof(struct create_options),

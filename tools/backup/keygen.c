@@ -1,4 +1,5 @@
 /* keygen: the keys of a node's backups. */
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,12 +27,15 @@ struct keygen {
     bool dry_run;
     bool has_no_node; /* the keys are for whoever makes them */
     bool changed;
+    bool lacks_identity; /* it is kept elsewhere */
+    char *old_trusted;   /* where a sign.pub without its secret key was moved */
     char *recipient;
 };
 
 static void free_keygen(struct keygen *keygen)
 {
     cx_free(&keygen->recipient);
+    cx_free(&keygen->old_trusted);
 }
 
 static bool write_key(struct keygen *keygen, const char *name, mode_t mode, const char *text,
@@ -55,60 +59,110 @@ static bool make_identity(struct keygen *keygen, cx_err *err)
     return write_key(keygen, backup_identity_file, 0600, text, err);
 }
 
-static bool read_recipient(struct keygen *keygen, const char *path, cx_err *err)
+/* wanted: the recipients of the backups; none: there is no such file yet. */
+static bool read_recipient(struct keygen *keygen, const char *path, const cx_age_recipients *wanted,
+                           cx_err *err)
 {
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
-    cx_age_recipients recipients;
+    cx_age_recipients own = {0};
 
     if (!cx_age_read_identities(path, &identities, err))
         return false;
-    cx_age_recipients_of(identities, &recipients);
-    keygen->recipient = cx_age_recipient_text(recipients.keys[0]);
-    return true;
+    cx_age_recipients_of(identities, &own);
+    for (size_t i = 0; i < own.count && keygen->recipient == NULL; i++) {
+        cx_age_recipients one = {.count = 1};
+
+        memcpy(one.keys[0], own.keys[i], sizeof one.keys[0]);
+        if (wanted->count == 0 || cx_age_recipients_include(wanted, &one))
+            keygen->recipient = cx_age_recipient_text(own.keys[i]);
+    }
+    if (keygen->recipient != NULL)
+        return true;
+    /* It is not added: the node's user can change this file, and who may open backups is for root to say. */
+    cx_fail(err, CX_INVALID, "%s does not open the backups: its public key is not in %s", path,
+            backup_recipients_file);
+    return cx_hint(err,
+                   "move it away if you have the identity of the backups; else add its public key "
+                   "to %s, and make a new backup",
+                   backup_recipients_file);
 }
 
+/* Where there are recipients, their identities exist elsewhere: a new one would open nothing. */
 static bool make_age_files(struct keygen *keygen, cx_err *err)
 {
     CX_AUTO(cx_free) char *identity = cx_path_join(keygen->folder, backup_identity_file);
-    CX_AUTO(cx_free) char *recipients = cx_path_join(keygen->folder, backup_recipients_file);
+    CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, backup_recipients_file);
     CX_AUTO(cx_free) char *text = NULL;
+    cx_age_recipients recipients = {0};
 
-    if (cx_exists(identity) ? !read_recipient(keygen, identity, err) : !make_identity(keygen, err))
+    if (cx_exists(path) && !cx_age_read_recipients(path, &recipients, err))
+        return false;
+    keygen->lacks_identity = recipients.count > 0 && !cx_exists(identity);
+    if (keygen->lacks_identity)
+        keygen->recipient = cx_age_recipient_text(recipients.keys[0]);
+    else if (cx_exists(identity) ? !read_recipient(keygen, identity, &recipients, err)
+                                 : !make_identity(keygen, err))
         return false;
     text = cx_format("%s\n", keygen->recipient);
-    return cx_exists(recipients) || write_key(keygen, backup_recipients_file, 0644, text, err);
+    return recipients.count > 0 || write_key(keygen, backup_recipients_file, 0644, text, err);
 }
 
-/* The file of the secret key is written last: once it is there, the pair is complete. */
+static bool write_naming_key(struct keygen *keygen, cx_naming *naming, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, backup_naming_file);
+    CX_AUTO(cx_free_secret) char *hex = cx_hex((cx_bytes){naming->key, sizeof naming->key});
+    CX_AUTO(cx_free_secret) char *text = cx_format("%s\n", hex);
+
+    sodium_memzero(naming, sizeof *naming);
+    return cx_exists(path) || write_key(keygen, backup_naming_file, 0600, text, err);
+}
+
+/* What is missing beside a sign key is made from it, so that it fits the backups that exist. */
+static bool complete_sign_files(struct keygen *keygen, const char *path, const char *public_path,
+                                cx_err *err)
+{
+    CX_AUTO(cx_minisign_secret_free) cx_minisign_secret *secret = NULL;
+    CX_AUTO(cx_free) char *public = NULL;
+    cx_naming naming;
+
+    if (!cx_minisign_read_secret(path, &secret, err))
+        return false;
+    public = cx_minisign_public_text(secret);
+    if (cx_exists(public_path) ? !backup_check_sign_pair(path, public_path, err)
+                               : !write_key(keygen, backup_trusted_file, 0644, public, err))
+        return false;
+    backup_derive_naming_key(secret, &naming);
+    return write_naming_key(keygen, &naming, err);
+}
+
+/* A sign.pub without its secret key is the only proof of who made the older backups. */
+static bool keep_old_trusted(struct keygen *keygen, const char *public_path, cx_err *err)
+{
+    for (int number = 1; keygen->old_trusted == NULL || cx_exists(keygen->old_trusted); number++) {
+        cx_free(&keygen->old_trusted);
+        keygen->old_trusted = cx_format("%s.old-%d", public_path, number);
+    }
+    return keygen->dry_run || rename(public_path, keygen->old_trusted) == 0 ||
+           cx_fail_errno(err, "rename %s", public_path);
+}
+
 static bool make_sign_files(struct keygen *keygen, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, backup_sign_file);
     CX_AUTO(cx_free) char *public_path = cx_path_join(keygen->folder, backup_trusted_file);
     CX_AUTO(cx_free_secret) char *secret = NULL;
     CX_AUTO(cx_free) char *public = NULL;
+    cx_naming naming;
 
     if (cx_exists(path))
-        return true;
+        return complete_sign_files(keygen, path, public_path, err);
+    if (cx_exists(public_path) && !keep_old_trusted(keygen, public_path, err))
+        return false;
     cx_minisign_generate(&secret, &public);
-    keygen->changed = true;
-    return keygen->dry_run || (cx_replace(public_path, 0644, cx_bytes_of(public), err) &&
-                               cx_create(path, 0600, cx_bytes_of(secret), err));
-}
-
-static bool make_naming_file(struct keygen *keygen, cx_err *err)
-{
-    CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, backup_naming_file);
-    uint8_t key[CX_NAMING_KEY_SIZE];
-    CX_AUTO(cx_free_secret) char *hex = NULL;
-    CX_AUTO(cx_free_secret) char *text = NULL;
-
-    if (cx_exists(path))
-        return true;
-    cx_random(key, sizeof key);
-    hex = cx_hex((cx_bytes){key, sizeof key});
-    sodium_memzero(key, sizeof key);
-    text = cx_format("%s\n", hex);
-    return write_key(keygen, backup_naming_file, 0600, text, err);
+    cx_random(naming.key, sizeof naming.key);
+    return write_naming_key(keygen, &naming, err) &&
+           write_key(keygen, backup_sign_file, 0600, secret, err) &&
+           write_key(keygen, backup_trusted_file, 0644, public, err);
 }
 
 /* The folder with the node's keys belongs to root, because sign.pub in it decides which backups
@@ -144,7 +198,6 @@ static bool make_keys(const cx_run *run, struct keygen *keygen, cx_err *err)
 {
     return (keygen->dry_run || cx_make_folders(keygen->folder, 0700, NULL, err)) &&
            make_age_files(keygen, err) && make_sign_files(keygen, err) &&
-           make_naming_file(keygen, err) &&
            (keygen->has_no_node || give_to_service(run, keygen, err));
 }
 
@@ -179,25 +232,37 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
 
     if (!make_keys(run, &keygen, err))
         return false;
-    document =
-        json_pack("{s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "changed", keygen.changed, "recipient",
-                  keygen.recipient, "identity", path_json(keygen.folder, backup_identity_file),
-                  "recipients_file", path_json(keygen.folder, backup_recipients_file), "sign_key",
-                  path_json(keygen.folder, backup_sign_file), "trusted_key",
-                  path_json(keygen.folder, backup_trusted_file), "naming_key",
-                  path_json(keygen.folder, backup_naming_file));
-    cx_remark(run, "the identity opens every backup: keep it off the node, and in a recovery kit "
-                   "(cx-backup kit)");
+    document = json_pack("{s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "changed", keygen.changed,
+                         "recipient", keygen.recipient, "identity",
+                         keygen.lacks_identity ? json_null()
+                                               : path_json(keygen.folder, backup_identity_file),
+                         "recipients_file", path_json(keygen.folder, backup_recipients_file),
+                         "sign_key", path_json(keygen.folder, backup_sign_file), "trusted_key",
+                         path_json(keygen.folder, backup_trusted_file), "naming_key",
+                         path_json(keygen.folder, backup_naming_file));
+    if (keygen.old_trusted != NULL)
+        cx_remark(run, "the sign key is new: older backups need --trusted-key %s",
+                  keygen.old_trusted);
+    if (keygen.lacks_identity)
+        cx_remark(run,
+                  "no identity was made: the backups are for %s, whose identity is not on this "
+                  "host; if it is lost, move %s away and run this again",
+                  keygen.recipient, backup_recipients_file);
+    else
+        cx_remark(run, "the identity opens every backup that is made for it: keep it off the node, "
+                       "and in a recovery kit (cx-backup kit)");
     return cx_emit(run, document, err);
 }
 
 const cx_command backup_keygen = {
     .name = "keygen",
     .summary = "make the keys for a node's backups",
-    .description = "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
-                   "sign.key (minisign) and naming.key go to the node, into the folder `backup` "
-                   "beside its configuration: with them it writes backups that it can't read "
-                   "itself. sign.pub proves which node made a backup. Existing files are kept.",
+    .description =
+        "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
+        "sign.key (minisign) and naming.key go to the node, into the folder `backup` "
+        "beside its configuration: with them it writes backups that it can't read "
+        "itself. sign.pub proves which node made a backup. Existing files are kept, and must fit "
+        "each other. Where recipients.txt exists, no new identity is made.",
     .options = options,
     .options_size = sizeof(struct keygen_options),
     .changes = true,

@@ -8,6 +8,7 @@
 
 #include "backup.h"
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/share.h"
@@ -31,6 +32,8 @@ struct kit_options {
     const char *identity;
     const char *trusted_key;
     const char *ca_dir;
+    const char *recipients_file;
+    cx_list repos;
 };
 
 struct check_options {
@@ -45,6 +48,11 @@ static const cx_option kit_options[] = {
      "age identity that opens the backups; default: identity.txt of the node's keys"},
     {"trusted-key", CX_TEXT(struct kit_options, trusted_key), "FILE", NULL,
      "minisign public key; default: sign.pub of the node's keys"},
+    {"recipients-file", CX_TEXT(struct kit_options, recipients_file), "FILE", NULL,
+     "whom the backups are for; default: recipients.txt of the node's keys, else beside the "
+     "identity"},
+    {"repo", CX_LIST(struct kit_options, repos), "DEST", NULL,
+     "try the keys on the newest backup there; default: the destinations of the host's policy"},
     {"ca-dir", CX_TEXT(struct kit_options, ca_dir), "DIR", NULL,
      "the CA's folder (default: ca_dir of the configuration)"},
     {0},
@@ -58,16 +66,21 @@ static const cx_option check_options[] = {
 
 /* ---- the passphrase */
 
-static bool read_passphrase(const char *path, char **passphrase, cx_err *err)
+/* untrimmed (may be NULL) gets the first line as it stands, which older releases sealed with. */
+static bool read_passphrase(const char *path, char **passphrase, char **untrimmed, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    cx_bytes line;
 
     if (path == NULL)
         return cx_fail(err, CX_USAGE, "--passphrase-file is missing");
     if (strcmp(path, "-") == 0 ? !cx_read_file(path, CX_AGE_PASSPHRASE_MAX, &text, err)
                                : !cx_read_secret_file(path, CX_AGE_PASSPHRASE_MAX, &text, err))
         return false;
-    *passphrase = cx_strndup((const char *)text.data, strcspn((const char *)text.data, "\r\n"));
+    line = cx_secret_line(cx_buffer_bytes(&text));
+    *passphrase = cx_strndup(line.size > 0 ? (const char *)line.data : "", line.size);
+    if (untrimmed != NULL)
+        *untrimmed = cx_strndup((const char *)text.data, strcspn((const char *)text.data, "\r\n"));
     sodium_memzero(text.data, text.capacity);
     return true;
 }
@@ -118,6 +131,17 @@ static void add_ca(struct kit *kit, const char *folder)
     add_root(kit, cx_path_join(folder, "crl.pem"), "ca/crl.pem", NULL);
 }
 
+static char *find_recipients(const cx_run *run, const struct kit_options *option)
+{
+    CX_AUTO(cx_free) char *own = backup_key_path(run, backup_recipients_file);
+
+    if (option->recipients_file != NULL)
+        return cx_strdup(option->recipients_file);
+    return cx_exists(own) || option->identity == NULL
+               ? CX_TAKE(own)
+               : backup_sibling_path(option->identity, backup_recipients_file);
+}
+
 static void lay_out(const cx_run *run, const cx_config *config, const struct kit_options *option,
                     struct kit *kit)
 {
@@ -136,7 +160,7 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     add_root(kit, cx_strdup(config->policy_dir), "policies", NULL);
     add_root(kit, backup_key_path(run, backup_sign_file), "backup/sign.key", NULL);
     add_root(kit, backup_key_path(run, backup_naming_file), "backup/naming.key", NULL);
-    add_root(kit, backup_key_path(run, backup_recipients_file), "backup/recipients.txt", NULL);
+    add_root(kit, find_recipients(run, option), "backup/recipients.txt", NULL);
     add_root(kit, cx_share_path("restore-by-hand.md"), "restore-by-hand.md", "restore_by_hand");
 }
 
@@ -242,6 +266,8 @@ struct opened_kit {
     struct opened_file *files;
     size_t count;
     json_t *inventory;
+    cx_age_identities *identities; /* NULL: the kit has none that can be read */
+    char *recipients;              /* the text of their file; NULL: none */
 };
 
 static void free_opened(struct opened_kit *opened)
@@ -250,6 +276,8 @@ static void free_opened(struct opened_kit *opened)
         cx_free(&opened->files[i].path);
     cx_free(&opened->files);
     cx_json_free(&opened->inventory);
+    cx_age_identities_free(&opened->identities);
+    cx_free(&opened->recipients);
 }
 
 static bool give_once(void *arg, cx_bytes *piece, cx_err *err)
@@ -278,6 +306,11 @@ static bool read_file_entry(cx_tar_reader *tar, const cx_tar_entry *entry,
     if (strcmp(entry->path, inventory_name) == 0)
         return cx_json_parse(cx_buffer_bytes(&content), KIT_MAX, inventory_name, &opened->inventory,
                              err);
+    if (strcmp(entry->path, backup_identity_file) == 0 && opened->identities == NULL &&
+        !cx_age_parse_identities(cx_buffer_bytes(&content), entry->path, &opened->identities, err))
+        return false;
+    if (strcmp(entry->path, "backup/recipients.txt") == 0 && opened->recipients == NULL)
+        opened->recipients = cx_strndup((const char *)content.data, content.size);
     opened->files = cx_realloc(opened->files, opened->count + 1, sizeof *opened->files);
     file = &opened->files[opened->count++];
     *file = (struct opened_file){.path = cx_strdup(entry->path), .size = entry->size};
@@ -315,6 +348,24 @@ static bool compare_inventory(const struct opened_kit *opened, cx_err *err)
     return true;
 }
 
+/* Older releases sealed any identity, without a try. */
+static bool check_identity(const struct opened_kit *opened, cx_err *err)
+{
+    cx_age_recipients own = {0};
+
+    if (opened->identities == NULL)
+        return cx_fail(err, CX_CORRUPT, "the kit has no %s", backup_identity_file);
+    cx_age_recipients_of(opened->identities, &own);
+    for (size_t i = 0; i < own.count; i++) {
+        CX_AUTO(cx_free) char *recipient = cx_age_recipient_text(own.keys[i]);
+
+        if (opened->recipients == NULL || strstr(opened->recipients, recipient) != NULL)
+            return true;
+    }
+    cx_fail(err, CX_INVALID, "the kit's identity does not open the backups of its node");
+    return cx_hint(err, "make a new kit: cx-backup kit --identity FILE");
+}
+
 static bool open_kit(const char *path, const char *passphrase, struct opened_kit *opened,
                      cx_err *err)
 {
@@ -338,7 +389,7 @@ static bool open_kit(const char *path, const char *passphrase, struct opened_kit
         if (entry.kind == CX_TAR_FILE && !read_file_entry(tar, &entry, opened, err))
             return cx_wrap(err, "%s", path);
     }
-    return compare_inventory(opened, err);
+    return compare_inventory(opened, err) && check_identity(opened, err);
 }
 
 /* ---- the commands */
@@ -381,6 +432,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
 {
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
     CX_AUTO(free_opened) struct opened_kit opened = {0};
+    CX_AUTO(cx_free) char *recipients = find_recipients(run, option);
 
     lay_out(run, config, option, kit);
     if (!cx_exists(kit->paths[0])) {
@@ -388,6 +440,10 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
                 kit->paths[0]);
         return cx_hint(err, "--identity FILE: identity.txt of cx-backup keygen");
     }
+    if (!backup_check_kit_keys(
+            run, config,
+            &(backup_kit_keys){kit->paths[0], kit->paths[1], recipients, &option->repos}, err))
+        return false;
     if (run->dry_run)
         return true;
     if (!add_files(kit, option->output, err) || !add_inventory(kit, config, err))
@@ -409,7 +465,7 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
 
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "kit: --output is missing");
-    if (!read_passphrase(option->passphrase_file, &passphrase, err))
+    if (!read_passphrase(option->passphrase_file, &passphrase, NULL, err))
         return false;
     if (strlen(passphrase) < PASSPHRASE_MIN)
         return cx_fail(err, CX_INVALID, "the passphrase has fewer than %d bytes", PASSPHRASE_MIN);
@@ -429,9 +485,13 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(free_opened) struct opened_kit opened = {0};
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_free_secret) char *untrimmed = NULL;
 
-    if (!read_passphrase(option->passphrase_file, &passphrase, err) ||
-        !open_kit(run->args[0], passphrase, &opened, err))
+    if (!read_passphrase(option->passphrase_file, &passphrase, &untrimmed, err))
+        return false;
+    if (!open_kit(run->args[0], passphrase, &opened, err) &&
+        (err->code != CX_PERMISSION || strcmp(passphrase, untrimmed) == 0 ||
+         !open_kit(run->args[0], untrimmed, &opened, err)))
         return false;
     document = json_pack("{s:b, s:o}", "ok", true, "kit", cx_json_text(run->args[0]));
     json_object_update_missing(document, opened.inventory);
@@ -444,7 +504,9 @@ const cx_command backup_kit = {
     .description =
         "The age identity, the CA's folder, the gossip key ring, configuration, policies, the keys "
         "of the backups, and the page for restoring by hand, as a tar stream that age has sealed "
-        "with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster.",
+        "with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. A kit is "
+        "refused unless its "
+        "identity is among the recipients and opens the newest backup.",
     .options = kit_options,
     .options_size = sizeof(struct kit_options),
     .changes = true,

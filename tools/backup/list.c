@@ -1,17 +1,75 @@
 /* list: the backups that are stored. */
+#include <fnmatch.h>
+
 #include "backup.h"
 #include "base/time.h"
 
 struct list_options {
     backup_place place;
+    const char *identity;
 };
 
 static const cx_option options[] = {
     BACKUP_PLACE_OPTIONS(struct list_options, place),
+    {"identity", CX_TEXT(struct list_options, identity), "FILE", NULL,
+     "age identity, for the paths of backups that the node's keys can't tell; default: "
+     "identity.txt of these keys"},
     {0},
 };
 
-static json_t *describe_backup(cx_repo *repo, const cx_stored_backup *stored)
+struct path_finder {
+    backup_keys keys;              /* no sign key: the host has none */
+    cx_age_identities *identities; /* NULL: none */
+    json_t *by_name;               /* paths that an index has told */
+};
+
+static void close_finder(struct path_finder *finder)
+{
+    backup_close_keys(&finder->keys);
+    cx_age_identities_free(&finder->identities);
+    cx_json_free(&finder->by_name);
+}
+
+/* A list needs no keys, so those that can't be read are done without. */
+static bool open_finder(const cx_run *run, const char *identity, struct path_finder *finder,
+                        cx_err *err)
+{
+    CX_AUTO(cx_free) char *own = backup_key_path(run, backup_identity_file);
+    cx_err ignored;
+
+    finder->by_name = json_object();
+    if (!backup_open_keys(run, &(backup_key_options){0}, &finder->keys, &ignored))
+        backup_close_keys(&finder->keys);
+    return cx_age_read_identities(identity != NULL ? identity : own, &finder->identities, err) ||
+           identity == NULL;
+}
+
+/* Called for the newest backup first. An index is large, so only one is read for each name. It speaks for the older
+ * backups only if the name was made from the paths. */
+static json_t *find_paths(struct path_finder *finder, cx_repo *repo, const char *name,
+                          const cx_manifest *manifest)
+{
+    json_t *paths = NULL;
+
+    if (name == NULL || cx_manifest_find(manifest, cx_manifest_files) == NULL)
+        return json_array();
+    if (finder->keys.sign_key != NULL)
+        paths = backup_unseal_paths(&finder->keys.naming, manifest);
+    if (paths != NULL)
+        return paths;
+    paths = json_object_get(finder->by_name, name);
+    if (paths != NULL)
+        return fnmatch("files-??????", name, 0) == 0 ? json_incref(paths) : json_null();
+    if (finder->identities != NULL)
+        paths = backup_index_paths(repo, manifest, finder->identities);
+    if (paths == NULL)
+        return json_null();
+    json_object_set(finder->by_name, name, paths);
+    return paths;
+}
+
+static json_t *describe_backup(struct path_finder *finder, cx_repo *repo,
+                               const cx_stored_backup *stored)
 {
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
     json_t *json = json_pack("{s:s, s:s?, s:s, s:o}", "id", stored->id, "name", stored->name,
@@ -32,6 +90,7 @@ static json_t *describe_backup(cx_repo *repo, const cx_stored_backup *stored)
                   cx_json_time(manifest->created_ms), "files", (json_int_t)manifest->files, "bytes",
                   (json_int_t)manifest->bytes, "missing_count", (json_int_t)manifest->missing);
     json_object_update(json, more);
+    json_object_set_new(json, "paths", find_paths(finder, repo, stored->name, manifest));
     return json;
 }
 
@@ -42,16 +101,19 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
     CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(close_finder) struct path_finder finder = {0};
     json_t *backups = json_array();
 
     document = json_pack("{s:o}", "backups", backups);
     if (!backup_config(run, &config, err) ||
         !backup_open_repo(config, &option->place, &repo, err) ||
-        !cx_repo_all_backups(repo, &stored, err))
+        !cx_repo_all_backups(repo, &stored, err) ||
+        (stored.count == 0 && !cx_repo_check_exists(repo, err)) ||
+        !open_finder(run, option->identity, &finder, err))
         return false;
-    for (size_t i = 0; i < stored.count; i++)
+    for (size_t i = stored.count; i-- > 0;)
         if (repo->name == NULL || cx_repo_has_name(repo, &stored.items[i]))
-            json_array_append_new(backups, describe_backup(repo, &stored.items[i]));
+            json_array_insert_new(backups, 0, describe_backup(&finder, repo, &stored.items[i]));
     json_object_set_new(document, "count", json_integer((json_int_t)json_array_size(backups)));
     json_object_set_new(document, "cluster", json_string(repo->cluster));
     json_object_set_new(document, "node_id", json_string(repo->node_id));
@@ -63,7 +125,8 @@ const cx_command backup_list = {
     .name = "list",
     .summary = "the backups that are stored, the newest last",
     .description = "`name` tells what a backup is of: a service, or folders that were backed up by "
-                   "--path; the node's own has none.",
+                   "--path; the node's own has none. `paths` are these folders; null: the keys on "
+                   "this host can't tell.",
     .options = options,
     .options_size = sizeof(struct list_options),
     .run = list_backups,

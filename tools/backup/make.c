@@ -10,6 +10,7 @@
 #include "backup.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "config/service_backup.h"
 #include "repo/content.h"
 #include "repo/home.h"
 
@@ -44,6 +45,8 @@ struct layout { /* components of a node and where they are */
     bool lacks_ca; /* it is root's, and we are not */
     cx_list paths; /* of what is not the node's, */
     cx_walk_root *files;
+    cx_named_files named;
+    cx_walk_root *named_roots;
 };
 
 static void free_layout(struct layout *layout)
@@ -57,6 +60,8 @@ static void free_layout(struct layout *layout)
     }
     cx_list_free(&layout->paths);
     cx_free(&layout->files);
+    cx_named_files_free(&layout->named);
+    cx_free(&layout->named_roots);
 }
 
 static void add_component(struct layout *layout, const char *name, cx_walk_root first,
@@ -127,20 +132,26 @@ static void lay_out(const cx_config *config, struct layout *layout)
     add_component(layout, "agent_registry",
                   (cx_walk_root){.path = layout->registry, .name = "registry.db", .optional = true},
                   none);
-    add_component(layout, "agent_state",
-                  (cx_walk_root){.path = config->data_dir, .name = "", .except = not_agent_state},
-                  none);
+    add_component(
+        layout, "agent_state",
+        (cx_walk_root){
+            .path = config->data_dir, .name = "", .except = not_agent_state, .every_kind = true},
+        none);
     add_component(layout, "message_queues",
                   (cx_walk_root){.path = layout->queues, .name = "queues.db", .optional = true},
                   none);
     if (config->path[0] != '\0')
         add_component(layout, "configuration",
                       (cx_walk_root){.path = config->path, .name = layout->config_name},
-                      (cx_walk_root){
-                          .path = config->policy_dir, .name = "config/policies", .optional = true});
-    add_component(layout, "certificates",
-                  (cx_walk_root){.path = config->cert_dir, .name = "certs", .optional = true},
-                  none);
+                      (cx_walk_root){.path = config->policy_dir,
+                                     .name = "config/policies",
+                                     .optional = true,
+                                     .every_kind = true});
+    add_component(
+        layout, "certificates",
+        (cx_walk_root){
+            .path = config->cert_dir, .name = "certs", .optional = true, .every_kind = true},
+        none);
     add_ca(config, layout);
 }
 
@@ -475,6 +486,35 @@ static void remark_keys(const cx_run *run)
                    "kit has one of their identities");
 }
 
+static void add_settings(const cx_config *config, struct layout *layout)
+{
+    for (size_t i = 0; i < layout->count; i++)
+        if (strcmp(layout->components[i].name, "configuration") == 0) {
+            cx_named_files_of_node(config, &layout->named);
+            layout->named_roots = backup_add_named(&layout->named, &layout->components[i]);
+        }
+}
+
+static void add_description(const json_t *service, struct layout *layout)
+{
+    cx_create_component *component = &layout->components[layout->count++];
+
+    *component = (cx_create_component){.name = cx_manifest_description, .is_foreign = true};
+    cx_named_files_of_service(service, &layout->named);
+    layout->named_roots = backup_add_named(&layout->named, component);
+}
+
+static json_t *left_out_to_json(const cx_config *config, const struct layout *layout)
+{
+    cx_named_files all = {.left_out = json_array()};
+
+    if (layout->named.left_out != NULL)
+        json_array_extend(all.left_out, layout->named.left_out);
+    if (layout->lacks_ca)
+        cx_named_files_leave_out(&all, config->ca_dir, false, "the CA is root's");
+    return all.left_out;
+}
+
 /* The node's components, or the job's content. */
 static bool choose_content(const cx_config *config, const backup_repos *repos,
                            const backup_keys *keys, const backup_job *job, struct layout *layout,
@@ -486,12 +526,15 @@ static bool choose_content(const cx_config *config, const backup_repos *repos,
         lay_out(config, layout);
         if (!choose_components(layout, job->components, err))
             return false;
+        add_settings(config, layout);
         if (cx_exists(config->data_dir)) /* else the cache's folder would make it */
             return true;
         cx_fail(err, CX_NOT_FOUND, "%s: there is nothing to back up", config->data_dir);
         return cx_hint(err, "this host has no node; --path DIR backs up a folder");
     }
     lay_out_files(job->content, layout);
+    if (job->content->service != NULL)
+        add_description(job->content->service, layout);
     name = name_files(layout, &keys->naming);
     for (size_t i = 0; i < repos->count; i++)
         if (repos->items[i]->name == NULL)
@@ -507,7 +550,9 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     bool recipients_changed = false;
     CX_AUTO(close_cache) struct cache cache = {0};
     const char *const replaced[] = {config->data_dir, config->cert_dir, config->policy_dir, NULL};
+    CX_AUTO(cx_free) char *sealed_paths = NULL;
     const char *name;
+    cx_err unprepared;
     cx_create_spec spec = {
         .components = layout.components,
         .repos = repos->items,
@@ -523,9 +568,14 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         .dry_run = run->dry_run,
     };
 
+    if (job->content != NULL && job->content->service != NULL && !run->dry_run &&
+        !cx_service_backup_prepare(config, job->content->service, &unprepared))
+        spec.unprepared = &unprepared;
     if (!choose_content(config, repos, keys, job, &layout, err))
         return false;
     name = repos->items[0]->name;
+    if (layout.paths.count > 0)
+        spec.sealed_paths = sealed_paths = backup_seal_paths(&keys->naming, &layout.paths);
     spec.component_count = layout.count;
     spec.replaced = name == NULL ? replaced : NULL;
     spec.type = choose_type(repos, keys, job->type, &recipients_changed);
@@ -542,10 +592,12 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
                   "maintenance schedule writes has the right to read it",
                   config->ca_dir);
     remark_results(run, &created);
+    backup_remark_left_out(run, layout.named.left_out);
     if (!run->dry_run && name == NULL && created.targets_failed < created.target_count &&
         created.missing.total == 0)
         write_note(run, config, spec.type, &created);
     *document = created_to_json(run, spec.type, recipients_changed, &created);
     json_object_set_new(*document, "name", cx_json_text(name));
+    json_object_set_new(*document, "left_out", left_out_to_json(config, &layout));
     return true;
 }

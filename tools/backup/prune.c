@@ -2,6 +2,11 @@
 #include "backup.h"
 #include "base/time.h"
 
+enum { REMARKS_MAX = 10 };
+
+static const int64_t full_ms = INT64_C(30) * 86400 * 1000,
+                     incremental_ms = INT64_C(7) * 86400 * 1000;
+
 struct prune_options {
     backup_place place;
     const char *keep_full, *keep_incremental;
@@ -10,6 +15,7 @@ struct prune_options {
     const char *trusted_key;
     cx_list discard;
     int64_t wait_ms;
+    bool node_only, allow_missing;
 };
 
 static const cx_option options[] = {
@@ -27,9 +33,14 @@ static const cx_option options[] = {
     {"grace", CX_DURATION(struct prune_options, grace_ms), "DUR", "24h",
      "remove segments after no backup has used them for this long"},
     {"discard", CX_LIST(struct prune_options, discard), "ID", NULL,
-     "remove this backup whatever its age (but never the last good full one)"},
+     "remove this backup whatever its age (but never the node's last good full one); without a "
+     "--keep option, no other"},
     {"trusted-key", CX_TEXT(struct prune_options, trusted_key), "FILE", NULL,
-     "minisign public key: the last good full backup must be signed by it"},
+     "minisign public key: backups that it has not signed are never removed"},
+    {"node-only", CX_FLAG(struct prune_options, node_only), NULL, NULL,
+     "only the node's own backups; default: each name in turn"},
+    {"allow-missing", CX_FLAG(struct prune_options, allow_missing), NULL, NULL,
+     "remove stored data even if the repository lists no backup"},
     BACKUP_PLACE_OPTIONS(struct prune_options, place),
     {"wait", CX_DURATION(struct prune_options, wait_ms), "DUR", "0s",
      "wait this long for another writer to end"},
@@ -38,7 +49,7 @@ static const cx_option options[] = {
 
 static json_t *backup_to_json(const cx_pruned_backup *backup)
 {
-    return json_pack("{s:s, s:s, s:o, s:s}", "id", backup->id, "type",
+    return json_pack("{s:s, s:s?, s:s, s:o, s:s}", "id", backup->id, "name", backup->name, "type",
                      backup->is_full ? "full" : "incremental", "arrived_at",
                      cx_json_time(backup->arrived_ms), "reason", backup->reason);
 }
@@ -47,38 +58,64 @@ static json_t *pruned_to_json(const cx_pruned *pruned, bool dry_run)
 {
     json_t *kept = json_array();
     json_t *removed = json_array();
+    json_t *doubtful = json_array();
 
-    for (size_t i = 0; i < pruned->count; i++)
-        json_array_append_new(pruned->backups[i].kept ? kept : removed,
-                              backup_to_json(&pruned->backups[i]));
-    return json_pack(
-        "{s:b, s:o, s:o, s:I, s:I, s:I}", "changed",
-        !dry_run && pruned->backups_removed + pruned->segments_removed > 0, "kept", kept, "removed",
-        removed, "segments_removed", (json_int_t)pruned->segments_removed, "segments_pending",
-        (json_int_t)pruned->segments_pending, "removed_bytes", (json_int_t)pruned->bytes_removed);
+    for (size_t i = 0; i < pruned->count; i++) {
+        const cx_pruned_backup *backup = &pruned->backups[i];
+        json_t *json = backup_to_json(backup);
+
+        json_array_append_new(backup->kept ? kept : removed, json);
+        if (backup->problem == NULL || !backup->kept)
+            continue;
+        json_object_set_new(json, "problem", cx_json_text(backup->problem));
+        json_array_append(doubtful, json);
+    }
+    return json_pack("{s:b, s:o, s:o, s:o, s:I, s:I, s:I}", "changed",
+                     !dry_run && pruned->backups_removed + pruned->segments_removed > 0, "kept",
+                     kept, "doubtful", doubtful, "removed", removed, "segments_removed",
+                     (json_int_t)pruned->segments_removed, "segments_pending",
+                     (json_int_t)pruned->segments_pending, "removed_bytes",
+                     (json_int_t)pruned->bytes_removed);
 }
 
-bool backup_prune_repo(const cx_run *run, const cx_retention_policy *retention, int64_t grace_ms,
-                       cx_repo *repo, const char *trusted_key, const cx_list *discard,
-                       int64_t wait_ms, json_t **document, cx_err *err)
+static int64_t retention_ms(const json_t *backup, const char *entry, int64_t fallback_ms)
+{
+    const json_t *schedule = json_object_get(backup, "schedule");
+    const json_t *seconds = json_object_get(json_object_get(schedule, entry), "retention_seconds");
+
+    return json_is_number(seconds) ? (int64_t)(json_number_value(seconds) * 1000) : fallback_ms;
+}
+
+cx_retention_policy backup_retention(const json_t *backup)
+{
+    const json_t *keep = json_object_get(backup, "keep");
+
+    return (cx_retention_policy){
+        .keep_full_ms = retention_ms(backup, "full_backup", full_ms),
+        .keep_incremental_ms = retention_ms(backup, "incremental_backup", incremental_ms),
+        .last = cx_json_int_or_zero(keep, "last"),
+        .daily = cx_json_int_or_zero(keep, "daily"),
+        .weekly = cx_json_int_or_zero(keep, "weekly"),
+        .monthly = cx_json_int_or_zero(keep, "monthly"),
+    };
+}
+
+bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **document, cx_err *err)
 {
     CX_AUTO(cx_pruned_free) cx_pruned pruned = {0};
-    cx_minisign_public key;
-    bool is_trusted = false;
-    cx_prune_spec spec = {
-        .repo = repo,
-        .key = &key,
-        .retention = *retention,
-        .grace_ms = grace_ms,
-        .discard = discard,
-        .lock_wait_ms = wait_ms,
-        .dry_run = run->dry_run,
-    };
+    size_t doubts = 0;
 
-    if (!backup_trusted_key(run, trusted_key, repo, &key, &is_trusted, err) ||
-        !cx_prune(&spec, &pruned, err))
+    if (!cx_prune(spec, &pruned, err))
         return false;
-    *document = pruned_to_json(&pruned, run->dry_run);
+    for (size_t i = 0; i < pruned.count; i++)
+        if (pruned.backups[i].problem != NULL && pruned.backups[i].kept && doubts++ < REMARKS_MAX)
+            cx_remark(run, "%s stays: %s", pruned.backups[i].id, pruned.backups[i].problem);
+    if (doubts > 0)
+        cx_remark(run,
+                  "%zu backups are not known to be good, see `doubtful`: only cx-backup prune "
+                  "--discard ID removes them",
+                  doubts);
+    *document = pruned_to_json(&pruned, spec->dry_run);
     return true;
 }
 
@@ -89,26 +126,63 @@ static bool read_age(const char *option, const char *text, int64_t fallback_ms, 
     return text == NULL || cx_duration_parse(text, age_ms, err) || cx_wrap(err, "%s", option);
 }
 
+/* Without a --keep option nothing goes that the timer would keep; with --discard, nothing else at all. */
+static bool choose_retention(const struct prune_options *option, const cx_config *config,
+                             cx_retention_policy *keep, cx_err *err)
+{
+    bool by_number = cx_retention_by_number(&option->keep);
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+
+    *keep = option->keep;
+    if (by_number || option->keep_full != NULL || option->keep_incremental != NULL)
+        return read_age("--keep-full", option->keep_full, by_number ? 0 : full_ms,
+                        &keep->keep_full_ms, err) &&
+               read_age("--keep-incremental", option->keep_incremental,
+                        by_number ? 0 : incremental_ms, &keep->keep_incremental_ms, err);
+    if (option->discard.count > 0) {
+        keep->keep_full_ms = keep->keep_incremental_ms = INT64_MAX;
+        return true;
+    }
+    if (!cx_policy_load("backup", NULL, config->policy_dir, &policy, err))
+        return false;
+    *keep = backup_retention(json_object_get(policy, "backup"));
+    if (keep->keep_full_ms < full_ms)
+        keep->keep_full_ms = full_ms;
+    if (keep->keep_incremental_ms < incremental_ms)
+        keep->keep_incremental_ms = incremental_ms;
+    return true;
+}
+
 static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
 {
-    const int64_t day_ms = 24 * 60 * 60 * 1000;
     const struct prune_options *option = parsed;
-    cx_retention_policy keep = option->keep;
-    bool by_number = cx_retention_by_number(&keep);
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    cx_minisign_public key;
+    cx_prune_spec spec = {
+        .key = &key,
+        .every_name = option->place.name == NULL && !option->node_only,
+        .allow_missing = option->allow_missing,
+        .grace_ms = option->grace_ms,
+        .discard = &option->discard,
+        .lock_wait_ms = option->wait_ms,
+        .dry_run = run->dry_run,
+    };
+    bool is_trusted = false;
     int64_t pending;
 
-    if (!read_age("--keep-full", option->keep_full, by_number ? 0 : 30 * day_ms, &keep.keep_full_ms,
-                  err) ||
-        !read_age("--keep-incremental", option->keep_incremental, by_number ? 0 : 7 * day_ms,
-                  &keep.keep_incremental_ms, err) ||
-        !backup_config(run, &config, err) ||
+    if (option->place.name != NULL && option->node_only)
+        return cx_fail(err, CX_USAGE, "prune: --name or --node-only, not both");
+    if (!backup_config(run, &config, err) ||
+        !choose_retention(option, config, &spec.retention, err) ||
         !backup_open_repo(config, &option->place, &repo, err) ||
-        !backup_prune_repo(run, &keep, option->grace_ms, repo, option->trusted_key,
-                           &option->discard, option->wait_ms, &document, err))
+        !backup_trusted_key(run, option->trusted_key, repo, &key, &is_trusted, err))
         return false;
+    spec.repo = repo;
+    if (!backup_prune_repo(run, &spec, &document, err))
+        return false;
+    run->answer_no = json_array_size(json_object_get(document, "doubtful")) > 0;
     pending = cx_json_int_or_zero(document, "segments_pending");
     if (pending > 0 && !run->dry_run)
         cx_remark(
@@ -123,11 +197,16 @@ const cx_command backup_prune = {
     .name = "prune",
     .summary = "remove old backups, and the stored data that only they needed",
     .description =
-        "A backup stays when one of the --keep options keeps it. Its age counts from its arrival, "
-        "by the storage's clock; days, weeks and months are those in which it was made. The last "
+        "The backups of each name are judged on their own. A backup stays when one of the --keep "
+        "options keeps it; without any, when the defaults or the policy keep it. Its age counts "
+        "from its "
+        "arrival, by the storage's clock; days, weeks and months are those in which it was made. "
+        "The last "
         "good full backup is always kept. Stored data is removed when no backup has used it for "
-        "the grace "
-        "period. If this command is killed, the repository stays intact, and the next run goes on.",
+        "the grace period. If this command is killed, the repository stays intact, and the next "
+        "run goes on. "
+        "Exit status 1: some backups are damaged, unreadable or signed by another key. They are in "
+        "`doubtful`, count for no rule, and stay until --discard names them.",
     .options = options,
     .options_size = sizeof(struct prune_options),
     .changes = true,

@@ -180,6 +180,7 @@ static bool open_destinations(struct session *session, cx_err *err)
             continue;
         }
         destination->repo->name = cx_strdup(session->name);
+        cx_dest_allow_new(destination->repo->dest);
         if (!find_due(session, destination, &failure))
             fail_destination(destination, &failure);
     }
@@ -209,6 +210,7 @@ static void note_created(struct session *session, struct destination **chosen,
         json_object_set(destination->result, "missing_count",
                         json_object_get(document, "missing_count"));
         json_object_set(destination->result, "missing", json_object_get(document, "missing"));
+        json_object_set(destination->result, "left_out", json_object_get(document, "left_out"));
         session->changed = session->changed || destination->is_created;
     }
 }
@@ -277,41 +279,34 @@ static void check_backup(const struct session *session, struct destination *dest
     json_object_set_new(destination->result, "checked", json_boolean(!destination->failed));
 }
 
-static int64_t retention_ms(const struct session *session, const char *entry, int64_t fallback_ms)
-{
-    const json_t *schedule = json_object_get(session->backup, "schedule");
-    const json_t *seconds = json_object_get(json_object_get(schedule, entry), "retention_seconds");
-
-    return json_is_number(seconds) ? (int64_t)(json_number_value(seconds) * 1000) : fallback_ms;
-}
-
 static void prune_destination(const struct session *session, struct destination *destination)
 {
-    const int64_t day_ms = 24 * 60 * 60 * 1000;
     CX_AUTO(cx_json_free) json_t *pruned = NULL;
-    const json_t *keep = json_object_get(session->backup, "keep");
-    const cx_retention_policy retention = {
-        .keep_full_ms = retention_ms(session, "full_backup", 30 * day_ms),
-        .keep_incremental_ms = retention_ms(session, "incremental_backup", 7 * day_ms),
-        .last = cx_json_int_or_zero(keep, "last"),
-        .daily = cx_json_int_or_zero(keep, "daily"),
-        .weekly = cx_json_int_or_zero(keep, "weekly"),
-        .monthly = cx_json_int_or_zero(keep, "monthly"),
+    cx_minisign_public key;
+    const cx_prune_spec spec = {
+        .repo = destination->repo,
+        .key = &key,
+        .retention = backup_retention(session->backup),
+        .shares = true,
+        .grace_ms = session->option->grace_ms,
+        .lock_wait_ms = WAIT_MS,
+        .dry_run = session->run->dry_run,
     };
     cx_err failure;
 
     /* Old backups are kept at a destination that did not get the new one. */
     if (destination->failed)
         return;
-    if (!backup_prune_repo(session->run, &retention, session->option->grace_ms, destination->repo,
-                           NULL, NULL, WAIT_MS, &pruned, &failure)) {
-        if (failure.code != CX_NOT_FOUND) /* a dry run before the first backup */
+    cx_minisign_public_of(session->keys->sign_key, &key);
+    if (!backup_prune_repo(session->run, &spec, &pruned, &failure)) {
+        if (!spec.dry_run || failure.code != CX_NOT_FOUND) /* a dry run before the first backup */
             fail_destination(destination, &failure);
         return;
     }
     json_object_set_new(
         destination->result, "pruned",
         json_integer((json_int_t)json_array_size(json_object_get(pruned, "removed"))));
+    json_object_set(destination->result, "doubtful", json_object_get(pruned, "doubtful"));
 }
 
 struct outcome { /* of all sessions */
@@ -334,7 +329,8 @@ static bool run_session(struct session *session, struct outcome *outcome, cx_err
         check_backup(session, destination);
         prune_destination(session, destination);
         outcome->ok = outcome->ok && !destination->failed &&
-                      (!destination->is_created || destination->is_whole);
+                      (!destination->is_created || destination->is_whole) &&
+                      json_array_size(json_object_get(destination->result, "doubtful")) == 0;
         json_array_append(outcome->destinations, destination->result);
     }
     outcome->changed = outcome->changed || session->changed;
@@ -462,7 +458,10 @@ const cx_command backup_run = {
         "incremental is decided for each destination by the policy's schedule and by what is "
         "there. A new full backup is read back completely. If a destination fails, the others go "
         "on, and its old backups are kept. Exit status 1: a destination failed, or some files "
-        "could not be read: these are in `missing`, everything else is backed up.",
+        "could not be read: these are in `missing`, everything else is backed up. Or an older "
+        "backup is damaged, "
+        "unreadable or signed by another key: it is in `doubtful`, and stays until cx-backup prune "
+        "--discard names it.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

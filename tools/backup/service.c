@@ -77,6 +77,7 @@ bool backup_describe(const cx_config *config, const json_t *service, backup_cont
     const char *name = cx_json_text_or_empty(service, "service");
     bool has_streams = json_object_size(json_object_get(backup, "streams")) > 0, is_here = false;
 
+    content->service = service;
     add_texts(json_object_get(backup, "paths"), &content->paths);
     add_texts(json_object_get(backup, "exclude"), &content->exclude);
     if (has_streams && !is_primary(config, service, &is_here, err))

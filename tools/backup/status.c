@@ -13,12 +13,15 @@ enum { NOTE_MAX = 64 * 1024 };
 struct status_options {
     backup_place place;
     int64_t max_age_ms;
+    bool node_only;
 };
 
 static const cx_option options[] = {
     BACKUP_PLACE_OPTIONS(struct status_options, place),
     {"max-age", CX_DURATION(struct status_options, max_age_ms), "DUR", "26h",
      "the newest backup of every destination must be younger than this"},
+    {"node-only", CX_FLAG(struct status_options, node_only), NULL, NULL,
+     "only the node's own backups; default: each name in turn"},
     {0},
 };
 
@@ -90,6 +93,65 @@ static bool describe_destination(const struct judging *judging, cx_repo *repo, j
     return true;
 }
 
+/* failure: why the destination can't be asked; NULL: it can. */
+static bool add_result(const struct judging *judging, cx_repo *repo, const char *name,
+                       const cx_err *failure, json_t *destinations)
+{
+    json_t *result = json_pack("{s:o, s:o}", "repo", cx_json_text(cx_dest_name(repo->dest)), "name",
+                               cx_json_text(name));
+    bool good = false;
+    cx_err err;
+
+    cx_free(&repo->name);
+    repo->name = cx_strdup(name);
+    repo->finds_name = false;
+    if (failure != NULL || !describe_destination(judging, repo, result, &good, &err)) {
+        CX_AUTO(cx_json_free) json_t *error = cx_err_to_json(failure != NULL ? failure : &err);
+
+        json_object_set(result, "error", json_object_get(error, "error"));
+    }
+    json_object_set_new(result, "ok", json_boolean(good));
+    json_array_append_new(destinations, result);
+    return good;
+}
+
+/* One result for each name, the node's own first. A destination of the policy must have the node's backups. */
+static bool add_results(const struct judging *judging, const struct status_options *option,
+                        cx_repo *repo, json_t *destinations)
+{
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups all = {0};
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    bool has_node = !repo->finds_name, good = true;
+    cx_err err;
+
+    cx_dest_allow_new(repo->dest); /* no backup is not ok either */
+    if (option->place.name != NULL || option->node_only)
+        return add_result(judging, repo, option->place.name, NULL, destinations);
+    if (!cx_repo_all_backups(repo, &all, &err))
+        return add_result(judging, repo, NULL, &err, destinations);
+    cx_stored_names(&all, &names);
+    for (size_t i = 0; i < all.count; i++)
+        has_node |= all.items[i].name == NULL;
+    if (has_node || names.count == 0)
+        good = add_result(judging, repo, NULL, NULL, destinations);
+    for (size_t i = 0; i < names.count; i++)
+        good &= add_result(judging, repo, names.items[i], NULL, destinations);
+    return good;
+}
+
+/* An identity that opens nothing looks like the one to keep. */
+static void remark_useless_identity(const cx_run *run, const cx_age_recipients *today)
+{
+    CX_AUTO(cx_free) char *path = backup_key_path(run, backup_identity_file);
+    CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
+    cx_err ignored;
+
+    if (today->count > 0 && cx_age_read_identities(path, &identities, &ignored) &&
+        !backup_identity_fits(identities, today))
+        cx_remark(run, "%s does not open the new backups: its public key is not in %s", path,
+                  backup_recipients_file);
+}
+
 /* What a file in the node's folder says, or null. */
 /* The folder belongs to the node's user: no link in it may lead root to another file. */
 static json_t *read_note(const char *path)
@@ -155,21 +217,9 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
         !backup_open_repos(config, &option->place, &repos, err) ||
         !backup_read_recipients(run, &judging.recipients, err))
         return false;
-    for (size_t i = 0; i < repos.count; i++) {
-        json_t *result =
-            json_pack("{s:o}", "repo", cx_json_text(cx_dest_name(repos.items[i]->dest)));
-        bool good = false;
-        cx_err failure;
-
-        json_array_append_new(destinations, result);
-        if (!describe_destination(&judging, repos.items[i], result, &good, &failure)) {
-            CX_AUTO(cx_json_free) json_t *error = cx_err_to_json(&failure);
-
-            json_object_set(result, "error", json_object_get(error, "error"));
-        }
-        json_object_set_new(result, "ok", json_boolean(good));
-        all_good = all_good && good;
-    }
+    for (size_t i = 0; i < repos.count; i++)
+        all_good &= add_results(&judging, option, repos.items[i], destinations);
+    remark_useless_identity(run, &judging.recipients);
     note = cx_config_data(config, "backup.json");
     cache_dir = backup_cache_dir(config);
     json_object_set_new(document, "ok", json_boolean(all_good));
@@ -183,7 +233,8 @@ const cx_command backup_status = {
     .name = "status",
     .summary = "show the age of the last backups at every destination, and who is writing now",
     .description =
-        "The age is that of the data: a copied backup is as old as its original. Exit status 1: a "
+        "Each name has a result of its own at each destination, the node's first. The age is that "
+        "of the data: a copied backup is as old as its original. Exit status 1: a "
         "destination can't be reached or has no full backup, or its newest backup is too old, "
         "lacks files, or can't be opened by each of today's recipients.",
     .options = options,

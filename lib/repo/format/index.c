@@ -10,7 +10,7 @@
 #include "base/time.h"
 #include "repo/format/line.h"
 
-enum { SEGMENTS_MAX = 1024 * 1024, USUAL_LINE_SIZE = 2048 };
+enum { USUAL_LINE_SIZE = 2048 };
 
 /* ---- writing, without a tree of objects: there is a line for each file of the node */
 
@@ -222,7 +222,7 @@ static bool parse_segments(const json_t *json, struct line *line, cx_err *err)
     const json_t *list = json_object_get(json, "segments");
     size_t count = json_array_size(list);
 
-    if (!json_is_array(list) || count > SEGMENTS_MAX)
+    if (!json_is_array(list))
         return cx_fail(err, CX_INVALID, "entry.segments: not a list");
     line->segments = cx_alloc(count + 1, sizeof *line->segments);
     for (size_t i = 0; i < count; i++) {

@@ -10,7 +10,7 @@
 
 enum {
     CX_INDEX_MAX = 1024 * 1024 * 1024, /* bytes of the whole */
-    CX_INDEX_LINE_MAX = 4 * 1024 * 1024,
+    CX_INDEX_LINE_MAX = CX_INDEX_MAX,  /* a line names all segments of a file */
 };
 
 typedef struct cx_index_entry {

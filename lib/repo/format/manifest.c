@@ -7,9 +7,11 @@
 #include "base/time.h"
 #include "repo/format/line.h"
 
-enum { SEGMENTS_MAX = 4 * 1024 * 1024 };
+const char cx_manifest_files[] = "files", cx_manifest_streams[] = "streams",
+           cx_manifest_description[] = "description";
 
-const char cx_manifest_files[] = "files", cx_manifest_streams[] = "streams";
+/* In JSON without blanks this can only be a key: within a text the quotes would be escaped. */
+static const char segments_key[] = "\"segments\":[";
 
 static const int64_t bytes_max = INT64_C(1) << 53; /* what every JSON reader can hold */
 
@@ -89,6 +91,7 @@ void cx_manifest_free(cx_manifest **owner)
     cx_free(&manifest->cluster);
     cx_free(&manifest->node_id);
     cx_free(&manifest->version);
+    cx_free(&manifest->sealed_paths);
     cx_free(&manifest);
 }
 
@@ -109,11 +112,11 @@ static json_t *segment_to_json(const cx_segment *segment)
                      hex_to_json(segment->sha256, sizeof segment->sha256));
 }
 
-static json_t *component_to_json(const cx_manifest_component *component)
+static json_t *component_to_json(const cx_manifest_component *component, bool with_segments)
 {
     json_t *segments = json_array();
 
-    for (size_t i = 0; i < component->segment_count; i++)
+    for (size_t i = 0; with_segments && i < component->segment_count; i++)
         json_array_append_new(segments, segment_to_json(&component->segments[i]));
     return json_pack("{s:s, s:I, s:I, s:o}", "name", component->name, "files",
                      (json_int_t)component->files, "bytes", (json_int_t)component->bytes,
@@ -132,22 +135,58 @@ json_t *cx_recipients_to_json(const cx_age_recipients *recipients)
     return list;
 }
 
-json_t *cx_manifest_to_json(const cx_manifest *manifest)
+static json_t *manifest_to_json(const cx_manifest *manifest, bool with_segments)
 {
     json_t *components = json_array();
 
     for (size_t i = 0; i < manifest->component_count; i++)
-        json_array_append_new(components, component_to_json(&manifest->components[i]));
-    return json_pack(
-        "{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:{s:I, s:I, s:o}}",
-        "format", CX_MANIFEST_FORMAT, "id", manifest->id, "type", manifest->type, "parent",
-        manifest->parent, "cluster", manifest->cluster, "node_id", manifest->node_id, "version",
-        manifest->version, "created_at", cx_json_time(manifest->created_ms), "files",
-        (json_int_t)manifest->files, "bytes", (json_int_t)manifest->bytes, "missing",
-        (json_int_t)manifest->missing, "recipients", cx_recipients_to_json(&manifest->recipients),
-        "components", components, "index", "size", (json_int_t)manifest->index.size, "stored_bytes",
-        (json_int_t)manifest->index.stored_bytes, "sha256",
-        hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256));
+        json_array_append_new(components,
+                              component_to_json(&manifest->components[i], with_segments));
+    return json_pack("{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:{s:I, "
+                     "s:I, s:o}, s:s*}",
+                     "format", CX_MANIFEST_FORMAT, "id", manifest->id, "type", manifest->type,
+                     "parent", manifest->parent, "cluster", manifest->cluster, "node_id",
+                     manifest->node_id, "version", manifest->version, "created_at",
+                     cx_json_time(manifest->created_ms), "files", (json_int_t)manifest->files,
+                     "bytes", (json_int_t)manifest->bytes, "missing", (json_int_t)manifest->missing,
+                     "recipients", cx_recipients_to_json(&manifest->recipients), "components",
+                     components, "index", "size", (json_int_t)manifest->index.size, "stored_bytes",
+                     (json_int_t)manifest->index.stored_bytes, "sha256",
+                     hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256),
+                     "sealed_paths", manifest->sealed_paths);
+}
+
+json_t *cx_manifest_to_json(const cx_manifest *manifest)
+{
+    return manifest_to_json(manifest, true);
+}
+
+char *cx_manifest_text(const cx_manifest *manifest)
+{
+    CX_AUTO(cx_json_free) json_t *json = manifest_to_json(manifest, false);
+    CX_AUTO(cx_free) char *outline = cx_json_line(json);
+    const char *rest = outline;
+    cx_buffer text = {0};
+
+    for (size_t i = 0; i < manifest->component_count; i++) {
+        const char *list = strstr(rest, segments_key) + strlen(segments_key);
+
+        cx_buffer_add(&text, rest, (size_t)(list - rest));
+        rest = list;
+        for (size_t j = 0; j < manifest->components[i].segment_count; j++) {
+            const cx_segment *segment = &manifest->components[i].segments[j];
+
+            cx_line_add_hex(&text, j == 0 ? "{\"id\":" : ",{\"id\":",
+                            (cx_bytes){segment->id, sizeof segment->id});
+            cx_line_add_int(&text, ",\"size\":", segment->size);
+            cx_line_add_int(&text, ",\"stored_bytes\":", segment->stored_bytes);
+            cx_line_add_hex(&text,
+                            ",\"sha256\":", (cx_bytes){segment->sha256, sizeof segment->sha256});
+            cx_buffer_add_text(&text, "}");
+        }
+    }
+    cx_buffer_addf(&text, "%s\n", rest);
+    return cx_buffer_take_text(&text);
 }
 
 /* ---- reading */
@@ -177,6 +216,83 @@ static bool parse_segment(const json_t *json, const char *where, cx_segment *seg
                             &segment->stored_bytes, err);
 }
 
+/* Lists of segments that are exactly as cx_manifest_text writes them are taken out of the text before it is parsed: as a
+ * tree they would need ten times the memory and time. The list's number stands in for it. */
+struct lists {
+    cx_manifest_component items[CX_MANIFEST_COMPONENTS_MAX]; /* only their segments */
+    size_t count;
+};
+
+static void free_lists(struct lists *lists)
+{
+    for (size_t i = 0; i < lists->count; i++)
+        cx_free(&lists->items[i].segments);
+}
+
+/* Takes one segment and the comma or bracket behind it. */
+static bool scan_segment(cx_bytes *rest, cx_segment *segment)
+{
+    char copy[256] = "";
+    cx_scan scan = {.at = copy};
+    uint64_t size, stored_bytes;
+
+    memcpy(copy, rest->data, rest->size < sizeof copy ? rest->size : sizeof copy - 1);
+    cx_scan_hex(&scan, "{\"id\":", segment->id, sizeof segment->id);
+    size = cx_scan_number(&scan, ",\"size\":");
+    stored_bytes = cx_scan_number(&scan, ",\"stored_bytes\":");
+    cx_scan_hex(&scan, ",\"sha256\":", segment->sha256, sizeof segment->sha256);
+    cx_scan_text(&scan, "}");
+    if (scan.failed || size > CX_SEGMENT_MAX || stored_bytes > CX_SEGMENT_STORED_MAX ||
+        (*scan.at != ',' && *scan.at != ']'))
+        return false;
+    segment->size = (int64_t)size;
+    segment->stored_bytes = (int64_t)stored_bytes;
+    *rest =
+        (cx_bytes){rest->data + (scan.at - copy) + 1, rest->size - (size_t)(scan.at - copy) - 1};
+    return true;
+}
+
+/* Takes a list up to its closing bracket, or nothing. */
+static bool scan_list(cx_bytes *text, cx_manifest_component *list)
+{
+    cx_bytes rest = *text;
+
+    for (size_t capacity = 0; list->segment_count < CX_MANIFEST_SEGMENTS_MAX;) {
+        if (list->segment_count == capacity) {
+            capacity = 2 * capacity + 16;
+            list->segments = cx_realloc(list->segments, capacity, sizeof *list->segments);
+        }
+        if (!scan_segment(&rest, &list->segments[list->segment_count++]))
+            break;
+        if (rest.data[-1] == ']') {
+            *text = rest;
+            return true;
+        }
+    }
+    cx_free(&list->segments);
+    list->segment_count = 0;
+    return false;
+}
+
+static void take_lists(cx_bytes text, struct lists *lists, cx_buffer *outline)
+{
+    const size_t key_size = strlen(segments_key);
+
+    for (const uint8_t *key;
+         text.size > 0 && lists->count < CX_COUNT(lists->items) &&
+         (key = memmem(text.data, text.size, segments_key, key_size)) != NULL;) {
+        size_t size = (size_t)(key - text.data) + key_size;
+
+        cx_buffer_add(outline, text.data, size - 1);
+        text = (cx_bytes){text.data + size, text.size - size};
+        if (scan_list(&text, &lists->items[lists->count]))
+            cx_buffer_addf(outline, "%zu ", lists->count++);
+        else
+            cx_buffer_add_text(outline, "[");
+    }
+    cx_buffer_add(outline, text.data, text.size);
+}
+
 static bool need_id(const json_t *object, const char *where, const char *key, char **to,
                     cx_err *err)
 {
@@ -188,20 +304,24 @@ static bool need_id(const json_t *object, const char *where, const char *key, ch
     return true;
 }
 
-static bool parse_component(const json_t *json, size_t number, cx_manifest_component *component,
-                            cx_err *err)
+static bool parse_component(const json_t *json, size_t number, struct lists *lists,
+                            cx_manifest_component *component, cx_err *err)
 {
     CX_AUTO(cx_free) char *where = cx_format("components[%zu]", number);
     const json_t *segments = json_object_get(json, "segments");
-    size_t count = json_array_size(segments);
+    size_t count = json_array_size(segments), list = (size_t)json_integer_value(segments);
 
     if (!need_id(json, where, "name", &component->name, err) ||
         !cx_json_need_int(json, where, "files", 0, bytes_max, &component->files, err) ||
         !cx_json_need_int(json, where, "bytes", 0, bytes_max, &component->bytes, err))
         return false;
-    if (!json_is_array(segments) || count > SEGMENTS_MAX)
-        return cx_fail(err, CX_INVALID, "%s.segments: not a list of at most %d", where,
-                       SEGMENTS_MAX);
+    if (json_is_integer(segments) && list < lists->count && lists->items[list].segments != NULL) {
+        component->segments = CX_TAKE(lists->items[list].segments);
+        component->segment_count = lists->items[list].segment_count;
+        return true;
+    }
+    if (!json_is_array(segments))
+        return cx_fail(err, CX_INVALID, "%s.segments: not a list", where);
     component->segments = cx_alloc(count + 1, sizeof *component->segments);
     for (; component->segment_count < count; component->segment_count++)
         if (!parse_segment(json_array_get(segments, component->segment_count), where,
@@ -210,7 +330,8 @@ static bool parse_component(const json_t *json, size_t number, cx_manifest_compo
     return true;
 }
 
-static bool parse_components(const json_t *json, cx_manifest *manifest, cx_err *err)
+static bool parse_components(const json_t *json, struct lists *lists, cx_manifest *manifest,
+                             cx_err *err)
 {
     const json_t *components = json_object_get(json, "components");
     size_t count = json_array_size(components);
@@ -221,7 +342,8 @@ static bool parse_components(const json_t *json, cx_manifest *manifest, cx_err *
     manifest->components = cx_alloc(count + 1, sizeof *manifest->components);
     for (size_t i = 0; i < count; i++) {
         manifest->component_count++;
-        if (!parse_component(json_array_get(components, i), i, &manifest->components[i], err))
+        if (!parse_component(json_array_get(components, i), i, lists, &manifest->components[i],
+                             err))
             return false;
         for (size_t j = 0; j < i; j++)
             if (strcmp(manifest->components[j].name, manifest->components[i].name) == 0)
@@ -277,6 +399,7 @@ static bool parse_head(const json_t *json, cx_manifest *manifest, cx_err *err)
         return false;
     manifest->id = cx_strdup(id);
     manifest->parent = cx_strdup(parent);
+    manifest->sealed_paths = cx_strdup(json_string_value(json_object_get(json, "sealed_paths")));
     return need_id(json, "manifest", "type", &manifest->type, err) &&
            need_id(json, "manifest", "cluster", &manifest->cluster, err) &&
            need_id(json, "manifest", "node_id", &manifest->node_id, err) &&
@@ -291,10 +414,16 @@ bool cx_manifest_parse(cx_bytes text, const char *name, cx_manifest **manifest, 
 {
     CX_AUTO(cx_json_free) json_t *json = NULL;
     CX_AUTO(cx_manifest_free) cx_manifest *new_manifest = cx_alloc(1, sizeof *new_manifest);
+    CX_AUTO(free_lists) struct lists lists = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer outline = {0};
 
-    if (!cx_json_parse(text, CX_MANIFEST_MAX, name, &json, err))
+    if (text.size > CX_MANIFEST_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "%s: more than %d bytes", name, CX_MANIFEST_MAX);
+    take_lists(text, &lists, &outline);
+    if (!cx_json_parse(cx_buffer_bytes(&outline), CX_JSON_DOCUMENT_MAX, name, &json, err))
         return false;
-    if (!parse_head(json, new_manifest, err) || !parse_components(json, new_manifest, err) ||
+    if (!parse_head(json, new_manifest, err) ||
+        !parse_components(json, &lists, new_manifest, err) ||
         !parse_index(json, &new_manifest->index, err))
         return cx_wrap(err, "%s", name);
     if (strcmp(new_manifest->type, "full") != 0 && strcmp(new_manifest->type, "incremental") != 0)

@@ -11,13 +11,15 @@
 
 enum {
     CX_MANIFEST_FORMAT = 1,
-    CX_MANIFEST_MAX = 64 * 1024 * 1024, /* bytes; about 300 GiB of content */
+    CX_MANIFEST_SEGMENTS_MAX = 10 * 1000 * 1000, /* of all components: 5 TB of content at least */
+    CX_MANIFEST_MAX = 200 * CX_MANIFEST_SEGMENTS_MAX, /* bytes */
     CX_MANIFEST_COMPONENTS_MAX = 64,
     CX_BACKUP_ID_MAX = 200, /* a node's id and the name of a service have up to 64 each */
 };
 
-/* The components of what is not the node's: folders, and what commands printed. */
-extern const char cx_manifest_files[], cx_manifest_streams[];
+/* The components of what is not the node's: folders, what commands printed, and a service's description with the
+ * files that it names. */
+extern const char cx_manifest_files[], cx_manifest_streams[], cx_manifest_description[];
 
 typedef struct cx_manifest_component {
     char *name;
@@ -34,7 +36,8 @@ typedef struct cx_manifest {
     int64_t files, bytes;
     int64_t missing; /* entries that could not be read: the backup has all but these */
     cx_age_recipients
-        recipients; /* each can open it; none: an old release made it, and did not say */
+        recipients;     /* each can open it; none: an old release made it, and did not say */
+    char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
     cx_manifest_component *components;
     size_t component_count;
     cx_segment index; /* the id is not used */
@@ -54,6 +57,8 @@ bool cx_backup_id_time(const char *id, int64_t *wall_ms);
 
 void cx_manifest_free(cx_manifest **owner);
 json_t *cx_manifest_to_json(const cx_manifest *manifest); /* new reference */
+/* The same as the line that is stored, without the memory that a tree of millions of segments takes. Caller owns. */
+char *cx_manifest_text(const cx_manifest *manifest);
 /* The list `recipients` of a document, and back; none when it has no such list. */
 json_t *cx_recipients_to_json(const cx_age_recipients *recipients);
 CX_MUST_CHECK bool cx_recipients_parse(const json_t *document, cx_age_recipients *recipients,

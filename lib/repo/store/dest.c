@@ -8,6 +8,7 @@ struct cx_dest {
     const cx_dest_kind *kind;
     void *self;
     char *name;
+    bool may_be_new;
 };
 
 bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
@@ -19,6 +20,12 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
     if (!is_s3 && strstr(text, "://") != NULL) {
         cx_fail(err, CX_USAGE, "destination %s: no such kind", text);
         return cx_hint(err, "a folder, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
+    }
+    /* host:/folder, sftp:host:/folder and s3:host/bucket are how other programs name remote storage. */
+    if (!is_s3 && text[strcspn(text, ":/")] == ':') {
+        cx_fail(err, CX_USAGE, "destination %s: cx does not know this kind of address", text);
+        return cx_hint(err, "a directory of this host (./NAME if its name has a colon), or "
+                            "s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
     }
     if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err))
         return cx_wrap(err, "destination %s", text);
@@ -54,8 +61,19 @@ static bool name_failure(const cx_dest *dest, bool succeeded, cx_err *err)
     return succeeded || cx_wrap(err, "%s", dest->name);
 }
 
+static bool end_listing(const cx_dest *dest, bool succeeded, cx_err *err)
+{
+    return name_failure(dest, succeeded || (dest->may_be_new && err->code == CX_NOT_FOUND), err);
+}
+
+void cx_dest_allow_new(cx_dest *dest)
+{
+    dest->may_be_new = true;
+}
+
 bool cx_dest_prepare(cx_dest *dest, cx_err *err)
 {
+    dest->may_be_new = false;
     return name_failure(dest, dest->kind->prepare(dest->self, err), err);
 }
 
@@ -86,12 +104,12 @@ bool cx_dest_remove(cx_dest *dest, const char *key, cx_err *err)
 
 bool cx_dest_list(cx_dest *dest, const char *prefix, cx_object_each *each, void *arg, cx_err *err)
 {
-    return name_failure(dest, dest->kind->list(dest->self, prefix, each, arg, err), err);
+    return end_listing(dest, dest->kind->list(dest->self, prefix, each, arg, err), err);
 }
 
 bool cx_dest_folders(cx_dest *dest, const char *prefix, cx_list *names, cx_err *err)
 {
-    return name_failure(dest, dest->kind->folders(dest->self, prefix, names, err), err);
+    return end_listing(dest, dest->kind->folders(dest->self, prefix, names, err), err);
 }
 
 bool cx_dest_sweep(cx_dest *dest, const char *prefix, cx_err *err)

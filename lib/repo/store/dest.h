@@ -7,6 +7,9 @@
  * at all, and is durable when put returns (LATER: when flush does); what was stored is checked then:
  * a folder's files are read back, S3 compares the digest that the request is signed with.
  *
+ * A listing is complete, or it fails: no caller ever gets an empty list because the storage did not answer. Listing a
+ * folder or bucket that does not exist is NOT_FOUND, except after cx_dest_allow_new.
+ *
  * put, get and remove may be called from several threads at once. */
 #pragma once
 
@@ -27,16 +30,19 @@ typedef bool cx_object_each(const cx_object *object, void *arg, cx_err *err);
 typedef enum cx_put {
     CX_PUT_REPLACE,
     CX_PUT_NEW,   /* EXISTS when the key is there */
-    CX_PUT_LATER, /* like REPLACE, but may wait for the next flush */
+    CX_PUT_LATER, /* bulk data: like REPLACE, but may wait for the next flush */
 } cx_put;
 
-/* Does not connect yet: a destination that does not exist fails at its first use. */
+/* Does not connect yet: a destination that does not exist fails at its first use. USAGE for the address of
+ * another host, like host:/folder. */
 CX_MUST_CHECK bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err);
 void cx_dest_close(cx_dest **owner);
 /* As it was written; there is never a secret in it. */
 const char *cx_dest_name(const cx_dest *dest);
 /* The folder that it is; NULL for storage elsewhere. */
 const char *cx_dest_folder(const cx_dest *dest);
+/* For a caller that is going to make it: until cx_dest_prepare, a folder or bucket that does not exist is empty. */
+void cx_dest_allow_new(cx_dest *dest);
 /* Makes the folder or the bucket unless it is there. */
 CX_MUST_CHECK bool cx_dest_prepare(cx_dest *dest, cx_err *err);
 CX_MUST_CHECK bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how,

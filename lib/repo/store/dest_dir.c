@@ -401,13 +401,13 @@ static bool open_below(DIR *above, const char *name, const char *path, DIR **dir
     return true;
 }
 
-/* *directory stays NULL when there is no such folder. */
+/* *directory stays NULL when the destination exists, but has no such folder. */
 static bool open_prefix(const struct dir *dir, const char *prefix, DIR **directory, cx_err *err)
 {
     CX_AUTO(place_close) struct place place = {.folder = -1};
 
     if (!open_place(dir, prefix, FIND, &place, err))
-        return err->code == CX_NOT_FOUND;
+        return err->code == CX_NOT_FOUND && place.folder >= 0;
     *directory = opendir(place.path);
     return *directory != NULL || cx_fail_errno(err, "open folder %s", place.name);
 }

@@ -11,6 +11,7 @@ typedef struct cx_dest_kind {
     bool (*get)(void *self, const char *key, size_t size_max, cx_buffer *bytes, cx_err *err);
     bool (*stat)(void *self, const char *key, cx_object *object, cx_err *err);
     bool (*remove)(void *self, const char *key, cx_err *err);
+    /* These two: NOT_FOUND only when the folder or bucket itself does not exist. */
     bool (*list)(void *self, const char *prefix, cx_object_each *each, void *arg, cx_err *err);
     bool (*folders)(void *self, const char *prefix, cx_list *names, cx_err *err);
     bool (*sweep)(void *self, const char *prefix, cx_err *err);

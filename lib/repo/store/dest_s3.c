@@ -36,11 +36,6 @@ static void close_s3(void *self)
     cx_s3_close(&s3);
 }
 
-static bool is_done(const cx_s3_answer *answer)
-{
-    return answer->status >= 200 && answer->status < 300;
-}
-
 /* ---- buckets */
 
 static bool make_bucket(cx_s3 *s3, cx_err *err)
@@ -58,7 +53,7 @@ static bool make_bucket(cx_s3 *s3, cx_err *err)
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
     /* 409: another node has just made the bucket. */
-    return is_done(&answer) || answer.status == 409 || cx_s3_fail(&answer, "make the bucket", err);
+    return answer.is_done || answer.status == 409 || cx_s3_fail(&answer, "make the bucket", err);
 }
 
 static bool prepare_bucket(void *self, cx_err *err)
@@ -71,7 +66,7 @@ static bool prepare_bucket(void *self, cx_err *err)
     if (answer.status == 404)
         return make_bucket(self, err);
     /* 403: a user who may write objects may still have no right to look at the bucket. */
-    return is_done(&answer) || answer.status == 403 || cx_s3_fail(&answer, "the bucket", err);
+    return answer.is_done || answer.status == 403 || cx_s3_fail(&answer, "the bucket", err);
 }
 
 static bool read_clock(void *self, int64_t *wall_ms, cx_err *err)
@@ -96,7 +91,7 @@ static bool stat_object(void *self, const char *key, cx_object *object, cx_err *
 
     if (!cx_s3_send(self, &request, &answer, err))
         return false;
-    if (!is_done(&answer))
+    if (!answer.is_done)
         return cx_s3_fail(&answer, key, err);
     *object = (cx_object){key, answer.length, answer.modified_ms};
     return true;
@@ -119,7 +114,7 @@ static bool put_new(cx_s3 *s3, const char *key, cx_bytes bytes, cx_err *err)
 
     if (!put_whole(s3, key, bytes, "If-None-Match: *", &answer, err))
         return false;
-    if (is_done(&answer))
+    if (answer.is_done)
         return true;
     if (answer.status != 501)
         return cx_s3_fail(&answer, key, err);
@@ -129,7 +124,7 @@ static bool put_new(cx_s3 *s3, const char *key, cx_bytes bytes, cx_err *err)
         return false;
     cx_s3_answer_free(&answer);
     return put_whole(s3, key, bytes, NULL, &answer, err) &&
-           (is_done(&answer) || cx_s3_fail(&answer, key, err));
+           (answer.is_done || cx_s3_fail(&answer, key, err));
 }
 
 /* ---- in parts */
@@ -147,15 +142,19 @@ static bool read_upload_id(const char *path, const char *text, void *arg, cx_err
     return true;
 }
 
-static bool begin_parts(cx_s3 *s3, const char *key, char **upload_id, cx_err *err)
+static bool begin_parts(cx_s3 *s3, const char *key, const char *header, char **upload_id,
+                        cx_err *err)
 {
     CX_AUTO(cx_s3_answer_free) cx_s3_answer answer = {0};
-    cx_s3_request request = {
-        .method = "POST", .key = key, .query = "uploads=", .answer_max = ANSWER_MAX};
+    cx_s3_request request = {.method = "POST",
+                             .key = key,
+                             .query = "uploads=",
+                             .header = header,
+                             .answer_max = ANSWER_MAX};
 
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
-    if (!is_done(&answer))
+    if (!answer.is_done)
         return cx_s3_fail(&answer, key, err);
     if (!cx_xml_read(cx_buffer_bytes(&answer.body), read_upload_id, upload_id, err))
         return false;
@@ -172,7 +171,7 @@ static bool put_part(cx_s3 *s3, const char *key, const char *upload_id, size_t n
 
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
-    if (!is_done(&answer))
+    if (!answer.is_done)
         return cx_s3_fail(&answer, key, err);
     if (answer.etag == NULL || strpbrk(answer.etag, "<>&\"") != NULL)
         return cx_fail(err, CX_PROTOCOL, "%s: a part without an ETag", key);
@@ -197,11 +196,7 @@ static bool end_parts(cx_s3 *s3, const char *key, const char *upload_id, const c
 
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
-    /* A failure may come with status 200 (S3's documentation of CompleteMultipartUpload). */
-    if (!is_done(&answer) ||
-        (answer.body.size > 0 && strstr((const char *)answer.body.data, "<Error>") != NULL))
-        return cx_s3_fail(&answer, key, err);
-    return true;
+    return answer.is_done || cx_s3_fail(&answer, key, err);
 }
 
 static void abort_parts(cx_s3 *s3, const char *key, const char *upload_id)
@@ -215,7 +210,7 @@ static void abort_parts(cx_s3 *s3, const char *key, const char *upload_id)
     (void)!cx_s3_send(s3, &request, &answer, &ignored);
 }
 
-static bool put_parts(cx_s3 *s3, const char *key, cx_bytes bytes, cx_err *err)
+static bool put_parts(cx_s3 *s3, const char *key, cx_bytes bytes, const char *header, cx_err *err)
 {
     CX_AUTO(cx_free) char *upload_id = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer list = {0};
@@ -223,7 +218,7 @@ static bool put_parts(cx_s3 *s3, const char *key, cx_bytes bytes, cx_err *err)
     cx_bytes rest = bytes;
     bool done;
 
-    if (!begin_parts(s3, key, &upload_id, err))
+    if (!begin_parts(s3, key, header, &upload_id, err))
         return false;
     for (size_t number = 1; rest.size > 0; number++) {
         size_t size = rest.size < PART_SIZE ? rest.size : PART_SIZE;
@@ -248,13 +243,19 @@ static bool put_parts(cx_s3 *s3, const char *key, cx_bytes bytes, cx_err *err)
 static bool put_object(void *self, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
 {
     CX_AUTO(cx_s3_answer_free) cx_s3_answer answer = {0};
+    const char *storage_class = cx_s3_get_place(self)->storage_class;
+    /* Locks and manifests are small, short-lived or read often: in other classes they would cost more. */
+    CX_AUTO(cx_free)
+    char *header = how == CX_PUT_LATER && storage_class != NULL
+                       ? cx_format("x-amz-storage-class: %s", storage_class)
+                       : NULL;
 
     if (how == CX_PUT_NEW)
         return put_new(self, key, bytes, err);
     if (bytes.size > WHOLE_MAX)
-        return put_parts(self, key, bytes, err);
-    return put_whole(self, key, bytes, NULL, &answer, err) &&
-           (is_done(&answer) || cx_s3_fail(&answer, key, err));
+        return put_parts(self, key, bytes, header, err);
+    return put_whole(self, key, bytes, header, &answer, err) &&
+           (answer.is_done || cx_s3_fail(&answer, key, err));
 }
 
 static bool flush_objects(void *self, cx_err *err)
@@ -272,7 +273,7 @@ static bool get_object(void *self, const char *key, size_t size_max, cx_buffer *
         request.answer_max = ANSWER_MAX; /* of a failure */
     if (!cx_s3_send(self, &request, &answer, err))
         return cx_wrap(err, "%s", key);
-    if (!is_done(&answer))
+    if (!answer.is_done)
         return cx_s3_fail(&answer, key, err);
     if (answer.body.size > size_max)
         return cx_fail(err, CX_TOO_LARGE, "%s has more than %zu bytes", key, size_max);
@@ -292,7 +293,7 @@ static bool remove_object(void *self, const char *key, cx_err *err)
     cx_s3_request request = {.method = "DELETE", .key = key, .answer_max = ANSWER_MAX};
 
     return cx_s3_send(self, &request, &answer, err) &&
-           (is_done(&answer) || answer.status == 404 || cx_s3_fail(&answer, key, err));
+           (answer.is_done || answer.status == 404 || cx_s3_fail(&answer, key, err));
 }
 
 /* ---- listings */
@@ -302,10 +303,12 @@ struct listing {
     cx_object_each *each; /* NULL: folders are wanted */
     void *arg;
     cx_list *names;
-    size_t prefix_size; /* of the wanted prefix, the place's included */
+    const char *prefix; /* that is wanted, the place's included */
+    size_t prefix_size;
     char *key, *token;
-    int64_t size, arrived_ms;
-    bool is_truncated;
+    int64_t size, arrived_ms;    /* -1: the entry has none yet */
+    int64_t count, stated_count; /* entries of the page: seen, and by its KeyCount */
+    bool is_truncated, is_last;  /* neither: the page does not say */
 };
 
 static void free_listing(struct listing *listing)
@@ -339,10 +342,15 @@ static bool end_object(struct listing *listing, cx_err *err)
 {
     size_t place_size = strlen(listing->place->prefix);
     cx_object object = {.size = listing->size, .arrived_ms = listing->arrived_ms};
+    CX_AUTO(cx_free) char *key = CX_TAKE(listing->key);
 
-    if (listing->key == NULL || strncmp(listing->key, listing->place->prefix, place_size) != 0)
+    if (key == NULL || object.size < 0 || object.arrived_ms < 0)
+        return cx_fail(err, CX_PROTOCOL, "a listing with an object that lacks key, size or time");
+    if (strncmp(key, listing->prefix, listing->prefix_size) != 0)
         return cx_fail(err, CX_PROTOCOL, "a listing with an object that was not asked for");
-    object.key = listing->key + place_size;
+    object.key = key + place_size;
+    listing->size = listing->arrived_ms = -1;
+    listing->count++;
     return listing->each == NULL || listing->each(&object, listing->arg, err);
 }
 
@@ -374,8 +382,12 @@ static bool read_list(const char *path, const char *text, void *arg, cx_err *err
         return end_object(listing, err);
     } else if (strcmp(path, "ListBucketResult/CommonPrefixes/Prefix") == 0) {
         end_folder(listing, text);
+        listing->count++;
+    } else if (strcmp(path, "ListBucketResult/KeyCount") == 0) {
+        listing->stated_count = strtoll(text, NULL, 10);
     } else if (strcmp(path, "ListBucketResult/IsTruncated") == 0) {
         listing->is_truncated = strcmp(text, "true") == 0;
+        listing->is_last = strcmp(text, "false") == 0;
     } else if (strcmp(path, "ListBucketResult/NextContinuationToken") == 0) {
         cx_free(&listing->token);
         listing->token = cx_percent_encoded(text);
@@ -392,15 +404,25 @@ static bool list_page(cx_s3 *s3, struct listing *listing, const char *prefix, cx
         cx_format("%s%s%s%sencoding-type=url&list-type=2&max-keys=1000&prefix=%s",
                   token != NULL ? "continuation-token=" : "", token != NULL ? token : "",
                   token != NULL ? "&" : "", listing->names != NULL ? "delimiter=%2F&" : "", prefix);
-    cx_s3_request request = {.method = "GET", .query = query, .answer_max = LIST_ANSWER_MAX};
+    cx_s3_request request = {
+        .method = "GET", .query = query, .answer_max = LIST_ANSWER_MAX, .root = "ListBucketResult"};
 
-    listing->is_truncated = false;
+    listing->is_truncated = listing->is_last = false;
+    listing->size = listing->arrived_ms = -1;
+    listing->count = listing->stated_count = 0;
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
-    if (!is_done(&answer))
-        return cx_s3_fail(&answer, "list", err);
+    if (!answer.is_done) {
+        cx_s3_fail(&answer, "list", err);
+        /* Any other 404 is a proxy's, or comes in the middle of a listing: nothing is known then. */
+        if (err->code == CX_NOT_FOUND && (token != NULL || !cx_s3_is_missing_bucket(&answer)))
+            err->code = CX_PROTOCOL;
+        return false;
+    }
     if (!cx_xml_read(cx_buffer_bytes(&answer.body), read_list, listing, err))
         return cx_wrap(err, "list");
+    if ((!listing->is_truncated && !listing->is_last) || listing->count < listing->stated_count)
+        return cx_fail(err, CX_PROTOCOL, "a listing that is incomplete");
     if (listing->is_truncated &&
         (listing->token == NULL || (token != NULL && strcmp(token, listing->token) == 0)))
         return cx_fail(err, CX_PROTOCOL, "a listing without a mark for its next page");
@@ -413,6 +435,7 @@ static bool list_all(cx_s3 *s3, struct listing *listing, const char *prefix, cx_
     CX_AUTO(cx_free) char *encoded = cx_percent_encoded(full_prefix);
 
     listing->place = cx_s3_get_place(s3);
+    listing->prefix = full_prefix;
     listing->prefix_size = strlen(full_prefix);
     for (int page = 0; page < PAGES_MAX; page++) {
         if (!list_page(s3, listing, encoded, err))
@@ -428,15 +451,14 @@ static bool list_objects(void *self, const char *prefix, cx_object_each *each, v
 {
     CX_AUTO(free_listing) struct listing listing = {.each = each, .arg = arg};
 
-    /* A bucket that is not there yet holds nothing, like a folder. */
-    return list_all(self, &listing, prefix, err) || err->code == CX_NOT_FOUND;
+    return list_all(self, &listing, prefix, err);
 }
 
 static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err *err)
 {
     CX_AUTO(free_listing) struct listing listing = {.names = names};
 
-    return list_all(self, &listing, prefix, err) || err->code == CX_NOT_FOUND;
+    return list_all(self, &listing, prefix, err);
 }
 
 /* Nothing to do: an object is complete or does not exist. Parts of an unfinished upload are no

@@ -1,5 +1,6 @@
 #include "repo/store/s3.h"
 
+#include <fnmatch.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +22,9 @@ enum {
     STALL_SECONDS = 30,
     REQUEST_TIMEOUT_MS = 900000, /* 16 MiB over a line of 20 KiB/s */
     RETRY_FOR_MS = 60000,
-    RETRY_UNSEEN_MS = 10000, /* where nobody has ever answered */
+    RETRY_UNSEEN_MS = 10000,     /* where nobody has ever answered */
+    RETRY_AFTER_MAX_MS = 120000, /* well within the lease of a repository's lock */
+    FEW_TRIES = 7,
     RETRY_FIRST_MS = 100,
     RETRY_MAX_MS = 10000,
     PAUSE_SLICE_MS = 100,
@@ -35,7 +38,8 @@ struct cx_s3 {
     cx_http *idle[IDLE_MAX];
     size_t idle_count;
     cx_rng rng;
-    bool was_reached; /* guarded, as all above but place */
+    unsigned renewals; /* of the credentials */
+    bool was_reached;  /* guarded, as all above; of place, only the credentials change */
 };
 
 cx_s3 *cx_s3_open(cx_s3_place *place)
@@ -72,6 +76,7 @@ void cx_s3_answer_free(cx_s3_answer *answer)
 {
     cx_buffer_free(&answer->body);
     cx_free(&answer->etag);
+    cx_free(&answer->location);
     *answer = (cx_s3_answer){0};
 }
 
@@ -121,7 +126,65 @@ static char *url_of(const cx_s3_place *place, const cx_s3_request *request)
     return cx_buffer_take_text(&url);
 }
 
+/* ---- what an answer's body says */
+
+struct failure {
+    char root[CODE_SIZE]; /* "": the body is no whole XML document */
+    char code[CODE_SIZE];
+    char message[256];
+};
+
+static bool read_element(const char *path, const char *text, void *arg, cx_err *err)
+{
+    struct failure *failure = arg;
+
+    (void)err;
+    if (strchr(path, '/') == NULL)
+        snprintf(failure->root, sizeof failure->root, "%s", path);
+    if (strcmp(path, "Error/Code") == 0)
+        snprintf(failure->code, sizeof failure->code, "%s", text);
+    if (strcmp(path, "Error/Message") == 0)
+        snprintf(failure->message, sizeof failure->message, "%s", text);
+    return true;
+}
+
+static struct failure read_failure(const cx_s3_answer *answer)
+{
+    struct failure failure = {0};
+    cx_err ignored;
+
+    if (!cx_xml_read(cx_buffer_bytes(&answer->body), read_element, &failure, &ignored))
+        failure.root[0] = '\0';
+    return failure;
+}
+
+/* S3 sends the status before it has done the work, so a 200 may hold an error, or break off. */
+static bool is_done(const cx_s3_request *request, const cx_s3_answer *answer)
+{
+    struct failure failure;
+
+    if (answer->status < 200 || answer->status >= 300)
+        return false;
+    if (request->key != NULL && strcmp(request->method, "GET") == 0)
+        return true; /* the body is the object */
+    failure = read_failure(answer);
+    return request->root != NULL ? strcmp(failure.root, request->root) == 0
+                                 : strcmp(failure.root, "Error") != 0;
+}
+
 /* ---- one transfer */
+
+/* RFC 9110: seconds, or a date. */
+static int64_t retry_after_ms(const cx_http_answer *answer)
+{
+    CX_AUTO(cx_free) char *text = cx_http_header(answer, "Retry-After");
+    int64_t date_ms = cx_http_header_ms(answer, "Retry-After");
+    double ms = text != NULL ? strtod(text, NULL) * 1000 : 0;
+
+    if (date_ms != 0)
+        ms = (double)(date_ms - (answer->peer_date_ms != 0 ? answer->peer_date_ms : cx_wall_ms()));
+    return ms > RETRY_AFTER_MAX_MS ? RETRY_AFTER_MAX_MS : ms > 0 ? (int64_t)ms : 0;
+}
 
 /* Without the quotes around it. */
 static char *etag_of(const cx_http_answer *answer)
@@ -140,6 +203,8 @@ static void read_answer(cx_http_answer *got, cx_s3_answer *answer)
         .status = got->status,
         .body = got->body,
         .etag = etag_of(got),
+        .location = cx_http_header(got, "Location"),
+        .retry_after_ms = retry_after_ms(got),
         .length = length != NULL ? strtoll(length, NULL, 10) : -1,
         .date_ms = got->peer_date_ms,
         .modified_ms = cx_http_header_ms(got, "Last-Modified"),
@@ -149,12 +214,13 @@ static void read_answer(cx_http_answer *got, cx_s3_answer *answer)
 
 /* An answer, or the reason why there is none. All headers are signed, so nothing is added that is not
  * sent, and no two names of which one continues the other: libcurl 7.88 sorts those wrongly. */
-static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer,
-                          cx_err *err)
+static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, const char *url,
+                          unsigned *renewals, cx_s3_answer *answer, cx_err *err)
 {
     const cx_s3_place *place = &s3->place;
+    CX_AUTO(cx_free) char *access_key = NULL;
+    CX_AUTO(cx_free_secret) char *secret_key = NULL;
     uint8_t digest[CX_SHA256_SIZE];
-    CX_AUTO(cx_free) char *url = url_of(place, request);
     CX_AUTO(cx_free) char *hex = NULL;
     CX_AUTO(cx_free) char *hash = NULL;
     CX_AUTO(cx_free_secret) char *token = NULL;
@@ -171,46 +237,113 @@ static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer 
         headers[count++] = "Content-Type: application/octet-stream";
     if (request->header != NULL)
         headers[count++] = request->header;
+    pthread_mutex_lock(&s3->mutex);
+    *renewals = s3->renewals;
+    access_key = cx_strdup(place->access_key);
+    secret_key = cx_strdup(place->secret_key);
     if (place->session_token != NULL)
         headers[count++] = token = cx_format("x-amz-security-token: %s", place->session_token);
-    answered =
-        cx_http_do(http,
-                   &(cx_http_request){
-                       .method = request->method,
-                       .url = url,
-                       .headers = headers,
-                       .body = request->body,
-                       .answer_max = request->answer_max,
-                       .timeout_ms = REQUEST_TIMEOUT_MS,
-                       .connect_timeout_ms = CONNECT_TIMEOUT_MS,
-                       .stall_seconds = STALL_SECONDS,
-                       .verify_by_name = true,
-                       .ca_file = place->ca_file,
-                       .aws = &(cx_http_aws){place->region, place->access_key, place->secret_key},
-                   },
-                   &got, err);
+    pthread_mutex_unlock(&s3->mutex);
+    answered = cx_http_do(http,
+                          &(cx_http_request){
+                              .method = request->method,
+                              .url = url,
+                              .headers = headers,
+                              .body = request->body,
+                              .answer_max = request->answer_max,
+                              .timeout_ms = REQUEST_TIMEOUT_MS,
+                              .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+                              .stall_seconds = STALL_SECONDS,
+                              .verify_by_name = true,
+                              .ca_file = place->ca_file,
+                              .aws = &(cx_http_aws){place->region, access_key, secret_key},
+                          },
+                          &got, err);
     give_client(s3, http, answered);
     *answer = (cx_s3_answer){.length = -1};
     if (answered)
         read_answer(&got, answer);
+    answer->is_done = is_done(request, answer);
     return answered;
 }
 
 /* ---- trying again */
 
-static bool is_passing(bool answered, const cx_s3_answer *answer, const cx_err *err)
+typedef enum retry { RETRY_NEVER, RETRY_FEW_TIMES, RETRY_LONG } retry;
+
+/* For an answer that is not done. The codes are those that S3's list of errors and Amazon's SDKs call temporary. */
+static retry retry_of(const cx_s3_answer *answer)
 {
-    if (!answered)
-        return err->code == CX_UNAVAILABLE || err->code == CX_TIMEOUT;
-    switch (answer->status) {
-    case 408:
-    case 429:
-    case 500:
-    case 502:
-    case 503:
-    case 504: return true;
-    default: return false;
-    }
+    static const char *const codes[] = {
+        "RequestTimeout",
+        "RequestTimeoutException",
+        "PriorRequestNotComplete",
+        "OperationAborted",
+        "ConditionalRequestConflict",
+        "IncompleteBody",
+        "BadDigest",
+        "XAmzContentSHA256Mismatch",
+        "InternalError",
+        "ServiceUnavailable",
+        "SlowDown",
+        "Throttling",
+        "ThrottlingException",
+        "ThrottledException",
+        "RequestThrottled",
+        "RequestThrottledException",
+        "RequestLimitExceeded",
+        "TooManyRequests",
+        "TooManyRequestsException",
+        "BandwidthLimitExceeded",
+    };
+    const int status = answer->status;
+    struct failure failure = read_failure(answer);
+
+    /* 501, 505, 507: not implemented, the version of HTTP, a full disk. */
+    if (status == 408 || status == 429 ||
+        (status >= 500 && status != 501 && status != 505 && status != 507))
+        return RETRY_LONG;
+    for (size_t i = 0; i < CX_COUNT(codes); i++)
+        if (strcmp(failure.code, codes[i]) == 0)
+            return RETRY_FEW_TIMES;
+    return status < 300 || status == 307 ? RETRY_FEW_TIMES : RETRY_NEVER;
+}
+
+/* Whether there are other credentials now than those that were refused. Another thread may have read them. */
+static bool has_new_credentials(cx_s3 *s3, const cx_s3_answer *answer, unsigned renewals)
+{
+    bool are_new;
+
+    if (answer->status != 400 && answer->status != 401 && answer->status != 403)
+        return false;
+    pthread_mutex_lock(&s3->mutex);
+    if (s3->renewals == renewals && cx_s3_renew_credentials(&s3->place))
+        s3->renewals++;
+    are_new = s3->renewals != renewals;
+    pthread_mutex_unlock(&s3->mutex);
+    return are_new;
+}
+
+/* "https://host" of a URL; caller owns. */
+static char *origin_of(const char *url)
+{
+    const char *host = strstr(url, "://");
+
+    host = host != NULL ? host + 3 : url;
+    if (memchr(host, '@', strcspn(host, "/?#")) != NULL)
+        return cx_strdup("");
+    return cx_strndup(url, (size_t)(host - url) + strcspn(host, host[0] == '[' ? "]" : ":/?#"));
+}
+
+/* A request carries the session token, so it goes to no other owner's host. */
+static bool may_follow(const char *url, const char *location)
+{
+    CX_AUTO(cx_free) char *from = origin_of(url);
+    CX_AUTO(cx_free) char *to = origin_of(location);
+
+    return strcmp(from, to) == 0 || (fnmatch("https://*.amazonaws.com", from, 0) == 0 &&
+                                     fnmatch("https://*s3[.-]*amazonaws.com", to, 0) == 0 &&
+                                     fnmatch("*.amazonaws.com", to, 0) == 0);
 }
 
 static bool pause_ms(int64_t ms, cx_err *err)
@@ -240,47 +373,41 @@ static int64_t choose_pause(cx_s3 *s3, int64_t ms, bool answered, int64_t *limit
 
 bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer, cx_err *err)
 {
-    int64_t started_ms = cx_now_ms();
+    CX_AUTO(cx_free) char *url = url_of(&s3->place, request);
+    int64_t started_ms = cx_now_ms(), wait_ms = RETRY_FIRST_MS;
 
-    for (int64_t wait_ms = RETRY_FIRST_MS;; wait_ms *= 2) {
-        bool answered = transfer_once(s3, request, answer, err);
+    for (int few = 0;; wait_ms = wait_ms < RETRY_MAX_MS / 2 ? 2 * wait_ms : RETRY_MAX_MS) {
+        unsigned renewals;
+        bool answered = transfer_once(s3, request, url, &renewals, answer, err);
         int64_t pause, limit_ms;
-        cx_err interrupted;
+        retry how;
 
-        if (!is_passing(answered, answer, err))
+        if (answer->is_done)
+            return true;
+        if (!answered)
+            how = err->code == CX_UNAVAILABLE || err->code == CX_TIMEOUT ? RETRY_LONG : RETRY_NEVER;
+        else
+            how = has_new_credentials(s3, answer, renewals) ? RETRY_FEW_TIMES : retry_of(answer);
+        if (how == RETRY_NEVER || (how == RETRY_FEW_TIMES && ++few == FEW_TRIES))
             return answered;
-        if (wait_ms > RETRY_MAX_MS)
-            wait_ms = RETRY_MAX_MS;
         pause = choose_pause(s3, wait_ms, answered, &limit_ms);
-        if (cx_now_ms() + pause >= started_ms + limit_ms)
+        /* RequestTimeout comes after a long time, and still deserves its tries. */
+        if (how == RETRY_LONG && cx_now_ms() + pause >= started_ms + limit_ms)
             return answered;
-        if (answered)
-            cx_s3_answer_free(answer);
-        if (!pause_ms(pause, &interrupted)) {
-            *err = interrupted;
-            return false;
+        if (pause < answer->retry_after_ms)
+            pause = answer->retry_after_ms;
+        if (answer->status == 307 && answer->location != NULL &&
+            may_follow(url, answer->location)) {
+            cx_free(&url);
+            url = CX_TAKE(answer->location);
         }
+        cx_s3_answer_free(answer);
+        if (!pause_ms(pause, err))
+            return false;
     }
 }
 
 /* ---- failures */
-
-struct failure {
-    char code[CODE_SIZE];
-    char message[256];
-};
-
-static bool read_failure(const char *path, const char *text, void *arg, cx_err *err)
-{
-    struct failure *failure = arg;
-
-    (void)err;
-    if (strcmp(path, "Error/Code") == 0)
-        snprintf(failure->code, sizeof failure->code, "%s", text);
-    if (strcmp(path, "Error/Message") == 0)
-        snprintf(failure->message, sizeof failure->message, "%s", text);
-    return true;
-}
 
 static bool is_old_token(const char *word)
 {
@@ -288,8 +415,12 @@ static bool is_old_token(const char *word)
            strcmp(word, "TokenRefreshRequired") == 0;
 }
 
-static cx_code code_of(int status, const char *word)
+static cx_code code_of(const cx_s3_answer *answer, const char *word)
 {
+    const int status = answer->status;
+
+    if (retry_of(answer) != RETRY_NEVER)
+        return CX_UNAVAILABLE;
     if (strcmp(word, "RequestTimeTooSkewed") == 0 || is_old_token(word) || status == 401 ||
         status == 403)
         return CX_PERMISSION;
@@ -304,12 +435,12 @@ static cx_code code_of(int status, const char *word)
 
 bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err)
 {
-    struct failure failure = {0};
-    cx_err ignored;
+    struct failure failure = read_failure(answer);
     int64_t skew_ms = answer->date_ms == 0 ? 0 : cx_wall_ms() - answer->date_ms;
 
-    (void)!cx_xml_read(cx_buffer_bytes(&answer->body), read_failure, &failure, &ignored);
-    cx_fail(err, code_of(answer->status, failure.code), "%s: HTTP %d%s%s%s%s", what, answer->status,
+    if (answer->status < 300 && failure.code[0] == '\0')
+        snprintf(failure.message, sizeof failure.message, "the answer is incomplete, or not S3's");
+    cx_fail(err, code_of(answer, failure.code), "%s: HTTP %d%s%s%s%s", what, answer->status,
             failure.code[0] != '\0' ? " " : "", failure.code,
             failure.message[0] != '\0' ? ": " : "", failure.message);
     if (skew_ms > SKEW_TOLD_MS || skew_ms < -SKEW_TOLD_MS)
@@ -325,4 +456,9 @@ bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err)
     if (err->code == CX_CONFIG)
         return cx_hint(err, "the bucket is in another region, or path_style is wrong");
     return false;
+}
+
+bool cx_s3_is_missing_bucket(const cx_s3_answer *answer)
+{
+    return strcmp(read_failure(answer).code, "NoSuchBucket") == 0;
 }

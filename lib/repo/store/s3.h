@@ -14,16 +14,19 @@ typedef struct cx_s3_place {
     char *region;
     bool path_style; /* the bucket is the path's first part, and not the host's */
     char *access_key, *secret_key, *session_token; /* the token may be NULL */
+    char *storage_class;                           /* of bulk data; NULL: the bucket's default */
     char *ca_file;                                 /* NULL: the system's */
 } cx_s3_place;
 
-/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1". Credentials from AWS_ACCESS_KEY_ID,
+/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1&storage_class=…". Credentials from AWS_ACCESS_KEY_ID,
  * AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, else from the file aws-credentials in
  * $CREDENTIALS_DIRECTORY, $AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials (profile $AWS_PROFILE,
  * else default). Without an endpoint in the URL $AWS_ENDPOINT_URL_S3 is used, else $AWS_ENDPOINT_URL,
  * else Amazon's of the region. */
 CX_MUST_CHECK bool cx_s3_place_parse(const char *url, cx_s3_place *place, cx_err *err);
 void cx_s3_place_free(cx_s3_place *place);
+/* Reads the credentials again, as cx_s3_place_parse does. True when the place has other ones now. */
+bool cx_s3_renew_credentials(cx_s3_place *place);
 /* The keys of one profile of a credentials file; those that it does not have stay as they are. INVALID when one
  * can't be a key. */
 CX_MUST_CHECK bool cx_s3_read_credentials(cx_bytes file, const char *profile, cx_s3_place *place,
@@ -43,21 +46,29 @@ typedef struct cx_s3_request {
     const char *header; /* one more "Name: value"; NULL: none */
     cx_bytes body;
     size_t answer_max;
+    const char *root; /* the XML element that a successful answer consists of; NULL: any */
 } cx_s3_request;
 
 typedef struct cx_s3_answer {
     int status;
+    bool is_done; /* 2xx, and the body is no error and no other document than was asked for */
+    char *location;
+    int64_t retry_after_ms; /* 0: none */
     cx_buffer body;
     char *etag;                   /* without quotes; NULL: none */
     int64_t length;               /* Content-Length; -1: none */
     int64_t date_ms, modified_ms; /* Date and Last-Modified; 0: none */
 } cx_s3_answer;
 
-/* Sends it until an answer came that is no passing trouble (5xx, 429, a lost connection), with pauses
- * that grow and differ, for about a minute. False when there is none, or when it is larger than
- * answer_max (TOO_LARGE). From any thread. */
+/* Sends it until the answer is not retryable, with pauses that grow and differ, and are at least as long as Retry-After.
+ * An outage (5xx, 408, 429, a lost connection) is retried for about a minute; the other errors that S3 calls temporary,
+ * a few times. A refusal is retried if the credentials file has changed. A temporary redirect is followed within the
+ * same host, or within amazonaws.com.
+ *
+ * False when there is no answer, or when it is larger than answer_max (TOO_LARGE). From any thread. */
 CX_MUST_CHECK bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer,
                               cx_err *err);
 void cx_s3_answer_free(cx_s3_answer *answer);
-/* What an answer other than 2xx means; always returns false. */
+/* What an answer that is not done means; always returns false. */
 bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err);
+bool cx_s3_is_missing_bucket(const cx_s3_answer *answer);

@@ -55,9 +55,17 @@ static bool set_option(cx_s3_place *place, const char *name, size_t name_size, c
     } else if (name_size == 10 && memcmp(name, "path_style", 10) == 0) {
         *has_path_style = true;
         place->path_style = strcmp(owned, "1") == 0 || strcmp(owned, "true") == 0;
+    } else if (name_size == 13 && memcmp(name, "storage_class", 13) == 0) {
+        if (owned[0] == '\0' || owned[strspn(owned, safe)] != '\0' ||
+            strcmp(owned, "GLACIER") == 0 || strcmp(owned, "DEEP_ARCHIVE") == 0) {
+            cx_fail(err, CX_USAGE, "storage_class: \"%.60s\" can't be used", owned);
+            return cx_hint(err, "choose a class that can be read at once, like STANDARD_IA");
+        }
+        cx_free(&place->storage_class);
+        place->storage_class = CX_TAKE(owned);
     } else {
         cx_fail(err, CX_USAGE, "%.*s: no such option", (int)name_size, name);
-        return cx_hint(err, "endpoint, region, path_style");
+        return cx_hint(err, "endpoint, region, path_style, storage_class");
     }
     return true;
 }
@@ -171,6 +179,10 @@ bool cx_s3_read_credentials(cx_bytes file, const char *profile, cx_s3_place *pla
             *next++ = '\0';
         for (size = strlen(line); size > 0 && strchr(" \t\r", line[size - 1]) != NULL; size--)
             line[size - 1] = '\0';
+        if (line == text && strncmp(line, "\xef\xbb\xbf", 3) == 0) { /* a byte order mark */
+            line += 3;
+            size -= 3;
+        }
         if (line[0] == '[')
             is_ours = size > 2 && line[size - 1] == ']' && strlen(profile) == size - 2 &&
                       memcmp(line + 1, profile, size - 2) == 0;
@@ -276,6 +288,30 @@ void cx_s3_place_free(cx_s3_place *place)
     cx_free(&place->access_key);
     cx_free_secret(&place->secret_key);
     cx_free_secret(&place->session_token);
+    cx_free(&place->storage_class);
     cx_free(&place->ca_file);
     *place = (cx_s3_place){0};
+}
+
+/* Exchanges two keys; true when they differ. */
+static bool swap_key(char **key, char **other)
+{
+    char *old = *key;
+
+    *key = *other;
+    *other = old;
+    return strcmp(*key != NULL ? *key : "", old != NULL ? old : "") != 0;
+}
+
+bool cx_s3_renew_credentials(cx_s3_place *place)
+{
+    CX_AUTO(cx_s3_place_free) cx_s3_place fresh = {0};
+    bool differs;
+    cx_err ignored;
+
+    if (!read_credentials(&fresh, &ignored))
+        return false;
+    differs = swap_key(&place->access_key, &fresh.access_key);
+    differs |= swap_key(&place->secret_key, &fresh.secret_key);
+    return swap_key(&place->session_token, &fresh.session_token) || differs;
 }

@@ -1,0 +1,390 @@
+#include "config/named_files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <sqlite3.h>
+
+#include "base/io.h"
+#include "base/text.h"
+#include "config/policy.h"
+#include "config/service.h"
+#include "config/share.h"
+
+enum { FILES_MAX = 2000, DEPTH_MAX = 8, REGISTRY_WAIT_MS = 10000 };
+
+struct search {
+    cx_named_files *files;
+    const char *named_by;
+    const char *outside; /* what the names of files outside `home` begin with */
+    char *home;          /* the directory of config.yaml; NULL: all files are outside */
+    cx_list covered;     /* directories that are backed up by other means, or never */
+    uid_t agents_user;   /* while agents are searched: the user who can change them; else 0 */
+};
+
+static void free_search(struct search *search)
+{
+    cx_free(&search->home);
+    cx_list_free(&search->covered);
+}
+
+static bool matches(const char *text, const char *const *patterns)
+{
+    for (; *patterns != NULL; patterns++)
+        if (fnmatch(*patterns, text, 0) == 0)
+            return true;
+    return false;
+}
+
+static bool is_covered(const struct search *search, const char *path)
+{
+    for (size_t i = 0; i < search->covered.count; i++)
+        if (cx_exists(search->covered.items[i]) &&
+            cx_path_is_within(path, search->covered.items[i]))
+            return true;
+    return false;
+}
+
+static void add_item(struct search *search, const char *path, const char *name)
+{
+    cx_named_files *files = search->files;
+
+    for (size_t i = 0; i < files->count; i++)
+        if (strcmp(files->items[i].name, name) == 0)
+            return;
+    if (files->count == FILES_MAX) {
+        cx_named_files_leave_out(files, path, false, "the settings name too many files");
+        return;
+    }
+    files->items = cx_realloc(files->items, files->count + 1, sizeof *files->items);
+    files->items[files->count++] =
+        (cx_named_file){cx_strdup(path), cx_strdup(name), cx_strdup(search->named_by)};
+}
+
+/* The node's user can read the backups. It must not get other users' secrets into them by calling them an agent's. */
+static bool is_safe_for_agents(const struct search *search, const char *path, mode_t mode)
+{
+    CX_AUTO(cx_free) char *part = cx_strdup(path);
+    CX_AUTO(cx_free) char *real = realpath(path, NULL);
+    char *const ways[] = {part, real};
+    struct stat about;
+
+    for (size_t i = 0; i < CX_COUNT(ways); i++)
+        for (char *end; ways[i] != NULL && (end = strrchr(ways[i], '/')) != ways[i];) {
+            *end = '\0';
+            if (lstat(ways[i], &about) < 0 || about.st_uid == search->agents_user ||
+                (S_ISDIR(about.st_mode) && (about.st_mode & S_IWOTH) != 0 &&
+                 (about.st_mode & S_ISVTX) == 0))
+                return false;
+        }
+    return lstat(path, &about) == 0 &&
+           !(S_ISLNK(about.st_mode) && about.st_uid == search->agents_user) &&
+           (mode & (S_IROTH | S_IXGRP)) != 0;
+}
+
+static char *name_in_backup(const struct search *search, const char *path)
+{
+    static const char *const unclean[] = {"*//*", "*/./*", "*/../*", NULL};
+    CX_AUTO(cx_free) char *real = matches(path, unclean) ? realpath(path, NULL) : NULL;
+    size_t size = search->home != NULL ? strlen(search->home) : 0;
+
+    if (real != NULL)
+        path = real;
+    if (size > 0 && strncmp(path, search->home, size) == 0 && path[size] == '/' &&
+        fnmatch("/elsewhere/*", path + size, 0) != 0 && fnmatch("/policies/*", path + size, 0) != 0)
+        return cx_format("config%s", path + size);
+    return cx_format("%s%s", search->outside, path);
+}
+
+static void add_file(struct search *search, const char *path)
+{
+    CX_AUTO(cx_free) char *name = name_in_backup(search, path);
+    struct stat about;
+
+    if (path[0] != '/' || is_covered(search, path))
+        return;
+    if (stat(path, &about) < 0) {
+        if (errno == ENOENT || errno == ENOTDIR)
+            cx_named_files_leave_out(search->files, path, true, "it does not exist");
+        else if (search->agents_user != 0)
+            cx_named_files_leave_out(search->files, path, false, strerror(errno));
+        else
+            add_item(search, path, name);
+    } else if (!S_ISREG(about.st_mode)) {
+        cx_named_files_leave_out(search->files, path, true, "it is not a regular file");
+    } else if (search->agents_user != 0 && !is_safe_for_agents(search, path, about.st_mode)) {
+        cx_named_files_leave_out(
+            search->files, path, true,
+            "an agent names it, but it is private, or the node's user can replace it");
+    } else {
+        add_item(search, path, name);
+    }
+}
+
+/* except: a file that the backup has already. */
+static void add_tree(struct search *search, const char *folder, const char *except, int depth)
+{
+    struct dirent **entries = NULL;
+    int count = scandir(folder, &entries, NULL, alphasort);
+
+    if (count < 0 && errno != ENOENT)
+        cx_named_files_leave_out(search->files, folder, false, strerror(errno));
+    for (int i = 0; i < count; i++) {
+        CX_AUTO(cx_free) struct dirent *entry = entries[i];
+        CX_AUTO(cx_free) char *path = cx_path_join(folder, entry->d_name);
+        struct stat about;
+
+        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+            strcmp(entry->d_name, except) == 0 || is_covered(search, path))
+            continue;
+        if (depth < DEPTH_MAX && lstat(path, &about) == 0 && S_ISDIR(about.st_mode))
+            add_tree(search, path, "", depth + 1);
+        else
+            add_file(search, path);
+    }
+    cx_free(&entries);
+}
+
+static void add_program(struct search *search, const char *path)
+{
+    static const char *const system[] = {"/usr/*", "/bin/*", "/sbin/*", "/lib/*", NULL};
+    CX_AUTO(cx_free) char *share = cx_share_path("");
+
+    if ((matches(path, system) && fnmatch("/usr/local/*", path, 0) != 0) ||
+        (cx_exists(share) && cx_path_is_within(path, share)))
+        cx_named_files_leave_out(search->files, path, true, "it belongs to a package");
+    else
+        add_file(search, path);
+}
+
+static void add_command(struct search *search, const json_t *words)
+{
+    static const char *const interpreters[] = {"*/sh",   "*/bash", "*/dash", "*/env",  "*/python*",
+                                               "*/perl", "*/ruby", "*/node", "*/php*", "*/java",
+                                               "*/lua*", "*/deno", "*/bun",  NULL};
+    const char *first = json_string_value(json_array_get(words, 0));
+    CX_AUTO(cx_free) char *program = NULL;
+    bool wants_script;
+    cx_err ignored;
+
+    /* For a path, the program is set even if this user may not run it. */
+    if (first == NULL || (!cx_service_program(first, &program, &ignored) && program == NULL))
+        return;
+    add_program(search, program);
+    wants_script = matches(program, interpreters);
+    for (size_t i = 1; i < json_array_size(words); i++) {
+        const char *word = json_string_value(json_array_get(words, i));
+
+        if (word == NULL || strchr(word, ' ') != NULL) {
+            wants_script = false; /* sh -c */
+        } else if (word[0] == '/' && wants_script) {
+            add_program(search, word);
+            wants_script = matches(word, interpreters);
+        } else if (fnmatch("/etc/*", word, 0) == 0) {
+            add_file(search, word);
+        }
+    }
+}
+
+static void add_settings(struct search *search, const char *key, json_t *value)
+{
+    static const char *const files[] = {"*_file", "certificate", "key", "ca", "crl", NULL};
+    static const char *const commands[] = {"command", "exec",    "save",    "load",
+                                           "upgrade", "version", "primary", "drain",
+                                           "resume",  "reload",  "before",  NULL};
+    const char *inner_key;
+    json_t *inner;
+    size_t at;
+
+    if (json_is_string(value) && matches(key, files))
+        add_file(search, json_string_value(value));
+    if (json_is_array(value) && matches(key, commands))
+        add_command(search, value);
+    json_array_foreach (value, at, inner)
+        add_settings(search, "", inner);
+    json_object_foreach (value, inner_key, inner)
+        add_settings(search, inner_key, inner);
+}
+
+static void note_unknown(struct search *search, const char *path, const char *message)
+{
+    CX_AUTO(cx_free) char *reason = cx_format("the files that it names are not known: %s", message);
+
+    cx_named_files_leave_out(search->files, path, false, reason);
+}
+
+/* ?passfile=FILE&sslkey=FILE of libpq: each value that is a path. */
+static void add_url_files(struct search *search, const char *url)
+{
+    for (const char *at = url; (at = strstr(at, "=/")) != NULL; at++) {
+        CX_AUTO(cx_free) char *path = cx_strndup(at + 1, strcspn(at + 1, "&"));
+
+        add_file(search, path);
+    }
+}
+
+static void add_policies(struct search *search, const cx_config *config)
+{
+    for (const char *const *name = cx_policy_names; *name != NULL; name++) {
+        CX_AUTO(cx_free) char *path = cx_format("%s/%s.yaml", config->policy_dir, *name);
+        CX_AUTO(cx_json_free) json_t *policy = NULL;
+        cx_err err;
+
+        search->named_by = path;
+        if (cx_exists(path) && !cx_policy_load(*name, path, NULL, &policy, &err))
+            note_unknown(search, path, err.message);
+        add_settings(search, "", policy);
+    }
+}
+
+static void add_services(struct search *search, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *folder = cx_path_join(search->home, "services");
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    json_t *service;
+    size_t at;
+    cx_err err;
+
+    search->named_by = folder;
+    add_tree(search, folder, "", 1);
+    if (!cx_services_load(config, &services, &err))
+        note_unknown(search, folder, err.message);
+    json_array_foreach (services, at, service) {
+        const json_t *error = json_object_get(service, "error");
+
+        search->named_by = cx_json_text_or_empty(service, "source");
+        if (error != NULL)
+            note_unknown(search, search->named_by, cx_json_text_or_empty(error, "message"));
+        add_settings(search, "", service);
+    }
+}
+
+/* Returns SQLite's result. */
+static int add_specs(struct search *search, sqlite3 *db, const char *sql)
+{
+    sqlite3_stmt *statement = NULL;
+    int result = sqlite3_prepare_v2(db, sql, -1, &statement, NULL);
+
+    while (statement != NULL && (result = sqlite3_step(statement)) == SQLITE_ROW) {
+        const char *text = (const char *)sqlite3_column_text(statement, 0);
+        CX_AUTO(cx_json_free) json_t *spec = json_loads(text != NULL ? text : "", 0, NULL);
+        CX_AUTO(cx_free) char *agent = cx_format("agent %s", cx_json_text_or_empty(spec, "id"));
+
+        search->named_by = agent;
+        add_command(search, json_object_get(spec, "command"));
+    }
+    sqlite3_finalize(statement);
+    return result == SQLITE_DONE || result == SQLITE_ERROR /* no such table */ ? SQLITE_OK : result;
+}
+
+static void add_agents(struct search *search, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *folder = realpath(config->data_dir, NULL);
+    CX_AUTO(cx_free)
+    char *path = cx_path_join(folder != NULL ? folder : config->data_dir, "registry.db");
+    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path);
+    CX_AUTO(cx_buffer_free) cx_buffer uri = {0};
+    struct stat registry, settings;
+    sqlite3 *db = NULL;
+    int result;
+
+    if (lstat(path, &registry) < 0 || !S_ISREG(registry.st_mode))
+        return;
+    if (stat(config->path, &settings) < 0 || settings.st_uid != registry.st_uid)
+        search->agents_user = registry.st_uid;
+    /* Even a reader makes -wal and -shm files, unless the database is immutable. */
+    cx_buffer_add_text(&uri, "file:");
+    cx_percent_add(&uri, path, true);
+    cx_buffer_add_text(&uri, cx_exists(wal) ? "" : "?immutable=1");
+    result = sqlite3_open_v2((const char *)uri.data, &db,
+                             SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_NOFOLLOW, NULL);
+    if (result == SQLITE_OK) {
+        sqlite3_busy_timeout(db, REGISTRY_WAIT_MS);
+        sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
+        result = add_specs(search, db, "SELECT spec FROM agent");
+    }
+    if (result == SQLITE_OK)
+        result = add_specs(search, db, "SELECT spec FROM placed");
+    if (result != SQLITE_OK)
+        note_unknown(search, path, sqlite3_errstr(result));
+    sqlite3_close(db);
+}
+
+void cx_named_files_of_node(const cx_config *config, cx_named_files *files)
+{
+    const char *const covered[] = {config->data_dir, config->cert_dir, config->policy_dir,
+                                   config->ca_dir,   config->log_dir,  config->run_dir};
+    CX_AUTO(cx_free) char *beside = cx_config_beside(config, ".");
+    CX_AUTO(cx_free) char *keys = cx_config_beside(config, "backup");
+    CX_AUTO(cx_json_free) json_t *hook = cx_json_texts(&config->on_members_change);
+    CX_AUTO(free_search)
+    struct search search = {.files = files,
+                            .named_by = config->path,
+                            .outside = "config/elsewhere",
+                            .home = realpath(beside, NULL)};
+    const char *slash = strrchr(config->path, '/');
+
+    *files = (cx_named_files){.left_out = json_array()};
+    if (config->path[0] == '\0' || search.home == NULL)
+        return;
+    for (size_t i = 0; i < CX_COUNT(covered); i++)
+        if (!cx_path_is_within(search.home, covered[i]))
+            cx_list_add(&search.covered, covered[i]);
+    cx_list_add(&search.covered, keys);
+    if (cx_exists(keys))
+        cx_named_files_leave_out(files, keys, true,
+                                 "the keys of the backups belong in the recovery kit");
+    if (fnmatch("*/caxton", search.home, 0) == 0)
+        add_tree(&search, search.home, slash != NULL ? slash + 1 : config->path, 1);
+    if (strcmp(search.home, "/etc/caxton") == 0 && cx_exists("/etc/default/cx"))
+        add_file(&search, "/etc/default/cx"); /* the units read it */
+    add_command(&search, hook);
+    add_url_files(&search, config->store);
+    add_policies(&search, config);
+    add_services(&search, config);
+    add_agents(&search, config);
+}
+
+void cx_named_files_of_service(const json_t *service, cx_named_files *files)
+{
+    CX_AUTO(cx_free)
+    char *name = cx_format("cx-service/%s.yaml", cx_json_text_or_empty(service, "service"));
+    CX_AUTO(free_search)
+    struct search search = {.files = files,
+                            .named_by = cx_json_text_or_empty(service, "source"),
+                            .outside = "cx-service/files"};
+
+    *files = (cx_named_files){.left_out = json_array()};
+    add_item(&search, search.named_by, name);
+    add_settings(&search, "", (json_t *)(uintptr_t)service);
+}
+
+void cx_named_files_leave_out(cx_named_files *files, const char *path, bool on_purpose,
+                              const char *reason)
+{
+    CX_AUTO(cx_json_free)
+    json_t *entry = json_pack("{s:o, s:o, s:b}", "path", cx_json_text(path), "reason",
+                              cx_json_text(reason), "on_purpose", on_purpose);
+
+    for (size_t i = 0; i < json_array_size(files->left_out); i++)
+        if (json_equal(json_array_get(files->left_out, i), entry))
+            return;
+    json_array_append(files->left_out, entry);
+}
+
+void cx_named_files_free(cx_named_files *files)
+{
+    for (size_t i = 0; i < files->count; i++) {
+        cx_free(&files->items[i].path);
+        cx_free(&files->items[i].name);
+        cx_free(&files->items[i].named_by);
+    }
+    cx_free(&files->items);
+    cx_json_free(&files->left_out);
+    *files = (cx_named_files){0};
+}

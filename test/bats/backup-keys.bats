@@ -1,0 +1,61 @@
+#!/usr/bin/env bats
+# cx-backup keygen and kit: no key is handed out that does not fit the backups.
+
+load common
+load backup-host
+
+setup() {
+    make_host
+    (umask 077 && echo 'a long passphrase' >passphrase)
+}
+
+kit() {
+    cx-backup kit --quiet --output kit.age --passphrase-file passphrase "$@"
+}
+
+@test "keygen: makes no identity beside recipients, and completes the other keys so that they fit" {
+    mv etc/backup/identity.txt .
+    run -0 cx-backup keygen --quiet
+    validate_schema cx-backup-keygen
+    assert_json '[.changed, .identity, .recipient]' "[false,null,\"$(<etc/backup/recipients.txt)\"]"
+    [[ ! -e etc/backup/identity.txt ]]
+
+    mv etc/backup/{sign.pub,naming.key} .
+    save
+    cx-backup keygen --quiet
+    cmp sign.pub etc/backup/sign.pub
+    run -0 cx-backup create --quiet --path src --repo "$repo" --type full
+    assert_json .new_segments 0
+
+    rm etc/backup/sign.key
+    cx-backup keygen --quiet
+    cmp sign.pub etc/backup/sign.pub.old-1
+    cp sign.pub etc/backup/
+    run --separate-stderr cx-backup keygen
+    assert_error invalid
+}
+
+@test "kit, keygen: an identity that does not open the backups is refused" {
+    save
+    mv etc/backup/identity.txt .
+    (umask 077 && age-keygen -o etc/backup/identity.txt 2>/dev/null)
+    run --separate-stderr kit
+    assert_error invalid
+    run --separate-stderr cx-backup keygen
+    assert_error invalid
+    # All keys are new, and fit each other, but not the backups.
+    mv etc/backup old
+    cx-backup keygen --quiet
+    set_policy
+    run --separate-stderr kit
+    assert_error invalid
+    run --separate-stderr kit --identity identity.txt --recipients-file old/recipients.txt --trusted-key old/sign.pub
+    assert_error invalid
+    [[ ! -e kit.age ]]
+    rm -r etc/backup
+    mv old etc/backup
+    run -0 kit --identity identity.txt
+    assert_json .verified true
+    printf '\xef\xbb\xbfa long passphrase \r\n' >passphrase
+    run -0 cx-backup kit check kit.age --passphrase-file passphrase
+}

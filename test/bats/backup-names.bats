@@ -1,0 +1,104 @@
+#!/usr/bin/env bats
+# cx-backup on a host that has more than one thing to back up.
+
+load common
+load backup-host
+
+setup() {
+    make_host
+}
+
+# start_dump NAME: a backup of a service that runs until end_dump. It prints the file `dump`.
+start_dump() {
+    mkfifo "$1.go"
+    [[ -e dump ]] || head -c 3M /dev/urandom >dump
+    cat >"etc/services/$1.yaml" <<END
+user: $(id -un)
+backup: {streams: {dump: {save: [/bin/sh, -c, "touch $PWD/$1.began; cat $PWD/$1.go $PWD/dump"]}}}
+END
+    # shellcheck disable=SC2016 # for the inner shell
+    start_daemon "$1" bash -c 'cx-backup create --quiet --service "$0" --repo "$1" >"$0.json"; echo $? >"$0.status"' "$1" "$repo"
+    wait_until 20 test -e "$1.began"
+}
+
+end_dump() {
+    : >"$1.go"
+    wait_until 20 test -s "$1.status"
+    assert_equal "$(<"$1.status")" "${2:-0}"
+}
+
+@test "list shows the paths of each name; prune and status take each name in turn" {
+    local name
+    mkdir more
+    echo 2 >more/b
+    for name in 1 2; do
+        save --type full
+        save --type full --path "$PWD/more"
+    done
+    run ! grep -rqa "$PWD" "$repo"
+    # By the node's keys, and on another host by the identity alone.
+    mv etc/backup/identity.txt .
+    run -0 cx-backup list --repo "$repo"
+    validate_schema cx-backup-list
+    assert_json '[.backups[].paths] | unique' "[[\"$PWD/more\",\"$PWD/src\"],[\"$PWD/src\"]]"
+    mv etc/backup keys
+    assert_equal "$(cx-backup list --repo "$repo" --identity identity.txt)" "$output"
+    assert_equal "$(cx-backup list --repo "$repo" | jq -c '[.backups[].paths] | unique')" '[null]'
+    mv keys etc/backup
+
+    run -0 cx-backup status --repo "$repo"
+    validate_schema cx-backup-status
+    assert_json '[.destinations[] | [.ok, .backups]]' '[[true,2],[true,2]]'
+    run -0 cx-backup prune --quiet --repo "$repo" --keep-daily 7 --node-only
+    assert_json .removed '[]'
+    run -0 cx-backup prune --quiet --repo "$repo" --keep-last 1
+    assert_json '[(.kept, .removed) | map(.name) | unique | length]' '[2,2]'
+    name=$(jq -r '.kept[1].name' <<<"$output")
+    touch -d '-2 days' "$stored"/backups/*"$name"*/*
+    cx-backup create --quiet --repo "$repo"
+    run -1 cx-backup status --repo "$repo"
+    assert_json '[.destinations[0].name, (.destinations[] | select(.ok | not).name)]' "[null,\"$name\"]"
+    run -0 cx-backup status --repo "$repo" --node-only
+}
+
+@test "backups of different names run at once, also of the same content; prune waits for each" {
+    start_dump first
+    start_dump second
+    save
+    run --separate-stderr cx-backup create --service second --repo "$repo" --cache-dir other
+    assert_error busy
+    # The timer does not wait for a dump, and removes no segment meanwhile.
+    set_policy
+    mv etc/services services
+    run -0 cx-backup run --quiet --grace 0s
+    mv services etc/services
+    end_dump first
+    run --separate-stderr cx-backup prune --repo "$repo" --grace 0s
+    assert_error busy
+    save
+    end_dump second
+    run -0 cx-backup prune --quiet --repo "$repo" --grace 0s
+    run -0 cx-backup verify --all --repo "$repo" --identity etc/backup/identity.txt
+    assert_json '.backups | length' 5
+    # What was stored beside another backup is found again.
+    rm second.go
+    touch second.go
+    run -0 cx-backup create --quiet --service second --repo "$repo"
+    assert_json '.stored_bytes < 100000' true
+}
+
+@test "the lock of an older release stops prune and backups; a backup gives way to its prune" {
+    old_lock() {
+        jq -n --arg owner "cx-backup $1" '{owner: $owner, host: "elsewhere", lease_seconds: 600, token: "x"}' >"$stored/lock.json"
+    }
+    start_dump first
+    start_dump second
+    end_dump first
+    old_lock prune
+    end_dump second 75
+    old_lock create
+    run --separate-stderr cx-backup prune --repo "$repo"
+    assert_error busy
+    run --separate-stderr cx-backup create --path src --repo "$repo"
+    assert_error busy
+}

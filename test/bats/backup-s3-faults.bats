@@ -1,0 +1,95 @@
+#!/usr/bin/env bats
+# cx-backup with S3 storage that fails: test/s3-mock.py.
+
+load common
+load backup-host
+
+setup() {
+    make_host
+    mkdir s3
+    endpoint=http://$(free_loopback):$(free_port)
+    local address=${endpoint#http://}
+    start_daemon s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" "${address%:*}" "${address#*:}" "$PWD/s3"
+    unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_PROFILE
+    printf '%s\n' '[default]' 'aws_access_key_id = test' 'aws_secret_access_key = test' >s3/credentials
+    export AWS_SHARED_CREDENTIALS_FILE=$PWD/s3/credentials
+    repo="s3://backups?endpoint=$endpoint"
+    wait_until 10 test -e s3/requests
+}
+
+# fault METHOD MATCH STATUS BODY [MORE]: MORE is JSON, like {times: 1}. A body of one word is the code of an error.
+fault() {
+    jq -nc --arg method "$1" --arg match "$2" --argjson status "$3" --arg body "$4" \
+        '{$method, $match, $status, body: ($body | if test("^\\w+$") then "<Error><Code>\(.)</Code></Error>" else . end)} + '"${5:-null}" >>s3/faults
+}
+
+# prune_fails_with FOLDER STATUS BODY: and removes nothing, when that is the answer to the listing of the folder.
+prune_fails_with() {
+    : >s3/faults
+    fault GET "prefix=prod/web-1/$1/" "$2" "$3"
+    run ! cx-backup prune --repo "$repo" --grace 0s --keep-daily 30
+    run ! grep -E '"DELETE".*/(segments|backups)/.*/.*(age|json|minisig)"' <(grep -v lock.json s3/requests)
+}
+
+@test "s3: a listing that failed is not an empty one" {
+    local empty='<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>'
+    save
+    echo second >src/a
+    save
+    prune_fails_with backups 404 ''
+    prune_fails_with segments 404 NoSuchBucket
+    prune_fails_with backups 200 '<ListBucketResult></ListBucketResult>'
+    prune_fails_with backups 200 "$empty"
+    prune_fails_with segments 200 "$empty"
+    : >s3/faults
+    fault GET prefix=prod/web-1/backups/ 200 InternalError '{times: 1}'
+    fault GET prefix=prod/web-1/backups/ 200 '' '{times: 1}'
+    assert_equal "$(backup_count)" 2
+    run --separate-stderr cx-backup list --repo "s3://misspelt?endpoint=$endpoint"
+    assert_error not_found
+    run -0 cx-backup verify --all --repo "$repo" --identity etc/backup/identity.txt
+}
+
+# bats test_tags=long
+@test "s3: a listing that keeps failing with status 200 ends prune" {
+    save
+    prune_fails_with backups 200 InternalError
+    prune_fails_with backups 200 ''
+    prune_fails_with segments 200 '<ListBucketResult><IsTruncated>false</IsTruncated>'
+    prune_fails_with segments 200 '<html></html>'
+}
+
+@test "s3: a backup whose manifest or signature can't be fetched once is not removed" {
+    save
+    save
+    fault GET /manifest.json.minisig 403 AccessDenied '{times: 1}'
+    run -1 cx-backup prune --quiet --repo "$repo" --keep-last 30
+    assert_json '[.removed, .doubtful[].reason]' '[[],"unreadable"]'
+    fault GET /manifest.json 400 RequestTimeout '{times: 1}'
+    run -0 cx-backup prune --quiet --repo "$repo" --keep-last 30
+    assert_equal "$(backup_count)" 2
+}
+
+@test "s3: temporary errors are retried, Retry-After is waited for, new credentials are read" {
+    fault PUT /repo.json 400 RequestTimeout '{times: 1}'
+    fault PUT /lock.json 409 OperationAborted '{times: 1}'
+    fault PUT /segments/ 522 '' '{times: 1}'
+    fault PUT /segments/ 200 InternalError '{times: 1}'
+    fault PUT /index.ndjson 307 TemporaryRedirect '{times: 1}'
+    fault GET /repo.json 307 TemporaryRedirect "{times: 1, headers: {Location: \"$endpoint/backups/prod/web-1/repo.json?moved\"}}"
+    fault PUT /manifest.json 503 SlowDown '{times: 1, headers: {"Retry-After": "1"}}'
+    fault PUT /manifest.json.minisig 0 '' '{times: 1, token: "second"}'
+    repo+='&storage_class=STANDARD_IA'
+    save
+    run -0 jq -sc . s3/requests
+    assert_json 'map(select(.method == "PUT" and (.path | endswith("manifest.json"))).at) | .[1] - .[0] >= 1' true
+    assert_json 'any(.path | endswith("?moved"))' true
+    assert_json 'map(select(.method == "PUT") | [(.path | endswith(".age")), .class]) | unique' '[[false,null],[true,"STANDARD_IA"]]'
+    run -0 cx-backup verify --repo "$repo" --identity etc/backup/identity.txt
+    # A refusal is not retried.
+    : >s3/requests
+    fault PUT /lock.json 403 AccessDenied
+    run --separate-stderr cx-backup create --path src --repo "$repo"
+    assert_error permission
+    assert_equal "$(grep -c '"status": 403' s3/requests)" 1
+}

@@ -1,0 +1,99 @@
+#!/usr/bin/python3
+"""s3-mock.py ADDRESS PORT FOLDER: a small S3 in memory that fails when it is told to.
+
+FOLDER/faults has one JSON object a line: {"method", "match" (in path and query), "status", "body", "headers", "times"}.
+FOLDER/token, if it exists, has the only session token that is accepted. Requests are logged in FOLDER/requests.
+"""
+import json
+import sys
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from urllib.parse import parse_qs, unquote, urlsplit
+
+folder = Path(sys.argv[3])
+buckets: dict[str, dict[str, tuple[bytes, float]]] = {}
+used: dict[str, int] = {}
+lock = threading.Lock()
+Answer = tuple[int, bytes, dict[str, str]]
+
+
+def error(status: int, code: str) -> Answer:
+    return status, f"<Error><Code>{code}</Code></Error>".encode(), {}
+
+
+def find_fault(method: str, target: str) -> Answer | None:
+    faults = folder / "faults"
+    for line in faults.read_text().splitlines() if faults.exists() else []:
+        fault = json.loads(line)
+        if fault["method"] == method and fault["match"] in target and used.get(line, 0) < fault.get("times", 1e9):
+            used[line] = used.get(line, 0) + 1
+            if "token" in fault:  # it expires, and the credentials file gets the next one
+                (folder / "token").write_text(fault["token"])
+                with open(folder / "credentials", "a") as credentials:
+                    credentials.write(f"aws_session_token = {fault['token']}\n")
+                return None
+            return fault["status"], fault.get("body", "").encode(), fault.get("headers", {})
+    return None
+
+
+def listing(objects: dict[str, tuple[bytes, float]], prefix: str) -> Answer:
+    entries = "".join(
+        f"<Contents><Key>{key}</Key><Size>{len(data)}</Size>"
+        f"<LastModified>{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(at))}</LastModified></Contents>"
+        for key, (data, at) in sorted(objects.items())
+        if key.startswith(prefix)
+    )
+    return 200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{entries}</ListBucketResult>".encode(), {}
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def store(self, body: bytes) -> Answer:
+        url = urlsplit(self.path)
+        bucket, _, key = unquote(url.path)[1:].partition("/")
+        token = folder / "token"
+        if token.exists() and self.headers["x-amz-security-token"] != token.read_text():
+            return error(400, "ExpiredToken")
+        if self.command == "PUT" and not key:
+            buckets.setdefault(bucket, {})
+        if bucket not in buckets:
+            return error(404, "NoSuchBucket")
+        objects = buckets[bucket]
+        if not key:
+            return listing(objects, parse_qs(url.query).get("prefix", [""])[0]) if url.query else (200, b"", {})
+        if self.command == "PUT":
+            if self.headers["If-None-Match"] and key in objects:
+                return error(412, "PreconditionFailed")
+            objects[key] = body, time.time()
+            return 200, b"", {}
+        if self.command == "DELETE":
+            objects.pop(key, None)
+            return 200, b"", {}
+        if key not in objects:
+            return error(404, "NoSuchKey")
+        return 200, objects[key][0], {"Last-Modified": self.date_time_string(objects[key][1])}
+
+    def answer(self) -> None:
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+        with lock:
+            status, data, headers = find_fault(self.command, unquote(self.path)) or self.store(body)
+            with open(folder / "requests", "a") as log:
+                request = {"method": self.command, "path": unquote(self.path), "status": status, "at": time.monotonic()}
+                print(json.dumps(request | {"class": self.headers["x-amz-storage-class"]}), file=log)
+        self.send_response(status)
+        for name, value in (headers | {"Content-Length": str(len(data))}).items():
+            self.send_header(name, value)
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(data)
+
+    do_GET = do_PUT = do_HEAD = do_DELETE = answer
+
+
+server = ThreadingHTTPServer((sys.argv[1], int(sys.argv[2])), Handler)
+(folder / "requests").touch()
+server.serve_forever()
