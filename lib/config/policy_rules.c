@@ -45,6 +45,7 @@ static const struct subject {
     {"message_processing_time", CX_SUBJECT_AGENT, "seconds", false},
     {"error_rate", CX_SUBJECT_AGENT, "percent", false},
     {"agent_isolation", CX_SUBJECT_AGENT, "agents", true},
+    {"agent_signatures", CX_SUBJECT_AGENT, "agents", true},
     {"partition_detected", CX_SUBJECT_EVENT, "", true},
     {"service_critical", CX_SUBJECT_EVENT, "", true},
     {"service_warning", CX_SUBJECT_EVENT, "", true},

@@ -58,13 +58,16 @@ static const json_t *get_field(const json_t *node, const char *object, const cha
 
 void cx_health_check_reachable(const cx_health_node *node, const char *scope, json_t *checks)
 {
+    bool has_reason = node->error != NULL && node->error->message[0] != '\0';
+
     if (node->node != NULL)
         return;
-    json_array_append_new(checks, json_pack("{s:s, s:o, s:s, s:n, s:s, s:s, s:s, s:o}", "scope",
-                                            scope, "node_id", cx_json_text(node->node_id), "name",
-                                            "node_reachable", "value", "unit", "", "threshold", "",
-                                            "status", cx_health_word(CX_HEALTH_CRITICAL), "message",
-                                            cx_json_text(missing_reason(node))));
+    json_array_append_new(
+        checks,
+        json_pack("{s:s, s:o, s:s, s:n, s:s, s:s, s:s, s:o}", "scope", scope, "node_id",
+                  cx_json_text(node->node_id), "name", "node_reachable", "value", "unit", "",
+                  "threshold", "", "status", cx_health_word(CX_HEALTH_CRITICAL), "message",
+                  cx_json_text(has_reason ? node->error->message : missing_reason(node))));
 }
 
 /* The fullest file system that the node writes to, and what it has least of; NULL: not known. Caller owns. */
@@ -264,6 +267,28 @@ static void check_isolation(const cx_health_policy *policy, const cx_health_node
                 message, checks);
 }
 
+/* Agents with placement any that release 0.1.0 has deployed. Most clusters never have one, and get no such check. */
+static void check_signatures(const cx_health_policy *policy, const cx_health_node *node,
+                             json_t *checks)
+{
+    enum { NAMED_MAX = 10 };
+    const json_t *ids = json_object_get(node->agents, "unsigned");
+    size_t count = json_array_size(ids);
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+    if (count == 0)
+        return;
+    cx_buffer_add_text(&text, "unsigned agents, which a node that joins later does not run:");
+    for (size_t i = 0; i < count && i < NAMED_MAX; i++)
+        if (json_is_string(json_array_get(ids, i)))
+            cx_buffer_addf(&text, " %s", json_string_value(json_array_get(ids, i)));
+    cx_buffer_addf(&text, "%s; `cx-agents endorse --unsigned --all` signs them",
+                   count > NAMED_MAX ? " …" : "");
+    cx_judge_as(policy, (cx_judged){"agents", node->node_id, CX_CHECK_SIGNATURES},
+                json_integer((json_int_t)count), "", CX_HEALTH_WARNING, (const char *)text.data,
+                checks);
+}
+
 /* One failure among a few messages is a high rate, and says nothing. */
 static void check_error_rate(const cx_health_policy *policy, const cx_health_node *node,
                              json_t *checks)
@@ -297,6 +322,7 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
         judge_field(policy, processing, node, p99, 0.001, 0, NULL, checks);
     check_error_rate(policy, node, checks);
     check_isolation(policy, node, checks);
+    check_signatures(policy, node, checks);
 }
 
 /* Nodes of earlier releases don't say when their CA ends. */
@@ -376,6 +402,7 @@ static void judge_files(const cx_health_policy *policy, const char *node_id, con
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     CX_AUTO(cx_json_free) json_t *names = json_array();
     cx_health health = json_array_size(warnings) > 0 ? CX_HEALTH_WARNING : CX_HEALTH_OK;
+    size_t at = json_array_size(checks);
 
     describe_files(bad, &message, names);
     describe_files(warnings, &message, names);
@@ -386,6 +413,9 @@ static void judge_files(const cx_health_policy *policy, const char *node_id, con
                        ? (const char *)message.data
                        : "certificates, keys, configuration and policies can be loaded",
                    names, checks);
+    /* Whoever has just changed a file needs no alert about it. */
+    if (at < json_array_size(checks) && json_array_size(bad) == 0 && health == CX_HEALTH_WARNING)
+        json_object_set_new(json_array_get(checks, at), "excused", json_true());
 }
 
 void cx_health_judge_files(const cx_health_policy *policy, const char *node_id, const json_t *files,

@@ -29,6 +29,7 @@ static const struct {
     [CX_CHECK_PROCESSING_TIME] = {"message_processing_time", "< 10s", "< 60s", true},
     [CX_CHECK_ERROR_RATE] = {"error_rate", "< 1%", NULL, true},
     [CX_CHECK_ISOLATION] = {"agent_isolation", NULL, NULL, false},
+    [CX_CHECK_SIGNATURES] = {"agent_signatures", NULL, NULL, false},
     /* Renewal begins with a third of 90 days left; the alert about 30 days makes the warning. */
     [CX_CHECK_CERT_EXPIRY] = {"cert_expiry", "> 7d", NULL, false},
     [CX_CHECK_CA_EXPIRY] = {"ca_expiry", "> 365d", "> 7d", false},

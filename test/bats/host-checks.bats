@@ -67,6 +67,8 @@ check_is() {
 
     echo "alerts: {actions: {send_alert: {type: slack, url_file: $etc/slack.url}}}" >"$etc/policies/alerts.yaml"
     check_is 'warning .*slack.url' configuration node node-2
+    CX_CONFIG=$etc/config.yaml run --separate-stderr -1 cx-config check
+    assert_json '.errors[0].message | contains("slack.url")' true
     rm "$etc"/policies/alerts.yaml*
 }
 

@@ -7,6 +7,7 @@
 #include "config/policy.h"
 #include "config/policy_strays.h"
 #include "config/service.h"
+#include "health/watcher.h"
 
 static void add_services(const cx_config *config, cx_list *files)
 {
@@ -33,6 +34,23 @@ static void blame_yml_files(const cx_config *config, cx_conf_errors *errors)
     globfree(&found);
 }
 
+/* The secrets and programs of the actions, as the watcher sees them: it has another user, and a sandbox. */
+static void blame_action_files(const cx_config *config, cx_conf_errors *errors)
+{
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    CX_AUTO(cx_json_free) json_t *problems = json_array();
+    const json_t *problem;
+    size_t i;
+    cx_err reported_later;
+
+    if (!cx_policy_load("alerts", NULL, config->policy_dir, &policy, &reported_later))
+        return;
+    cx_watcher_check_files(config->run_dir, policy, problems);
+    json_array_foreach (problems, i, problem)
+        cx_conf_errors_add(errors, cx_json_text_or_empty(problem, "file"), 0, 0, "", "", "%s",
+                           cx_json_text_or_empty(problem, "message"));
+}
+
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
 static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *errors,
@@ -55,6 +73,7 @@ static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *err
     }
     add_services(config, files);
     blame_yml_files(config, errors);
+    blame_action_files(config, errors);
     cx_policy_find_strays(config, errors, &strays);
     found = cx_conf_errors_to_json(&strays);
     json_array_extend(warnings, found);

@@ -5,6 +5,7 @@
 #include "collect.h"
 #include "commands.h"
 #include "health/print.h"
+#include "health/watchers.h"
 
 enum { CALL_MS = 5000 };
 
@@ -213,6 +214,7 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
             session->ask.deadline_ms -= cx_timeout_or(run, CALL_MS) / 2;
         if (!check_cluster(session, option->settle_ms, err))
             return false;
+        cx_health_check_watchers(session->cluster, session->checks);
         session->ask.deadline_ms = cx_now_ms() + cx_timeout_for(run, CALL_MS);
     }
     return find_nodes(session, run, option, is_about_service, &nodes, err) &&

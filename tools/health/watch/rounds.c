@@ -66,8 +66,8 @@ static const struct group {
     [WATCH_AGENTS] = {"agent_health",
                       {.agents = true},
                       {CX_CHECK_RESPONSIVENESS, CX_CHECK_PROCESSING_TIME, CX_CHECK_ERROR_RATE,
-                       CX_CHECK_ISOLATION},
-                      4},
+                       CX_CHECK_ISOLATION, CX_CHECK_SIGNATURES},
+                      5},
 };
 
 enum { ROUNDS_MAX = CX_CHECKS + 3 };
