@@ -40,7 +40,7 @@ groups:
           description: "disk_usage > 80%"
           runbook: "caxton runbook disk-full {{ $labels.node_id }}"
       - alert: certificate_expiring
-        expr: "max by (job, node_id) (cx_check_value{name=\"cert_expiry\"} < 2592000) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        expr: "max by (job, node_id) (cx_check_value{name=\"cert_expiry\"} < 2592000) unless on (job, node_id) max by (job, node_id) (cx_member_quiet) unless on (job, node_id) cx_check_status{name=\"cert_expiry\"} == 0"
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "certificate_expiring on {{ $labels.node_id }}"
