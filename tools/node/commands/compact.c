@@ -1,4 +1,6 @@
 /* compact: the databases of this host, while their owners run. */
+#include <unistd.h>
+
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "commands.h"
@@ -36,7 +38,8 @@ static void find_databases(const cx_config *config, cx_list *paths)
         if (cx_exists(path))
             cx_list_add(paths, path);
     }
-    if (cx_exists(ca))
+    /* A CA with a user of its own is closed to the node's user on purpose. */
+    if (access(ca, R_OK) == 0)
         cx_list_add(paths, ca);
 }
 
