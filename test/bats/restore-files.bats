@@ -161,6 +161,70 @@ state() {
     assert_equal "$(cat src.old-*/a src.old-*/new/file)" $'live\nlive'
 }
 
+@test "--service: a dump of several segments comes back byte for byte, also on a host that lacks the description" {
+    openssl rand 9000001 >state
+    printf '%s\n' '#!/bin/sh' "cat >'$W/loaded'" >load
+    chmod 755 load
+    echo saved >src/a
+    cat >etc/services/shop.yaml <<YAML
+user: $(id -un)
+backup:
+  paths: [$W/src]
+  streams:
+    shop.dump: {save: [/bin/cat, $W/state], load: [$W/load]}
+    notes: {save: [/bin/echo, notes]}
+YAML
+    cp etc/services/shop.yaml shop.yaml
+    run -0 cx-backup create --quiet --repo repo --service shop
+    assert_json '.components[] | select(.name == "streams").segments > 5' true
+    rm -r etc/services src load
+
+    bring --service shop --dry-run
+    [[ ! -e etc/services && ! -e load ]]
+    if ((EUID == 0)); then # who else can sign here must not choose what root runs
+        chown nobody etc/backup/sign.key
+        run --separate-stderr bring --service shop
+        assert_error permission
+        [[ ! -e etc/services && ! -e load && ! -e src ]]
+    fi
+    run -0 --separate-stderr bring --service shop --trusted-key etc/backup/sign.pub
+
+    validate_schema cx-restore-run
+    assert_json '[.loaded, [.left_out[] | .kind, .name]]' '[["shop.dump"],["stream","notes"]]'
+    [[ $stderr == *"$W/load"* && $(<src/a) == saved ]]
+    cmp state loaded
+    cmp shop.yaml etc/services/shop.yaml
+}
+
+@test "the node's restore keeps hard links and pipes, and names what it leaves out" {
+    mkdir -p data/agents/echo
+    echo state >data/agents/echo/file
+    ln data/agents/echo/{file,link}
+    mkfifo data/agents/echo/pipe
+    sqlite3 data/queues.db 'CREATE TABLE t (x)'
+    cx-backup create --quiet --repo repo
+    save --name site --allow-missing --path "$W/etc/config.yaml"
+    bring --target out
+    [[ out/agents/echo/file -ef out/agents/echo/link && -p out/agents/echo/pipe ]]
+    run -0 --separate-stderr bring
+    assert_json '[.left_out[] | select(.name == "configuration" or .name == "site").kind]' '["component","backup"]'
+    bring --component message_queues # carries the agent's state over
+    [[ data/agents/echo/file -ef data/agents/echo/link && -p data/agents/echo/pipe ]]
+}
+
+@test "drill: it fails when the backup lacks a file that the settings name" {
+    mkdir data
+    echo state >data/file
+    cx-backup create --quiet --repo repo
+    cx-restore drill --repo repo --no-start --scratch "$W"
+    echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
+    run -1 --separate-stderr cx-restore drill --repo repo --no-start --scratch "$W"
+    validate_schema cx-restore-drill
+    assert_json '.steps[0].detail | contains("shop.yaml")' true
+    cx-backup create --quiet --repo repo
+    cx-restore drill --repo repo --no-start --scratch "$W"
+}
+
 # ---- SQLite
 
 # crash DATABASE SQL: its program dies after the SQL, without closing it.

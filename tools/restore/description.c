@@ -11,7 +11,6 @@
 
 enum { DESCRIPTION_MAX = 1024 * 1024 };
 
-static const char component[] = "description";
 static const char files_prefix[] = "cx-service/files";
 
 static bool has_root_commands(const json_t *service)
@@ -24,14 +23,14 @@ static bool has_root_commands(const json_t *service)
            json_object_get(service, "certificate") != NULL;
 }
 
-/* Adds the files that the description names, that the backup has, and that this host lacks. */
-static void list_lacking_files(const restore_backup *backup, cx_list *paths)
+void restore_list_lacking_files(const restore_backup *backup, cx_list *paths)
 {
     for (size_t i = 0; i < backup->index.count; i++) {
         const cx_content_entry *entry = &backup->index.entries[i];
         const char *below = restore_below(entry->path, files_prefix);
 
-        if (below != NULL && strcmp(entry->component, component) == 0 && !cx_exists(below - 1))
+        if (below != NULL && strcmp(entry->component, cx_manifest_description) == 0 &&
+            !cx_exists(below - 1))
             cx_list_add(paths, below - 1);
     }
 }
@@ -64,7 +63,7 @@ static bool install_files(const cx_config *config, restore_backup *backup, cx_er
                        .lock_fd = -1,
                        .node_lock_fd = -1};
 
-    cx_list_add(&job.components, component);
+    cx_list_add(&job.components, cx_manifest_description);
     return restore_plan_merge(&job, "/", files_prefix, err) && restore_make_stages(&job, err) &&
            restore_fill_stages(&job, err) && restore_swap(&job, err);
 }
@@ -113,15 +112,15 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     CX_AUTO(cx_list_free) cx_list lacking = {0};
     const char *verb = run->dry_run ? "would be" : "is";
 
-    if (cx_manifest_find(backup->manifest, component) == NULL) {
+    if (cx_manifest_find(backup->manifest, cx_manifest_description) == NULL) {
         cx_fail(err, CX_NOT_FOUND, "%s does not exist, and backup %s has no description", installed,
                 backup->manifest->id);
         return cx_hint(err, "write the description again, or restore the files with --target DIR");
     }
-    if (!restore_extract(config, backup, component, &scratch, err))
+    if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;
-    path = cx_format("%s/%s/cx-service/%s.yaml", scratch, component, name);
-    list_lacking_files(backup, &lacking);
+    path = cx_format("%s/%s/cx-service/%s.yaml", scratch, cx_manifest_description, name);
+    restore_list_lacking_files(backup, &lacking);
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);

@@ -16,6 +16,8 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "config/named_files.h"
+#include "config/service.h"
 #include "restore.h"
 
 enum {
@@ -301,6 +303,37 @@ static bool restore_data(struct drill *drill, const cx_config *config, restore_b
     return true;
 }
 
+/* A new host needs every file that the settings name. The settings of this host say nothing about the backup of another. */
+static bool check_named_files(const struct drill *drill, const cx_config *config,
+                              const cx_manifest *manifest, cx_err *err)
+{
+    CX_AUTO(cx_named_files_free) cx_named_files files = {0};
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+    CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
+    const cx_named_file *first = NULL;
+    size_t lacking = 0;
+
+    if (strcmp(manifest->node_id, config->node_id) != 0)
+        return true;
+    if (name == NULL)
+        cx_named_files_of_node(config, &files);
+    else if (cx_service_find(config, name, &service, err))
+        cx_named_files_of_service(service, &files);
+    else if (err->code != CX_NOT_FOUND) /* else it is a backup of directories */
+        return false;
+    for (size_t i = 0; i < files.count; i++) {
+        CX_AUTO(cx_free) char *restored = cx_path_join(drill->data, files.items[i].name);
+
+        if (!cx_exists(restored) && lacking++ == 0)
+            first = &files.items[i];
+    }
+    return first == NULL ||
+           cx_fail(err, CX_NOT_FOUND,
+                   "the backup lacks %s, which %s names (%zu such files): make a new backup, "
+                   "and see what it leaves out",
+                   first->path, first->named_by, lacking);
+}
+
 static void run_node(struct drill *drill, const cx_run *run, const cx_config *config,
                      const cx_manifest *manifest, json_t **answer, int64_t *answered_ms)
 {
@@ -375,7 +408,10 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         return false;
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
-    if (note_step(&drill, "restore", restore_data(&drill, config, &backup, &failure), &failure) &&
+    if (note_step(&drill, "restore",
+                  restore_data(&drill, config, &backup, &failure) &&
+                      check_named_files(&drill, config, backup.manifest, &failure),
+                  &failure) &&
         !option->no_start)
         run_node(&drill, run, config, backup.manifest, &answer, &answered_ms);
     if (cx_interrupted())
@@ -404,7 +440,8 @@ const cx_command restore_drill = {
     .description = "The node's own data is not touched. The scratch node listens on the loopback "
                    "interface alone, has no gossip, and its agents stay suspended, so that no "
                    "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "
-                   "time until the node answered. Exit status 1 when it did not work; see `steps`.",
+                   "time until the node answered. Exit status 1 when it did not work, or when the "
+                   "backup lacks a file that the host's settings name; see `steps`.",
     .options = options,
     .options_size = sizeof(struct drill_options),
     .run = drill_run,

@@ -83,6 +83,12 @@ json_t *restore_left_out(restore_job *job, bool is_whole)
         return list;
     add_unplaced(job, list);
     if (job->service != NULL) {
+        CX_AUTO(cx_list_free) cx_list lacking = {0};
+
+        restore_list_lacking_files(job->backup, &lacking);
+        for (size_t i = 0; i < lacking.count; i++)
+            add(list, "path", lacking.items[i],
+                "the saved description names it; --target DIR puts it into DIR/cx-service/files");
         add_streams(job, list);
         return list;
     }

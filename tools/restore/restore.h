@@ -235,6 +235,8 @@ CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *back
                                    const char *component, char **scratch, cx_err *err);
 void restore_remove_scratch(char **path);
 char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
+/* Adds the files that the description in the backup names, that the backup has, and that this host lacks. */
+void restore_list_lacking_files(const restore_backup *backup, cx_list *paths);
 /* Installs the description that the backup has, and the files that it names and the host lacks. PERMISSION: it has commands
  * for root, and the backup's key is shared. */
 CX_MUST_CHECK bool restore_take_description(const cx_run *run, const cx_config *config,
