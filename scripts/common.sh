@@ -1,6 +1,34 @@
 # common.sh: functions that all scripts use; to be sourced.
 # shellcheck shell=bash
 
+# ---- jq
+
+# jq ARGUMENT…: behaves the same with jq 1.6 of Debian 12 as with later versions:
+# - With -e among the first options, no result is a failure. 1.6 takes no input for "true", so a silent tool would say yes.
+# - `fromdate` knows no summer time. 1.6 is an hour off in such a time zone.
+# - All words after --args are data, also those that begin with a dash. So --args stands after the program.
+# Never pass words as raw input with NULs between them: 1.6 drops the NULs at the end.
+jq() {
+    local words=() output IFS=' '
+    while (($#)) && [[ $1 != --args ]]; do
+        case $1 in
+            --arg | --argjson | --rawfile | --slurpfile) words+=("${@:1:3}") && shift 2 ;;
+            *) words+=("$1") ;;
+        esac
+        shift
+    done
+    [[ ${2-} != -- ]] || shift
+    (($# == 0)) || words+=(--args -- "${@:2}")
+    if [[ ! "${words[*]:0:3} " =~ ^(-[A-Za-z]+ )*-[A-Za-z]*e[A-Za-z]*\  ]]; then
+        TZ=UTC command jq "${words[@]}"
+        return $? # in a trap, a bare return has the status from before the trap
+    fi
+    output=$(TZ=UTC command jq "${words[@]}" && echo .0 || echo ".$?") # $(…) would drop newlines at the end
+    [[ $output != .0 ]] || return 4
+    printf %s "${output%.*}"
+    return "${output##*.}"
+}
+
 # ---- errors, in the same form as those of the tools (lib/base/err.h)
 
 # exit_status_of CODE: sets status to the exit status of an error code.

@@ -4,6 +4,8 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+declare -gA first_start=() # of each changed node
+
 # ---- looking
 
 # list_known_problems: prints the checks of hosts that are critical before the run changes anything.
@@ -25,11 +27,38 @@ copy_state() { node_state "$1"; }
 copy_runs_version() { runs_version "$1" "$2"; }
 copy_started_at() { node_document "$1" | jq -r .started_at; }
 copy_restarted_since() { restarted_since "$1" "$2"; }
-find_copy_problems() { find_problems "$order_json" "" "$known_problems"; }
-await_copies() { await_health "$order_json" "${1-}" "$known_problems"; }
+
+# find_incidents: a node can't tell who has restarted it. So only the restarts count that this process sees: while a run is
+# interrupted, people restart what they must. The command of rolling-run may restart the node, also later.
+find_incidents() {
+    local name started
+    incidents='{}'
+    for name in $(jq -r '.[]' <<<"$1"); do
+        ! step_is_done rolling_run perform_command "$name" || continue
+        started=$(copy_started_at "$name" 2>/dev/null) || started=""
+        [[ -n $started ]] || continue # the health checks report a node that does not answer
+        [[ ${first_start[$name]:=$started} == "$started" ]] ||
+            incidents=$(jq -c --arg name "$name" --arg at "$started" '.[$name] = "it has started again, at \($at)"' <<<"$incidents")
+    done
+}
+
+find_copy_problems() {
+    watch_changed_copies
+    find_problems "$order_json" "" "$known_problems"
+}
+
+await_copies() {
+    await_health "$order_json" "${1-}" "$known_problems"
+    watch_changed_copies
+}
+
 await_start_of_run() { await_copies; }
-await_turn() { :; } # cx-drain refuses while another node is out
-await_copy_ready() { await_copies "$1"; }
+await_turn() { watch_changed_copies; } # cx-drain refuses while another node is out
+
+await_copy_ready() {
+    ! is_watching || find_incidents "[\"$1\"]" # notes its start
+    await_copies "$1"
+}
 
 # ---- changing
 

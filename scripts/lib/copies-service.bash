@@ -4,6 +4,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=waits.bash
+source "${BASH_SOURCE[0]%/*}/waits.bash"
 
 service=${option[service]}
 answers='[]'     # see ask_copies
@@ -45,8 +47,12 @@ ask_copies() {
 # take_step NODE STEP SECONDS [OPTION…]: changes a copy, and sets detail. Each command of the step has SECONDS. A step may
 # wait for an earlier one, and an upgrade both installs and restarts.
 take_step() {
-    local answer
-    answer=$(CX_REMOTE_TIMEOUT=$((3 * $3 + margin_seconds)) on_node "$1" caxton service "$2" "$service" --timeout "$3s" \
+    local answer relay=()
+    if [[ $2 == @(fetch|upgrade) ]]; then
+        choose_output_path "$1" caxton # as on_node will
+        relay=(showing_waits "$output_path.err" "$1: ")
+    fi
+    answer=$(CX_REMOTE_TIMEOUT=$((3 * $3 + margin_seconds)) "${relay[@]}" on_node "$1" caxton service "$2" "$service" --timeout "$3s" \
         "${@:4}" "${dry[@]}") || return
     detail=$(jq -c '{changed, state, version, can_roll_back} | with_entries(select(.value != null))' <<<"$answer")
 }
@@ -128,13 +134,26 @@ copy_restarted_since() {
     ask_copy status "$1" | jq -e --arg before "$2" '.restarted_at | . != null and . != $before' >/dev/null
 }
 
+# read_incidents ANSWERS: sets incidents.
+read_incidents() {
+    incidents='{}'
+    [[ $1 != *'"incident":"'* ]] || incidents=$(jq -c 'map(select(.incident != null)
+        | {key: .node_id, value: (.incident | tostring | .[:500] | gsub("[[:cntrl:]]"; " "))}) | from_entries' <<<"$1")
+}
+
+find_incidents() {
+    ask_copies check "$1"
+    read_incidents "$answers"
+}
+
 read_problems() { # [EXCEPT]
-    ask_copies check "$(jq -c --arg except "${1-}" '. - [$except]' <<<"$copies_json")"
+    find_incidents "$(jq -c --arg except "${1-}" '. - [$except]' <<<"$copies_json")"
+    fail_on_incidents
     problems=$(jq -c --arg service "$service" 'map(select(.well != true or .state != "active") | {check: $service, node_id,
         status: (if .state then "critical" else "unknown" end), message: (.problem // "is \(.state)")})' <<<"$answers")
 }
 
-# find_copy_problems: a canary is checked thousands of times, so a problem counts when a second check finds it, too.
+# find_copy_problems: a problem that is no incident, such as a lost connection, counts when a second check finds it, too.
 find_copy_problems() {
     read_problems ""
     [[ $problems != "[]" ]] || return 0
@@ -163,7 +182,11 @@ await_copy_ready() {
     local seconds answer
     ! is_planned || return 0
     seconds=$(ask_copy status "$1" | jq '[(.ready_within_seconds | numbers | floor), 0] | [max, 86400] | min')
-    answer=$(CX_REMOTE_TIMEOUT=$((seconds + command_timeout)) on_node "$1" caxton service wait "$service" 2>/dev/null) && return
+    if answer=$(CX_REMOTE_TIMEOUT=$((seconds + command_timeout)) on_node "$1" caxton service wait "$service" 2>/dev/null); then
+        read_incidents "$(jq -c --arg node "$1" '[{node_id: $node, incident}]' <<<"$answer")"
+        fail_on_incidents
+        return
+    fi
     [[ -n $answer ]] || fail_step "$(<"$scratch/reason")"
     fail_step "$1: $service is not well after $seconds s: $(jq -r '.problem | tostring | .[:500] | gsub("[[:cntrl:]]"; " ")' <<<"$answer")"
 }

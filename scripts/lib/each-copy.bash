@@ -29,11 +29,18 @@ batch_delay() {
 # after_copy: is called when the copy on $node is back in service, or has failed. A script may have its own.
 after_copy() { :; }
 
-# on_failure: puts the copy back into service, if it is fit for that. A resumed run begins with this copy again.
+# on_failure: puts the copy back into service, if it is fit for that. A resumed run begins with this copy again, and
+# gives another turn to the copies that broke after theirs.
 on_failure() {
-    [[ -n $node ]] && ! $awaits_turn || return 0
-    after_copy
-    undo_steps "$phase" "$node"
+    local name has_turn=false
+    [[ -z $node ]] || $awaits_turn || step_is_done "$turn_phase" restore_traffic "$node" || has_turn=true
+    ! $has_turn || after_copy
+    for name in "${broken_copies[@]}"; do
+        [[ $name == "$node" && $has_turn == true ]] || undo_steps "$turn_phase" "$name"
+    done
+    $has_turn || return 0
+    # The failure of another copy is no reason to change this one twice.
+    [[ ${#broken_copies[@]} -gt 0 && " ${broken_copies[*]} " != *" $node "* ]] || undo_steps "$turn_phase" "$node"
     if try_restore_copy "$node"; then
         record rollback restore_traffic ok
     else
@@ -44,6 +51,7 @@ on_failure() {
 # change_each_copy PHASE ACTION: the whole run. ACTION is the step that changes the copy on $node.
 change_each_copy() {
     local name item action=$2
+    turn_phase=$1
     load_options
     check_options
     load_subject

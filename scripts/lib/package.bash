@@ -1,10 +1,48 @@
-# package.bash: installs a given version of a Debian package, newer or older; sourced by service-step, which has `run_or_fail`.
+# package.bash: installs a given version of a Debian package, newer or older; sourced by service-step, which has `run_limited`, `judge_command` and `keep_quiet`.
 # shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-# Nobody is asked, changed configuration files stay, and no other service is restarted or removed on the way.
-apt_environment=(env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1)
-apt_install=("${apt_environment[@]}" apt-get install -q -y --only-upgrade --allow-downgrades --no-remove
-    -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold)
+# Nobody is asked, changed configuration files stay, and no other service is restarted or removed on the way. The
+# messages are in English, since lock_holder reads them.
+apt_environment=(env LANGUAGE=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1)
+apt_install=(apt-get install -q -y --only-upgrade --allow-downgrades --no-remove
+    -o DPkg::Lock::Timeout=0 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold)
+
+lock_deadline="" # one for all commands of a step
+
+# lock_holder: prints which lock the last command of apt or dpkg did not get, and who has it; nothing after another failure.
+lock_holder() {
+    local line pid="" lock="the lock of dpkg" unit=""
+    line=$(grep -m 1 -E '^E: Could not get lock |^dpkg: error: .* locked by another process' "$scratch/errors") || return 0
+    [[ ! $line =~ get\ lock\ (/[^ ]*[^ .]) ]] || lock=${BASH_REMATCH[1]}
+    [[ ! $line =~ (by\ process|with\ pid)\ ([0-9]+) ]] || pid=${BASH_REMATCH[2]}
+    if [[ -z $pid || ! -r /proc/$pid/comm ]]; then
+        echo "$lock, which another process holds"
+        return
+    fi
+    unit=$(sed -n 's,^0::.*/\([^/]*\.service\)$,\1,p' "/proc/$pid/cgroup" 2>/dev/null) || true
+    echo "$lock, which $(cat "/proc/$pid/comm" 2>/dev/null) (pid $pid${unit:+ of $unit}) holds"
+}
+
+# run_apt WHAT COMMAND…: runs apt or dpkg, again and again while somebody else has one of their locks, as the daily update does.
+# apt itself can wait only for the lock of dpkg, not for those of its lists and downloads. When it fails, the step fails.
+run_apt() {
+    local status holder last_holder=""
+    while :; do
+        status=0
+        run_limited "$command_timeout" "${apt_environment[@]}" "${@:2}" || status=$?
+        holder=$(lock_holder)
+        [[ $status != 0 && -n $holder ]] || break
+        : "${lock_deadline:=$((SECONDS + command_timeout))}"
+        ((SECONDS < lock_deadline)) || give_up busy "$1: waited $command_timeout s for $holder" "run it again when that has ended"
+        [[ $holder == "$last_holder" ]] || say "waiting for $holder, up to $((lock_deadline - SECONDS)) s"
+        last_holder=$holder
+        nap 2
+        keep_quiet
+    done
+    judge_command "$1" "$status"
+}
 
 is_package_name() {
     [[ $1 =~ ^[a-z0-9][a-z0-9.+-]*[a-z0-9+](:[a-z0-9-]+)?$ ]]
@@ -30,7 +68,7 @@ is_package_offered() { # PACKAGE VERSION
 choose_packages() {
     local source relatives
     [[ -n $(package_version "$1") ]] || give_up invalid "the package $1 is not installed"
-    is_package_offered "$1" "$2" || run_or_fail "apt-get update" apt-get update -q
+    is_package_offered "$1" "$2" || run_apt "apt-get update" apt-get update -q
     is_package_offered "$1" "$2" || give_up invalid "apt has no version $2 of $1" "apt-cache madison $1 lists the versions"
     source=$(dpkg-query -W -f '${source:Package}\n' "$1")
     mapfile -t relatives < <(dpkg-query -W -f '${db:Status-Status} ${source:Package} ${binary:Package}\n' |
@@ -41,7 +79,7 @@ choose_packages() {
 fetch_package() { # PACKAGE VERSION
     local packages
     choose_packages "$1" "$2"
-    run_or_fail "the download of $1 $2" "${apt_install[@]}" --download-only --reinstall "${packages[@]}"
+    run_apt "the download of $1 $2" "${apt_install[@]}" --download-only --reinstall "${packages[@]}"
 }
 
 install_package() { # PACKAGE VERSION
@@ -49,7 +87,7 @@ install_package() { # PACKAGE VERSION
     choose_packages "$1" "$2"
     # After a power failure apt wants this first. It fails for a broken version, which the next command replaces.
     if compgen -G '/var/lib/dpkg/updates/*' >/dev/null; then
-        (run_or_fail dpkg "${apt_environment[@]}" dpkg --force-confdef --force-confold --configure -a) || true
+        (run_apt dpkg dpkg --force-confdef --force-confold --configure -a) || true
     fi
-    run_or_fail "the installation of $1 $2" "${apt_install[@]}" "${packages[@]}"
+    run_apt "the installation of $1 $2" "${apt_install[@]}" "${packages[@]}"
 }

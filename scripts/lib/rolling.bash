@@ -11,6 +11,7 @@
 #   copy_runs_version NODE VERSION      a condition for `await`
 #   copy_started_at NODE                prints a TIME for copy_restarted_since NODE TIME, another condition
 #   find_copy_problems                  sets problems and busy
+#   find_incidents NODES                sets incidents; find_copy_problems and the awaits also fail on them (changed.bash)
 #   await_copies [EXCEPT]               waits until all copies are well and in service
 #   await_start_of_run, await_turn NODE wait until the run may begin, and until this copy may go out
 #   await_copy_ready NODE               waits until a changed copy may go back into service
@@ -26,6 +27,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=changed.bash
+source "${BASH_SOURCE[0]%/*}/changed.bash"
 
 # load_subject: defines those functions, as --service says.
 load_subject() {
@@ -173,11 +176,14 @@ verify_cluster_health() {
         '{nodes: $nodes, known: $known, busy: $busy}')
 }
 
-# pause_for MS: waits, without holding locks.
+# pause_for MS: waits, without holding locks. Every ten seconds it looks at the changed copies.
 pause_for() {
-    local until_ms
+    local until_ms watched=$SECONDS
     until_ms=$(($(now_ms) + $1))
     while (($(now_ms) < until_ms)); do
         nap $((until_ms - $(now_ms) > 1000 ? 1 : 0)).2
+        ((SECONDS - watched >= 10)) || continue
+        watch_changed_copies
+        watched=$SECONDS
     done
 }

@@ -56,6 +56,7 @@ export -n run_as
 
 declare -A host_of=()     # host of a node that is no member yet
 export -n remote_stdin="" # file that the next on_node passes as stdin; empty: no stdin
+export -n output_path=""  # see choose_output_path
 deadline_command=()       # see set_deadline_command
 export -n host_of deadline_command
 
@@ -79,4 +80,6 @@ export -n has_backups=false   # see back_up_copy
 export -n awaits_turn=false   # a copy waits for the other copies; a failure now leaves nothing to undo
 # shellcheck disable=SC2016 # expanded where it runs
 export -n release_command='on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart' # upgrades a node
-export -n order saved_options
+export -n incidents='{}'                                                                             # JSON: what has happened to copies since their change, by node; see changed.bash
+broken_copies=()                                                                                     # the changed copies whose incidents have failed the run
+export -n order saved_options broken_copies

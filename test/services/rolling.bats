@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Rolling procedures of a service on three real nodes: order, gates, failures. The service is a few files, and a stand-in for
-# systemctl restarts it; test/hosts/rolling.bats has real ones.
+# systemctl restarts it; test/journeys/rolling.bats has real ones.
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
 
 load ../bats/common
@@ -35,7 +35,7 @@ teardown() {
     local-cluster down --timeout 5
 }
 
-# write_programs: a file in a node's folder changes its copy: down, primary, warns, fail-STEP, hold-STEP, bad-VERSION.
+# write_programs: a file in a node's folder changes its copy: down, primary, warns, restarts, fail-STEP, hold-STEP, bad-VERSION.
 write_programs() {
     cat >"$shop/bin/shop" <<'END'
 #!/bin/bash
@@ -50,13 +50,16 @@ while [[ -e hold-$1 ]]; do sleep 0.1; done
 [[ ! -e fail-$1 ]] || { echo "no $1 today" >&2; exit 1; }
 case $1 in
     upgrade) echo "$CX_TO_VERSION" >installed ;;
-    restart) cp installed running; rm -f down ;;
+    restart) cp installed running; rm -f down restarts ;;
 esac
 END
     cat >"$shop/bin/systemctl" <<'END'
 #!/bin/bash
 case $1 in
-    show) printf '%s\n' Id=shop.service LoadState=loaded ActiveState=active ;;
+    show)
+        restarts=${0%/bin/*}/$(cx-config get node_id --raw)/restarts
+        printf '%s\n' Id=shop.service LoadState=loaded ActiveState=active "NRestarts=$(cat "$restarts" 2>/dev/null)"
+        ;;
     restart) CX_NODE=$(cx-config get node_id --raw) exec "${0%/*}/shop" restart ;;
 esac
 END
@@ -163,16 +166,62 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
 }
 
 # bats test_tags=long
-@test "upgrade: when the canary breaks during the next copy's turn, that copy stays in service until the canary is back" {
-    touch "$shop/node-3/hold-resume"
-    start_daemon terminal rolling-upgrade "${quick[@]}" --to 2.0
-    wait_until 60 grep -q resume@3 "$shop/log"
+# during_turn STEP NUMBER CMD…: starts the run, and returns while that node takes the step. end_turn lets it go on.
+during_turn() {
+    touch "$shop/node-$2/hold-$1"
+    start_daemon terminal "${@:3}"
+    wait_until 90 grep -q "^$1.*@$2" "$shop/log"
     : >"$shop/log"
-    mv "$shop"/{node-3/hold-resume,node-2/bad-2.0}
-    wait "$daemon_pid" || (($? == 1))
-    assert_log
+}
+
+# end_turn: the run must fail.
+end_turn() {
+    local status=0
+    rm "$shop"/node-*/hold-*
+    wait "$(pid_of terminal)" || status=$?
+    assert_equal "$status" 1
+}
+
+@test "upgrade: a canary that crashes once during the next copy's turn is rolled back, and the run fails" {
+    during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
+    echo 1 >"$shop/node-2/restarts"
+    end_turn
+    assert_log {drain,upgrade:2.0:1.0,restart,resume}@2
+    assert_running 1.0 1.0 2.0
+}
+
+# bats test_tags=long
+@test "upgrade: when the canary breaks during the next copy's turn, that copy stays in service until the canary is back" {
+    during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
+    touch "$shop/node-2/bad-2.0"
+    end_turn
     rolling-upgrade --rollback
     assert_log {drain,upgrade:2.0:1.0,restart,resume}@2 {drain,upgrade:2.0:1.0,restart,resume}@3
+}
+
+has_failed_check() { # NODE
+    jq -e 'any(.services[].checks[]; .last_failure)' "$CX_CLUSTER_DIR/$1"/run-services/results.json
+}
+
+# bats test_tags=long
+@test "upgrade: a check that fails for a moment in the last turn, while the run does not look, rolls that copy back" {
+    start_daemon checks env CX_CONFIG="$CX_CLUSTER_DIR/node-3/etc/config.yaml" cx-health run-checks
+    during_turn resume 1 rolling-upgrade "${quick[@]}" --to 2.0
+    touch "$shop/node-3/down"
+    wait_until 20 has_failed_check node-3
+    rm "$shop/node-3/down"
+    end_turn
+    assert_running 2.0 2.0 1.0
+}
+
+# bats test_tags=long
+@test "restart: a crash before the run stops nothing; one after a copy's turn does, and --resume gives it another turn" {
+    echo 1 | tee "$shop"/node-{1,2,3}/restarts
+    during_turn resume 3 rolling-restart --service shop
+    echo 1 >"$shop/node-2/restarts"
+    end_turn
+    rolling-restart --resume
+    assert_equal "$(grep ^restart "$shop/log" | sort | xargs)" "restart@1 restart@2"
 }
 
 # kill_at STEP CMD…: kills all processes of its terminal while node-2 takes that step.
@@ -299,7 +348,7 @@ is_published() { # CHECK STATUS TEXT
 @test "doc/rolling.md works as it stands" {
     debian_jq
     rm "$(description_of node-3)"
-    bash -euc "sudo() { \"\$@\"; }; $(awk '/^```/ {inside = /sh$/; next} inside' "$CX_ROOT/doc/rolling.md")"
+    bash -euc "sudo() { \"\$@\"; }; $(awk '/^## / {is_left_out = /ssh/} /^```/ {inside = /sh$/; next} inside && !is_left_out' "$CX_ROOT/doc/rolling.md")"
     assert_equal "$(grep ^upgrade "$shop/log" | xargs)" "$(echo upgrade:1.0:2.0@{2,1} upgrade:2.0:1.0@{1,2})"
     assert_running 1.0 1.0 1.0
 }
