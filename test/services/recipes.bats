@@ -46,7 +46,7 @@ was_paged() {
     local node
     move_host_folders
     moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                     # members-recipe.bats runs these
-    moved+="; /cp .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/hosts/rolling.bats these
+    moved+="; /cp .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/journeys/rolling.bats these
     cp -r "$CX_ROOT/share/services" "$PGHOST/services"
     moved+="; s,/usr/share/cx/services/load,$PGHOST/services/load,"
     start_postgresql
