@@ -93,3 +93,19 @@ published() {
     assert_equal "$(published .beats.dump.since)" "$since"
     [[ $(published .beats.later.since) > $since ]]
 }
+
+@test "when one check of a service begins to fail, its other checks run at once" {
+    touch "$BATS_TEST_TMPDIR/up"
+    describe_service shop <<END
+checks:
+  often: {exec: [sh, -c, "test -e $BATS_TEST_TMPDIR/up || exit 2"], interval: 1s}
+  usual: {exec: [sh, -c, "test -e $BATS_TEST_TMPDIR/up || exit 2"]}
+END
+    start_checks
+    wait_until 20 published '.checks | length == 2'
+
+    rm "$BATS_TEST_TMPDIR/up"
+
+    wait_until 30 published 'all(.checks[]; .status != "ok")'
+    published '.checks | map(.last_failure.at[:19] + "Z" | fromdate) | max - min < 30'
+}

@@ -7,75 +7,28 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
-#include "base/log.h"
-#include "base/map.h"
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "certificate.h"
 #include "config/service_command.h"
 #include "drained.h"
-#include "facts.h"
-#include "health/checks/timers.h"
-#include "loop/pool.h"
 #include "loop/timer.h"
 #include "outcome.h"
+#include "runner_private.h"
 #include "services.h"
-#include "trial.h"
 
 enum {
     WORKERS = 32, /* checks at the same time: those that hang must not hold up the others */
     TURN_MS = 250,
     DESCRIPTIONS_MS = 5000, /* so often the descriptions are read again */
-    UNITS_MS = 10000,       /* and systemd is asked */
-    CERTIFICATE_MS = 5000,  /* and certificates are read, at most */
     DOUBT_MS = 5000,        /* a check that begins to fail is run again after this time, */
     FAILING_MS = 30000,     /* then so often, so that a repair is seen soon */
-    ALIVE_MS = 15000,       /* the file is written at least so often: an older one is out of date */
+    SELDOM_MS = 60000,      /* the default interval */
     PROBE_GRACE_MS = 2000,  /* a built-in probe keeps its own time-out, and then says what hung */
     STUCK_MS = 10000,       /* so long after its time-out, a check's process has survived SIGKILL */
     OUTPUT_MAX = 16 * 1024,
     RESULTS_MAX = 16 * 1024 * 1024,
     TRIAL_MS = 3600 * 1000, /* every check has its own time-out, too */
-};
-
-/* One check of one service. */
-typedef struct service_check {
-    char *key; /* SERVICE.CHECK */
-    int64_t interval_ms, timeout_ms, due_ms;
-    int64_t stuck_ms;    /* when the run under way counts as stuck */
-    int64_t ready_ms;    /* of a unit: what runs for longer is no longer starting */
-    uint64_t generation; /* of the descriptions that name it */
-    bool is_running;
-    bool was_critical;       /* the last time that it ran */
-    bool has_failed_job;     /* of a unit: the last run that ended */
-    int64_t started_wall_ms; /* of the last run */
-    json_t *last_failure;    /* {"at","message"} of the last run that was critical; NULL: none */
-    json_t *outcome;         /* with "name", "since" and "checked_at"; NULL: none yet */
-} service_check;
-
-struct runner {
-    struct event_base *loop;
-    struct event *timer;
-    cx_config *config;
-    cx_log log;
-    cx_pool *pool;
-    health_timers *timers;
-    service_trials *trials;
-    service_expected expected;
-    char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
-    char *results_path;
-    json_t *published; /* with is_once: the results of the daemon, if there are any */
-    json_t *services;  /* as cx_services_load reads them */
-    cx_map *checks;    /* service_check, by key */
-    uint64_t generation;
-    int64_t read_ms, written_ms;
-    bool is_changed; /* since the file was written */
-    bool is_once;
-    const char *only; /* with is_once: this service; NULL: all */
-    size_t running;
-    cx_err read_error;  /* why the descriptions could not be read the last time */
-    cx_err write_error; /* that the log knows */
 };
 
 typedef struct check_job {
@@ -97,28 +50,46 @@ static void free_check(service_check *check)
     cx_free(&check);
 }
 
-static int64_t ms_of(const json_t *spec, const char *key)
+int64_t runner_ms_of(const json_t *spec, const char *key)
 {
     return (int64_t)(json_number_value(json_object_get(spec, key)) * 1000);
 }
 
 /* ---- outcomes */
 
-static bool has_status(const json_t *outcome, cx_health health)
+bool runner_has_status(const json_t *outcome, cx_health health)
 {
     return strcmp(cx_json_text_or_empty(outcome, "status"), cx_health_word(health)) == 0;
+}
+
+/* One outage fails several checks of a service. If they fail together, people get one message. A check that runs seldom may
+ * be expensive, and keeps its time. */
+static void hurry_siblings(struct runner *runner, const service_check *check)
+{
+    size_t cursor = 0, prefix_size = strcspn(check->key, " ") + 1;
+    void *value = NULL;
+
+    while (cx_map_next(runner->checks, &cursor, NULL, &value)) {
+        service_check *sibling = value;
+
+        if (sibling != check && !sibling->was_critical && sibling->interval_ms <= SELDOM_MS &&
+            strncmp(sibling->key, check->key, prefix_size) == 0)
+            sibling->due_ms = cx_now_ms();
+    }
 }
 
 /* A check may run in the moment in which somebody restarts the service, and nobody is woken for that: what is critical for
  * the first time is a warning, and is looked at again soon. */
 static void doubt_outcome(struct runner *runner, service_check *check, json_t *outcome)
 {
-    bool is_critical = has_status(outcome, CX_HEALTH_CRITICAL);
+    bool is_critical = runner_has_status(outcome, CX_HEALTH_CRITICAL);
     int64_t again_ms = cx_now_ms() + (check->was_critical ? FAILING_MS : DOUBT_MS);
 
     if (is_critical && !runner->is_once) {
-        if (!check->was_critical)
+        if (!check->was_critical) {
             json_object_set_new(outcome, "status", json_string(cx_health_word(CX_HEALTH_WARNING)));
+            hurry_siblings(runner, check);
+        }
         if (check->due_ms > again_ms)
             check->due_ms = again_ms;
     }
@@ -128,7 +99,7 @@ static void doubt_outcome(struct runner *runner, service_check *check, json_t *o
 /* Rolling procedures ask what has happened since they changed a copy, so a failure is remembered before any excuse. */
 static void remember_failure(service_check *check, json_t *outcome)
 {
-    if (has_status(outcome, CX_HEALTH_CRITICAL)) {
+    if (runner_has_status(outcome, CX_HEALTH_CRITICAL)) {
         cx_json_free(&check->last_failure);
         check->last_failure = json_pack("{s:o, s:O}", "at", cx_json_time(check->started_wall_ms),
                                         "message", json_object_get(outcome, "message"));
@@ -137,8 +108,7 @@ static void remember_failure(service_check *check, json_t *outcome)
         json_object_set(outcome, "last_failure", check->last_failure);
 }
 
-/* "since" stays as long as the status does. */
-static void keep_outcome(struct runner *runner, service_check *check, json_t *outcome)
+void runner_keep_outcome(struct runner *runner, service_check *check, json_t *outcome)
 {
     json_t *now = cx_json_time(cx_wall_ms()), *since = now;
 
@@ -230,11 +200,11 @@ static void end_job(void *arg)
     check->is_running = false;
     runner->running--;
     if (!job->is_done)
-        keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, job->err.message));
+        runner_keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, job->err.message));
     else if (job->is_unit)
-        keep_outcome(runner, check, outcome_of_unit(job));
+        runner_keep_outcome(runner, check, outcome_of_unit(job));
     else
-        keep_outcome(runner, check, service_outcome(&job->result, check->timeout_ms));
+        runner_keep_outcome(runner, check, service_outcome(&job->result, check->timeout_ms));
     cx_proc_result_free(&job->result);
     cx_list_free(&job->argv);
     cx_list_free(&job->env);
@@ -269,9 +239,10 @@ static bool build_command(const struct runner *runner, const json_t *service, co
     if (strcmp(kind, "exec") == 0) {
         words = json_incref(json_object_get(check, "exec"));
     } else {
-        words = json_pack("[s, s, o, s, s]", runner->program, "probe",
-                          json_sprintf("--timeout=%" PRId64 "ms", ms_of(check, "timeout_seconds")),
-                          "--", cx_json_text_or_empty(check, kind));
+        words = json_pack(
+            "[s, s, o, s, s]", runner->program, "probe",
+            json_sprintf("--timeout=%" PRId64 "ms", runner_ms_of(check, "timeout_seconds")), "--",
+            cx_json_text_or_empty(check, kind));
         job->timeout_ms = PROBE_GRACE_MS;
     }
     return cx_service_command(service, words, runner->config->node_id, false, &job->argv, &job->env,
@@ -288,7 +259,7 @@ static void start_check(struct runner *runner, const json_t *service, const json
         start_job(runner, check, job);
         return;
     }
-    keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, err.message));
+    runner_keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, err.message));
     cx_list_free(&job->argv);
     cx_list_free(&job->env);
     cx_free(&job);
@@ -309,8 +280,7 @@ static void start_unit_check(struct runner *runner, const char *unit, service_ch
 
 /* ---- the schedule */
 
-/* The check of this name, made when there is none. */
-static service_check *find_check(struct runner *runner, const char *service, const char *name,
+service_check *runner_find_check(struct runner *runner, const char *service, const char *name,
                                  int64_t interval_ms, int64_t timeout_ms)
 {
     CX_AUTO(cx_free) char *key = cx_format("%s %s", service, name);
@@ -345,8 +315,8 @@ static void report_if_stuck(struct runner *runner, service_check *check)
     if (!check->is_running || cx_now_ms() < check->stuck_ms)
         return;
     check->stuck_ms = cx_now_ms() + DOUBT_MS;
-    keep_outcome(runner, check,
-                 service_outcome(&(cx_proc_result){.timed_out = true}, check->timeout_ms));
+    runner_keep_outcome(runner, check,
+                        service_outcome(&(cx_proc_result){.timed_out = true}, check->timeout_ms));
 }
 
 static void start_due_checks(struct runner *runner, const json_t *service)
@@ -358,9 +328,9 @@ static void start_due_checks(struct runner *runner, const json_t *service)
 
     json_array_foreach (json_object_get(service, "unit"), i, unit) {
         service_check *check =
-            find_check(runner, name, json_string_value(unit), UNITS_MS, UNITS_MS);
+            runner_find_check(runner, name, json_string_value(unit), UNITS_MS, UNITS_MS);
 
-        check->ready_ms = ms_of(service, "ready_within_seconds");
+        check->ready_ms = runner_ms_of(service, "ready_within_seconds");
         if (is_due(runner, check))
             start_unit_check(runner, json_string_value(unit), check);
     }
@@ -369,8 +339,8 @@ static void start_due_checks(struct runner *runner, const json_t *service)
 
         if (strcmp(cx_json_text_or_empty(spec, "kind"), "beat") == 0)
             continue;
-        check = find_check(runner, name, key, ms_of(spec, "interval_seconds"),
-                           ms_of(spec, "timeout_seconds"));
+        check = runner_find_check(runner, name, key, runner_ms_of(spec, "interval_seconds"),
+                                  runner_ms_of(spec, "timeout_seconds"));
         report_if_stuck(runner, check);
         if (is_due(runner, check))
             start_check(runner, service, spec, check);
@@ -437,168 +407,6 @@ static void forget_old_checks(struct runner *runner)
         free_check(cx_map_remove(runner->checks, old.items[i]));
 }
 
-/* ---- the file */
-
-/* Whether all units of the service run or start, and one of them was started just now. */
-static bool is_starting(const json_t *checks, int64_t ready_ms)
-{
-    bool is_young = false;
-    const json_t *check;
-    size_t i;
-
-    json_array_foreach (checks, i, check) {
-        const json_t *running = json_object_get(check, "running_ms");
-
-        if (running != NULL && json_integer_value(running) < 0)
-            return false;
-        is_young |= running != NULL && json_integer_value(running) < ready_ms;
-    }
-    return is_young;
-}
-
-/* Just after a start, what fails may still be on its way. */
-static void excuse_start(const json_t *service, json_t *checks)
-{
-    bool is_excused = is_starting(checks, ms_of(service, "ready_within_seconds"));
-    json_t *check;
-    size_t i;
-
-    json_array_foreach (checks, i, check) {
-        json_object_del(check, "running_ms");
-        if (!is_excused || has_status(check, CX_HEALTH_OK))
-            continue;
-        json_object_set_new(check, "status", json_string(cx_health_word(CX_HEALTH_OK)));
-        json_object_set_new(check, "starting", json_true());
-    }
-}
-
-static void add_certificate(struct runner *runner, const json_t *service, json_t *checks)
-{
-    const char *name = service_certificate_name(service);
-    service_check *check;
-    int64_t since_ms;
-
-    if (json_object_get(service, "certificate") == NULL)
-        return;
-    since_ms = service_expects_since(&runner->expected, service, name);
-    check = find_check(runner, cx_json_text_or_empty(service, "service"), name, CERTIFICATE_MS, 0);
-    if (check->outcome == NULL || cx_now_ms() >= check->due_ms) {
-        check->due_ms = cx_now_ms() + CERTIFICATE_MS;
-        check->started_wall_ms = cx_wall_ms();
-        keep_outcome(runner, check, service_check_certificate(runner->config, service, since_ms));
-        json_object_set_new(check->outcome, "kind", json_string("certificate"));
-    }
-    json_array_append_new(checks, json_copy(check->outcome));
-}
-
-static json_t *find_named(const json_t *list, const char *key, const char *name)
-{
-    json_t *item;
-    size_t i;
-
-    json_array_foreach (list, i, item)
-        if (strcmp(cx_json_text_or_empty(item, key), name) == 0)
-            return item;
-    return NULL;
-}
-
-/* A single run also tells what the daemon has seen. */
-static void add_last_failures(const struct runner *runner, const char *service, json_t *checks)
-{
-    const json_t *published =
-        find_named(json_object_get(runner->published, "services"), "service", service);
-    json_t *check;
-    size_t i;
-
-    json_array_foreach (checks, i, check) {
-        json_t *failure = json_object_get(find_named(json_object_get(published, "checks"), "name",
-                                                     cx_json_text_or_empty(check, "name")),
-                                          "last_failure");
-
-        if (failure != NULL)
-            json_object_set(check, "last_failure", failure);
-    }
-}
-
-static json_t *describe_service(struct runner *runner, const json_t *service)
-{
-    const char *name = cx_json_text_or_empty(service, "service"), *key;
-    json_t *checks = json_array(), *entry, *spec;
-    const json_t *unit;
-    size_t i;
-
-    json_array_foreach (json_object_get(service, "unit"), i, unit) {
-        const service_check *check =
-            find_check(runner, name, json_string_value(unit), UNITS_MS, UNITS_MS);
-
-        if (check->outcome == NULL)
-            continue;
-        json_array_append_new(checks, json_copy(check->outcome));
-        if (json_array_size(json_object_get(service, "unit")) == 1)
-            json_object_set_new(json_array_get(checks, 0), "name", json_string("unit"));
-    }
-    json_object_foreach (json_object_get(service, "checks"), key, spec) {
-        CX_AUTO(cx_free) char *id = cx_format("%s %s", name, key);
-        const service_check *check = cx_map_get(runner->checks, id);
-
-        if (check != NULL && check->outcome != NULL)
-            json_array_append_new(checks, json_copy(check->outcome));
-    }
-    excuse_start(service, checks);
-    add_certificate(runner, service, checks);
-    add_last_failures(runner, name, checks);
-    if (!runner->is_once)
-        service_warn_drained(runner->config, name, checks);
-    entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
-    service_add_facts(runner->config, service, &runner->expected, entry);
-    return entry;
-}
-
-static json_t *describe_all(struct runner *runner)
-{
-    json_t *services = json_array();
-    const json_t *service;
-    size_t i;
-
-    json_array_foreach (runner->services, i, service) {
-        json_t *error = json_object_get(service, "error");
-
-        if (error == NULL) {
-            json_array_append_new(services, describe_service(runner, service));
-            continue;
-        }
-        service_expected_keep(&runner->expected, cx_json_text_or_empty(service, "service"));
-        json_array_append_new(services,
-                              json_pack("{s:O, s:O}", "service",
-                                        json_object_get(service, "service"), "error", error));
-    }
-    return json_pack("{s:o, s:o}", "written_at", cx_json_time(cx_wall_ms()), "services", services);
-}
-
-/* The folder is in memory: what it holds is measured anew after a boot. */
-static void write_results(struct runner *runner)
-{
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    CX_AUTO(cx_free) char *text = NULL;
-    cx_err err;
-
-    if (runner->is_once || (!runner->is_changed && cx_now_ms() - runner->written_ms < ALIVE_MS))
-        return;
-    runner->is_changed = false;
-    runner->written_ms = cx_now_ms();
-    document = describe_all(runner);
-    text = cx_json_line(document);
-    if (runner->services != NULL && !service_expected_save(&runner->expected, &err))
-        cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);
-    if (cx_replace(runner->results_path, 0644, cx_bytes_of(text), &err)) {
-        runner->write_error = (cx_err){0};
-        return;
-    }
-    if (strcmp(runner->write_error.message, err.message) != 0)
-        cx_log_error(&runner->log, CX_ERROR, "results_not_written", &err);
-    runner->write_error = err;
-}
-
 static void on_turn(evutil_socket_t fd, short what, void *arg)
 {
     struct runner *runner = arg;
@@ -612,7 +420,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
         if (json_object_get(service, "error") == NULL)
             start_due_checks(runner, service);
     forget_old_checks(runner);
-    write_results(runner);
+    runner_write_results(runner);
     if (cx_interrupted() || (runner->is_once && runner->running == 0))
         event_base_loopbreak(runner->loop);
     cx_timer_set(runner->timer, TURN_MS);
@@ -700,7 +508,7 @@ static bool run_here(struct runner *runner, json_t **document, cx_err *err)
     }
     if (!cx_json_read_file(runner->results_path, RESULTS_MAX, &runner->published, &ignored))
         runner->published = NULL;
-    *document = describe_all(runner);
+    *document = runner_describe(runner);
     return true;
 }
 

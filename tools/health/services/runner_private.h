@@ -1,0 +1,65 @@
+/* What runner.c, which runs the checks, shares with runner_results.c, which describes their outcomes. */
+#pragma once
+
+#include "base/log.h"
+#include "base/map.h"
+#include "expected.h"
+#include "health/check.h"
+#include "health/checks/timers.h"
+#include "loop/pool.h"
+#include "trial.h"
+
+enum { UNITS_MS = 10000 }; /* so often systemd is asked */
+
+/* One check of one service. */
+typedef struct service_check {
+    char *key; /* SERVICE.CHECK */
+    int64_t interval_ms, timeout_ms, due_ms;
+    int64_t stuck_ms;    /* when the run under way counts as stuck */
+    int64_t ready_ms;    /* of a unit: what runs for longer is no longer starting */
+    uint64_t generation; /* of the descriptions that name it */
+    bool is_running;
+    bool was_critical;       /* the last time that it ran */
+    bool has_failed_job;     /* of a unit: the last run that ended */
+    int64_t started_wall_ms; /* of the last run */
+    json_t *last_failure;    /* {"at","message"} of the last run that was critical; NULL: none */
+    json_t *outcome;         /* with "name", "since" and "checked_at"; NULL: none yet */
+} service_check;
+
+struct runner {
+    struct event_base *loop;
+    struct event *timer;
+    cx_config *config;
+    cx_log log;
+    cx_pool *pool;
+    health_timers *timers;
+    service_trials *trials;
+    service_expected expected;
+    char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */
+    char *results_path;
+    json_t *published; /* with is_once: the results of the daemon, if there are any */
+    json_t *services;  /* as cx_services_load reads them */
+    cx_map *checks;    /* service_check, by key */
+    uint64_t generation;
+    int64_t read_ms, written_ms;
+    bool is_changed; /* since the file was written */
+    bool is_once;
+    const char *only; /* with is_once: this service; NULL: all */
+    size_t running;
+    cx_err read_error;  /* why the descriptions could not be read the last time */
+    cx_err write_error; /* that the log knows */
+};
+
+/* A duration of a description, whose key ends in _seconds. */
+int64_t runner_ms_of(const json_t *spec, const char *key);
+bool runner_has_status(const json_t *outcome, cx_health health);
+/* Takes the outcome. Its "since" stays as long as the status does. */
+void runner_keep_outcome(struct runner *runner, service_check *check, json_t *outcome);
+/* The check of this name, made when there is none. */
+service_check *runner_find_check(struct runner *runner, const char *service, const char *name,
+                                 int64_t interval_ms, int64_t timeout_ms);
+
+/* share/schemas/cx-health-run-checks.json. New reference. */
+json_t *runner_describe(struct runner *runner);
+/* Writes the file when something has changed, or when it is getting old. */
+void runner_write_results(struct runner *runner);

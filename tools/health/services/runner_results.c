@@ -1,0 +1,176 @@
+/* The results of run-checks: the document, and the file that the node publishes. */
+#include <string.h>
+
+#include "base/io.h"
+#include "base/time.h"
+#include "certificate.h"
+#include "drained.h"
+#include "facts.h"
+#include "runner_private.h"
+
+enum {
+    CERTIFICATE_MS = 5000, /* so often a certificate is read, at most */
+    ALIVE_MS = 15000,      /* the file is written at least so often: an older one is out of date */
+};
+
+/* Whether all units of the service run or start, and one of them was started just now. */
+static bool is_starting(const json_t *checks, int64_t ready_ms)
+{
+    bool is_young = false;
+    const json_t *check;
+    size_t i;
+
+    json_array_foreach (checks, i, check) {
+        const json_t *running = json_object_get(check, "running_ms");
+
+        if (running != NULL && json_integer_value(running) < 0)
+            return false;
+        is_young |= running != NULL && json_integer_value(running) < ready_ms;
+    }
+    return is_young;
+}
+
+/* Just after a start, what fails may still be on its way. */
+static void excuse_start(const json_t *service, json_t *checks)
+{
+    bool is_excused = is_starting(checks, runner_ms_of(service, "ready_within_seconds"));
+    json_t *check;
+    size_t i;
+
+    json_array_foreach (checks, i, check) {
+        json_object_del(check, "running_ms");
+        if (!is_excused || runner_has_status(check, CX_HEALTH_OK))
+            continue;
+        json_object_set_new(check, "status", json_string(cx_health_word(CX_HEALTH_OK)));
+        json_object_set_new(check, "starting", json_true());
+    }
+}
+
+static void add_certificate(struct runner *runner, const json_t *service, json_t *checks)
+{
+    const char *name = service_certificate_name(service);
+    service_check *check;
+    int64_t since_ms;
+
+    if (json_object_get(service, "certificate") == NULL)
+        return;
+    since_ms = service_expects_since(&runner->expected, service, name);
+    check = runner_find_check(runner, cx_json_text_or_empty(service, "service"), name,
+                              CERTIFICATE_MS, 0);
+    if (check->outcome == NULL || cx_now_ms() >= check->due_ms) {
+        check->due_ms = cx_now_ms() + CERTIFICATE_MS;
+        check->started_wall_ms = cx_wall_ms();
+        runner_keep_outcome(runner, check,
+                            service_check_certificate(runner->config, service, since_ms));
+        json_object_set_new(check->outcome, "kind", json_string("certificate"));
+    }
+    json_array_append_new(checks, json_copy(check->outcome));
+}
+
+static json_t *find_named(const json_t *list, const char *key, const char *name)
+{
+    json_t *item;
+    size_t i;
+
+    json_array_foreach (list, i, item)
+        if (strcmp(cx_json_text_or_empty(item, key), name) == 0)
+            return item;
+    return NULL;
+}
+
+/* A single run also tells what the daemon has seen. */
+static void add_last_failures(const struct runner *runner, const char *service, json_t *checks)
+{
+    const json_t *published =
+        find_named(json_object_get(runner->published, "services"), "service", service);
+    json_t *check;
+    size_t i;
+
+    json_array_foreach (checks, i, check) {
+        json_t *failure = json_object_get(find_named(json_object_get(published, "checks"), "name",
+                                                     cx_json_text_or_empty(check, "name")),
+                                          "last_failure");
+
+        if (failure != NULL)
+            json_object_set(check, "last_failure", failure);
+    }
+}
+
+static json_t *describe_service(struct runner *runner, const json_t *service)
+{
+    const char *name = cx_json_text_or_empty(service, "service"), *key;
+    json_t *checks = json_array(), *entry, *spec;
+    const json_t *unit;
+    size_t i;
+
+    json_array_foreach (json_object_get(service, "unit"), i, unit) {
+        const service_check *check =
+            runner_find_check(runner, name, json_string_value(unit), UNITS_MS, UNITS_MS);
+
+        if (check->outcome == NULL)
+            continue;
+        json_array_append_new(checks, json_copy(check->outcome));
+        if (json_array_size(json_object_get(service, "unit")) == 1)
+            json_object_set_new(json_array_get(checks, 0), "name", json_string("unit"));
+    }
+    json_object_foreach (json_object_get(service, "checks"), key, spec) {
+        CX_AUTO(cx_free) char *id = cx_format("%s %s", name, key);
+        const service_check *check = cx_map_get(runner->checks, id);
+
+        if (check != NULL && check->outcome != NULL)
+            json_array_append_new(checks, json_copy(check->outcome));
+    }
+    excuse_start(service, checks);
+    add_certificate(runner, service, checks);
+    add_last_failures(runner, name, checks);
+    if (!runner->is_once)
+        service_warn_drained(runner->config, name, checks);
+    entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
+    service_add_facts(runner->config, service, &runner->expected, entry);
+    return entry;
+}
+
+json_t *runner_describe(struct runner *runner)
+{
+    json_t *services = json_array();
+    const json_t *service;
+    size_t i;
+
+    json_array_foreach (runner->services, i, service) {
+        json_t *error = json_object_get(service, "error");
+
+        if (error == NULL) {
+            json_array_append_new(services, describe_service(runner, service));
+            continue;
+        }
+        service_expected_keep(&runner->expected, cx_json_text_or_empty(service, "service"));
+        json_array_append_new(services,
+                              json_pack("{s:O, s:O}", "service",
+                                        json_object_get(service, "service"), "error", error));
+    }
+    return json_pack("{s:o, s:o}", "written_at", cx_json_time(cx_wall_ms()), "services", services);
+}
+
+/* The folder is in memory: what it holds is measured anew after a boot. */
+void runner_write_results(struct runner *runner)
+{
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_free) char *text = NULL;
+    cx_err err;
+
+    if (runner->is_once || (!runner->is_changed && cx_now_ms() - runner->written_ms < ALIVE_MS))
+        return;
+    runner->is_changed = false;
+    runner->written_ms = cx_now_ms();
+    document = runner_describe(runner);
+    text = cx_json_line(document);
+    if (runner->services != NULL && !service_expected_save(&runner->expected, &err))
+        cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);
+    if (cx_replace(runner->results_path, 0644, cx_bytes_of(text), &err)) {
+        runner->write_error = (cx_err){0};
+        return;
+    }
+    if (strcmp(runner->write_error.message, err.message) != 0)
+        cx_log_error(&runner->log, CX_ERROR, "results_not_written", &err);
+    runner->write_error = err;
+}
