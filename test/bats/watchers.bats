@@ -49,8 +49,15 @@ disk() {
 
 # watcher NUMBER [PROGRAM]
 watcher() {
+    local alerts share=()
+    alerts=$(alerts_of "$1")
+    if [[ -n ${2-} ]]; then # an earlier release, which has no key `disabled`
+        share=("CX_SHARE=${2%/build/*}/share")
+        grep -v '^  disabled:' "$alerts" >"$alerts.old-$1"
+        alerts+=.old-$1
+    fi
     CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml start_daemon "watch-$1" \
-        "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$(alerts_of "$1")"
+        env "${share[@]}" "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$alerts"
 }
 
 # alerts_of NUMBER: the alerts.yaml of that host: its own, if the test has made one, else the common one.
@@ -293,18 +300,18 @@ ALL_FIRE=$'firing disk node-1\nfiring disk node-2\nfiring disk node-3'
 ALL_END=$'resolved disk node-1\nresolved disk node-2\nresolved disk node-3'
 ONLY_LOG='s/page: {.*}/page: {type: log}/'
 
+# disks_came: each host's full disk was paged once, whatever else was.
+disks_came() {
+    [[ $(pages | grep ' disk ' | sort) == "$ALL_FIRE" ]]
+}
+
 # all_come_once: the disks of all hosts fill up, and are emptied again.
 all_come_once() {
     disks 95
-    wait_until "${1:-20}" sorted_pages "$ALL_FIRE"
+    wait_until 20 sorted_pages "$ALL_FIRE"
     all_looked
     disks 50
     wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
-}
-
-# status_says FILTER: of the checks of `cx-health all` on node-1.
-status_says() {
-    CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml cx-health all --all | jq -e ".checks[] | select($1)"
 }
 
 @test "with the receiver on one host of three, every alert arrives once, and not again when the others get it" {
@@ -346,7 +353,6 @@ status_says() {
 @test "hosts that can't read the receiver's secret leave the alerts to one that can" {
     three "s,url: [^}]*,url_file: $BATS_TEST_TMPDIR/missing," 1 2
     disks 95
-    disks_came() { [[ $(pages | grep ' disk ' | sort) == "$ALL_FIRE" ]]; }
     wait_until 20 disks_came
 }
 
@@ -354,11 +360,61 @@ status_says() {
 @test "what hosts can't send, as their way to the receiver is down, another host sends" {
     three "s,url: [^}]*,url: 'http://$(free_loopback):$(free_port)/'," 1 2
     disks 95
-    disks_came() { [[ $(pages | grep ' disk ' | sort) == "$ALL_FIRE" ]]; }
     wait_until 90 disks_came
     nothing_waits() { CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml cx-health alerts | jq -e '.outbox == {}'; }
     wait_until 20 nothing_waits 1
     wait_until 20 nothing_waits 2
     all_looked
     disks_came
+}
+
+# ---- beside watchers of an earlier release
+
+# old_watchers NUMBER…: `three` starts the watcher of 1a2c60b there.
+old_watchers() {
+    local tree number
+    git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "the history is not here"
+    tree=$("$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-health)
+    for number; do
+        PROGRAMS[number]=$tree/build/cx-health
+    done
+}
+
+# bats test_tags=long
+@test "beside old watchers that only write to their log, every alert arrives once" {
+    old_watchers 2 3
+    three "$ONLY_LOG" 2 3
+    all_come_once
+}
+
+# bats test_tags=long
+@test "beside old watchers with the receiver, every alert arrives once; they send when the new one is gone" {
+    old_watchers 2 3
+    three
+    all_come_once
+
+    stop_daemon watch-1 KILL
+    rm "$RECEIVED/received"
+    disks 95
+    wait_until 90 disks_came
+}
+
+# bats test_tags=long
+@test "an upgrade of one watcher after the other repeats nothing, and the end is told" {
+    local number
+    old_watchers 1 2 3
+    three
+    disks 95
+    wait_until 20 sorted_pages "$ALL_FIRE"
+
+    for number in 1 2 3; do
+        all_looked
+        stop_daemon "watch-$number"
+        watcher "$number"
+        wait_until 15 watching "$number" 3
+    done
+
+    all_looked
+    disks 50
+    wait_until 20 sorted_pages "$ALL_FIRE"$'\n'"$ALL_END"
 }
