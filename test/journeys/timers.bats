@@ -20,7 +20,7 @@ END
 
 # firing: prints "ALERT SUBJECT MESSAGE" for each alert that the receiver was sent.
 firing() {
-    jq -r '.body | if type == "string" then fromjson else . end | .alerts[] | select(.state == "firing") | "\(.name) \(.subject) \(.message)"' \
+    jq -r '.body.alerts[] | select(.status == "firing") | "\(.name) \(.subject) \(.message)"' \
         "$HOOKED/received"
 }
 
