@@ -616,7 +616,7 @@ paths:
                         by: {type: string, description: "who signed it; of two equal versions, the greater one wins"}
                         suspended: {type: boolean}
                         changed_at: {type: string, format: date-time}
-                        spec: {type: [object, "null"], description: "a Spec, with the keys of the release that deployed it; null: it was removed"}
+                        spec: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/StoredSpec"}], description: "null: it was removed"}
                   orders:
                     type: object
                     description: for nodes only; of each agent in placed the signed orders that made its version, as JSON text
@@ -727,7 +727,7 @@ components:
       type: object
       required: [command]
       additionalProperties: false
-      properties:
+      properties: &spec_keys
         id: {type: string, description: as in the path}
         command:
           type: array
@@ -776,6 +776,11 @@ components:
                 starts again when there is room
             cpu_percent: {type: integer, minimum: 0, default: 0, description: 100 is one processor; 0 is what others leave}
             message_timeout: {type: string, default: 30s}
+    StoredSpec:
+      type: object
+      description: a Spec in an answer; the release that deployed it may know more keys
+      required: [command]
+      properties: *spec_keys
     Message:
       type: object
       required: [receiver]
