@@ -169,12 +169,22 @@ static void add_command(struct search *search, const json_t *words)
                                                "*/lua*", "*/deno", "*/bun",  NULL};
     const char *first = json_string_value(json_array_get(words, 0));
     CX_AUTO(cx_free) char *program = NULL;
+    CX_AUTO(cx_free) char *shipped = NULL;
+    CX_AUTO(cx_free) char *in_share = NULL;
     bool wants_script;
-    cx_err ignored;
+    cx_err failure;
 
-    /* For a path, the program is set even if this user may not run it. */
-    if (first == NULL || (!cx_service_program(first, &program, &ignored) && program == NULL))
+    if (first == NULL)
         return;
+    shipped = cx_format("agents/%s", first);
+    in_share = cx_share_path(shipped);
+    if (first[0] != '/' && cx_exists(in_share))
+        return;
+    /* For a path, the program is set even if this user may not run it. */
+    if (!cx_service_program(first, &program, &failure) && program == NULL) {
+        cx_named_files_leave_out(search->files, first, true, failure.message);
+        return;
+    }
     add_program(search, program);
     wants_script = matches(program, interpreters);
     for (size_t i = 1; i < json_array_size(words); i++) {

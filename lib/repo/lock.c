@@ -366,7 +366,7 @@ static bool take_lock(cx_repo *repo, const char *owner, const char *reason, bool
                                .token = cx_hex((cx_bytes){token, sizeof token}),
                                .acquired_ms = cx_wall_ms(),
                                .shares = shares};
-    for (int tries = 0;; tries++) {
+    for (int misses = 0;;) {
         CX_AUTO(cx_json_free) json_t *holder = NULL;
 
         if (!try_either(new_lock, &done, &holder, err))
@@ -374,7 +374,8 @@ static bool take_lock(cx_repo *repo, const char *owner, const char *reason, bool
         if (done)
             break;
         /* No holder: the lock was released a moment ago, so try again at once. */
-        if ((holder != NULL || tries > 10) &&
+        misses = holder == NULL ? misses + 1 : 0;
+        if ((holder != NULL || misses > 10) &&
             cx_now_ms() >= deadline_ms + (can_share_with(new_lock, holder) ? OPENING_MS : 0))
             return fail_held(holder, err);
         if (cx_interrupted())

@@ -146,7 +146,9 @@ bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key, int64_t 
                      "sign_key", sign_text);
     line = cx_json_line(json);
     text = cx_format("%s\n", line);
-    return cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err);
+    /* Another first backup may have been faster. */
+    return cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_NEW, err) ||
+           err->code == CX_EXISTS;
 }
 
 bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)

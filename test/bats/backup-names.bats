@@ -27,7 +27,7 @@ end_dump() {
     assert_equal "$(<"$1.status")" "${2:-0}"
 }
 
-@test "list shows the paths of each name; prune and status take each name in turn" {
+@test "list shows the paths of each name; prune, status, verify and copy take each name in turn" {
     local name
     mkdir more
     echo 2 >more/b
@@ -46,6 +46,10 @@ end_dump() {
     assert_equal "$(cx-backup list --repo "$repo" | jq -c '[.backups[].paths] | unique')" '[null]'
     mv keys etc/backup
 
+    run -0 cx-backup verify --repo "$repo"
+    assert_json '.backups | length' 2
+    run -0 cx-backup copy --repo "$repo" --to second
+    assert_json '.copied | length' 2
     run -0 cx-backup status --repo "$repo"
     validate_schema cx-backup-status
     assert_json '[.destinations[] | [.ok, .backups]]' '[[true,2],[true,2]]'
@@ -85,6 +89,24 @@ end_dump() {
     touch second.go
     run -0 cx-backup create --quiet --service second --repo "$repo"
     assert_json '.stored_bytes < 100000' true
+}
+
+# bats test_tags=long
+@test "backups of different names that start at the same moment all succeed, also the first ones" {
+    local round name pids
+    for round in {1..12}; do
+        ((round % 3 != 1)) || rm -rf "$repo" cache
+        head -c 2M /dev/urandom >src/a
+        pids=()
+        for name in a b c d; do
+            save --name "$name" &
+            pids+=($!)
+        done
+        for name in "${pids[@]}"; do
+            wait "$name"
+        done
+        cx-backup verify --all --repo "$repo" --identity etc/backup/identity.txt
+    done
 }
 
 @test "the lock of an older release stops prune and backups; a backup gives way to its prune" {

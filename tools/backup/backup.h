@@ -54,6 +54,9 @@ void backup_close_repos(backup_repos *repos);
 /* The first of them. */
 CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place *place,
                                     cx_repo **repo, cx_err *err);
+/* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. Where the
+ * name is to be found and the node has no backups of its own, the newest of each name. NOT_FOUND: there is none. */
+CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err);
 
 /* ---- keys */
 

@@ -151,24 +151,9 @@ static bool has_backup(const cx_stored_backups *stored, const char *id)
 static bool choose_backups(const cx_run *run, const struct copy_options *option, cx_repo *from,
                            cx_list *ids, cx_err *err)
 {
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
-
     for (size_t i = 0; i < run->arg_count; i++)
         cx_list_add(ids, run->args[i]);
-    if (ids->count > 0)
-        return true;
-    if (option->all && option->place.name == NULL ? !cx_repo_all_backups(from, &stored, err)
-                                                  : !cx_repo_backups(from, &stored, err))
-        return false;
-    for (size_t i = 0; i < stored.count; i++) {
-        if (!stored.items[i].is_complete)
-            continue;
-        if (!option->all)
-            cx_list_free(ids);
-        cx_list_add(ids, stored.items[i].id);
-    }
-    return ids->count > 0 || cx_fail(err, CX_NOT_FOUND, "%s has no backup of node %s",
-                                     cx_dest_name(from->dest), from->node_id);
+    return ids->count > 0 || backup_choose_ids(from, option->all, ids, err);
 }
 
 static bool prepare_copy(const struct copy_options *option, struct copying *copying, cx_err *err)

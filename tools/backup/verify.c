@@ -33,7 +33,7 @@ static const cx_option options[] = {
 static bool choose_backups(cx_run *run, const struct verify_options *option, cx_repo *repo,
                            cx_list *ids, cx_err *err)
 {
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
+    CX_AUTO(cx_list_free) cx_list chosen = {0};
 
     if (run->arg_count > 0) {
         if (option->all || option->latest)
@@ -42,14 +42,11 @@ static bool choose_backups(cx_run *run, const struct verify_options *option, cx_
             cx_list_add(ids, run->args[i]);
         return true;
     }
-    if (option->all && option->place.name == NULL ? !cx_repo_all_backups(repo, &stored, err)
-                                                  : !cx_repo_backups(repo, &stored, err))
+    if (!backup_choose_ids(repo, option->all, &chosen, err))
         return false;
-    for (size_t i = stored.count; i-- > 0;)
-        if (stored.items[i].is_complete && (option->all || ids->count == 0))
-            cx_list_add(ids, stored.items[i].id);
-    return ids->count > 0 || cx_fail(err, CX_NOT_FOUND, "%s has no backup of node %s",
-                                     cx_dest_name(repo->dest), repo->node_id);
+    for (size_t i = chosen.count; i-- > 0;)
+        cx_list_add(ids, chosen.items[i]);
+    return true;
 }
 
 /* One backup in the document of `verify`. */

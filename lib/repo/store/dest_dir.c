@@ -24,8 +24,9 @@ enum {
     LATER_MAX = 128, /* files: two descriptors each */
     LATER_BYTES_MAX =
         128 * 1024 * 1024, /* of which the checksums are compared while they are cached */
-    FOLDER_DEPTH_MAX = 8,  /* below a repository there are 5 levels */
-    ROOM_MIN = 64 * 1024,  /* with less beside the object, the disk counts as full */
+    NEW_TRIES = 10,
+    FOLDER_DEPTH_MAX = 8, /* below a repository there are 5 levels */
+    ROOM_MIN = 64 * 1024, /* with less beside the object, the disk counts as full */
 };
 
 /* What was written to a file, for comparing when it is read back. Poly1305 with a random key misses
@@ -320,17 +321,24 @@ static bool explain_full(const struct dir *dir, size_t size, cx_err *err)
                    "unfinished ones have left");
 }
 
-static bool put_object(void *self, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
+static bool put_once(struct dir *dir, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
 {
-    struct dir *dir = self;
     CX_AUTO(place_close) struct place place = {.folder = -1};
     bool is_later = how == CX_PUT_LATER;
 
-    return (open_place(dir, key, is_later ? MAKE_LATER : MAKE, &place, err) &&
-            explain_failure(is_later ? put_later(dir, &place, bytes, err)
-                                     : put_now(&place, bytes, how, err),
-                            &place, err)) ||
-           explain_full(dir, bytes.size, err);
+    return open_place(dir, key, is_later ? MAKE_LATER : MAKE, &place, err) &&
+           explain_failure(is_later ? put_later(dir, &place, bytes, err)
+                                    : put_now(&place, bytes, how, err),
+                           &place, err);
+}
+
+/* New objects are written before a lock is held. Its holder may then sweep the temporary file, or remove the empty folder. */
+static bool put_object(void *self, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
+{
+    for (int tries = 1; !put_once(self, key, bytes, how, err); tries++)
+        if (how != CX_PUT_NEW || err->code != CX_NOT_FOUND || tries == NEW_TRIES)
+            return explain_full(self, bytes.size, err);
+    return true;
 }
 
 static bool get_object(void *self, const char *key, size_t size_max, cx_buffer *bytes, cx_err *err)
