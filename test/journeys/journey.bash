@@ -148,9 +148,13 @@ start_postfix() {
     done
 }
 
-# mails: what the Postfix of any machine has delivered for you@example.com.
+# mails: subject and text of what the Postfix of any machine has delivered for you@example.com.
 mails() {
-    cat "$MACHINES"/node-*/var/mail/you 2>/dev/null || true
+    cat "$MACHINES"/node-*/var/mail/you 2>/dev/null | awk '
+        /^From / {close("base64 -d"); is_text = 0}
+        is_text {print | "base64 -d"}
+        !is_text && /^Subject:/ {print; fflush()}
+        /^$/ {is_text = 1}' || true
 }
 
 # has_mail PATTERN: the subject of a mail matches.
