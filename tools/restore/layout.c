@@ -151,19 +151,16 @@ static void list_service_paths(const json_t *service, cx_list *sorted)
         qsort(sorted->items, sorted->count, sizeof *sorted->items, compare_paths);
 }
 
-/* An exchange of the whole directory would take along what is mounted in it, and what no backup has on purpose. */
-static bool must_merge(const restore_job *job, const char *path)
+static bool is_folder(const char *path)
 {
     struct stat info;
 
-    return stat(path, &info) == 0 && S_ISDIR(info.st_mode) &&
-           (job->glob != NULL || restore_has_mounts(path) ||
-            json_array_size(json_object_get(json_object_get(job->service, "backup"), "exclude")) >
-                0);
+    return stat(path, &info) == 0 && S_ISDIR(info.st_mode);
 }
 
 /* The directories that the description names, as far as the backup has them. One that is in another of them comes back with
- * that one. */
+ * that one. A directory that exists is merged into: an exchange would take along what is mounted in it, and what no backup
+ * has on purpose. */
 static bool lay_out_service(restore_job *job, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list paths = {0};
@@ -183,7 +180,7 @@ static bool lay_out_service(restore_job *job, cx_err *err)
             return cx_fail(err, CX_TOO_LARGE, "more than %d folders", RESTORE_PLACES_MAX);
         if (entry == NULL) {
             cx_list_add(&job->absent, path);
-        } else if (entry->kind == CX_TAR_FOLDER && must_merge(job, path)) {
+        } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
             if (!restore_plan_merge(job, path, path + 1, err))
                 return false;
         } else {

@@ -3,9 +3,6 @@
  * Entries reach their place by rename, which can't cross a mount. So each mount that gets entries has a stage of its own. */
 #include <errno.h>
 #include <fcntl.h>
-#include <mntent.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -174,19 +171,4 @@ bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix
             return false;
     }
     return add_places(&plan, prefix, err);
-}
-
-bool restore_has_mounts(const char *folder)
-{
-    CX_AUTO(cx_free) char *real = realpath(folder, NULL);
-    FILE *table = real == NULL ? NULL : setmntent("/proc/self/mounts", "re");
-    const struct mntent *mount;
-    bool found = false;
-
-    if (table == NULL)
-        return true;
-    while (!found && (mount = getmntent(table)) != NULL)
-        found = restore_below(mount->mnt_dir, real) != NULL;
-    endmntent(table);
-    return found;
 }

@@ -185,8 +185,6 @@ CX_MUST_CHECK bool restore_swap(restore_job *job, cx_err *err);
  * has a file, or the other way round. */
 CX_MUST_CHECK bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix,
                                       cx_err *err);
-/* Whether the directory is a mount point or has one in it; true when that can't be found out. */
-bool restore_has_mounts(const char *folder);
 /* Moves the stage's entries into place. Other files stay, except in a restore of a whole service: there they join the
  * replaced files, unless the description excludes them or they are mounted. */
 CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);

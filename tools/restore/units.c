@@ -1,4 +1,4 @@
-/* Restoring a service: its units are stopped while its folders are exchanged, and run while its streams are loaded. */
+/* Restoring a service: its units are stopped while its files are replaced, and run while its streams are loaded. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
