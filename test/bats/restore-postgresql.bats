@@ -104,7 +104,7 @@ server_state() {
 @test "load-postgresql: the dump of one database replaces only that; CX_DISCARD_OLD drops what was replaced" {
     pg_dump -Fc shop >"$BATS_TEST_TMPDIR/shop.dump"
     sql shop -c 'DELETE FROM notes'
-    run ! load_dump < <(head -c -20 "$BATS_TEST_TMPDIR/shop.dump")
+    run ! load_dump < <(head -c "$(($(stat -c %s "$BATS_TEST_TMPDIR/shop.dump") / 2))" "$BATS_TEST_TMPDIR/shop.dump")
     assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 0
 
     CX_DISCARD_OLD=1 load_dump <"$BATS_TEST_TMPDIR/shop.dump"

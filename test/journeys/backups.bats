@@ -1,0 +1,149 @@
+#!/usr/bin/env bats
+# doc/disaster-recovery.md, the shipped descriptions and the recipe for PostgreSQL: data is written, saved by the timers' own units,
+# destroyed and restored, and read again without cx.
+# shellcheck disable=SC2016 # scripts for the machines
+
+load journey
+
+page=doc/disaster-recovery.md
+recipe="A nightly dump of PostgreSQL to S3"
+
+setup_file() {
+    begin_journey 1
+    make_cluster 1
+}
+
+# run_timer NAME: what that timer starts, now.
+run_timer() {
+    on node-1 systemctl is-active --quiet "$1.timer"
+    on node-1 systemctl start "$1.service" || fail "$(on node-1 journalctl --lines 20 --unit "$1")"
+}
+
+# sql DATABASE STATEMENT…
+sql() {
+    printf '%s;\n' "${@:2}" | on node-1 runuser -u postgres -- psql --no-psqlrc -qtA --set ON_ERROR_STOP=1 "$1"
+}
+
+redis() {
+    on node-1 redis-cli "$@"
+}
+
+digest_of_orders() {
+    sql "${1:-shop}" "SELECT count(*), md5(string_agg(line, '' ORDER BY id)) FROM orders"
+}
+
+# count: the agent's answer, which is how many messages it has had.
+count() {
+    as_user node-1 'cx-queue send --to tally --content 1 --wait 30s --json' | jq -r .reply
+}
+
+@test "backups: the timer's backup brings back the state of an agent, after the data was destroyed" {
+    on node-1 install -m 755 /dev/stdin /usr/local/bin/tally <<'AGENT'
+#!/bin/bash
+while read -r message; do
+    echo >>tally
+    jq -c --argjson count "$(wc -l <tally)" '{in_reply_to: .message_id, performative: "inform", content: $count}' <<<"$message"
+done
+AGENT
+    as_user node-1 'cx-agents deploy -' <<<'{"id": "tally", "command": ["/usr/local/bin/tally"]}'
+    assert_equal "$(count)" 1
+    follow node-1 "$page" "A nightly backup" 1
+    follow node-1 "$page" "A nightly backup" 2
+    run_timer cx-backup
+
+    on node-1 bash -c 'find /var/lib/caxton -name tally -type f -delete; echo garbage >/var/lib/caxton/registry.db'
+    follow node-1 "$page" "The server runs, but its data is damaged"
+
+    assert_equal "$(count)" 2
+}
+
+@test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {
+    follow node-1 "$page" "A nightly backup" 3
+    follow node-1 "$page" "Does it work?"
+    follow node-1 "$page" "Keep the keys elsewhere"
+    # age reads a passphrase only from a terminal.
+    on node-1 bash -ec 'cd /home/ops && mkdir /root/kit && script -qec "age -d -o /root/kit.tar recovery-kit.age" /dev/null <passphrase
+        tar -xf /root/kit.tar -C /root/kit && cmp "$(find /root/kit -name identity.txt)" /etc/caxton/backup/identity.txt'
+}
+
+@test "backups: any directory comes back elsewhere, and a file in its place" {
+    as_user node-1 'echo first >notes.txt; echo scratch >notes.tmp; rm cx_new.deb'
+    follow node-1 "$page" "Any folder"
+    assert_equal "$(on node-1 bash -c 'cd /srv/restored/home/ops && stat -c "%U %n" notes.*')" "ops notes.txt"
+
+    as_user node-1 'echo broken >notes.txt; echo new >new.txt'
+    as_user node-1 "$(grep -o 'sudo cx-restore run --path /home/ops/notes.txt[^`]*' "$CX_ROOT/$page")"
+
+    assert_equal "$(as_user node-1 'cat notes.txt new.txt; stat -c %U notes.txt')" $'first\nnew\nops'
+}
+
+@test "backups: the timer saves PostgreSQL, nginx and Redis by their shipped descriptions" {
+    on node-1 bash -c "echo 'requirepass \"two words\"' >>/etc/redis/redis.conf"
+    on node-1 systemctl start postgresql nginx redis-server
+    wait_until 60 sql postgres 'SELECT 1'
+    sql postgres "CREATE ROLE app LOGIN PASSWORD 'Secret-1'" 'CREATE DATABASE shop OWNER app'
+    sql shop 'SET ROLE app' 'CREATE TABLE orders AS SELECT id, repeat(md5(id::text), 3) AS line FROM generate_series(1, 50001) AS id' \
+        "INSERT INTO orders VALUES (0, 'CREATE ROLE postgres;')"
+    digest_of_orders >"$BATS_FILE_TMPDIR/orders"
+    on node-1 tee /var/www/html/index.html <<<shop
+    redis --pass 'two words' set order paid
+    as_user node-1 'sudo cp /usr/share/cx/services/{postgresql,nginx,redis}.yaml /etc/caxton/services/'
+    run_timer cx-backup-services
+}
+
+@test "backups: nginx serves its page again, and Redis has what it had in memory" {
+    on node-1 rm -r /var/www /etc/nginx /etc/caxton/services/nginx.yaml
+    redis --pass 'two words' flushall
+
+    as_user node-1 'sudo cx-restore run --service nginx && sudo cx-restore run --service redis'
+
+    assert_equal "$(outside curl --silent http://10.0.0.1/)" shop
+    assert_equal "$(redis --no-auth-warning --pass 'two words' get order)" paid
+}
+
+@test "backups: PostgreSQL is back with its roles, on a server that has changed, and after its data was destroyed" {
+    local login='host=127.0.0.1 user=app password=Secret-1 dbname=shop'
+    sql postgres 'CREATE DATABASE staging OWNER app' "ALTER ROLE app PASSWORD 'other'"
+    sql shop 'DELETE FROM orders'
+    as_user node-1 'sudo cx-restore run --service postgresql'
+    assert_equal "$(digest_of_orders "$login")" "$(<"$BATS_FILE_TMPDIR/orders")"
+    sql staging 'SELECT 1'
+
+    on node-1 bash -c 'systemctl kill --signal KILL "postgresql@*"; rm -rf /var/lib/postgresql/*/main'
+    as_user node-1 'sudo cx-restore run --service postgresql'
+    wait_until 30 sql postgres 'SELECT 1'
+    assert_equal "$(digest_of_orders "$login")" "$(<"$BATS_FILE_TMPDIR/orders")"
+    # The server is systemd's again.
+    run -0 on node-1 bash -c 'cat "/proc/$(head -n 1 /var/lib/postgresql/*/main/postmaster.pid)/cgroup"'
+    assert_output --partial /postgresql@
+}
+
+@test "backups: the recipe's nightly dump goes to S3 encrypted, and replaces the database" {
+    local before endpoint='s|region=us-east-1|&\&endpoint=http://10.0.0.254:9000\&path_style=1|; /cx-backup keygen/d'
+    mkdir "$BATS_TEST_TMPDIR/s3"
+    start_outside s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" 10.0.0.254 9000 "$BATS_TEST_TMPDIR/s3"
+    wait_until 20 test -e "$BATS_TEST_TMPDIR/s3/requests"
+    on node-1 install -D -m 600 /dev/stdin /root/.aws/credentials <<<$'[default]\naws_access_key_id = test\naws_secret_access_key = test'
+    follow node-1 doc/recipes.md "$recipe" 1 "$endpoint"
+    sql shop "INSERT INTO orders VALUES (-1, 'after the first dump')"
+    before=$(digest_of_orders)
+    on node-1 env -i HOME=/root PATH=/usr/bin:/bin sh -c "$(cut -d' ' -f7- "$MACHINES/node-1/etc/cron.d/shop-db")" # as cron does
+
+    sql shop 'DROP TABLE orders'
+    follow node-1 doc/recipes.md "$recipe" 2 "$endpoint"
+
+    assert_equal "$(digest_of_orders)" "$before"
+    run -0 outside curl --silent --fail "http://10.0.0.254:9000$(jq -rs 'map(select(.method == "PUT").path | select(test("segments"))) | first' \
+        "$BATS_TEST_TMPDIR/s3/requests")" --output "$BATS_TEST_TMPDIR/segment"
+    assert_equal "$(head -n 1 "$BATS_TEST_TMPDIR/segment")" age-encryption.org/v1
+}
+
+# bats test_tags=long
+@test "backups: Redis with an append-only file has what it had" {
+    on node-1 bash -c "sed -i '/^requirepass/d; s/^appendonly no/appendonly yes/' /etc/redis/redis.conf && systemctl restart redis-server"
+    redis set basket full
+    as_user node-1 'sudo cx-backup create --service redis'
+    redis flushall
+    as_user node-1 'sudo cx-restore run --service redis'
+    assert_equal "$(redis get basket)" full
+}
