@@ -187,3 +187,13 @@ fail_large() {
     assert_json .count 400
     (($(awk '/VmHWM/ {print $2}' "/proc/$(pid_of node)/status") < 150000))
 }
+
+@test "a file that the command names stays writable when the spec says so" {
+    install -m 666 /dev/null "$WORK/ledger"
+    jq -n --arg work "$WORK" '{id: "tee", command: ["tee", "-a", "\($work)/ledger"], protocol: "lines", write: [$work]}' |
+        cx-agents deploy -
+
+    cx-queue send --to tee --text kept --wait 20s
+
+    wait_until 5 ledger_is kept
+}

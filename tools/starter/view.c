@@ -83,6 +83,16 @@ static bool is_system(const char *path)
     return false;
 }
 
+static bool may_write(const agent_order *order, const char *path)
+{
+    if (cx_path_is_within(path, order->folder))
+        return true;
+    for (size_t i = 0; i < order->write.count; i++)
+        if (cx_path_is_within(path, order->write.items[i]))
+            return true;
+    return false;
+}
+
 /* ---- the program */
 
 /* Whether a folder holds one program with what belongs to it, and not also what is others': the homes of people, what
@@ -129,6 +139,8 @@ static void add_program(const agent_order *order, const char *path, bool is_firs
     if (path[0] != '/' || is_system(path) || view_is_within(path, order->folder) ||
         stat(path, &about) < 0)
         return;
+    if (!is_first && may_write(order, path)) /* it is in view, and must not become read-only */
+        return;
     if (find_hidden(order, path) != NULL) {
         /* The program lies in a folder that agents must not see, for example beside the state
          * folders. Only the program's file is shown, and only if every user may read and run it:
@@ -143,16 +155,6 @@ static void add_program(const agent_order *order, const char *path, bool is_firs
         add_path(view, folder, VIEW_READ, true);
     else if (!S_ISDIR(about.st_mode) || is_of_program(order, path))
         add_path(view, path, VIEW_READ, true);
-}
-
-static bool may_write(const agent_order *order, const char *path)
-{
-    if (cx_path_is_within(path, order->folder))
-        return true;
-    for (size_t i = 0; i < order->write.count; i++)
-        if (cx_path_is_within(path, order->write.items[i]))
-            return true;
-    return false;
 }
 
 /* Whether the agent could choose where path leads: on the way there is a link in a folder that it writes. */
