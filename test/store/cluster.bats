@@ -13,6 +13,7 @@ teardown() {
     end_daemons
 }
 
+# bats test_tags=long
 @test "a host with 10,000 waiting messages is destroyed: its agent runs elsewhere within 10 s, and does all of them in order" {
     local ledgers=$BATS_TEST_TMPDIR/ledgers host destroyed seconds
     local-cluster up --nodes 3
@@ -41,6 +42,7 @@ teardown() {
     assert_equal "$(head -n 1 "$ledgers/done.ndjson" | jq .attempt)" 2
 }
 
+# bats test_tags=long
 @test "ten failovers under 300 messages a second keep all promises" {
     need_right network
     run "$CX_ROOT/test/chaos/failover"
@@ -53,6 +55,7 @@ says() {
     [[ $("${@:2}" 2>&1 || true) == *"$1"* ]]
 }
 
+# bats test_tags=long
 @test "a store that is away, or on one disk, is named by status, health, the alert, the dashboard and the runbook" {
     CX_CLUSTER_WATCH=yes local-cluster up --nodes 1
     eval "$(local-cluster env node-1)"

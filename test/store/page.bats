@@ -78,6 +78,7 @@ stores_are() {
     [[ $(cx-node status --all | jq -r '[.nodes[].store.state] | unique[]') == "$1" ]]
 }
 
+# bats test_tags=long
 @test "doc/shared-store.md works as it stands: set up with verified TLS, a failover, a new standby, a dump" {
     local number
     local-cluster up --nodes 2 --base "$CX_NETWORK"
