@@ -144,6 +144,14 @@ journal() {
     assert_equal "$(states)" active
 }
 
+@test "upgrade: a canary that starts again by itself goes back, although every check is good" {
+    start_daemon upgrade rolling-upgrade --to 0.1.1 "${quick[@]}" --canary-duration 30s
+    wait_until 60 eval 'journal | grep monitor_canary'
+    set_node '.nodes["node-2"].started_at = "later"'
+    wait "$(pid_of upgrade)" || (($? == 1))
+    assert_equal "$(versions)" "0.1.0 0.1.0 0.1.0"
+}
+
 @test "upgrade: a node that never comes back stops it; it is rolled back, the others keep their version" {
     behaves '{"0.1.1/node-3": "gone"}'
     run --separate-stderr upgrade

@@ -157,19 +157,17 @@ start_typing() {
 }
 
 @test "recipes: nginx is upgraded behind HAProxy and no request fails; the run waits for each lock of apt, and says for whom" {
-    local file
+    local file holder
     for file in /var/lib/apt/lists/lock /var/cache/apt/archives/lock /var/lib/dpkg/lock-frontend; do
         hold_lock_of node-2 "$file"
     done
     start_requests
 
     start_typing "$(block doc/recipes.md "Upgrade nginx" 2 | sed 's/duration 10s/duration 2s/')"
-    wait_until 120 grep -q 'node-2: waiting for .*hold-lists' "$BATS_TEST_TMPDIR/terminal.log"
-    on node-2 systemctl stop hold-lists
-    wait_until 60 grep -q 'node-2: waiting for .*hold-archives' "$BATS_TEST_TMPDIR/terminal.log"
-    on node-2 systemctl stop hold-archives
-    wait_until 120 grep -q 'node-2: waiting for .*hold-dpkg' "$BATS_TEST_TMPDIR/terminal.log"
-    on node-2 systemctl stop hold-dpkg
+    for holder in hold-{lists,dpkg,archives}; do
+        wait_until 120 grep -q "node-2: waiting for .*$holder" "$BATS_TEST_TMPDIR/terminal.log"
+        on node-2 systemctl stop "$holder"
+    done
     wait "$(pid_of terminal)" || fail "$(tail "$BATS_TEST_TMPDIR/terminal.log")"
 
     assert_serving "$NEW"

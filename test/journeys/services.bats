@@ -68,7 +68,7 @@ add_job() {
 }
 
 served_serial() {
-    outside openssl s_client -connect 10.0.0.1:8443 -CAfile "$MACHINES/node-1/etc/caxton/certs/ca.crt" -verify_return_error \
+    outside openssl s_client -connect 10.0.0.1:4443 -CAfile "$MACHINES/node-1/etc/caxton/certs/ca.crt" -verify_return_error \
         -verify_hostname wiki.internal </dev/null 2>/dev/null | openssl x509 -noout -serial
 }
 
@@ -76,7 +76,7 @@ served_serial() {
     local serial
     follow node-1 doc/recipes.md "A certificate for a service" >&2
     # openssl reads its files once, and the unit has no reload.
-    printf '[Service]\nExecStart=openssl s_server -quiet -www -accept 8443 -cert %s/tls.crt -key %s/tls.key\n' /etc/caxton/wiki{,} \
+    printf '[Service]\nExecStart=openssl s_server -quiet -www -accept 4443 -cert %s/tls.crt -key %s/tls.key\n' /etc/caxton/wiki{,} \
         >"$MACHINES/node-1/etc/systemd/system/wiki.service"
     on node-1 systemctl start wiki
     as_user node-1 'echo "unit: wiki.service" | sudo tee -a /etc/caxton/services/wiki.yaml' >&2
