@@ -15,7 +15,7 @@ invitation() {
 
 # well HOST: nothing is wrong there but what a busy machine causes.
 well() {
-    { on "$1" cx-health all --all || true; } | jq -e '[.checks[] | select(.status != "ok")
+    { on "$1" cx-health all --all || true; } | jq -e '[.checks[] | select(.status != "ok" and (.informational | not))
         | select(.name | IN("cpu_usage", "message_processing_time", "disk_usage", "memory_usage") | not)] == []'
 }
 

@@ -33,6 +33,12 @@ check_is() {
     assert_json '[.checks[] | select(.name == "configuration").status]' '["ok","ok","ok"]'
 }
 
+@test "of two alerts about one value, the one that fires first draws the line of the check" {
+    echo 'alerts: {warning: [{name: early, condition: cert_expiry < 100d, action: send_alert},
+        {name: late, condition: cert_expiry < 10d, action: send_alert}]}' >"$BATS_TEST_TMPDIR/alerts.yaml"
+    check_is 'warning .*< 100d' cert_expiry certs --alerts "$BATS_TEST_TMPDIR/alerts.yaml"
+}
+
 @test "a revocation list of another CA is named by the very next check, also on its own host" {
     cx-ca init --ca-dir "$BATS_TEST_TMPDIR/other" >/dev/null
     cx-ca crl --ca-dir "$BATS_TEST_TMPDIR/other" >/dev/null
