@@ -31,7 +31,12 @@ put_back() {
 
 # reads NAME NODE: curl, because cx itself would refuse to show a revoked certificate.
 reads() {
-    curl --silent --fail --insecure --cert "$1/operator.crt" --key "$1/operator.key" "https://$CX_NETWORK.${2#node-}:8080/api/v1/node" >/dev/null
+    curl --silent --fail --insecure --cert "$1/operator.crt" --key "$1/operator.key" "https://$CX_NETWORK.1${2#node-}:8080/api/v1/node" >/dev/null
+}
+
+# is_refused NAME NODE: while that node lets others in.
+is_refused() {
+    cx-node status --node "$2" >/dev/null && ! reads "$@"
 }
 
 # alone COMMAND…: cx-ca as on a host that reaches no node.
@@ -62,8 +67,8 @@ alone() {
     validate_schema distribute-crl
     assert_json .revoked 2
     for node in node-1 node-2; do
-        run ! reads eve $node
-        run ! reads bob $node
+        is_refused eve $node
+        is_refused bob $node
     done
     cx-ca audit verify
 }
@@ -108,7 +113,7 @@ alone() {
     run --separate-stderr caxton security distribute-crl --nodes node-1,node-2
     assert_success
     assert_json .revoked 2
-    run ! reads eve node-1
+    is_refused eve node-1
     cmp "$ca/crl.pem" cluster/node-2/certs/crl.pem
 }
 

@@ -44,6 +44,10 @@ shown_certificate() {
     outside timeout 10 openssl s_client -connect "10.0.0.$1:8080" </dev/null 2>/dev/null | openssl x509
 }
 
+ends_soon() {
+    [[ $(shown_certificate "$1" | openssl x509 -checkend $((30 * 86400))) == "Certificate will expire" ]]
+}
+
 members() {
     on node-1 cx-gossip members | jq -r '[.members[] | "\(.node_id) \(.addr) \(.status)"] | sort | join(", ")'
 }
@@ -192,7 +196,8 @@ is_serving() {
     on node-1 systemctl is-active cx-renew.timer
 
     on node-1 cx-ca issue --node-id node-1 --validity 10d --force --output /etc/caxton/certs
-    on node-1 systemctl start cx-renew.service
+    wait_until 20 ends_soon 1
+    on node-1 systemctl start cx-renew.service || fail "$(on node-1 journalctl --unit cx-renew --lines 10)"
     shown_certificate 1 | openssl x509 -checkend $((80 * 86400))
 }
 
@@ -209,6 +214,20 @@ is_serving() {
     on node-2 bash -o pipefail -ec "$hint"
     on node-2 systemctl enable --now caxton
     assert_equal "$(members)" "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive"
+}
+
+# bats test_tags=long
+@test "document: the CA's host renews its own certificate although ssh reaches no other host" {
+    on node-2 systemctl stop ssh
+    on node-1 cx-ca issue --node-id node-2 --validity 10d --output /root/short
+    cp "$MACHINES"/node-1/root/short/node.{crt,key} "$MACHINES/node-2/etc/caxton/certs/"
+    on node-1 cx-ca issue --node-id node-1 --validity 10d --force --output /etc/caxton/certs
+    wait_until 20 ends_soon 1
+    wait_until 20 ends_soon 2
+
+    run ! on node-1 systemctl start cx-renew.service
+    on node-1 journalctl --unit cx-renew --lines 10 --output cat
+    openssl x509 -in "$MACHINES/node-1/etc/caxton/certs/node.crt" -checkend $((80 * 86400))
 }
 
 # bats test_tags=long

@@ -18,6 +18,7 @@ enum { ASK_MS = 2000 };
 /* What the records lacked. */
 struct missing {
     size_t revocations, certificates;
+    size_t published; /* those of the revocations that the CA's own crl.pem has */
 };
 
 /* ---- taking in */
@@ -182,16 +183,19 @@ static bool settle(const cx_run *run, ca_store *store, const struct missing *mis
                   "nodes were added, and open tokens are revoked",
                   missing->revocations, missing->certificates);
     return revoke_tokens(store, err) && audit_missing(store, missing, err) &&
-           ca_crl_keep_up(store, err);
+           (missing->revocations == missing->published || ca_crl_keep_up(store, err));
 }
 
 bool ca_catch_up(const cx_run *run, ca_store *store, cx_err *err)
 {
     struct missing missing = {0};
 
-    return store->db == NULL ||
-           (take_list_file(store, store->place.crl, &missing, err) &&
-            look_around(run, store, &missing, err) && settle(run, store, &missing, err));
+    if (store->db == NULL)
+        return true;
+    if (!take_list_file(store, store->place.crl, &missing, err))
+        return false;
+    missing.published = missing.revocations;
+    return look_around(run, store, &missing, err) && settle(run, store, &missing, err);
 }
 
 bool ca_catch_up_with(const cx_run *run, ca_store *store, const char *path, cx_err *err)
