@@ -1,0 +1,42 @@
+#!/usr/bin/env bats
+# remove-node: the nodes count one less afterwards, or it says that they don't.
+
+load common
+
+teardown() {
+    local-cluster down --dir "$BATS_TEST_TMPDIR/cluster" --purge >/dev/null || true
+}
+
+counts() {
+    [[ $(cx-lock list --node node-2 | jq .expected) == "$1" ]]
+}
+
+has_failed() {
+    cx-gossip members | jq -e --arg node "$1" 'any(.members[]; .node_id == $node and .status == "failed")'
+}
+
+# bats test_tags=long
+@test "remove-node: finishes the removal of a node that gossip has forgotten, and changes nothing with a wrong passphrase" {
+    local dir=$BATS_TEST_TMPDIR/cluster
+    local-cluster up --no-watch --nodes 3 --dir "$dir" --base "$CX_NETWORK" >/dev/null
+    local-cluster up --no-watch --nodes 4 --dir "$dir" >/dev/null
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    wait_until 20 counts 4
+    local-cluster kill node-4
+    wait_until 30 has_failed node-4
+
+    run --separate-stderr caxton remove-node node-4 --yes --passphrase-file "$BATS_TEST_TMPDIR/missing"
+    assert_error not_found
+    has_failed node-4
+
+    # A node's certificate can't sign a removal.
+    CX_CERT_DIR=$dir/node-2/certs cx-gossip remove node-4 --prune
+    cx-ca revoke --node-id node-4
+    counts 4
+    run --separate-stderr caxton remove-node node-4 --yes
+    assert_success
+    validate_schema --lines procedure-record
+    counts 3
+    run --separate-stderr caxton remove-node node-4 --yes
+    assert_error not_found
+}
