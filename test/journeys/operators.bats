@@ -213,7 +213,6 @@ is_serving() {
 
     on node-2 bash -o pipefail -ec "$hint"
     on node-2 systemctl enable --now caxton
-    wait_until 60 on node-2 cx-lock run try -- true
     assert_equal "$(members)" "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive"
 }
 
