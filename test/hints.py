@@ -21,7 +21,7 @@ SUBSTITUTION = re.compile(r"\$\((?:[^()]|\([^()]*\))*\)")
 MENTION = re.compile(r"(?<![\w/.-])(caxton|cx-[a-z]+) ((?:(?!caxton |cx-)[^;,|&`()'\"])*)")
 # Words that follow the name of a program in a sentence about it.
 PROSE = set("""a after alone and are as at before but by can could did does ended ends failed for from had has have here if in is
-    it may must needs not of on only or ran reads running runs says should start starts that the there to
+    it may must needs not of on only or ran reads running runs says should start starts that the then there to
     was when which will with without""".split())
 
 Commands = dict[tuple[str, ...], set[str]]  # the words of a command: its options
