@@ -41,8 +41,7 @@ get_mills_since_epoch() {
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
 # Debian's programs come before others of the same name: a python3 of one's own starts up to ten times slower.
-# build/quick/lib has a jq that starts in no time: see scripts/test.
-PATH=$CX_BUILD:$CX_ROOT/scripts:$CX_ROOT/build/quick/lib:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+PATH=$CX_BUILD:$CX_ROOT/scripts:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # Nobody's own certificates and settings.
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME LC_CTYPE=C.UTF-8
@@ -52,10 +51,12 @@ unset CX_CONFIG CX_NODE
 # A test that is not about watchers has none beside it.
 export CX_CLUSTER_WATCH=no
 
-# debian_jq: for a file or a test that runs what users copy, with the jq that users have.
-debian_jq() {
-    PATH=${PATH/"$CX_ROOT/build/quick/lib:"/}
-}
+# Only the tests' own lines use the jq that starts quickly (see scripts/test). What they test has Debian's, as users do.
+if [[ -x $CX_ROOT/build/quick/bin/jq ]]; then
+    jq() {
+        "$CX_ROOT/build/quick/bin/jq" "$@"
+    }
+fi
 
 # share_programs FOLDER: for tests that act as another user. If others can't enter the checkout, the programs are copied to
 # FOLDER, once, and run from there.

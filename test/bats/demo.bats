@@ -61,7 +61,6 @@ leaves_all_well() {
 }
 
 @test "the demo shows every step, loses no message, and leaves four upgraded nodes" {
-    debian_jq
     run demo
     part_1_ran
     part_2_ran

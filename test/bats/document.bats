@@ -7,7 +7,6 @@
 # $CX_REMOTE says, and the service `caxton` is that node's two processes.
 
 load common
-debian_jq
 
 setup_file() {
     # They share the cluster, and one stops a node.

@@ -4,7 +4,6 @@
 load common
 load hosts
 load pages
-debian_jq
 
 # Pages that are read on servers, and the test that runs their commands.
 declare -gA run_elsewhere=(

@@ -3,7 +3,6 @@
 
 load ../bats/common
 load ../bats/pages
-debian_jq
 
 setup_file() {
     need dnsmasq haproxy

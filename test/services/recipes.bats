@@ -5,7 +5,6 @@ load ../bats/common
 load ../bats/fake
 load ../bats/pages
 load ../bats/receiver
-debian_jq
 
 setup_file() {
     ((EUID == 0)) || skip "the dump runs as the user postgres: needs root"

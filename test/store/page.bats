@@ -3,7 +3,6 @@
 # own folders of PostgreSQL.
 
 load ../bats/common
-debian_jq
 
 setup() {
     ((EUID == 0)) || skip "only root runs programs as postgres"
