@@ -1,0 +1,117 @@
+#!/usr/bin/env bats
+# doc/alerts.md and the recipe "A message to your phone", on two hosts. The receivers are a web server of the test's own.
+
+load journey
+
+setup_file() {
+    begin_journey 2
+    start_hook
+    make_cluster 2
+}
+
+# came PATH TEXT: how many requests for that path had that text in their body.
+came() {
+    jq -s --arg path "$1" --arg text "$2" 'map(select(.path == $path and (.body | tostring | contains($text)))) | length' "$HOOKED/received"
+}
+
+has_come() {
+    (($(came "$@") > 0))
+}
+
+# status_has CHECK STATUS [TEXT]: a row of `caxton status`.
+status_has() {
+    { on node-1 caxton status --json || (($? == 1)); } | jq -e --arg name "$1" --arg status "$2" --arg text "${3-}" \
+        '.checks[] | select(.name == $name and .status == $status and (.message | contains($text)))'
+}
+
+@test "alerts: a new cluster warns that alerts go only to the log, which does not fail the status" {
+    wait_until 30 status_has receivers warning "only to the log on node-1, node-2"
+
+    run --separate-stderr on node-1 caxton status --json
+    assert_json '.checks[] | select(.name == "receivers").informational' true
+}
+
+@test "recipes: the phone gets a readable message when the shop is down, and the status names the host without it" {
+    follow node-2 doc/recipes.md "A message to your phone" 1 "s,https://ntfy.sh,$HOOK," >&2
+
+    wait_until 90 has_come /your-secret-topic "[FIRING] service_down shop: page on node-2"
+
+    jq -se 'map(select(.path == "/your-secret-topic"))[0] | (.body | startswith("[FIRING]")) and (.headers.title | contains("shop"))' "$HOOKED/received"
+    status_has receivers warning "only to the log on node-1:"
+    status_has policy_consistency warning "(node-1) and (node-2)"
+}
+
+@test "alerts: a file with a near name is a warning" {
+    as_user node-1 'echo "alerts: {}" | sudo tee /etc/caxton/policies/alerts.yml' >&2
+
+    wait_until 60 status_has configuration warning alerts.yml
+
+    on node-1 rm /etc/caxton/policies/alerts.yml
+}
+
+@test "alerts: a secret that only root can read fails the test, as it would fail a real alert" {
+    local name policy
+    policy=$(sed -n '/^```yaml/,/^```$/{/^```$/q; /^```/!p}' "$CX_ROOT/doc/alerts.md" | sed "s,type: pagerduty\,,& url: '$HOOK/pagerduty'\,,")
+    for name in node-{1,2}; do
+        as_user "$name" "umask 077; echo ' KEY ' | sudo tee /etc/caxton/pagerduty.key; echo $HOOK/slack | sudo tee /etc/caxton/slack.url" >&2
+        as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' <<<"$policy" >&2
+    done
+
+    run --separate-stderr as_user node-1 'sudo cx-health test-action send_alert'
+
+    assert_error permission
+    assert_equal "$(came /slack '')" 0
+    run as_user node-1 'sudo cx-config check'
+    assert_output --partial slack.url
+    wait_until 60 status_has configuration warning pagerduty.key
+}
+
+@test "alerts: with secrets of the user caxton, the test arrives, and so does the alert that has waited" {
+    local name
+    for name in node-{1,2}; do
+        as_user "$name" 'sudo chown caxton /etc/caxton/pagerduty.key /etc/caxton/slack.url'
+    done
+
+    as_user node-1 'sudo cx-health test-action send_alert' >&2
+
+    has_come /slack "this is a test"
+    wait_until 60 has_come /pagerduty "service_down shop"
+    jq -se 'map(select(.path == "/pagerduty").body.routing_key) | unique == ["KEY"]' "$HOOKED/received"
+    wait_until 30 status_has receivers ok
+    wait_until 30 status_has policy_consistency ok
+}
+
+@test "alerts: a program that needs more than the watcher's sandbox fails the test" {
+    as_user node-1 "echo 'alerts: {actions: {note: {type: exec, command: [/usr/bin/touch, /var/lib/noted]}}}' >note.yaml"
+
+    run --separate-stderr as_user node-1 'sudo cx-health test-action note --alerts note.yaml'
+
+    assert_failure
+    [[ $stderr == *'Read-only file system'* ]]
+}
+
+@test "alerts: a slow mail server gets the mail once, and its refusal is quoted" {
+    local mailed=$BATS_TEST_TMPDIR/mailed
+    mkdir "$mailed"
+    echo 2.5 >"$mailed/delay"
+    start_outside mail /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" smtp 10.0.0.254 2525 "$mailed"
+    wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/2525'
+    as_user node-1 'cat >mail.yaml' <<<'alerts: {actions: {mail: {type: smtp, server: "10.0.0.254:2525", tls: none,
+        from: cx@example.com, to: [you@example.com], timeout: 1s, send_resolved: false}}}'
+
+    as_user node-1 'sudo cx-health test-action mail --alerts mail.yaml' >&2
+    assert_equal "$(wc -l <"$mailed/received")" 1
+
+    echo '554 5.7.1 Message rejected as spam' >"$mailed/reply"
+    run --separate-stderr as_user node-1 'sudo cx-health test-action mail --alerts mail.yaml'
+    [[ $stderr == *'554 5.7.1 Message rejected as spam'* ]]
+}
+
+@test "alerts: the commands list and silence, and each receiver has heard of the shop once" {
+    run --separate-stderr follow node-1 doc/alerts.md "List, silence and acknowledge"
+
+    assert_success
+    assert_output --partial service_down
+    wait_until 30 on node-2 bash -c 'cx-health alerts --json | jq -e ".silences[] | select(.reason == \"new disk\")"'
+    assert_equal "$(came /your-secret-topic "service_down shop") $(came /pagerduty "service_down shop")" "1 1"
+}
