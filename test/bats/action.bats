@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-health test-action: each way to tell somebody, against a receiver of ours.
+# shellcheck disable=SC2153 # receiver.bash sets RECEIVED
 
 load common
 load fake

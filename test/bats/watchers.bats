@@ -49,15 +49,15 @@ disk() {
 
 # watcher NUMBER [PROGRAM]
 watcher() {
-    local alerts share=()
-    alerts=$(alerts_of "$1")
+    local file share=()
+    file=$(alerts_of "$1")
     if [[ -n ${2-} ]]; then # an earlier release, which has no key `disabled`
         share=("CX_SHARE=${2%/build/*}/share")
-        grep -v '^  disabled:' "$alerts" >"$alerts.old-$1"
-        alerts+=.old-$1
+        grep -v '^  disabled:' "$file" >"$file.old-$1"
+        file+=.old-$1
     fi
     CX_CONFIG=$BATS_TEST_TMPDIR/node-$1/config.yaml start_daemon "watch-$1" \
-        env "${share[@]}" "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$alerts"
+        env "${share[@]}" "${2:-cx-health}" watch --policy "$HEALTH" --alerts "$file"
 }
 
 # alerts_of NUMBER: the alerts.yaml of that host: its own, if the test has made one, else the common one.
@@ -286,7 +286,7 @@ restart_agent() {
 @test "a watcher that died is missed by the others, until it is there again" {
     three
     printf '  critical: [{name: gone, condition: watcher, action: page}]\n' >"$BATS_TEST_TMPDIR/rule"
-    sed -i -e "/critical:/{r $BATS_TEST_TMPDIR/rule" -e 'd}' "$ALERTS"
+    sed -i -e "/critical:/{r $BATS_TEST_TMPDIR/rule" -e 'd}' -e 's/disabled: \[/&watcher_down, /' "$ALERTS"
     kill -HUP "$(pid_of watch-1)" "$(pid_of watch-3)"
     stop_daemon watch-2 KILL
     wait_until 20 paged 'firing gone node-2'
