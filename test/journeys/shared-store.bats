@@ -111,7 +111,7 @@ END
         for name in node-{1,2,3}; do
             as_user "$name" 'sudo cx-ca refresh'
         done
-        [[ $round != switch ]] || as_user node-1 'cx-agents endorse'
+        [[ $round != switch ]] || as_user node-1 'sudo cx-agents endorse'
     done
 
     restart_standby
@@ -125,7 +125,7 @@ END
 
 # bats test_tags=long
 @test "shared store: nodes and the standby refuse a server whose certificate is revoked" {
-    as_user node-1 'sudo cx-ca revoke --service store --reason key_compromise && caxton security distribute-crl'
+    as_user node-1 'sudo cx-ca revoke --service store --reason key_compromise && sudo caxton security distribute-crl'
     is_refused() { on "$1" cx-node status --json | jq -e '.store | .state == "away" and (.problem | contains("revoked"))'; }
 
     wait_until 60 is_refused node-3
