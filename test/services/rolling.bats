@@ -216,7 +216,7 @@ has_failed_check() { # NODE
 
 # bats test_tags=long
 @test "restart: a crash before the run stops nothing; one after a copy's turn does, and --resume gives it another turn" {
-    echo 1 | tee "$shop"/node-{1,2,3}/restarts
+    echo 5 | tee "$shop"/node-{1,2,3}/restarts
     during_turn resume 3 rolling-restart --service shop
     echo 1 >"$shop/node-2/restarts"
     end_turn
