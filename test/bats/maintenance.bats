@@ -290,6 +290,17 @@ next_review_has() {
     [[ -z $(compgen -G "$TMPDIR/cx-drill-*") ]]
 }
 
+@test "a timer skips the drill on a host whose identity is kept elsewhere; by hand it fails" {
+    mv "$dir/node-1/etc/backup/identity.txt" "$BATS_TEST_TMPDIR/"
+    run --separate-stderr maintenance quarterly --task disaster_recovery_drill
+    local by_hand=$status
+    run --separate-stderr maintenance quarterly --scheduled --task disaster_recovery_drill
+    mv "$BATS_TEST_TMPDIR/identity.txt" "$dir/node-1/etc/backup/"
+    assert_success
+    assert_equal "$(jq -sr '[.[] | select(.step == "disaster_recovery_drill").status] | last' <<<"$output")" skipped
+    assert_equal "$by_hand" 1
+}
+
 @test "the policy decides what is done: a task that is taken out does not run, an unknown one is named" {
     echo 'maintenance: {daily: [cleanup_temp_files]}' >"$dir/node-1/etc/policies/maintenance.yaml"
     maintain daily
