@@ -151,12 +151,15 @@ static void describe_fault(const json_t *item, struct findings *findings)
                        detail, name);
 }
 
-/* A service whose backup has failed has an alert of its own. */
-static bool is_service_failure(const json_t *item, const json_t *node)
+/* A service whose backup has failed has an alert of its own. So has a node that does not run, and a sample may fall into a
+ * routine restart. */
+static bool has_own_alert(const json_t *item, const json_t *node)
 {
     const json_t *service;
     size_t i;
 
+    if (has_text(item, "name", "cx-maintenance-sample"))
+        return has_text(item, "detail", "exit status 69"); /* EX_UNAVAILABLE */
     if (!has_text(item, "name", "cx-backup-services") || !has_text(item, "state", "failed"))
         return false;
     json_array_foreach (json_object_get(json_object_get(node, "services"), "services"), i, service)
@@ -179,7 +182,7 @@ static void find_faults(const cx_health_node *node, cx_check_kind kind, struct f
         if (kind_of(item) != kind)
             continue;
         findings->count++;
-        if (has_text(item, "state", "ok") || is_service_failure(item, node->node))
+        if (has_text(item, "state", "ok") || has_own_alert(item, node->node))
             continue;
         if (!has_text(item, "state", "missing")) {
             describe_fault(item, findings);
@@ -245,6 +248,15 @@ static void check_kind(const cx_health_policy *policy, const cx_health_node *nod
                    checks);
 }
 
+/* A node without ca_url has no timer of its own: the host of the CA renews for all, and may be the one that is away. */
+static bool is_renewal_unknown(const cx_health_node *node)
+{
+    const json_t *item = cx_timers_find(items_of(node->node), "cx-renew");
+
+    return node->is_other_silent && !node->is_renewed_elsewhere &&
+           has_text(item, "state", "missing") && !has_text(item, "detail", "");
+}
+
 /* ---- public */
 
 json_t *cx_timers_parse(const char *text, const json_t *previous)
@@ -279,12 +291,31 @@ json_t *cx_timers_find(const json_t *items, const char *name)
     return NULL;
 }
 
+int64_t cx_backup_period_seconds(const json_t *policy)
+{
+    json_t *schedule = json_object_get(json_object_get(policy, "backup"), "schedule"), *entry;
+    int64_t days = 0;
+    const char *kind;
+
+    json_object_foreach (schedule, kind, entry) {
+        int64_t own = has_text(entry, "frequency", "monthly")  ? 31
+                      : has_text(entry, "frequency", "weekly") ? 7
+                                                               : 1;
+
+        if (!has_text(entry, "frequency", "") && (days == 0 || own < days))
+            days = own;
+    }
+    return (days > 0 ? days : 1) * DAY_SECONDS;
+}
+
 void cx_health_check_timers(const cx_health_policy *policy, const cx_health_node *node,
                             int64_t wall_ms, json_t *checks)
 {
     check_kind(policy, node, CX_CHECK_TIMERS, "no timer is missing, stopped or failed", wall_ms,
                checks);
-    check_kind(policy, node, CX_CHECK_RENEWAL, "a timer renews the certificate", wall_ms, checks);
+    if (!is_renewal_unknown(node))
+        check_kind(policy, node, CX_CHECK_RENEWAL, "a timer renews the certificate", wall_ms,
+                   checks);
     check_kind(policy, node, CX_CHECK_BACKUP, "no backup has failed or is overdue", wall_ms,
                checks);
 }

@@ -25,6 +25,9 @@ json_t *cx_timers_parse(const char *text, const json_t *previous);
 /* The item of this name; NULL: none. */
 json_t *cx_timers_find(const json_t *items, const char *name);
 
+/* The shortest time between two backups of a backup policy's document, but at least a day; a day for NULL. */
+int64_t cx_backup_period_seconds(const json_t *policy);
+
 /* Appends `timers`, `renewal` and `backup`, each only where the node has or needs such work. */
 void cx_health_check_timers(const cx_health_policy *policy, const cx_health_node *node,
                             int64_t wall_ms, json_t *checks);

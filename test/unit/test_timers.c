@@ -151,6 +151,46 @@ static void any_timer_is_watched_and_no_answer_is_not_ok(void **state)
     assert_check(3, json_object(), false, "renewal", "");
 }
 
+static void a_sample_that_found_no_node_is_no_failed_timer(void **state)
+{
+    static const char *const rows[][3] = {{"cx-maintenance-sample", "exit status 69", "ok"},
+                                          {"cx-maintenance-sample", "exit status 74", "warning"},
+                                          {"cx-maintenance-daily", "exit status 69", "warning"}};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++)
+        assert_check(i,
+                     json_pack("{s:{s:[{s:s, s:s, s:s}]}}", "timers", "items", "name", rows[i][0],
+                               "state", "failed", "detail", rows[i][1]),
+                     false, "timers", rows[i][2]);
+}
+
+static void renewal_is_not_judged_while_the_node_that_may_do_it_is_away(void **state)
+{
+    static const struct {
+        const char *detail; /* not empty: the node has no ca_url */
+        bool is_other_silent;
+        const char *status;
+    } rows[] = {{"set ca_url", true, ""}, {"set ca_url", false, "warning"}, {"", true, "warning"}};
+    cx_health_policy policy;
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free) json_t *checks = json_array();
+        CX_AUTO(cx_json_free)
+        json_t *document = json_pack("{s:{s:[{s:s, s:s, s:s}]}}", "timers", "items", "name",
+                                     "cx-renew", "state", "missing", "detail", rows[i].detail);
+        cx_health_node node = {
+            .node_id = "node-1", .node = document, .is_other_silent = rows[i].is_other_silent};
+
+        cx_health_check_timers(&policy, &node, now_ms, checks);
+        assert_string_equal(cx_json_text_or_empty(cx_timers_find(checks, "renewal"), "status"),
+                            rows[i].status);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -158,6 +198,8 @@ int main(void)
         cmocka_unit_test(a_certificate_warns_only_when_its_renewal_is_missing_failed_or_late),
         cmocka_unit_test(a_backup_is_overdue_by_its_schedule_and_only_where_one_is_set_up),
         cmocka_unit_test(any_timer_is_watched_and_no_answer_is_not_ok),
+        cmocka_unit_test(a_sample_that_found_no_node_is_no_failed_timer),
+        cmocka_unit_test(renewal_is_not_judged_while_the_node_that_may_do_it_is_away),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

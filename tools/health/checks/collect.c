@@ -78,6 +78,7 @@ static void complete_answers(health_answers *answers)
         const cx_api_node *node = &answers->nodes->items[i];
 
         answers->has_renewer |= cx_health_renews_all(answers->node_documents[i]);
+        answers->has_silent |= answers->node_documents[i] == NULL;
         if (node->api_addr[0] == '\0' && strcmp(node->status, "alive") == 0)
             cx_fail(
                 &answers->node_errors[i], CX_UNAVAILABLE,
@@ -115,6 +116,7 @@ cx_health_node health_answer(const health_answers *answers, size_t at)
         .agents = agents ? answers->agent_documents[at] : NULL,
         .error = node != NULL && agents ? &answers->agent_errors[at] : &answers->node_errors[at],
         .is_renewed_elsewhere = answers->has_renewer,
+        .is_other_silent = answers->has_silent,
     };
 }
 

@@ -25,6 +25,7 @@ typedef struct health_answers {
         **agent_documents; /* [i] belongs to nodes->items[i]; NULL: errors[i] says why */
     cx_err *node_errors, *agent_errors;
     bool has_renewer; /* one of them renews the certificates of all */
+    bool has_silent;  /* one of them has not answered */
 } health_answers;
 
 /* Asks all nodes for GET /api/v1/node and, with `agents`, those that answer for GET /api/v1/agents. */

@@ -8,11 +8,9 @@
 #include "base/time.h"
 #include "config/policy.h"
 #include "config/service_backup.h"
+#include "health/timers.h"
 
-enum {
-    DAY_SECONDS = 86400,
-    SLACK_SECONDS = 2 * 3600, /* the delay that is allowed, as for the node's backup */
-};
+enum { SLACK_SECONDS = 2 * 3600 }; /* the delay that is allowed, as for the node's backup */
 
 /* Since when the file is as it is now. What it asks for has been expected for at least that long. */
 static int64_t changed_ms(const char *path)
@@ -52,27 +50,13 @@ static json_t *list_beats(const json_t *service, service_expected *expected)
     return beats;
 }
 
-/* By the most frequent entry of the policy's schedule; at least 1. */
-static int days_between_backups(const cx_config *config)
+static int64_t backup_period_seconds(const cx_config *config)
 {
     CX_AUTO(cx_json_free) json_t *policy = NULL;
-    int days = 31;
-    const char *type;
-    json_t *entry;
     cx_err ignored;
 
-    if (!cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored))
-        return 1;
-    json_object_foreach (json_object_get(json_object_get(policy, "backup"), "schedule"), type,
-                         entry) {
-        const char *frequency = cx_json_text_or_empty(entry, "frequency");
-
-        if (strcmp(frequency, "weekly") == 0)
-            days = 7;
-        else if (strcmp(frequency, "monthly") != 0)
-            return 1;
-    }
-    return days;
+    return cx_backup_period_seconds(
+        cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored) ? policy : NULL);
 }
 
 static void add_backup(const cx_config *config, const json_t *service, service_expected *expected,
@@ -95,7 +79,7 @@ static void add_backup(const cx_config *config, const json_t *service, service_e
                                       "backup_age", since_ms);
     json_object_set_new(note, "since", cx_json_time(since_ms));
     json_object_set_new(note, "max_age_seconds",
-                        json_integer(days_between_backups(config) * DAY_SECONDS + SLACK_SECONDS));
+                        json_integer(backup_period_seconds(config) + SLACK_SECONDS));
     json_object_set(entry, "backup", note);
 }
 

@@ -14,7 +14,6 @@ enum {
     STATES_OLD_MS = 2 * 60 * 1000,
     START_MS = 60 * 1000, /* the daemons of a host start side by side */
     HOUR_MS = 3600 * 1000,
-    DAY_SECONDS = 86400,
 };
 
 /* scripts/schedule makes cron write the exit status of each job to a file here. */
@@ -198,30 +197,6 @@ static void expect_jobs(const cx_config *config, const char *cron, json_t *timer
     }
 }
 
-/* The shortest time between two backups of the policy, but at least a day. */
-static int64_t backup_period_seconds(const cx_config *config)
-{
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    int64_t days = 0;
-    const char *kind;
-    json_t *entry;
-    cx_err ignored;
-
-    if (!cx_policy_load("backup", NULL, config->policy_dir, &document, &ignored))
-        return DAY_SECONDS;
-    json_object_foreach (json_object_get(json_object_get(document, "backup"), "schedule"), kind,
-                         entry) {
-        const char *frequency = cx_json_text_or_empty(entry, "frequency");
-        int64_t own = strcmp(frequency, "monthly") == 0  ? 31
-                      : strcmp(frequency, "weekly") == 0 ? 7
-                                                         : 1;
-
-        if (frequency[0] != '\0' && (days == 0 || own < days))
-            days = own;
-    }
-    return (days > 0 ? days : 1) * DAY_SECONDS;
-}
-
 /* ---- public */
 
 bool node_is_of_host(const cx_config *config)
@@ -254,11 +229,15 @@ void node_timers_expect_backups(const cx_config *config, const json_t *timers, i
 {
     CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config->policy_dir);
     CX_AUTO(cx_free) char *keys = cx_config_beside(config, "backup/recipients.txt");
+    CX_AUTO(cx_json_free) json_t *document = NULL;
     int64_t since_ms = modified_ms(policy != NULL ? policy : keys);
+    cx_err ignored;
 
     if (policy == NULL && cx_timers_find(json_object_get(timers, "items"), "cx-backup") == NULL)
         return;
+    if (!cx_policy_load("backup", NULL, config->policy_dir, &document, &ignored))
+        document = NULL;
     json_object_set_new(backup, "expected_since",
                         cx_json_time(since_ms > birth_ms ? since_ms : birth_ms));
-    json_object_set_new(backup, "period_seconds", json_integer(backup_period_seconds(config)));
+    json_object_set_new(backup, "period_seconds", json_integer(cx_backup_period_seconds(document)));
 }
