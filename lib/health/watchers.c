@@ -5,9 +5,10 @@
 
 char *cx_watcher_tag(const cx_watcher_facts *facts)
 {
-    return cx_format("%x,%x,%x,%x,%x,%s%s%s", facts->abilities, facts->alerts, facts->health,
+    return cx_format("%x,%x,%x,%x,%x,%s%s%s%s", facts->abilities, facts->alerts, facts->health,
                      facts->backup, facts->actions, facts->only_logs ? "L" : "",
-                     facts->fails ? "F" : "", facts->is_stale ? "S" : "");
+                     facts->fails ? "F" : "", facts->is_stale ? "S" : "",
+                     facts->logs_warnings ? "W" : "");
 }
 
 bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
@@ -25,6 +26,7 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
         tag = end + 1;
     }
     facts->only_logs = strchr(tag, 'L') != NULL;
+    facts->logs_warnings = strchr(tag, 'W') != NULL;
     facts->fails = strchr(tag, 'F') != NULL;
     facts->is_stale = strchr(tag, 'S') != NULL;
     return true;
@@ -36,7 +38,7 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
 struct census {
     size_t count, log_count;
     json_t *alerts, *health, *backup, *actions; /* by fingerprint */
-    json_t *flags;                              /* by "logs", "fails", "stale" */
+    json_t *flags;                              /* by "logs", "warnings", "fails", "stale" */
 };
 
 static void census_free(struct census *census)
@@ -90,6 +92,8 @@ static struct census count_watchers(const json_t *cluster)
         add_version(census.actions, facts.actions, member);
         if (facts.only_logs)
             add_host(census.flags, "logs", member);
+        else if (facts.logs_warnings)
+            add_host(census.flags, "warnings", member);
         if (facts.fails)
             add_host(census.flags, "fails", member);
         if (facts.is_stale)
@@ -151,21 +155,29 @@ static void check_receivers(const struct census *census, json_t *checks)
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     const char *logs = cx_json_text_or_empty(census->flags, "logs");
     const char *fails = cx_json_text_or_empty(census->flags, "fails");
-    bool is_new = census->log_count == census->count && fails[0] == '\0';
+    const char *warnings = cx_json_text_or_empty(census->flags, "warnings");
+    bool may_be_meant =
+        (census->log_count == 0 || census->log_count == census->count) && fails[0] == '\0';
 
     if (logs[0] != '\0')
         cx_buffer_addf(&message,
                        "critical alerts go only to the log on %s: set page_oncall in "
                        "policies/alerts.yaml",
                        logs);
+    if (warnings[0] != '\0')
+        cx_buffer_addf(&message,
+                       "%swarnings, such as a failed backup, go only to the log on %s: set "
+                       "send_alert in policies/alerts.yaml",
+                       message.size > 0 ? "; " : "", warnings);
     if (fails[0] != '\0')
         cx_buffer_addf(&message,
                        "%sa receiver does not work on %s: run cx-health test-action there",
                        message.size > 0 ? "; " : "", fails);
     if (message.size == 0)
-        add_check("receivers", FINE, "every critical alert has a receiver", checks);
+        add_check("receivers", FINE, "every critical alert and every warning has a receiver",
+                  checks);
     else
-        add_check("receivers", is_new ? INFORMATIONAL : ADVISORY, (const char *)message.data,
+        add_check("receivers", may_be_meant ? INFORMATIONAL : ADVISORY, (const char *)message.data,
                   checks);
 }
 

@@ -14,10 +14,11 @@ typedef struct cx_watcher_facts {
     uint32_t abilities;
     uint32_t alerts; /* the rules, and whom they reach */
     uint32_t health, backup;
-    uint32_t actions; /* how they are reached: mail servers, time-outs */
-    bool only_logs;   /* a critical alert has no receiver */
-    bool fails;       /* a receiver does not work */
-    bool is_stale;    /* config.yaml or the token file has changed since its start */
+    uint32_t actions;   /* how they are reached: mail servers, time-outs */
+    bool only_logs;     /* a critical alert has no receiver */
+    bool logs_warnings; /* a warning has none */
+    bool fails;         /* a receiver does not work */
+    bool is_stale;      /* config.yaml or the token file has changed since its start */
 } cx_watcher_facts;
 
 char *cx_watcher_tag(const cx_watcher_facts *facts); /* caller owns */
@@ -28,5 +29,6 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts);
  * tag. It is advisory: no procedure waits for it. */
 void cx_health_check_policies(const json_t *cluster, json_t *checks);
 /* The same, then the check `receivers`, and `watcher_settings` if a watcher is stale. When no host has a
- * receiver, as in a new cluster, the warning is informational: it does not count for the overall status. */
+ * receiver, as in a new cluster, or only warnings have none, the check is informational: it does not count
+ * for the overall status. */
 void cx_health_check_watchers(const json_t *cluster, json_t *checks);

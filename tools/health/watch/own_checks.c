@@ -62,7 +62,7 @@ static void judge_delivery(const watch_own *own, json_t *checks)
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     cx_judged about = {"node", own->node_id, CX_CHECK_DELIVERY};
     CX_AUTO(cx_json_free) json_t *actions = json_array();
-    size_t count = json_array_size(checks), at;
+    size_t at;
     json_t *text;
 
     if (own->late < 0) {
@@ -75,12 +75,10 @@ static void judge_delivery(const watch_own *own, json_t *checks)
         cx_buffer_addf(&message, "%s%s", at > 0 ? "; " : "", refusal);
         json_array_append_new(actions, cx_json_text_n(refusal, strcspn(refusal, " ")));
     }
-    cx_judge_as(own->policy, about, json_integer((json_int_t)own->late), "",
-                own->late > 0 ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
-                own->late > 0 ? (const char *)message.data : "no alert waits for its receiver",
-                checks);
-    if (own->late > 0 && json_array_size(checks) > count)
-        json_object_set(json_array_get(checks, count), "parts", actions);
+    cx_judge_parts(own->policy, about, json_integer((json_int_t)own->late), "",
+                   own->late > 0 ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
+                   own->late > 0 ? (const char *)message.data : "no alert waits for its receiver",
+                   actions, checks);
 }
 
 json_t *watch_own_checks(const watch_own *own)

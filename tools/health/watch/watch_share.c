@@ -89,6 +89,7 @@ void watch_announce(watch_self *watch)
         int64_t ability = cx_json_int_or_zero(abilities, rule->name);
 
         facts.only_logs |= ability == CX_ALERT_LOGS && strcmp(rule->severity, "critical") == 0;
+        facts.logs_warnings |= ability == CX_ALERT_LOGS && strcmp(rule->severity, "warning") == 0;
         facts.fails |= ability == CX_ALERT_FAILS;
     }
     facts.abilities = (uint32_t)cx_fingerprint_json(abilities);
