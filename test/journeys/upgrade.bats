@@ -1,0 +1,94 @@
+#!/usr/bin/env bats
+# Three hosts go from the package of the last release to today's, one at a time, while a client sends messages. The old
+# package is built from the history of git, once: see test/compat/build-release. $CX_UPGRADE_FROM names another commit.
+# bats file_tags=long
+
+load journey
+
+setup_file() {
+    local commit=${CX_UPGRADE_FROM-} log=$BATS_FILE_TMPDIR/build.log tree name
+    [[ -n $commit ]] || commit=$(jq -r .commit "$(printf '%s\n' "$CX_ROOT"/test/compat/releases/* | sort -V | tail -n 1)/release.json")
+    git -C "$CX_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null || skip "this checkout lacks the commit $commit"
+    begin_journey 3 --empty
+    tree=$(DPKG_DEB_COMPRESSOR_TYPE=none "$CX_ROOT/test/compat/build-release" "$commit" deb 2>"$log") || fail "$(tail -n 20 "$log")"
+    for name in node-{1,2,3}; do
+        install -m 644 "$tree"/build/cx_*.deb "$MACHINES/$name/root/old.deb"
+        on "$name" dpkg --install /root/old.deb >&2
+    done
+    make_cluster 3
+}
+
+# deploy_ledgers: an agent on each host, and one that moves. Each writes down the messages that it gets.
+deploy_ledgers() {
+    local number
+    for number in 1 2 3; do
+        as_user node-1 "cx-agents deploy --node node-$number --wait 60s -" <<<"{\"id\": \"pinned-$number\", \"command\": [\"counter\"]}"
+    done
+    as_user node-1 "cx-agents deploy --wait 60s -" <<<'{"id": "roaming", "command": ["counter"], "placement": "any"}'
+}
+
+# ledgers: the id of each message that an agent has worked on.
+ledgers() {
+    cat "$MACHINES"/node-*/var/lib/caxton/agents/{pinned-*,roaming}/log.ndjson 2>/dev/null | jq -r .message_id | sort
+}
+
+has_accepted() {
+    (($(wc -l <"$BATS_TEST_TMPDIR/accepted") >= $1))
+}
+
+# go_on: until 200 more messages are accepted.
+go_on() {
+    wait_until 120 has_accepted $(($(wc -l <"$BATS_TEST_TMPDIR/accepted") + 200))
+}
+
+nothing_is_missing() {
+    assert_equal "$(comm -23 <(sort "$BATS_TEST_TMPDIR/accepted") <(ledgers) | head)" ""
+}
+
+active_timers() {
+    on "$1" systemctl list-units --plain --no-legend --state active 'cx-*.timer' | cut -d' ' -f1 | sort
+}
+
+@test "upgrade: under load no message is lost or done twice, and afterwards every unit and timer is active" {
+    local name units
+    cd "$BATS_TEST_TMPDIR"
+    deploy_ledgers >&2
+    on node-1 cx-ca issue --operator load --role operator --output /root/load >&2
+    cp "$MACHINES"/node-1/root/load/* .
+    : >accepted
+    start_outside load /usr/bin/python3 "$CX_ROOT/test/journeys/send_messages.py" "$PWD" pinned-{1,2,3} roaming
+    go_on
+
+    for name in node-{3,2,1}; do
+        active_timers "$name" >"timers.$name"
+        follow "$name" doc/install.md "Upgrade" >&2
+        go_on
+    done
+    touch stop
+    wait_until 120 test -e summary
+
+    wait_until 120 nothing_is_missing
+    echo "# $(<summary); $(ledgers | wc -l) in the agents' ledgers" >&3
+    assert_equal "$(ledgers | uniq -d)" ""
+    assert_equal "$(jq .given_up summary)" 0
+    for name in node-{1,2,3}; do
+        assert_equal "$(on "$name" cx-node status --json | jq -r .version)" "$(cx-node --version | cut -d' ' -f2)"
+        mapfile -t units < <(on "$name" systemctl list-unit-files --no-legend 'cx-*.timer' 'caxton*.timer' | cut -d' ' -f1)
+        units+=(caxton cx-gossip cx-node cx-health-watch cx-service-checks caxton-agents.socket cx-renew.timer)
+        [[ $name != node-1 ]] || units+=(cx-ca-serve)
+        assert_equal "$name: $(on "$name" systemctl is-active "${units[@]}" | sort -u | xargs)" "$name: active"
+        assert_equal "$(comm -23 "timers.$name" <(active_timers "$name"))" ""
+        assert_equal "$(on "$name" systemctl --failed --no-legend)" ""
+        assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
+    done
+}
+
+@test "upgrade: timers that the old package took away with it come back with the new one" {
+    on node-3 dpkg --install /root/old.deb >&2
+    on node-3 dpkg --remove cx >&2
+    assert_equal "$(active_timers node-3)" ""
+
+    follow node-3 doc/install.md "Uninstall" 2 >&2
+
+    assert_equal "$(active_timers node-3)" "$(active_timers node-2)"
+}
