@@ -1,0 +1,16 @@
+# compat: what the files of test/compat load.
+# shellcheck shell=bash
+
+load ../bats/common
+debian_jq
+
+RELEASES=${CX_TEST_RELEASES:-$CX_ROOT/test/compat/releases}
+
+# assert_kept RECORDED NOW: the file NOW has every line of the file RECORDED.
+assert_kept() {
+    local lost name=${1#"$RELEASES/"}
+    [[ -s $1 ]] || fail "nothing is recorded in $1" || return
+    lost=$(grep -vxFf "$2" "$1" | sed "s/^/${name%%/*} /" | grep -vEf <(grep '^[^#]' "$CX_ROOT/test/compat/exceptions.txt")) || (($? == 1)) || return
+    [[ -z $lost ]] || fail "$name has $(wc -l <<<"$lost") lines that are no longer true:
+$(head -n 100 <<<"$lost")"
+}

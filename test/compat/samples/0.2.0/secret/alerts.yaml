@@ -1,0 +1,2 @@
+alerts:
+  heartbeat: {url_file: /etc/caxton/heartbeat.url}

@@ -1,0 +1,2 @@
+unit: web.service
+package: nginx
