@@ -52,7 +52,7 @@ struct shared_link {
     int64_t last_number; /* of a step */
     bool is_connecting, is_greeted, is_stopped;
     cx_list authorities; /* that the node had when it connected */
-    bool is_outdated;    /* it has another one now */
+    bool is_outdated;    /* it has others now */
     bool is_asking;      /* a request is under way */
     bool is_command;     /* that request is plain SQL, not steps */
     PGresult *result;    /* of this request; it counts only once the commit is confirmed */
@@ -249,8 +249,8 @@ static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
     steps->data[0] = '[';
     cx_buffer_add_text(steps, "]");
 
-    const char *const values[] = {link->options.node_id, (const char *)steps->data, schema,
-                                  session, changes, version};
+    const char *const values[] = {
+        link->options.node_id, (const char *)steps->data, schema, session, changes, version};
 
     return libpq->sendQueryParams(link->connection.pg, writes ? write_sql : sql, writes ? 6 : 2,
                                   NULL, values, NULL, NULL, 0);
@@ -610,7 +610,8 @@ void shared_link_check(shared_link *link)
         return;
     }
     shared_list_authorities(link->options.checks->trust, &authorities);
-    link->is_outdated = false;
+    link->is_outdated =
+        link->options.leader == NULL && authorities.count != link->authorities.count;
     for (size_t i = 0; i < authorities.count && link->options.leader == NULL; i++)
         link->is_outdated |= !cx_list_has(&link->authorities, authorities.items[i]);
     event_active(link->turn, 0, 0);

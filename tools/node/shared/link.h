@@ -63,8 +63,8 @@ CX_MUST_CHECK bool shared_link_start(shared_link *link, cx_err *err);
 /* For a link that reads, after its leader has changed. If the store is away, the link fails its jobs. Else it
  * connects to the leader's server. */
 void shared_link_follow(shared_link *link);
-/* After a change of checks->trust. A revoked server is left at once. For a new authority the link connects again between
- * two requests, which adds that to the store's label. */
+/* After a change of checks->trust. A revoked server is left at once. If the authorities have changed, the link connects
+ * again between two requests: that adds a new one to the store's label, and ends what a retired one has vouched for. */
 void shared_link_check(shared_link *link);
 /* Ends the connection for good. All jobs fail, also later ones. */
 void shared_link_stop(shared_link *link);
