@@ -25,6 +25,7 @@ struct prune {
         *segments;   /* that are stored; a slot's mark counts how often kept manifests name it */
     json_t *pending; /* id in hex -> since when, in milliseconds of the storage's clock */
     int64_t now_ms;
+    bool all_names;
     bool is_shared; /* other backups may be under way */
 };
 
@@ -72,7 +73,7 @@ static bool is_discarded(const struct prune *prune, const char *id)
 
 static bool is_chosen(const struct prune *prune, const cx_stored_backup *stored)
 {
-    return prune->spec->every_name || cx_repo_has_name(prune->spec->repo, stored);
+    return prune->all_names || cx_repo_has_name(prune->spec->repo, stored);
 }
 
 /* Whether it is, or was, a whole backup. */
@@ -224,6 +225,8 @@ static bool plan_backups(struct prune *prune, cx_err *err)
         cx_segments_at(prune->segments, i)->mark = 0;
     pruned->backups = cx_alloc(prune->stored.count + 1, sizeof *pruned->backups);
     cx_stored_names(&prune->stored, &names);
+    if (!prune->all_names && prune->spec->repo->name == NULL)
+        cx_stored_names(&prune->stored, &pruned->other_names);
     for (size_t i = 0; i <= names.count; i++)
         if (!plan_name(prune, i == 0 ? NULL : names.items[i - 1], err))
             return false;
@@ -421,7 +424,7 @@ static bool take_lock(struct prune *prune, cx_err *err)
     if (cx_repo_lock_take(spec->repo, "cx-backup prune", "prune",
                           spec->shares ? 0 : spec->lock_wait_ms, &prune->lock, err))
         return true;
-    prune->is_shared = err->code == CX_BUSY && spec->shares && !spec->every_name;
+    prune->is_shared = err->code == CX_BUSY && spec->shares && !spec->all_names;
     if (prune->is_shared)
         return cx_repo_lock_share(spec->repo, "cx-backup prune", "prune", spec->lock_wait_ms,
                                   &prune->lock, err);
@@ -444,7 +447,10 @@ bool cx_prune(const cx_prune_spec *spec, cx_pruned *pruned, cx_err *err)
     if (!cx_repo_check_exists(spec->repo, err) || (!spec->dry_run && !take_lock(&prune, err)))
         return false;
     if (!cx_repo_all_backups(spec->repo, &prune.stored, err) ||
-        !cx_repo_segments(spec->repo, &prune.segments, err) || !check_discard(&prune, err))
+        !cx_repo_segments(spec->repo, &prune.segments, err))
+        return false;
+    prune.all_names = spec->all_names || cx_repo_is_name_open(spec->repo, &prune.stored);
+    if (!check_discard(&prune, err))
         return false;
     if (prune.stored.count == 0 && cx_segments_count(prune.segments) == 0)
         return true;
@@ -474,5 +480,6 @@ void cx_pruned_free(cx_pruned *pruned)
         cx_free(&pruned->backups[i].problem);
     }
     cx_free(&pruned->backups);
+    cx_list_free(&pruned->other_names);
     *pruned = (cx_pruned){0};
 }

@@ -16,7 +16,7 @@ typedef struct cx_prune_spec {
     cx_repo *repo;
     const cx_minisign_public *key; /* NULL: signatures are not checked */
     cx_retention_policy retention;
-    bool every_name; /* else only the backups of the repository's name */
+    bool all_names; /* else those of the repository's name; all, too, if cx_repo_is_name_open */
     /* Go on while backups of other names are being made. Segments are left for a later run then. */
     bool shares;
     bool allow_missing; /* remove segments although there is no backup at all */
@@ -41,6 +41,7 @@ typedef struct cx_pruned_backup {
 typedef struct cx_pruned {
     cx_pruned_backup *backups;
     size_t count;
+    cx_list other_names; /* whose backups were not judged */
     size_t backups_removed;
     size_t segments_removed, segments_pending; /* pending: their grace period is not over */
     int64_t bytes_removed;

@@ -283,13 +283,18 @@ bool cx_repo_has_name(const cx_repo *repo, const cx_stored_backup *backup)
     return is_same_name(repo->name, backup->name);
 }
 
-bool cx_repo_find_name(cx_repo *repo, const cx_stored_backups *all, cx_err *err)
+bool cx_repo_is_name_open(const cx_repo *repo, const cx_stored_backups *all)
 {
-    if (repo->name != NULL || !repo->finds_name)
-        return true;
     for (size_t i = 0; i < all->count; i++)
         if (all->items[i].name == NULL)
-            return true;
+            return false;
+    return repo->name == NULL && repo->finds_name;
+}
+
+bool cx_repo_find_name(cx_repo *repo, const cx_stored_backups *all, cx_err *err)
+{
+    if (!cx_repo_is_name_open(repo, all))
+        return true;
     for (size_t i = 1; i < all->count; i++)
         if (!is_same_name(all->items[0].name, all->items[i].name)) {
             cx_fail(err, CX_USAGE, "%s holds backups of %s and of %s", cx_dest_name(repo->dest),

@@ -53,16 +53,29 @@ end_dump() {
     run -0 cx-backup status --repo "$repo"
     validate_schema cx-backup-status
     assert_json '[.destinations[] | [.ok, .backups]]' '[[true,2],[true,2]]'
-    run -0 cx-backup prune --quiet --repo "$repo" --keep-daily 7 --node-only
-    assert_json .removed '[]'
     run -0 cx-backup prune --quiet --repo "$repo" --keep-last 1
     assert_json '[(.kept, .removed) | map(.name) | unique | length]' '[2,2]'
     name=$(jq -r '.kept[1].name' <<<"$output")
     touch -d '-2 days' "$stored"/backups/*"$name"*/*
     cx-backup create --quiet --repo "$repo"
-    run -1 cx-backup status --repo "$repo"
+    run -1 cx-backup status --repo "$repo" --all-names
     assert_json '[.destinations[0].name, (.destinations[] | select(.ok | not).name)]' "[null,\"$name\"]"
-    run -0 cx-backup status --repo "$repo" --node-only
+}
+
+@test "beside the node's own backups, prune and status take other names only on request" {
+    local round
+    for round in 1 2; do
+        save --type full --name site
+        cx-backup create --quiet --repo "$repo" --type full
+    done
+    run -0 --separate-stderr cx-backup prune --repo "$repo" --keep-last 1
+    assert_json '[.removed[].name]' '[null]'
+    [[ $stderr == *"also has backups of site"* ]]
+    run -0 --separate-stderr cx-backup status --repo "$repo"
+    assert_json '[.destinations[].name]' '[null]'
+    [[ $stderr == *"also has backups of site"* ]]
+    run -0 cx-backup prune --quiet --repo "$repo" --keep-last 1 --all-names
+    assert_json '[.removed[].name]' '["site"]'
 }
 
 @test "backups of different names run at once, also of the same content; prune waits for each" {

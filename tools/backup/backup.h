@@ -57,6 +57,8 @@ CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place 
 /* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. Where the
  * name is to be found and the node has no backups of its own, the newest of each name. NOT_FOUND: there is none. */
 CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err);
+/* For a command that has taken only the node's own backups. */
+void backup_remark_other_names(const cx_run *run, const cx_repo *repo, const cx_list *names);
 
 /* ---- keys */
 

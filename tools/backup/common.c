@@ -113,12 +113,11 @@ static bool has_newer(const cx_stored_backups *stored, size_t at)
 bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err)
 {
     CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
-    bool every_name = repo->name == NULL && (all || repo->finds_name);
+    bool every_name;
 
     if (!cx_repo_all_backups(repo, &stored, err))
         return false;
-    for (size_t i = 0; i < stored.count && !all; i++)
-        every_name &= stored.items[i].name != NULL;
+    every_name = all ? repo->name == NULL : cx_repo_is_name_open(repo, &stored);
     for (size_t i = 0; i < stored.count; i++)
         if (stored.items[i].is_complete &&
             (every_name || cx_repo_has_name(repo, &stored.items[i])) &&
@@ -126,6 +125,17 @@ bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err)
             cx_list_add(ids, stored.items[i].id);
     return ids->count > 0 || cx_fail(err, CX_NOT_FOUND, "%s has no backup of node %s",
                                      cx_dest_name(repo->dest), repo->node_id);
+}
+
+void backup_remark_other_names(const cx_run *run, const cx_repo *repo, const cx_list *names)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+    for (size_t i = 0; i < names->count; i++)
+        cx_buffer_addf(&text, "%s%s", i > 0 ? ", " : "", names->items[i]);
+    if (names->count > 0)
+        cx_remark(run, "%s also has backups of %.300s: --name or --all-names includes them",
+                  cx_dest_name(repo->dest), (const char *)text.data);
 }
 
 /* ---- keys */

@@ -15,7 +15,7 @@ struct prune_options {
     const char *trusted_key;
     cx_list discard;
     int64_t wait_ms;
-    bool node_only, allow_missing;
+    bool all_names, allow_missing;
 };
 
 static const cx_option options[] = {
@@ -37,8 +37,9 @@ static const cx_option options[] = {
      "--keep option, no other"},
     {"trusted-key", CX_TEXT(struct prune_options, trusted_key), "FILE", NULL,
      "minisign public key: backups that it has not signed are never removed"},
-    {"node-only", CX_FLAG(struct prune_options, node_only), NULL, NULL,
-     "only the node's own backups; default: each name in turn"},
+    {"all-names", CX_FLAG(struct prune_options, all_names), NULL, NULL,
+     "each name in turn; default: the node's own backups, or each name where --repo has none of "
+     "these"},
     {"allow-missing", CX_FLAG(struct prune_options, allow_missing), NULL, NULL,
      "remove stored data even if the repository lists no backup"},
     BACKUP_PLACE_OPTIONS(struct prune_options, place),
@@ -115,6 +116,8 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
                   "%zu backups are not known to be good, see `doubtful`: only cx-backup prune "
                   "--discard ID removes them",
                   doubts);
+    if (!spec->shares) /* the timer takes each name in turn */
+        backup_remark_other_names(run, spec->repo, &pruned.other_names);
     *document = pruned_to_json(&pruned, spec->dry_run);
     return true;
 }
@@ -162,7 +165,7 @@ static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
     cx_minisign_public key;
     cx_prune_spec spec = {
         .key = &key,
-        .every_name = option->place.name == NULL && !option->node_only,
+        .all_names = option->all_names,
         .allow_missing = option->allow_missing,
         .grace_ms = option->grace_ms,
         .discard = &option->discard,
@@ -172,8 +175,8 @@ static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
     bool is_trusted = false;
     int64_t pending;
 
-    if (option->place.name != NULL && option->node_only)
-        return cx_fail(err, CX_USAGE, "prune: --name or --node-only, not both");
+    if (option->place.name != NULL && option->all_names)
+        return cx_fail(err, CX_USAGE, "prune: --name or --all-names, not both");
     if (!backup_config(run, &config, err) ||
         !choose_retention(option, config, &spec.retention, err) ||
         !backup_open_repo(config, &option->place, &repo, err) ||
@@ -199,13 +202,12 @@ const cx_command backup_prune = {
     .description =
         "The backups of each name are judged on their own. A backup stays when one of the --keep "
         "options keeps it; without any, when the defaults or the policy keep it. Its age counts "
-        "from its "
-        "arrival, by the storage's clock; days, weeks and months are those in which it was made. "
-        "The last "
-        "good full backup is always kept. Stored data is removed when no backup has used it for "
+        "from its arrival, by the storage's clock; days, weeks and months are those in which it "
+        "was made. The last good full backup is always kept. Stored data is removed when no backup "
+        "has used it for "
         "the grace period. If this command is killed, the repository stays intact, and the next "
-        "run goes on. "
-        "Exit status 1: some backups are damaged, unreadable or signed by another key. They are in "
+        "run goes on. Exit status 1: some backups are damaged, unreadable or signed by another "
+        "key. They are in "
         "`doubtful`, count for no rule, and stay until --discard names them.",
     .options = options,
     .options_size = sizeof(struct prune_options),

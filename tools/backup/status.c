@@ -13,15 +13,16 @@ enum { NOTE_MAX = 64 * 1024 };
 struct status_options {
     backup_place place;
     int64_t max_age_ms;
-    bool node_only;
+    bool all_names;
 };
 
 static const cx_option options[] = {
     BACKUP_PLACE_OPTIONS(struct status_options, place),
     {"max-age", CX_DURATION(struct status_options, max_age_ms), "DUR", "26h",
      "the newest backup of every destination must be younger than this"},
-    {"node-only", CX_FLAG(struct status_options, node_only), NULL, NULL,
-     "only the node's own backups; default: each name in turn"},
+    {"all-names", CX_FLAG(struct status_options, all_names), NULL, NULL,
+     "each name in turn; default: the node's own backups, or each name where --repo has none of "
+     "these"},
     {0},
 };
 
@@ -121,19 +122,22 @@ static bool add_results(const struct judging *judging, const struct status_optio
 {
     CX_AUTO(cx_stored_backups_free) cx_stored_backups all = {0};
     CX_AUTO(cx_list_free) cx_list names = {0};
-    bool has_node = !repo->finds_name, good = true;
+    bool is_open, good = true;
     cx_err err;
 
     cx_dest_allow_new(repo->dest); /* no backup is not ok either */
-    if (option->place.name != NULL || option->node_only)
+    if (option->place.name != NULL)
         return add_result(judging, repo, option->place.name, NULL, destinations);
     if (!cx_repo_all_backups(repo, &all, &err))
         return add_result(judging, repo, NULL, &err, destinations);
     cx_stored_names(&all, &names);
-    for (size_t i = 0; i < all.count; i++)
-        has_node |= all.items[i].name == NULL;
-    if (has_node || names.count == 0)
+    is_open = names.count > 0 && cx_repo_is_name_open(repo, &all);
+    if (!is_open)
         good = add_result(judging, repo, NULL, NULL, destinations);
+    if (!is_open && !option->all_names) {
+        backup_remark_other_names(judging->run, repo, &names);
+        return good;
+    }
     for (size_t i = 0; i < names.count; i++)
         good &= add_result(judging, repo, names.items[i], NULL, destinations);
     return good;
@@ -213,6 +217,8 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     bool all_good = true;
 
     document = json_pack("{s:b, s:o}", "ok", false, "destinations", destinations);
+    if (option->place.name != NULL && option->all_names)
+        return cx_fail(err, CX_USAGE, "status: --name or --all-names, not both");
     if (!backup_config(run, &config, err) ||
         !backup_open_repos(config, &option->place, &repos, err) ||
         !backup_read_recipients(run, &judging.recipients, err))
@@ -233,7 +239,8 @@ const cx_command backup_status = {
     .name = "status",
     .summary = "show the age of the last backups at every destination, and who is writing now",
     .description =
-        "Each name has a result of its own at each destination, the node's first. The age is that "
+        "With several names, each has a result at each destination, the node's first. The age is "
+        "that "
         "of the data: a copied backup is as old as its original. Exit status 1: a "
         "destination can't be reached or has no full backup, or its newest backup is too old, "
         "lacks files, or can't be opened by each of today's recipients.",
