@@ -124,6 +124,26 @@ state() {
     assert_error not_found
 }
 
+@test "--path: . is the working directory; neither it nor / restores the whole node" {
+    mkdir data
+    echo saved | tee data/state >src/a
+    cx-backup create --quiet --repo repo
+    save
+    echo live | tee data/state >src/a
+    run --separate-stderr bring --path /
+    assert_error usage
+    (cd src && cx-restore run --repo ../repo --path .)
+    assert_equal "$(cat data/state src/a)" $'live\nsaved'
+}
+
+@test "a merge that was killed while it removed its stage does not stop the next one" {
+    echo saved >src/a
+    save
+    mkdir -p out/.cx-restore.{new,old}-20260101T000000Z-1a2b/directory
+    bring --target out
+    [[ -e out$W/src/a && -d out/.cx-restore.old-20260101T000000Z-1a2b/directory && -z $(find out -name '*.new-*') ]]
+}
+
 @test "--at: the last backup up to a time, as the page writes it, in local time" {
     local time at
     need faketime
@@ -210,6 +230,27 @@ YAML
     assert_json '[.left_out[] | select(.name == "configuration" or .name == "site").kind]' '["component","backup"]'
     bring --component message_queues # carries the agent's state over
     [[ data/agents/echo/file -ef data/agents/echo/link && -p data/agents/echo/pipe ]]
+}
+
+@test "the node's restore works where data_dir is a mount point" {
+    mkdir -p disk/agents data
+    echo saved | tee disk/agents/state >disk/gossip.state
+    sqlite3 disk/registry.db 'CREATE TABLE saved (x)'
+    run -0 with_mounts bash -ec 'mount --bind disk data
+        cx-backup create --quiet --repo repo >/dev/null
+        echo live | tee data/{agents/state,agents/new,gossip.state,node.lock,registry.db,registry.db-wal} >/dev/null
+        cx-restore run --quiet --repo repo --component agent_registry >/dev/null
+        cat data/agents/state
+        cx-restore run --quiet --repo repo >/dev/null
+        cx-backup create --quiet --repo repo >/dev/null
+        cx-restore run --quiet --repo repo --target out >/dev/null
+        cx-restore verify | jq -c "[.ok, .id != null, (.old | length)]"'
+    assert_output $'live\n[true,true,2]'
+    assert_equal "$(find out -name '*.old-*')" ''
+    assert_equal "$(cat disk/{agents/*,gossip.state})" $'saved\nlive'
+    [[ -e disk/node.lock ]]
+    assert_equal "$(sqlite3 disk/registry.db .tables)" saved
+    assert_equal "$(cat disk/.cx-restore.old-*/{agents/new,registry.db-wal})" $'live\nlive'
 }
 
 @test "drill: it fails when the backup lacks a file that the settings name" {

@@ -431,3 +431,28 @@ is_done() {
     validate_schema cx-restore-run
     assert_json '.messages | [.undone, (.reason | length > 0)]' '[null,true]'
 }
+
+# bats test_tags=long
+@test "run: messages accepted after the backup are kept also where data_dir is a mount point of the node's user" {
+    local data=$BATS_TEST_TMPDIR/node-1/data
+    write_node 1
+    start_node 1
+    export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
+    repo=$BATS_TEST_TMPDIR/repo keys=$BATS_TEST_TMPDIR/keys
+    cx-backup keygen --quiet --output "$keys" >"$BATS_TEST_TMPDIR/.keygen"
+    identity=$keys/identity.txt trusted=$keys/sign.pub
+    deploy counter >"$BATS_TEST_TMPDIR/.deployed"
+    create >"$BATS_TEST_TMPDIR/.created"
+    send_message '{"message_id": "after", "receiver": "counter", "content": 1}' 10s >"$BATS_TEST_TMPDIR/.sent"
+    stop_daemon node-1
+    ((EUID != 0)) || chown -R 65534 "$data"
+    # shellcheck disable=SC2016 # for the inner shell
+    run -0 --separate-stderr with_mounts bash -c 'mount --bind "$0" "$0" && "$@"' "$data" \
+        cx-restore run --repo "$repo" --identity "$identity" --trusted-key "$trusted" --progress none
+    validate_schema cx-restore-run
+    assert_json .messages.undone_ids '["after"]'
+    assert_equal "$(stat -c %u "$data/queues.db")" "$(stat -c %u "$data")"
+    chown -R "$EUID" "$data"
+    start_node 1
+    [[ $(figure /api/v1/messages/stats .lost) == 1 ]]
+}

@@ -25,6 +25,8 @@ static const char *const not_agent_state[] = {
     "queues.db",
     "queues.db-*",
     ".cx-backup",
+    ".cx-restore.*",
+    "..cx-restore.*",
     "backup.json",
     "node.lock",
     "lost+found",

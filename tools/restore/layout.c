@@ -1,4 +1,5 @@
 /* Which components of a backup are restored, and which folders they replace. */
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,15 +75,13 @@ static char *without_last_slashes(const char *path)
     return cx_strndup(path, size);
 }
 
-static void add_place(restore_job *job, const char *path, const char *prefix, bool is_file,
-                      bool is_data)
+static void add_place(restore_job *job, const char *path, const char *prefix, bool is_file)
 {
     restore_place *place = &job->places[job->place_count++];
 
     *place = (restore_place){.path = without_last_slashes(path),
                              .prefix = prefix,
                              .is_file = is_file,
-                             .is_data = is_data,
                              .parent_fd = -1,
                              .stage_fd = -1};
     place->named = cx_strdup(place->path);
@@ -134,7 +133,7 @@ static const char *find_config(const restore_job *job)
     return "config/config.yaml";
 }
 
-static int compare_paths(const void *left, const void *right)
+int restore_compare_paths(const void *left, const void *right)
 {
     return strcmp(*(char *const *)left, *(char *const *)right);
 }
@@ -148,7 +147,7 @@ static void list_service_paths(const json_t *service, cx_list *sorted)
     json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), i, path)
         cx_list_take(sorted, without_last_slashes(json_string_value(path)));
     if (sorted->count > 0)
-        qsort(sorted->items, sorted->count, sizeof *sorted->items, compare_paths);
+        qsort(sorted->items, sorted->count, sizeof *sorted->items, restore_compare_paths);
 }
 
 static bool is_folder(const char *path)
@@ -184,9 +183,25 @@ static bool lay_out_service(restore_job *job, cx_err *err)
             if (!restore_plan_merge(job, path, path + 1, err))
                 return false;
         } else {
-            add_place(job, path, entry->path, entry->kind != CX_TAR_FOLDER, false);
+            add_place(job, path, entry->path, entry->kind != CX_TAR_FOLDER);
         }
     }
+    return true;
+}
+
+/* A directory of the node is exchanged in one step, unless it is a mount point. */
+static bool add_node_folder(restore_job *job, const char *path, const char *prefix, cx_err *err)
+{
+    const size_t first = job->place_count;
+    struct statx info;
+
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &info) < 0 ||
+        (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0)
+        add_place(job, path, prefix, false);
+    else if (!restore_plan_merge(job, path, prefix, err))
+        return false;
+    for (size_t i = first; i < job->place_count; i++)
+        job->places[i].is_data = prefix[0] == '\0';
     return true;
 }
 
@@ -213,7 +228,7 @@ static bool lay_out_target(restore_job *job, cx_err *err)
             return cx_fail(err, CX_INVALID, "--target: %s is in %s, which the next restore needs",
                            target, job->backup->needed.items[i]);
     if (!cx_exists(target)) {
-        add_place(job, target, "", false, false);
+        add_place(job, target, "", false);
         return true;
     }
     return restore_plan_merge(job, target, "", err);
@@ -233,6 +248,7 @@ static bool check_glob(const restore_job *job, cx_err *err)
 bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
 {
     const cx_config *config = job->config;
+    bool has_data = false;
 
     job->lock_fd = job->node_lock_fd = -1;
     if (!choose_components(job, names, err) || !check_glob(job, err))
@@ -243,17 +259,18 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
         return lay_out_service(job, err) && check_places(job, err);
     if (cx_list_has(&job->components, "configuration")) {
         add_place(job, config->path[0] != '\0' ? config->path : "/etc/caxton/config.yaml",
-                  find_config(job), true, false);
+                  find_config(job), true);
         job->places[0].is_config = true;
-        add_place(job, config->policy_dir, "config/policies", false, false);
+        if (!add_node_folder(job, config->policy_dir, "config/policies", err))
+            return false;
     }
-    if (cx_list_has(&job->components, "certificates"))
-        add_place(job, config->cert_dir, "certs", false, false);
-    for (size_t i = 0; data_components[i] != NULL; i++)
-        if (cx_list_has(&job->components, data_components[i])) {
-            add_place(job, config->data_dir, "", false, true);
-            break;
-        }
+    if (cx_list_has(&job->components, "certificates") &&
+        !add_node_folder(job, config->cert_dir, "certs", err))
+        return false;
+    for (size_t i = 0; i < job->components.count; i++)
+        has_data |= restore_is_data(job->components.items[i]);
+    if (has_data && !add_node_folder(job, config->data_dir, "", err))
+        return false;
     if (job->place_count == 0) {
         cx_fail(err, CX_USAGE, "--target is missing: backup %s has nothing of a node's data folder",
                 job->backup->manifest->id);
@@ -266,6 +283,6 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
 
 restore_place *restore_add_place(restore_job *job, const char *path)
 {
-    add_place(job, path, "", false, false);
+    add_place(job, path, "", false);
     return &job->places[job->place_count - 1];
 }

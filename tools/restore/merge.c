@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -50,6 +51,7 @@ static bool has_entry(int folder, const char *name, struct stat *info)
     return fstatat(folder, name, info, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
+/* Sorted, so that a database comes before its journals. */
 static bool list_names(const struct level *level, int folder, cx_list *names, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_beneath_path(folder, ".");
@@ -63,6 +65,8 @@ static bool list_names(const struct level *level, int folder, cx_list *names, cx
             cx_list_add(names, entry->d_name);
     failure = errno;
     closedir(directory);
+    if (names->count > 0)
+        qsort(names->items, names->count, sizeof *names->items, restore_compare_paths);
     errno = failure;
     return failure == 0 || fail_entry(level, "", err);
 }
@@ -146,10 +150,13 @@ static bool merge_level(struct level *level, cx_err *err);
 static bool merge_file(struct level *level, const char *name, cx_err *err)
 {
     struct stat info;
+    bool exists = has_entry(level->live, name, &info);
 
-    if (has_entry(level->live, name, &info)) {
-        if (level->job->keeps_existing)
-            return true;
+    if (exists && level->job->keeps_existing)
+        return true;
+    if (!move_journals(level, name, err))
+        return false;
+    if (exists) {
         if (S_ISDIR(info.st_mode))
             return errno = EISDIR, fail_entry(level, name, err);
         if (!open_old(level))
@@ -209,7 +216,7 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
     return true;
 }
 
-/* What no backup of the service has, on purpose, and what belongs to a restore or to the file system. */
+/* What no backup has, on purpose, and what belongs to a restore or to the file system. */
 static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
 {
     const json_t *backup = json_object_get(level->job->service, "backup"), *pattern;
@@ -219,7 +226,8 @@ static bool is_left_alone(const struct level *level, const char *name, const str
     json_array_foreach (json_object_get(backup, "exclude"), at, pattern)
         if (cx_exclude_matches(json_string_value(pattern), path, S_ISDIR(info->stx_mode)))
             return true;
-    return (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
+    return (level->place->is_data && !restore_covers_data(level->job, path)) ||
+           (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
            strstr(name, restore_merge_name) != NULL;
 }
 
@@ -263,16 +271,15 @@ static bool merge_level(struct level *level, cx_err *err)
     CX_AUTO(cx_list_free) cx_list names = {0};
 
     if (!list_names(level, level->stage, &names, err) ||
-        (level->job->service != NULL && level->job->glob == NULL && !move_newer_files(level, err)))
+        (level->job->target == NULL && level->job->glob == NULL && !move_newer_files(level, err)))
         return false;
-    for (size_t i = 0; i < names.count; i++)
-        if (!move_journals(level, names.items[i], err))
-            return false;
     for (size_t i = 0; i < names.count; i++) {
         const char *name = names.items[i];
         struct stat info;
 
-        if (level->above == NULL && strcmp(name, restore_mark_name) == 0)
+        /* A node's data remembers where it came from. */
+        if (level->above == NULL && strcmp(name, restore_mark_name) == 0 &&
+            !(level->place->is_data && level->path[0] == '\0'))
             continue;
         if (!has_entry(level->stage, name, &info))
             return fail_entry(level, name, err);

@@ -132,7 +132,7 @@ static bool add_places(const struct plan *plan, const char *prefix, cx_err *err)
         restore_place *place;
 
         cx_list_take(&job->texts, folder);
-        if (job->place_count == RESTORE_PLACES_MAX)
+        if (job->place_count >= RESTORE_PLACES_MAX - 2 /* room for the node's other places */)
             return cx_fail(err, CX_TOO_LARGE, "more than %d directories", RESTORE_PLACES_MAX);
         if (eaccess(folder, W_OK) < 0)
             return cx_fail_errno(err, "restore into %s", folder);

@@ -181,7 +181,7 @@ static bool is_unfinished_stage(const char *path)
 }
 
 /* NAME.new-X without a mark of its own is the old data of a run that was killed between the exchange
- * and the last rename: it gets the name that it should have had. */
+ * and the last rename: it gets the name that it should have had. The stage of a merge never holds old data. */
 static bool recover_sibling(const restore_place *place, const char *path, void *arg, cx_err *err)
 {
     const char *suffix =
@@ -190,7 +190,7 @@ static bool recover_sibling(const restore_place *place, const char *path, void *
     CX_AUTO(cx_free) char *parent = restore_parent(place->path);
 
     (void)arg;
-    if (is_unfinished_stage(path))
+    if (place->merged_into != NULL || is_unfinished_stage(path))
         return cx_remove_tree(path, err);
     if (rmdir(path) == 0) /* killed before the mark was written */
         return true;
@@ -223,8 +223,9 @@ bool restore_make_stages(restore_job *job, cx_err *err)
     CX_AUTO(cx_free) char *parent = NULL;
 
     /* The node's own folders are where its configuration says, which root trusts. */
-    for (size_t i = 0; i < job->place_count && (job->service != NULL || job->target != NULL); i++)
-        if (!restore_hold_parent(&job->places[i], err))
+    for (size_t i = 0; i < job->place_count; i++)
+        if ((job->service != NULL || job->target != NULL || job->places[i].merged_into != NULL) &&
+            !restore_hold_parent(&job->places[i], err))
             return false;
     parent = restore_parent(last->path);
     job->lock = cx_format("%s/.%s.cx-restore.lock", parent, restore_name(last->path));
@@ -307,12 +308,6 @@ static bool swap_folder(restore_place *place, const char *old, cx_err *err)
         place->is_exchanged = true;
         return sync_parent(place->path, err) && move_path(place->stage, old, err);
     }
-    if (errno == EBUSY || errno == EXDEV) {
-        cx_fail_errno(err, "replace %s", place->path);
-        return cx_hint(err,
-                       "it is a mount point: restore into a folder in it with --target, stop the "
-                       "node, and move the files");
-    }
     if (errno != EINVAL && errno != ENOSYS)
         return cx_fail_errno(err, "exchange %s and %s", place->stage, place->path);
     if (!move_path(place->path, old, err))
@@ -351,14 +346,13 @@ bool restore_swap(restore_job *job, cx_err *err)
 {
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
+        bool is_exchanged = place->is_used && place->merged_into == NULL;
 
         if ((place->is_data || job->target != NULL) && !lock_node(job, place, err))
             return false;
-        if (place->merged_into != NULL)
-            continue;
-        if ((place->is_used && !restore_carry_over(job, place, err)) ||
+        if ((is_exchanged && !restore_carry_over(job, place, err)) ||
             !restore_keep_undone(job, place, err) ||
-            (place->is_used && !place->is_file && !restore_hand_over(job, place, err)))
+            (is_exchanged && !place->is_file && !restore_hand_over(job, place, err)))
             return false;
     }
     for (size_t i = 0; i < job->place_count; i++) {

@@ -109,8 +109,9 @@ typedef struct restore_place {
 
 extern const char restore_mark_name[], restore_merge_name[];
 bool restore_is_data(const char *component);
-char *restore_parent(const char *path);     /* its folder; caller owns */
-const char *restore_name(const char *path); /* its name there */
+char *restore_parent(const char *path);                         /* its folder; caller owns */
+const char *restore_name(const char *path);                     /* its name there */
+int restore_compare_paths(const void *left, const void *right); /* for qsort of a cx_list */
 /* The rest of the path below the directory; "" for the directory itself; NULL when it is elsewhere. All is below "". */
 const char *restore_below(const char *path, const char *folder);
 /* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
@@ -168,6 +169,8 @@ bool restore_has_place(restore_job *job, const cx_content_entry *entry);
 json_t *restore_left_out(restore_job *job, bool is_whole);
 /* Whether a process has the node's lock. */
 CX_MUST_CHECK bool restore_node_runs(const cx_config *config, bool *runs, cx_err *err);
+/* Whether a path in data_dir belongs to a component that is restored. */
+bool restore_covers_data(const restore_job *job, const char *path);
 /* Copies into a stage what stays as it is, and names what can't be read. */
 CX_MUST_CHECK bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err);
 /* Gives a stage to whom its folder belongs, who could enter it: nothing is done in it after that. */
@@ -185,8 +188,8 @@ CX_MUST_CHECK bool restore_swap(restore_job *job, cx_err *err);
  * has a file, or the other way round. */
 CX_MUST_CHECK bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix,
                                       cx_err *err);
-/* Moves the stage's entries into place. Other files stay, except in a restore of a whole service: there they join the
- * replaced files, unless the description excludes them or they are mounted. */
+/* Moves the stage's entries into place. Other files stay, except in a restore of a whole service or component: there they
+ * join the replaced files, unless the description excludes them or they are mounted. */
 CX_MUST_CHECK bool restore_merge(restore_job *job, restore_place *place, cx_err *err);
 /* A directory, such as for the two below. */
 restore_place *restore_add_place(restore_job *job, const char *path);

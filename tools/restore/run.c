@@ -119,7 +119,7 @@ static bool swap_data(cx_run *run, const struct run_options *option, restore_job
     if (restore_start(run, job->config, &option->services, stopped, started, err))
         return true;
     cx_wrap(err, "the data is restored");
-    return cx_hint(err, "the old data is kept beside it, as NAME.old-…");
+    return cx_hint(err, "the old data is kept: cx-restore verify lists it");
 }
 
 /* What was replaced, as long as it is there. */
@@ -230,11 +230,12 @@ static void remark_result(const cx_run *run, const restore_job *job, const json_
                   cx_json_text_or_empty(item, "name"), cx_json_text_or_empty(item, "reason"));
 }
 
-/* --path as the backup writes it: without "." and without slashes at its ends. A path that begins with ./ is taken from the
- * working directory. NULL: everything. */
+/* --path as the backup writes it: without "." and without slashes at its ends. "." and a path that begins with ./ are taken
+ * from the working directory. NULL: everything. */
 static char *clean_path(const char *path)
 {
-    CX_AUTO(cx_free) char *here = strncmp(path, "./", 2) == 0 ? getcwd(NULL, 0) : NULL;
+    CX_AUTO(cx_free)
+    char *here = path[0] == '.' && (path[1] == '/' || path[1] == '\0') ? getcwd(NULL, 0) : NULL;
     CX_AUTO(cx_free) char *whole = cx_format("%s/%s", here != NULL ? here : "", path);
     CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
     char *rest = whole;
@@ -280,6 +281,9 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     /* As from a variable that is not set: it must not mean everything. */
     if (option->path != NULL && option->path[0] == '\0')
         return cx_fail(err, CX_USAGE, "--path is empty");
+    if (option->path != NULL && job->glob == NULL && option->target == NULL)
+        return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
+                       option->path);
     if (!open_backup(run, option, job, service, err))
         return false;
     has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
@@ -358,12 +362,12 @@ const cx_command restore_run = {
     .summary = "restore a backup",
     .description =
         "With --target or --path, files are merged into what is there: each file appears whole, "
-        "and "
-        "those that it replaces are kept in the directory that `previous` names. For the node, "
+        "and those that it replaces are kept in the directory that `previous` names. For the node, "
         "everything is read, checked and written into a fresh folder beside the old one while "
         "the node runs; then the node is stopped, the folders are exchanged in one step, and it "
         "is started again. The old data stays as NAME.old-… until --discard-old. If the command "
-        "is killed, either the old or the new data is in place, and the next run finishes. A "
+        "is killed, either the old or the new data is in place, and the next run finishes; a "
+        "data_dir that is a mount point is merged into instead. A "
         "backup can't give files special rights: set-uid and set-gid bits and capabilities are "
         "removed, and in a data folder that does not belong to root no file belongs to root "
         "afterwards; `withheld` in the result names these files. For exceptions, see "

@@ -136,7 +136,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
         return true;
     }
     if (strcmp(below, restore_mark_name) == 0 || /* of an earlier restore */
-        (restore_is_data(restoring->component) && is_never_restored(below)))
+        (restore_is_data(restoring->component) && is_never_restored(entry->path)))
         return true;
     if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
         restore_is_named(restoring->job->glob, entry->path))
@@ -329,15 +329,18 @@ static void list_exceptions(const restore_job *job, const char *except[EXCEPT_MA
     except[count] = NULL;
 }
 
-static bool belongs_to_agents(const char *path)
+bool restore_covers_data(const restore_job *job, const char *path)
 {
-    if (strcmp(path, "backup.json") == 0 ||
-        is_never_restored(path)) /* when the last backup was made */
-        return false;
-    for (size_t i = 0; i < CX_COUNT(databases); i++)
-        if (strncmp(path, databases[i].file, strlen(databases[i].file)) == 0)
+    for (size_t i = 0; i < CX_COUNT(left_behind); i++)
+        if (strcmp(path, left_behind[i]) == 0)
             return false;
-    return true;
+    for (size_t i = 0; i < CX_COUNT(databases); i++)
+        if (strcmp(path, databases[i].file) == 0 ||
+            cx_snapshot_is_companion(path, databases[i].file))
+            return is_selected(job, databases[i].component);
+    /* backup.json tells when the last backup was made. */
+    return is_selected(job, "agent_state") && strcmp(path, "backup.json") != 0 &&
+           !is_never_restored(path);
 }
 
 /* Holes stay holes: a file of a few bytes may say that it has terabytes. */
@@ -435,8 +438,7 @@ static bool is_replaced(const restore_job *job, const restore_place *place, cons
     for (size_t i = 0; i < job->databases.count; i++)
         if (cx_snapshot_is_companion(staged, job->databases.items[i]))
             return true;
-    return cx_exists(staged) ||
-           (job->glob == NULL && is_selected(job, "agent_state") && belongs_to_agents(path));
+    return cx_exists(staged) || (job->glob == NULL && restore_covers_data(job, path));
 }
 
 /* Whether the folder was restored only because something in it was. Then it gets the attributes

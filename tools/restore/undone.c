@@ -1,4 +1,6 @@
 /* What a restore undoes: messages that the queues accepted after the backup. */
+#include <unistd.h>
+
 #include "base/io.h"
 #include "base/proc.h"
 #include "restore.h"
@@ -27,16 +29,22 @@ static bool ask_node(const char *restored, const char *replaced, json_t **answer
 
 bool restore_keep_undone(restore_job *job, const restore_place *place, cx_err *err)
 {
-    CX_AUTO(cx_free) char *replaced = cx_path_join(place->path, "queues.db");
-    CX_AUTO(cx_free) char *restored = cx_path_join(place->stage, "queues.db");
+    const char *live = place->merged_into != NULL ? place->merged_into : place->path;
+    /* cx-node does not inherit the descriptor of a stage that is held. */
+    CX_AUTO(cx_free)
+    char *stage = place->stage_fd < 0
+                      ? cx_strdup(place->stage)
+                      : cx_format("/proc/%d/fd/%d/.", (int)getpid(), place->stage_fd);
+    CX_AUTO(cx_free) char *replaced = cx_path_join(live, "queues.db");
+    CX_AUTO(cx_free) char *restored = cx_path_join(stage, "queues.db");
     cx_err why;
 
-    if (!place->is_data || !place->is_used || !cx_list_has(&job->components, "message_queues") ||
-        !cx_exists(restored))
+    if (!place->is_data || place->prefix[0] != '\0' || !place->is_used ||
+        !cx_list_has(&job->components, "message_queues") || !cx_exists(restored))
         return true;
     if (!cx_exists(replaced))
         cx_fail(&why, CX_NOT_FOUND, "the old queues are missing");
-    else if (ask_node(place->stage, place->path, &job->messages, &why))
+    else if (ask_node(stage, live, &job->messages, &why))
         return true;
     else if (why.code == CX_INTERRUPTED)
         return *err = why, false;

@@ -62,7 +62,7 @@ static bool check_database(const char *path, bool is_in_use, cx_err *err)
 static bool check_databases(struct verifying *verifying, cx_err *err)
 {
     CX_AUTO(cx_walk_free) cx_walk walk = {0};
-    static const char *const except[] = {".cx-backup", NULL};
+    static const char *const except[] = {".cx-backup", ".cx-restore.*", NULL};
     cx_walk_root root = {.path = verifying->folder, .name = "", .except = except};
 
     if (!cx_walk_all(&root, 1, &walk, err))
@@ -153,6 +153,7 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *mark = NULL;
     CX_AUTO(cx_list_free) cx_list old = {0};
+    CX_AUTO(cx_free) char *merged = NULL;
     struct verifying verifying = {.problems = json_array()};
     json_t *old_paths = json_array();
     size_t discarded = 0;
@@ -175,6 +176,8 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
     }
     ok = json_array_size(verifying.problems) == 0;
     restore_add_place(&job, verifying.folder);
+    merged = cx_path_join(verifying.folder, restore_merge_name);
+    restore_add_place(&job, merged);
     if (!restore_list_old(&job, &old, err) || (ok && option->discard_old && !run->dry_run &&
                                                !restore_discard_old(run, &job, &discarded, err)))
         return false;
