@@ -71,7 +71,8 @@ follow() {
 # is_well: no check fails but those that tell of this machine, and of backups that are not there yet.
 is_well() {
     { on node-3 cx-health all --all --json || true; } | # 1: something is not ok
-        jq -se '[.[0].checks[] | select(.status != "ok" and (.name | IN("cpu_usage", "memory_usage", "disk_usage", "backup_age") | not))] == []'
+        jq -se '[.[0].checks[] | select(.status != "ok" and (.informational | not))
+            | select(.name | IN("cpu_usage", "memory_usage", "disk_usage", "backup_age") | not)] == []'
 }
 
 @test "hosts: the cluster is well, and systemd has no failed unit of ours" {
