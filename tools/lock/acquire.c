@@ -13,8 +13,7 @@ struct acquire_options {
 static const cx_option options[] = {
     {"ttl", CX_DURATION(struct acquire_options, ttl_ms), "DUR", "5m",
      "the lease ends by itself after this time (1s to 24h). A node that loses its disk and can't "
-     "reach the "
-     "others waits only 1h for its leases to end: beyond that, rely on the fence"},
+     "reach the others waits only 1h for its leases to end: beyond that, rely on the fence"},
     {"wait", CX_DURATION(struct acquire_options, wait_ms), "DUR", "0s",
      "wait this long for another holder to end"},
     {"reason", CX_TEXT(struct acquire_options, reason), "TEXT", "",
