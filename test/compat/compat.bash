@@ -2,7 +2,6 @@
 # shellcheck shell=bash
 
 load ../bats/common
-debian_jq
 
 RELEASES=${CX_TEST_RELEASES:-$CX_ROOT/test/compat/releases}
 
