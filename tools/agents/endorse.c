@@ -19,7 +19,8 @@ static const cx_option options[] = {
      "refuse specs that none of these keys has signed: administrator_keys of cx-ca authority "
      "status"},
     {"unsigned", CX_FLAG(struct endorse_options, unsigned_too), NULL, NULL,
-     "also sign the specs that nobody has signed, as the node has them"},
+     "also sign the specs that nobody has signed, as this host's node has them, or the only node "
+     "that is named"},
     {0},
 };
 
@@ -102,9 +103,27 @@ static void sign_unsigned(const cx_run *run, cx_api_scope *scope, const cx_api_n
         agents_change_fail(change, node, id, &error);
 }
 
+/* Else any node that was broken into could have its programs signed for all nodes. */
+static bool is_vouching(const cx_api_scope *scope, const cx_api_node *node)
+{
+    return scope->nodes.count == 1 ||
+           strcmp(node->node_id, cx_api_config(scope->api)->node_id) == 0;
+}
+
+static void refuse_unsigned(const cx_api_node *node, const char *id, agents_change *change)
+{
+    cx_err error;
+
+    cx_fail(&error, CX_PERMISSION, "agent %s: only another host's node vouches for its spec", id);
+    cx_hint(&error, "if the spec is yours, deploy it again; or trust that node with --node %s",
+            node->node_id);
+    agents_change_fail(change, node, id, &error);
+}
+
+/* vouched: the agents of the vouching node, which comes first. The others get their signatures from it. */
 static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
                          cx_tls *tls, X509 *authority, const struct endorse_options *option,
-                         agents_change *change, cx_err *err)
+                         cx_list *vouched, agents_change *change, cx_err *err)
 {
     const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
                           "/api/v1/registry"};
@@ -128,12 +147,16 @@ static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_no
         const json_t *spec = json_object_get(placed, "spec");
 
         id = cx_json_text_or_empty(placed, "id");
+        if (is_vouching(scope, node))
+            cx_list_add(vouched, id);
         if (!json_is_object(spec) || is_signed(registry, id))
             continue;
-        if (option->unsigned_too)
-            sign_unsigned(run, scope, node, id, spec, change);
-        else
+        if (!option->unsigned_too)
             cx_remark(run, "nobody has signed the agent %s: --unsigned signs it", id);
+        else if (is_vouching(scope, node))
+            sign_unsigned(run, scope, node, id, spec, change);
+        else if (!cx_list_has(vouched, id))
+            refuse_unsigned(node, id, change);
     }
     return true;
 }
@@ -143,15 +166,19 @@ static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
     const struct endorse_options *option = parsed;
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(agents_change_free) agents_change change = {0};
+    CX_AUTO(cx_list_free) cx_list vouched = {0};
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
 
     if (!cx_api_scope_open(run, &option->target, false, &scope, err) ||
         !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
         return false;
-    for (size_t i = 0; i < scope.nodes.count; i++)
-        if (!endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, option, &change, err))
-            return false;
+    for (int round = 0; round < 2; round++)
+        for (size_t i = 0; i < scope.nodes.count; i++)
+            if (is_vouching(&scope, &scope.nodes.items[i]) == (round == 0) &&
+                !endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, option, &vouched,
+                              &change, err))
+                return false;
     return agents_change_emit(run, &change, err);
 }
 
