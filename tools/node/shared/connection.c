@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include <openssl/ssl.h>
 
@@ -131,7 +132,8 @@ static bool await_connection(const shared_address *address, const cx_trust *trus
 {
     const char *timeout = option_of(address, "connect_timeout");
     int seconds = timeout != NULL ? (int)strtol(timeout, NULL, 10) : 0;
-    int64_t deadline_ms = cx_now_ms() + 1000 * (int64_t)(seconds > 0 ? seconds : CONNECT_SECONDS);
+    int64_t limit_ms = 1000 * (int64_t)(seconds > 0 ? seconds : CONNECT_SECONDS);
+    int64_t deadline_ms = cx_now_ms() + limit_ms;
     PostgresPollingStatusType next =
         libpq->status(pg) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING;
 
@@ -139,8 +141,17 @@ static bool await_connection(const shared_address *address, const cx_trust *trus
         struct pollfd watched = {libpq->socket(pg),
                                  next == PGRES_POLLING_READING ? POLLIN : POLLOUT, 0};
         int64_t left_ms = deadline_ms - cx_now_ms();
+        bool is_late = poll(&watched, 1, left_ms > 0 ? (int)left_ms : 0) <= 0;
 
-        if (poll(&watched, 1, left_ms > 0 ? (int)left_ms : 0) <= 0)
+        /* A name may have more addresses, and libpq goes on to the next one only when connect() fails. */
+        if (is_late && libpq->status(pg) == CONNECTION_STARTED) {
+            shutdown(watched.fd, SHUT_RDWR);
+            next = libpq->connectPoll(pg);
+            deadline_ms = cx_now_ms() + limit_ms;
+            if (next != PGRES_POLLING_FAILED)
+                continue;
+        }
+        if (is_late)
             return cx_fail(err, CX_UNAVAILABLE, "%s:%s: timeout expired", libpq->host(pg),
                            libpq->port(pg));
         next = libpq->connectPoll(pg);
