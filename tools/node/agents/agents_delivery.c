@@ -463,7 +463,9 @@ void agent_on_line(cx_bytes line, bool is_cut, void *arg)
     cx_err err;
 
     if (agent->protocol == NODE_PROTOCOL_LINES) {
-        agent_take_answer(agent, is_cut ? (cx_bytes){0} : line);
+        if (is_cut)
+            line = (cx_bytes){0};
+        agent_take_answer(agent, line);
         return;
     }
     if (is_cut) {
