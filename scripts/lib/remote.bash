@@ -110,6 +110,10 @@ learn_host_key() {
     deadlined 30 "${ssh[0]}" -o "HostKeyAlias=$1" -o StrictHostKeyChecking=accept-new -o "UserKnownHostsFile=$proof/known_hosts" \
         -o GlobalKnownHostsFile=/dev/null -o ForwardAgent=no "${ssh[@]:1}" "$2" "$(printf '%q ' "${folder_command[@]}")" \
         </dev/null 2>"$proof/errors" | head -c 65536 >"$proof/answer" || true
+    if [[ ! -s $proof/answer ]] && grep -q 'Permission denied (' "$proof/errors"; then
+        echo "ssh refused the login: $(tail -n 1 "$proof/errors" | tr -d '\r')" >>"$output_path.err"
+        return 1
+    fi
     check_host_identity "$1" "$number"
     if [[ -n $problem ]]; then
         echo "the host at $2 has not shown that it is $1: $problem" >>"$output_path.err"
@@ -185,6 +189,8 @@ host_key_problem() {
     grep -qs "Host key verification failed" "$2" || return 0
     if [[ -n ${host_of[$1]-} ]]; then
         echo "$1: ssh does not know the host key of $address, or the key has changed: run \`ssh $address\` to see and accept it"
+    elif grep -qs "^ssh refused the login" "$2"; then
+        echo "$1: $(tail -n 1 "$2") (if only root has an ssh key for that host, use sudo; see \"Set up ssh\" in rolling.md)"
     elif grep -qs "has not shown that it is" "$2"; then
         echo "$1: $(tail -n 1 "$2") (if you are sure that it is: \`ssh -o HostKeyAlias=$1 $address\` lets you accept its host key)"
     else

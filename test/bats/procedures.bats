@@ -341,6 +341,26 @@ END
     [[ $stderr == *"ssh-keygen -R node-2"* && ! -e $BATS_TEST_TMPDIR/got ]]
 }
 
+@test "on-node: a login that ssh refuses at the first contact is not blamed on the host key" {
+    load fake
+    stand_in cx-gossip null
+    node_is_at 10.0.0.2
+    echo "node_id: node-1" >"$BATS_TEST_TMPDIR/config.yaml"
+    install /dev/stdin "$BATS_TEST_TMPDIR/ssh" <<'END'
+#!/bin/bash
+if [[ $* == *accept-new* ]]; then
+    printf 'ops@10.0.0.2: Permission denied (publickey).\r\n'
+else
+    printf '%s\n' "No ED25519 host key is known for node-2 and you have requested strict checking." "Host key verification failed."
+fi >&2
+exit 255
+END
+    export CX_CONFIG=$BATS_TEST_TMPDIR/config.yaml CX_BUILD=$BATS_TEST_TMPDIR/bin CX_SSH=$BATS_TEST_TMPDIR/ssh
+    run --separate-stderr on-node node-2 -- true </dev/null
+    assert_failure 69
+    [[ $stderr == *"ssh refused the login: ops@10.0.0.2: Permission denied (publickey). ("*sudo* && $stderr != *"host key"* ]]
+}
+
 @test "root's incident record in a service's folder belongs to the service" {
     a_service
     procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
