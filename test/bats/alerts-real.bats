@@ -62,14 +62,14 @@ ends() {
 }
 
 # How busy the machine is otherwise is not ours to say: the threshold is moved below what it is, and then the
-# rule is taken away.
+# rule is switched off.
 @test "a busy CPU, on every node" {
     local number
     each_policy 's/cpu_usage > 100%/cpu_usage > 0%/'
     for number in 1 2 3; do
         fires high_cpu_usage "node-$number"
     done
-    each_policy '/name: high_cpu_usage/,/^$/d'
+    each_policy '/name: high_cpu_usage/,/^$/d; s/^alerts:$/&\n  disabled: [high_cpu_usage]/'
     for number in 1 2 3; do
         wait_until 30 is_over "$number" high_cpu_usage
     done

@@ -183,7 +183,8 @@ hints() {
     install -m 0600 -o 432 /dev/null "$HOST/etc/caxton/ca/ca.key"
     install -m 0600 -o 432 /dev/null "$HOST/etc/caxton/ca/ca.db"
     hints 4321:4320 "remove-node node-2" "sudo caxton remove-node node-2"
-    hints 4321:4320 "cx-ca list" "run it as root"
+    hint_for 4321:4320 cx-ca list
+    [[ $hint == *"run it as root"* ]]
     hints 4321:4320 "cx-health silence node_down" "run it as root"
     hints 4321:4320 "maintenance daily" "use sudo"
 }
