@@ -152,6 +152,7 @@ journal() {
     assert_equal "$(versions)" "0.1.0 0.1.0 0.1.0"
 }
 
+# bats test_tags=long
 @test "upgrade: a node that never comes back stops it; it is rolled back, the others keep their version" {
     behaves '{"0.1.1/node-3": "gone"}'
     run --separate-stderr upgrade
@@ -191,6 +192,7 @@ journal() {
     assert_equal "$(grep -cE '^(cx-drain|fake-upgrade)' "$FAKE/calls" || true)" 0
 }
 
+# bats test_tags=long
 @test "upgrade: a full disk that was there before is not blamed on the version; a busy CPU only when it lasts" {
     set_node '.nodes["node-3"].critical = ["disk_usage", "cpu_usage"]'
     run --separate-stderr upgrade
@@ -227,6 +229,7 @@ journal() {
     assert_equal "$(grep 'cx-drain' "$FAKE/calls" | grep -vc -- --dry-run || true)" 0
 }
 
+# bats test_tags=long
 @test "upgrade: --canary none goes straight to the nodes; a named one is taken" {
     run --separate-stderr upgrade 0.1.1 --canary none
     assert_success
@@ -239,6 +242,7 @@ journal() {
     assert_error invalid
 }
 
+# bats test_tags=long
 @test "upgrade: again to the same version changes nothing" {
     upgrade >/dev/null
     : >"$FAKE/calls"
@@ -280,6 +284,7 @@ killed_after() {
     killed_after 14
 }
 
+# bats test_tags=long
 @test "upgrade: killed with -9 in the middle of the nodes, it resumes and finishes" {
     killed_after 22
 }
@@ -289,6 +294,7 @@ killed_after() {
     killed_after 45
 }
 
+# bats test_tags=long
 @test "upgrade: killed with -9 before the first record, --resume with --to starts" {
     run --separate-stderr rolling-upgrade --to 0.1.1 "${quick[@]}" --resume
     assert_success
@@ -313,6 +319,7 @@ has_lines() {
     assert_equal "$(rolling-upgrade --status | jq -r .state)" rolled_back
 }
 
+# bats test_tags=long
 @test "upgrade: SIGTERM ends it where it is, and --resume goes on" {
     quick+=(--canary-duration 60s)
     rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" &
@@ -327,6 +334,7 @@ has_lines() {
     assert_equal "$(versions)" "0.1.1 0.1.1 0.1.1"
 }
 
+# bats test_tags=long
 @test "upgrade: a signal to all its processes, as Ctrl-C sends it, is told in the journal, and --resume goes on" {
     quick+=(--canary-duration 60s)
     setsid rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" &
@@ -341,6 +349,7 @@ has_lines() {
     assert_success
 }
 
+# bats test_tags=long
 @test "upgrade: a journal whose last line is torn is read and continued" {
     behaves '{"0.1.1/node-3": "gone"}'
     upgrade >/dev/null 2>&1 || true
