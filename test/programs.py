@@ -25,7 +25,9 @@ OPTIONAL = {
     "apt-get", "apt-cache", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
     "promtool",  # part of prometheus in Debian 12, a package that it depends on in Debian 13
     "micromamba",  # scripts/test does without
-    "psql", "pg_lsclusters", "pg_ctlcluster", "redis-cli",  # come with the services that share/services describes
+    # These come with the services that share/services describes.
+    "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
+    "debconf-set-selections", "postconf", "ssh-keygen",  # run on the machines of test/journeys
 }
 
 # Commands and functions that start what their arguments say.

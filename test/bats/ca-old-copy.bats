@@ -159,7 +159,7 @@ alone() {
     cx-ca init --cluster prod --ca-dir ca >/dev/null
     cx-ca issue --ca-dir ca --node-id node-1 --output certs >/dev/null
     cx-ca token create --ca-dir ca --node-id node-2 --url https://ca.invalid:8443 >/dev/null
-    python3 - <<'END'
+    /usr/bin/python3 - <<'END'
 import sqlite3
 db = sqlite3.connect("ca/ca.db")
 db.executescript("""ALTER TABLE tokens DROP COLUMN hosts; ALTER TABLE tokens DROP COLUMN joined;

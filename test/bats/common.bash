@@ -33,9 +33,10 @@ if ((${BATS_TRACE_LEVEL:-0} == 0)); then
     }
 fi
 
-# Replaces bats' function of this name, which starts `date` twice in each test.
+# Replaces bats' function of this name, which starts `date` twice in each test. Later versions of bats name a variable to set.
 get_mills_since_epoch() {
-    echo $((${EPOCHREALTIME/[.,]/} / 1000))
+    local now_ms=$((${EPOCHREALTIME/[.,]/} / 1000))
+    if (($#)); then printf -v "$1" %d "$now_ms"; else echo "$now_ms"; fi
 }
 
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
