@@ -66,6 +66,22 @@ postgres() {
     assert_equal "$(store sql a 'SELECT schema, label IS NOT NULL FROM cx.store')" '1|t'
 }
 
+is_connected_to() {
+    [[ -n $(ss -Htn state established dst "$1") ]]
+}
+
+@test "a node that is asked to end while it waits for the store at its start ends" {
+    local address port config=$BATS_TEST_TMPDIR/node-1/config.yaml
+    address=$(free_loopback) port=$(free_port)
+    start_squatter silent "$address" "$port"
+    CX_TEST_STORE="" write_node 1
+    echo "store: postgresql://cx@$address:$port/cx" >>"$config"
+    start_daemon node-1 cx-node run --config "$config"
+    wait_until 20 is_connected_to "$address"
+
+    stop_daemon node-1 TERM 20
+}
+
 # bats test_tags=long
 @test "the store follows a new CA, so a node that knows only that one is let in" {
     write_node 1

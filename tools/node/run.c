@@ -5,6 +5,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "base/interrupt.h"
 #include "base/proc.h"
 #include "node.h"
 #include "node/commands/commands.h"
@@ -54,6 +55,8 @@ static bool serve_node(node_self *node, cx_err *err)
                  node->config->api_addr, "agents", (json_int_t)node_agents_count(node->agents),
                  "version", cx_version);
     cx_proc_notify("READY=1");
+    if (cx_interrupted()) /* the loop does not know of a signal that came before its events */
+        on_end(cx_interrupt_signal(), 0, node);
     status = event_base_dispatch(node->loop);
     for (size_t i = 0; i < CX_COUNT(events); i++)
         event_free(events[i]);
