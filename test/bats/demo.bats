@@ -105,7 +105,7 @@ leaves_all_well() {
         kill -INT -- "-$pid"
         wait_until 30 is_gone "$pid"
 
-        no_processes
+        no_processes || fail "after Ctrl-C at $words: $(pgrep -af -- "--config $CX_CLUSTER_DIR")"
         wait_until 10 session_is_gone "$pid" # the daemons have sessions of their own
         log_has "stopping the cluster"
         stop_daemon demo

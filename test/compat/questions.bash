@@ -124,7 +124,8 @@ ask_samples() {
     for file in "$SCENE"/samples/*/services; do
         [[ -e $file ]] || continue
         : >"$file/../config.yaml"
-        ask "${file#"$SCENE/"}" . cx-config services --config "$file/../config.yaml" --json
+        # Without a node_id in the configuration, that field is the name of this host.
+        ask "${file#"$SCENE/"}" 'del(.services[].node_id)' cx-config services --config "$file/../config.yaml" --json
     done
     use_node cluster node-2
     ask configuration . cx-config show --json
