@@ -125,7 +125,7 @@ END
     local as_user=()
     name_files
     chmod 0 opt/tls.key
-    ((EUID != 0)) || as_user=(setpriv '--bounding-set=-dac_override,-dac_read_search')
+    ((EUID != 0)) || as_user=(setpriv --inh-caps=-all '--bounding-set=-dac_override,-dac_read_search')
     set_policy
     run -0 --separate-stderr "${as_user[@]}" cx-backup run
     validate_schema cx-backup-run
