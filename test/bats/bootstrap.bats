@@ -80,11 +80,11 @@ api_answers() {
 
 # Containers often allow neither namespaces nor overlay mounts in them.
 need_hosts_of_their_own() {
-    mkdir -p "$BATS_TEST_TMPDIR/overlay/"{upper,work}
+    mkdir -p "$BATS_TEST_TMPDIR/overlay/"{etc,var,run}/{upper,work}
     # shellcheck disable=SC2016 # the inner shell expands it
-    unshare --map-root-user --mount --net --pid --fork bash -c \
-        'mount -t overlay overlay -o "userxattr,lowerdir=/etc,upperdir=$1/upper,workdir=$1/work" /etc' - \
-        "$BATS_TEST_TMPDIR/overlay" 2>/dev/null || skip "no namespaces with overlay mounts here"
+    unshare --map-root-user --mount --net --pid --fork bash -ec 'for folder in etc var run; do
+            mount -t overlay overlay -o "userxattr,lowerdir=/$folder,upperdir=$1/$folder/upper,workdir=$1/$folder/work" "/$folder"
+        done' - "$BATS_TEST_TMPDIR/overlay" 2>/dev/null || skip "no namespaces with overlay mounts here"
 }
 
 # In namespaces of its own the script finds empty folders at the very paths that it names, and a network

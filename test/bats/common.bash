@@ -33,6 +33,18 @@ if ((${BATS_TRACE_LEVEL:-0} == 0)); then
     }
 fi
 
+# Replaces bats' function of this name. A countdown that has only just begun would miss the signal, and keep the run waiting
+# until its end. It is ready when it sleeps.
+bats_abort_timeout_countdown() {
+    local try state
+    [[ -n $1 ]] || return 0
+    for ((try = 0; try < 1000; try++)); do
+        { read -r _ _ state _ <"/proc/$1/stat"; } 2>/dev/null && [[ $state == [RD] ]] || break
+        nap_ms 5
+    done
+    kill -ABRT "$1" 2>/dev/null || true
+}
+
 # Replaces bats' function of this name, which starts `date` twice in each test. Later versions of bats name a variable to set.
 get_mills_since_epoch() {
     local now_ms=$((${EPOCHREALTIME/[.,]/} / 1000))

@@ -39,10 +39,7 @@ begin_journey() {
     local reason log=$BATS_FILE_TMPDIR/prepare.log
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true BASE_DISK PACKAGE
     reason=$(why_no_machines)
-    if [[ -n $reason ]]; then
-        unset BATS_TEST_TIMEOUT # bats 1.11 would wait for the end of this time after each skipped test
-        skip "$reason"
-    fi
+    [[ -z $reason ]] || skip "$reason"
     need debootstrap
     BASE_DISK=$("$CX_ROOT/test/journeys/base-disk" "${CX_DEBIAN:-trixie}" 2>"$log") || fail "$(tail -n 20 "$log")"
     PACKAGE=$("$CX_ROOT/test/journeys/package" 2>"$log") || fail "$(tail -n 20 "$log")"
