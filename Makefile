@@ -220,9 +220,13 @@ $(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard scripts/*.sh scripts/lib/*.bas
 	shellcheck -x $<
 	@mkdir -p $(@D) && touch $@
 
+LINTED  = $(filter-out $(shell grep -v '^\#' test/unlinted.txt),$(1))
+PYTHON  = $(shell git ls-files '*.py'; git grep -lI '^\#!.*python' -- ':!*.*')
 lint:
+	pyflakes3 $(call LINTED,$(sort $(PYTHON)))
 	cppcheck --quiet --error-exitcode=1 --std=c11 --inline-suppr -Ilib -Itools --library=test/cppcheck.cfg \
-	  --enable=warning,performance,portability --suppress=normalCheckLevelMaxBranches lib tools
+	  --enable=warning,performance,portability --suppress=normalCheckLevelMaxBranches lib tools \
+	  $(call LINTED,$(wildcard test/*.c test/*/*.c))
 
 # ---- manual: what the programs say of themselves
 

@@ -269,7 +269,7 @@ teardown() {
     end_daemons
 }
 
-# ---- the store of messages. With CX_TEST_STORE=postgresql the nodes of a test share one: scripts/test store.
+# ---- the store of messages. With CX_TEST_STORE=postgresql the nodes of a test share one: scripts/test bats-store.
 
 has_shared_store() {
     [[ ${CX_TEST_STORE-} == postgresql ]]
