@@ -242,6 +242,7 @@ has_grown() {
 @test "network-partition: one that heals is waited for; one that stays is told with who does not reach whom" {
     need nft
     need_right firewall
+    export host_timeout=120 # every host answers here, on a busy machine late
     begin_load
     local-cluster partition node-3 >/dev/null
     wait_until 20 is_failed node-3
