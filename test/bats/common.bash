@@ -39,7 +39,8 @@ bats_abort_timeout_countdown() {
     local try state
     [[ -n $1 ]] || return 0
     for ((try = 0; try < 1000; try++)); do
-        { read -r _ _ state _ <"/proc/$1/stat"; } 2>/dev/null && [[ $state == [RD] ]] || break
+        { read -r _ _ state _ <"/proc/$1/stat"; } 2>/dev/null || break
+        [[ $state == [RD] ]] || break
         nap_ms 5
     done
     kill -ABRT "$1" 2>/dev/null || true
