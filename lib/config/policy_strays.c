@@ -26,13 +26,13 @@ static const char *meant_policy(const char *base)
     return cx_nearest(stem, cx_policy_names, count);
 }
 
-static bool is_same_file(const char *one, const char *other)
+static bool is_same_file(const char *path, const char *other)
 {
-    CX_AUTO(cx_free) char *real_one = realpath(one, NULL);
+    CX_AUTO(cx_free) char *real_path = realpath(path, NULL);
     CX_AUTO(cx_free) char *real_other = realpath(other, NULL);
 
-    return strcmp(one, other) == 0 ||
-           (real_one != NULL && real_other != NULL && strcmp(real_one, real_other) == 0);
+    return strcmp(path, other) == 0 ||
+           (real_path != NULL && real_other != NULL && strcmp(real_path, real_other) == 0);
 }
 
 static void find_in(const cx_config *config, const char *pattern, cx_conf_errors *errors,

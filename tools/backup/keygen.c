@@ -70,10 +70,10 @@ static bool read_recipient(struct keygen *keygen, const char *path, const cx_age
         return false;
     cx_age_recipients_of(identities, &own);
     for (size_t i = 0; i < own.count && keygen->recipient == NULL; i++) {
-        cx_age_recipients one = {.count = 1};
+        cx_age_recipients recipient = {.count = 1};
 
-        memcpy(one.keys[0], own.keys[i], sizeof one.keys[0]);
-        if (wanted->count == 0 || cx_age_recipients_include(wanted, &one))
+        memcpy(recipient.keys[0], own.keys[i], sizeof recipient.keys[0]);
+        if (wanted->count == 0 || cx_age_recipients_include(wanted, &recipient))
             keygen->recipient = cx_age_recipient_text(own.keys[i]);
     }
     if (keygen->recipient != NULL)

@@ -46,22 +46,23 @@ static void fetch_omitted(const cx_run *run, const cx_api_scope *scope, const cx
     json_array_foreach (messages, at, message) {
         const char *id = cx_json_text_or_empty(message, "message_id");
         CX_AUTO(cx_free) char *path = cx_format("/api/v1/messages/%s", id);
-        CX_AUTO(cx_json_free) json_t *whole = NULL;
+        CX_AUTO(cx_json_free) json_t *full_message = NULL;
         cx_err err;
 
         if (json_object_get(message, "omitted") == NULL)
             continue;
         if (!cx_api_check_message_id(id, &err) ||
-            !cx_api_call(scope->api, node, "GET", path, NULL, scope->timeout_ms, &whole, &err)) {
+            !cx_api_call(scope->api, node, "GET", path, NULL, scope->timeout_ms, &full_message,
+                         &err)) {
             cx_remark(run, "the content of %s is omitted: %s", id, err.message);
             if (err.code != CX_NOT_FOUND)
                 return;
             continue;
         }
         json_object_del(message, "omitted");
-        json_object_set(message, "content", json_object_get(whole, "content"));
-        json_object_set(message, "reply", json_object_get(whole, "reply"));
-        json_object_set(message, "hidden", json_object_get(whole, "hidden"));
+        json_object_set(message, "content", json_object_get(full_message, "content"));
+        json_object_set(message, "reply", json_object_get(full_message, "reply"));
+        json_object_set(message, "hidden", json_object_get(full_message, "hidden"));
     }
 }
 

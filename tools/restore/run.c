@@ -236,9 +236,9 @@ static char *clean_path(const char *path)
 {
     CX_AUTO(cx_free)
     char *here = path[0] == '.' && (path[1] == '/' || path[1] == '\0') ? getcwd(NULL, 0) : NULL;
-    CX_AUTO(cx_free) char *whole = cx_format("%s/%s", here != NULL ? here : "", path);
+    CX_AUTO(cx_free) char *absolute = cx_format("%s/%s", here != NULL ? here : "", path);
     CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
-    char *rest = whole;
+    char *rest = absolute;
 
     for (const char *part; (part = strsep(&rest, "/")) != NULL;)
         if (part[0] != '\0' && strcmp(part, ".") != 0)

@@ -108,10 +108,11 @@ bool watch_policies_load_around(const watch_policy_files *files, const json_t *l
     return parse_policies(policies, err);
 }
 
-bool watch_policies_equal(const watch_policies *one, const watch_policies *other)
+bool watch_policies_equal(const watch_policies *policies, const watch_policies *other)
 {
-    return json_equal(one->health, other->health) && json_equal(one->alerts, other->alerts) &&
-           json_equal(one->rules.receivers, other->rules.receivers);
+    return json_equal(policies->health, other->health) &&
+           json_equal(policies->alerts, other->alerts) &&
+           json_equal(policies->rules.receivers, other->rules.receivers);
 }
 
 json_t *watch_policies_actions(const watch_policies *policies)

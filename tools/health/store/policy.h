@@ -25,6 +25,6 @@ CX_MUST_CHECK bool watch_policies_load(const watch_policy_files *files, watch_po
 CX_MUST_CHECK bool watch_policies_load_around(const watch_policy_files *files, const json_t *last,
                                               watch_policies *policies, json_t *bad, cx_err *err);
 /* Whether the documents and the secrets that they name are the same. */
-bool watch_policies_equal(const watch_policies *one, const watch_policies *other);
+bool watch_policies_equal(const watch_policies *policies, const watch_policies *other);
 json_t *watch_policies_actions(const watch_policies *policies); /* {"NAME": definition} */
 void watch_policies_free(watch_policies *policies);
