@@ -49,7 +49,8 @@ LDLIBS   := $(shell pkg-config --libs $(PACKAGES)) -lm -pthread
 
 # Everything that a recipe in this file writes goes below BUILD.
 objects   = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)))
-tool_objects = $(call objects,tools/$(1)/*.c tools/$(1)/*/*.c)
+# tool_parts TOOL,BUILD_DIRECTORY: the objects of a tool, all but main.o.
+tool_parts = $(patsubst %.c,$(2)/%.o,$(filter-out tools/$(1)/main.c,$(wildcard tools/$(1)/*.c tools/$(1)/*/*.c)))
 LIBCX    := $(BUILD)/libcx.a
 BINARIES := $(TOOLS:%=$(BUILD)/cx-%)
 UNITS    := $(patsubst test/unit/%.c,$(BUILD)/unit/%,$(wildcard test/unit/test_*.c))
@@ -84,7 +85,11 @@ $(LIBCX): $(call objects,lib/*/*.c lib/*/*/*.c)
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-$(BINARIES): $(BUILD)/cx-%: $$(call tool_objects,$$*) $(LIBCX)
+$(TOOLS:%=$(BUILD)/tools/%.a): $(BUILD)/tools/%.a: $$(call tool_parts,$$*,$(BUILD))
+	@rm -f $@
+	$(AR) rcs $@ $^
+
+$(BINARIES): $(BUILD)/cx-%: $(BUILD)/tools/%/main.o $$(call tool_parts,$$*,$(BUILD)) $(LIBCX)
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 # A unit test takes longer to optimise than to run, unless it is a simulation.
@@ -95,17 +100,15 @@ $(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F
 # programs, more threads only cost time.
 TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1)
 
-# The files of tools/ that unit tests and fuzz targets link. Add one when a test fails with `undefined reference`.
-TOOL_PARTS := $(filter-out %/main.c,$(wildcard $(addprefix tools/, \
-            bundle/obfuscate.c bundle/window.c bundle/redact/*.c ca/limit.c debug/folded.c debug/journey.c drain/guard.c \
-            gossip/sim/world.c health/checks/guard.c health/checks/silence.c health/page/board.c \
-            health/services/outcome.c health/store/folder.c health/store/silences.c health/watch/quiet.c lock/tick.c \
-            node/*.c node/*/*.c queue/common.c starter/order.c starter/view.c)))
+# A unit test or fuzz target links the archive of each tool whose headers it includes, as "TOOL/part.h", itself or
+# through a header beside it. archives_for SOURCE,BUILD_DIRECTORY names those archives.
+included     = $(patsubst "%",%,$(filter "%.h",$(file <$(1))))
+all_included = $(call included,$(1)) \
+               $(foreach header,$(wildcard $(addprefix $(dir $(1)),$(call included,$(1)))),$(call all_included,$(header)))
+archives_for = $(sort $(foreach header,$(wildcard $(addprefix tools/,$(call all_included,$(1)))), \
+                 $(2)/tools/$(word 2,$(subst /, ,$(header))).a))
 
-# tool_of NAME,BUILD_FOLDER: the objects of tools/TOOL that test_TOOL_part or fuzz_TOOL_part links. It includes "TOOL/part.h".
-tool_of = $(patsubst %.c,$(2)/%.o,$(filter tools/$(word 2,$(subst _, ,$(1)))/%,$(TOOL_PARTS)))
-
-$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call tool_of,$$*,$(BUILD)) $(LIBCX)
+$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call archives_for,test/unit/$$*.c,$(BUILD)) $(LIBCX)
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(LDFLAGS) $(TEST_LINKER) -o $@ $^ $(LDLIBS) -lcmocka
 
@@ -161,14 +164,18 @@ $(FUZZ)/libcx.a: $(patsubst %.c,$(FUZZ)/%.o,$(wildcard lib/*/*.c lib/*/*/*.c))
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-$(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call tool_of,fuzz_$$*,$(FUZZ)) $(FUZZ)/libcx.a
+$(TOOLS:%=$(FUZZ)/tools/%.a): $(FUZZ)/tools/%.a: $$(call tool_parts,$$*,$(FUZZ))
+	@rm -f $@
+	$(AR) rcs $@ $^
+
+$(FUZZ)/fuzz_%: $(FUZZ)/test/fuzz/fuzz_%.o $$(call archives_for,test/fuzz/fuzz_$$*.c,$(FUZZ)) $(FUZZ)/libcx.a
 	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer -o $@ $^ $(LDLIBS)
 
 fuzz: $(FUZZERS)
 
 # The unit tests with the same instrumented objects: sanitizers look at what fuzzing does not reach.
 FUZZ_FIXTURES := $(FIXTURES:$(BUILD)/%=$(FUZZ)/%)
-$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $(FUZZ_FIXTURES) $$(call tool_of,$$*,$(FUZZ)) $(FUZZ)/libcx.a
+$(FUZZ)/unit/%: $(FUZZ)/test/unit/%.o $(FUZZ_FIXTURES) $$(call archives_for,test/unit/$$*.c,$(FUZZ)) $(FUZZ)/libcx.a
 	@mkdir -p $(@D)
 	$(FUZZ_CC) $(FUZZ_FLAGS) $(FUZZ_LDFLAGS) -fsanitize=fuzzer-no-link -o $@ $^ $(LDLIBS) -lcmocka
 
