@@ -223,7 +223,7 @@ style:
 	@$(MAKE) -s $$(scripts/shell-files | sed 's,.*,$(BUILD)/checked/&.ok,')
 
 # shellcheck is slow. It reads a script again only after a change to it, or to a file that scripts source.
-$(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard scripts/*.sh scripts/lib/*.bash test/*/*.sh test/*/*.bash)
+$(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard libexec/*.sh libexec/lib/*.bash test/*/*.sh test/*/*.bash)
 	shellcheck -x $<
 	@mkdir -p $(@D) && touch $@
 
@@ -237,12 +237,12 @@ lint:
 
 # ---- manual: what the programs say of themselves
 
-MANUAL := scripts/manual scripts/common.sh scripts/lib/manual.jq share/man/examples share/man/files share/man/environment \
-          doc/agents.md
+MANUAL := scripts/manual scripts/manual.jq scripts/completion.bash libexec/common.sh share/man/examples \
+          share/man/files share/man/environment doc/agents.md
 PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-scripts.7 $(BUILD)/man/cx-agent.7
 manual: $(PAGES) $(BUILD)/man/completions
 
-$(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wildcard scripts/* runbooks/*) | $(BINARIES)
+$(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wildcard libexec/* runbooks/*) | $(BINARIES)
 	@mkdir -p $(@D)
 	CX_BUILD=$(CURDIR)/$(BUILD) scripts/manual $(if $(filter completions,$*),$*,man $(basename $*)) >$@
 
@@ -260,12 +260,9 @@ install: all manual
 	  $(DESTDIR)$(COMPLETIONS) $(DESTDIR)$(UNITS_DIR)
 	install -m 0755 $(BINARIES) $(DESTDIR)$(PREFIX)/bin
 	rm -rf $(DESTDIR)$(SHARE)
-	install -d $(DESTDIR)$(SHARE)/scripts/lib $(DESTDIR)$(SHARE)/scripts/tasks
+	install -d $(DESTDIR)$(SHARE)
 	cp -R $(FOLDERS:%=share/%) $(wildcard runbooks) $(DESTDIR)$(SHARE)
-	install -m 0755 $$(scripts/manual scripts | grep ^scripts/) scripts/caxton $(DESTDIR)$(SHARE)/scripts
-	install -m 0755 scripts/tasks/* $(DESTDIR)$(SHARE)/scripts/tasks
-	install -m 0644 scripts/common.sh $(DESTDIR)$(SHARE)/scripts
-	cp -R $(filter-out %/manual.jq %/completion.bash,$(wildcard scripts/lib/*)) $(DESTDIR)$(SHARE)/scripts/lib
+	cp -R libexec $(DESTDIR)$(SHARE)/scripts
 	chmod -R u+rwX,go+rX,go-w $(DESTDIR)$(SHARE)
 	ln -sfn ../share/cx/scripts/caxton $(DESTDIR)$(PREFIX)/bin/caxton
 	install -m 0644 $(filter %.1,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man1

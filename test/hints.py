@@ -101,8 +101,8 @@ def texts_of(path: Path) -> Iterator[str]:
 
 def main() -> int:
     root = Path(sys.argv[1])
-    patterns = ("lib/**/*.c", "tools/**/*.c", "scripts/**/*", "runbooks/*")
-    paths = [path for pattern in patterns for path in root.glob(pattern) if path.is_file() and path.suffix not in (".md", ".jq")]
+    patterns = ("lib/**/*.c", "tools/**/*.c", "libexec/**/*", "scripts/*", "runbooks/*")
+    paths = [path for pattern in patterns for path in root.glob(pattern) if path.is_file() and not path.is_symlink() and path.suffix not in (".md", ".jq")]
     checked = failed = 0
     for path in sorted(paths):
         for text in texts_of(path):

@@ -44,7 +44,7 @@ def groups_of(path):
         return ("build", "runtime", "test", "services")
     if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/packages", "scripts/shell-files"):
         return ("build", "runtime", "test")
-    if path in ("scripts/demo", "scripts/manual", "scripts/release", "scripts/setup"):
+    if path in ("scripts/demo", "scripts/manual", "libexec/release", "scripts/setup"):
         return ("build", "runtime")
     return ("runtime",)
 
@@ -166,7 +166,7 @@ def main():
     sources = lines_of("scripts/shell-files") + lines_of("git", "ls-files", "tools/*.c", "lib/*.c")
     found = read_all(sources)
     essential = {line.split()[0] for line in lines_of("dpkg-query", "-W", "-f", "${Package} ${Essential}\n") if line.endswith(" yes")}
-    ours = {"caxton"} | {os.path.basename(path) for path in sources if path.startswith(("scripts/", "runbooks/"))}
+    ours = {"caxton"} | {os.path.basename(path) for path in sources if path.startswith(("libexec/", "scripts/", "runbooks/"))}
     ours.update(name for functions, _ in found.values() for name in functions)
     installed = {group: set(lines_of("scripts/setup", "--list", group)) for group in ("build", "runtime", "test", "services")}
     packages = packages_of({name for _, commands in found.values() for name in commands})

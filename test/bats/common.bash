@@ -55,7 +55,7 @@ get_mills_since_epoch() {
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
 # Debian's programs come before others of the same name: a python3 of one's own starts up to ten times slower.
-PATH=$CX_BUILD:$CX_ROOT/scripts:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
+PATH=$CX_BUILD:$CX_ROOT/libexec:$CX_ROOT/scripts:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # Nobody's own certificates and settings.
 HOME=$(mktemp -d "$BATS_RUN_TMPDIR/home-XXXXXX")
 export CX_ROOT CX_BUILD PATH HOME LC_CTYPE=C.UTF-8
@@ -78,12 +78,12 @@ share_programs() {
     ((EUID == 0)) && ! setpriv --reuid 65534 --regid 65534 --clear-groups /usr/bin/test -x "$CX_BUILD/cx-node" || return 0
     if [[ ! -d $1 ]]; then
         mkdir -p "$1/build"
-        cp -R "$CX_ROOT"/{scripts,runbooks,share} "$1"
+        cp -R "$CX_ROOT"/{libexec,scripts,runbooks,share} "$1"
         cp "$CX_BUILD"/cx-* "$1/build"
         chmod -R a+rX "$1"
     fi
     CX_BUILD=$1/build
-    PATH=$1/build:$1/scripts:$PATH
+    PATH=$1/build:$1/libexec:$PATH
 }
 
 # ---- time

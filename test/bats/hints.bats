@@ -10,9 +10,9 @@ load common
 }
 
 @test "hints: a command or an option that does not exist is found" {
-    mkdir -p "$BATS_TEST_TMPDIR"/{tools,scripts}
+    mkdir -p "$BATS_TEST_TMPDIR"/{tools,libexec}
     echo 'cx_hint(err, "run cx-ca revoke --node " "%s, or cx-ca forget it", id);' >"$BATS_TEST_TMPDIR/tools/a.c"
-    echo 'give_up usage "no" "caxton remove-node NODE --now"' >"$BATS_TEST_TMPDIR/scripts/a"
+    echo 'give_up usage "no" "caxton remove-node NODE --now"' >"$BATS_TEST_TMPDIR/libexec/a"
     run "$CX_ROOT/test/hints.py" "$BATS_TEST_TMPDIR"
     assert_failure 1
     assert_line "3 commands, 3 faults"

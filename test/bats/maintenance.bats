@@ -130,7 +130,7 @@ maintain() {
     ! setpriv --inh-caps=-all --bounding-set=-sys_ptrace ls "/proc/$(<"$dir/node-1/run/node.pid")/fd" >"$BATS_TEST_TMPDIR/out" 2>&1 ||
         skip "here every process of root may look at the others' files"
     seq 1 40000 | sed 's/.*/{"time":"2026-01-01T00:00:00Z","level":"info","program":"test","event":"filler","n":&}/' >>"$log/node.log"
-    run --separate-stderr setpriv --inh-caps=-all --bounding-set=-sys_ptrace "$CX_ROOT/scripts/tasks/rotate_logs"
+    run --separate-stderr setpriv --inh-caps=-all --bounding-set=-sys_ptrace "$CX_ROOT/libexec/tasks/rotate_logs"
     assert_success
     assert_json '[.findings[] | select(.message | test("may still write to this file"))] | length' 1
     [[ -e $(find "$log" -name 'node.log-*Z') ]]
@@ -160,7 +160,7 @@ maintain() {
     local words=(daily --dry-run --config "$BATS_TEST_TMPDIR/config.yaml")
     PATH=$BATS_TEST_TMPDIR/bin:$PATH run --separate-stderr maintenance "${words[@]}"
     assert_success
-    assert_output "HOME=$(getent passwd 65534 | cut -d: -f6) --reuid=65534 --regid=65534 --init-groups setpriv --pdeathsig TERM $CX_ROOT/scripts/maintenance ${words[*]}"
+    assert_output "HOME=$(getent passwd 65534 | cut -d: -f6) --reuid=65534 --regid=65534 --init-groups setpriv --pdeathsig TERM $CX_ROOT/libexec/maintenance ${words[*]}"
     [[ ! -e $BATS_TEST_TMPDIR/log && -z $(ls -A "$BATS_TEST_TMPDIR/data") ]]
 }
 

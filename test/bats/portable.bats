@@ -6,7 +6,7 @@ load common
 
 # script_jq ARGUMENT…: jq as the scripts call it.
 script_jq() {
-    bash -euc 'source "$0/scripts/common.sh"; jq "$@"' "$CX_ROOT" "$@"
+    bash -euc 'source "$0/libexec/common.sh"; jq "$@"' "$CX_ROOT" "$@"
 }
 
 @test "jq: no answer is not a yes, a date has no summer time, and a word with a dash is data" {
@@ -22,7 +22,7 @@ script_jq() {
 
     run -0 script_jq -nc --arg first --args '[$first] + $ARGS.positional' --args -n "" -- --arg
     assert_output '["--args","-n","","--","--arg"]'
-    run -3 bash -euc 'source "$0/scripts/common.sh"; trap "jq -n 1; echo after" EXIT; exit 3' "$CX_ROOT"
+    run -3 bash -euc 'source "$0/libexec/common.sh"; trap "jq -n 1; echo after" EXIT; exit 3' "$CX_ROOT"
     assert_output $'1\nafter'
 }
 

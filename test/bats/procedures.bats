@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the procedures and runbooks stand on (scripts/lib), tried by small ones of the tests' own, without a cluster.
+# What the procedures and runbooks stand on (libexec/lib), tried by small ones of the tests' own, without a cluster.
 # shellcheck disable=SC2016 # what is in single quotes is expanded in the small scripts
 
 load common
@@ -16,7 +16,7 @@ procedure() {
     small=$BATS_TEST_TMPDIR/small
     {
         printf '%s\n' '#!/usr/bin/env bash' 'set -euo pipefail' 'shopt -s inherit_errexit nullglob' \
-            "source $CX_ROOT/scripts/lib/procedure.bash"
+            "source $CX_ROOT/libexec/lib/procedure.bash"
         printf '%s\n' "$@"
     } >"$small"
     chmod +x "$small"
@@ -66,7 +66,7 @@ procedure() {
 
 @test "a runbook whose step fails leaves a whole incident record, as JSON and as a page" {
     local page
-    procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
+    procedure "source $CX_ROOT/libexec/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
         'conclude() { cause=bad explained="it is bad"; add_action help "help it"; }' \
         'mitigate_help() { fail_step "no help"; }' 'parse_options "$@"' 'run_runbook'
     run --separate-stderr "$small" --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
@@ -94,7 +94,7 @@ procedure() {
     mkdir -p "$BATS_TEST_TMPDIR"/{data,log/reports}
     before='{"node_id":"node-1","time":"2026-01-01T00:00:00Z"}'
     echo "$before" >"$BATS_TEST_TMPDIR/log/reports/samples.ndjson"
-    run --separate-stderr "$CX_ROOT/scripts/tasks/analyze_performance_trends"
+    run --separate-stderr "$CX_ROOT/libexec/tasks/analyze_performance_trends"
     assert_success
     assert_json '[.findings[] | select(.subject == "sample") | .severity]' '["warning"]'
     assert_equal "$(<"$BATS_TEST_TMPDIR/log/reports/samples.ndjson")" "$before"
@@ -114,7 +114,7 @@ procedure() {
     wait_until 10 listens "${address%:*}" "${address#*:}"
     for number in 1 2 3; do
         # Its stdin never ends.
-        run --separate-stderr timeout 30 "$CX_ROOT/scripts/tasks/security_audit" <>"$BATS_TEST_TMPDIR/stdin"
+        run --separate-stderr timeout 30 "$CX_ROOT/libexec/tasks/security_audit" <>"$BATS_TEST_TMPDIR/stdin"
         assert_failure 1
         assert_json '[.facts.checks[] | select(.check | test("TLS|strangers")) | .ok]' '[true,false,false]'
     done
@@ -158,7 +158,7 @@ stand_in() {
     stand_in cx-gossip '{members: [{node_id: "node-1", status: "alive", addr: "127.0.0.1:1", tags: {role: "node"}}]}'
     stand_in cx-node '{nodes: [{node_id: "node-1", latency_ms: {p99: 1}, messages: {queued: 3000}, agents: {total: 3000, max: 10000}}]}'
     export CX_BUILD=$BATS_TEST_TMPDIR/bin
-    run --separate-stderr "$CX_ROOT/scripts/tasks/architecture_review"
+    run --separate-stderr "$CX_ROOT/libexec/tasks/architecture_review"
     assert_success
     assert_json '.facts.single_points | length' 3000
     run --separate-stderr "$CX_ROOT/runbooks/performance-degradation" --queue-limit 10 --slow-threshold 60s --dry-run --phase detect
@@ -167,12 +167,12 @@ stand_in() {
 
     jq -nc 'range(500) | {time: (now - 60 | todate), level: "error", program: "cx-node", code: "io", message: ("x y z " * 60),
         event: (tostring | explode | map(. + 49) | implode)}' >"$BATS_TEST_TMPDIR/log/node.log"
-    run --separate-stderr "$CX_ROOT/scripts/tasks/review_error_logs"
+    run --separate-stderr "$CX_ROOT/libexec/tasks/review_error_logs"
     assert_success
     assert_json '[(.findings | length), .facts.groups[0].new]' '[500,true]'
     rm "$BATS_TEST_TMPDIR/log/node.log"
     jq -nc '{time: (now - 50 | todate), level: "error", program: "cx-node", event: "a", code: "io", message: ("x y z " * 60)}' >"$BATS_TEST_TMPDIR/log/node.log"
-    run --separate-stderr "$CX_ROOT/scripts/tasks/review_error_logs"
+    run --separate-stderr "$CX_ROOT/libexec/tasks/review_error_logs"
     assert_json '.facts.groups[0].new' false
 }
 
@@ -201,7 +201,7 @@ a_service() {
     ln -s "$BATS_TEST_TMPDIR/victim/file" "$BATS_TEST_TMPDIR/log/runs/.bootstrap-lock"
     ln -s "$BATS_TEST_TMPDIR/victim" "$BATS_TEST_TMPDIR/data/incidents"
     chown -hR 65534:65534 "$BATS_TEST_TMPDIR"/{log/runs,data/incidents}
-    procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
+    procedure "source $CX_ROOT/libexec/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
         'conclude() { cause=bad explained="it is bad"; add_action help "help it"; }' \
         'mitigate_help() { fail_step "no help"; }' 'parse_options "$@"' 'run_runbook'
     run --separate-stderr "$small" --yes
@@ -223,7 +223,7 @@ a_service() {
     local secret="secret of root" run
     a_service
     here_is_there
-    procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
+    procedure "source $CX_ROOT/libexec/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
         'conclude() { cause=bad explained="it is bad"; leaves "it is bad"; }' 'parse_options "$@"' 'run_runbook'
     run --separate-stderr "$small" --yes --recover-timeout 1s
     assert_failure 1
@@ -363,7 +363,7 @@ END
 
 @test "root's incident record in a service's folder belongs to the service" {
     a_service
-    procedure "source $CX_ROOT/scripts/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
+    procedure "source $CX_ROOT/libexec/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
         'conclude() { cause=bad explained="it is bad"; leaves "it is bad"; }' 'parse_options "$@"' 'run_runbook'
     run --separate-stderr "$small" --yes --recover-timeout 1s
     assert_failure 1
@@ -392,7 +392,7 @@ END
     mkdir "$BATS_TEST_TMPDIR/path"
     ln -s /usr/bin/* "$BATS_TEST_TMPDIR/path/"
     rm "$BATS_TEST_TMPDIR/path/curl"
-    PATH=$BATS_TEST_TMPDIR/path run --separate-stderr "$CX_ROOT/scripts/add-node" node-4
+    PATH=$BATS_TEST_TMPDIR/path run --separate-stderr "$CX_ROOT/libexec/add-node" node-4
     assert_error unavailable
     [[ $stderr == *"curl is missing"* && ! -e $CX_RUNS ]]
 }
@@ -402,7 +402,7 @@ END
     jq -nc '["cx-gossip", "cx-node", "cx-health"][] as $program | range(20) | {time: (now | todate), level: "info", program: $program, event: "e\(.)"}' \
         >"$BATS_TEST_TMPDIR/log/caxton.log"
     echo "Segmentation fault" >>"$BATS_TEST_TMPDIR/log/caxton.log"
-    run --separate-stderr bash "$CX_ROOT/scripts/lib/host-look"
+    run --separate-stderr bash "$CX_ROOT/libexec/lib/host-look"
     assert_success
     assert_json '.logs | [.gossip, .node | map(select(type == "object" and .program != "cx-health")) | [.[0].program, .[0].event, length]]' \
         '[["cx-gossip","e8",12],["cx-node","e8",12]]'
@@ -485,7 +485,7 @@ print(subprocess.run(["on-node", "node-1", "--", "cat"], stdin=here, capture_out
     local text
     for text in '' . 'self 1 2' '../tmp 1 2' "$$"; do
         echo "$text" >"$BATS_TEST_TMPDIR/pid"
-        run bash -c 'set -euo pipefail; source "$1"; read_pid "$2" || echo none' - "$CX_ROOT/scripts/common.sh" "$BATS_TEST_TMPDIR/pid"
+        run bash -c 'set -euo pipefail; source "$1"; read_pid "$2" || echo none' - "$CX_ROOT/libexec/common.sh" "$BATS_TEST_TMPDIR/pid"
         assert_output none
     done
 }
@@ -495,6 +495,6 @@ print(subprocess.run(["on-node", "node-1", "--", "cat"], stdin=here, capture_out
     mkdir -p "$BATS_TEST_TMPDIR/theirs/below"
     chown 1234:1234 "$BATS_TEST_TMPDIR/theirs"
     run bash -c 'source "$1"; exec 7<"$2"; find_owner "/proc/$$/fd/7/file"; echo "$owner"' - \
-        "$CX_ROOT/scripts/lib/owner.bash" "$BATS_TEST_TMPDIR/theirs/below"
+        "$CX_ROOT/libexec/lib/owner.bash" "$BATS_TEST_TMPDIR/theirs/below"
     assert_output 1234:1234
 }

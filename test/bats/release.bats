@@ -239,7 +239,7 @@ prepare_two() {
 }
 
 switch() {
-    "${crash[@]}" "$CX_ROOT/scripts/release" activate 0.1.1
+    "${crash[@]}" "$CX_ROOT/libexec/release" activate 0.1.1
 }
 
 link_is() {

@@ -454,7 +454,7 @@ look_by() {
     while IFS= read -r program; do
         look_by "$program" &
         pids+=($!)
-    done < <(grep -lsE '(procedure|task).bash"' "$CX_ROOT"/{scripts,scripts/tasks,runbooks}/*)
+    done < <(grep -lsE '(procedure|task).bash"' "$CX_ROOT"/{libexec,libexec/tasks,runbooks}/*)
     ((${#pids[@]} > 25))
     wait "${pids[@]}"
 

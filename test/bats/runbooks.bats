@@ -48,11 +48,11 @@ teardown() {
     exec {lock}>"$folder/node.lock"
     flock "$lock"
     # Somebody has the lock, who is no cx-node.
-    run --separate-stderr env CX_CONFIG="$folder/config.yaml" bash "$CX_ROOT/scripts/lib/host-look"
+    run --separate-stderr env CX_CONFIG="$folder/config.yaml" bash "$CX_ROOT/libexec/lib/host-look"
     assert_json '.daemons["cx-node"].state' gone
     exec {lock}>&-
     # shellcheck disable=SC2016 # expanded there
-    run bash -c 'source "$1/scripts/lib/remote.bash"
+    run bash -c 'source "$1/libexec/lib/remote.bash"
         exec 7>"$2/a" 8>"$2/b"
         deadlined 10 find /proc/self/fd -lname "$2/*"' bash "$CX_ROOT" "$folder"
     assert_success

@@ -68,7 +68,7 @@ class Cluster:
         self.operator = folder / "cluster/operator"
 
     def control(self, *words):
-        return run(ROOT / "scripts/local-cluster", *words, "--json", "--dir", self.folder / "cluster")
+        return run(ROOT / "libexec/local-cluster", *words, "--json", "--dir", self.folder / "cluster")
 
     def path(self, name, node=1):
         return self.folder / f"cluster/node-{node}" / name

@@ -1,7 +1,7 @@
 # common.sh: what the benchmarks share; to be sourced.
 # shellcheck shell=bash
-# shellcheck source=../../scripts/common.sh disable=SC2154 # here: set by who sources this
-source "$here/../../scripts/common.sh"
+# shellcheck source=../../libexec/common.sh disable=SC2154 # here: set by who sources this
+source "$here/../../libexec/common.sh"
 find_tools "$(realpath "$here/../..")"
 
 # make_scratch: sets scratch and network (127.A.B); both go with the script, and all processes with them.

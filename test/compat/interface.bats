@@ -28,15 +28,15 @@ without() {
 @test "interface: whatever is taken away is named" {
     cd "$BATS_TEST_TMPDIR"
     mkdir build
-    cp -R "$CX_ROOT"/{scripts,runbooks,share} .
+    cp -R "$CX_ROOT"/{libexec,scripts,runbooks,share} .
     ln -s "$CX_ROOT/tools" .
     ln -s "$CX_BUILD"/cx-* build
     without cx-lock 'del(.commands[].options[] | select(.name == "ttl")) | (.errors[] | select(.code == "busy").exit) = 69'
     without cx-config 'del(.keys[]? | select(.key == "queue_max"))'
     sed -i 's/"fingerprint_sha256"/"fingerprint"/' share/schemas/cx-ca-init.json
     sed -i 's,^  /api/v1/queues:,  /api/v2/queues:,' share/schemas/node-api.openapi.yaml
-    sed -i 's/\[ca_url\]=""//' scripts/schedule
-    sed -i '/^cluster rejoin /d' scripts/caxton
+    sed -i 's/\[ca_url\]=""//' libexec/schedule
+    sed -i '/^cluster rejoin /d' libexec/caxton
 
     run assert_interface_kept . build
 

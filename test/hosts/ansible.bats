@@ -22,7 +22,7 @@ cx_start_command: "setsid caxton server start --config {{ cx_config }} >>{{ cx_r
 cx_ca_start_command: "setsid cx-ca serve --config {{ cx_config }} --ca-dir {{ cx_ca_dir }} --listen {{ cx_address }}:{{ cx_ca_port }} >>{{ cx_root }}/ca-log 2>&1 </dev/null & echo \$! >{{ cx_root }}.ca.pid"
 cx_maintenance_kind: cron
 cx_maintenance_output: "{{ cx_root }}/etc"
-cx_scripts_dir: "$CX_ROOT/scripts"
+cx_scripts_dir: "$CX_ROOT/libexec"
 END_OF_VARS
 }
 

@@ -1,10 +1,10 @@
-# task.bash: the frame of all maintenance tasks; sourced by each file of scripts/tasks.
+# task.bash: the frame of all maintenance tasks; sourced by each file of libexec/tasks.
 #
 #   NAME [--dry-run] [--policy FILE] [--reports DIR] [--config FILE]
 #
 # A task prints one JSON document: {"ok","changed","summary","findings":[{"severity","subject","message"}],"facts":{…}}.
 # share/schemas/maintenance-report.json describes the facts of each task. Exit status 0: ok; 1: a finding is critical;
-# others: the task could not be done. A task can be run by hand. scripts/maintenance runs tasks by the policy, and saves
+# others: the task could not be done. A task can be run by hand. libexec/maintenance runs tasks by the policy, and saves
 # their reports.
 # shellcheck shell=bash
 

@@ -1,4 +1,4 @@
-# The findings in what forecast.jq has computed. For scripts/tasks/capacity_planning_review.
+# The findings in what forecast.jq has computed. For libexec/tasks/capacity_planning_review.
 (select(.disk_full_in_days != null and .disk_full_in_days < 90)
     | {severity: (if .disk_full_in_days < 30 then "critical" else "warning" end), subject: "disk",
        message: "will be full on \(.disk_full_on), in \(.disk_full_in_days) days, if it grows as before"}),

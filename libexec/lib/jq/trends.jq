@@ -1,4 +1,4 @@
-# Compares the samples of this week with those of the week before. For scripts/tasks/analyze_performance_trends.
+# Compares the samples of this week with those of the week before. For libexec/tasks/analyze_performance_trends.
 def mean: if length == 0 then null else add / length end;
 def median: sort | if length == 0 then null else .[length / 2 | floor] end;
 def figures: . as $all | ((last.at // 0) - (first.at // 0)) as $span

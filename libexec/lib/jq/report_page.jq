@@ -1,4 +1,4 @@
-# The report of a task, in Markdown. For scripts/lib/report.bash.
+# The report of a task, in Markdown. For libexec/lib/report.bash.
 def cell: if type == "string" then . elif . == null then "" else tojson end | gsub("[|\n]"; " ");
 def table: (.[0] | keys_unsorted) as $keys
     | "| \($keys | join(" | ")) |", "|\($keys | map("---") | join("|"))|",

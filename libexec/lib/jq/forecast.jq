@@ -1,4 +1,4 @@
-# How fast each figure grows, and when it reaches its limit. For scripts/tasks/capacity_planning_review.
+# How fast each figure grows, and when it reaches its limit. For libexec/tasks/capacity_planning_review.
 def slope(f): map(select(f != null) | [.at, f]) | . as $points | length as $n
     | if $n < 3 or (.[-1][0] - .[0][0]) < 86400 then null
       else (map(.[0]) | add / $n) as $x | (map(.[1]) | add / $n) as $y

@@ -156,6 +156,7 @@ find_tools() {
     [[ $build == /* ]] || build=$PWD/$build
     [[ ! -x ${1%/*/*}/bin/cx-node ]] || PATH=${1%/*/*}/bin:$PATH # PREFIX/bin
     [[ ! -d $build ]] || PATH=$build:$PATH
-    PATH=$1/scripts:$PATH
+    # What a checkout has in libexec is installed as scripts.
+    if [[ -d $1/libexec ]]; then PATH=$1/libexec:$PATH; else PATH=$1/scripts:$PATH; fi
     export PATH
 }

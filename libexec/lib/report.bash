@@ -1,4 +1,4 @@
-# report.bash: the reports of scripts/maintenance; sourced by it.
+# report.bash: the reports of libexec/maintenance; sourced by it.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

@@ -1,4 +1,4 @@
-# The report of a task, from what it has printed. For scripts/maintenance.
+# The report of a task, from what it has printed. For libexec/maintenance.
 (fromjson? // null) as $document
 | ({task: $task, period: $period, run_id: $run, node_id: $node, cluster: $cluster, started_at: $started,
     finished_at: $finished}

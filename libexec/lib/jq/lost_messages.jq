@@ -1,4 +1,4 @@
-# How many messages were lost between the counts $before and $after. For scripts/lib/runbook.bash.
+# How many messages were lost between the counts $before and $after. For libexec/lib/runbook.bash.
 ($before.nodes | keys) as $seen
 | ([$after.nodes | to_entries[] | {key, lost: ([.value.lost, 0] | max),
       gone: ([(($before.nodes[.key].accepted_total // 0) - .value.accepted_total), 0] | max)}]) as $rows

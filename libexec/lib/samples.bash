@@ -1,5 +1,5 @@
 # samples.bash: saves figures of this node (load, latency, disk) over time in samples.ndjson, in the folder of the reports;
-# one JSON object a line. Sourced by scripts/maintenance, and by the tasks that compute trends from them.
+# one JSON object a line. Sourced by libexec/maintenance, and by the tasks that compute trends from them.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

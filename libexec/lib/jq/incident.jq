@@ -1,4 +1,4 @@
-# The record of an incident, from the journal of its run. For scripts/lib/runbook.bash.
+# The record of an incident, from the journal of its run. For libexec/lib/runbook.bash.
 [.[] | select(.status != "started" and .status != "resumed" and .phase != "run")] as $steps
 | {incident_id: $run[0].run_id, runbook: $runbook, cluster: $cluster, node_id: (if $node == "" then null else $node end),
    outcome: $outcome, text: $text, started_at: $run[0].started_at, written_at: $now, by: $run[0].by,

@@ -1,4 +1,4 @@
-# Groups the lines of logs that say the same. For scripts/tasks/review_error_logs.
+# Groups the lines of logs that say the same. For libexec/tasks/review_error_logs.
 def plain: tostring | .[:300] | gsub("[0-9a-fA-F]{12,}"; "#") | gsub("node-[0-9]+"; "node-N") | gsub("[0-9]+(\\.[0-9]+)*"; "N");
 # Times with and without milliseconds must have the same form to be compared as text.
 def moment: sub("Z$"; "") | if test("\\.") then . else . + ".000" end;

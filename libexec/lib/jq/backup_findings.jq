@@ -1,4 +1,4 @@
-# The findings in the status of a destination. For scripts/tasks/verify_backups.
+# The findings in the status of a destination. For libexec/tasks/verify_backups.
 .destinations[] | . as $at
 | def tell($what): {severity: "critical", subject: $dest, message: $what};
   def hours: . / 3600 * 10 | round / 10 | "\(.) h";

@@ -1,4 +1,4 @@
-# The record of an incident, in Markdown. For scripts/lib/runbook.bash.
+# The record of an incident, in Markdown. For libexec/lib/runbook.bash.
 def list($empty): if length == 0 then "- \($empty)" else map("- \(.)") | join("\n") end;
 def short: if . == null then "" elif type == "string" then . else tojson end | .[:400];
 "# \(.runbook)\(if .node_id then " \(.node_id)" else "" end): \(.outcome | gsub("_"; " "))",
