@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "health/page/board.h"
+#include "health/dashboard/board.h"
 
 static json_t *node_of(double p99_ms)
 {

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "dashboard_private.h"
 #include "health/checks/silence.h"
 #include "health/store/figures.h"
-#include "page_private.h"
 
 enum {
     BODY_MAX = 4096,

@@ -1,10 +1,10 @@
 /* Shared by page*.c only. */
 #pragma once
 
+#include "dashboard.h"
 #include "events.h"
 #include "health/checks/guard.h"
 #include "http/server.h"
-#include "page.h"
 
 enum { WATCH_PAGE_FILES = 5 };
 

@@ -10,8 +10,8 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/share.h"
+#include "dashboard_private.h"
 #include "health/checks/silence.h"
-#include "page_private.h"
 
 enum { FILE_MAX = 512 * 1024, HOST_SIZE = 256 };
 

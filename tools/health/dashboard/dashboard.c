@@ -1,6 +1,6 @@
 #include <string.h>
 
-#include "page_private.h"
+#include "dashboard_private.h"
 
 enum { CONNECTIONS_MAX = 128, BODY_MAX = 4096 };
 
