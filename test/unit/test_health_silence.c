@@ -7,7 +7,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
-#include "health/checks/silence.h"
+#include "health/commands/silence.h"
 
 static int set_up(void **state)
 {

@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "base/io.h"
-#include "health/checks/silence.h"
+#include "health/commands/silence.h"
 #include "health/store/silences.h"
 
 struct scene {

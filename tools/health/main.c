@@ -1,5 +1,5 @@
 /* cx-health: check the cluster's health, and send alerts. */
-#include "health/checks/commands.h"
+#include "health/commands/commands.h"
 #include "health/services/services.h"
 
 static const cx_command *const commands[] = {

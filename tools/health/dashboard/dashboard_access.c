@@ -11,7 +11,7 @@
 #include "base/time.h"
 #include "config/share.h"
 #include "dashboard_private.h"
-#include "health/checks/silence.h"
+#include "health/commands/silence.h"
 
 enum { FILE_MAX = 512 * 1024, HOST_SIZE = 256 };
 

@@ -5,7 +5,7 @@
 
 #include "base/time.h"
 #include "dashboard_private.h"
-#include "health/checks/silence.h"
+#include "health/commands/silence.h"
 #include "health/store/figures.h"
 
 enum {

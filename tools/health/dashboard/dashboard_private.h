@@ -3,7 +3,7 @@
 
 #include "dashboard.h"
 #include "events.h"
-#include "health/checks/guard.h"
+#include "health/commands/guard.h"
 #include "http/server.h"
 
 enum { WATCH_PAGE_FILES = 5 };

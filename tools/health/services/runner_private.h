@@ -5,8 +5,8 @@
 #include "base/map.h"
 #include "expected.h"
 #include "health/check.h"
-#include "health/checks/timers.h"
 #include "loop/pool.h"
+#include "timers.h"
 #include "trial.h"
 
 enum { UNITS_MS = 10000 }; /* so often systemd is asked */

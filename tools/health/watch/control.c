@@ -8,7 +8,7 @@
 
 #include "base/io.h"
 #include "health/action_files.h"
-#include "health/checks/try_action.h"
+#include "health/commands/try_action.h"
 #include "health/watcher.h"
 #include "loop/listener.h"
 #include "loop/pool.h"

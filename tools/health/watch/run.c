@@ -1,5 +1,5 @@
 /* watch: watch the cluster in the foreground, and tell people when something is wrong. */
-#include "health/checks/commands.h"
+#include "health/commands/commands.h"
 #include "http/curl.h"
 #include "watch.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/secret.h"
 #include "base/time.h"
-#include "health/checks/silence.h"
+#include "health/commands/silence.h"
 #include "health/watchers.h"
 #include "watch_private.h"
 

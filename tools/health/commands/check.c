@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "collect.h"
 #include "commands.h"
+#include "health/checks/collect.h"
 #include "health/print.h"
 #include "health/watchers.h"
 
