@@ -5,8 +5,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "health/action.h"
-#include "health/action_words.h"
+#include "health/notify/action.h"
+#include "health/notify/action_words.h"
 
 static json_t *notice(const char *name, const char *subject, const char *status,
                       const char *message)

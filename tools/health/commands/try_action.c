@@ -7,8 +7,8 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
-#include "health/action.h"
 #include "health/alert.h"
+#include "health/notify/action.h"
 #include "health/watcher.h"
 
 enum {

@@ -1,7 +1,7 @@
-/* Mail by SMTP (libcurl): STARTTLS, TLS or plain, as the action says. For lib/health/action.c. */
+/* Mail by SMTP (libcurl): STARTTLS, TLS or plain, as the action says. For action.c. */
 #pragma once
 
-#include "health/action.h"
+#include "action.h"
 
 /* `password` is NULL or the file's text. The server has timeout_ms for each step, but at least ten
  * minutes for its answer to the whole mail. An error quotes the server's refusal. */

@@ -10,7 +10,7 @@
  * actions that got any notice of the alert}}. */
 #include <string.h>
 
-#include "health/action.h"
+#include "action.h"
 #include "outbox_private.h"
 
 static const json_t *actions_of(const watch_outbox *outbox)

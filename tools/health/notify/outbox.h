@@ -9,8 +9,8 @@
 #include <event2/event.h>
 
 #include "base/log.h"
-#include "folder.h"
-#include "policy.h"
+#include "health/store/folder.h"
+#include "health/store/policy.h"
 
 typedef struct watch_outbox watch_outbox;
 

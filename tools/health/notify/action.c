@@ -1,14 +1,14 @@
-#include "health/action.h"
+#include "action.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sysexits.h>
 
+#include "action_mail.h"
+#include "action_words.h"
 #include "base/proc.h"
 #include "base/time.h"
 #include "health/action_files.h"
-#include "health/action_mail.h"
-#include "health/action_words.h"
 #include "http/client.h"
 
 enum {

@@ -1,13 +1,13 @@
-#include "health/action_mail.h"
+#include "action_mail.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "action_words.h"
 #include "base/interrupt.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "health/action_words.h"
 #include "http/curl.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "health/action_words.h"
+#include "action_words.h"
 
 #include <string.h>
 

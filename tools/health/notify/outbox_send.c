@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "action.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "health/action.h"
 #include "loop/timer.h"
 #include "outbox_private.h"
 
