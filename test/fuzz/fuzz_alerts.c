@@ -1,7 +1,7 @@
 /* Any bytes as the saved state of the alerts: refused, or kept as it was over another save. */
 #include <assert.h>
 
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

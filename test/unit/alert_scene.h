@@ -1,4 +1,4 @@
-/* A watcher's alerts, looks at them and what is told: for the tests of lib/health/alert*.c. */
+/* A watcher's alerts, looks at them and what is told: for the tests of tools/health/alerts/alert*.c. */
 #pragma once
 
 #include <math.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 
 /* Scenes begin some time after 1970: a time of 0 means "never". */
 static const int64_t start_ms = INT64_C(1700000000000);

@@ -12,7 +12,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 #include "health/store.h"
 
 enum { HISTORY_MAX = 10000 };

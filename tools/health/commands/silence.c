@@ -11,7 +11,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 
 enum { REASON_MAX = 300 }; /* up to a thousand silences go into one request */
 

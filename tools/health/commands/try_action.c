@@ -7,7 +7,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 #include "health/notify/action.h"
 #include "health/watcher.h"
 

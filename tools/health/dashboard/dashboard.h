@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "board.h"
 #include "config/config.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 #include "health/store/folder.h"
 
 typedef struct watch_page watch_page;

@@ -1,4 +1,4 @@
-/* Notices (health/alert.h) in the words of their receivers: one line for people, JSON for programs.
+/* Notices (health/alerts/alert.h) in the words of their receivers: one line for people, JSON for programs.
  *
  * Pure. Texts come from nodes and policies: each is put so that it can't be anything but text where
  * it stands (no markup for Slack, no second header line for mail). */

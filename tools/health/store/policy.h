@@ -1,7 +1,7 @@
 /* Policy: health.yaml and alerts.yaml, as the watcher works with them. */
 #pragma once
 
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 #include "health/check.h"
 
 typedef struct watch_policies {

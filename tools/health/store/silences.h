@@ -3,7 +3,7 @@
 #pragma once
 
 #include "folder.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 
 typedef struct watch_silences watch_silences;
 

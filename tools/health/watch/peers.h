@@ -11,7 +11,7 @@
 
 #include "base/log.h"
 #include "config/config.h"
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 #include "members.h"
 
 typedef struct watch_peers watch_peers;

@@ -5,7 +5,7 @@
  * Pure. */
 #pragma once
 
-#include "health/alert.h"
+#include "health/alerts/alert.h"
 
 /* When a quiet node fails and does not come back, people are told after this time. */
 static const int64_t HEALTH_QUIET_FAILED_MS = INT64_C(2) * 3600 * 1000;

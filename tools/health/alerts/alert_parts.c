@@ -1,8 +1,8 @@
 /* The parts of an alert that stands for several things, and which of them are new. */
 #include <string.h>
 
+#include "alert_private.h"
 #include "base/map.h"
-#include "health/alert_private.h"
 
 enum {
     NAMES_MAX = 300,           /* bytes in a message; no name is added behind them */

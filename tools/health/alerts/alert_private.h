@@ -1,7 +1,7 @@
-/* Inside the alerts: the set, for alert*.c only; the contract is health/alert.h. Pure. */
+/* Inside the alerts: the set, for alert*.c only; the contract is alert.h. Pure. */
 #pragma once
 
-#include "health/alert.h"
+#include "alert.h"
 
 cx_alert *cx_alerts_at(const cx_alerts *alerts, const char *key); /* NULL: none */
 /* A new alert with this key, pending; NULL at the limit. */

@@ -1,11 +1,11 @@
-#include "health/alert.h"
+#include "alert.h"
 
 #include <stdio.h>
 #include <string.h>
 
+#include "alert_private.h"
 #include "base/map.h"
 #include "base/text.h"
-#include "health/alert_private.h"
 #include "health/check.h"
 
 /* ---- rules */

@@ -1,9 +1,9 @@
 /* Alerts as documents: for people and programs, and whole for a restart. */
 #include <string.h>
 
+#include "alert_private.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "health/alert_private.h"
 
 enum { KEY_DIGITS = CX_ALERT_KEY_SIZE - 1, MESSAGE_MAX = 4096, STATE_VERSION = 1 };
 

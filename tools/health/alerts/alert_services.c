@@ -1,7 +1,7 @@
 /* Alerts about services: the checks of all hosts become one look at each service. */
 #include <string.h>
 
-#include "health/alert.h"
+#include "alert.h"
 #include "health/check.h"
 
 enum { MESSAGE_MAX = 400 }; /* bytes of one check; behind more than that, no other check is added */

@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "alert_private.h"
 #include "base/map.h"
 #include "base/time.h"
-#include "health/alert_private.h"
 #include "health/check.h"
 
 /* ---- what is quiet, and why */

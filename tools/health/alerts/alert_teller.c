@@ -1,8 +1,8 @@
 /* Which of the watchers sends an alert. */
 #include <string.h>
 
+#include "alert_private.h"
 #include "base/rendezvous.h"
-#include "health/alert_private.h"
 
 static cx_alert_ability ability_of_action(const cx_alert_rules *rules, const char *action,
                                           const cx_list *failing)
