@@ -1,14 +1,14 @@
-/* Timers: the work that cx does regularly on a host, and the checks `timers`, `renewal` and `backup`.
+/* Timers: the work that cx does regularly on a host.
  *
  * Every unit cx-*.timer and caxton-*.timer, and every job of /etc/cron.d/cx-timers, is watched: a new timer needs no code.
  * `cx-health run-checks` asks systemd about them. The node adds those of cron and those that are missing, and publishes
  * `timers`: {"items":[{"name","by","state","detail","renews_all"}],"problem"}. `by` is systemd or cron; `state` is ok,
- * missing, stopped or failed. All findings are warnings about a node, so no procedure waits for them.
+ * missing, stopped or failed.
  *
  * Pure: no clock, no I/O. */
 #pragma once
 
-#include "health/check.h"
+#include "base/json.h"
 
 /* The directories of systemd's units, as a pattern of glob(3) with GLOB_BRACE. */
 #define CX_TIMERS_UNIT_DIRS "{/etc,/run,/usr/local/lib,/usr/lib,/lib}/systemd/system"
@@ -27,11 +27,3 @@ json_t *cx_timers_find(const json_t *items, const char *name);
 
 /* The shortest time between two backups of a backup policy's document, but at least a day; a day for NULL. */
 int64_t cx_backup_period_seconds(const json_t *policy);
-
-/* Appends `timers`, `renewal` and `backup`, each only where the node has or needs such work. */
-void cx_health_check_timers(const cx_health_policy *policy, const cx_health_node *node,
-                            int64_t wall_ms, json_t *checks);
-/* Whether a timer of this node (GET /api/v1/node) renews the certificates of all nodes. */
-bool cx_health_renews_all(const json_t *node);
-/* Whether a working timer will renew the node's certificate, and is not late yet. */
-bool cx_health_is_renewal_pending(const cx_health_node *node, double seconds_left);

@@ -6,8 +6,8 @@
 
 #include "api/batch.h"
 #include "api/selection.h"
-#include "health/check.h"
-#include "health/print.h"
+#include "health/checks/check.h"
+#include "health/checks/print.h"
 
 static void judge(cx_bytes text)
 {

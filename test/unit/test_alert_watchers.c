@@ -1,7 +1,7 @@
 /* Watchers that differ: who sends, what counts as told, and what the status says of them. */
 #include "alert_scene.h"
-#include "health/check.h"
-#include "health/watchers.h"
+#include "health/checks/check.h"
+#include "health/checks/watchers.h"
 
 /* The action `mail` reaches this receiver; 0: it is the log. */
 static void set_receiver(struct scene *scene, json_int_t receiver)

@@ -4,8 +4,8 @@
 
 #include <cmocka.h>
 
-#include "health/judge.h"
-#include "health/print.h"
+#include "health/checks/judge.h"
+#include "health/checks/print.h"
 
 static cx_condition condition(const char *text)
 {

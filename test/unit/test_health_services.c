@@ -1,4 +1,4 @@
-/* tools/health/services/outcome: what monitoring plugins print; lib/health/services: beats. */
+/* tools/health/services/outcome: what monitoring plugins print; checks/services: beats. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

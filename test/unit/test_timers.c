@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "base/time.h"
+#include "health/checks/timer_checks.h"
 #include "health/timers.h"
 
 enum { HOUR = 3600, DAY = 24 * HOUR };

@@ -6,7 +6,7 @@
 #include "alert_private.h"
 #include "base/map.h"
 #include "base/text.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 
 /* ---- rules */
 

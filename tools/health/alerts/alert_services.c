@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "alert.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 
 enum { MESSAGE_MAX = 400 }; /* bytes of one check; behind more than that, no other check is added */
 

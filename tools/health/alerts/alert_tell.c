@@ -5,7 +5,7 @@
 #include "alert_private.h"
 #include "base/map.h"
 #include "base/time.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 
 /* ---- what is quiet, and why */
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "health/timers.h"
+#include "timer_checks.h"
 
 enum { SETTLE_LOOK_MS = 200 };
 

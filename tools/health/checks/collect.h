@@ -4,7 +4,7 @@
 #pragma once
 
 #include "api/client.h"
-#include "health/check.h"
+#include "check.h"
 
 /* What is looked at. */
 typedef struct health_parts {
@@ -32,7 +32,7 @@ typedef struct health_answers {
 CX_MUST_CHECK bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
                               health_answers *answers, cx_err *err);
 void health_answers_free(health_answers *answers);
-/* The answers of one node, for health/check.h; its texts live as long as the answers. */
+/* The answers of one node, for check.h; its texts live as long as the answers. */
 cx_health_node health_answer(const health_answers *answers, size_t at);
 /* Appends the checks of one node. */
 void health_check_one(const health_session *session, const cx_health_node *node, health_parts parts,

@@ -4,8 +4,8 @@
 #include "base/time.h"
 #include "commands.h"
 #include "health/checks/collect.h"
-#include "health/print.h"
-#include "health/watchers.h"
+#include "health/checks/print.h"
+#include "health/checks/watchers.h"
 
 enum { CALL_MS = 5000 };
 

@@ -1,7 +1,7 @@
 /* What the watcher serves for reading: its state, samples and Prometheus metrics. */
 #include "base/time.h"
 #include "dashboard_private.h"
-#include "health/print.h"
+#include "health/checks/print.h"
 
 static void free_view(watch_view *view)
 {

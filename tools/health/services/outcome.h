@@ -6,7 +6,7 @@
 
 #include "base/proc.h"
 #include "config/service_certificate.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 
 enum { SERVICE_MESSAGE_MAX = 300, SERVICE_FIGURES_MAX = 20 };
 

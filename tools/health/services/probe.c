@@ -10,7 +10,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 #include "http/client.h"
 #include "services.h"
 

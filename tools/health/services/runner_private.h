@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "expected.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 #include "loop/pool.h"
 #include "timers.h"
 #include "trial.h"

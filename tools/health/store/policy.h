@@ -2,7 +2,7 @@
 #pragma once
 
 #include "health/alerts/alert.h"
-#include "health/check.h"
+#include "health/checks/check.h"
 
 typedef struct watch_policies {
     json_t *health, *alerts; /* the documents */

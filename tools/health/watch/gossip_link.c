@@ -4,7 +4,7 @@
 
 #include "base/time.h"
 #include "gossip/control.h"
-#include "health/watchers.h"
+#include "health/checks/watchers.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
 

@@ -15,7 +15,7 @@ typedef struct watch_gossip_options {
     struct event_base *loop;
     const char *socket_path;
     const char *address; /* where other watchers reach this one; NULL: nowhere, so no tag is set */
-    const char *tag;     /* the first value of the tag `alerting` (health/watchers.h) */
+    const char *tag;     /* the first value of the tag `alerting` (checks/watchers.h) */
     /* The membership, and when it was asked for (monotonic). */
     void (*members)(const json_t *cluster, int64_t asked_ms, void *arg);
     void (*changed)(void *arg); /* a member came, failed or left: look at the nodes now */

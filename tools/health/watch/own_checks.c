@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "health/judge.h"
-#include "health/watchers.h"
+#include "health/checks/judge.h"
+#include "health/checks/watchers.h"
 
 /* After this time the watcher of a node was removed on purpose. */
 enum { WATCHER_MISSED_MS = 86400 * 1000 };

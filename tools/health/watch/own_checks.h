@@ -4,7 +4,7 @@
  * Pure: times and inputs are arguments. */
 #pragma once
 
-#include "health/check.h"
+#include "health/checks/check.h"
 #include "members.h"
 
 typedef struct watch_own {

@@ -6,8 +6,8 @@
 
 #include "base/secret.h"
 #include "base/time.h"
+#include "health/checks/watchers.h"
 #include "health/commands/silence.h"
-#include "health/watchers.h"
 #include "watch_private.h"
 
 enum {

@@ -7,6 +7,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "config/policy.h"
 #include "health/timers.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "health/judge.h"
+#include "judge.h"
 
 #include <inttypes.h>
 #include <math.h>

@@ -1,10 +1,10 @@
-#include "health/check.h"
+#include "check.h"
 
 #include <string.h>
 
 #include "base/time.h"
-#include "health/judge.h"
-#include "health/timers.h"
+#include "judge.h"
+#include "timer_checks.h"
 
 /* So many messages, or failures, make a share of failures worth a judgement. */
 enum { MESSAGES_MIN = 20, FAILURES_MIN = 3 };

@@ -1,4 +1,4 @@
-#include "health/watchers.h"
+#include "watchers.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "health/judge.h"
+#include "judge.h"
 
 static const cx_judged membership = {"cluster", NULL, CX_CHECK_MEMBERSHIP};
 static const cx_judged convergence = {"cluster", NULL, CX_CHECK_CONVERGENCE};

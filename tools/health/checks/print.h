@@ -2,7 +2,7 @@
  * text out. */
 #pragma once
 
-#include "health/check.h"
+#include "check.h"
 
 /* The output of a Nagios plugin: a summary ("CX CRITICAL - 1 of 5 checks: …|perfdata"), then a
  * line for each check that is not ok. */

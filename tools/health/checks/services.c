@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "health/check.h"
+#include "check.h"
 
 enum {
     WRITTEN_MAX_MS = 60 * 1000,   /* cx-health run-checks writes at least every 15 s */

@@ -1,7 +1,7 @@
 /* How a value becomes a check object: shared by the checks of nodes and of the cluster. Pure. */
 #pragma once
 
-#include "health/check.h"
+#include "check.h"
 
 typedef struct cx_judged {
     const char *scope;   /* "cluster", "node", "agents" */

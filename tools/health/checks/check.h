@@ -41,7 +41,7 @@ typedef enum cx_check_kind {
     CX_CHECK_CERT_EXPIRY,
     CX_CHECK_CA_EXPIRY,
     CX_CHECK_BACKUP_AGE,
-    CX_CHECK_TIMERS, /* these three: timers.h */
+    CX_CHECK_TIMERS, /* these three: timer_checks.h */
     CX_CHECK_RENEWAL,
     CX_CHECK_BACKUP,
     CX_CHECK_CONFIGURATION,

@@ -1,4 +1,4 @@
-#include "health/print.h"
+#include "print.h"
 
 #include <ctype.h>
 #include <string.h>
