@@ -142,7 +142,7 @@ $(FUZZ)/system.pch: FORCE
 	  $(FUZZ_CC) -D_GNU_SOURCE $(FUZZ_FLAGS) -fsanitize=fuzzer-no-link -x c-header -o $@ -
 
 # What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
-OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/sim/%.o \
+OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/core/%.o tools/gossip/wire/%.o tools/gossip/sim/%.o \
                 test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(OPTIMISED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
 $(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 #include "gossip/wire/stream.h"
 
 /* The first byte of an input says how the rest comes. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 #include "gossip/wire/stream.h"
 
 enum { PUPPET_SENT_MAX = 512 };

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "base/rng.h"
-#include "gossip/broadcast.h"
+#include "gossip/core/broadcast.h"
 
 static void put(cx_broadcasts *queue, const char *text, cx_broadcast **slot)
 {

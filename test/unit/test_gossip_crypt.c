@@ -4,7 +4,7 @@
 
 #include <cmocka.h>
 
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 
 #define KEY_A "AAAAAAAAAAAAAAAAAAAAAA=="
 #define KEY_B "NUDi22rkoCPAR6/+UegZ+jSUFHKCAsr/PieKBk+sb2o="

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "gossip/wire/packet.h"
 #include "gossip/wire/wire.h"
 #include "gossip_puppet.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "gossip/members.h"
+#include "gossip/core/members.h"
 
 static cx_member *add(cx_members *members, const char *name, cx_rng *rng)
 {

@@ -4,7 +4,7 @@
 
 #include "api/client.h"
 #include "base/io.h"
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "revocation.h"
 
 enum { ASK_MS = 5000 };

@@ -11,7 +11,7 @@
 #include "base/time.h"
 #include "config/config.h"
 #include "gossip.h"
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "pki/key.h"
 
 enum {

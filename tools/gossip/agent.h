@@ -1,4 +1,4 @@
-/* The gossip agent: lib/gossip's core wired to sockets, files and a control socket, in one libevent
+/* The gossip agent: the state machine of core/ wired to sockets, files and a control socket, in one libevent
  * loop. All state is in struct agent; nothing on the loop blocks (names are resolved and files are
  * saved in a worker thread). */
 #pragma once
@@ -8,7 +8,7 @@
 #include <event2/event.h>
 
 #include "base/log.h"
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 #include "loop/pool.h"
 #include "pki/tls.h"
 

@@ -5,7 +5,7 @@
 
 #include "agent_control_private.h"
 #include "base/text.h"
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "pki/key.h"
 
 enum { PENDING_MAX = 256 };

@@ -4,7 +4,7 @@
 #include "base/time.h"
 #include "gossip.h"
 #include "gossip/control.h"
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 
 struct monitor_options {
     const char *run_dir;

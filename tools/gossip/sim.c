@@ -6,8 +6,8 @@
 
 #include "base/time.h"
 #include "gossip.h"
-#include "gossip/members.h"
-#include "gossip/profile.h"
+#include "gossip/core/members.h"
+#include "gossip/core/profile.h"
 #include "gossip/sim/scenario.h"
 
 enum {

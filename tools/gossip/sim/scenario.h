@@ -9,7 +9,7 @@
  * Pure: the same scenario has the same outcome. */
 #pragma once
 
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 
 enum { SCENARIO_NEVER = -1 }; /* a time: it did not happen within its phase */
 

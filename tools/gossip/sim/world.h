@@ -7,7 +7,7 @@
  * Pure: no clock, no system calls. Times are those of the world. */
 #pragma once
 
-#include "gossip/core.h"
+#include "gossip/core/core.h"
 
 enum { WORLD_NAME_SIZE = 32 };
 

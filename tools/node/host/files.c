@@ -8,7 +8,7 @@
 #include "base/time.h"
 #include "config/policy.h"
 #include "config/policy_strays.h"
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "health/action_files.h"
 #include "pki/cert.h"
 #include "pki/tls.h"

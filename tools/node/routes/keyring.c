@@ -2,7 +2,7 @@
  * keys by which gossip is encrypted. For certificates of nodes alone, which hold them anyway; each
  * read is a line of the audit log. */
 #include "base/io.h"
-#include "gossip/wire/crypt.h"
+#include "gossip/crypt.h"
 #include "pki/key.h"
 #include "routes.h"
 
