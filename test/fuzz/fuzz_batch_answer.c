@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "agents/selection.h"
 #include "api/batch.h"
-#include "api/selection.h"
 #include "health/checks/check.h"
 #include "health/checks/print.h"
 

@@ -4,7 +4,7 @@
 
 #include <cmocka.h>
 
-#include "api/selection.h"
+#include "agents/selection.h"
 #include "base/time.h"
 
 static const char *const ids[] = {"echo", "slow"};

@@ -1,8 +1,8 @@
 /* cx-agents: what its commands share. */
 #pragma once
 
-#include "api/selection.h"
 #include "command/ask.h"
+#include "selection.h"
 
 extern const cx_command agents_list, agents_count, agents_show, agents_slow, agents_deploy,
     agents_endorse, agents_remove, agents_suspend, agents_resume, agents_restart;

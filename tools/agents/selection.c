@@ -1,4 +1,4 @@
-#include "api/selection.h"
+#include "selection.h"
 
 #include <string.h>
 
