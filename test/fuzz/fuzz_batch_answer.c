@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "agents/selection.h"
-#include "api/batch.h"
 #include "health/checks/check.h"
 #include "health/checks/print.h"
+#include "queue/batch.h"
 
 static void judge(cx_bytes text)
 {

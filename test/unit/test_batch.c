@@ -4,7 +4,7 @@
 
 #include <cmocka.h>
 
-#include "api/batch.h"
+#include "queue/batch.h"
 
 static void add(cx_batch *batch, const char *line)
 {

@@ -1,7 +1,7 @@
 /* cx-queue: what its commands share. */
 #pragma once
 
-#include "api/batch.h"
+#include "batch.h"
 #include "command/ask.h"
 
 extern const cx_command queue_send, queue_stats, queue_drain, queue_messages_stats,

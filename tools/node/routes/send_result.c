@@ -1,7 +1,7 @@
 /* What became of messages that were sent: results, waiting for a reply, the answer. */
 #include <string.h>
 
-#include "api/batch.h"
+#include "api/accepted.h"
 #include "base/json_exact.h"
 #include "base/text.h"
 #include "send_private.h"

@@ -16,11 +16,6 @@ enum {
     CX_BATCH_LINE_MAX = 512 * 1024,       /* content has at most 256 KiB */
 };
 
-/* The result for a new message is HEAD, its id as a JSON string, and TAIL. The node writes exactly these bytes, so that
- * a client can recognise the usual result without parsing it. */
-#define CX_BATCH_ACCEPTED_HEAD "{\"message_id\":"
-#define CX_BATCH_ACCEPTED_TAIL ",\"status\":\"accepted\",\"duplicate\":false}"
-
 typedef struct cx_batch_line {
     char *message_id;
     char *text;   /* the message as sent, without a newline; NULL once it has a result */

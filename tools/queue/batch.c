@@ -1,7 +1,8 @@
-#include "api/batch.h"
+#include "batch.h"
 
 #include <string.h>
 
+#include "api/accepted.h"
 #include "base/json_exact.h"
 #include "base/json_scan.h"
 
