@@ -233,12 +233,12 @@ bool cx_health_store_history(cx_health_store *store, int64_t since_ms, size_t ma
 
 /* ---- outbox */
 
-void cx_health_parcel_free(cx_health_parcel *parcel)
+void cx_notice_batch_free(cx_notice_batch *batch)
 {
-    cx_json_free(&parcel->notices);
-    cx_free(&parcel->ids);
-    cx_free(&parcel->late_error);
-    *parcel = (cx_health_parcel){0};
+    cx_json_free(&batch->notices);
+    cx_free(&batch->ids);
+    cx_free(&batch->late_error);
+    *batch = (cx_notice_batch){0};
 }
 
 static bool has_text(const json_t *list, const char *text)
@@ -254,7 +254,7 @@ static bool has_text(const json_t *list, const char *text)
 
 /* What is chosen while a lane is looked through, oldest first. */
 struct choice {
-    const cx_health_wish *wish;
+    const cx_notice_query *query;
     int64_t wall_ms;
     json_t *blocked;         /* keys of alerts of which something earlier stays */
     int64_t *ids, *failures; /* chosen */
@@ -275,23 +275,23 @@ static void choose_row(struct choice *choice, cx_statement *row)
 
     if (!is_due && (choice->next_ms == 0 || next_ms < choice->next_ms))
         choice->next_ms = next_ms;
-    if (!is_due || choice->wish->is_alone)
+    if (!is_due || choice->query->is_alone)
         json_object_set_new(choice->blocked, key, json_true());
     if (!is_due || !is_free)
         return;
-    if (choice->wish->is_alone && choice->count == 1) {
+    if (choice->query->is_alone && choice->count == 1) {
         if (failures >= choice->failures[0])
             return;
         at = 0;
     }
-    if (at >= choice->wish->max)
+    if (at >= choice->query->max)
         return;
     choice->ids[at] = cx_column_int(row, 0);
     choice->failures[at] = failures;
     choice->count = at + 1;
 }
 
-static bool choose_rows(cx_health_store *store, struct choice *choice, cx_health_parcel *parcel,
+static bool choose_rows(cx_health_store *store, struct choice *choice, cx_notice_batch *batch,
                         cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
@@ -302,20 +302,20 @@ static bool choose_rows(cx_health_store *store, struct choice *choice, cx_health
                        " WHERE action = ? ORDER BY id",
                        &statement, err))
         return false;
-    cx_bind_text(statement, 1, choice->wish->action);
+    cx_bind_text(statement, 1, choice->query->action);
     for (;;) {
         if (!cx_step(statement, &row, err))
             return false;
         if (!row)
             return true;
-        if (has_text(choice->wish->skip, cx_column_text(statement, 4)))
+        if (has_text(choice->query->skip, cx_column_text(statement, 4)))
             continue;
         choose_row(choice, statement);
-        if (cx_column_int(statement, 2) <= choice->wish->retries)
+        if (cx_column_int(statement, 2) <= choice->query->retries)
             continue;
-        parcel->late++;
-        cx_free(&parcel->late_error);
-        parcel->late_error = cx_strdup(cx_column_text(statement, 5));
+        batch->late++;
+        cx_free(&batch->late_error);
+        batch->late_error = cx_strdup(cx_column_text(statement, 5));
     }
 }
 
@@ -336,52 +336,52 @@ static bool read_notice(cx_health_store *store, int64_t id, json_t *notices, cx_
     return true;
 }
 
-bool cx_health_store_take(cx_health_store *store, const cx_health_wish *wish, int64_t wall_ms,
-                          cx_health_parcel *parcel, cx_err *err)
+bool cx_health_store_take(cx_health_store *store, const cx_notice_query *query, int64_t wall_ms,
+                          cx_notice_batch *batch, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *blocked = json_object();
-    CX_AUTO(cx_free) int64_t *failures = cx_alloc(wish->max, sizeof *failures);
-    struct choice choice = {.wish = wish, .wall_ms = wall_ms, .blocked = blocked};
+    CX_AUTO(cx_free) int64_t *failures = cx_alloc(query->max, sizeof *failures);
+    struct choice choice = {.query = query, .wall_ms = wall_ms, .blocked = blocked};
 
-    *parcel =
-        (cx_health_parcel){.action = wish->action, .ids = cx_alloc(wish->max, sizeof(int64_t))};
-    choice.ids = parcel->ids;
+    *batch =
+        (cx_notice_batch){.action = query->action, .ids = cx_alloc(query->max, sizeof(int64_t))};
+    choice.ids = batch->ids;
     choice.failures = failures;
-    if (!choose_rows(store, &choice, parcel, err))
+    if (!choose_rows(store, &choice, batch, err))
         return false;
-    parcel->next_ms = choice.next_ms;
+    batch->next_ms = choice.next_ms;
     if (choice.count == 0)
         return true;
-    parcel->notices = json_array();
+    batch->notices = json_array();
     for (size_t i = 0; i < choice.count; i++) {
-        if (!read_notice(store, choice.ids[i], parcel->notices, err))
+        if (!read_notice(store, choice.ids[i], batch->notices, err))
             return false;
-        if (failures[i] > parcel->failures)
-            parcel->failures = failures[i];
-        parcel->late -= failures[i] > wish->retries;
+        if (failures[i] > batch->failures)
+            batch->failures = failures[i];
+        batch->late -= failures[i] > query->retries;
     }
-    parcel->count = choice.count;
-    if (json_array_size(parcel->notices) == 0)
-        cx_json_free(&parcel->notices);
+    batch->count = choice.count;
+    if (json_array_size(batch->notices) == 0)
+        cx_json_free(&batch->notices);
     return true;
 }
 
-/* Runs `sql` for each id (?1) of the parcel, then `rest` for its action (?1); both get next_ms (?2). */
-static bool change_lane(cx_health_store *store, const cx_health_parcel *parcel, const char *sql,
+/* Runs `sql` for each id (?1) of the batch, then `rest` for its action (?1); both get next_ms (?2). */
+static bool change_lane(cx_health_store *store, const cx_notice_batch *batch, const char *sql,
                         const char *rest, int64_t next_ms, const char *why, cx_err *err)
 {
-    for (size_t i = 0; i <= parcel->count; i++) {
+    for (size_t i = 0; i <= batch->count; i++) {
         CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-        bool is_rest = i == parcel->count;
+        bool is_rest = i == batch->count;
 
         if (is_rest && rest == NULL)
             break;
         if (!cx_db_prepare(store->db, is_rest ? rest : sql, &statement, err))
             return false;
         if (is_rest)
-            cx_bind_text(statement, 1, parcel->action);
+            cx_bind_text(statement, 1, batch->action);
         else
-            cx_bind_int(statement, 1, parcel->ids[i]);
+            cx_bind_int(statement, 1, batch->ids[i]);
         if (why != NULL)
             cx_bind_int(statement, 2, next_ms);
         if (why != NULL && !is_rest)
@@ -392,36 +392,36 @@ static bool change_lane(cx_health_store *store, const cx_health_parcel *parcel, 
     return true;
 }
 
-static bool change_parcel(cx_health_store *store, const cx_health_parcel *parcel, const char *sql,
-                          const char *rest, int64_t next_ms, const char *why, cx_err *err)
+static bool change_batch(cx_health_store *store, const cx_notice_batch *batch, const char *sql,
+                         const char *rest, int64_t next_ms, const char *why, cx_err *err)
 {
-    if (cx_db_begin(store->db, err) && change_lane(store, parcel, sql, rest, next_ms, why, err) &&
+    if (cx_db_begin(store->db, err) && change_lane(store, batch, sql, rest, next_ms, why, err) &&
         cx_db_commit(store->db, err))
         return true;
     cx_db_rollback(store->db);
     return false;
 }
 
-bool cx_health_store_done(cx_health_store *store, const cx_health_parcel *parcel, cx_err *err)
+bool cx_health_store_done(cx_health_store *store, const cx_notice_batch *batch, cx_err *err)
 {
-    return change_parcel(store, parcel, "DELETE FROM outbox WHERE id = ?1",
-                         "UPDATE outbox SET next_ms = 0 WHERE action = ?1 AND next_ms > 0", 0, NULL,
-                         err);
+    return change_batch(store, batch, "DELETE FROM outbox WHERE id = ?1",
+                        "UPDATE outbox SET next_ms = 0 WHERE action = ?1 AND next_ms > 0", 0, NULL,
+                        err);
 }
 
-bool cx_health_store_give_up(cx_health_store *store, const cx_health_parcel *parcel, cx_err *err)
+bool cx_health_store_give_up(cx_health_store *store, const cx_notice_batch *batch, cx_err *err)
 {
-    return change_parcel(store, parcel, "DELETE FROM outbox WHERE id = ?1", NULL, 0, NULL, err);
+    return change_batch(store, batch, "DELETE FROM outbox WHERE id = ?1", NULL, 0, NULL, err);
 }
 
-bool cx_health_store_delay(cx_health_store *store, const cx_health_parcel *parcel, int64_t next_ms,
+bool cx_health_store_delay(cx_health_store *store, const cx_notice_batch *batch, int64_t next_ms,
                            const char *why, cx_err *err)
 {
-    return change_parcel(store, parcel,
-                         "UPDATE outbox SET next_ms = ?2, error = ?3, failures = failures + 1"
-                         " WHERE id = ?1",
-                         "UPDATE outbox SET next_ms = ?2 WHERE action = ?1 AND next_ms < ?2",
-                         next_ms, why, err);
+    return change_batch(store, batch,
+                        "UPDATE outbox SET next_ms = ?2, error = ?3, failures = failures + 1"
+                        " WHERE id = ?1",
+                        "UPDATE outbox SET next_ms = ?2 WHERE action = ?1 AND next_ms < ?2",
+                        next_ms, why, err);
 }
 
 bool cx_health_store_drop_over(cx_health_store *store, const char *action, int64_t before_ms,
@@ -541,7 +541,7 @@ bool cx_health_store_waiting(cx_health_store *store, json_t **by_action, json_t 
 
 /* ---- from one file into another */
 
-bool cx_health_store_outbox(cx_health_store *store, const json_t *sent, json_t **parcels,
+bool cx_health_store_outbox(cx_health_store *store, const json_t *sent, json_t **waiting,
                             cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
@@ -567,7 +567,7 @@ bool cx_health_store_outbox(cx_health_store *store, const json_t *sent, json_t *
         json_array_append_new(
             list, json_pack("{s:o, s:o}", "action", cx_json_text(action), "notice", notice));
     }
-    *parcels = CX_TAKE(list);
+    *waiting = CX_TAKE(list);
     return true;
 }
 

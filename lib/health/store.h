@@ -43,19 +43,19 @@ CX_MUST_CHECK bool cx_health_store_history(cx_health_store *store, int64_t since
 
 /* ---- outbox: each action has a lane of its own. About one alert everything is sent in order. */
 
-typedef struct cx_health_parcel { /* one group of notices for one action */
-    const char *action;           /* the caller's text */
-    json_t *notices;              /* NULL: nothing is due */
+typedef struct cx_notice_batch { /* one group of notices for one action */
+    const char *action;          /* the caller's text */
+    json_t *notices;             /* NULL: nothing is due */
     int64_t *ids;
     size_t count;
     int64_t failures; /* of the one that failed most often, so far */
     int64_t next_ms;  /* nothing is due before; 0: the lane is empty */
     size_t late;      /* notices behind it that failed more often than `retries` */
     char *late_error; /* why the last of them did; NULL: none did */
-} cx_health_parcel;
-void cx_health_parcel_free(cx_health_parcel *parcel);
+} cx_notice_batch;
+void cx_notice_batch_free(cx_notice_batch *batch);
 
-typedef struct cx_health_wish {
+typedef struct cx_notice_query {
     const char *action;
     size_t max;         /* notices in one group */
     bool is_alone;      /* one notice, of those that failed least often: a receiver that refused a
@@ -63,17 +63,17 @@ typedef struct cx_health_wish {
     int64_t retries;    /* more failures make a notice late */
     const json_t *skip; /* ids of notices (a list) that were sent, and stand there only because they
                          * could not be deleted; NULL: none */
-} cx_health_wish;
-CX_MUST_CHECK bool cx_health_store_take(cx_health_store *store, const cx_health_wish *wish,
-                                        int64_t wall_ms, cx_health_parcel *parcel, cx_err *err);
-/* The parcel was sent: the receiver works, so everything else that waits for it is due now. */
-CX_MUST_CHECK bool cx_health_store_done(cx_health_store *store, const cx_health_parcel *parcel,
+} cx_notice_query;
+CX_MUST_CHECK bool cx_health_store_take(cx_health_store *store, const cx_notice_query *query,
+                                        int64_t wall_ms, cx_notice_batch *batch, cx_err *err);
+/* The batch was sent: the receiver works, so everything else that waits for it is due now. */
+CX_MUST_CHECK bool cx_health_store_done(cx_health_store *store, const cx_notice_batch *batch,
                                         cx_err *err);
-/* The parcel is given up: its notices are not sent any more. */
-CX_MUST_CHECK bool cx_health_store_give_up(cx_health_store *store, const cx_health_parcel *parcel,
+/* The batch is given up: its notices are not sent any more. */
+CX_MUST_CHECK bool cx_health_store_give_up(cx_health_store *store, const cx_notice_batch *batch,
                                            cx_err *err);
-/* The parcel is tried again at next_ms, and everything else that waits for the receiver too. */
-CX_MUST_CHECK bool cx_health_store_delay(cx_health_store *store, const cx_health_parcel *parcel,
+/* The batch is tried again at next_ms, and everything else that waits for the receiver too. */
+CX_MUST_CHECK bool cx_health_store_delay(cx_health_store *store, const cx_notice_batch *batch,
                                          int64_t next_ms, const char *why, cx_err *err);
 /* For each alert that began before that time and is over, drops both notices from the lane: the
  * receiver has got neither of them. */
@@ -96,7 +96,7 @@ CX_MUST_CHECK bool cx_health_store_waiting(cx_health_store *store, json_t **by_a
 
 /* All that waits, but what was sent ({"ACTION":[ids]}), oldest first: a list of {"action","notice"}. */
 CX_MUST_CHECK bool cx_health_store_outbox(cx_health_store *store, const json_t *sent,
-                                          json_t **parcels, cx_err *err);
+                                          json_t **waiting, cx_err *err);
 /* State, history and silences go into `to`, where of each silence the newer one counts; what waits
  * there is dropped. All or nothing. */
 CX_MUST_CHECK bool cx_health_store_carry(cx_health_store *from, cx_health_store *to, cx_err *err);

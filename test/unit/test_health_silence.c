@@ -32,7 +32,7 @@ static json_t *make(const char *reason)
     cx_err err;
 
     if (!health_silence_make(
-            &(health_silence_wish){
+            &(health_silence_request){
                 .name = "disk", .reason = reason, .owner = "alice", .for_ms = 3600 * 1000},
             &silence, &err))
         fail_msg("%s", err.message);
@@ -95,7 +95,7 @@ static void a_wish_is_bounded(void **state)
     char reason[400] = "";
     const struct {
         const char *name;
-        health_silence_wish wish;
+        health_silence_request wish;
         cx_code code;
     } rows[] = {
         {"no time", {.name = "disk", .reason = ""}, CX_USAGE},

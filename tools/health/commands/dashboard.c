@@ -25,9 +25,9 @@ static const cx_option options[] = {
     {0},
 };
 
-static bool read_page(const cx_config *config, json_t **page, cx_err *err)
+static bool read_dashboard(const cx_config *config, json_t **dashboard, cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = cx_config_run(config, health_page_file);
+    CX_AUTO(cx_free) char *path = cx_config_run(config, health_dashboard_file);
     CX_AUTO(cx_buffer_free) cx_buffer content = {0};
     bool good;
 
@@ -38,7 +38,7 @@ static bool read_page(const cx_config *config, json_t **page, cx_err *err)
                 "the watcher of this host serves no dashboard: cx-health watch --listen HOST:PORT");
         return cx_hint(err, "as root, or as a member of the group that runs the watcher");
     }
-    good = cx_json_parse(cx_buffer_bytes(&content), FILE_MAX, path, page, err);
+    good = cx_json_parse(cx_buffer_bytes(&content), FILE_MAX, path, dashboard, err);
     sodium_memzero(content.data, content.size);
     return good;
 }
@@ -47,7 +47,7 @@ static bool dashboard(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct dashboard_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_json_free) json_t *page = NULL;
+    CX_AUTO(cx_json_free) json_t *dashboard = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_free) char *person = health_person();
     CX_AUTO(cx_free) char *pass = NULL;
@@ -60,14 +60,14 @@ static bool dashboard(cx_run *run, const void *parsed, cx_err *err)
     if (option->for_ms <= 0 || option->for_ms > INT64_C(90) * 86400 * 1000)
         return cx_fail(err, CX_USAGE, "--for: more than 0 and at most 90d");
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !read_page(config, &page, err))
+        !read_dashboard(config, &dashboard, err))
         return false;
-    hex = cx_json_text_or_empty(page, "key");
-    address = cx_json_text_or_empty(page, "url");
+    hex = cx_json_text_or_empty(dashboard, "key");
+    address = cx_json_text_or_empty(dashboard, "url");
     if (hex[0] != '\0' &&
         (sodium_hex2bin(key, sizeof key, hex, strlen(hex), NULL, &size, NULL) != 0 ||
          size != sizeof key))
-        return cx_fail(err, CX_MALFORMED, "%s: the key is damaged", health_page_file);
+        return cx_fail(err, CX_MALFORMED, "%s: the key is damaged", health_dashboard_file);
     if (size > 0)
         pass = health_guard_pass(key, person, until_ms);
     sodium_memzero(key, sizeof key);

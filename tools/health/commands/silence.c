@@ -15,8 +15,8 @@
 
 enum { REASON_MAX = 300 }; /* up to a thousand silences go into one request */
 
-const char health_page_owner[] = "dashboard";
-const char health_page_file[] = "dashboard.json";
+const char health_dashboard_owner[] = "dashboard";
+const char health_dashboard_file[] = "dashboard.json";
 static const int64_t for_max_ms = INT64_C(90) * 86400 * 1000;
 
 struct silence_options {
@@ -79,26 +79,26 @@ static bool check_name(const char *name, const char *subject, cx_err *err)
     return subject == NULL || cx_check_id("subject", subject, err);
 }
 
-bool health_silence_make(const health_silence_wish *wish, json_t **silence, cx_err *err)
+bool health_silence_make(const health_silence_request *request, json_t **silence, cx_err *err)
 {
     int64_t wall_ms = cx_wall_ms();
     char id[CX_ULID_SIZE];
     cx_mark mark;
 
-    if (wish->for_ms <= 0 || wish->for_ms > for_max_ms)
+    if (request->for_ms <= 0 || request->for_ms > for_max_ms)
         return cx_fail(err, CX_USAGE, "--for: more than 0 and at most 90d");
-    if (strlen(wish->reason) > REASON_MAX)
+    if (strlen(request->reason) > REASON_MAX)
         return cx_fail(err, CX_TOO_LARGE, "reason: longer than %d bytes", REASON_MAX);
-    if (!check_name(wish->name, wish->subject, err) ||
+    if (!check_name(request->name, request->subject, err) ||
         !cx_mark_of(getppid() > 1 ? getppid() : getpid(), &mark, err))
         return false;
     cx_ulid(wall_ms, id);
     *silence =
-        json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:I, s:b}", "id", id, "name", wish->name,
-                  "subject", cx_json_text(wish->subject), "reason", cx_json_text(wish->reason),
-                  "owner", cx_json_text(wish->owner), "starts_at", cx_json_time(wall_ms), "ends_at",
-                  cx_json_time(wall_ms + wish->for_ms), "updated_ms", (json_int_t)wall_ms,
-                  "until_over", wish->until_over);
+        json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:I, s:b}", "id", id, "name", request->name,
+                  "subject", cx_json_text(request->subject), "reason",
+                  cx_json_text(request->reason), "owner", cx_json_text(request->owner), "starts_at",
+                  cx_json_time(wall_ms), "ends_at", cx_json_time(wall_ms + request->for_ms),
+                  "updated_ms", (json_int_t)wall_ms, "until_over", request->until_over);
     cx_mark_put(*silence, &mark);
     return true;
 }
@@ -114,7 +114,7 @@ static bool emit_silence(cx_run *run, const json_t *silence, bool changed, cx_er
 }
 
 /* Whether such an alert fires: one that a person can take. */
-static bool check_fires(const cx_config *config, const health_silence_wish *wish, cx_err *err)
+static bool check_fires(const cx_config *config, const health_silence_request *request, cx_err *err)
 {
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
     CX_AUTO(cx_json_free) json_t *state = NULL;
@@ -128,27 +128,28 @@ static bool check_fires(const cx_config *config, const health_silence_wish *wish
         const cx_alert *alert = alerts->items[i];
 
         if (alert->state == CX_ALERT_FIRING &&
-            (strcmp(wish->name, "*") == 0 || strcmp(wish->name, alert->name) == 0) &&
-            (wish->subject == NULL || strcmp(wish->subject, alert->subject) == 0))
+            (strcmp(request->name, "*") == 0 || strcmp(request->name, alert->name) == 0) &&
+            (request->subject == NULL || strcmp(request->subject, alert->subject) == 0))
             return true;
     }
-    cx_fail(err, CX_NOT_FOUND, "no alert %s fires%s%s", wish->name,
-            wish->subject != NULL ? " about " : "", wish->subject != NULL ? wish->subject : "");
+    cx_fail(err, CX_NOT_FOUND, "no alert %s fires%s%s", request->name,
+            request->subject != NULL ? " about " : "",
+            request->subject != NULL ? request->subject : "");
     return cx_hint(err, "cx-health alerts lists them");
 }
 
-static bool store_silence(cx_run *run, health_silence_wish *wish, cx_err *err)
+static bool store_silence(cx_run *run, health_silence_request *request, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
     CX_AUTO(cx_json_free) json_t *new_silence = NULL;
     CX_AUTO(cx_free) char *owner = health_person();
 
-    wish->name = run->args[0];
-    wish->owner = owner;
+    request->name = run->args[0];
+    request->owner = owner;
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !health_silence_make(wish, &new_silence, err) ||
-        (wish->until_over && !check_fires(config, wish, err)))
+        !health_silence_make(request, &new_silence, err) ||
+        (request->until_over && !check_fires(config, request, err)))
         return false;
     if (run->dry_run)
         return emit_silence(run, new_silence, false, err);
@@ -162,9 +163,9 @@ static bool silence(cx_run *run, const void *parsed, cx_err *err)
     const struct silence_options *option = parsed;
 
     return store_silence(run,
-                         &(health_silence_wish){.subject = option->subject,
-                                                .reason = option->reason,
-                                                .for_ms = option->for_ms},
+                         &(health_silence_request){.subject = option->subject,
+                                                   .reason = option->reason,
+                                                   .for_ms = option->for_ms},
                          err);
 }
 
@@ -191,10 +192,10 @@ static bool acknowledge(cx_run *run, const void *parsed, cx_err *err)
     const struct ack_options *option = parsed;
 
     return store_silence(run,
-                         &(health_silence_wish){.subject = option->subject,
-                                                .reason = option->reason,
-                                                .for_ms = HEALTH_TAKEN_MS,
-                                                .until_over = true},
+                         &(health_silence_request){.subject = option->subject,
+                                                   .reason = option->reason,
+                                                   .for_ms = HEALTH_TAKEN_MS,
+                                                   .until_over = true},
                          err);
 }
 
@@ -220,7 +221,7 @@ static bool is_owner(const char *self, const char *owner)
 {
     size_t size = strlen(self);
 
-    return strcmp(owner, self) == 0 || (strcmp(self, health_page_owner) == 0 &&
+    return strcmp(owner, self) == 0 || (strcmp(self, health_dashboard_owner) == 0 &&
                                         strncmp(owner, self, size) == 0 && owner[size] == '@');
 }
 

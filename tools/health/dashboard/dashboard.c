@@ -6,39 +6,39 @@ enum { CONNECTIONS_MAX = 128, BODY_MAX = 4096 };
 
 /* ---- answers */
 
-static void answer_metrics(watch_page *page, cx_exchange *exchange)
+static void answer_metrics(watch_dashboard *dashboard, cx_exchange *exchange)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-    watch_page_metrics(page, &text);
+    watch_dashboard_metrics(dashboard, &text);
     cx_exchange_answer(exchange, 200, "text/plain; version=0.0.4; charset=utf-8",
                        cx_buffer_bytes(&text));
 }
 
-static void answer_state(watch_page *page, cx_exchange *exchange)
+static void answer_state(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    CX_AUTO(cx_json_free) json_t *state = watch_page_state(page);
+    CX_AUTO(cx_json_free) json_t *state = watch_dashboard_state(dashboard);
 
     cx_exchange_answer_json(exchange, 200, state);
 }
 
-static void answer_samples(watch_page *page, cx_exchange *exchange)
+static void answer_samples(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    CX_AUTO(cx_json_free) json_t *samples = watch_page_samples(page);
+    CX_AUTO(cx_json_free) json_t *samples = watch_dashboard_samples(dashboard);
 
     cx_exchange_answer_json(exchange, 200, samples);
 }
 
-static void answer_events(watch_page *page, cx_exchange *exchange)
+static void answer_events(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    watch_events_answer(page->events, exchange);
+    watch_events_answer(dashboard->events, exchange);
 }
 
-static void answer_ready(watch_page *page, cx_exchange *exchange)
+static void answer_ready(watch_dashboard *dashboard, cx_exchange *exchange)
 {
     static const char text[] = "ok\n";
 
-    (void)page;
+    (void)dashboard;
     cx_exchange_answer(exchange, 200, "text/plain", cx_bytes_of(text));
 }
 
@@ -47,20 +47,20 @@ static void answer_ready(watch_page *page, cx_exchange *exchange)
 static const struct route {
     const char *method, *path;
     bool by_any_name; /* for programs; browsers must use a name that we know */
-    void (*answer)(watch_page *page, cx_exchange *exchange);
+    void (*answer)(watch_dashboard *dashboard, cx_exchange *exchange);
 } routes[] = {
     {"GET", "/metrics", true, answer_metrics},
     {"GET", "/healthz", true, answer_ready},
     {"GET", "/api/v1/state", false, answer_state},
     {"GET", "/api/v1/events", false, answer_events},
     {"GET", "/api/v1/samples", false, answer_samples},
-    {"GET", "/api/v1/history", false, watch_page_history},
-    {"GET", "/api/v1/figures", false, watch_page_figures},
-    {"POST", "/api/v1/silence", false, watch_page_silence},
-    {"POST", "/api/v1/unsilence", false, watch_page_unsilence},
+    {"GET", "/api/v1/history", false, watch_dashboard_history},
+    {"GET", "/api/v1/figures", false, watch_dashboard_figures},
+    {"POST", "/api/v1/silence", false, watch_dashboard_silence},
+    {"POST", "/api/v1/unsilence", false, watch_dashboard_unsilence},
 };
 
-static bool answer_request(watch_page *page, cx_exchange *exchange, cx_err *err)
+static bool answer_request(watch_dashboard *dashboard, cx_exchange *exchange, cx_err *err)
 {
     const char *path = cx_exchange_path(exchange);
     const char *method = cx_exchange_method(exchange);
@@ -69,15 +69,15 @@ static bool answer_request(watch_page *page, cx_exchange *exchange, cx_err *err)
     for (size_t i = 0; i < CX_COUNT(routes); i++)
         if (strcmp(routes[i].path, path) == 0)
             route = &routes[i];
-    if ((route == NULL || !route->by_any_name) && !watch_access_look(page, exchange, err))
+    if ((route == NULL || !route->by_any_name) && !watch_access_look(dashboard, exchange, err))
         return false;
     if (strcmp(method, route != NULL ? route->method : "GET") != 0)
         return cx_fail(err, CX_PERMISSION, "%.64s: not for %s", path, method);
     if (route != NULL) {
-        route->answer(page, exchange);
+        route->answer(dashboard, exchange);
         return true;
     }
-    return watch_access_answer(page, exchange) ||
+    return watch_access_answer(dashboard, exchange) ||
            cx_fail(err, CX_NOT_FOUND, "%.64s: not here", path);
 }
 
@@ -94,56 +94,57 @@ static void on_request(cx_exchange *exchange, void *arg)
 
 static json_t *state_of(void *arg)
 {
-    return watch_page_state(arg);
+    return watch_dashboard_state(arg);
 }
 
-static bool start_server(watch_page *page, cx_err *err)
+static bool start_server(watch_dashboard *dashboard, cx_err *err)
 {
-    return cx_httpd_open(page->options.loop,
-                         &(cx_httpd_options){.address = page->options.address,
+    return cx_httpd_open(dashboard->options.loop,
+                         &(cx_httpd_options){.address = dashboard->options.address,
                                              .body_max = BODY_MAX,
                                              .connections_max = CONNECTIONS_MAX,
                                              .handler = on_request,
-                                             .handler_arg = page},
-                         &page->httpd, err);
+                                             .handler_arg = dashboard},
+                         &dashboard->httpd, err);
 }
 
-bool watch_page_open(const watch_page_options *options, watch_page **owner, cx_err *err)
+bool watch_dashboard_open(const watch_dashboard_options *options, watch_dashboard **owner,
+                          cx_err *err)
 {
-    watch_page *page = cx_alloc(1, sizeof *page);
+    watch_dashboard *dashboard = cx_alloc(1, sizeof *dashboard);
 
-    *owner = page;
-    page->options = *options;
-    page->events = watch_events_open(options->loop, state_of, page);
-    if (!watch_access_open(page, err))
+    *owner = dashboard;
+    dashboard->options = *options;
+    dashboard->events = watch_events_open(options->loop, state_of, dashboard);
+    if (!watch_access_open(dashboard, err))
         return false;
-    if (start_server(page, err)) {
-        watch_access_announce(page);
+    if (start_server(dashboard, err)) {
+        watch_access_announce(dashboard);
         return true;
     }
     if (err->code != CX_UNAVAILABLE)
         return false;
     cx_log_error(options->log, CX_ERROR, "no_dashboard", err);
-    watch_page_close(owner);
+    watch_dashboard_close(owner);
     return true;
 }
 
-void watch_page_finish(watch_page *page)
+void watch_dashboard_finish(watch_dashboard *dashboard)
 {
-    cx_httpd_close(&page->httpd);
+    cx_httpd_close(&dashboard->httpd);
 }
 
-void watch_page_close(watch_page **owner)
+void watch_dashboard_close(watch_dashboard **owner)
 {
     if (*owner == NULL)
         return;
-    watch_page_finish(*owner);
+    watch_dashboard_finish(*owner);
     watch_events_close(&(*owner)->events);
     watch_access_close(*owner);
     cx_free(owner);
 }
 
-void watch_page_changed(watch_page *page)
+void watch_dashboard_changed(watch_dashboard *dashboard)
 {
-    watch_events_changed(page->events);
+    watch_events_changed(dashboard->events);
 }

@@ -1,5 +1,5 @@
-/* Page: the HTTP server of --listen. It shows what the watcher knows, to Prometheus and on the
- * dashboard (share/www), and takes silences that people make there. */
+/* Dashboard: the HTTP server of --listen. It shows what the watcher knows, to Prometheus and in a
+ * browser (share/www), and takes silences that people make there. */
 #pragma once
 
 #include <event2/event.h>
@@ -10,9 +10,9 @@
 #include "health/alerts/alert.h"
 #include "health/store/folder.h"
 
-typedef struct watch_page watch_page;
+typedef struct watch_dashboard watch_dashboard;
 
-/* What is shown. `checks`, `actions` and `errors` belong to the page from now on; the rest stays
+/* What is shown. `checks`, `actions` and `errors` belong to the dashboard from now on; the rest stays
  * the watcher's. */
 typedef struct watch_view {
     const char *cluster, *watcher;
@@ -31,7 +31,7 @@ typedef struct watch_view {
     size_t save_failures, rounds_failed;
 } watch_view;
 
-typedef struct watch_page_options {
+typedef struct watch_dashboard_options {
     struct event_base *loop;
     const cx_log *log;
     const cx_config *config;
@@ -42,12 +42,12 @@ typedef struct watch_page_options {
     void (*view)(watch_view *view, void *arg);
     void (*silenced)(void *arg); /* the silences in the folder have changed */
     void *arg;
-} watch_page_options;
+} watch_dashboard_options;
 
-/* *page is NULL when another program uses the address: the watcher works without a dashboard,
+/* *dashboard is NULL when another program uses the address: the watcher works without a dashboard,
  * too. */
-CX_MUST_CHECK bool watch_page_open(const watch_page_options *options, watch_page **page,
-                                   cx_err *err);
-void watch_page_finish(watch_page *page);  /* nobody reaches it any more */
-void watch_page_close(watch_page **owner); /* after watch_folder_finish */
-void watch_page_changed(watch_page *page); /* what is shown has changed */
+CX_MUST_CHECK bool watch_dashboard_open(const watch_dashboard_options *options,
+                                        watch_dashboard **dashboard, cx_err *err);
+void watch_dashboard_finish(watch_dashboard *dashboard);  /* nobody reaches it any more */
+void watch_dashboard_close(watch_dashboard **owner);      /* after watch_folder_finish */
+void watch_dashboard_changed(watch_dashboard *dashboard); /* what is shown has changed */

@@ -32,7 +32,7 @@ static const struct {
     {"/icon.svg", "www/icon.svg", "image/svg+xml"},
 };
 
-_Static_assert(CX_COUNT(files) == WATCH_PAGE_FILES, "one buffer for each file");
+_Static_assert(CX_COUNT(files) == WATCH_DASHBOARD_FILES, "one buffer for each file");
 
 static health_request request_of(const cx_exchange *exchange)
 {
@@ -45,19 +45,19 @@ static health_request request_of(const cx_exchange *exchange)
     };
 }
 
-bool watch_access_look(const watch_page *page, const cx_exchange *exchange, cx_err *err)
+bool watch_access_look(const watch_dashboard *dashboard, const cx_exchange *exchange, cx_err *err)
 {
     health_request request = request_of(exchange);
 
-    return health_guard_look(&page->guard, &request, err);
+    return health_guard_look(&dashboard->guard, &request, err);
 }
 
-bool watch_access_change(const watch_page *page, const cx_exchange *exchange,
+bool watch_access_change(const watch_dashboard *dashboard, const cx_exchange *exchange,
                          char person[HEALTH_GUARD_NAME_SIZE], cx_err *err)
 {
     health_request request = request_of(exchange);
 
-    return health_guard_change(&page->guard, &request, cx_wall_ms(), person, err);
+    return health_guard_change(&dashboard->guard, &request, cx_wall_ms(), person, err);
 }
 
 void watch_access_protect(cx_exchange *exchange)
@@ -70,26 +70,26 @@ void watch_access_protect(cx_exchange *exchange)
     cx_exchange_add_header(exchange, "Cache-Control", "no-store");
 }
 
-bool watch_access_answer(const watch_page *page, cx_exchange *exchange)
+bool watch_access_answer(const watch_dashboard *dashboard, cx_exchange *exchange)
 {
     for (size_t i = 0; i < CX_COUNT(files); i++) {
-        if (strcmp(files[i].path, cx_exchange_path(exchange)) != 0 || page->files[i].size == 0)
+        if (strcmp(files[i].path, cx_exchange_path(exchange)) != 0 || dashboard->files[i].size == 0)
             continue;
-        cx_exchange_answer(exchange, 200, files[i].type, cx_buffer_bytes(&page->files[i]));
+        cx_exchange_answer(exchange, 200, files[i].type, cx_buffer_bytes(&dashboard->files[i]));
         return true;
     }
     return false;
 }
 
 /* The watcher works without these files, too. */
-static void read_files(watch_page *page)
+static void read_files(watch_dashboard *dashboard)
 {
     for (size_t i = 0; i < CX_COUNT(files); i++) {
         CX_AUTO(cx_free) char *path = cx_share_path(files[i].name);
         cx_err err;
 
-        if (!cx_read_file(path, FILE_MAX, &page->files[i], &err))
-            cx_log_error(page->options.log, CX_WARN, "no_dashboard", &err);
+        if (!cx_read_file(path, FILE_MAX, &dashboard->files[i], &err))
+            cx_log_error(dashboard->options.log, CX_WARN, "no_dashboard", &err);
     }
 }
 
@@ -101,10 +101,10 @@ static bool read_token(const char *path, health_guard *guard, cx_err *err)
            (health_guard_set_token(guard, cx_bytes_of(token), err) || cx_wrap(err, "%s", path));
 }
 
-bool watch_access_open(watch_page *page, cx_err *err)
+bool watch_access_open(watch_dashboard *dashboard, cx_err *err)
 {
-    const watch_page_options *options = &page->options;
-    health_guard *guard = &page->guard;
+    const watch_dashboard_options *options = &dashboard->options;
+    health_guard *guard = &dashboard->guard;
     char host[HOST_SIZE] = "";
 
     for (size_t i = 0; i < options->names->count; i++)
@@ -119,20 +119,20 @@ bool watch_access_open(watch_page *page, cx_err *err)
     guard->has_key = guard->has_token || health_guard_is_loopback(options->address);
     if (guard->has_key)
         cx_random(guard->key, sizeof guard->key);
-    read_files(page);
+    read_files(dashboard);
     return true;
 }
 
-void watch_access_announce(watch_page *page)
+void watch_access_announce(watch_dashboard *dashboard)
 {
-    health_guard *guard = &page->guard;
-    CX_AUTO(cx_free) char *path = cx_config_run(page->options.config, health_page_file);
+    health_guard *guard = &dashboard->guard;
+    CX_AUTO(cx_free) char *path = cx_config_run(dashboard->options.config, health_dashboard_file);
     CX_AUTO(cx_free) char *host = NULL;
     CX_AUTO(cx_free) char *key = NULL;
     CX_AUTO(cx_free) char *url = NULL;
     CX_AUTO(cx_free) char *text = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    const char *address = page->options.address;
+    const char *address = dashboard->options.address;
     cx_err err;
 
     host = cx_strndup(address, (size_t)(strrchr(address, ':') - address));
@@ -142,17 +142,17 @@ void watch_access_announce(watch_page *page)
     }
     if (guard->has_key)
         key = cx_hex((cx_bytes){guard->key, sizeof guard->key});
-    url = cx_format("http://%s:%u/", host, (unsigned)cx_httpd_port(page->httpd));
+    url = cx_format("http://%s:%u/", host, (unsigned)cx_httpd_port(dashboard->httpd));
     document = json_pack("{s:o, s:s?}", "url", cx_json_text(url), "key", key);
     text = json_dumps(document, JSON_COMPACT);
     /* Readable for the group, which administers the cluster, like the sockets in the same
      * folder. */
-    if (!cx_make_folders(page->options.config->run_dir, 0750, NULL, &err) ||
+    if (!cx_make_folders(dashboard->options.config->run_dir, 0750, NULL, &err) ||
         !cx_replace(path, 0640, cx_bytes_of(text), &err)) {
-        cx_log_error(page->options.log, CX_WARN, "dashboard_without_pass", &err);
+        cx_log_error(dashboard->options.log, CX_WARN, "dashboard_without_pass", &err);
         guard->has_key = false;
     } else {
-        page->announced = CX_TAKE(path);
+        dashboard->announced = CX_TAKE(path);
     }
     if (text != NULL)
         sodium_memzero(text, strlen(text));
@@ -160,12 +160,12 @@ void watch_access_announce(watch_page *page)
         sodium_memzero(key, strlen(key));
 }
 
-void watch_access_close(watch_page *page)
+void watch_access_close(watch_dashboard *dashboard)
 {
-    if (page->announced != NULL)
-        unlink(page->announced); /* its link leads nowhere now */
-    cx_free(&page->announced);
-    health_guard_free(&page->guard);
+    if (dashboard->announced != NULL)
+        unlink(dashboard->announced); /* its link leads nowhere now */
+    cx_free(&dashboard->announced);
+    health_guard_free(&dashboard->guard);
     for (size_t i = 0; i < CX_COUNT(files); i++)
-        cx_buffer_free(&page->files[i]);
+        cx_buffer_free(&dashboard->files[i]);
 }

@@ -16,7 +16,7 @@ enum {
 };
 
 struct ask_job {
-    watch_page *page;
+    watch_dashboard *dashboard;
     cx_exchange *exchange; /* NULL: gone */
     bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err);
     json_t *asked, *answer;
@@ -38,20 +38,20 @@ static void ask_work(void *data)
     struct ask_job *job = data;
     cx_health_store *store;
 
-    job->failed = !watch_folder_store(job->page->options.folder, &store, &job->err) ||
+    job->failed = !watch_folder_store(job->dashboard->options.folder, &store, &job->err) ||
                   !job->work(job, store, &job->err);
 }
 
 static void ask_done(void *data)
 {
     struct ask_job *job = data;
-    watch_page *page = job->page;
+    watch_dashboard *dashboard = job->dashboard;
 
-    page->asked--;
+    dashboard->asked--;
     if (job->changed)
-        page->options.silenced(page->options.arg);
+        dashboard->options.silenced(dashboard->options.arg);
     if (job->failed)
-        cx_log_error(page->options.log, CX_WARN, "page_failed", &job->err);
+        cx_log_error(dashboard->options.log, CX_WARN, "page_failed", &job->err);
     if (job->exchange != NULL && job->failed)
         cx_exchange_answer_error(job->exchange, &job->err);
     else if (job->exchange != NULL)
@@ -63,22 +63,23 @@ static void ask_done(void *data)
 }
 
 /* Takes `asked` over. person: who asks; "" when only the address is known. */
-static void begin_job(watch_page *page, cx_exchange *exchange,
+static void begin_job(watch_dashboard *dashboard, cx_exchange *exchange,
                       bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
                       json_t *asked, const char *person)
 {
     struct ask_job *job = cx_alloc(1, sizeof *job);
     const char *peer = cx_exchange_peer_address(exchange);
 
-    *job = (struct ask_job){.page = page, .exchange = exchange, .work = work, .asked = asked};
+    *job = (struct ask_job){
+        .dashboard = dashboard, .exchange = exchange, .work = work, .asked = asked};
     job->owner = person[0] != '\0' ? cx_strdup(person)
-                                   : cx_format("%s@%.*s", health_page_owner,
+                                   : cx_format("%s@%.*s", health_dashboard_owner,
                                                (int)(strrchr(peer, ':') - peer), peer);
     job->is_person = person[0] != '\0';
     cx_exchange_keep(exchange, on_gone, job);
-    page->asked++;
-    if (page->asked <= WAITING_MAX &&
-        watch_folder_add(page->options.folder, ask_work, ask_done, job))
+    dashboard->asked++;
+    if (dashboard->asked <= WAITING_MAX &&
+        watch_folder_add(dashboard->options.folder, ask_work, ask_done, job))
         return;
     cx_fail(&job->err, CX_BUSY, "the watcher's file is busy");
     job->failed = true;
@@ -97,9 +98,9 @@ static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *er
     return true;
 }
 
-void watch_page_history(watch_page *page, cx_exchange *exchange)
+void watch_dashboard_history(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    begin_job(page, exchange, history_work, NULL, "");
+    begin_job(dashboard, exchange, history_work, NULL, "");
 }
 
 static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *err)
@@ -112,9 +113,10 @@ static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *er
     return true;
 }
 
-void watch_page_figures(watch_page *page, cx_exchange *exchange)
+void watch_dashboard_figures(watch_dashboard *dashboard, cx_exchange *exchange)
 {
-    begin_job(page, exchange, figures_work, cx_json_text(cx_exchange_query(exchange, "node")), "");
+    begin_job(dashboard, exchange, figures_work, cx_json_text(cx_exchange_query(exchange, "node")),
+              "");
 }
 
 /* ---- silences */
@@ -133,16 +135,16 @@ static bool save_silence(struct ask_job *job, cx_health_store *store, json_t *si
 
 static bool silence_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
-    health_silence_wish wish = {.owner = job->owner, .reason = ""};
+    health_silence_request request = {.owner = job->owner, .reason = ""};
     json_t *silence = NULL;
 
-    return cx_json_need_text(job->asked, "silence", "name", &wish.name, err) &&
-           cx_json_get_text(job->asked, "silence", "subject", &wish.subject, err) &&
-           cx_json_get_text(job->asked, "silence", "reason", &wish.reason, err) &&
-           cx_json_need_int(job->asked, "silence", "for_seconds", 1, INT32_MAX, &wish.for_ms,
+    return cx_json_need_text(job->asked, "silence", "name", &request.name, err) &&
+           cx_json_get_text(job->asked, "silence", "subject", &request.subject, err) &&
+           cx_json_get_text(job->asked, "silence", "reason", &request.reason, err) &&
+           cx_json_need_int(job->asked, "silence", "for_seconds", 1, INT32_MAX, &request.for_ms,
                             err) &&
-           cx_json_get_bool(job->asked, "silence", "until_over", &wish.until_over, err) &&
-           (wish.for_ms *= 1000, health_silence_make(&wish, &silence, err)) &&
+           cx_json_get_bool(job->asked, "silence", "until_over", &request.until_over, err) &&
+           (request.for_ms *= 1000, health_silence_make(&request, &silence, err)) &&
            save_silence(job, store, silence, err);
 }
 
@@ -157,7 +159,7 @@ static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *
         !health_silence_ended(store, id,
                               force            ? NULL
                               : job->is_person ? job->owner
-                                               : health_page_owner,
+                                               : health_dashboard_owner,
                               &found, &over, err))
         return false;
     if (!over)
@@ -167,7 +169,7 @@ static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *
     return true;
 }
 
-static void handle_change(watch_page *page, cx_exchange *exchange,
+static void handle_change(watch_dashboard *dashboard, cx_exchange *exchange,
                           bool (*work)(struct ask_job *job, cx_health_store *store, cx_err *err),
                           const char *const *keys)
 {
@@ -175,25 +177,25 @@ static void handle_change(watch_page *page, cx_exchange *exchange,
     char person[HEALTH_GUARD_NAME_SIZE];
     cx_err err;
 
-    if (watch_access_change(page, exchange, person, &err) &&
+    if (watch_access_change(dashboard, exchange, person, &err) &&
         cx_json_parse(cx_exchange_body(exchange), BODY_MAX, "the request", &asked, &err) &&
         cx_json_only_keys(asked, "the request", keys, &err))
-        begin_job(page, exchange, work, CX_TAKE(asked), person);
+        begin_job(dashboard, exchange, work, CX_TAKE(asked), person);
     else
         cx_exchange_answer_error(exchange, &err);
 }
 
-void watch_page_silence(watch_page *page, cx_exchange *exchange)
+void watch_dashboard_silence(watch_dashboard *dashboard, cx_exchange *exchange)
 {
     static const char *const keys[] = {"name",        "subject",    "reason",
                                        "for_seconds", "until_over", NULL};
 
-    handle_change(page, exchange, silence_work, keys);
+    handle_change(dashboard, exchange, silence_work, keys);
 }
 
-void watch_page_unsilence(watch_page *page, cx_exchange *exchange)
+void watch_dashboard_unsilence(watch_dashboard *dashboard, cx_exchange *exchange)
 {
     static const char *const keys[] = {"id", "force", NULL};
 
-    handle_change(page, exchange, unsilence_work, keys);
+    handle_change(dashboard, exchange, unsilence_work, keys);
 }

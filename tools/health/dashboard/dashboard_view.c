@@ -61,12 +61,12 @@ static json_t *silences_in_force(const json_t *silences, const cx_alerts *alerts
     return list;
 }
 
-json_t *watch_page_state(const watch_page *page)
+json_t *watch_dashboard_state(const watch_dashboard *dashboard)
 {
     CX_AUTO(free_view) watch_view view = {0};
     cx_health health;
 
-    page->options.view(&view, page->options.arg);
+    dashboard->options.view(&view, dashboard->options.arg);
     health = cx_health_of(view.checks);
     if (json_array_size(view.errors) > 0 && health < CX_HEALTH_UNKNOWN)
         health = CX_HEALTH_UNKNOWN;
@@ -78,14 +78,14 @@ json_t *watch_page_state(const watch_page *page)
         alerts_json(&view), "checks", view.checks, "silences",
         silences_in_force(view.silences, view.alerts), "watchers", cx_json_texts(view.watchers),
         "actions", view.actions, "errors", view.errors, "nodes", health_board_nodes(view.board),
-        "silencing", health_guard_word(&page->guard), "services", view.services);
+        "silencing", health_guard_word(&dashboard->guard), "services", view.services);
 }
 
-json_t *watch_page_samples(const watch_page *page)
+json_t *watch_dashboard_samples(const watch_dashboard *dashboard)
 {
     CX_AUTO(free_view) watch_view view = {0};
 
-    page->options.view(&view, page->options.arg);
+    dashboard->options.view(&view, dashboard->options.arg);
     return json_pack("{s:o}", "samples", health_board_samples(view.board));
 }
 
@@ -177,11 +177,11 @@ static void add_member_metrics(const watch_view *view, cx_buffer *text)
             (const cx_health_label[]){{"node_id", cx_json_text_or_empty(member, "subject")}, {0}});
 }
 
-void watch_page_metrics(const watch_page *page, cx_buffer *text)
+void watch_dashboard_metrics(const watch_dashboard *dashboard, cx_buffer *text)
 {
     CX_AUTO(free_view) watch_view view = {0};
 
-    page->options.view(&view, page->options.arg);
+    dashboard->options.view(&view, dashboard->options.arg);
     cx_health_prometheus(view.checks, text);
     add_alert_metrics(&view, text);
     add_member_metrics(&view, text);

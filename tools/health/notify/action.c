@@ -78,10 +78,10 @@ static bool judge_answer(const struct sending *sending, const cx_http_answer *an
     outcome->status = answer->status;
     if (answer->status >= 200 && answer->status < 300)
         return true;
-    outcome->passing = answer->status >= 500 || answer->status == 408 || answer->status == 429;
+    outcome->retryable = answer->status >= 500 || answer->status == 408 || answer->status == 429;
     outcome->wait_ms = asked_wait_ms(answer);
     words = quote_words(sending, &answer->body);
-    return cx_fail(err, outcome->passing ? CX_UNAVAILABLE : CX_INVALID, "HTTP status %d%s",
+    return cx_fail(err, outcome->retryable ? CX_UNAVAILABLE : CX_INVALID, "HTTP status %d%s",
                    answer->status, words);
 }
 
@@ -119,7 +119,7 @@ static bool post_text(const struct sending *sending, const char *url,
     if (sending->secrets.token != NULL)
         headers[count] = bearer = cx_format("Authorization: Bearer %s", sending->secrets.token);
     if (!cx_http_do(http, &request, &answer, err)) {
-        sending->outcome->passing = err->code != CX_INVALID;
+        sending->outcome->retryable = err->code != CX_INVALID;
         return false;
     }
     return judge_answer(sending, &answer, err);
@@ -233,7 +233,7 @@ static bool send_exec(const struct sending *sending, cx_err *err)
                      &result, err))
         return false;
     outcome->status = result.status;
-    outcome->passing = result.timed_out || result.status == EX_TEMPFAIL;
+    outcome->retryable = result.timed_out || result.status == EX_TEMPFAIL;
     if (result.timed_out)
         return cx_fail(err, CX_TIMEOUT, "%s took too long", argv[0]);
     words = quote_words(sending, &result.errors);
@@ -307,7 +307,7 @@ bool cx_action_send(const char *name, const json_t *definition, const json_t *no
     bool is_sent;
 
     /* A missing file or program may be added later, so the notice is tried again. */
-    *outcome = (cx_action_outcome){.passing = true};
+    *outcome = (cx_action_outcome){.retryable = true};
     if (kind == NULL) {
         write_log(name, notices, log);
         return true;

@@ -25,14 +25,14 @@ size_t cx_action_group_max(const json_t *definition);
 bool cx_action_needs_refresh(const json_t *definition);
 
 typedef struct cx_action_outcome {
-    bool passing;      /* the receiver may take it later; else it was refused */
+    bool retryable;    /* the receiver may take it later; else it was refused */
     int64_t wait_ms;   /* the receiver asked for so long a pause; 0: it did not */
     int status;        /* of the HTTP answer or the program, 0 without one */
     char refused[160]; /* sent, but not to all of a mail's recipients: the server's word; "" else */
 } cx_action_outcome;
 
 /* Sends, blocking, at most for the action's time-out (a mail: see action_mail.h). `log` is where an action of type log writes.
- * Passing are: no connection, no answer in time, HTTP 408, 429 and 5xx, a program's exit status 75,
+ * Retryable are: no connection, no answer in time, HTTP 408, 429 and 5xx, a program's exit status 75,
  * SMTP's 4xx. */
 CX_MUST_CHECK bool cx_action_send(const char *name, const json_t *definition, const json_t *notices,
                                   const cx_log *log, cx_action_outcome *outcome, cx_err *err);

@@ -207,9 +207,9 @@ static bool explain_failure(CURL *curl, CURLcode code, const char *server, const
             : !is_connected(dialogue)
                 ? "no connection in time"
                 : "no greeting in time; if this port speaks TLS at once, set `tls: tls`");
-    outcome->passing = refusal[0] == '4' ||
-                       (code != CURLE_LOGIN_DENIED && code != CURLE_PEER_FAILED_VERIFICATION &&
-                        code != CURLE_USE_SSL_FAILED && outcome->status < 500);
+    outcome->retryable = refusal[0] == '4' ||
+                         (code != CURLE_LOGIN_DENIED && code != CURLE_PEER_FAILED_VERIFICATION &&
+                          code != CURLE_USE_SSL_FAILED && outcome->status < 500);
     if (refusal[0] != '\0')
         return cx_fail(err, CX_UNAVAILABLE, "mail by %s: the server says: %s", server, refusal);
     return cx_fail(err, CX_UNAVAILABLE, "mail by %s: %s", server,

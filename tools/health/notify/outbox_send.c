@@ -30,13 +30,13 @@ struct send_job {
     int64_t failures;    /* of this action in a row */
     int64_t retries;
     bool is_alone; /* as the action's */
-    cx_health_parcel parcel;
+    cx_notice_batch batch;
     json_t *waiting;    /* all notices of the action, when it is late; NULL else */
-    bool from_memory;   /* the parcel is of `unsaved` */
+    bool from_memory;   /* the batch is of `unsaved` */
     int64_t next_at_ms; /* when there is more to do; 0: nothing is left */
     bool sent, gave_up, failed;
     bool late;            /* not sent, and the retries are used up */
-    bool forgotten, kept; /* sent_before is out of the outbox; the parcel is still in it */
+    bool forgotten, kept; /* sent_before is out of the outbox; the batch is still in it */
     cx_err err;
     cx_err trouble; /* with the outbox */
     cx_action_outcome outcome;
@@ -53,18 +53,18 @@ static int64_t age_ms(const json_t *notice, int64_t wall_ms)
 
 /* Keeps only the notices of the group that are too old, to give them up: the others are tried again. False:
  * none is too old. */
-static bool keep_expired(cx_health_parcel *parcel, int64_t wall_ms)
+static bool keep_expired(cx_notice_batch *batch, int64_t wall_ms)
 {
     size_t count = 0;
 
-    while (age_ms(json_array_get(parcel->notices, count), wall_ms) > cx_health_outbox_keep_ms)
+    while (age_ms(json_array_get(batch->notices, count), wall_ms) > cx_health_outbox_keep_ms)
         count++;
     if (count == 0)
         return false;
-    while (json_array_size(parcel->notices) > count)
-        json_array_remove(parcel->notices, json_array_size(parcel->notices) - 1);
-    if (parcel->count > count)
-        parcel->count = count;
+    while (json_array_size(batch->notices) > count)
+        json_array_remove(batch->notices, json_array_size(batch->notices) - 1);
+    if (batch->count > count)
+        batch->count = count;
     return true;
 }
 
@@ -75,8 +75,8 @@ static void record_outcome(struct send_job *job, cx_health_store *store)
     job->next_at_ms = cx_wall_ms();
     if (job->from_memory)
         return;
-    job->kept = job->sent ? !cx_health_store_done(store, &job->parcel, &job->trouble)
-                          : !cx_health_store_give_up(store, &job->parcel, &job->trouble);
+    job->kept = job->sent ? !cx_health_store_done(store, &job->batch, &job->trouble)
+                          : !cx_health_store_give_up(store, &job->batch, &job->trouble);
 }
 
 /* The notices are tried again, whatever the reason: soon at first, then every few minutes, until the
@@ -87,29 +87,30 @@ static void settle_failure(struct send_job *job, cx_health_store *store)
     int64_t wall_ms = cx_wall_ms();
     int64_t failures = job->failures + 1;
     CX_AUTO(cx_free)
-    char *why = cx_format("%s: %s", job->outcome.passing ? "failed" : "refused", job->err.message);
-    int64_t away_ms = age_ms(json_array_get(job->parcel.notices, 0), wall_ms);
+    char *why =
+        cx_format("%s: %s", job->outcome.retryable ? "failed" : "refused", job->err.message);
+    int64_t away_ms = age_ms(json_array_get(job->batch.notices, 0), wall_ms);
     uint32_t random = 0;
 
-    if (job->parcel.failures >= failures)
-        failures = job->parcel.failures + 1;
-    job->gave_up = keep_expired(&job->parcel, wall_ms);
+    if (job->batch.failures >= failures)
+        failures = job->batch.failures + 1;
+    job->gave_up = keep_expired(&job->batch, wall_ms);
     if (job->gave_up) {
         record_outcome(job, store);
         return;
     }
-    job->late = failures > job->retries && (!job->outcome.passing || away_ms >= AWAY_MS);
+    job->late = failures > job->retries && (!job->outcome.retryable || away_ms >= AWAY_MS);
     cx_random(&random, sizeof random);
     job->next_at_ms = wall_ms + cx_action_wait_ms(failures, random);
     if (away_ms < AWAY_MS && job->next_at_ms > wall_ms + AWAY_MS - away_ms)
         job->next_at_ms = wall_ms + AWAY_MS - away_ms;
     if (job->next_at_ms < wall_ms + job->outcome.wait_ms)
         job->next_at_ms = wall_ms + job->outcome.wait_ms;
-    if (job->late && !job->outcome.passing && json_array_size(job->parcel.notices) > 1)
+    if (job->late && !job->outcome.retryable && json_array_size(job->batch.notices) > 1)
         job->next_at_ms = wall_ms;
     snprintf(job->err.message, sizeof job->err.message, "%s", why);
     if (job->from_memory ||
-        !cx_health_store_delay(store, &job->parcel, job->next_at_ms, why, &job->trouble))
+        !cx_health_store_delay(store, &job->batch, job->next_at_ms, why, &job->trouble))
         return; /* the action's timer waits all the same */
     if (job->late &&
         !cx_health_store_lane(store, job->name, WAITING_MAX, &job->waiting, &job->trouble))
@@ -130,19 +131,19 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
         skip = job->forgotten ? NULL : job->sent_before;
     }
     if (job->is_due &&
-        !cx_health_store_done(*store, &(cx_health_parcel){.action = job->name}, &job->trouble))
+        !cx_health_store_done(*store, &(cx_notice_batch){.action = job->name}, &job->trouble))
         job->is_due = false; /* they are sent at their time */
     if (job->failures > 0 &&
         !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, &job->trouble))
         return false;
     return cx_health_store_take(
         *store,
-        &(cx_health_wish){.action = job->name,
-                          .max = job->is_alone ? 1 : cx_action_group_max(job->definition),
-                          .is_alone = job->is_alone,
-                          .retries = job->retries,
-                          .skip = skip},
-        cx_wall_ms(), &job->parcel, err);
+        &(cx_notice_query){.action = job->name,
+                           .max = job->is_alone ? 1 : cx_action_group_max(job->definition),
+                           .is_alone = job->is_alone,
+                           .retries = job->retries,
+                           .skip = skip},
+        cx_wall_ms(), &job->batch, err);
 }
 
 static void take_from_memory(struct send_job *job)
@@ -150,19 +151,19 @@ static void take_from_memory(struct send_job *job)
     size_t max = job->is_alone ? 1 : cx_action_group_max(job->definition), at;
     json_t *item;
 
-    cx_health_parcel_free(&job->parcel);
+    cx_notice_batch_free(&job->batch);
     job->from_memory = true;
-    job->parcel.notices = json_array();
+    job->batch.notices = json_array();
     json_array_foreach (job->unsaved, at, item)
         if (at < max)
-            json_array_append(job->parcel.notices, json_object_get(item, "notice"));
+            json_array_append(job->batch.notices, json_object_get(item, "notice"));
 }
 
 /* Notices in the outbox are older than those in memory, and go first. */
 static bool take_notice(struct send_job *job, cx_health_store **store, cx_err *err)
 {
     bool taken = take_from_outbox(job, store, err);
-    bool nothing = !taken || (job->parcel.notices == NULL && job->parcel.next_ms == 0);
+    bool nothing = !taken || (job->batch.notices == NULL && job->batch.next_ms == 0);
 
     if (!taken)
         job->trouble = *err;
@@ -177,10 +178,10 @@ static void send_work(void *data)
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
 
     job->failed = !take_notice(job, &store, &job->err);
-    job->next_at_ms = job->parcel.next_ms;
-    if (job->failed || job->parcel.notices == NULL)
+    job->next_at_ms = job->batch.next_ms;
+    if (job->failed || job->batch.notices == NULL)
         return;
-    job->sent = cx_action_send(job->name, job->definition, job->parcel.notices, job->log,
+    job->sent = cx_action_send(job->name, job->definition, job->batch.notices, job->log,
                                &job->outcome, &job->err);
     if (job->sent)
         record_outcome(job, store);
@@ -215,7 +216,7 @@ static void mark_given_up(watch_outbox *outbox, const json_t *notices)
 static void log_end(watch_action *action, const struct send_job *job)
 {
     const cx_log *log = action->outbox->options.log;
-    json_int_t count = (json_int_t)json_array_size(job->parcel.notices);
+    json_int_t count = (json_int_t)json_array_size(job->batch.notices);
 
     if (job->trouble.code != CX_OK)
         cx_log_error(log, CX_ERROR, "outbox_failed", &job->trouble);
@@ -231,8 +232,8 @@ static void log_end(watch_action *action, const struct send_job *job)
     /* The first time the log has all of them: they may have reached nobody. */
     if (job->gave_up || (job->late && action->late == 0))
         cx_log_write(log, CX_ERROR, "gave_up", "{s:s, s:o, s:O}", "action", action->name, "reason",
-                     cx_json_text(job->err.message), "notices", job->parcel.notices);
-    else if (job->parcel.notices != NULL)
+                     cx_json_text(job->err.message), "notices", job->batch.notices);
+    else if (job->batch.notices != NULL)
         cx_log_write(log, CX_WARN, "not_sent", "{s:s, s:I, s:o}", "action", action->name, "notices",
                      count, "reason", cx_json_text(job->err.message));
 }
@@ -268,11 +269,11 @@ static void give_back(watch_outbox *outbox, struct send_job *job)
     if (job->unsaved == NULL)
         return;
     if (job->from_memory && (job->sent || job->gave_up))
-        settled = json_array_size(job->parcel.notices);
+        settled = json_array_size(job->batch.notices);
     for (size_t i = settled; i < json_array_size(job->unsaved); i++)
         json_array_insert(outbox->notices, i - settled, json_array_get(job->unsaved, i));
-    if (job->from_memory && job->late && !job->outcome.passing) /* the others come first now */
-        for (size_t i = 0; i < json_array_size(job->parcel.notices); i++) {
+    if (job->from_memory && job->late && !job->outcome.retryable) /* the others come first now */
+        for (size_t i = 0; i < json_array_size(job->batch.notices); i++) {
             json_array_append(outbox->notices, json_array_get(outbox->notices, 0));
             json_array_remove(outbox->notices, 0);
         }
@@ -292,30 +293,30 @@ static void remember_sent(watch_action *action, const struct send_job *job)
         json_array_clear(action->sent);
     if (!job->kept)
         return;
-    json_array_foreach (job->parcel.notices, at, notice)
+    json_array_foreach (job->batch.notices, at, notice)
         json_array_append_new(action->sent, cx_json_text(cx_json_text_or_empty(notice, "id")));
 }
 
 /* Notes what the job says about the receiver. */
 static void judge_action(watch_action *action, const struct send_job *job)
 {
-    const char *why = job->late ? job->err.message : job->parcel.late_error;
-    bool tried = !job->failed && job->parcel.notices != NULL;
+    const char *why = job->late ? job->err.message : job->batch.late_error;
+    bool tried = !job->failed && job->batch.notices != NULL;
 
     action->settled = !tried || (!job->sent && !job->gave_up);
     if (job->failed)
         return;
     /* Without an attempt there is news only of an action that was not known, or has nothing waiting. */
-    if (tried || !action->is_known || job->parcel.next_ms == 0) {
-        action->late = job->parcel.late + (job->late ? json_array_size(job->parcel.notices) : 0);
+    if (tried || !action->is_known || job->batch.next_ms == 0) {
+        action->late = job->batch.late + (job->late ? json_array_size(job->batch.notices) : 0);
         snprintf(action->why, sizeof action->why, "%s", why != NULL && action->late > 0 ? why : "");
     }
     action->is_known = true;
     if (!tried)
         return;
     action->works = job->sent;
-    action->is_alone = !job->sent && (action->is_alone || (job->late && !job->outcome.passing));
-    action->refuses = !job->sent && !job->outcome.passing;
+    action->is_alone = !job->sent && (action->is_alone || (job->late && !job->outcome.retryable));
+    action->refuses = !job->sent && !job->outcome.retryable;
     action->waiting_failures = job->sent ? 0 : action->waiting_failures + 1;
     if (!job->sent)
         json_object_set_new(action->outbox->failures, action->name,
@@ -338,12 +339,12 @@ static void send_done(void *data)
     log_end(action, job);
     judge_action(action, job);
     if (job->sent) {
-        mark_delivered(outbox, job->parcel.notices, job->receiver);
-        outbox->options.told(job->parcel.notices, outbox->options.arg);
+        mark_delivered(outbox, job->batch.notices, job->receiver);
+        outbox->options.told(job->batch.notices, outbox->options.arg);
     } else if (job->gave_up) {
-        mark_given_up(outbox, job->parcel.notices);
+        mark_given_up(outbox, job->batch.notices);
     } else if (job->late) {
-        watch_stand_in(outbox, job->waiting != NULL ? job->waiting : job->parcel.notices);
+        watch_stand_in(outbox, job->waiting != NULL ? job->waiting : job->batch.notices);
     }
     if (json_array_size(action->sent) > 0 && !job->failed && job->next_at_ms == 0)
         cx_timer_set(action->timer, TROUBLE_WAIT_MS); /* to take them out of the outbox */
@@ -353,7 +354,7 @@ static void send_done(void *data)
         outbox->options.settled(outbox->options.arg);
     else if (outbox->save_again)
         watch_outbox_save_now(outbox);
-    cx_health_parcel_free(&job->parcel);
+    cx_notice_batch_free(&job->batch);
     cx_json_free(&job->sent_before);
     cx_json_free(&job->waiting);
     cx_json_free(&job->definition);

@@ -80,7 +80,7 @@ static void hurry_siblings(struct runner *runner, const service_check *check)
 
 /* A check may run in the moment in which somebody restarts the service, and nobody is woken for that: what is critical for
  * the first time is a warning, and is looked at again soon. */
-static void doubt_outcome(struct runner *runner, service_check *check, json_t *outcome)
+static void soften_first_failure(struct runner *runner, service_check *check, json_t *outcome)
 {
     bool is_critical = runner_has_status(outcome, CX_HEALTH_CRITICAL);
     int64_t again_ms = cx_now_ms() + (check->was_critical ? FAILING_MS : DOUBT_MS);
@@ -116,7 +116,7 @@ void runner_keep_outcome(struct runner *runner, service_check *check, json_t *ou
         remember_failure(check, outcome);
     if (!runner->is_once && service_excuse_drained(runner->config, check->key, outcome))
         check->due_ms = cx_now_ms() + DOUBT_MS;
-    doubt_outcome(runner, check, outcome);
+    soften_first_failure(runner, check, outcome);
     if (strcmp(cx_json_text_or_empty(outcome, "status"),
                cx_json_text_or_empty(check->outcome, "status")) == 0)
         since = json_object_get(check->outcome, "since");

@@ -84,8 +84,8 @@ static void on_members(const json_t *cluster, int64_t asked_ms, void *arg)
 {
     watch_self *watch = arg;
 
-    if (take_membership(watch, cluster, asked_ms) && watch->page != NULL)
-        watch_page_changed(watch->page);
+    if (take_membership(watch, cluster, asked_ms) && watch->dashboard != NULL)
+        watch_dashboard_changed(watch->dashboard);
 }
 
 static void on_member_changed(void *arg)
@@ -101,7 +101,7 @@ static void on_silences(void *arg)
     watch_turn(watch);
 }
 
-static void on_page_silenced(void *arg)
+static void on_dashboard_silenced(void *arg)
 {
     watch_silences_look(((watch_self *)arg)->silences);
 }
@@ -145,8 +145,8 @@ static void on_saved(void *arg)
     const cx_err *why;
     size_t failures = watch_outbox_failures(watch->outbox, &why);
 
-    if (failures > 0 && watch->page != NULL)
-        watch_page_changed(watch->page);
+    if (failures > 0 && watch->dashboard != NULL)
+        watch_dashboard_changed(watch->dashboard);
     if (watch->options->once && (is_done(watch) || failures == ONCE_SAVES))
         event_base_loopexit(watch->loop, NULL);
 }
@@ -331,24 +331,24 @@ static void view_of(watch_view *view, void *arg)
     }
 }
 
-static bool open_page(watch_self *watch, cx_err *err)
+static bool open_dashboard(watch_self *watch, cx_err *err)
 {
     const watch_options *option = watch->options;
 
     if (option->listen == NULL)
         return (option->token_file == NULL && option->allow_host.count == 0) ||
                cx_fail(err, CX_USAGE, "--token-file and --allow-host are for --listen");
-    return watch_page_open(&(watch_page_options){.loop = watch->loop,
-                                                 .log = &watch->log,
-                                                 .config = watch->config,
-                                                 .address = option->listen,
-                                                 .token_file = option->token_file,
-                                                 .names = &option->allow_host,
-                                                 .folder = watch->folder,
-                                                 .view = view_of,
-                                                 .silenced = on_page_silenced,
-                                                 .arg = watch},
-                           &watch->page, err);
+    return watch_dashboard_open(&(watch_dashboard_options){.loop = watch->loop,
+                                                           .log = &watch->log,
+                                                           .config = watch->config,
+                                                           .address = option->listen,
+                                                           .token_file = option->token_file,
+                                                           .names = &option->allow_host,
+                                                           .folder = watch->folder,
+                                                           .view = view_of,
+                                                           .silenced = on_dashboard_silenced,
+                                                           .arg = watch},
+                                &watch->dashboard, err);
 }
 
 static bool open_peers(watch_self *watch, cx_err *err)
@@ -441,7 +441,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
     if (watch->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");
     opened = open_folder(watch, err) && watch_load_first_policies(watch, err) &&
-             open_outbox(watch, err) && open_rounds(watch, err) && open_page(watch, err) &&
+             open_outbox(watch, err) && open_rounds(watch, err) && open_dashboard(watch, err) &&
              open_peers(watch, err) && open_gossip(watch, err) && open_control(watch, err);
     cx_json_free(&watch->saved);
     return opened;
@@ -452,8 +452,8 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
 static void finish_watch(watch_self *watch)
 {
     watch->stopping = true;
-    if (watch->page != NULL)
-        watch_page_finish(watch->page);
+    if (watch->dashboard != NULL)
+        watch_dashboard_finish(watch->dashboard);
     watch_gossip_close(&watch->gossip);
     watch_control_close(&watch->control);
     if (watch->peers != NULL)
@@ -475,7 +475,7 @@ void watch_close(watch_self **owner)
     if (watch == NULL)
         return;
     finish_watch(watch);
-    watch_page_close(&watch->page);
+    watch_dashboard_close(&watch->dashboard);
     watch_heartbeat_close(&watch->heartbeat);
     watch_peers_close(&watch->peers);
     watch_outbox_close(&watch->outbox);

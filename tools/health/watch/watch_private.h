@@ -49,8 +49,8 @@ struct watch_self {
     watch_outbox *outbox;
     watch_rounds *rounds;
     watch_peers *peers;
-    watch_gossip *gossip; /* NULL with `once` */
-    watch_page *page;     /* NULL: nobody listens */
+    watch_gossip *gossip;       /* NULL with `once` */
+    watch_dashboard *dashboard; /* NULL: nobody listens */
     watch_heartbeat *heartbeat;
     watch_control *control; /* NULL with `once` */
 

@@ -205,8 +205,8 @@ void watch_turn(watch_self *watch)
                        notices);
     }
     watch_outbox_add_notices(watch->outbox, notices);
-    if (watch->page != NULL)
-        watch_page_changed(watch->page);
+    if (watch->dashboard != NULL)
+        watch_dashboard_changed(watch->dashboard);
 }
 
 void watch_tick(watch_self *watch)
