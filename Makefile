@@ -219,6 +219,7 @@ style:
 	@if clang-format --version | grep -q 'version 14\.'; then \
 	  clang-format --dry-run --Werror $$(git ls-files '*.c' '*.h'); \
 	else echo "style: the layout of C is not checked: that takes clang-format 14, of Debian 12"; fi
+	scripts/format-json --check share/schemas/*.json
 	shfmt -i 4 -ci -d $$(scripts/shell-files)
 	@$(MAKE) -s $$(scripts/shell-files | sed 's,.*,$(BUILD)/checked/&.ok,')
 
@@ -227,13 +228,8 @@ $(BUILD)/checked/%.ok: % .shellcheckrc $(wildcard libexec/*.sh libexec/lib/*.bas
 	shellcheck -x $<
 	@mkdir -p $(@D) && touch $@
 
-LINTED  = $(filter-out $(shell grep -v '^\#' test/unlinted.txt),$(1))
-PYTHON  = $(shell git ls-files '*.py'; git grep -lI '^\#!.*python' -- ':!*.*')
 lint:
-	pyflakes3 $(call LINTED,$(sort $(PYTHON)))
-	cppcheck --quiet --error-exitcode=1 --std=c11 --inline-suppr -Ilib -Itools --library=test/cppcheck.cfg \
-	  --enable=warning,performance,portability --suppress=normalCheckLevelMaxBranches lib tools \
-	  $(call LINTED,$(wildcard test/*.c test/*/*.c))
+	@scripts/lint
 
 # ---- manual: what the programs say of themselves
 

@@ -1,0 +1,54 @@
+#!/usr/bin/env bats
+# scripts/lint and scripts/format-json, in a small checkout of the test's own.
+
+load common
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    git init -q .
+    (cd "$CX_ROOT" && cp --parents scripts/lint ruff.toml .eslintrc.json test/cppcheck.cfg test/unlinted.txt "$BATS_TEST_TMPDIR")
+    mkdir -p build share/www
+}
+
+@test "lint: each linter refuses a new faulty file, and none reads the files that stay out" {
+    need cppcheck mypy eslint
+    ln -s "$CX_ROOT/build/ruff" build
+    echo 'int main(void) { int a[2] = {0}; return a[2]; }' | tee test/crash.c >test/new.c
+    echo 'import os' | tee test/browser.py >test/new.py
+    printf '%s\n' '#!/usr/bin/env python3' 'def untyped(a): return a' | tee test/untyped >scripts/untyped
+    echo 'console.log(window.a?.b ?? unknown);' | tee share/www/charts.js >share/www/new.js
+
+    run -1 scripts/lint
+
+    assert_line --regexp '^test/new.c:1:.*arrayIndexOutOfBounds'
+    assert_line --regexp '^scripts/untyped:2:.*no-untyped-def'
+    assert_line --regexp 'share/www/new.js:1:.*no-undef'
+    if [[ -x build/ruff/bin/ruff ]]; then assert_line --regexp '^test/new.py:1:.*F401'; fi
+    assert_line --regexp '^test/new.py:1:.*imported but unused'
+    refute_output --regexp 'crash.c|browser.py|test/untyped|charts.js'
+}
+
+@test "lint: without ruff, pyflakes3 checks in its place, and a line says so" {
+    ! type -P ruff || skip "ruff is installed for all users"
+    echo 'print()' >test/new.py
+    run -0 scripts/lint python
+    assert_output --partial "ruff is not installed"
+    echo 'import os' >test/new.py
+    run -1 scripts/lint python
+    assert_line --partial "'os' imported but unused"
+}
+
+@test "format-json: what fits into 100 columns is on one line, and --check changes nothing" {
+    local long
+    long=$(printf 'é%.0s' {1..88})
+    jq -n --arg long "$long" '{fits: {a: [1, 2]}, b: [$long], c: [$long + "xx"], d: []}' | tee before >a.json
+    run -1 "$CX_ROOT/scripts/format-json" --check a.json
+    cmp before a.json
+    "$CX_ROOT/scripts/format-json" a.json
+    diff a.json <(printf '%s\n' '{' '  "fits": {"a": [1, 2]},' "  \"b\": [\"$long\"]," '  "c": [' "    \"${long}xx\"" '  ],' '  "d": []' '}')
+    "$CX_ROOT/scripts/format-json" --check a.json
+
+    echo '{"a": 1, "a": 2}' >a.json
+    run -1 "$CX_ROOT/scripts/format-json" a.json
+    assert_output 'a.json: the key "a" appears twice in one object'
+}
