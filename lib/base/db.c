@@ -83,14 +83,6 @@ static bool run_sql(cx_db *db, const char *sql, cx_err *err)
     return fault == SQLITE_OK || fail_db(db, fault, err);
 }
 
-/* For a single statement that runs often. */
-static bool run_prepared(cx_db *db, const char *sql, cx_err *err)
-{
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    return cx_db_prepare(db, sql, &statement, err) && cx_run_statement(statement, err);
-}
-
 static bool read_version(cx_db *db, int64_t *version, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
@@ -375,14 +367,31 @@ bool cx_db_exec(cx_db *db, const char *sql, cx_err *err)
     return run_sql(db, sql, err);
 }
 
+bool cx_db_run(cx_db *db, const char *sql, const cx_db_arg *args, size_t count, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+
+    if (!cx_db_prepare(db, sql, &statement, err))
+        return false;
+    assert(count == (size_t)sqlite3_bind_parameter_count(statement->handle));
+    for (size_t i = 0; i < count; i++) {
+        if (args[i].is_integer)
+            cx_bind_int(statement, (int)i + 1, args[i].integer);
+        else
+            note_bind(statement, sqlite3_bind_text(statement->handle, (int)i + 1, args[i].text, -1,
+                                                   SQLITE_STATIC));
+    }
+    return cx_run_statement(statement, err);
+}
+
 bool cx_db_begin(cx_db *db, cx_err *err)
 {
-    return run_prepared(db, "BEGIN IMMEDIATE", err);
+    return cx_db_run(db, "BEGIN IMMEDIATE", NULL, 0, err);
 }
 
 bool cx_db_commit(cx_db *db, cx_err *err)
 {
-    return run_prepared(db, "COMMIT", err);
+    return cx_db_run(db, "COMMIT", NULL, 0, err);
 }
 
 void cx_db_rollback(cx_db *db)
@@ -431,11 +440,6 @@ void cx_bind_text(cx_statement *statement, int at, const char *text)
     note_bind(statement, text ? sqlite3_bind_text64(statement->handle, at, text, strlen(text),
                                                     SQLITE_TRANSIENT, SQLITE_UTF8)
                               : sqlite3_bind_null(statement->handle, at));
-}
-
-void cx_bind_borrowed(cx_statement *statement, int at, const char *text)
-{
-    note_bind(statement, sqlite3_bind_text(statement->handle, at, text, -1, SQLITE_STATIC));
 }
 
 void cx_bind_int(cx_statement *statement, int at, int64_t value)

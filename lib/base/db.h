@@ -37,6 +37,22 @@ CX_MUST_CHECK bool cx_db_begin(cx_db *db, cx_err *err);
 CX_MUST_CHECK bool cx_db_commit(cx_db *db, cx_err *err);
 void cx_db_rollback(cx_db *db);
 
+/* The value of one parameter. */
+typedef struct cx_db_arg {
+    bool is_integer;
+    int64_t integer;
+    const char *text; /* not copied; NULL is SQL's NULL */
+} cx_db_arg;
+
+#define cx_text(value)    ((cx_db_arg){.text = (value)})
+#define cx_integer(value) ((cx_db_arg){.is_integer = true, .integer = (value)})
+#define CX_ARGS(...)      (const cx_db_arg[]){__VA_ARGS__}, CX_COUNT(((cx_db_arg[]){__VA_ARGS__}))
+
+/* Runs one statement without results, from the cache of cx_db_prepare:
+ *   cx_db_run(db, "DELETE FROM lease WHERE name = ?", CX_ARGS(cx_text(name)), err) */
+CX_MUST_CHECK bool cx_db_run(cx_db *db, const char *sql, const cx_db_arg *args, size_t count,
+                             cx_err *err);
+
 /* A prepared statement from the connection's cache (keyed by the text, which must be a literal).
  * It comes reset and unbound; cx_statement_done gives it back. */
 CX_MUST_CHECK bool cx_db_prepare(cx_db *db, const char *sql, cx_statement **statement, cx_err *err);
@@ -44,8 +60,6 @@ void cx_statement_done(cx_statement **owner);
 
 /* Parameters count from 1. Texts are copied. NULL text binds NULL. */
 void cx_bind_text(cx_statement *statement, int at, const char *text);
-/* The same without a copy: the text must stay as it is until cx_statement_done. */
-void cx_bind_borrowed(cx_statement *statement, int at, const char *text);
 void cx_bind_int(cx_statement *statement, int at, int64_t value);
 void cx_bind_null(cx_statement *statement, int at);
 

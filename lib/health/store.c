@@ -83,13 +83,10 @@ bool cx_health_store_load(cx_health_store *store, json_t **state, cx_err *err)
 
 static bool save_state(cx_health_store *store, const json_t *state, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_free) char *text = cx_json_line(state);
 
-    if (!cx_db_prepare(store->db, "INSERT OR REPLACE INTO state VALUES (1, ?)", &statement, err))
-        return false;
-    cx_bind_text(statement, 1, text);
-    return cx_run_statement(statement, err);
+    return cx_db_run(store->db, "INSERT OR REPLACE INTO state VALUES (1, ?)",
+                     CX_ARGS(cx_text(text)), err);
 }
 
 static bool save_changes(cx_health_store *store, const json_t *changes, int64_t wall_ms,
@@ -99,15 +96,10 @@ static bool save_changes(cx_health_store *store, const json_t *changes, int64_t 
     json_t *change;
 
     json_array_foreach (changes, at, change) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
         CX_AUTO(cx_free) char *text = cx_json_line(change);
 
-        if (!cx_db_prepare(store->db, "INSERT INTO history (at_ms, document) VALUES (?, ?)",
-                           &statement, err))
-            return false;
-        cx_bind_int(statement, 1, wall_ms);
-        cx_bind_text(statement, 2, text);
-        if (!cx_run_statement(statement, err))
+        if (!cx_db_run(store->db, "INSERT INTO history (at_ms, document) VALUES (?, ?)",
+                       CX_ARGS(cx_integer(wall_ms), cx_text(text)), err))
             return false;
     }
     return true;
@@ -135,7 +127,6 @@ static bool save_notices(cx_health_store *store, const json_t *notices, int64_t 
     if (json_array_size(notices) > 0 && !count_outbox(store, &count, err))
         return false;
     json_array_foreach (notices, at, item) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
         const json_t *notice = json_object_get(item, "notice");
         CX_AUTO(cx_free) char *text = cx_json_line(notice);
 
@@ -144,19 +135,16 @@ static bool save_notices(cx_health_store *store, const json_t *notices, int64_t 
             continue;
         }
         /* If the first notice still waits to be sent, a reminder of it is not added. */
-        if (!cx_db_prepare(store->db,
-                           "INSERT OR IGNORE INTO outbox (action, notice_id, key, document,"
-                           " created_ms) SELECT ?1, ?2, ?3, ?4, ?5 WHERE NOT ?6 OR NOT EXISTS"
-                           " (SELECT 1 FROM outbox WHERE action = ?1 AND key = ?3)",
-                           &statement, err))
-            return false;
-        cx_bind_text(statement, 1, cx_json_text_or_empty(item, "action"));
-        cx_bind_text(statement, 2, cx_json_text_or_empty(notice, "id"));
-        cx_bind_text(statement, 3, cx_json_text_or_empty(notice, "key"));
-        cx_bind_text(statement, 4, text);
-        cx_bind_int(statement, 5, wall_ms);
-        cx_bind_int(statement, 6, json_is_true(json_object_get(notice, "again")));
-        if (!cx_run_statement(statement, err))
+        if (!cx_db_run(store->db,
+                       "INSERT OR IGNORE INTO outbox (action, notice_id, key, document,"
+                       " created_ms) SELECT ?1, ?2, ?3, ?4, ?5 WHERE NOT ?6 OR NOT EXISTS"
+                       " (SELECT 1 FROM outbox WHERE action = ?1 AND key = ?3)",
+                       CX_ARGS(cx_text(cx_json_text_or_empty(item, "action")),
+                               cx_text(cx_json_text_or_empty(notice, "id")),
+                               cx_text(cx_json_text_or_empty(notice, "key")), cx_text(text),
+                               cx_integer(wall_ms),
+                               cx_integer(json_is_true(json_object_get(notice, "again")))),
+                       err))
             return false;
     }
     return true;
@@ -164,12 +152,7 @@ static bool save_notices(cx_health_store *store, const json_t *notices, int64_t 
 
 static bool delete_before(cx_health_store *store, const char *sql, int64_t ms, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(store->db, sql, &statement, err))
-        return false;
-    cx_bind_int(statement, 1, ms);
-    return cx_run_statement(statement, err);
+    return cx_db_run(store->db, sql, CX_ARGS(cx_integer(ms)), err);
 }
 
 static bool save_turn(cx_health_store *store, const cx_health_turn *turn, size_t *refused,
@@ -427,23 +410,17 @@ bool cx_health_store_delay(cx_health_store *store, const cx_notice_batch *batch,
 bool cx_health_store_drop_over(cx_health_store *store, const char *action, int64_t before_ms,
                                cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
     /* Ids of notices end with -f for a beginning and -r for an end. */
-    if (!cx_db_prepare(store->db,
-                       "DELETE FROM outbox WHERE id IN (SELECT gone.id FROM outbox AS began"
-                       " JOIN outbox AS over ON over.action = ?1 AND over.key = began.key"
-                       " AND over.id > began.id AND over.notice_id LIKE '%-r'"
-                       " JOIN outbox AS gone ON gone.action = ?1 AND gone.key = began.key"
-                       " AND gone.id BETWEEN began.id AND over.id"
-                       " WHERE began.action = ?1 AND began.created_ms < ?2"
-                       " AND began.notice_id LIKE '%-f'"
-                       " AND NOT json_extract(began.document, '$.again'))",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, action);
-    cx_bind_int(statement, 2, before_ms);
-    return cx_run_statement(statement, err);
+    return cx_db_run(store->db,
+                     "DELETE FROM outbox WHERE id IN (SELECT gone.id FROM outbox AS began"
+                     " JOIN outbox AS over ON over.action = ?1 AND over.key = began.key"
+                     " AND over.id > began.id AND over.notice_id LIKE '%-r'"
+                     " JOIN outbox AS gone ON gone.action = ?1 AND gone.key = began.key"
+                     " AND gone.id BETWEEN began.id AND over.id"
+                     " WHERE began.action = ?1 AND began.created_ms < ?2"
+                     " AND began.notice_id LIKE '%-f'"
+                     " AND NOT json_extract(began.document, '$.again'))",
+                     CX_ARGS(cx_text(action), cx_integer(before_ms)), err);
 }
 
 bool cx_health_store_lane(cx_health_store *store, const char *action, size_t max, json_t **notices,
@@ -467,14 +444,8 @@ bool cx_health_store_forget(cx_health_store *store, const char *action, const js
     json_t *id;
 
     json_array_foreach ((json_t *)ids, at, id) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-        if (!cx_db_prepare(store->db, "DELETE FROM outbox WHERE action = ? AND notice_id = ?",
-                           &statement, err))
-            return false;
-        cx_bind_text(statement, 1, action);
-        cx_bind_text(statement, 2, json_string_value(id));
-        if (!cx_run_statement(statement, err))
+        if (!cx_db_run(store->db, "DELETE FROM outbox WHERE action = ? AND notice_id = ?",
+                       CX_ARGS(cx_text(action), cx_text(json_string_value(id))), err))
             return false;
     }
     return true;
@@ -486,12 +457,8 @@ bool cx_health_store_drop(cx_health_store *store, const json_t *keys, cx_err *er
     json_t *key;
 
     json_array_foreach ((json_t *)keys, at, key) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-        if (!cx_db_prepare(store->db, "DELETE FROM outbox WHERE key = ?", &statement, err))
-            return false;
-        cx_bind_text(statement, 1, json_string_value(key));
-        if (!cx_run_statement(statement, err))
+        if (!cx_db_run(store->db, "DELETE FROM outbox WHERE key = ?",
+                       CX_ARGS(cx_text(json_string_value(key))), err))
             return false;
     }
     return true;
@@ -654,22 +621,18 @@ bool cx_health_store_silence(cx_health_store *store, const char *id, json_t **fo
 bool cx_health_store_put_silence(cx_health_store *store, const json_t *silence, bool *changed,
                                  cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_free) char *text = cx_json_line(silence);
     int64_t ends_ms = 0, updated_ms = 0;
 
     if (!cx_time_parse(cx_json_text_or_empty(silence, "ends_at"), &ends_ms, err) ||
-        !cx_json_need_int(silence, "silence", "updated_ms", 0, INT64_MAX, &updated_ms, err) ||
-        !cx_db_prepare(store->db,
-                       "INSERT INTO silence VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE SET"
-                       " ends_ms = ?2, updated_ms = ?3, document = ?4 WHERE updated_ms < ?3",
-                       &statement, err))
+        !cx_json_need_int(silence, "silence", "updated_ms", 0, INT64_MAX, &updated_ms, err))
         return false;
-    cx_bind_text(statement, 1, cx_json_text_or_empty(silence, "id"));
-    cx_bind_int(statement, 2, ends_ms);
-    cx_bind_int(statement, 3, updated_ms);
-    cx_bind_text(statement, 4, text);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(store->db,
+                   "INSERT INTO silence VALUES (?1, ?2, ?3, ?4) ON CONFLICT (id) DO UPDATE SET"
+                   " ends_ms = ?2, updated_ms = ?3, document = ?4 WHERE updated_ms < ?3",
+                   CX_ARGS(cx_text(cx_json_text_or_empty(silence, "id")), cx_integer(ends_ms),
+                           cx_integer(updated_ms), cx_text(text)),
+                   err))
         return false;
     if (changed != NULL)
         *changed = cx_db_changes(store->db) > 0;

@@ -163,6 +163,22 @@ static void values_come_back_as_they_were_bound(void **state)
     assert_false(row);
 }
 
+static void one_call_binds_its_arguments_in_order(void **state)
+{
+    static const char insert[] = "INSERT INTO node VALUES (?, ?, ?)";
+    CX_AUTO(cx_db_close) cx_db *db = open_with(*state, 1);
+    cx_err err;
+
+    assert_true(
+        cx_db_run(db, insert, CX_ARGS(cx_text("a"), cx_text(NULL), cx_integer(INT64_MIN)), &err));
+    assert_false(cx_db_run(db, insert, CX_ARGS(cx_text("a"), cx_integer(1), cx_integer(2)), &err));
+    assert_int_equal(err.code, CX_EXISTS);
+    assert_true(cx_db_run(
+        db, "DELETE FROM node WHERE id = 'a' AND weight IS NULL AND state = -9223372036854775808",
+        NULL, 0, &err));
+    assert_int_equal(cx_db_changes(db), 1);
+}
+
 static void a_statement_given_back_comes_unbound(void **state)
 {
     CX_AUTO(cx_db_close) cx_db *db = open_with(*state, 1);
@@ -325,6 +341,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(opening_again_writes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(reading_needs_a_file_and_writes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(values_come_back_as_they_were_bound, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(one_call_binds_its_arguments_in_order, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_statement_given_back_comes_unbound, set_up, tear_down),
         cmocka_unit_test_setup_teardown(transactions_are_all_or_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(faults_have_codes, set_up, tear_down),

@@ -56,13 +56,8 @@ static bool last_in_db(cx_db *db, int64_t *seq, char hash[HASH_SIZE], cx_err *er
 
 static bool insert_line(cx_db *db, int64_t seq, const char *line, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, "INSERT INTO audit (seq, line) VALUES (?, ?)", &statement, err))
-        return false;
-    cx_bind_int(statement, 1, seq);
-    cx_bind_text(statement, 2, line);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "INSERT INTO audit (seq, line) VALUES (?, ?)",
+                     CX_ARGS(cx_integer(seq), cx_text(line)), err);
 }
 
 /* The line of that number in new memory, NULL when there is none. */
@@ -319,35 +314,28 @@ static bool apply_issued(cx_db *db, const json_t *line, cx_err *err)
 
 static bool apply_revoked(cx_db *db, const json_t *line, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     int64_t at_ms;
 
-    if (!cx_time_parse(cx_json_text_or_empty(line, "time"), &at_ms, err) ||
-        !cx_db_prepare(db, AUDIT_REVOKE, &statement, err))
+    if (!cx_time_parse(cx_json_text_or_empty(line, "time"), &at_ms, err))
         return false;
-    cx_bind_text(statement, 1, cx_json_text_or_empty(line, "serial"));
-    cx_bind_int(statement, 2, at_ms);
-    cx_bind_text(statement, 3, cx_json_text_or_empty(line, "reason"));
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, AUDIT_REVOKE,
+                     CX_ARGS(cx_text(cx_json_text_or_empty(line, "serial")), cx_integer(at_ms),
+                             cx_text(cx_json_text_or_empty(line, "reason"))),
+                     err);
 }
 
 static bool apply_crl(cx_db *db, const json_t *line, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     int64_t number = 0, at_ms, next_ms;
 
     if (!cx_json_need_int(line, "audit log", "number", 1, INT64_MAX, &number, err) ||
         !cx_time_parse(cx_json_text_or_empty(line, "time"), &at_ms, err) ||
-        !cx_time_parse(cx_json_text_or_empty(line, "next_update"), &next_ms, err) ||
-        !cx_db_prepare(db,
-                       "INSERT OR IGNORE INTO crl (number, issued_at_ms, next_update_ms, revoked) "
-                       "VALUES (?, ?, ?, 0)",
-                       &statement, err))
+        !cx_time_parse(cx_json_text_or_empty(line, "next_update"), &next_ms, err))
         return false;
-    cx_bind_int(statement, 1, number);
-    cx_bind_int(statement, 2, at_ms);
-    cx_bind_int(statement, 3, next_ms);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT OR IGNORE INTO crl (number, issued_at_ms, next_update_ms, revoked) "
+                     "VALUES (?, ?, ?, 0)",
+                     CX_ARGS(cx_integer(number), cx_integer(at_ms), cx_integer(next_ms)), err);
 }
 
 static bool apply_line(cx_db *db, const json_t *line, cx_err *err)

@@ -99,19 +99,12 @@ static bool read_last(ca_store *store, ca_crl_result *last, int64_t *known, char
 static bool record_crl(ca_store *store, const ca_crl_result *result, int64_t known, const char *pem,
                        cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(store->db,
-                       "INSERT INTO crl (number, issued_at_ms, next_update_ms, revoked, crl_pem) "
-                       "VALUES (?, ?, ?, ?, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, result->number);
-    cx_bind_int(statement, 2, result->this_update_ms);
-    cx_bind_int(statement, 3, result->next_update_ms);
-    cx_bind_int(statement, 4, known);
-    cx_bind_text(statement, 5, pem);
-    return cx_run_statement(statement, err) &&
+    return cx_db_run(store->db,
+                     "INSERT INTO crl (number, issued_at_ms, next_update_ms, revoked, crl_pem) "
+                     "VALUES (?, ?, ?, ?, ?)",
+                     CX_ARGS(cx_integer(result->number), cx_integer(result->this_update_ms),
+                             cx_integer(result->next_update_ms), cx_integer(known), cx_text(pem)),
+                     err) &&
            audit_add(store->db, "crl_signed",
                      json_pack("{s:I, s:o, s:I}", "number", (json_int_t)result->number,
                                "next_update", cx_json_time(result->next_update_ms), "count",

@@ -86,18 +86,12 @@ static char *pem_of(X509 *cert)
 
 static bool insert_ca(ca_store *store, const char *fingerprint, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_free) char *pem = pem_of(store->cert);
 
-    if (!cx_db_prepare(store->db,
-                       "INSERT OR REPLACE INTO ca "
-                       "(id, cluster, fingerprint_sha256, certificate_pem) VALUES (1, ?, ?, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, store->cluster);
-    cx_bind_text(statement, 2, fingerprint);
-    cx_bind_text(statement, 3, pem);
-    return cx_run_statement(statement, err);
+    return cx_db_run(store->db,
+                     "INSERT OR REPLACE INTO ca "
+                     "(id, cluster, fingerprint_sha256, certificate_pem) VALUES (1, ?, ?, ?)",
+                     CX_ARGS(cx_text(store->cluster), cx_text(fingerprint), cx_text(pem)), err);
 }
 
 /* The recorded certificate, NULL when there is none. */
@@ -116,33 +110,24 @@ static bool read_recorded_ca(cx_db *db, X509 **cert, cx_err *err)
 static bool insert_issued(ca_store *store, X509 *cert, const cx_identity *identity, const char *how,
                           const char *token_id, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_free) char *pem = pem_of(cert);
     char serial[CX_SERIAL_SIZE], uri[CX_URI_SIZE], key_id[CX_KEY_ID_SIZE];
     bool is_operator = identity->kind == CX_IDENTITY_OPERATOR;
 
-    if (!cx_db_prepare(store->db,
-                       "INSERT INTO issued (serial, kind, name, role, uri, key_sha256, how, "
-                       "not_before_ms, not_after_ms, issued_at_ms, certificate_pem, token_id) "
-                       "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-                       &statement, err))
-        return false;
     cx_cert_serial(cert, serial);
     cx_identity_uri(identity, uri);
     cx_key_id(X509_get0_pubkey(cert), key_id);
-    cx_bind_text(statement, 1, serial);
-    cx_bind_text(statement, 2, cx_identity_kind_word(identity->kind));
-    cx_bind_text(statement, 3, identity->name);
-    cx_bind_text(statement, 4, is_operator ? cx_role_word(identity->role) : NULL);
-    cx_bind_text(statement, 5, uri);
-    cx_bind_text(statement, 6, key_id);
-    cx_bind_text(statement, 7, how);
-    cx_bind_int(statement, 8, cx_cert_not_before_ms(cert));
-    cx_bind_int(statement, 9, cx_cert_not_after_ms(cert));
-    cx_bind_int(statement, 10, store->now_ms);
-    cx_bind_text(statement, 11, pem);
-    cx_bind_text(statement, 12, token_id);
-    return cx_run_statement(statement, err);
+    return cx_db_run(
+        store->db,
+        "INSERT INTO issued (serial, kind, name, role, uri, key_sha256, how, "
+        "not_before_ms, not_after_ms, issued_at_ms, certificate_pem, token_id) "
+        "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        CX_ARGS(cx_text(serial), cx_text(cx_identity_kind_word(identity->kind)),
+                cx_text(identity->name), cx_text(is_operator ? cx_role_word(identity->role) : NULL),
+                cx_text(uri), cx_text(key_id), cx_text(how),
+                cx_integer(cx_cert_not_before_ms(cert)), cx_integer(cx_cert_not_after_ms(cert)),
+                cx_integer(store->now_ms), cx_text(pem), cx_text(token_id)),
+        err);
 }
 
 /* All that apply_issued of the audit log needs to make the record anew. */
@@ -171,20 +156,14 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
  * one the token is used. */
 static bool spend_token(ca_store *store, const char *id, X509 *cert, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     char serial[CX_SERIAL_SIZE];
 
-    if (!cx_db_prepare(store->db,
-                       "UPDATE tokens SET joined = joined + 1, serial = ?2, "
-                       "used_at_ms = CASE WHEN joined + 1 >= hosts THEN ?1 END WHERE id = ?3 "
-                       "AND used_at_ms IS NULL AND revoked_at_ms IS NULL AND expires_at_ms > ?1",
-                       &statement, err))
-        return false;
     cx_cert_serial(cert, serial);
-    cx_bind_int(statement, 1, store->now_ms);
-    cx_bind_text(statement, 2, serial);
-    cx_bind_text(statement, 3, id);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(store->db,
+                   "UPDATE tokens SET joined = joined + 1, serial = ?2, "
+                   "used_at_ms = CASE WHEN joined + 1 >= hosts THEN ?1 END WHERE id = ?3 "
+                   "AND used_at_ms IS NULL AND revoked_at_ms IS NULL AND expires_at_ms > ?1",
+                   CX_ARGS(cx_integer(store->now_ms), cx_text(serial), cx_text(id)), err))
         return false;
     if (cx_db_changes(store->db) == 0)
         return cx_fail(err, CX_TOKEN_USED, "the token was used already");
@@ -485,14 +464,9 @@ bool ca_db_is_revoked(cx_db *db, const char *serial, bool *revoked, cx_err *err)
 bool ca_db_revoke(cx_db *db, const char *serial, int64_t at_ms, cx_crl_reason reason, bool *changed,
                   cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, AUDIT_REVOKE, &statement, err))
-        return false;
-    cx_bind_text(statement, 1, serial);
-    cx_bind_int(statement, 2, at_ms);
-    cx_bind_text(statement, 3, cx_crl_reason_word(reason));
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db, AUDIT_REVOKE,
+                   CX_ARGS(cx_text(serial), cx_integer(at_ms), cx_text(cx_crl_reason_word(reason))),
+                   err))
         return false;
     *changed = cx_db_changes(db) > 0;
     return !*changed || audit_add(db, "certificate_revoked",

@@ -76,7 +76,6 @@ static json_t *node_id_json(const char *node_id)
 static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
                          int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_free) char *names = service != NULL ? cx_sans_text(&service->sans) : NULL;
     const char *service_name = service != NULL ? service->identity.name : NULL;
     CX_AUTO(cx_free)
@@ -84,20 +83,14 @@ static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_w
         service != NULL ? cx_format("%s/%s", service_name, names) : cx_strdup(token->node_id);
     char hash[CX_FINGERPRINT_SIZE];
 
-    if (!cx_db_prepare(store->db,
-                       "INSERT INTO tokens (id, node_id, secret_sha256, url, created_at_ms, "
-                       "expires_at_ms, hosts) VALUES (?, ?, ?, ?, ?, ?, ?)",
-                       &statement, err))
-        return false;
     cx_token_secret_hash(token->secret, hash);
-    cx_bind_text(statement, 1, token->id);
-    cx_bind_text(statement, 2, subject);
-    cx_bind_text(statement, 3, hash);
-    cx_bind_text(statement, 4, token->url);
-    cx_bind_int(statement, 5, store->now_ms);
-    cx_bind_int(statement, 6, expires_at_ms);
-    cx_bind_int(statement, 7, hosts);
-    return cx_run_statement(statement, err) &&
+    return cx_db_run(store->db,
+                     "INSERT INTO tokens (id, node_id, secret_sha256, url, created_at_ms, "
+                     "expires_at_ms, hosts) VALUES (?, ?, ?, ?, ?, ?, ?)",
+                     CX_ARGS(cx_text(token->id), cx_text(subject), cx_text(hash),
+                             cx_text(token->url), cx_integer(store->now_ms),
+                             cx_integer(expires_at_ms), cx_integer(hosts)),
+                     err) &&
            audit_add(store->db, "token_created",
                      json_pack("{s:s, s:o, s:I, s:o, s:s*, s:s*}", "token_id", token->id, "node_id",
                                node_id_json(token->node_id), "hosts", (json_int_t)hosts,
@@ -109,17 +102,10 @@ static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_w
 
 static bool mark_revoked(ca_store *store, const char *id, bool *changed, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(store->db,
-                       "UPDATE tokens SET revoked_at_ms = ? WHERE id = ? AND revoked_at_ms IS NULL "
-                       "AND used_at_ms IS NULL AND expires_at_ms > ?",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, store->now_ms);
-    cx_bind_text(statement, 2, id);
-    cx_bind_int(statement, 3, store->now_ms);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(store->db,
+                   "UPDATE tokens SET revoked_at_ms = ? WHERE id = ? AND revoked_at_ms IS NULL "
+                   "AND used_at_ms IS NULL AND expires_at_ms > ?",
+                   CX_ARGS(cx_integer(store->now_ms), cx_text(id), cx_integer(store->now_ms)), err))
         return false;
     *changed = cx_db_changes(store->db) > 0;
     return (!*changed || audit_add(store->db, "token_revoked", json_pack("{s:s}", "token_id", id),

@@ -75,15 +75,11 @@ static bool save_sample(cx_db *db, const struct sample *sample, cx_err *err)
 
 static bool save_samples(cx_db *db, const struct batch *batch, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
     for (size_t i = 0; i < batch->count; i++)
         if (!save_sample(db, &batch->samples[i], err))
             return false;
-    if (!cx_db_prepare(db, "DELETE FROM figure WHERE minute < ?", &statement, err))
-        return false;
-    cx_bind_int(statement, 1, batch->samples[0].minute - DAY_MINUTES);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "DELETE FROM figure WHERE minute < ?",
+                     CX_ARGS(cx_integer(batch->samples[0].minute - DAY_MINUTES)), err);
 }
 
 static void save_batch(void *job)

@@ -36,18 +36,12 @@ static bool read_started(cx_db *db, const char *message, node_started *known, cx
 static bool write_started(cx_db *db, const char *message, const node_started *known, int64_t now_ms,
                           cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT OR REPLACE INTO start"
-                       " (message, delivery, attempt, finished, changed_at) VALUES (?, ?, ?, 0, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message);
-    cx_bind_int(statement, 2, known->delivery);
-    cx_bind_int(statement, 3, known->attempt);
-    cx_bind_int(statement, 4, now_ms);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT OR REPLACE INTO start"
+                     " (message, delivery, attempt, finished, changed_at) VALUES (?, ?, ?, 0, ?)",
+                     CX_ARGS(cx_text(message), cx_integer(known->delivery),
+                             cx_integer(known->attempt), cx_integer(now_ms)),
+                     err);
 }
 
 static bool learn_start(cx_db *db, const learn_job *job, size_t at, cx_err *err)
@@ -64,17 +58,11 @@ static bool learn_start(cx_db *db, const learn_job *job, size_t at, cx_err *err)
 /* Also a message whose start this node was not told. */
 static bool learn_finished(cx_db *db, const char *message, int64_t now_ms, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT INTO start (message, delivery, attempt, finished, changed_at)"
-                       " VALUES (?, 0, 1, 1, ?2) ON CONFLICT (message)"
-                       " DO UPDATE SET finished = 1, changed_at = ?2",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message);
-    cx_bind_int(statement, 2, now_ms);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT INTO start (message, delivery, attempt, finished, changed_at)"
+                     " VALUES (?, 0, 1, 1, ?2) ON CONFLICT (message)"
+                     " DO UPDATE SET finished = 1, changed_at = ?2",
+                     CX_ARGS(cx_text(message), cx_integer(now_ms)), err);
 }
 
 static bool learn_work(node_storage *storage, node_job *base, cx_err *err)
@@ -113,16 +101,11 @@ static bool purge_work(node_storage *storage, node_job *base, cx_err *err)
 {
     purge_job *job = (purge_job *)base;
     cx_db *db = node_storage_db(storage, NODE_STARTS_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(db,
-                       "DELETE FROM start WHERE message IN (SELECT message FROM start"
-                       " WHERE changed_at < ? ORDER BY changed_at LIMIT ?)",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, job->before_ms);
-    cx_bind_int(statement, 2, PURGE_MAX);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "DELETE FROM start WHERE message IN (SELECT message FROM start"
+                   " WHERE changed_at < ? ORDER BY changed_at LIMIT ?)",
+                   CX_ARGS(cx_integer(job->before_ms), cx_integer(PURGE_MAX)), err))
         return false;
     job->purged = cx_db_changes(db);
     return true;

@@ -43,17 +43,11 @@ static bool find_state(cx_db *db, const char *id, node_message_state *state, boo
 /* It was done, and waits again in the restored queue: its next attempt is marked as a repeat. */
 static bool mark_repeated(struct undoing *undoing, const char *id, int64_t attempts, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(undoing->restored,
-                       "UPDATE message SET attempts = max(attempts, ?, 1) WHERE id = ?", &statement,
-                       err))
-        return false;
-    cx_bind_int(statement, 1, attempts);
-    cx_bind_text(statement, 2, id);
     undoing->repeated++;
     add_id(undoing->repeated_ids, id);
-    return cx_run_statement(statement, err);
+    return cx_db_run(undoing->restored,
+                     "UPDATE message SET attempts = max(attempts, ?, 1) WHERE id = ?",
+                     CX_ARGS(cx_integer(attempts), cx_text(id)), err);
 }
 
 /* One that had failed keeps its own error. */
@@ -118,16 +112,11 @@ static bool count_kept(struct undoing *undoing, int64_t kept, cx_err *err)
     } counters[] = {{"accepted", kept}, {"undone", undoing->undone}};
 
     for (size_t i = 0; i < CX_COUNT(counters); i++) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-        if (!cx_db_prepare(undoing->restored,
-                           "INSERT INTO counter (name, value) VALUES (?, ?)"
-                           " ON CONFLICT (name) DO UPDATE SET value = value + excluded.value",
-                           &statement, err))
-            return false;
-        cx_bind_text(statement, 1, counters[i].name);
-        cx_bind_int(statement, 2, counters[i].number);
-        if (counters[i].number > 0 && !cx_run_statement(statement, err))
+        if (counters[i].number > 0 &&
+            !cx_db_run(undoing->restored,
+                       "INSERT INTO counter (name, value) VALUES (?, ?)"
+                       " ON CONFLICT (name) DO UPDATE SET value = value + excluded.value",
+                       CX_ARGS(cx_text(counters[i].name), cx_integer(counters[i].number)), err))
             return false;
     }
     return true;

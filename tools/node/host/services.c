@@ -54,16 +54,12 @@ typedef struct beat_job {
 static bool store_beat(node_storage *storage, node_job *base, cx_err *err)
 {
     const beat_job *job = (const beat_job *)base;
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(node_storage_db(storage, NODE_REGISTRY_DB),
-                       "INSERT OR REPLACE INTO beat (name, at_ms, failed) VALUES (?, ?, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->beat.name);
-    cx_bind_int(statement, 2, job->beat.at_ms);
-    cx_bind_int(statement, 3, job->beat.failed);
-    return cx_run_statement(statement, err);
+    return cx_db_run(
+        node_storage_db(storage, NODE_REGISTRY_DB),
+        "INSERT OR REPLACE INTO beat (name, at_ms, failed) VALUES (?, ?, ?)",
+        CX_ARGS(cx_text(job->beat.name), cx_integer(job->beat.at_ms), cx_integer(job->beat.failed)),
+        err);
 }
 
 static void on_beat_stored(node_job *base)

@@ -76,17 +76,11 @@ typedef struct keeping {
 static bool keep_work(node_storage *storage, node_job *base, cx_err *err)
 {
     const keeping *job = (const keeping *)base;
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(
-            node_storage_db(storage, NODE_LEASES_DB),
-            "INSERT OR REPLACE INTO farewell (node_id, at_ms, farewell) VALUES (?, ?, ?)",
-            &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->node_id);
-    cx_bind_int(statement, 2, job->at_ms);
-    cx_bind_text(statement, 3, job->order);
-    return cx_run_statement(statement, err);
+    return cx_db_run(node_storage_db(storage, NODE_LEASES_DB),
+                     "INSERT OR REPLACE INTO farewell (node_id, at_ms, farewell) VALUES (?, ?, ?)",
+                     CX_ARGS(cx_text(job->node_id), cx_integer(job->at_ms), cx_text(job->order)),
+                     err);
 }
 
 static void keep_done(node_job *base)

@@ -48,50 +48,29 @@ typedef struct lease_job {
 
 static bool save_lease(cx_db *db, const cx_lease *lease, const char *boot_id, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(
-            db,
-            "INSERT OR REPLACE INTO lease (name, owner, about, fence, ttl_ms, granted_ms,"
-            " expires_ms, boot_id, last_fence, last_owner, closed)"
-            " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-            &statement, err))
-        return false;
-    cx_bind_text(statement, 1, lease->name);
-    cx_bind_text(statement, 2, lease->owner);
-    cx_bind_text(statement, 3, lease->about);
-    cx_bind_int(statement, 4, lease->fence);
-    cx_bind_int(statement, 5, lease->ttl_ms);
-    cx_bind_int(statement, 6, lease->granted_ms);
-    cx_bind_int(statement, 7, lease->expires_ms);
-    cx_bind_text(statement, 8, boot_id);
-    cx_bind_int(statement, 9, lease->last_fence);
-    cx_bind_text(statement, 10, lease->last_owner);
-    cx_bind_int(statement, 11, lease->closed);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT OR REPLACE INTO lease (name, owner, about, fence, ttl_ms, granted_ms,"
+                     " expires_ms, boot_id, last_fence, last_owner, closed)"
+                     " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     CX_ARGS(cx_text(lease->name), cx_text(lease->owner), cx_text(lease->about),
+                             cx_integer(lease->fence), cx_integer(lease->ttl_ms),
+                             cx_integer(lease->granted_ms), cx_integer(lease->expires_ms),
+                             cx_text(boot_id), cx_integer(lease->last_fence),
+                             cx_text(lease->last_owner), cx_integer(lease->closed)),
+                     err);
 }
 
 static bool delete_lease(cx_db *db, const char *name, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, "DELETE FROM lease WHERE name = ?", &statement, err))
-        return false;
-    cx_bind_text(statement, 1, name);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "DELETE FROM lease WHERE name = ?", CX_ARGS(cx_text(name)), err);
 }
 
 static bool save_floor(cx_db *db, int64_t floor, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT INTO setting (name, value) VALUES ('floor', ?1)"
-                       " ON CONFLICT (name) DO UPDATE SET value = max(value, ?1)",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, floor);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT INTO setting (name, value) VALUES ('floor', ?1)"
+                     " ON CONFLICT (name) DO UPDATE SET value = max(value, ?1)",
+                     CX_ARGS(cx_integer(floor)), err);
 }
 
 static bool save_work(node_storage *storage, node_job *base, cx_err *err)

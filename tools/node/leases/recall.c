@@ -70,14 +70,8 @@ bool node_recall_get(cx_db *db, const char *name, int64_t *value, cx_err *err)
 
 static bool set_number(cx_db *db, const char *name, int64_t value, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, "INSERT OR REPLACE INTO setting (name, value) VALUES (?, ?)", &statement,
-                       err))
-        return false;
-    cx_bind_text(statement, 1, name);
-    cx_bind_int(statement, 2, value);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "INSERT OR REPLACE INTO setting (name, value) VALUES (?, ?)",
+                     CX_ARGS(cx_text(name), cx_integer(value)), err);
 }
 
 typedef struct member_job {
@@ -94,17 +88,12 @@ static bool save_work(node_storage *storage, node_job *base, cx_err *err)
 {
     const member_job *job = (const member_job *)base;
     cx_db *db = node_storage_db(storage, NODE_LEASES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
     if (job->node_id == NULL)
         return set_number(db, "members", 0, err);
-    if (!cx_db_prepare(db, "INSERT OR REPLACE INTO member (node_id, birth, gone) VALUES (?, ?, ?)",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->node_id);
-    cx_bind_int(statement, 2, job->birth);
-    cx_bind_int(statement, 3, job->gone);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "INSERT OR REPLACE INTO member (node_id, birth, gone) VALUES (?, ?, ?)",
+                     CX_ARGS(cx_text(job->node_id), cx_integer(job->birth), cx_integer(job->gone)),
+                     err);
 }
 
 static void save_done(node_job *base)

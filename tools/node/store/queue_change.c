@@ -36,7 +36,6 @@ static bool retry_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     node_message message = {0};
     bool found = false;
 
@@ -47,14 +46,11 @@ static bool retry_work(node_storage *storage, node_job *base, cx_err *err)
         return cx_fail(err, CX_NOT_FOUND, "no such message: %s", job->id);
     job->lane = cx_strdup(message.lane);
     node_message_free(&message);
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET state = 'queued', attempts = 0, error = NULL,"
-                       " reply = NULL, started_at = NULL, done_at = NULL"
-                       " WHERE id = ? AND state = 'failed'",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->id);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "UPDATE message SET state = 'queued', attempts = 0, error = NULL,"
+                   " reply = NULL, started_at = NULL, done_at = NULL"
+                   " WHERE id = ? AND state = 'failed'",
+                   CX_ARGS(cx_text(job->id)), err))
         return false;
     job->changed = cx_db_changes(db);
     job->delta = (node_totals){.retried = job->changed};
@@ -65,17 +61,12 @@ static bool move_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET lane = ?, state = 'queued', attempts = 0,"
-                       " started_at = NULL, node = NULL, handed = 0"
-                       " WHERE id = ? AND state = 'in_flight'",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->to);
-    cx_bind_text(statement, 2, job->id);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "UPDATE message SET lane = ?, state = 'queued', attempts = 0,"
+                   " started_at = NULL, node = NULL, handed = 0"
+                   " WHERE id = ? AND state = 'in_flight'",
+                   CX_ARGS(cx_text(job->to), cx_text(job->id)), err))
         return false;
     job->changed = cx_db_changes(db);
     return true;
@@ -85,16 +76,11 @@ static bool hand_over_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET lane = ?, attempts = 0, started_at = NULL, handed = 1"
-                       " WHERE lane = ? AND state = 'queued'",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->to);
-    cx_bind_text(statement, 2, job->lane);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "UPDATE message SET lane = ?, attempts = 0, started_at = NULL, handed = 1"
+                   " WHERE lane = ? AND state = 'queued'",
+                   CX_ARGS(cx_text(job->to), cx_text(job->lane)), err))
         return false;
     job->changed = cx_db_changes(db);
     return true;
@@ -102,13 +88,8 @@ static bool hand_over_work(node_storage *storage, node_job *base, cx_err *err)
 
 static bool set_node(cx_db *db, const char *id, const char *node, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, "UPDATE message SET node = ? WHERE id = ?", &statement, err))
-        return false;
-    cx_bind_text(statement, 1, node);
-    cx_bind_text(statement, 2, id);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db, "UPDATE message SET node = ? WHERE id = ?",
+                     CX_ARGS(cx_text(node), cx_text(id)), err);
 }
 
 static bool aim_work(node_storage *storage, node_job *base, cx_err *err)
@@ -125,17 +106,11 @@ static bool drop_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET state = 'failed', error = ?, done_at = ?"
-                       " WHERE lane = ? AND state = 'queued'",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->error);
-    cx_bind_int(statement, 2, job->now_ms);
-    cx_bind_text(statement, 3, job->lane);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "UPDATE message SET state = 'failed', error = ?, done_at = ?"
+                   " WHERE lane = ? AND state = 'queued'",
+                   CX_ARGS(cx_text(job->error), cx_integer(job->now_ms), cx_text(job->lane)), err))
         return false;
     job->changed = cx_db_changes(db);
     job->delta = (node_totals){.failed = job->changed};

@@ -17,12 +17,7 @@ typedef struct export_job {
 /* They count as purged, so that none counts as lost. */
 static bool remove_rows(cx_db *db, int64_t up_to, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db, "DELETE FROM message WHERE seq <= ?", &statement, err))
-        return false;
-    cx_bind_int(statement, 1, up_to);
-    return cx_run_statement(statement, err) &&
+    return cx_db_run(db, "DELETE FROM message WHERE seq <= ?", CX_ARGS(cx_integer(up_to)), err) &&
            queue_write_totals(db, &(node_totals){.purged = cx_db_changes(db)}, err);
 }
 

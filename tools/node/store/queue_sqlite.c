@@ -41,18 +41,13 @@ static int64_t *total_at(node_totals *totals, size_t row)
 bool queue_write_totals(cx_db *db, node_totals *delta, cx_err *err)
 {
     for (size_t i = 0; i < CX_COUNT(totals_table); i++) {
-        CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
         if (*total_at(delta, i) == 0)
             continue;
-        if (!cx_db_prepare(db,
-                           "INSERT INTO counter (name, value) VALUES (?1, ?2)"
-                           " ON CONFLICT (name) DO UPDATE SET value = value + ?2",
-                           &statement, err))
-            return false;
-        cx_bind_text(statement, 1, totals_table[i].name);
-        cx_bind_int(statement, 2, *total_at(delta, i));
-        if (!cx_run_statement(statement, err))
+        if (!cx_db_run(db,
+                       "INSERT INTO counter (name, value) VALUES (?1, ?2)"
+                       " ON CONFLICT (name) DO UPDATE SET value = value + ?2",
+                       CX_ARGS(cx_text(totals_table[i].name), cx_integer(*total_at(delta, i))),
+                       err))
             return false;
     }
     return true;
@@ -119,24 +114,15 @@ typedef struct accept_job {
 
 static bool insert_message(cx_db *db, const node_message *message, bool *inserted, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT INTO message (id, lane, state, receiver, sender, conversation_id,"
-                       " performative, content, accepted_at, hops)"
-                       " VALUES (?, ?, 'queued', ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
-                       &statement, err))
-        return false;
-    cx_bind_borrowed(statement, 1, message->id);
-    cx_bind_borrowed(statement, 2, message->lane);
-    cx_bind_borrowed(statement, 3, message->receiver);
-    cx_bind_borrowed(statement, 4, message->sender);
-    cx_bind_borrowed(statement, 5, message->conversation_id);
-    cx_bind_borrowed(statement, 6, message->performative);
-    cx_bind_borrowed(statement, 7, message->content);
-    cx_bind_int(statement, 8, message->accepted_at_ms);
-    cx_bind_borrowed(statement, 9, message->hops);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db,
+                   "INSERT INTO message (id, lane, state, receiver, sender, conversation_id,"
+                   " performative, content, accepted_at, hops)"
+                   " VALUES (?, ?, 'queued', ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
+                   CX_ARGS(cx_text(message->id), cx_text(message->lane), cx_text(message->receiver),
+                           cx_text(message->sender), cx_text(message->conversation_id),
+                           cx_text(message->performative), cx_text(message->content),
+                           cx_integer(message->accepted_at_ms), cx_text(message->hops)),
+                   err))
         return false;
     *inserted = cx_db_changes(db) == 1;
     return true;
@@ -162,18 +148,12 @@ static bool comes_back(const node_message *message, const node_message *kept)
 
 static bool take_back(cx_db *db, const node_message *message, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET lane = ?, state = 'queued', attempts = 0, error = NULL,"
-                       " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?"
-                       " WHERE id = ?",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, message->lane);
-    cx_bind_text(statement, 2, message->hops);
-    cx_bind_text(statement, 3, message->id);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "UPDATE message SET lane = ?, state = 'queued', attempts = 0, error = NULL,"
+                     " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?"
+                     " WHERE id = ?",
+                     CX_ARGS(cx_text(message->lane), cx_text(message->hops), cx_text(message->id)),
+                     err);
 }
 
 static bool accept_known(cx_db *db, accept_job *job, size_t at, cx_err *err)
@@ -320,29 +300,18 @@ typedef struct take_job {
 
 static bool mark_taken(cx_db *db, const node_message *message, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET state = 'in_flight', attempts = ?, started_at = ?"
-                       " WHERE id = ?",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, message->attempts);
-    cx_bind_int(statement, 2, message->started_at_ms);
-    cx_bind_text(statement, 3, message->id);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "UPDATE message SET state = 'in_flight', attempts = ?, started_at = ?"
+                     " WHERE id = ?",
+                     CX_ARGS(cx_integer(message->attempts), cx_integer(message->started_at_ms),
+                             cx_text(message->id)),
+                     err);
 }
 
 static bool return_in_flight(cx_db *db, take_job *job, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "UPDATE message SET state = 'queued' WHERE lane = ? AND state = 'in_flight'",
-                       &statement, err))
-        return false;
-    cx_bind_text(statement, 1, job->lane);
-    if (!cx_run_statement(statement, err))
+    if (!cx_db_run(db, "UPDATE message SET state = 'queued' WHERE lane = ? AND state = 'in_flight'",
+                   CX_ARGS(cx_text(job->lane)), err))
         return false;
     job->returned = cx_db_changes(db);
     return true;

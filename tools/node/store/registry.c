@@ -27,7 +27,7 @@ static const char order_table[] =
 typedef struct registry_job {
     node_job job;
     node_registry *registry;
-    bool (*bind)(cx_db *db, const struct registry_job *job, cx_statement **statement, cx_err *err);
+    bool (*write)(cx_db *db, const struct registry_job *job, cx_err *err);
     char *id, *spec;
     bool suspended;
     node_placed placed; /* of a placed agent */
@@ -50,38 +50,27 @@ static bool read_revision(cx_db *db, int64_t *revision, cx_err *err)
     return true;
 }
 
-static bool bind_put(cx_db *db, const registry_job *job, cx_statement **statement, cx_err *err)
+static bool write_pinned(cx_db *db, const registry_job *job, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = cx_path_join(job->registry->folder, job->id);
 
     if (!cx_make_folders(folder, 0700, NULL, err))
         return false;
-    if (!cx_db_prepare(db,
-                       "INSERT INTO agent (id, spec, deployed_at) VALUES (?1, ?2, ?3)"
-                       " ON CONFLICT (id) DO UPDATE SET spec = ?2, deployed_at = ?3",
-                       statement, err))
-        return false;
-    cx_bind_text(*statement, 1, job->id);
-    cx_bind_text(*statement, 2, job->spec);
-    cx_bind_int(*statement, 3, job->now_ms);
-    return true;
+    return cx_db_run(db,
+                     "INSERT INTO agent (id, spec, deployed_at) VALUES (?1, ?2, ?3)"
+                     " ON CONFLICT (id) DO UPDATE SET spec = ?2, deployed_at = ?3",
+                     CX_ARGS(cx_text(job->id), cx_text(job->spec), cx_integer(job->now_ms)), err);
 }
 
-static bool bind_suspend(cx_db *db, const registry_job *job, cx_statement **statement, cx_err *err)
+static bool write_suspended(cx_db *db, const registry_job *job, cx_err *err)
 {
-    if (!cx_db_prepare(db, "UPDATE agent SET suspended = ? WHERE id = ?", statement, err))
-        return false;
-    cx_bind_int(*statement, 1, job->suspended);
-    cx_bind_text(*statement, 2, job->id);
-    return true;
+    return cx_db_run(db, "UPDATE agent SET suspended = ? WHERE id = ?",
+                     CX_ARGS(cx_integer(job->suspended), cx_text(job->id)), err);
 }
 
-static bool bind_remove(cx_db *db, const registry_job *job, cx_statement **statement, cx_err *err)
+static bool delete_pinned(cx_db *db, const registry_job *job, cx_err *err)
 {
-    if (!cx_db_prepare(db, "DELETE FROM agent WHERE id = ?", statement, err))
-        return false;
-    cx_bind_text(*statement, 1, job->id);
-    return true;
+    return cx_db_run(db, "DELETE FROM agent WHERE id = ?", CX_ARGS(cx_text(job->id)), err);
 }
 
 /* A version that is not newer than what is there writes nothing, in both tables. One that is too far ahead of
@@ -90,88 +79,57 @@ static bool bind_remove(cx_db *db, const registry_job *job, cx_statement **state
     "(?3 < placed.version OR (?3 = placed.version AND ?4 <= placed.changed_by))" \
     " AND placed.version <= ?5"
 
-static void bind_version(cx_statement *statement, const registry_job *job)
+static bool write_placed(cx_db *db, const registry_job *job, cx_err *err)
 {
-    cx_bind_text(statement, 1, job->id);
-    cx_bind_int(statement, 3, job->placed.version);
-    cx_bind_text(statement, 4, job->placed.by);
-    cx_bind_int(statement, 5, job->now_ms + NODE_PLACED_AHEAD_MS);
+    const node_placed *placed = &job->placed;
+    int64_t ahead_ms = job->now_ms + NODE_PLACED_AHEAD_MS;
+
+    if (job->spec != NULL && !delete_pinned(db, job, err))
+        return false;
+    if (placed->orders != NULL &&
+        !cx_db_run(db,
+                   "INSERT OR REPLACE INTO placed_order (id, version, orders)"
+                   " SELECT ?1, ?3, ?2 WHERE NOT EXISTS"
+                   " (SELECT 1 FROM placed WHERE id = ?1 AND " IS_OLDER ")",
+                   CX_ARGS(cx_text(job->id), cx_text(placed->orders), cx_integer(placed->version),
+                           cx_text(placed->by), cx_integer(ahead_ms)),
+                   err))
+        return false;
+    return cx_db_run(db,
+                     "INSERT INTO placed"
+                     " (id, version, changed_by, spec, suspended, changed_at)"
+                     " VALUES (?1, ?3, ?4, ?2, ?6, ?7) ON CONFLICT (id) DO UPDATE SET"
+                     " version = excluded.version, changed_by = excluded.changed_by,"
+                     " spec = excluded.spec, suspended = excluded.suspended,"
+                     " changed_at = excluded.changed_at WHERE NOT (" IS_OLDER ")",
+                     CX_ARGS(cx_text(job->id), cx_text(job->spec), cx_integer(placed->version),
+                             cx_text(placed->by), cx_integer(ahead_ms),
+                             cx_integer(placed->suspended), cx_integer(placed->changed_ms)),
+                     err);
 }
 
-static bool write_orders(cx_db *db, const registry_job *job, cx_err *err)
+static bool delete_forgotten(cx_db *db, const registry_job *job, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (job->placed.orders == NULL)
-        return true;
-    if (!cx_db_prepare(db,
-                       "INSERT OR REPLACE INTO placed_order (id, version, orders)"
-                       " SELECT ?1, ?3, ?2 WHERE NOT EXISTS"
-                       " (SELECT 1 FROM placed WHERE id = ?1 AND " IS_OLDER ")",
-                       &statement, err))
-        return false;
-    bind_version(statement, job);
-    cx_bind_text(statement, 2, job->placed.orders);
-    return cx_run_statement(statement, err);
-}
-
-static bool bind_place(cx_db *db, const registry_job *job, cx_statement **statement, cx_err *err)
-{
-    CX_AUTO(cx_statement_done) cx_statement *pinned = NULL;
-
-    if (!cx_db_prepare(db, "DELETE FROM agent WHERE id = ?", &pinned, err))
-        return false;
-    cx_bind_text(pinned, 1, job->id);
-    if ((job->spec != NULL && !cx_run_statement(pinned, err)) || !write_orders(db, job, err))
-        return false;
-    if (!cx_db_prepare(db,
-                       "INSERT INTO placed"
-                       " (id, version, changed_by, spec, suspended, changed_at)"
-                       " VALUES (?1, ?3, ?4, ?2, ?6, ?7) ON CONFLICT (id) DO UPDATE SET"
-                       " version = excluded.version, changed_by = excluded.changed_by,"
-                       " spec = excluded.spec, suspended = excluded.suspended,"
-                       " changed_at = excluded.changed_at WHERE NOT (" IS_OLDER ")",
-                       statement, err))
-        return false;
-    bind_version(*statement, job);
-    cx_bind_text(*statement, 2, job->spec);
-    cx_bind_int(*statement, 6, job->placed.suspended);
-    cx_bind_int(*statement, 7, job->placed.changed_ms);
-    return true;
-}
-
-static bool bind_forget(cx_db *db, const registry_job *job, cx_statement **statement, cx_err *err)
-{
-    if (!cx_db_prepare(db, "DELETE FROM placed WHERE spec IS NULL AND changed_at < ?", statement,
-                       err))
-        return false;
-    cx_bind_int(*statement, 1, job->now_ms - NODE_PLACED_KEEP_MS);
-    return true;
+    return cx_db_run(db, "DELETE FROM placed WHERE spec IS NULL AND changed_at < ?",
+                     CX_ARGS(cx_integer(job->now_ms - NODE_PLACED_KEEP_MS)), err);
 }
 
 /* The next one, and not below what was told already. */
 static bool write_revision(cx_db *db, int64_t revision, cx_err *err)
 {
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-
-    if (!cx_db_prepare(db,
-                       "INSERT INTO setting (name, value) VALUES ('revision', ?1)"
-                       " ON CONFLICT (name) DO UPDATE"
-                       " SET value = max(CAST(value AS INTEGER) + 1, CAST(?1 AS INTEGER))",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, revision);
-    return cx_run_statement(statement, err);
+    return cx_db_run(db,
+                     "INSERT INTO setting (name, value) VALUES ('revision', ?1)"
+                     " ON CONFLICT (name) DO UPDATE"
+                     " SET value = max(CAST(value AS INTEGER) + 1, CAST(?1 AS INTEGER))",
+                     CX_ARGS(cx_integer(revision)), err);
 }
 
 static bool change_work(node_storage *storage, node_job *base, cx_err *err)
 {
     registry_job *job = (registry_job *)base;
     cx_db *db = node_storage_db(storage, NODE_REGISTRY_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    return (job->bind == NULL ||
-            (job->bind(db, job, &statement, err) && cx_run_statement(statement, err))) &&
+    return (job->write == NULL || job->write(db, job, err)) &&
            write_revision(db, job->revision, err) && read_revision(db, &job->revision, err);
 }
 
@@ -253,7 +211,6 @@ static bool read_spec(const char *text, const char *id, node_spec **spec, cx_err
 static bool convert_spec(node_registry *registry, node_spec *spec, bool suspended, cx_err *err)
 {
     cx_db *db = node_storage_db(registry->options.storage, NODE_REGISTRY_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     CX_AUTO(cx_json_free) json_t *json = node_spec_to_json(spec);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
     CX_AUTO(node_placed_free)
@@ -267,7 +224,7 @@ static bool convert_spec(node_registry *registry, node_spec *spec, bool suspende
     const registry_job job = {
         .id = spec->id, .spec = text, .placed = placed, .now_ms = placed.changed_ms};
 
-    if (!bind_place(db, &job, &statement, err) || !cx_run_statement(statement, err))
+    if (!write_placed(db, &job, err))
         return false;
     keep_placed(registry, &placed);
     return true;
@@ -344,13 +301,11 @@ static bool read_placed(const node_registry *registry, cx_statement *row, int64_
 static bool load_placed(node_registry *registry, cx_err *err)
 {
     cx_db *db = node_storage_db(registry->options.storage, NODE_REGISTRY_DB);
-    CX_AUTO(cx_statement_done) cx_statement *old = NULL;
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
     const registry_job clock_job = {.now_ms = cx_wall_ms()};
     bool row = false;
 
-    if (!cx_db_exec(db, order_table, err) || !bind_forget(db, &clock_job, &old, err) ||
-        !cx_run_statement(old, err) ||
+    if (!cx_db_exec(db, order_table, err) || !delete_forgotten(db, &clock_job, err) ||
         !cx_db_exec(db, "DELETE FROM placed_order WHERE id NOT IN (SELECT id FROM placed)", err) ||
         !cx_db_prepare(db,
                        "SELECT placed.id, placed.version, changed_by, spec, suspended, changed_at,"
@@ -418,7 +373,7 @@ void node_registry_put(node_registry *registry, const node_spec *spec, node_regi
     registry_job *job = new_job(registry, spec->id, done, arg);
     CX_AUTO(cx_json_free) json_t *json = node_spec_to_json(spec);
 
-    job->bind = bind_put;
+    job->write = write_pinned;
     job->spec = cx_json_line(json);
     node_storage_add(registry->options.storage, &job->job);
 }
@@ -428,7 +383,7 @@ void node_registry_remove(node_registry *registry, const char *id, node_registry
 {
     registry_job *job = new_job(registry, id, done, arg);
 
-    job->bind = bind_remove;
+    job->write = delete_pinned;
     node_storage_add(registry->options.storage, &job->job);
 }
 
@@ -437,7 +392,7 @@ void node_registry_suspend(node_registry *registry, const char *id, bool suspend
 {
     registry_job *job = new_job(registry, id, done, arg);
 
-    job->bind = bind_suspend;
+    job->write = write_suspended;
     job->suspended = suspended;
     node_storage_add(registry->options.storage, &job->job);
 }
@@ -460,7 +415,7 @@ static void store_version(node_registry *registry, node_placed *placed, node_reg
 {
     registry_job *job = new_job(registry, placed->id, done, arg);
 
-    job->bind = bind_place;
+    job->write = write_placed;
     job->placed = *placed;
     *placed = (node_placed){0};
     if (job->placed.spec != NULL) {
@@ -507,7 +462,7 @@ static void forget_removed(node_registry *registry, int64_t now_ms)
         cx_free(&placed);
     }
     job = new_job(registry, "", NULL, NULL);
-    job->bind = bind_forget;
+    job->write = delete_forgotten;
     node_storage_add(registry->options.storage, &job->job);
 }
 
