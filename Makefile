@@ -114,8 +114,9 @@ $(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call archives_for,test/un
 
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
 
-# The assembler includes the schemas of the shared store, and tells nobody.
+# The assembler includes these files, and writes no dependencies for them.
 $(addsuffix /tools/node/shared/database.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
+$(addsuffix /tools/bundle/redact/words.o,$(BUILD) build-fuzz): tools/bundle/redact/words.txt
 
 # ---- fuzz
 

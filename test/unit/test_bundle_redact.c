@@ -8,6 +8,7 @@
 
 #include "base/json.h"
 #include "bundle/redact/redact.h"
+#include "bundle/redact/redact_private.h"
 #include "long_test.h"
 #include "redact_classes.h"
 #include "redact_corpus.h"
@@ -336,9 +337,32 @@ static void hostile_names_and_commands_take_no_square_of_time(void **state)
     redact_repeated(parts, CX_COUNT(parts));
 }
 
+/* The search is binary: a line that is out of order hides itself or others. */
+static void the_word_list_is_sorted_and_each_word_is_found(void **state)
+{
+    FILE *list = fopen("tools/bundle/redact/words.txt", "r");
+    char line[256], before[256] = "";
+
+    (void)state;
+    assert_non_null(list);
+    while (fgets(line, sizeof(line), list) != NULL) {
+        if (line[0] == '#' && before[0] == '\0')
+            continue;
+        if (strcmp(before, line) >= 0 ||
+            !redact_is_ordinary(cx_bytes_of(line), 0, strlen(line) - 1))
+            fail_msg("words.txt: %s", line);
+        strcpy(before, line);
+    }
+    fclose(list);
+    assert_true(before[0] == 'z');
+    assert_false(redact_is_ordinary(cx_bytes_of("abando"), 0, 6));
+    assert_false(redact_is_ordinary(cx_bytes_of("zzzzzz"), 0, 6));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_word_list_is_sorted_and_each_word_is_found),
         cmocka_unit_test(secrets_are_gone_and_the_rest_stays),
         cmocka_unit_test(what_is_no_secret_stays),
         long_unit_test(what_real_programs_write_loses_its_secrets_and_nothing_else),
