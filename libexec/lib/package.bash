@@ -1,4 +1,5 @@
-# package.bash: installs a given version of a Debian package, newer or older; sourced by service-step, which has `run_limited`, `judge_command` and `keep_quiet`.
+# package.bash: installs a given version of a Debian package, newer or older;
+# sourced by service-step, which has `run_limited`, `judge_command` and `keep_quiet`.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

@@ -30,7 +30,8 @@ give_certificate() {
     [[ -d $home ]] || fail_step "$person has no home folder for a certificate: $home"
     detail=$(jq -nc --arg folder "$own_folder" '{changed: false, folder: $folder}')
     if as_owner "$home" cat "$own_folder/operator.crt" >"$scratch/operator.crt" 2>/dev/null; then
-        [[ $(answer cx-ca verify --ca-cert "$ca/ca.crt" --cert "$scratch/operator.crt" --json | jq -r '.valid or .code == "cert_expired"') != true ]] || return 0
+        [[ $(answer cx-ca verify --ca-cert "$ca/ca.crt" --cert "$scratch/operator.crt" --json |
+            jq -r '.valid or .code == "cert_expired"') != true ]] || return 0
         old=$own_folder.old-$(date +%Y%m%dT%H%M%S)
         as_owner "$home" mv -T "$own_folder" "$old"
         say "$own_folder had the certificate of another cluster: it is now $old; to use that cluster, set CX_CERT_DIR=$old"

@@ -23,20 +23,23 @@ wrong_max=100 # symptoms that are listed
 
 # ---- what conclude and the later functions call
 
-# add_action NAME TEXT: the function mitigate_NAME will run. The operator is asked to agree to TEXT.
+# add_action NAME TEXT…: the function mitigate_NAME will run. The operator is asked to agree to TEXT.
 add_action() {
+    local IFS=' '
     actions+=("$1")
-    action_text["$1"]=$2
+    action_text["$1"]=${*:2}
 }
 
-# leaves TEXT: the incident is not over, because of TEXT.
+# leaves TEXT…: the incident is not over, because of TEXT.
 leaves() {
-    unresolved+=("$1")
+    local IFS=' '
+    unresolved+=("$*")
 }
 
-# advise TEXT: something that people should do afterwards.
+# advise TEXT…: something that people should do afterwards.
 advise() {
-    follow_up+=("$1")
+    local IFS=' '
+    follow_up+=("$*")
 }
 
 # is_wrong TEXT: adds a symptom. After wrong_max of them, the others are only mentioned.
@@ -463,7 +466,8 @@ action_texts() {
     for name in "${!action_text[@]}"; do
         pairs+=("$name" "${action_text[$name]}")
     done
-    jq -nc '[$ARGS.positional | range(0; length; 2) as $at | .[$at:$at + 2] | select(. != []) | {key: .[0], value: .[1]}] | from_entries' --args -- "${pairs[@]}"
+    jq -nc '[$ARGS.positional | range(0; length; 2) as $at | .[$at:$at + 2] | select(. != []) | {key: .[0], value: .[1]}] | from_entries' \
+        --args -- "${pairs[@]}"
 }
 
 # incident_page FILE: prints the incident record in Markdown.

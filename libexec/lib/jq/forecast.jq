@@ -8,7 +8,8 @@ def slope(f): map(select(f != null) | [.at, f]) | . as $points | length as $n
  disk_bytes_per_day: slope(.disk_used_bytes), data_bytes_per_day: slope(.data_bytes),
  queued_per_day: slope(.queued), agents_per_day: slope(.agents), agents: last.agents, max_agents: last.max_agents}
 | .disk_full_in_days = (if (.disk_bytes_per_day // 0) > 0
-    then ([(.disk_total_bytes * $full / 100 - .disk_used_bytes) / .disk_bytes_per_day, 0] | max | if . > 36500 then null else (. * 10 | round / 10) end) else null end)
+    then ([(.disk_total_bytes * $full / 100 - .disk_used_bytes) / .disk_bytes_per_day, 0] | max
+        | if . > 36500 then null else (. * 10 | round / 10) end) else null end)
 | .disk_full_on = (if .disk_full_in_days then (now + .disk_full_in_days * 86400 | todate | .[:10]) else null end)
 | .agents_full_in_days = (if (.agents_per_day // 0) > 0
     then ([(.max_agents - .agents) / .agents_per_day, 0] | max | if . > 36500 then null else (. * 10 | round / 10) end) else null end)
