@@ -6,6 +6,7 @@
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
 #   make bench                        speed beside peers, as a table; bench-doc writes it into doc/performance.md
+#   make footprint                    the size of the package, and the memory and CPU time of idle daemons
 #   make curves                       cost against size; curves-doc writes tables and pictures into that page
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
@@ -70,7 +71,7 @@ FORCE:
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
-.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc curves curves-doc layers style lint manual install uninstall deb release clean
+.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc footprint curves curves-doc layers style lint manual install uninstall deb release clean
 .SECONDARY:
 .SECONDEXPANSION:
 .DELETE_ON_ERROR:
@@ -204,6 +205,9 @@ bench: all
 
 bench-doc: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
+
+footprint: deb
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/footprint $(BUILD)/cx_*.deb
 
 # CURVES="members files" runs only these.
 curves: all
