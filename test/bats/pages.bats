@@ -14,6 +14,7 @@ declare -gA run_elsewhere=(
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/rolling.md"]=test/services/rolling.bats
     ["doc/shared-store.md"]=test/store/page.bats
+    ["doc/upgrading.md"]=test/journeys/install.bats
 )
 
 # as_installed CMD…: runs it where node-1's configuration is /etc/caxton, as after an installation. What it changes in /etc and

@@ -52,7 +52,7 @@ AGENT
     run_timer cx-backup
 
     on node-1 bash -c 'find /var/lib/caxton -name tally -type f -delete; echo garbage >/var/lib/caxton/registry.db'
-    follow node-1 "$page" "The server runs, but its data is damaged"
+    follow node-1 "$page" "The host runs, but its data is damaged"
 
     assert_equal "$(count)" 2
 }
@@ -68,7 +68,7 @@ AGENT
 
 @test "backups: any directory comes back elsewhere, and a file in its place" {
     as_user node-1 'echo first >notes.txt; echo scratch >notes.tmp; rm cx_new.deb'
-    follow node-1 "$page" "Any folder"
+    follow node-1 "$page" "Any directory"
     assert_equal "$(on node-1 bash -c 'cd /srv/restored/home/ops && stat -c "%U %n" notes.*')" "ops notes.txt"
 
     as_user node-1 'echo broken >notes.txt; echo new >new.txt'

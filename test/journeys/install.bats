@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/install.md on two machines: install, upgrade, remove, install again, purge. upgrade.bats has the real package of a release.
+# doc/install.md and doc/upgrading.md on two machines: install, upgrade, remove, install again, purge. upgrade.bats has the real package of a release.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
@@ -67,17 +67,17 @@ renews() {
     install -m 644 "$PACKAGE" "$MACHINES/node-1/home/ops/cx_new.deb"
     install -m 644 "$PACKAGE" "$MACHINES/node-2/home/ops/cx_new.deb"
 
-    run -0 follow node-2 doc/install.md "Upgrade" 1 /restart/d
+    run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /restart/d
     assert_line --regexp '^cx: error: /etc/caxton/policies/alerts.yaml:1: .*cpu_usag'
     assert_line --regexp '^cx: .*cx-node.*systemctl restart caxton'
     assert_equal "$(on node-2 systemctl show --property MainPID cx-node)" "$pid"
     run on node-2 systemctl is-active cx-service-checks caxton-certificates.timer cx-maintenance-{weekly,monthly}.timer cx-backup.timer
     assert_equal "${lines[*]}" "active active active inactive inactive"
     rm "$MACHINES/node-2/etc/caxton/policies/alerts.yaml"
-    run -0 follow node-2 doc/install.md "Upgrade" 1 /apt/d
+    run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /apt/d
     assert_output "" # systemctl warns of units that it has not read again
 
-    run -0 follow node-1 doc/install.md "Upgrade"
+    run -0 follow node-1 doc/upgrading.md "Upgrade"
     assert_line --regexp '^cx: look at these agents.*: prices'
     run on node-1 bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"'
     assert_output ""

@@ -4,7 +4,7 @@
 # an event, and checks the outcome from outside cx. A file boots its machines once; each test goes on where the one before ended.
 #
 #   setup_file() { begin_journey 3; make_cluster 3; }
-#   @test "…" { follow node-1 doc/alerts.md "Who is told"; power_off node-3; wait_until 120 has_mail node_down; }
+#   @test "…" { follow node-1 doc/alerts.md "Who is notified"; power_off node-3; wait_until 120 has_mail node_down; }
 #
 # node-N has the address 10.0.0.N, and its files are below $MACHINES/node-N. The machines reach one another and nothing else.
 # `base-disk` says what is installed on them. From machines.bash come `on NAME CMD…` (as root), `outside CMD…` and `power_off NAME`.
@@ -116,7 +116,7 @@ follow() {
 make_cluster() {
     local number line options=("${@:2}")
     (($1 <= 3)) || options+=(--hosts $(($1 - 1)))
-    line=$(follow node-1 README.md "Three servers in three commands" 1 "s|\$| ${options[*]}|") || return
+    line=$(follow node-1 README.md "Three hosts in three commands" 1 "s|\$| ${options[*]}|") || return
     line=$(jq -r 'select(.step == "invite").detail.command' <<<"$line")
     for ((number = 2; number <= $1; number++)); do
         as_user "node-$number" "$line" >&2

@@ -65,7 +65,7 @@ break_three_things() {
     make_cluster 3
 
     # A busy test machine fails the check of the CPU, and with it the status.
-    run --separate-stderr follow node-1 README.md "Three servers in three commands" 2 's/^caxton status/& || [ $? = 1 ]/'
+    run --separate-stderr follow node-1 README.md "Three hosts in three commands" 2 's/^caxton status/& || [ $? = 1 ]/'
     assert_success
     assert_json 'select(.members) | [.members[] | [.node_id, .status]] | sort' '[["node-1","alive"],["node-2","alive"],["node-3","alive"]]'
     for name in node-{1,2,3}; do

@@ -61,7 +61,7 @@ active_timers() {
 
     for name in node-{3,2,1}; do
         active_timers "$name" >"timers.$name"
-        follow "$name" doc/install.md "Upgrade" >&2
+        follow "$name" doc/upgrading.md "Upgrade" >&2
         go_on
     done
     touch stop
