@@ -18,7 +18,7 @@ def usages: split("\u0000") | range(0; length - 1; 2) as $at | {name: .[$at], us
 
 def title($name; $section):
     ".\\\" Made by scripts/manual; not to be edited.",
-    ".TH \($name | ascii_upcase | typed) \($section) \($date) \"cx \(.version)\" \"Operations of Caxton clusters\"";
+    ".TH \($name | ascii_upcase | typed) \($section) \($date) \"cx \(.version)\" \"cx manual\"";
 
 def option:
     ".TP",

@@ -171,7 +171,7 @@ static bool check_kinds(int folder, const char *name, const char *path, bool is_
         return cx_fail_errno(err, "database %s", path);
     if (S_ISLNK(file.st_mode)) {
         cx_fail(err, CX_PERMISSION, "database %s: a link", path);
-        return cx_hint(err, "links to its folder are followed, links to the file are not");
+        return cx_hint(err, "links to its directory are followed, links to the file are not");
     }
     if (S_ISDIR(file.st_mode)) {
         errno = EISDIR;

@@ -48,7 +48,7 @@ static bool open_for_reading(const char *path, int flags, int *fd, struct stat *
     if (fstat(new_fd, info) < 0)
         return cx_fail_errno(err, "stat %s", path);
     if (S_ISDIR(info->st_mode))
-        return cx_fail(err, CX_INVALID, "%s is a folder", path);
+        return cx_fail(err, CX_INVALID, "%s is a directory", path);
     if (!S_ISREG(info->st_mode) && strncmp(path, "/dev/", strlen("/dev/")) != 0)
         return cx_fail(err, CX_INVALID, "%s is not a regular file", path);
     if (!S_ISREG(info->st_mode) && fcntl(new_fd, F_SETFL, 0) < 0)
@@ -126,7 +126,7 @@ bool cx_give_to_owner(int fd, const char *path, cx_err *err)
     if (stat(folder, &info) < 0)
         return cx_fail_errno(err, "stat %s", folder);
     if (info.st_uid != 0 && fchown(fd, info.st_uid, info.st_gid) < 0)
-        return cx_fail_errno(err, "give %s to the owner of its folder", path);
+        return cx_fail_errno(err, "give %s to the owner of its directory", path);
     return true;
 }
 
@@ -154,10 +154,10 @@ static bool make_folder(const char *path, mode_t mode, bool *changed, cx_err *er
     if (stat(path, &info) == 0) {
         if (S_ISDIR(info.st_mode))
             return true;
-        return cx_fail(err, CX_EXISTS, "%s exists and is not a folder", path);
+        return cx_fail(err, CX_EXISTS, "%s exists and is not a directory", path);
     }
     errno = number;
-    return cx_fail_errno(err, "make folder %s", path) || cx_advise_rights(err, path);
+    return cx_fail_errno(err, "make directory %s", path) || cx_advise_rights(err, path);
 }
 
 /* ---- stages */
@@ -217,7 +217,7 @@ static bool link_stage(cx_stage *stage, cx_err *err)
         return cx_fail_errno(err, "remove the temporary name of %s", stage->path);
     cx_free(&stage->temp);
     if (fsync(stage->dir_fd) < 0)
-        return cx_fail_errno(err, "fsync the folder of %s", stage->path);
+        return cx_fail_errno(err, "fsync the directory of %s", stage->path);
     return true;
 }
 
@@ -404,7 +404,7 @@ bool cx_stage_commit(cx_stage *stage, cx_err *err)
     cx_free(&stage->temp);
     /* The new name is only on disk when the folder is. */
     if (fsync(stage->dir_fd) < 0)
-        return cx_fail_errno(err, "fsync the folder of %s", stage->path);
+        return cx_fail_errno(err, "fsync the directory of %s", stage->path);
     return true;
 }
 
@@ -462,7 +462,7 @@ bool cx_make_folders(const char *path, mode_t mode, bool *changed, cx_err *err)
     size_t end = 0;
 
     if (path[0] == '\0')
-        return cx_fail(err, CX_INVALID, "the name of a folder is empty");
+        return cx_fail(err, CX_INVALID, "the name of a directory is empty");
     for (;;) {
         end += strspn(path + end, "/");
         if (path[end] == '\0')
@@ -483,9 +483,9 @@ bool cx_sync_folder(const char *path, cx_err *err)
     CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0)
-        return cx_fail_errno(err, "open folder %s", path);
+        return cx_fail_errno(err, "open directory %s", path);
     if (fsync(fd) < 0)
-        return cx_fail_errno(err, "fsync folder %s", path);
+        return cx_fail_errno(err, "fsync directory %s", path);
     return true;
 }
 
@@ -502,7 +502,7 @@ bool cx_sweep_stages(const char *folder, cx_err *err)
     bool swept = false;
 
     if (directory == NULL)
-        return errno == ENOENT ? true : cx_fail_errno(err, "open folder %s", folder);
+        return errno == ENOENT ? true : cx_fail_errno(err, "open directory %s", folder);
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
         if (!is_temp_name(entry->d_name))
             continue;
@@ -511,9 +511,9 @@ bool cx_sweep_stages(const char *folder, cx_err *err)
         swept = true;
     }
     if (errno != 0)
-        return cx_fail_errno(err, "read folder %s", folder);
+        return cx_fail_errno(err, "read directory %s", folder);
     if (swept && fsync(dirfd(directory)) < 0)
-        return cx_fail_errno(err, "fsync folder %s", folder);
+        return cx_fail_errno(err, "fsync directory %s", folder);
     return true;
 }
 

@@ -74,7 +74,7 @@ static bool remove_entry(struct removal *removal, int folder, const char *name, 
     if (!empty_folder(removal, fd, depth + 1, err))
         return false;
     if (unlinkat(folder, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
-        return cx_fail_errno(err, "remove %s: folder %s", removal->path, name);
+        return cx_fail_errno(err, "remove %s: directory %s", removal->path, name);
     return true;
 }
 
@@ -87,7 +87,7 @@ static bool empty_folder(struct removal *removal, int fd, int depth, cx_err *err
 
     if (directory == NULL) {
         cx_fd_close(&copy);
-        return cx_fail_errno(err, "remove %s: read a folder", removal->path);
+        return cx_fail_errno(err, "remove %s: read a directory", removal->path);
     }
     do {
         removed = 0;
@@ -100,7 +100,7 @@ static bool empty_folder(struct removal *removal, int fd, int depth, cx_err *err
             removed++;
         }
         if (errno != 0)
-            return cx_fail_errno(err, "remove %s: read a folder", removal->path);
+            return cx_fail_errno(err, "remove %s: read a directory", removal->path);
     } while (removed > 0);
     return true;
 }
@@ -121,7 +121,7 @@ bool cx_remove_tree(const char *path, cx_err *err)
     if (!empty_folder(&removal, fd, 1, err))
         return false;
     if (rmdir(path) < 0 && errno != ENOENT)
-        return cx_fail_errno(err, "remove folder %s", path);
+        return cx_fail_errno(err, "remove directory %s", path);
 
     const char *slash = strrchr(path, '/');
     CX_AUTO(cx_free)

@@ -362,7 +362,7 @@ static bool check_arguments(const struct line *line, cx_err *err)
                 line->args[command->arguments_max]);
     else
         return true;
-    return cx_hint(err, "%s %s --help tells more", line->tool->program, command->name);
+    return cx_hint(err, "see %s %s --help", line->tool->program, command->name);
 }
 
 static bool parse_line(struct line *line, cx_err *err)

@@ -157,7 +157,7 @@ char *cx_cli_overview(const cx_cli_tool *tool, const char *family)
         cx_buffer_addf(&out, "  %-*s  ", (int)width, tool->commands[i]->name);
         add_wrapped(&out, tool->commands[i]->summary, width + 4);
     }
-    cx_buffer_addf(&out, "\n%s COMMAND --help tells more; also: --version, --describe (JSON).\n",
+    cx_buffer_addf(&out, "\nSee %s COMMAND --help; also: --version, --describe (JSON).\n",
                    tool->program);
     return cx_buffer_take_text(&out);
 }

@@ -172,7 +172,7 @@ static bool set_folder(cx_config *config, const struct setting *setting, const c
 
     if (text[0] != '/') {
         cx_fail(err, CX_INVALID, "\"%.100s\" is not an absolute path", text);
-        return cx_hint(err, "daemons have no current folder: begin with /");
+        return cx_hint(err, "daemons have no current directory: begin with /");
     }
     if (size > (size_t)setting->max)
         return cx_fail(err, CX_INVALID, "the path has %zu bytes, at most %" PRId64 " fit", size,

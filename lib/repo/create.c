@@ -534,7 +534,7 @@ static void refuse_inner_targets(struct create *create)
                     continue;
                 cx_fail(&err, CX_INVALID, "%s: it is also mounted at %s, which is backed up",
                         folder, entry->path);
-                cx_hint(&err, "unmount it there, or choose another folder for the backups");
+                cx_hint(&err, "unmount it there, or choose another directory for the backups");
                 cx_targets_fail(&create->targets, i, &err);
             }
     }

@@ -191,7 +191,7 @@ static bool check_place(const cx_repo *repo, const char *const *replaced, cx_err
         if (cx_path_is_within(folder, *replaced)) {
             cx_fail(err, CX_INVALID, "%s: backups can't be in %s, since a restore replaces it",
                     folder, *replaced);
-            return cx_hint(err, "choose another folder, preferably on another disk; existing "
+            return cx_hint(err, "choose another directory, preferably on another disk; existing "
                                 "backups can be moved there");
         }
     return true;

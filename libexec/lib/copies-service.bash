@@ -91,7 +91,7 @@ plan_copies() {
     elif jq -e --arg canary "${option[canary]-}" 'any(.[]; .node_id == $canary and .primary == true)' <<<"$answers" >/dev/null; then
         give_up invalid "${option[canary]} has the primary, which goes last" "choose another canary"
     elif [[ -n ${option[to]-} ]] && jq -e 'any(.[]; .primary == true and .well != true)' <<<"$answers" >/dev/null; then
-        give_up unavailable "the primary is not well, and must not be upgraded first" "cx-health services $service --all"
+        give_up unavailable "the primary is not healthy, and must not be upgraded first" "cx-health services $service --all"
     fi
     for name in $(jq -r '.[] | select(.state != "active").node_id' <<<"$answers"); do
         say "the copy on $name is out of service; its turn puts it back"
@@ -169,11 +169,11 @@ copies_are_well() {
 
 # await_copies: a dry run has not mended the first copy, if that one is down.
 await_copies() {
-    ((${#dry[@]})) || await "$health_timeout" "the ${1:+other }copies of $service to be well" copies_are_well "${1-}"
+    ((${#dry[@]})) || await "$health_timeout" "the ${1:+other }copies of $service to be healthy" copies_are_well "${1-}"
 }
 
 await_start_of_run() {
-    await "$health_timeout" "the copies of $service to be well" copies_are_well "${order[0]}"
+    await "$health_timeout" "the copies of $service to be healthy" copies_are_well "${order[0]}"
 }
 
 await_turn() { await_copies "$1"; }
@@ -188,7 +188,7 @@ await_copy_ready() {
         return
     fi
     [[ -n $answer ]] || fail_step "$(<"$scratch/reason")"
-    fail_step "$1: $service is not well after $seconds s: $(jq -r '.problem | tostring | .[:500] | gsub("[[:cntrl:]]"; " ")' <<<"$answer")"
+    fail_step "$1: $service is not healthy after $seconds s: $(jq -r '.problem | tostring | .[:500] | gsub("[[:cntrl:]]"; " ")' <<<"$answer")"
 }
 
 # ---- changing

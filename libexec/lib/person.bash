@@ -27,7 +27,7 @@ give_certificate() {
         outcome=skipped detail="the CA is on another host"
         return
     fi
-    [[ -d $home ]] || fail_step "$person has no home folder for a certificate: $home"
+    [[ -d $home ]] || fail_step "$person has no home directory for a certificate: $home"
     detail=$(jq -nc --arg folder "$own_folder" '{changed: false, folder: $folder}')
     if as_owner "$home" cat "$own_folder/operator.crt" >"$scratch/operator.crt" 2>/dev/null; then
         [[ $(answer cx-ca verify --ca-cert "$ca/ca.crt" --cert "$scratch/operator.crt" --json |

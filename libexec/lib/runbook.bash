@@ -153,7 +153,7 @@ wait_for_network() {
     ! $answer || return 0
     on_each 10 "$2" cx-gossip rejoin --timeout 5s --json
     await_quietly "$((seconds < 15 ? seconds : 15))" "$1"
-    detail="the network was still cut after ${option[heal_timeout]}; the nodes were told to rejoin"
+    detail="the network was still cut after ${option[heal_timeout]}; the nodes were asked to rejoin"
 }
 
 # member_of NODE: sets member to alive, suspect, failed, left, leaving, or absent when there is no such member. Empty when

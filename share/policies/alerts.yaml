@@ -1,4 +1,4 @@
-# When somebody is told: an alert fires when its condition has held for its duration (else at once).
+# When somebody is notified: an alert fires when its condition has held for its duration (else at once).
 # /etc/caxton/policies/alerts.yaml adds to this file; `cx-config policy alerts` shows what is in force.
 # An alert there replaces the one of the same name, and `disabled` switches alerts off. `actions` says
 # what page_oncall and send_alert do; until then they write to the log:
@@ -13,8 +13,8 @@
 # When a receiver refuses an alert, or can't be reached for 20 seconds, and `retries` more attempts don't
 # help:
 # - the alert alerts_not_delivered fires;
-# - another action tells the alert in its place: the first in this file that works, at last the log;
-# - the receiver is tried again every few minutes, and told of what still fires as soon as it works.
+# - another action sends the alert in its place: the first in this file that works, at last the log;
+# - the receiver is tried again every few minutes, and notified of what still fires as soon as it works.
 # More alerts are built in: for services, agents, watchers, backups, renewals, timers and files that can't be
 # loaded. `cx-config policy alerts` lists them as built_in. They are replaced and disabled by name, too.
 alerts:

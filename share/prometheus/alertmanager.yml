@@ -1,4 +1,4 @@
-# Alertmanager for the rules in cx.rules.yml. A cluster tells its alerts by ONE way: either Prometheus evaluates the
+# Alertmanager for the rules in cx.rules.yml. A cluster sends its alerts in ONE way: either Prometheus evaluates the
 # rules (this file), or the watchers send what they find themselves, by an action of alerts.yaml:
 #   actions:
 #     page_oncall: {type: alertmanager, url: "http://127.0.0.1:9093"}
@@ -12,7 +12,7 @@ route:
     - matchers: [severity="critical"]
       receiver: pager
 
-# As the watchers do it: what follows from a node that is down is not told beside it, nor what a split causes.
+# As the watchers do it: what follows from a node that is down is not sent beside it, nor what a split causes.
 inhibit_rules:
   - source_matchers: [alertname="node_down"]
     target_matchers: [alertname!="node_down"]

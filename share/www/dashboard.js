@@ -220,9 +220,9 @@ function toldWords(alert) {
   const silence = listOf(state.silences).find((each) => each.id === alert.silence_id);
   if (silence && silence.until_over) return `taken by ${textOf(silence.owner)} at ${bothClocks(silence.starts_at)}${silence.reason ? `: ${silence.reason}` : ''}`;
   if (alert.state !== 'firing' || alert.inhibited_by) return '';
-  if (!alert.told) return 'nobody was told yet';
+  if (!alert.told) return 'nobody was notified yet';
   const how = listOf(alert.actions).map(textOf).join(', ');
-  if (alert.told.only_logged) return `nobody was told: ${how} only writes to the log`;
+  if (alert.told.only_logged) return `nobody was notified: ${how} only writes to the log`;
   return `${alert.told.delivered ? 'sent' : 'not delivered yet'}: ${how}, at ${bothClocks(alert.told.at)}`;
 }
 
@@ -388,7 +388,7 @@ function verdict(rows) {
   const parts = [failed.length && `${many(failed.length, 'node')} down`, active.length && `${many(active.length, 'alert')} firing`].filter((part) => part);
   if (parts.length) return [failed.length || active.some((alert) => alert.severity === 'critical') ? 'critical' : 'warning', parts.join(', ')];
   if (state.status === 'unknown') return ['unknown', 'some checks have no answer'];
-  if (state.status === 'ok' || silenced) return ['ok', silenced ? 'all firing alerts are silenced' : 'all is well'];
+  if (state.status === 'ok' || silenced) return ['ok', silenced ? 'all firing alerts are silenced' : 'all is healthy'];
   return state.status === 'critical' ? ['critical', 'a check is critical'] : ['warning', 'a check warns'];
 }
 
@@ -497,7 +497,7 @@ function askSilence(alert) {
 }
 
 function askTake(alert) {
-  openDialog(`Take ${alert.name}`, `on ${alert.subject}. The others see that you work on it, and nobody is told again until it is over.`, 'Take it', false,
+  openDialog(`Take ${alert.name}`, `on ${alert.subject}. The others see that you work on it, and nobody is notified again until it is over.`, 'Take it', false,
     () => ['silence', { name: alert.name, subject: alert.subject, for_seconds: 604800, until_over: true }]);
 }
 

@@ -205,7 +205,7 @@ hints() {
     local issue="as root on the CA's host: cx-ca issue --operator NAME --role operator --output ~/.config/caxton"
     # The rights of one name are those of its latest certificate: who has one elsewhere copies it.
     hint_for 4321:4320 cx-agents list
-    [[ $hint == "copy that folder from the host where you have your certificate;"* ]]
+    [[ $hint == "copy that directory from the host where you have your certificate;"* ]]
 
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=${ADDRESS%.*} HOME=$BATS_TEST_TMPDIR/home
     local-cluster up --nodes 1 >&2

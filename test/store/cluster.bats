@@ -75,7 +75,7 @@ says() {
     assert_output --partial 'promote the standby'
     is_firing() { { cx-health alerts || true; } | jq -e '.alerts[] | select(.name == "store_down" and .state == "firing")'; }
     wait_until 60 is_firing
-    says 'the shared store is away' "${dashboard[@]}"
+    says 'the shared store is unavailable' "${dashboard[@]}"
     cx-lock run still-works -- true
 
     store promote b

@@ -376,9 +376,9 @@ static void what_is_wrong_is_refused_before_the_command_runs(void **state)
                              "=x"),
                  see_show);
     assert_usage(RUN("busy", "--dry-run"), see_busy);
-    assert_usage(RUN("busy", "x"), "cx-try busy --help tells more");
-    assert_usage(RUN("keys", "show"), "cx-try keys show --help tells more");
-    assert_usage(RUN("keys", "show", "a", "b"), "cx-try keys show --help tells more");
+    assert_usage(RUN("busy", "x"), "see cx-try busy --help");
+    assert_usage(RUN("keys", "show"), "see cx-try keys show --help");
+    assert_usage(RUN("keys", "show", "a", "b"), "see cx-try keys show --help");
     assert_usage(RUN("show", "--force=yes"), "");
     assert_usage(RUN("show", "--dry-run=yes"), "");
     assert_usage(RUN("show", "--count"), "");
@@ -410,7 +410,7 @@ static void one_word_may_be_a_command_and_begin_others(void **state)
     (void)state;
     assert_exit(&alone, 1);
     assert_exit(&both, 0);
-    assert_usage(RUN("keys", "shwo"), "cx-try keys --help tells more"); /* an argument of `keys` */
+    assert_usage(RUN("keys", "shwo"), "see cx-try keys --help"); /* an argument of `keys` */
 }
 
 static void no_command_is_an_error(void **state)

@@ -119,7 +119,7 @@ const cx_command agents_deploy = {
     .summary = "start agents from their specs, or change them",
     .description =
         "A spec is {\"id\":\"upper\",\"command\":[\"tr\",\"a-z\",\"A-Z\"],\"protocol\":\"lines\"}; "
-        "`man cx-agent` tells what else it may say, and how to write an agent. A file holds one "
+        "`man cx-agent` lists the other keys, and how to write an agent. A file holds one "
         "spec or an array, `-` reads "
         "stdin. The same spec again changes nothing. An agent whose spec changes first finishes "
         "its messages in flight.\n"

@@ -24,18 +24,20 @@ typedef struct backup_place {
     bool is_written; /* a repository of this host is made where there is none */
 } backup_place;
 
-#define BACKUP_PLACE_OPTIONS(type, field)                                                          \
-    {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                             \
-     "a folder, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the policy's"}, \
-        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \
-         "default: the configuration's, else the only one in the repository"},                     \
-        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                      \
-         "the node whose backups are meant; default: this node, else the only one in the "         \
-         "repository"},                                                                            \
-    {                                                                                              \
-        "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
-            "backups of a service or of folders, as list names them; default: the node's own, "    \
-            "and for list, prune and status all"                                                   \
+#define BACKUP_PLACE_OPTIONS(type, field)                                                      \
+    {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                         \
+     "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "    \
+     "policy's"},                                                                              \
+        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                \
+         "default: the configuration's, else the only one in the repository"},                 \
+        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                  \
+         "the node whose backups are meant; default: this node, else the only one in the "     \
+         "repository"},                                                                        \
+    {                                                                                          \
+        "name", CX_TEXT(type, field.name), "NAME", NULL,                                       \
+            "backups of a service or of directories, as list names them; default: the node's " \
+            "own, "                                                                            \
+            "and for list, prune and status all"                                               \
     }
 
 /* The configuration; all defaults where no file was named and none is there. */

@@ -21,12 +21,12 @@ struct create_options {
 
 static const cx_option options[] = {
     {"path", CX_LIST(struct create_options, paths), "PATH", NULL,
-     "back up this folder or file instead of the node"},
+     "back up this directory or file instead of the node"},
     {"exclude", CX_LIST(struct create_options, exclude), "PATTERN", NULL,
      "with --path: leave out what has this name, like '*.tmp' or cache/, or this path, like "
      "/srv/x/old"},
     {"service", CX_TEXT(struct create_options, service), "NAME", NULL,
-     "back up what the description of this service names: its folders, and what its commands "
+     "back up what the description of this service names: its directories, and what its commands "
      "print"},
     {"type", CX_CHOICE(struct create_options, type), "full|incremental|auto", "auto",
      "full reads every file; auto is full when the last full one is a day old"},
@@ -36,13 +36,13 @@ static const cx_option options[] = {
     BACKUP_PLACE_OPTIONS(struct create_options, place),
     BACKUP_KEY_OPTIONS(struct create_options, keys),
     {"cache-dir", CX_TEXT(struct create_options, cache_dir), "DIR", NULL,
-     "folder for what the node remembers of its last backup; default: .cx-backup in data_dir"},
+     "directory for what the node remembers of its last backup; default: .cx-backup in data_dir"},
     {"progress", CX_CHOICE(struct create_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct create_options, wait_ms), "DUR", "0s",
      "wait this long for another writer to end"},
     {"allow-missing", CX_FLAG(struct create_options, allow_missing), NULL, NULL,
-     "go on even if all files of a component or folder, or all backups of a destination, are "
+     "go on even if all files of a component or directory, or all backups of a destination, are "
      "missing since the last backup, or if a first backup has no file"},
     {0},
 };
@@ -191,7 +191,7 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_create = {
     .name = "create",
-    .summary = "back up this node, a service, or any folders",
+    .summary = "back up this node, a service, or any directories",
     .description =
         "With --path it needs no configuration and no node: on such a host, the first backup "
         "makes the keys. "

@@ -17,7 +17,7 @@ struct keygen_options {
 
 static const cx_option options[] = {
     {"output", CX_TEXT(struct keygen_options, output), "DIR", NULL,
-     "folder for the keys, made with mode 0700 when it is missing (default: `backup` beside the "
+     "directory for the keys, made with mode 0700 when it is missing (default: `backup` beside the "
      "configuration, where the node looks for them)"},
     {0},
 };
@@ -82,8 +82,8 @@ static bool read_recipient(struct keygen *keygen, const char *path, const cx_age
     cx_fail(err, CX_INVALID, "%s does not open the backups: its public key is not in %s", path,
             backup_recipients_file);
     return cx_hint(err,
-                   "move it away if you have the identity of the backups; else add its public key "
-                   "to %s, and make a new backup",
+                   "move it elsewhere if you have the identity of the backups; else add its public "
+                   "key to %s, and make a new backup",
                    backup_recipients_file);
 }
 
@@ -209,8 +209,8 @@ bool backup_make_keys(const cx_run *run, cx_err *err)
     if (!make_keys(run, &keygen, err))
         return false;
     cx_remark(run,
-              "the keys of the backups are new, in %s: keep a copy of the folder elsewhere, since "
-              "nobody can open a backup without its identity.txt",
+              "the keys of the backups are new, in %s: keep a copy of the directory elsewhere, "
+              "since nobody can open a backup without its identity.txt",
               folder);
     return true;
 }
@@ -246,7 +246,7 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
     if (keygen.lacks_identity)
         cx_remark(run,
                   "no identity was made: the backups are for %s, whose identity is not on this "
-                  "host; if it is lost, move %s away and run this again",
+                  "host; if it is lost, move %s elsewhere and run this again",
                   keygen.recipient, backup_recipients_file);
     else
         cx_remark(run, "the identity opens every backup that is made for it: keep it off the node, "
@@ -257,12 +257,11 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
 const cx_command backup_keygen = {
     .name = "keygen",
     .summary = "make the keys for a node's backups",
-    .description =
-        "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
-        "sign.key (minisign) and naming.key go to the node, into the folder `backup` "
-        "beside its configuration: with them it writes backups that it can't read "
-        "itself. sign.pub proves which node made a backup. Existing files are kept, and must fit "
-        "each other. Where recipients.txt exists, no new identity is made.",
+    .description = "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
+                   "sign.key (minisign) and naming.key go to the node, into the directory `backup` "
+                   "beside its configuration: with them it writes backups that it can't read "
+                   "itself. sign.pub proves which node made a backup. Existing files are kept, and "
+                   "must fit each other. Where recipients.txt exists, no new identity is made.",
     .options = options,
     .options_size = sizeof(struct keygen_options),
     .changes = true,

@@ -54,7 +54,7 @@ static const cx_option kit_options[] = {
     {"repo", CX_LIST(struct kit_options, repos), "DEST", NULL,
      "try the keys on the newest backup there; default: the destinations of the host's policy"},
     {"ca-dir", CX_TEXT(struct kit_options, ca_dir), "DIR", NULL,
-     "the CA's folder (default: ca_dir of the configuration)"},
+     "the CA's directory (default: ca_dir of the configuration)"},
     {0},
 };
 
@@ -502,11 +502,10 @@ const cx_command backup_kit = {
     .name = "kit",
     .summary = "seal what recovery needs into one file, and open it as a test",
     .description =
-        "The age identity, the CA's folder, the gossip key ring, configuration, policies, the keys "
-        "of the backups, and the page for restoring by hand, as a tar stream that age has sealed "
-        "with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. A kit is "
-        "refused unless its "
-        "identity is among the recipients and opens the newest backup.",
+        "The age identity, the CA's directory, the gossip key ring, configuration, policies, the "
+        "keys of the backups, and the page for restoring by hand, as a tar stream that age has "
+        "sealed with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. A kit "
+        "is refused unless its identity is among the recipients and opens the newest backup.",
     .options = kit_options,
     .options_size = sizeof(struct kit_options),
     .changes = true,

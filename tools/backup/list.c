@@ -12,7 +12,7 @@ struct list_options {
 static const cx_option options[] = {
     BACKUP_PLACE_OPTIONS(struct list_options, place),
     {"identity", CX_TEXT(struct list_options, identity), "FILE", NULL,
-     "age identity, for the paths of backups that the node's keys can't tell; default: "
+     "age identity, for the paths of backups that the node's keys can't read; default: "
      "identity.txt of these keys"},
     {0},
 };
@@ -124,9 +124,9 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
 const cx_command backup_list = {
     .name = "list",
     .summary = "the backups that are stored, the newest last",
-    .description = "`name` tells what a backup is of: a service, or folders that were backed up by "
-                   "--path; the node's own has none. `paths` are these folders; null: the keys on "
-                   "this host can't tell.",
+    .description = "`name` says what a backup is of: a service, or directories that were backed up "
+                   "by --path; the node's own has none. `paths` are these directories; null: the "
+                   "keys on this host can't read them.",
     .options = options,
     .options_size = sizeof(struct list_options),
     .run = list_backups,

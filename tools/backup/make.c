@@ -469,14 +469,14 @@ static bool choose_cache(const cx_run *run, const cx_config *config, const backu
          (errno != EROFS && errno != EACCES)))
         return true;
     cx_remark(run,
-              "%s can't be written to, so every file is read each time: choose another folder with "
-              "--cache-dir",
+              "%s can't be written to, so every file is read each time: choose another directory "
+              "with --cache-dir",
               cache->path);
     cx_free(&cache->path);
     cache->path =
         cx_format("%s/cx-backup-XXXXXX", place != NULL && place[0] != '\0' ? place : "/var/tmp");
     if (mkdtemp(cache->path) == NULL)
-        return cx_fail_errno(err, "make the folder %s", cache->path);
+        return cx_fail_errno(err, "make the directory %s", cache->path);
     cache->is_temporary = true;
     return true;
 }
@@ -532,7 +532,7 @@ static bool choose_content(const cx_config *config, const backup_repos *repos,
         if (cx_exists(config->data_dir)) /* else the cache's folder would make it */
             return true;
         cx_fail(err, CX_NOT_FOUND, "%s: there is nothing to back up", config->data_dir);
-        return cx_hint(err, "this host has no node; --path DIR backs up a folder");
+        return cx_hint(err, "this host has no node; --path DIR backs up a directory");
     }
     lay_out_files(job->content, layout);
     if (job->content->service != NULL)

@@ -145,7 +145,7 @@ static bool read_entry(struct archive *archive, struct archive_entry *header, bu
     if (archive_entry_filetype(header) == AE_IFDIR)
         return true;
     if (archive_entry_filetype(header) != AE_IFREG || archive_entry_hardlink(header) != NULL)
-        return cx_fail(err, CX_MALFORMED, "%.200s: neither a file nor a folder", path);
+        return cx_fail(err, CX_MALFORMED, "%.200s: neither a file nor a directory", path);
     if (leads_out(path))
         return cx_fail(err, CX_MALFORMED, "%.200s: leads out of the bundle", path);
     return read_content(archive, path, &content, err) &&

@@ -25,7 +25,7 @@ struct collect_options {
 #define OPTIONS struct collect_options
 static const cx_option options[] = {
     {"include-logs", CX_FLAG(OPTIONS, logs), NULL, NULL, "logs and audit logs of this host"},
-    {"include-metrics", CX_FLAG(OPTIONS, metrics), NULL, NULL, "figures of the nodes"},
+    {"include-metrics", CX_FLAG(OPTIONS, metrics), NULL, NULL, "metrics of the nodes"},
     {"include-config", CX_FLAG(OPTIONS, config), NULL, NULL,
      "configuration, policies, certificates"},
     {"include-traces", CX_FLAG(OPTIONS, traces), NULL, NULL, "messages with their hops"},
@@ -45,7 +45,7 @@ static const cx_option options[] = {
     {"max-size", CX_SIZE(OPTIONS, max_size), "SIZE", "512M",
      "maximum size of all files, before compression"},
     {"no-redaction", CX_FLAG(OPTIONS, no_redaction), NULL, NULL,
-     "leave secrets in the bundle; the name of its folder then says UNREDACTED"},
+     "leave secrets in the bundle; the name of its directory then says UNREDACTED"},
     {0},
 };
 
@@ -450,17 +450,16 @@ static bool collect(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command bundle_collect = {
     .name = "collect",
-    .summary = "collect logs, figures, configuration, messages and state in one file",
+    .summary = "collect logs, metrics, configuration, messages and state in one file",
     .description =
-        "Figures, messages and state come from the API: of this host's node, of --node, or with "
+        "Metrics, messages and state come from the API: of this host's node, of --node, or with "
         "--all of every alive member. Logs, configuration and system are those of this host. "
-        "Without any --include-… everything is collected, with --service only that service; "
-        "state and system are always part of it. A collector that fails or passes "
-        "--collector-timeout, and a node that does not answer, are named in the bundle; the "
-        "others go on, and the exit status is 1. Secrets are removed: this host's own, and those "
-        "recognised by their form or field name. The content of messages is left out. The "
-        "finished file is read back, and is not published if there is still a secret in it. An "
-        "existing --output is replaced.",
+        "Without any --include-… everything is collected, with --service only that service; state "
+        "and system are always part of it. A collector that fails or passes --collector-timeout, "
+        "and a node that does not answer, are named in the bundle; the others go on, and the exit "
+        "status is 1. Secrets are removed: this host's own, and those recognised by their form or "
+        "field name. The content of messages is left out. The finished file is read back, and is "
+        "not published if there is still a secret in it. An existing --output is replaced.",
     .options = options,
     .options_size = sizeof(struct collect_options),
     .changes = true,

@@ -204,7 +204,7 @@ static bool walk_logs(bundle_source *source, bundle_collector *collector, int fd
         return true;
     }
     if (names.count == NAMES_MAX)
-        bundle_skip(collector->sink, path, "too many files in the folder");
+        bundle_skip(collector->sink, path, "too many files in the directory");
     if (names.count > 0)
         qsort(names.items, names.count, sizeof *names.items, by_name);
     for (size_t i = 0; i < names.count; i++) {

@@ -24,7 +24,7 @@ static const cx_option options[] = {
      "how long the list counts as up to date"},
     {"url", CX_TEXT(struct crl_options, url), "https://HOST:PORT", NULL,
      "fetch the list from this cx-ca serve into --output. Its CA is --ca-cert, else the first "
-     "ca.crt of: --ca-dir, this host, the folder of --output"},
+     "ca.crt of: --ca-dir, this host, the directory of --output"},
     {"merge", CX_LIST(struct crl_options, merged), "FILE", NULL,
      "first record the revocations of this list, such as crl.pem of a node that is down"},
     {"force", CX_FLAG(struct crl_options, force), NULL, NULL,

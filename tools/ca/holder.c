@@ -88,8 +88,8 @@ static bool check_paths(const ca_holder *holder, const cx_config *config, cx_err
     for (size_t i = 0; i < CX_COUNT(paths); i++)
         if (paths[i] != NULL &&
             (is_in_folder(paths[i], config->cert_dir) || is_in_folder(paths[i], config->ca_dir))) {
-            cx_fail(err, CX_CONFIG, "%s is in the folder of the node or the CA", paths[i]);
-            return cx_hint(err, "give the service a folder of its own: cx makes the files");
+            cx_fail(err, CX_CONFIG, "%s is in the directory of the node or the CA", paths[i]);
+            return cx_hint(err, "give the service a directory of its own: cx makes the files");
         }
     return true;
 }

@@ -30,7 +30,7 @@ static const cx_option options[] = {
     {"key-type", CX_CHOICE(struct issue_options, key_type), "p256|p384|ed25519", "p256",
      "kind of a new key; a key that is there is kept"},
     {"output", CX_TEXT(struct issue_options, output), "DIR", NULL,
-     "folder for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem"},
+     "directory for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem"},
     {"force", CX_FLAG(struct issue_options, force), NULL, NULL,
      "replace the certificate even if it is valid or belongs to somebody else"},
     {"new-key", CX_FLAG(struct issue_options, new_key), NULL, NULL,

@@ -324,7 +324,7 @@ static bool fail_unwritable(const char *folder, cx_err *err)
     if (err->code == CX_BUSY || err->code == CX_INTERRUPTED)
         return false;
     cx_fail(err, CX_CANT_CREATE, "--output %s: %s", folder, reason);
-    return cx_hint(err, "name a folder that can be written to");
+    return cx_hint(err, "name a directory that can be written to");
 }
 
 static char *find_file(const char *folder, const char *name)

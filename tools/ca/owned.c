@@ -68,8 +68,8 @@ static bool become_owner(const char *path, bool *was_root, cx_err *err)
     if (!find_owner(absolute, &info, &is_shared)) {
         if (!is_shared)
             return true;
-        cx_fail(err, CX_PERMISSION, "%s: others may write a folder of root on this path", path);
-        return cx_hint(err, "chmod go-w that folder, or give it to one user");
+        cx_fail(err, CX_PERMISSION, "%s: others may write a directory of root on this path", path);
+        return cx_hint(err, "chmod go-w that directory, or give it to one user");
     }
 
     const struct passwd *user = getpwuid(info.st_uid);
@@ -77,14 +77,15 @@ static bool become_owner(const char *path, bool *was_root, cx_err *err)
 
     *was_root = (user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL)) == 0;
     return (*was_root && setegid(group) == 0 && seteuid(info.st_uid) == 0) ||
-           cx_fail_errno(err, "become the owner of the folder of %s", path);
+           cx_fail_errno(err, "become the owner of the directory of %s", path);
 }
 
 /* Replaces the usual advice, chown, which would follow a link of that user. Returns false. */
 static bool advise_on_owner(bool was_root, cx_err *err)
 {
     if (was_root && err->code == CX_PERMISSION)
-        cx_hint(err, "this is done as the owner of the folder; if the file is a link, remove it");
+        cx_hint(err,
+                "this is done as the owner of the directory; if the file is a link, remove it");
     return false;
 }
 
@@ -142,7 +143,7 @@ bool ca_owned_write(const char *path, cx_bytes text, const ca_rights *rights, cx
         return advise_on_owner(was_root, err);
     if (fchown(stage->fd, rights->owner, rights->group) < 0 || fchmod(stage->fd, rights->mode) < 0)
         return cx_fail_errno(err, "give %s to its owner", path) ||
-               cx_hint(err, "run this as root; the folder must belong to root or to `owner`");
+               cx_hint(err, "run this as root; the directory must belong to root or to `owner`");
     return cx_write_all(stage->fd, text, path, err) && cx_stage_commit(stage, err);
 }
 

@@ -15,7 +15,7 @@ typedef struct ca_place_options {
 
 #define CA_PLACE_OPTIONS(type, field)                                                    \
     {"ca-dir", CX_TEXT(type, field.ca_dir), "DIR", NULL,                                 \
-     "folder of the CA (default: ca_dir of the configuration)"},                         \
+     "directory of the CA (default: ca_dir of the configuration)"},                      \
         {"ca-cert", CX_TEXT(type, field.ca_cert), "FILE", NULL, "the CA's certificate"}, \
     {                                                                                    \
         "ca-key", CX_TEXT(type, field.ca_key), "FILE", NULL,                             \

@@ -19,7 +19,7 @@ static const cx_option options[] = {
     {"services", CX_FLAG(struct refresh_options, services_only), NULL, NULL,
      "only the services of this host, not its node"},
     {"dir", CX_TEXT(struct refresh_options, folder), "DIR", NULL,
-     "only this folder, which cx-ca issue has made, such as ~/.config/caxton"},
+     "only this directory, which cx-ca issue has made, such as ~/.config/caxton"},
     {"force", CX_FLAG(struct refresh_options, force), NULL, NULL,
      "renew also certificates that are valid for long"},
     {"url", CX_TEXT(struct refresh_options, url), "https://HOST:PORT", NULL,

@@ -15,7 +15,8 @@ struct root_options {
 };
 
 static const cx_option init_options[] = {
-    {"dir", CX_TEXT(struct root_options, folder), "DIR", NULL, "folder for root.key and root.crt"},
+    {"dir", CX_TEXT(struct root_options, folder), "DIR", NULL,
+     "directory for root.key and root.crt"},
     {"validity", CX_DURATION(struct root_options, validity_ms), "DUR", "7300d",
      "how long the root is valid"},
     {"key-type", CX_CHOICE(struct root_options, key_type), "p256|p384|ed25519", "p256",
@@ -26,7 +27,7 @@ static const cx_option init_options[] = {
 };
 
 static const cx_option sign_options[] = {
-    {"dir", CX_TEXT(struct root_options, folder), "DIR", NULL, "folder of the root"},
+    {"dir", CX_TEXT(struct root_options, folder), "DIR", NULL, "directory of the root"},
     {"cluster", CX_TEXT(struct root_options, cluster), "NAME", NULL,
      "the cluster that the authority is for"},
     {"validity", CX_DURATION(struct root_options, validity_ms), "DUR", "1825d",
@@ -145,7 +146,7 @@ const cx_command ca_root_init = {
     .name = "root init",
     .summary = "make a root that stays offline",
     .description =
-        "Run it on a machine that is not part of the cluster. Run again, it changes nothing.",
+        "Run it on a host that is not part of the cluster. Run again, it changes nothing.",
     .options = init_options,
     .options_size = sizeof(struct root_options),
     .changes = true,

@@ -38,9 +38,9 @@ static const cx_option options[] = {
      "on_members_change of the "
      "configuration"},
     {"run-dir", CX_TEXT(struct agent_options, run_dir), "DIR", NULL,
-     "folder of the control socket; default: run_dir of the configuration"},
+     "directory of the control socket; default: run_dir of the configuration"},
     {"data-dir", CX_TEXT(struct agent_options, data_dir), "DIR", NULL,
-     "folder of the state that outlives a restart; default: data_dir, else --run-dir"},
+     "directory of the state that outlives a restart; default: data_dir, else --run-dir"},
     {0},
 };
 

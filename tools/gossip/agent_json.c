@@ -119,8 +119,8 @@ static json_t *key_id_json(uint64_t id)
 static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_certificate)
 {
     if (holder->status == CX_GOSSIP_FAILED)
-        return by_certificate ? "it is away, and fetches the keys when it is back"
-                              : "it is away; copy the key ring file to it before it is back";
+        return by_certificate ? "it is unreachable, and fetches the keys when it is back"
+                              : "it is unreachable; copy the key ring file to it before it is back";
     if (!holder->answered)
         return by_certificate ? "no answer; it may be a previous version, or a serf agent, which "
                                 "needs gossip_keys_by: gossip on all nodes"

@@ -202,8 +202,8 @@ const cx_command gossip_leave = {
     .name = "leave",
     .summary = "leave the cluster gracefully and end the local agent",
     .description =
-        "The host keeps its certificate and the gossip key, and may come back. When it is "
-        "given away: cx-ca revoke, then cx-gossip keys rotate on a member.",
+        "The host keeps its certificate and the gossip key, and may come back. If the host leaves "
+        "your control: cx-ca revoke, then cx-gossip keys rotate on a member.",
     .options = options,
     .options_size = sizeof(struct join_options),
     .changes = true,

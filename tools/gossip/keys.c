@@ -369,7 +369,8 @@ const cx_command gossip_keys_rotate = {
     .description =
         "Whoever has the gossip key is a member. After a host was removed or stolen: revoke its "
         "certificate (cx-ca revoke), bring the revocation list to all nodes, then rotate.\nNodes "
-        "with certificates fetch the new key from the API of this one, and a node that was away "
+        "with certificates fetch the new key from the API of this one, and a node that was "
+        "unreachable "
         "does so when it is back. Without certificates the members that are alive get it by "
         "gossip, encrypted with the old key; --without leaves out one that must not have it.\nIt "
         "can be interrupted and run again at any time.\n"

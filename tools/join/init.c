@@ -129,7 +129,7 @@ static bool init_node(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command join_init = {
     .name = "init",
-    .summary = "make the first node: folders, CA, certificates, gossip keys, configuration",
+    .summary = "make the first node: directories, CA, certificates, gossip keys, configuration",
     .description =
         "Writes the file that --config names. Existing files are kept. If it is run again, it "
         "makes only what is missing, and reports \"changed\": false if nothing is.",

@@ -41,7 +41,7 @@ static bool make_absolute(const char *path, char **result, cx_err *err)
         char *here = getcwd(NULL, 0);
 
         if (!here)
-            return cx_fail_errno(err, "the current folder");
+            return cx_fail_errno(err, "the current directory");
         joined = cx_path_join(here, path);
         free(here);
     }

@@ -393,8 +393,8 @@ static bool run_preflight(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command join_preflight = {
     .name = "preflight",
-    .summary = "check whether this host can become a node: network, certificates, folders, ports, "
-               "clock, disk",
+    .summary = "check whether this host can become a node: network, certificates, directories, "
+               "ports, clock, disk",
     .options = options,
     .options_size = sizeof(struct preflight_options),
     .run = run_preflight,

@@ -132,8 +132,9 @@ static bool fetch_ca(const cx_run *run, cx_http *http, const cx_token *token, cx
                 "the CA at %s does not match the token: its certificate has SHA-256 %.16s…, the "
                 "token says %.16s…",
                 token->url, fingerprint, token->ca_sha256);
-        return cx_hint(err, "another server may be intercepting the connection, or the token is "
-                            "for another cluster");
+        return cx_hint(
+            err,
+            "another host may be intercepting the connection, or the token is for another cluster");
     }
     return cx_cert_to_pem(ca, pem, err);
 }
@@ -194,7 +195,7 @@ static bool check_ca(const struct place *place, const cx_token *token, cx_err *e
     }
     cx_fail(err, CX_EXISTS,
             "%s belongs to another CA than the token: this host is in another cluster", path);
-    return cx_hint(err, "to leave that cluster for good, move %s away first", place->cert_dir);
+    return cx_hint(err, "to leave that cluster for good, move %s elsewhere first", place->cert_dir);
 }
 
 /* A node that has joined already has a certificate of this cluster and name. */

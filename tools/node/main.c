@@ -1,4 +1,4 @@
-/* cx-node: the reference Caxton node. */
+/* cx-node: the daemon of a cluster node. */
 #include "command/guard.h"
 #include "node/commands/commands.h"
 
@@ -20,6 +20,6 @@ static const cx_command *const commands[] = {
 
 int main(int argc, char **argv)
 {
-    return cx_tool_main("the reference Caxton node: agents, durable queues, management API",
+    return cx_tool_main("the daemon of a cluster node: agents, durable queues, management API",
                         commands, argc, argv);
 }

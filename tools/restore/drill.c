@@ -39,10 +39,10 @@ struct drill_options {
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct drill_options, source),
     {"scratch", CX_TEXT(struct drill_options, scratch), "DIR", NULL,
-     "make the scratch folder in this one; default: $TMPDIR, else /var/tmp"},
+     "make the scratch directory in this one; default: $TMPDIR, else /var/tmp"},
     {"no-start", CX_FLAG(struct drill_options, no_start), NULL, NULL,
      "restore and check only; start no node"},
-    {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL, "keep the scratch folder"},
+    {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL, "keep the scratch directory"},
     {"progress", CX_CHOICE(struct drill_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -365,7 +365,7 @@ static bool make_scratch(struct drill *drill, cx_err *err)
         place = "/var/tmp";
     pattern = cx_format("%s/cx-drill-XXXXXX", place);
     if (mkdtemp(pattern) == NULL)
-        return cx_fail_errno(err, "make a folder in %s", place);
+        return cx_fail_errno(err, "make a directory in %s", place);
     drill->scratch = CX_TAKE(pattern);
     drill->data = cx_path_join(drill->scratch, "data");
 
@@ -436,7 +436,7 @@ const cx_command restore_drill = {
     .name = "drill",
     .arguments = "[ID]",
     .arguments_max = 1,
-    .summary = "restore into a scratch folder and start a node on it, to see that it works",
+    .summary = "restore into a scratch directory and start a node on it, to see that it works",
     .description = "The node's own data is not touched. The scratch node listens on the loopback "
                    "interface alone, has no gossip, and its agents stay suspended, so that no "
                    "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "

@@ -128,7 +128,7 @@ bool restore_hold_parent(restore_place *place, cx_err *err)
         return true;
     walk.fd = place->parent_fd = open(".", O_PATH | O_CLOEXEC);
     if (walk.fd < 0)
-        return cx_fail_errno(err, "open the working folder");
+        return cx_fail_errno(err, "open the working directory");
     if (!walk_path(&walk, parent, err))
         return false;
     if (!walk.is_shared) {
@@ -150,11 +150,11 @@ bool restore_hold_stage(restore_place *place, const char *stage, cx_err *err)
     }
     place->stage_fd = open(stage, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (place->stage_fd < 0 || fstat(place->stage_fd, &about) < 0)
-        return cx_fail_errno(err, "open folder %s", stage);
+        return cx_fail_errno(err, "open directory %s", stage);
     place->inside = cx_beneath_path(place->stage_fd, ".");
     if (!is_empty(place->inside) ||
         (may_others_replace(&about, (uid_t)-1) && keeps_owners(place->stage_fd)))
-        return cx_fail(err, CX_PERMISSION, "somebody has replaced the new folder %s", stage);
+        return cx_fail(err, CX_PERMISSION, "somebody has replaced the new directory %s", stage);
     return true;
 }
 

@@ -106,7 +106,8 @@ static bool check_places(const restore_job *job, cx_err *err)
             cx_fail(err, CX_INVALID, "replacing %s would remove %s, which the next restore needs",
                     path, needed->items[j]);
             return cx_hint(
-                err, "move it to another place first, or restore into a new folder with --target");
+                err,
+                "move it to another place first, or restore into a new directory with --target");
         }
     return true;
 }
@@ -176,7 +177,7 @@ static bool lay_out_service(restore_job *job, cx_err *err)
         if (is_within)
             continue;
         if (job->place_count == RESTORE_PLACES_MAX)
-            return cx_fail(err, CX_TOO_LARGE, "more than %d folders", RESTORE_PLACES_MAX);
+            return cx_fail(err, CX_TOO_LARGE, "more than %d directories", RESTORE_PLACES_MAX);
         if (entry == NULL) {
             cx_list_add(&job->absent, path);
         } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
@@ -219,7 +220,7 @@ static bool lay_out_target(restore_job *job, cx_err *err)
     bool has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
 
     if (!has_name(target) && !(has_files && cx_exists(target))) {
-        cx_fail(err, CX_USAGE, "--target: '%s' does not name a folder", job->target);
+        cx_fail(err, CX_USAGE, "--target: '%s' does not name a directory", job->target);
         return cx_hint(err, "give its name, like /tmp/restored");
     }
     for (size_t i = 0; i < job->backup->needed.count && !is_in_place(job); i++)
@@ -272,7 +273,8 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     if (has_data && !add_node_folder(job, config->data_dir, "", err))
         return false;
     if (job->place_count == 0) {
-        cx_fail(err, CX_USAGE, "--target is missing: backup %s has nothing of a node's data folder",
+        cx_fail(err, CX_USAGE,
+                "--target is missing: backup %s has nothing of a node's data directory",
                 job->backup->manifest->id);
         return cx_hint(
             err,

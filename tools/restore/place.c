@@ -141,13 +141,13 @@ static bool visit_siblings(const restore_place *place, const char *kind, each_si
     CX_AUTO(cx_list_free) cx_list found = {0};
 
     if (directory == NULL)
-        return errno == ENOENT ? true : cx_fail_errno(err, "open folder %s", parent);
+        return errno == ENOENT ? true : cx_fail_errno(err, "open directory %s", parent);
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;)
         if (strncmp(entry->d_name, start, strlen(start)) == 0 &&
             is_suffix(entry->d_name + strlen(start)))
             cx_list_take(&found, cx_path_join(parent, entry->d_name));
     if (errno != 0)
-        return cx_fail_errno(err, "read folder %s", parent);
+        return cx_fail_errno(err, "read directory %s", parent);
     for (size_t i = 0; i < found.count; i++)
         if (!each(place, found.items[i], arg, err))
             return false;
@@ -209,7 +209,7 @@ static bool make_stage(const restore_job *job, restore_place *place, const char 
     if (!cx_make_folders(parent, 0755, NULL, err))
         return false;
     if (mkdir(stage, 0700) < 0)
-        return cx_fail_errno(err, "make folder %s", stage);
+        return cx_fail_errno(err, "make directory %s", stage);
     if (!restore_hold_stage(place, stage, err))
         return false;
     place->stage = CX_TAKE(stage);
@@ -249,7 +249,7 @@ static bool lock_node(restore_job *job, const restore_place *place, cx_err *err)
         return true;
     if (job->target != NULL) {
         cx_wrap(err, "a node runs on %s", folder);
-        return cx_hint(err, "stop it, or choose a folder that no node uses");
+        return cx_hint(err, "stop it, or choose a directory that no node uses");
     }
     cx_wrap(err, "the node runs");
     return cx_hint(err, "stop it, or give --stop-command and --start-command");
@@ -448,8 +448,9 @@ bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *coun
     bool done = true;
 
     if (job->left.total > 0) {
-        cx_remark(run,
-                  "the old data is kept, because some of it could not be copied to the new folder");
+        cx_remark(
+            run,
+            "the old data is kept, because some of it could not be copied to the new directory");
         return true;
     }
     if (job->backup != NULL && job->backup->manifest != NULL &&

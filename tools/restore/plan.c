@@ -14,7 +14,7 @@ struct plan_options {
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct plan_options, source),
     {"target", CX_TEXT(struct plan_options, target), "DIR", NULL,
-     "restore everything into this folder; default: the node's own places"},
+     "restore everything into this directory; default: the node's own places"},
     {"component", CX_LIST(struct plan_options, components), "C", NULL, "only this component"},
     {0},
 };

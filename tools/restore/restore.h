@@ -30,27 +30,29 @@ typedef struct restore_source {
     const char *at;
 } restore_source;
 
-#define RESTORE_SOURCE_OPTIONS(type, field)                                                      \
-    {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup (the default)"},      \
-        {"at", CX_TEXT(type, field.at), "TIME", NULL,                                            \
-         "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "    \
-         "3339"},                                                                                \
-        {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                \
-         "age identity that opens it; default: identity.txt in the folder `backup` beside the "  \
-         "configuration"},                                                                       \
-        {"trusted-key", CX_TEXT(type, field.trusted_key), "FILE", NULL,                          \
-         "minisign public key of the node; default: sign.pub in the folder `backup` beside the " \
-         "configuration"},                                                                       \
-        {"repo", CX_TEXT(type, field.repo), "DEST", NULL,                                        \
-         "a folder, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "     \
-         "policy's"},                                                                            \
-        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                  \
-         "default: the configuration's, else the only one there"},                               \
-        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                    \
-         "whose backup; default: this node's, else the only one's there"},                       \
-    {                                                                                            \
-        "name", CX_TEXT(type, field.name), "NAME", NULL,                                         \
-            "of a service or of folders, as cx-backup list names them; default: the node's own"  \
+#define RESTORE_SOURCE_OPTIONS(type, field)                                                        \
+    {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup (the default)"},        \
+        {"at", CX_TEXT(type, field.at), "TIME", NULL,                                              \
+         "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "      \
+         "3339"},                                                                                  \
+        {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                  \
+         "age identity that opens it; default: identity.txt in the directory `backup` beside the " \
+         "configuration"},                                                                         \
+        {"trusted-key", CX_TEXT(type, field.trusted_key), "FILE", NULL,                            \
+         "minisign public key of the node; default: sign.pub in the directory `backup` beside "    \
+         "the "                                                                                    \
+         "configuration"},                                                                         \
+        {"repo", CX_TEXT(type, field.repo), "DEST", NULL,                                          \
+         "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "    \
+         "policy's"},                                                                              \
+        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \
+         "default: the configuration's, else the only one there"},                                 \
+        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                      \
+         "whose backup; default: this node's, else the only one's there"},                         \
+    {                                                                                              \
+        "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
+            "of a service or of directories, as cx-backup list names them; default: the node's "   \
+            "own"                                                                                  \
     }
 
 typedef struct restore_backup {

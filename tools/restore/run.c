@@ -27,10 +27,10 @@ static const cx_option options[] = {
      "restore into this directory, and leave the node alone; what is there and not in the backup "
      "stays; / puts backed-up directories back in their place"},
     {"service", CX_TEXT(struct run_options, service), "NAME", NULL,
-     "restore this service: its folders with its units stopped, then what its commands printed, "
-     "with the units running; a description that the host lacks comes from the backup"},
+     "restore this service: its directories with its units stopped, then what its commands "
+     "printed, with the units running; a description that the host lacks comes from the backup"},
     {"component", CX_LIST(struct run_options, components), "C", NULL,
-     "only this component; default: everything in the node's data folder (with --target: "
+     "only this component; default: everything in the node's data directory (with --target: "
      "everything)"},
     {"path", CX_TEXT(struct run_options, path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory, from the newest backup that has "
@@ -39,9 +39,9 @@ static const cx_option options[] = {
     {"discard-old", CX_FLAG(struct run_options, discard_old), NULL, NULL,
      "if the restore succeeds, remove the old data that this and earlier restores replaced"},
     {"with-rights", CX_FLAG(struct run_options, with_rights), NULL, NULL,
-     "for folders that are not the node's: also bring back set-uid programs, capabilities, "
-     "devices, and root's files in folders of others. Use it only if nobody but root could make "
-     "the backup; it is the default where only root can read sign.key"},
+     "for directories that are not the node's: also bring back set-uid programs, capabilities, "
+     "devices, and root's files in directories of others. Use it only if nobody but root could "
+     "make the backup; it is the default where only root can read sign.key"},
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -197,7 +197,7 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
     cx_progress_end(&job->progress, cx_now_ms());
     if (manifest->missing > 0)
         cx_remark(run,
-                  "%lld files or folders could not be read when the backup was made, and are "
+                  "%lld files or directories could not be read when the backup was made, and are "
                   "not in it",
                   (long long)manifest->missing);
     if (!swap_data(run, option, job, started, err))
@@ -206,7 +206,7 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
         cx_remark(run, "%.200s was damaged before the backup, and is restored as it was: %s",
                   job->damaged.items[i].path, job->damaged.items[i].error.message);
     for (size_t i = 0; i < job->left.count; i++)
-        cx_remark(run, "%.200s could not be copied and is only in the old folder: %s",
+        cx_remark(run, "%.200s could not be copied and is only in the old directory: %s",
                   job->left.items[i].path, job->left.items[i].error.message);
     if (job->attributes_lost > 0)
         cx_remark(run,
@@ -363,15 +363,14 @@ const cx_command restore_run = {
     .description =
         "With --target or --path, files are merged into what is there: each file appears whole, "
         "and those that it replaces are kept in the directory that `previous` names. For the node, "
-        "everything is read, checked and written into a fresh folder beside the old one while "
-        "the node runs; then the node is stopped, the folders are exchanged in one step, and it "
-        "is started again. The old data stays as NAME.old-… until --discard-old. If the command "
+        "everything is read, checked and written into a fresh directory beside the old one while "
+        "the node runs; then the node is stopped, the directories are exchanged in one step, and "
+        "it is started again. The old data stays as NAME.old-… until --discard-old. If the command "
         "is killed, either the old or the new data is in place, and the next run finishes; a "
-        "data_dir that is a mount point is merged into instead. A "
-        "backup can't give files special rights: set-uid and set-gid bits and capabilities are "
-        "removed, and in a data folder that does not belong to root no file belongs to root "
-        "afterwards; `withheld` in the result names these files. For exceptions, see "
-        "--with-rights.",
+        "data_dir that is a mount point is merged into instead. A backup can't give files special "
+        "rights: set-uid and set-gid bits and capabilities are removed, and in a data directory "
+        "that does not belong to root no file belongs to root afterwards; `withheld` in the result "
+        "names these files. For exceptions, see --with-rights.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

@@ -98,7 +98,7 @@ static bool make_scratch(char **path, cx_err *err)
                                folder != NULL && folder[0] != '\0' ? folder : "/var/tmp");
 
     if (mkdtemp(template) == NULL)
-        return cx_fail_errno(err, "make the folder %s", template);
+        return cx_fail_errno(err, "make the directory %s", template);
     *path = CX_TAKE(template);
     return true;
 }

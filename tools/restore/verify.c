@@ -22,7 +22,7 @@ struct verify_options {
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct verify_options, source),
     {"target", CX_TEXT(struct verify_options, target), "DIR", NULL,
-     "the folder that was restored; default: data_dir"},
+     "the directory that was restored; default: data_dir"},
     {"discard-old", CX_FLAG(struct verify_options, discard_old), NULL, NULL,
      "if everything is intact, remove the old data that restores have replaced"},
     {0},

@@ -37,10 +37,10 @@ static bool share_folder(cx_run *run, const void *options, cx_err *err)
 
 const cx_command starter_share = {
     .name = "share",
-    .arguments = "USER FOLDER",
+    .arguments = "USER DIR",
     .arguments_min = 2,
     .arguments_max = 2,
-    .summary = "mount the agents' state folders at FOLDER, as if they belonged to USER; started by "
-               "systemd",
+    .summary = "mount the agents' state directories at DIR, as if they belonged to USER; started "
+               "by systemd",
     .run = share_folder,
 };

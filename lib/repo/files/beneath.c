@@ -56,10 +56,10 @@ bool cx_hold_folder(const char *path, int *fd, char **held, cx_err *err)
 
     *fd = above < 0 ? -1 : openat(above, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | nofollow);
     if (*fd < 0 && nofollow != 0 && (errno == ENOTDIR || errno == ELOOP))
-        return cx_fail(err, CX_PERMISSION, "%s is a link in a folder of another user", path) ||
-               cx_hint(err, "remove it, or name another folder");
+        return cx_fail(err, CX_PERMISSION, "%s is a link in a directory of another user", path) ||
+               cx_hint(err, "remove it, or name another directory");
     if (*fd < 0)
-        return cx_fail_errno(err, "open folder %s", path);
+        return cx_fail_errno(err, "open directory %s", path);
     *held = cx_beneath_path(*fd, NULL);
     return true;
 }

@@ -63,7 +63,7 @@ bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err)
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0)
-        return cx_fail_errno(err, "open folder %s", folder);
+        return cx_fail_errno(err, "open directory %s", folder);
     new_extract = cx_alloc(1, sizeof *new_extract);
     *new_extract = (cx_extract){
         .top = fd, .name = cx_strdup(folder), .is_root = geteuid() == 0, .parent = -1, .file = -1};
@@ -244,7 +244,7 @@ static void drop_root_owner(cx_extract *extract, const cx_tar_entry *entry,
         attributes->gid = extract->gid;
         attributes->mode &= ~(mode_t)070 | (attributes->mode & 07) << 3;
     }
-    withhold_entry(extract, entry, "it belonged to root, and now belongs to the folder's owner");
+    withhold_entry(extract, entry, "it belonged to root, and now belongs to the directory's owner");
 }
 
 static struct folder attributes_of(cx_extract *extract, const cx_tar_entry *entry)

@@ -230,8 +230,8 @@ bool cx_tar_check_path(const char *path, cx_err *err)
 
         if (length == 0 || length > PART_MAX || (length == 1 && part[0] == '.') ||
             (length == 2 && part[0] == '.' && part[1] == '.'))
-            return cx_fail(err, CX_INVALID, "the path of an entry leads out of its folder: %.100s",
-                           path);
+            return cx_fail(err, CX_INVALID,
+                           "the path of an entry leads out of its directory: %.100s", path);
     }
     return true;
 }

@@ -126,7 +126,7 @@ static bool read_names(int fd, const char *path, const char *const *except, cx_l
 
     if (directory == NULL) {
         cx_fd_close(&copy);
-        return cx_fail_errno(err, "read folder %s", path);
+        return cx_fail_errno(err, "read directory %s", path);
     }
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
@@ -142,7 +142,7 @@ static bool read_names(int fd, const char *path, const char *const *except, cx_l
     if (names->count > 1)
         qsort(names->items, names->count, sizeof *names->items, compare_names);
     errno = failure;
-    return failure == 0 || cx_fail_errno(err, "read folder %s", path);
+    return failure == 0 || cx_fail_errno(err, "read directory %s", path);
 }
 
 /* SQLite uses only a regular file. What else has such a name is an entry like any other. */
@@ -339,7 +339,7 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
     int fd = openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0)
-        return errno == ENOENT || cx_fail_errno(err, "open folder %s", path) ||
+        return errno == ENOENT || cx_fail_errno(err, "open directory %s", path) ||
                leave_out(walk, place, path, err);
     if (info.st_dev != place.device && is_kernels(fd))
         return true;
@@ -356,7 +356,7 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
     size_t folder_size;
 
     if (place.depth > CX_WALK_DEPTH_MAX) {
-        cx_fail(err, CX_TOO_LARGE, "folders are nested more than %d deep", CX_WALK_DEPTH_MAX);
+        cx_fail(err, CX_TOO_LARGE, "directories are nested more than %d deep", CX_WALK_DEPTH_MAX);
         return leave_out(walk, place, name, err);
     }
     if (!read_names(fd, name[0] == '\0' ? "." : name, except, &names, err) &&
@@ -414,14 +414,15 @@ static bool walk_root(cx_walk *walk, const cx_walk_root *root, uint32_t number, 
     }
     if (!S_ISDIR(info.st_mode) && root->name[0] == '\0')
         return cx_fail(err, CX_INVALID, "%s is %s", root->path,
-                       S_ISLNK(info.st_mode) ? "a link in a folder of another user" : "no folder");
+                       S_ISLNK(info.st_mode) ? "a link in a directory of another user"
+                                             : "no directory");
 
     bool is_file = !S_ISDIR(info.st_mode);
 
     top->folder =
         openat(above, is_file ? "." : name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | nofollow);
     if (top->folder < 0)
-        return cx_fail_errno(err, "open folder %s", root->path);
+        return cx_fail_errno(err, "open directory %s", root->path);
     if (is_file)
         return walk_file(walk, root, number, top->folder, name, err);
     if (fstat(top->folder, &info) < 0)

@@ -19,7 +19,8 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
 
     if (!is_s3 && strstr(text, "://") != NULL) {
         cx_fail(err, CX_USAGE, "destination %s: no such kind", text);
-        return cx_hint(err, "a folder, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
+        return cx_hint(err,
+                       "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
     }
     /* host:/folder, sftp:host:/folder and s3:host/bucket are how other programs name remote storage. */
     if (!is_s3 && text[strcspn(text, ":/")] == ':') {

@@ -102,9 +102,9 @@ static bool make_below(int folder, const char *name, make_how how, cx_err *err)
     if (how == MAKE)
         return cx_make_folders(path, 0700, NULL, err);
     if (mkdirat(folder, name, 0700) < 0 && errno != EEXIST)
-        return cx_fail_errno(err, "make folder %s", path);
+        return cx_fail_errno(err, "make directory %s", path);
     new_folder = openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    return new_folder < 0 ? cx_fail_errno(err, "open folder %s", path)
+    return new_folder < 0 ? cx_fail_errno(err, "open directory %s", path)
                           : cx_give_to_owner(new_folder, path, err);
 }
 
@@ -120,11 +120,11 @@ static bool enter_folder(struct place *place, const char *name, make_how how, cx
         next = openat(place->folder, name, flags);
     }
     if (next < 0 && errno == ENOTDIR && (flags & O_NOFOLLOW) != 0)
-        return cx_fail(err, CX_PERMISSION, "%s: %s is a link, or not a folder", place->name,
+        return cx_fail(err, CX_PERMISSION, "%s: %s is a link, or not a directory", place->name,
                        name) ||
-               cx_hint(err, "root follows no links in the folders of other users");
+               cx_hint(err, "root follows no links in the directories of other users");
     if (next < 0)
-        return cx_fail_errno(err, "open folder %s", place->name);
+        return cx_fail_errno(err, "open directory %s", place->name);
     cx_fd_close(&place->folder);
     place->folder = next;
     return true;
@@ -159,7 +159,7 @@ static bool open_place(const struct dir *dir, const char *key, make_how how, str
         place->folder = open(dir->root, O_PATH | O_DIRECTORY | O_CLOEXEC);
     }
     if (place->folder < 0)
-        return cx_fail_errno(err, "open folder %s", dir->root);
+        return cx_fail_errno(err, "open directory %s", dir->root);
     at = enter_folders(place, key);
     for (const char *slash; (slash = strchr(at, '/')) != NULL; at = slash + 1) {
         CX_AUTO(cx_free) char *name = cx_strndup(at, (size_t)(slash - at));
@@ -177,7 +177,7 @@ bool cx_dest_dir_open(const char *path, void **self, cx_err *err)
     struct dir *dir;
 
     if (path[0] == '\0')
-        return cx_fail(err, CX_USAGE, "the name of the folder is empty");
+        return cx_fail(err, CX_USAGE, "the name of the directory is empty");
     dir = cx_alloc(1, sizeof *dir);
     dir->root = cx_strdup(path);
     pthread_mutex_init(&dir->mutex, NULL);
@@ -404,7 +404,7 @@ static bool open_below(DIR *above, const char *name, const char *path, DIR **dir
     if (fd < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
         return true;
     if (fd < 0 || (*directory = fdopendir(fd)) == NULL)
-        return cx_fail_errno(err, "open folder %s", path);
+        return cx_fail_errno(err, "open directory %s", path);
     fd = -1;
     return true;
 }
@@ -417,7 +417,7 @@ static bool open_prefix(const struct dir *dir, const char *prefix, DIR **directo
     if (!open_place(dir, prefix, FIND, &place, err))
         return err->code == CX_NOT_FOUND && place.folder >= 0;
     *directory = opendir(place.path);
-    return *directory != NULL || cx_fail_errno(err, "open folder %s", place.name);
+    return *directory != NULL || cx_fail_errno(err, "open directory %s", place.name);
 }
 
 struct listing {
@@ -460,7 +460,7 @@ static bool list_folder(const struct listing *listing, DIR *directory, const cha
                 return false;
         }
     }
-    return errno == 0 || cx_fail_errno(err, "read folder %s/%s", root, prefix);
+    return errno == 0 || cx_fail_errno(err, "read directory %s/%s", root, prefix);
 }
 
 static bool list_objects(void *self, const char *prefix, cx_object_each *each, void *arg,
@@ -490,7 +490,7 @@ static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err 
             S_ISDIR(info.st_mode))
             cx_list_add(names, entry->d_name);
     }
-    return errno == 0 || cx_fail_errno(err, "read folder %s/%s", dir->root, prefix);
+    return errno == 0 || cx_fail_errno(err, "read directory %s/%s", dir->root, prefix);
 }
 
 /* path: of the folder, for people. */
@@ -513,7 +513,7 @@ static bool sweep_folder(DIR *directory, const char *path, int depth, cx_err *er
             return false;
     }
     if (errno != 0)
-        return cx_fail_errno(err, "read folder %s", path);
+        return cx_fail_errno(err, "read directory %s", path);
     held = cx_beneath_path(dirfd(directory), NULL);
     if (!has_hidden || cx_sweep_stages(held, err))
         return true;

@@ -12,7 +12,7 @@ else (if .last.age_seconds > $limit
         then tell("the newest full backup is \(.last_full.age_seconds | hours) old; the schedule allows \($full | hours)")
         else empty end),
      (if (.last.missing_count // 0) > 0
-        then tell("the newest backup is without \(.last.missing_count) files or folders that could not be read: cx-backup create names them")
+        then tell("the newest backup is without \(.last.missing_count) files or directories that could not be read: cx-backup create names them")
         else empty end),
      (if .last.opens_for_all == false
         then tell("not all present recipients can open the newest backup")

@@ -119,7 +119,7 @@ static void check_store(const cx_health_policy *policy, const cx_health_node *no
                 is_away ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
                 !is_away             ? "the shared store answers"
                 : problem[0] != '\0' ? problem
-                                     : "the shared store is away",
+                                     : "the shared store is unavailable",
                 checks);
     if (!is_away)
         cx_judge_as(policy, (cx_judged){"node", node->node_id, CX_CHECK_STORE_STANDBY}, NULL, "",
@@ -302,7 +302,7 @@ static void check_error_rate(const cx_health_policy *policy, const cx_health_nod
     if (json_is_number(count) && failed > 0 && messages < MESSAGES_MIN && failed < FAILURES_MIN)
         cx_judge_as(policy, subject, json_incref((json_t *)percent),
                     policy->rules[subject.kind].healthy.threshold, CX_HEALTH_OK,
-                    "too few messages to tell", checks);
+                    "too few messages to judge", checks);
     else
         judge_field(policy, subject, node, percent, 1, 0, NULL, checks);
 }

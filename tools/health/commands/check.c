@@ -144,7 +144,7 @@ static bool keep_service(json_t *checks, const char *service, cx_err *err)
     return json_array_size(checks) > 0 ||
            cx_fail(err, CX_NOT_FOUND, "no check of a service %s", service) ||
            cx_hint(err, "--all asks all hosts; cx-config services lists those of this host; "
-                        "cx-health services without a name tells whether checks run");
+                        "cx-health services without a name shows whether checks run");
 }
 
 /* ---- printing */

@@ -83,10 +83,9 @@ const cx_command health_dashboard = {
     .name = "dashboard",
     .summary = "a link to this host's dashboard that may silence alerts",
     .description = "Everybody who reaches the dashboard may read it. Changes need the token in "
-                   "this link, which names you as the owner of a silence. The link is valid "
-                   "until `expires_at` or until the watcher starts again. Keep it to yourself. "
-                   "From another machine: ssh -L 9180:127.0.0.1:9180 HOST, with the port of "
-                   "--listen.",
+                   "this link, which names you as the owner of a silence. The link is valid until "
+                   "`expires_at` or until the watcher starts again. Keep it to yourself. From "
+                   "another host: ssh -L 9180:127.0.0.1:9180 HOST, with the port of --listen.",
     .options = options,
     .options_size = sizeof(struct dashboard_options),
     .run = dashboard,

@@ -113,8 +113,9 @@ static void add_action_metrics(const json_t *actions, cx_buffer *text)
     cx_buffer_add_text(text, "# HELP cx_action_failures_total Failures of an action, ever\n"
                              "# TYPE cx_action_failures_total counter\n");
     add_action_samples(actions, "cx_action_failures_total", "failures_total", text);
-    cx_buffer_add_text(text, "# HELP cx_alerts_not_delivered Notices that wait for a receiver that "
-                             "refuses them or is away\n# TYPE cx_alerts_not_delivered gauge\n");
+    cx_buffer_add_text(text,
+                       "# HELP cx_alerts_not_delivered Notices that wait for a receiver that "
+                       "refuses them or is unavailable\n# TYPE cx_alerts_not_delivered gauge\n");
     add_action_samples(actions, "cx_alerts_not_delivered", "not_delivered", text);
 }
 
@@ -158,7 +159,7 @@ static void add_member_metrics(const watch_view *view, cx_buffer *text)
     json_t *member;
 
     cx_buffer_add_text(text,
-                       "# HELP cx_member Always 1; status by gossip, state as the node tells\n"
+                       "# HELP cx_member Always 1; status by gossip, state as the node reports it\n"
                        "# TYPE cx_member gauge\n");
     json_array_foreach ((json_t *)view->members, at, member)
         cx_health_sample(
@@ -168,9 +169,9 @@ static void add_member_metrics(const watch_view *view, cx_buffer *text)
                 {"status", cx_json_text_or_empty(member, "status")},
                 {"state", cx_json_text_or_empty(json_object_get(member, "tags"), "state")},
                 {0}});
-    cx_buffer_add_text(text,
-                       "# HELP cx_member_quiet 1: nobody is told of this node, it is drained or "
-                       "in maintenance\n# TYPE cx_member_quiet gauge\n");
+    cx_buffer_add_text(
+        text, "# HELP cx_member_quiet 1: nobody is notified about this node, it is drained or "
+              "in maintenance\n# TYPE cx_member_quiet gauge\n");
     json_array_foreach ((json_t *)view->quiet, at, member)
         cx_health_sample(
             text, "cx_member_quiet", 1,

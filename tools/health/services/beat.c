@@ -25,7 +25,7 @@ struct beat_options {
 
 static const cx_option options[] = {
     {"failed", CX_FLAG(struct beat_options, failed), NULL, NULL,
-     "the job failed: people are told at once"},
+     "the job failed: people are notified at once"},
     {0},
 };
 
@@ -217,7 +217,7 @@ static bool run_and_report(cx_run *run, cx_err *err)
     has_failed = run->exit_status != 0;
     if (cx_interrupted() ? !report_by_other(run, has_failed, &problem)
                          : !report(run, has_failed, ignored, &problem))
-        cx_remark(run, "nobody was told that %s ran: %s", run->args[0], problem.message);
+        cx_remark(run, "could not report that %s ran: %s", run->args[0], problem.message);
     return pid != 0;
 }
 
@@ -243,7 +243,7 @@ const cx_command health_beat = {
     .arguments = "SERVICE.CHECK [-- CMD…]",
     .arguments_min = 1,
     .arguments_max = 0,
-    .summary = "report that a regular job ran, so that people are told when it does not",
+    .summary = "report that a regular job ran, so that people are notified when it does not",
     .description =
         "With CMD, it runs the command and reports whether it worked; the output and the exit "
         "status are those of the command. The service's description says how often the job must "

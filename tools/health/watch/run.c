@@ -43,7 +43,7 @@ static bool run_watch(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_watch = {
     .name = "watch",
-    .summary = "watch the cluster in the foreground, and tell people when something is wrong",
+    .summary = "watch the cluster in the foreground, and notify people when something is wrong",
     .description =
         "Every group of checks of health.yaml is made on its own interval against all members. "
         "An alert of alerts.yaml is pending while its condition holds for less than its "

@@ -91,9 +91,9 @@ static void apply_limit(node_state_limits *limits, const measurement *job)
     if (agent == NULL || node_agent_spec(agent)->state_bytes != job->limit)
         return;
     if (!job->is_measured)
-        why = cx_format("its state folder can't be measured: %s", job->err.message);
+        why = cx_format("its state directory can't be measured: %s", job->err.message);
     else if (job->bytes > job->limit)
-        why = cx_format("its state folder holds more than limits.state_bytes (%lld) allows",
+        why = cx_format("its state directory holds more than limits.state_bytes (%lld) allows",
                         (long long)job->limit);
     node_agent_apply_state_limit(agent, job->bytes > job->limit / 100 * NEAR_PERCENT, why);
 }
@@ -166,7 +166,7 @@ bool node_state_limits_open(struct event_base *loop, const char *data_dir, node_
     limits->agents = agents;
     limits->timer = evtimer_new(loop, on_timer, limits);
     if (!cx_pool_open(loop, 1, 1, &limits->pool, err))
-        return cx_wrap(err, "measure state folders");
+        return cx_wrap(err, "measure state directories");
     cx_timer_set(limits->timer, PAUSE_MIN_MS);
     *result = CX_TAKE(limits);
     return true;

@@ -65,7 +65,8 @@ static void accept_version(node_hosting *hosting, const char *node_id, node_plac
     learned->hosting = hosting;
     learned->node_id = cx_strdup(node_id);
     learned->agent = cx_strdup(placed->id);
-    learned->detail = cx_format("version %lld, told by %s", (long long)placed->version, node_id);
+    learned->detail =
+        cx_format("version %lld, reported by %s", (long long)placed->version, node_id);
     learned->role = cx_role_word(who->role);
     learned->verb = node_orders_verb(placed);
     node_who(who, learned->who);
@@ -90,7 +91,7 @@ static void refuse_version(node_hosting *hosting, const char *node_id, const nod
     if (hosted->refused_version == offered->version)
         return;
     hosted->refused_version = offered->version;
-    cx_wrap(&err, "agent %s, told by %s", offered->id, node_id);
+    cx_wrap(&err, "agent %s, reported by %s", offered->id, node_id);
     if (err.hint[0] == '\0')
         cx_hint(&err, "an administrator deploys it again: cx-agents deploy");
     cx_log_error(hosting->options.log, CX_WARN, "agent_refused", &err);

@@ -330,7 +330,7 @@ static void forget_aims(lane_out *lane)
 static const char *why_not(const node_target *target)
 {
     switch (target->kind) {
-    case NODE_TARGET_AWAY: return "the node that hosts it, or may have it, is away";
+    case NODE_TARGET_AWAY: return "the node that hosts it, or may have it, is unreachable";
     case NODE_TARGET_BETWEEN: return "it is on its way to another node";
     case NODE_TARGET_LOCAL:
     case NODE_TARGET_PEER:

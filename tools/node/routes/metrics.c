@@ -115,7 +115,7 @@ static void add_host(const node_self *node, cx_buffer *text)
     add_value(text, "disk_percent", "gauge",
               "Use of the fullest file system that the node writes to: blocks, inodes or a quota.",
               node_disks_used_percent(node->disks));
-    add_value(text, "disk_free_bytes", "gauge", "Free bytes of the data folder's file system.",
+    add_value(text, "disk_free_bytes", "gauge", "Free bytes of the data directory's file system.",
               (double)node_disks_free_bytes(node->disks));
     add_value(text, "can_store", "gauge", "1 while messages can be stored here.",
               node_disks_can_store(node->disks));

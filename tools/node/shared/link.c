@@ -140,7 +140,7 @@ static void set_away(shared_link *link, const cx_err *why)
 {
     bool was_away = link->problem.code != CX_OK;
 
-    cx_fail(&link->problem, CX_UNAVAILABLE, "the shared store is away: %s", why->message);
+    cx_fail(&link->problem, CX_UNAVAILABLE, "the shared store is unavailable: %s", why->message);
     cx_hint(&link->problem, "%s",
             why->hint[0] != '\0'
                 ? why->hint

@@ -19,7 +19,7 @@
   when: not ansible_check_mode
 
 # What is in it decides which backups are trusted: the service may read it and change nothing.
-- name: Make the folder of the keys
+- name: Make the directory of the keys
   ansible.builtin.file:
     path: "{{ cx_backup_keys_dir }}"
     state: directory

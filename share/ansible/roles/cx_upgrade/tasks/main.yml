@@ -7,7 +7,7 @@
   check_mode: false
   when: cx_upgrade_to | length > 0
 
-# Node by node, the cluster well after each; it stops at the first failure and brings that node back.
+# Node by node, the cluster healthy after each; it stops at the first failure and brings that node back.
 - name: Upgrade the cluster
   ansible.builtin.command:
     argv: "{{ ['caxton', 'cluster', 'upgrade', 'start', '--config', cx_config, '--to', cx_upgrade_to, '--yes']
