@@ -135,26 +135,6 @@ static void an_address_that_is_more_than_one_is_refused(void **state)
     }
 }
 
-static void waits_double_up_to_the_longest(void **state)
-{
-    (void)state;
-    for (uint32_t random = 0; random < 5; random++) {
-        int64_t last = 0;
-
-        for (int64_t failures = 1; failures < 100; failures++) {
-            int64_t wait = cx_action_wait_ms(failures, random * 123456789u);
-
-            assert_true(wait <= CX_ACTION_WAIT_MAX_MS);
-            assert_true(wait >= CX_ACTION_WAIT_FIRST_MS * 4 / 5);
-            if (failures < 8)
-                assert_true(wait > last);
-            else if (failures > 10)
-                assert_true(wait >= CX_ACTION_WAIT_MAX_MS * 4 / 5);
-            last = wait;
-        }
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,7 +144,6 @@ int main(void)
         cmocka_unit_test(alertmanager_gets_labels_that_do_not_change),
         cmocka_unit_test(a_mail_is_one_mail_whatever_is_in_it),
         cmocka_unit_test(an_address_that_is_more_than_one_is_refused),
-        cmocka_unit_test(waits_double_up_to_the_longest),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

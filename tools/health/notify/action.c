@@ -15,7 +15,6 @@ enum {
     ANSWER_MAX = 64 * 1024,
     OUTPUT_MAX = 16 * 1024,
     SAID_MAX = 200, /* of an answer, in a message */
-    DOUBLINGS_MAX = 16,
     ASKED_MAX_SECONDS = 3600, /* the longest pause that a receiver gets */
     /* Alertmanager ends a firing alert after this time: three refreshes may get lost. */
     ALERTMANAGER_ENDS_MS = 4 * 60 * 1000,
@@ -324,14 +323,4 @@ bool cx_action_send(const char *name, const json_t *definition, const json_t *no
     cx_action_secrets_hide(&sending.secrets, outcome->refused);
     cx_action_secrets_free(&sending.secrets);
     return is_sent;
-}
-
-int64_t cx_action_wait_ms(int64_t failures, uint32_t random)
-{
-    int64_t doublings = failures < 1 ? 0 : failures > DOUBLINGS_MAX ? DOUBLINGS_MAX : failures - 1;
-    int64_t wait_ms = (int64_t)CX_ACTION_WAIT_FIRST_MS << doublings;
-
-    if (wait_ms > CX_ACTION_WAIT_MAX_MS)
-        wait_ms = CX_ACTION_WAIT_MAX_MS;
-    return wait_ms - wait_ms / 5 + (int64_t)random % (wait_ms / 5 + 1);
 }

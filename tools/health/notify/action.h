@@ -12,11 +12,7 @@
 #include "base/json.h"
 #include "base/log.h"
 
-enum {
-    CX_ACTION_GROUP_MAX = 50,
-    CX_ACTION_WAIT_FIRST_MS = 1000,
-    CX_ACTION_WAIT_MAX_MS = 5 * 60 * 1000,
-};
+enum { CX_ACTION_GROUP_MAX = 50 };
 
 /* How many notices one message may carry. */
 size_t cx_action_group_max(const json_t *definition);
@@ -36,7 +32,3 @@ typedef struct cx_action_outcome {
  * SMTP's 4xx. */
 CX_MUST_CHECK bool cx_action_send(const char *name, const json_t *definition, const json_t *notices,
                                   const cx_log *log, cx_action_outcome *outcome, cx_err *err);
-
-/* The wait after the given number of failures in a row (1, 2, …), doubling from WAIT_FIRST to
- * WAIT_MAX; a fifth of it is chance (random: any 32 bits). */
-int64_t cx_action_wait_ms(int64_t failures, uint32_t random);

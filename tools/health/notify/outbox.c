@@ -179,7 +179,7 @@ void watch_outbox_add_refusals(const watch_outbox *outbox, json_t *list)
 void watch_outbox_add_failing(const watch_outbox *outbox, cx_list *names)
 {
     for (size_t i = 0; i < outbox->action_count; i++)
-        if (outbox->actions[i]->late > 0 && !outbox->actions[i]->works)
+        if (watch_action_is_failing(outbox->actions[i]))
             cx_list_add(names, outbox->actions[i]->name);
 }
 
@@ -194,7 +194,7 @@ json_t *watch_outbox_actions(const watch_outbox *outbox)
             actions,
             json_pack("{s:o, s:s, s:b, s:I, s:I, s:I, s:o}", "name", cx_json_text(action->name),
                       "type", cx_json_text_or_empty(action->definition, "type"), "settled",
-                      action->settled, "failures", (json_int_t)action->waiting_failures,
+                      action->settled, "failures", (json_int_t)action->state.failures,
                       "failures_total", (json_int_t)watch_action_failures(action), "not_delivered",
                       (json_int_t)action->late, "error", cx_json_text_or_null(action->why)));
     }

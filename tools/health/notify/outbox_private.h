@@ -3,6 +3,7 @@
 
 #include "loop/pool.h"
 #include "outbox.h"
+#include "retry.h"
 
 /* One action of the policy. */
 typedef struct watch_action {
@@ -12,16 +13,13 @@ typedef struct watch_action {
     json_int_t receiver, stamp; /* as cx_action_receivers; 0: the log */
     bool has_changed;           /* since the last attempt began: what waits is due at once */
     struct event *timer;
-    bool busy, again;        /* again: something new came meanwhile */
-    bool settled;            /* nothing is due now */
-    size_t waiting_failures; /* in a row: 0 is well */
-    bool is_known;           /* its notices in the outbox were looked at */
-    bool works;              /* the last attempt had success */
-    bool refuses;            /* the last attempt was refused, so the receiver is reachable */
-    bool is_alone;           /* notices are sent one by one, since a group was refused */
-    size_t late;             /* notices that wait though the retries are used up */
-    char why[512];           /* "refused: …" or "failed: …", of the last of them */
-    json_t *sent;            /* ids of notices that were sent, and could not be deleted; a list */
+    bool busy, again; /* again: something new came meanwhile */
+    bool settled;     /* nothing is due now */
+    bool is_known;    /* its notices in the outbox were looked at */
+    receiver_state state;
+    size_t late;   /* notices that wait though the retries are used up */
+    char why[512]; /* "refused: …" or "failed: …", of the last of them */
+    json_t *sent;  /* ids of notices that were sent, and could not be deleted; a list */
 } watch_action;
 
 struct watch_outbox {
@@ -59,6 +57,8 @@ void watch_put_back(json_t **list, json_t **earlier);
 void watch_actions_update(watch_outbox *outbox);
 void watch_actions_close(watch_outbox *outbox);
 int64_t watch_action_failures(const watch_action *action); /* ever */
+/* Its notices are late, and its last attempt has not delivered any. */
+bool watch_action_is_failing(const watch_action *action);
 
 /* ---- outbox_stand_in.c: who is told when a receiver does not take its notices */
 

@@ -1,4 +1,4 @@
-/* Sends saved notices to their receivers, and tries again after a failure. */
+/* Sends saved notices to their receivers, and carries out what retry.h decides after each attempt. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,7 +10,6 @@
 
 enum {
     TROUBLE_WAIT_MS = 5000,
-    AWAY_MS = 20 * 1000,   /* a receiver may restart: nobody else is told before */
     OVER_MS = 3600 * 1000, /* an alert that began before and is over is not sent any more */
     WAITING_MAX = 1000,    /* notices of a late action that others are told of */
 };
@@ -25,17 +24,13 @@ struct send_job {
     json_int_t receiver;
     bool is_due; /* all that waits, whatever its time */
     const cx_log *log;
-    json_t *unsaved;     /* {"action","notice"} that are nowhere but here; NULL: none */
-    json_t *sent_before; /* as the action's `sent` */
-    int64_t failures;    /* of this action in a row */
-    int64_t retries;
-    bool is_alone; /* as the action's */
+    json_t *unsaved;      /* {"action","notice"} that are nowhere but here; NULL: none */
+    json_t *sent_before;  /* as the action's `sent` */
+    receiver_state state; /* of the action, before the attempt */
+    enum { FROM_OUTBOX, FROM_MEMORY, FROM_NOWHERE } source; /* NOWHERE: the outbox can't be read */
     cx_notice_batch batch;
-    json_t *waiting;    /* all notices of the action, when it is late; NULL else */
-    bool from_memory;   /* the batch is of `unsaved` */
-    int64_t next_at_ms; /* when there is more to do; 0: nothing is left */
-    bool sent, gave_up, failed;
-    bool late;            /* not sent, and the retries are used up */
+    retry_plan plan;      /* next_at_ms 0: nothing is left to send */
+    json_t *waiting;      /* all notices of the action, when it is late; NULL else */
     bool forgotten, kept; /* sent_before is out of the outbox; the batch is still in it */
     cx_err err;
     cx_err trouble; /* with the outbox */
@@ -51,70 +46,78 @@ static int64_t age_ms(const json_t *notice, int64_t wall_ms)
                                                                                 : 0;
 }
 
-/* Keeps only the notices of the group that are too old, to give them up: the others are tried again. False:
- * none is too old. */
-static bool keep_expired(cx_notice_batch *batch, int64_t wall_ms)
+static size_t batch_max(const struct send_job *job)
+{
+    return job->state.one_by_one ? 1 : cx_action_group_max(job->definition);
+}
+
+/* Whether the batch needs no further attempt. */
+static bool is_finished(const retry_plan *plan)
+{
+    return plan->verdict == RETRY_DONE || plan->verdict == RETRY_EXPIRED;
+}
+
+/* Only the notices that have expired are given up: the others are tried again. */
+static void keep_expired(cx_notice_batch *batch, int64_t wall_ms)
 {
     size_t count = 0;
 
-    while (age_ms(json_array_get(batch->notices, count), wall_ms) > cx_health_outbox_keep_ms)
+    while (retry_is_expired(age_ms(json_array_get(batch->notices, count), wall_ms)))
         count++;
-    if (count == 0)
-        return false;
     while (json_array_size(batch->notices) > count)
         json_array_remove(batch->notices, json_array_size(batch->notices) - 1);
     if (batch->count > count)
         batch->count = count;
-    return true;
 }
 
-/* The group was sent, or given up. When it can't be taken out of the outbox, that is remembered, so that it
- * is not sent again. */
-static void record_outcome(struct send_job *job, cx_health_store *store)
+/* When the batch can't be taken out of the outbox, that is remembered, so that it is not sent again. */
+static void remove_batch(struct send_job *job, cx_health_store *store)
 {
-    job->next_at_ms = cx_wall_ms();
-    if (job->from_memory)
-        return;
-    job->kept = job->sent ? !cx_health_store_done(store, &job->batch, &job->trouble)
-                          : !cx_health_store_give_up(store, &job->batch, &job->trouble);
+    if (job->source == FROM_OUTBOX)
+        job->kept = job->plan.verdict == RETRY_DONE
+                        ? !cx_health_store_done(store, &job->batch, &job->trouble)
+                        : !cx_health_store_give_up(store, &job->batch, &job->trouble);
 }
 
-/* The notices are tried again, whatever the reason: soon at first, then every few minutes, until the
- * receiver takes them. A group that was refused is sent one by one, since the receiver may refuse only one
- * notice of it. */
-static void settle_failure(struct send_job *job, cx_health_store *store)
+static void delay_batch(struct send_job *job, cx_health_store *store)
 {
-    int64_t wall_ms = cx_wall_ms();
-    int64_t failures = job->failures + 1;
     CX_AUTO(cx_free)
     char *why =
         cx_format("%s: %s", job->outcome.retryable ? "failed" : "refused", job->err.message);
-    int64_t away_ms = age_ms(json_array_get(job->batch.notices, 0), wall_ms);
-    uint32_t random = 0;
 
-    if (job->batch.failures >= failures)
-        failures = job->batch.failures + 1;
-    job->gave_up = keep_expired(&job->batch, wall_ms);
-    if (job->gave_up) {
-        record_outcome(job, store);
-        return;
-    }
-    job->late = failures > job->retries && (!job->outcome.retryable || away_ms >= AWAY_MS);
-    cx_random(&random, sizeof random);
-    job->next_at_ms = wall_ms + cx_action_wait_ms(failures, random);
-    if (away_ms < AWAY_MS && job->next_at_ms > wall_ms + AWAY_MS - away_ms)
-        job->next_at_ms = wall_ms + AWAY_MS - away_ms;
-    if (job->next_at_ms < wall_ms + job->outcome.wait_ms)
-        job->next_at_ms = wall_ms + job->outcome.wait_ms;
-    if (job->late && !job->outcome.retryable && json_array_size(job->batch.notices) > 1)
-        job->next_at_ms = wall_ms;
     snprintf(job->err.message, sizeof job->err.message, "%s", why);
-    if (job->from_memory ||
-        !cx_health_store_delay(store, &job->batch, job->next_at_ms, why, &job->trouble))
+    if (job->source == FROM_MEMORY ||
+        !cx_health_store_delay(store, &job->batch, job->plan.next_at_ms, why, &job->trouble))
         return; /* the action's timer waits all the same */
-    if (job->late &&
+    if (job->plan.verdict == RETRY_LATE &&
         !cx_health_store_lane(store, job->name, WAITING_MAX, &job->waiting, &job->trouble))
         job->waiting = NULL;
+}
+
+static void send_batch(struct send_job *job, cx_health_store *store)
+{
+    bool is_sent = cx_action_send(job->name, job->definition, job->batch.notices, job->log,
+                                  &job->outcome, &job->err);
+    int64_t wall_ms = cx_wall_ms();
+    send_attempt attempt = {
+        .result = is_sent                  ? SEND_DELIVERED
+                  : job->outcome.retryable ? SEND_RETRYABLE
+                                           : SEND_REFUSED,
+        .retries = cx_json_int_or_zero(job->definition, "retries"),
+        .count = json_array_size(job->batch.notices),
+        .failures = job->batch.failures,
+        .age_ms = age_ms(json_array_get(job->batch.notices, 0), wall_ms),
+        .pause_ms = job->outcome.wait_ms,
+    };
+
+    cx_random(&attempt.random, sizeof attempt.random);
+    job->plan = retry_decide(&job->state, &attempt, wall_ms);
+    if (job->plan.verdict == RETRY_EXPIRED)
+        keep_expired(&job->batch, wall_ms);
+    if (is_finished(&job->plan))
+        remove_batch(job, store);
+    else
+        delay_batch(job, store);
 }
 
 static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_err *err)
@@ -133,43 +136,30 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
     if (job->is_due &&
         !cx_health_store_done(*store, &(cx_notice_batch){.action = job->name}, &job->trouble))
         job->is_due = false; /* they are sent at their time */
-    if (job->failures > 0 &&
+    if (job->state.failures > 0 &&
         !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, &job->trouble))
         return false;
     return cx_health_store_take(
         *store,
         &(cx_notice_query){.action = job->name,
-                           .max = job->is_alone ? 1 : cx_action_group_max(job->definition),
-                           .is_alone = job->is_alone,
-                           .retries = job->retries,
+                           .max = batch_max(job),
+                           .is_alone = job->state.one_by_one,
+                           .retries = cx_json_int_or_zero(job->definition, "retries"),
                            .skip = skip},
         cx_wall_ms(), &job->batch, err);
 }
 
 static void take_from_memory(struct send_job *job)
 {
-    size_t max = job->is_alone ? 1 : cx_action_group_max(job->definition), at;
+    size_t max = batch_max(job), at;
     json_t *item;
 
     cx_notice_batch_free(&job->batch);
-    job->from_memory = true;
+    job->source = FROM_MEMORY;
     job->batch.notices = json_array();
     json_array_foreach (job->unsaved, at, item)
         if (at < max)
             json_array_append(job->batch.notices, json_object_get(item, "notice"));
-}
-
-/* Notices in the outbox are older than those in memory, and go first. */
-static bool take_notice(struct send_job *job, cx_health_store **store, cx_err *err)
-{
-    bool taken = take_from_outbox(job, store, err);
-    bool nothing = !taken || (job->batch.notices == NULL && job->batch.next_ms == 0);
-
-    if (!taken)
-        job->trouble = *err;
-    if (nothing && job->unsaved != NULL)
-        take_from_memory(job);
-    return taken || job->from_memory;
 }
 
 static void send_work(void *data)
@@ -177,16 +167,17 @@ static void send_work(void *data)
     struct send_job *job = data;
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
 
-    job->failed = !take_notice(job, &store, &job->err);
-    job->next_at_ms = job->batch.next_ms;
-    if (job->failed || job->batch.notices == NULL)
-        return;
-    job->sent = cx_action_send(job->name, job->definition, job->batch.notices, job->log,
-                               &job->outcome, &job->err);
-    if (job->sent)
-        record_outcome(job, store);
-    else
-        settle_failure(job, store);
+    if (!take_from_outbox(job, &store, &job->err)) {
+        job->source = FROM_NOWHERE;
+        job->trouble = job->err;
+    }
+    /* Notices in the outbox are older than those in memory, and go first. */
+    if (job->unsaved != NULL &&
+        (job->source == FROM_NOWHERE || (job->batch.notices == NULL && job->batch.next_ms == 0)))
+        take_from_memory(job);
+    job->plan.next_at_ms = job->batch.next_ms;
+    if (job->source != FROM_NOWHERE && job->batch.notices != NULL)
+        send_batch(job, store);
 }
 
 /* ---- in the loop */
@@ -220,17 +211,18 @@ static void log_end(watch_action *action, const struct send_job *job)
 
     if (job->trouble.code != CX_OK)
         cx_log_error(log, CX_ERROR, "outbox_failed", &job->trouble);
-    if (job->sent)
+    if (job->plan.verdict == RETRY_DONE) {
         cx_log_write(log, CX_INFO, job->receiver != 0 ? "sent" : "logged", "{s:s, s:I, s:I}",
                      "action", action->name, "notices", count, "failures_before",
-                     (json_int_t)action->waiting_failures);
-    if (job->sent && job->outcome.refused[0] != '\0')
-        cx_log_write(log, CX_WARN, "not_to_all", "{s:s, s:o}", "action", action->name, "reason",
-                     cx_json_text(job->outcome.refused));
-    if (job->sent)
+                     (json_int_t)action->state.failures);
+        if (job->outcome.refused[0] != '\0')
+            cx_log_write(log, CX_WARN, "not_to_all", "{s:s, s:o}", "action", action->name, "reason",
+                         cx_json_text(job->outcome.refused));
         return;
+    }
     /* The first time the log has all of them: they may have reached nobody. */
-    if (job->gave_up || (job->late && action->late == 0))
+    if (job->plan.verdict == RETRY_EXPIRED ||
+        (job->plan.verdict == RETRY_LATE && action->late == 0))
         cx_log_write(log, CX_ERROR, "gave_up", "{s:s, s:o, s:O}", "action", action->name, "reason",
                      cx_json_text(job->err.message), "notices", job->batch.notices);
     else if (job->batch.notices != NULL)
@@ -268,17 +260,19 @@ static void give_back(watch_outbox *outbox, struct send_job *job)
 
     if (job->unsaved == NULL)
         return;
-    if (job->from_memory && (job->sent || job->gave_up))
+    if (job->source == FROM_MEMORY && is_finished(&job->plan))
         settled = json_array_size(job->batch.notices);
     for (size_t i = settled; i < json_array_size(job->unsaved); i++)
         json_array_insert(outbox->notices, i - settled, json_array_get(job->unsaved, i));
-    if (job->from_memory && job->late && !job->outcome.retryable) /* the others come first now */
+    /* Refused notices go to the end, so that they do not hold up the others. */
+    if (job->source == FROM_MEMORY && job->plan.verdict == RETRY_LATE &&
+        job->plan.receiver.last == SEND_REFUSED)
         for (size_t i = 0; i < json_array_size(job->batch.notices); i++) {
             json_array_append(outbox->notices, json_array_get(outbox->notices, 0));
             json_array_remove(outbox->notices, 0);
         }
-    if (json_array_size(job->unsaved) > settled && job->next_at_ms == 0)
-        job->next_at_ms = cx_wall_ms();
+    if (json_array_size(job->unsaved) > settled && job->plan.next_at_ms == 0)
+        job->plan.next_at_ms = cx_wall_ms();
     outbox->carried--;
     cx_json_free(&job->unsaved);
 }
@@ -300,27 +294,34 @@ static void remember_sent(watch_action *action, const struct send_job *job)
 /* Notes what the job says about the receiver. */
 static void judge_action(watch_action *action, const struct send_job *job)
 {
-    const char *why = job->late ? job->err.message : job->batch.late_error;
-    bool tried = !job->failed && job->batch.notices != NULL;
+    bool tried = job->plan.verdict != RETRY_NO_ATTEMPT, is_late = job->plan.verdict == RETRY_LATE;
+    const char *why = is_late ? job->err.message : job->batch.late_error;
 
-    action->settled = !tried || (!job->sent && !job->gave_up);
-    if (job->failed)
+    action->settled = !is_finished(&job->plan);
+    if (job->source == FROM_NOWHERE)
         return;
     /* Without an attempt there is news only of an action that was not known, or has nothing waiting. */
     if (tried || !action->is_known || job->batch.next_ms == 0) {
-        action->late = job->batch.late + (job->late ? json_array_size(job->batch.notices) : 0);
+        action->late = job->batch.late + (is_late ? json_array_size(job->batch.notices) : 0);
         snprintf(action->why, sizeof action->why, "%s", why != NULL && action->late > 0 ? why : "");
     }
     action->is_known = true;
     if (!tried)
         return;
-    action->works = job->sent;
-    action->is_alone = !job->sent && (action->is_alone || (job->late && !job->outcome.retryable));
-    action->refuses = !job->sent && !job->outcome.retryable;
-    action->waiting_failures = job->sent ? 0 : action->waiting_failures + 1;
-    if (!job->sent)
+    action->state = job->plan.receiver;
+    if (job->plan.verdict != RETRY_DONE)
         json_object_set_new(action->outbox->failures, action->name,
                             json_integer(watch_action_failures(action) + 1));
+}
+
+static void set_timer(watch_action *action, const struct send_job *job)
+{
+    int64_t wait_ms = job->plan.next_at_ms - cx_wall_ms();
+
+    if (job->source != FROM_NOWHERE && job->plan.next_at_ms != 0)
+        cx_timer_set(action->timer, wait_ms > 0 ? wait_ms : 0);
+    else if (job->source == FROM_NOWHERE || json_array_size(action->sent) > 0)
+        cx_timer_set(action->timer, TROUBLE_WAIT_MS); /* to read the outbox, or delete from it */
 }
 
 static void send_next(watch_action *action);
@@ -330,27 +331,22 @@ static void send_done(void *data)
     struct send_job *job = data;
     watch_action *action = job->action;
     watch_outbox *outbox = action->outbox;
-    int64_t wait_ms;
 
     give_back(outbox, job);
     remember_sent(action, job);
-    wait_ms = job->failed ? TROUBLE_WAIT_MS : job->next_at_ms - cx_wall_ms();
     action->busy = false;
     log_end(action, job);
     judge_action(action, job);
-    if (job->sent) {
+    if (job->plan.verdict == RETRY_DONE) {
         mark_delivered(outbox, job->batch.notices, job->receiver);
         outbox->options.told(job->batch.notices, outbox->options.arg);
-    } else if (job->gave_up) {
+    } else if (job->plan.verdict == RETRY_EXPIRED) {
         mark_given_up(outbox, job->batch.notices);
-    } else if (job->late) {
+    } else if (job->plan.verdict == RETRY_LATE) {
         watch_stand_in(outbox, job->waiting != NULL ? job->waiting : job->batch.notices);
     }
-    if (json_array_size(action->sent) > 0 && !job->failed && job->next_at_ms == 0)
-        cx_timer_set(action->timer, TROUBLE_WAIT_MS); /* to take them out of the outbox */
-    else if (job->failed || job->next_at_ms != 0)
-        cx_timer_set(action->timer, wait_ms > 0 ? wait_ms : 0);
-    if (job->sent || job->gave_up || job->late)
+    set_timer(action, job);
+    if (is_finished(&job->plan) || job->plan.verdict == RETRY_LATE)
         outbox->options.settled(outbox->options.arg);
     else if (outbox->save_again)
         watch_outbox_save_now(outbox);
@@ -382,9 +378,7 @@ static void send_next(watch_action *action)
     job->receiver = action->receiver;
     job->is_due = action->has_changed;
     job->log = outbox->options.log;
-    job->failures = (int64_t)action->waiting_failures;
-    job->retries = cx_json_int_or_zero(action->definition, "retries");
-    job->is_alone = action->is_alone;
+    job->state = action->state;
     job->sent_before = json_deep_copy(action->sent);
     job->unsaved = take_unsaved(action);
     if (!cx_pool_add(outbox->senders, send_work, send_done, job)) {
@@ -512,6 +506,11 @@ int64_t watch_action_failures(const watch_action *action)
     return cx_json_int_or_zero(action->outbox->failures, action->name);
 }
 
+bool watch_action_is_failing(const watch_action *action)
+{
+    return action->late > 0 && action->state.last != SEND_DELIVERED;
+}
+
 void watch_outbox_wake(watch_outbox *outbox)
 {
     for (size_t i = 0; i < outbox->action_count; i++) {
@@ -522,7 +521,7 @@ void watch_outbox_wake(watch_outbox *outbox)
         if (action->busy)
             action->again = true;
         else if (!evtimer_pending(action->timer, NULL) ||
-                 (action->refuses && outbox->save_failures == 0))
+                 (action->state.last == SEND_REFUSED && outbox->save_failures == 0))
             send_next(action);
     }
 }

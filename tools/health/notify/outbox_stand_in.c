@@ -26,17 +26,12 @@ static const watch_action *find_action(const watch_outbox *outbox, const char *n
     return NULL;
 }
 
-static bool is_failing(const watch_action *action)
-{
-    return action->late > 0 && !action->works;
-}
-
 /* Whether an action reaches a person. The log does not count: maybe nobody reads it. */
 static bool reaches_somebody(const watch_outbox *outbox, const char *name)
 {
     const watch_action *action = find_action(outbox, name);
 
-    return action != NULL && !is_failing(action) &&
+    return action != NULL && !watch_action_is_failing(action) &&
            strcmp(cx_json_text_or_empty(action->definition, "type"), "log") != 0;
 }
 
@@ -134,7 +129,7 @@ static bool all_fail(const watch_outbox *outbox, const json_t *actions)
 
         if (reaches_somebody(outbox, json_string_value(name)))
             return false;
-        fails |= action != NULL && is_failing(action);
+        fails |= action != NULL && watch_action_is_failing(action);
     }
     return fails;
 }
@@ -195,7 +190,7 @@ static void distribute_delivery(watch_outbox *outbox, const json_t *notice)
     json_array_foreach (json_object_get(notice, "actions"), at, name) {
         const watch_action *action = find_action(outbox, json_string_value(name));
 
-        if (action != NULL && !is_failing(action))
+        if (action != NULL && !watch_action_is_failing(action))
             put_and_remember(outbox, entry_of(outbox, notice), action->name, notice);
     }
 }
