@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "loop/lines.h"
+#include "node/agents/lines.h"
 #include "node/leases/claims.h"
 #include "node/routes/routes.h"
 #include "node/store/message.h"

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "loop/backoff.h"
-#include "loop/lines.h"
+#include "node/agents/lines.h"
 #include "node/host/disks.h"
 #include "node/host/window.h"
 

@@ -18,7 +18,7 @@
 #include "base/map.h"
 #include "base/proc.h"
 #include "base/usage.h"
-#include "loop/lines.h"
+#include "lines.h"
 #include "loop/timer.h"
 #include "node/host/cgroup.h"
 #include "node/store/message.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/map.h"
-#include "loop/lines.h"
+#include "lines.h"
 #include "process.h"
 
 enum { NEWS_MAX = 16 * 1024 }; /* bytes of one message of cx-starter */

@@ -11,8 +11,8 @@
 #include "base/time.h"
 #include "gossip/control.h"
 #include "loop/backoff.h"
-#include "loop/lines.h"
 #include "loop/timer.h"
+#include "node/agents/lines.h"
 
 enum {
     RECONNECT_FIRST_MS = 200,

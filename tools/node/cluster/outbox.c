@@ -6,8 +6,8 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "loop/backoff.h"
-#include "loop/lines.h"
 #include "loop/timer.h"
+#include "node/agents/lines.h"
 #include "node/store/queue_embedded.h"
 
 enum {

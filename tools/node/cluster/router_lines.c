@@ -1,7 +1,7 @@
 /* Single messages on their way to another node: those that come in the same turn of the loop, or while a
  * request is under way, go together in the next one. A request costs both nodes more than a message in it. */
-#include "loop/lines.h"
 #include "loop/timer.h"
+#include "node/agents/lines.h"
 #include "router_private.h"
 
 enum {

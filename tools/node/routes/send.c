@@ -11,7 +11,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
-#include "loop/lines.h"
+#include "node/agents/lines.h"
 #include "node/cluster/hosting.h"
 #include "send_private.h"
 
