@@ -145,7 +145,7 @@ $(FUZZ)/system.pch: FORCE
 
 # What simulations run takes longer to run than to build. The precompiled headers fit one FUZZ_OPT only.
 OPTIMISED    := lib/base/%.o lib/gossip/%.o lib/lease/%.o tools/gossip/core/%.o tools/gossip/wire/%.o tools/gossip/sim/%.o \
-                test/unit/test_gossip_%.o test/unit/test_lease_%.o
+                tools/node/leases/recovery_rules.o test/unit/test_gossip_%.o test/unit/test_lease_%.o
 $(OPTIMISED:%=$(FUZZ)/%): private FUZZ_OPT = -O1
 $(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=
 
@@ -154,7 +154,7 @@ $(OPTIMISED:%=$(FUZZ)/%): PRECOMPILED :=
 COVERAGE := -fsanitize=fuzzer-no-link
 $(FUZZ)/test/unit/%.o: COVERAGE += -fno-sanitize-coverage=inline-8bit-counters,pc-table,indirect-calls,trace-cmp,stack-depth
 # No fuzzer's input reaches these files, so they need no counters.
-$(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o): COVERAGE :=
+$(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o tools/node/leases/recovery_rules.o): COVERAGE :=
 
 $(FUZZ)/test/unit/%.o: private CPPFLAGS += -DINSTRUMENTED
 

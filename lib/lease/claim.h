@@ -15,7 +15,7 @@ enum {
     CX_CLAIM_NODES_MAX = 10000,   /* a node that says that it expects more is not believed */
     CX_CLAIM_STRAGGLERS_MS = 100, /* once a majority granted, the others are given so long */
     /* A round that takes longer gives no lease: so a node without memory knows from when on the answers of
-     * the others are complete (recall.h). */
+     * the others are complete (recovery.h). */
     CX_CLAIM_ROUND_MAX_MS = 5000,
     CX_CLAIM_GRACE_MAX_MS = 10000, /* between SIGTERM and SIGKILL for who lost the lease */
 };
@@ -85,7 +85,7 @@ cx_claim_verdict cx_claim_judge(cx_claim *claim, const cx_lease_vote *votes, siz
 /* How many nodes the cluster has, by what granters say: an operator's configuration may not know all, nor a
  * granter that was off. So the highest number is right, unless three or more tell theirs and one alone names it:
  * that node may have been broken into, and its vote does not count. A node that is new grants nothing before a
- * majority knows it (recall.h), so the votes of those that do not know it yet make no lease. */
+ * majority knows it (recovery.h), so the votes of those that do not know it yet make no lease. */
 int64_t cx_claim_expected(int64_t known, const cx_lease_vote *votes, size_t count);
 /* How many of the nodes make a majority. */
 int64_t cx_claim_majority(const cx_claim *claim);

@@ -175,7 +175,7 @@ static void end_lease(cx_granter *granter, const cx_lease_event *event, int64_t 
 
 int64_t cx_lease_fence_limit(int64_t wall_ms)
 {
-    /* Four in each second. They may begin at the seconds since 1970 (recall.h), and a clock may begin anew. */
+    /* Four in each second. They may begin at the seconds since 1970 (recovery.h), and a clock may begin anew. */
     return (INT64_C(1) << 33) + wall_ms / 250;
 }
 

@@ -25,7 +25,7 @@
  * Numbers may have gaps.
  *
  * A granter that forgot what it promised grants nothing until it knows it again, and one that is new
- * grants nothing until enough others count it: recall.h. So two majorities share a granter also when
+ * grants nothing until enough others count it: recovery.h. So two majorities share a granter also when
  * the cluster grows. It gets smaller only by nodes that left or were removed, and these grant nothing.
  *
  * What this cannot do: clearing by force frees a name while its holder may still believe in it; the

@@ -7,14 +7,14 @@
 #include <cmocka.h>
 
 #include "lease/grant.h"
-#include "lease/recall.h"
+#include "node/leases/recovery_rules.h"
 
-enum { BIRTH = 100, LATE_MS = CX_RECALL_SETTLE_MS, HOUR_MS = 3700 * 1000 };
+enum { BIRTH = 100, LATE_MS = CX_RECOVERY_SETTLE_MS, HOUR_MS = 3700 * 1000 };
 
-static cx_recall *open_recall(bool kept, bool lost, int64_t least)
+static cx_recovery *open_recovery(bool kept, bool lost, int64_t least)
 {
-    return cx_recall_open(
-        &(cx_recall_options){
+    return cx_recovery_open(
+        &(cx_recovery_options){
             .node_id = "self", .least = least, .kept = kept, .lost = lost, .birth = BIRTH},
         0);
 }
@@ -22,25 +22,25 @@ static cx_recall *open_recall(bool kept, bool lost, int64_t least)
 /* One letter for each other node: r remembers, and never heard of us; R remembers, and knows us by an older
  * birth; G likewise, and says that we were removed; b knows nothing yet; B does not either, and others know
  * that it once did; x failed; - was not asked yet. */
-static void hear(cx_recall *recall, const char *others, int64_t at_ms)
+static void hear(cx_recovery *recovery, const char *others, int64_t at_ms)
 {
     char name[] = "a";
 
     for (size_t i = 0; others[i] != '\0'; i++, name[0]++)
-        cx_recall_add(recall, name, others[i] == 'B' ? 50 : 0);
+        cx_recovery_add(recovery, name, others[i] == 'B' ? 50 : 0);
     name[0] = 'a';
     for (size_t i = 0; others[i] != '\0'; i++, name[0]++) {
-        const cx_recall_word word = {.birth = 50,
-                                     .remembers = strchr("rRG", others[i]) != NULL,
-                                     .grants = strchr("rRG", others[i]) != NULL,
-                                     .your_birth = others[i] == 'R'   ? 40
-                                                   : others[i] == 'G' ? CX_RECALL_REMOVED
-                                                                      : 0};
+        const cx_recovery_word word = {.birth = 50,
+                                       .remembers = strchr("rRG", others[i]) != NULL,
+                                       .grants = strchr("rRG", others[i]) != NULL,
+                                       .your_birth = others[i] == 'R'   ? 40
+                                                     : others[i] == 'G' ? CX_RECOVERY_REMOVED
+                                                                        : 0};
 
         if (others[i] == 'x')
-            cx_recall_miss_answer(recall, name);
+            cx_recovery_miss_answer(recovery, name);
         else if (others[i] != '-')
-            cx_recall_hear_answer(recall, name, &word, at_ms, at_ms);
+            cx_recovery_hear_answer(recovery, name, &word, at_ms, at_ms);
     }
 }
 
@@ -50,40 +50,40 @@ static void a_granter_grants_once_it_knows_enough(void **state)
         const char *name, *others;
         bool kept, lost;
         int64_t least, at_ms;
-        cx_recall_verdict verdict;
+        cx_recovery_verdict verdict;
     } rows[] = {
-        {"alone", "", false, false, 1, 0, CX_RECALL_KNOWN},
-        {"a new cluster, not all there", "b-", false, false, 3, 0, CX_RECALL_ASK},
-        {"a new cluster, one never seen", "b", false, false, 3, 0, CX_RECALL_ASK},
-        {"a new cluster", "bb", false, false, 3, 0, CX_RECALL_KNOWN},
-        {"all but one forgot", "Bb", false, false, 3, 0, CX_RECALL_ASK},
-        {"new among three", "rr-", false, false, 1, 0, CX_RECALL_KNOWN},
-        {"new in the smaller half of a cut", "rxx", false, false, 1, 0, CX_RECALL_ASK},
-        {"new, and another one is new, too", "rrb-", false, false, 1, 0, CX_RECALL_KNOWN},
-        {"many are new beside one", "rbbb", false, false, 1, 0, CX_RECALL_KNOWN},
-        {"new beside one that lost its memory", "rBx", false, false, 1, 0, CX_RECALL_ASK},
-        {"lost, told at once", "RR", false, false, 3, 0, CX_RECALL_ASK},
-        {"lost, told when all has settled", "RR", false, false, 3, LATE_MS, CX_RECALL_KNOWN},
-        {"lost, one is away", "Rx", false, false, 3, LATE_MS, CX_RECALL_ASK},
-        {"lost, one of five is away", "RRRx", false, false, 5, LATE_MS, CX_RECALL_KNOWN},
-        {"lost, two of five are away", "RRxx", false, false, 5, LATE_MS, CX_RECALL_ASK},
-        {"lost, and the longest lease is over", "Rx", false, false, 3, HOUR_MS, CX_RECALL_OVER},
-        {"a copy counts as lost", "Rx", true, true, 3, LATE_MS, CX_RECALL_ASK},
-        {"kept, not all asked", "r-", true, false, 3, 0, CX_RECALL_ASK},
-        {"kept, all asked", "rx", true, false, 3, 0, CX_RECALL_KNOWN},
-        {"kept, nobody answers", "--", true, false, 3, CX_RECALL_KEPT_MS, CX_RECALL_KNOWN},
-        {"kept, removed meanwhile", "Gxx", true, false, 3, LATE_MS, CX_RECALL_ASK},
-        {"kept, removed, let in again", "Grx", true, false, 3, 0, CX_RECALL_KNOWN},
+        {"alone", "", false, false, 1, 0, CX_RECOVERY_KNOWN},
+        {"a new cluster, not all there", "b-", false, false, 3, 0, CX_RECOVERY_ASK},
+        {"a new cluster, one never seen", "b", false, false, 3, 0, CX_RECOVERY_ASK},
+        {"a new cluster", "bb", false, false, 3, 0, CX_RECOVERY_KNOWN},
+        {"all but one forgot", "Bb", false, false, 3, 0, CX_RECOVERY_ASK},
+        {"new among three", "rr-", false, false, 1, 0, CX_RECOVERY_KNOWN},
+        {"new in the smaller half of a cut", "rxx", false, false, 1, 0, CX_RECOVERY_ASK},
+        {"new, and another one is new, too", "rrb-", false, false, 1, 0, CX_RECOVERY_KNOWN},
+        {"many are new beside one", "rbbb", false, false, 1, 0, CX_RECOVERY_KNOWN},
+        {"new beside one that lost its memory", "rBx", false, false, 1, 0, CX_RECOVERY_ASK},
+        {"lost, told at once", "RR", false, false, 3, 0, CX_RECOVERY_ASK},
+        {"lost, told when all has settled", "RR", false, false, 3, LATE_MS, CX_RECOVERY_KNOWN},
+        {"lost, one is away", "Rx", false, false, 3, LATE_MS, CX_RECOVERY_ASK},
+        {"lost, one of five is away", "RRRx", false, false, 5, LATE_MS, CX_RECOVERY_KNOWN},
+        {"lost, two of five are away", "RRxx", false, false, 5, LATE_MS, CX_RECOVERY_ASK},
+        {"lost, and the longest lease is over", "Rx", false, false, 3, HOUR_MS, CX_RECOVERY_OVER},
+        {"a copy counts as lost", "Rx", true, true, 3, LATE_MS, CX_RECOVERY_ASK},
+        {"kept, not all asked", "r-", true, false, 3, 0, CX_RECOVERY_ASK},
+        {"kept, all asked", "rx", true, false, 3, 0, CX_RECOVERY_KNOWN},
+        {"kept, nobody answers", "--", true, false, 3, CX_RECOVERY_KEPT_MS, CX_RECOVERY_KNOWN},
+        {"kept, removed meanwhile", "Gxx", true, false, 3, LATE_MS, CX_RECOVERY_ASK},
+        {"kept, removed, let in again", "Grx", true, false, 3, 0, CX_RECOVERY_KNOWN},
     };
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(cx_recall_close)
-        cx_recall *recall = open_recall(rows[i].kept, rows[i].lost, rows[i].least);
-        cx_recall_verdict verdict;
+        CX_AUTO(cx_recovery_close)
+        cx_recovery *recovery = open_recovery(rows[i].kept, rows[i].lost, rows[i].least);
+        cx_recovery_verdict verdict;
 
-        hear(recall, rows[i].others, rows[i].at_ms);
-        verdict = cx_recall_judge(recall, rows[i].at_ms);
+        hear(recovery, rows[i].others, rows[i].at_ms);
+        verdict = cx_recovery_judge(recovery, rows[i].at_ms);
         if (verdict != rows[i].verdict)
             fail_msg("%s: %d", rows[i].name, (int)verdict);
     }
@@ -91,51 +91,52 @@ static void a_granter_grants_once_it_knows_enough(void **state)
 
 static void the_cluster_gets_smaller_only_by_who_left(void **state)
 {
-    CX_AUTO(cx_recall_close) cx_recall *recall = open_recall(true, false, 2);
+    CX_AUTO(cx_recovery_close) cx_recovery *recovery = open_recovery(true, false, 2);
 
     (void)state;
-    assert_int_equal(cx_recall_expected(recall), 2);
-    hear(recall, "rrxx", 0);
-    assert_int_equal(cx_recall_expected(recall), 5);
-    assert_false(cx_recall_add(recall, "self", 0));
-    assert_true(cx_recall_remove(recall, "d", 0));
-    assert_false(cx_recall_remove(recall, "d", 0));
-    assert_int_equal(cx_recall_expected(recall), 4);
-    assert_true(cx_recall_add(recall, "d", 0)); /* it is back */
-    assert_int_equal(cx_recall_expected(recall), 5);
-    assert_int_equal(cx_recall_birth(recall, "d"), CX_RECALL_REMOVED);
+    assert_int_equal(cx_recovery_expected(recovery), 2);
+    hear(recovery, "rrxx", 0);
+    assert_int_equal(cx_recovery_expected(recovery), 5);
+    assert_false(cx_recovery_add(recovery, "self", 0));
+    assert_true(cx_recovery_remove(recovery, "d", 0));
+    assert_false(cx_recovery_remove(recovery, "d", 0));
+    assert_int_equal(cx_recovery_expected(recovery), 4);
+    assert_true(cx_recovery_add(recovery, "d", 0)); /* it is back */
+    assert_int_equal(cx_recovery_expected(recovery), 5);
+    assert_int_equal(cx_recovery_birth(recovery, "d"), CX_RECOVERY_REMOVED);
 }
 
 /* The data folder of long ago is put back, and nobody answers at the start. */
 static void who_hears_of_a_newer_memory_grants_nothing_any_more(void **state)
 {
-    CX_AUTO(cx_recall_close) cx_recall *recall = open_recall(true, false, 3);
-    const cx_recall_word word = {
+    CX_AUTO(cx_recovery_close) cx_recovery *recovery = open_recovery(true, false, 3);
+    const cx_recovery_word word = {
         .birth = 50, .remembers = true, .grants = true, .your_birth = BIRTH + 10};
 
     (void)state;
-    hear(recall, "xx", 0);
-    cx_recall_grant(recall, 0);
-    (void)cx_recall_hear_question(recall, "a", &word, 10000);
-    assert_false(cx_recall_grants(recall));
-    assert_int_equal(cx_recall_judge(recall, 10000), CX_RECALL_ASK);
-    assert_true(cx_recall_look(recall, 10000).birth > BIRTH + 10);
+    hear(recovery, "xx", 0);
+    cx_recovery_grant(recovery, 0);
+    (void)cx_recovery_hear_question(recovery, "a", &word, 10000);
+    assert_false(cx_recovery_grants(recovery));
+    assert_int_equal(cx_recovery_judge(recovery, 10000), CX_RECOVERY_ASK);
+    assert_true(cx_recovery_look(recovery, 10000).birth > BIRTH + 10);
 }
 
 static void a_node_that_doubts_again_and_again_is_believed_once(void **state)
 {
-    CX_AUTO(cx_recall_close) cx_recall *recall = open_recall(true, false, 3);
-    cx_recall_word word = {.birth = 50, .remembers = true, .grants = true};
+    CX_AUTO(cx_recovery_close) cx_recovery *recovery = open_recovery(true, false, 3);
+    cx_recovery_word word = {.birth = 50, .remembers = true, .grants = true};
 
     (void)state;
-    hear(recall, "rr", 0);
-    cx_recall_grant(recall, 0);
+    hear(recovery, "rr", 0);
+    cx_recovery_grant(recovery, 0);
     for (int i = 0; i < 3; i++) {
-        word.your_birth = i == 0 ? CX_RECALL_BIRTH_MAX : cx_recall_look(recall, 10000).birth + 1;
-        (void)cx_recall_hear_question(recall, "a", &word, 10000);
-        assert_int_equal(cx_recall_grants(recall), i > 0);
-        assert_true(cx_recall_look(recall, 10000).birth <= CX_RECALL_BIRTH_MAX);
-        cx_recall_grant(recall, 10000); /* the others have told */
+        word.your_birth =
+            i == 0 ? CX_RECOVERY_BIRTH_MAX : cx_recovery_look(recovery, 10000).birth + 1;
+        (void)cx_recovery_hear_question(recovery, "a", &word, 10000);
+        assert_int_equal(cx_recovery_grants(recovery), i > 0);
+        assert_true(cx_recovery_look(recovery, 10000).birth <= CX_RECOVERY_BIRTH_MAX);
+        cx_recovery_grant(recovery, 10000); /* the others have told */
     }
 }
 

@@ -14,8 +14,8 @@
 
 #include "lease/claim.h"
 #include "lease/grant.h"
-#include "lease/recall.h"
 #include "long_test.h"
+#include "node/leases/recovery_rules.h"
 
 enum {
     GRANTERS_MAX = 5,
@@ -41,7 +41,7 @@ struct disk {
 
 struct granter {
     cx_granter *core;
-    cx_recall *recall;
+    cx_recovery *recovery;
     struct disk disk, copy;
     bool member, up, is_copy, has_copy;
     int group; /* only those of one group reach each other */
@@ -91,7 +91,7 @@ struct item {
     /* Between granters: `granter` speaks to `to`. */
     size_t to;
     int64_t asked_ms;
-    cx_recall_word word;
+    cx_recovery_word word;
     bool members[GRANTERS_MAX];
     int64_t births[GRANTERS_MAX];
     bool knows_lease, closed;
@@ -237,12 +237,12 @@ static void save_member(struct granter *granter, size_t other, bool removed)
 {
     granter->disk.knows[other] = true;
     granter->disk.removed[other] = removed;
-    granter->disk.births[other] = cx_recall_birth(granter->recall, names[other]);
+    granter->disk.births[other] = cx_recovery_birth(granter->recovery, names[other]);
 }
 
 static void add_member(struct granter *granter, size_t other, int64_t birth)
 {
-    if (cx_recall_add(granter->recall, names[other], birth))
+    if (cx_recovery_add(granter->recovery, names[other], birth))
         save_member(granter, other, false);
 }
 
@@ -268,7 +268,7 @@ static void count_unseen(const struct world *world, size_t at)
 
     for (size_t i = 0; i < world->founders; i++)
         unseen += i != at && !granter->disk.knows[i];
-    cx_recall_set_unseen(granter->recall, unseen);
+    cx_recovery_set_unseen(granter->recovery, unseen);
 }
 
 /* As tools/node does it: once it knows enough, it saves all, and grants. */
@@ -278,15 +278,15 @@ static void look(struct world *world, size_t at)
     int64_t now_ms = granter_now(world, at);
 
     count_unseen(world, at);
-    if (cx_recall_grants(granter->recall) ||
-        cx_recall_judge(granter->recall, now_ms) != CX_RECALL_KNOWN)
+    if (cx_recovery_grants(granter->recovery) ||
+        cx_recovery_judge(granter->recovery, now_ms) != CX_RECOVERY_KNOWN)
         return;
     if (lease_of(granter) != NULL)
         save(granter, lease_of(granter));
     granter->disk.remembers = true;
-    granter->disk.birth = cx_recall_look(granter->recall, now_ms).birth;
+    granter->disk.birth = cx_recovery_look(granter->recovery, now_ms).birth;
     granter->is_copy = false;
-    cx_recall_grant(granter->recall, now_ms);
+    cx_recovery_grant(granter->recovery, now_ms);
 }
 
 static void restart(struct world *world, size_t at)
@@ -300,19 +300,19 @@ static void restart(struct world *world, size_t at)
         return;
     granter->up = true;
     granter->core = cx_granter_open();
-    granter->recall = cx_recall_open(
-        &(cx_recall_options){.node_id = names[at],
-                             .least = (int64_t)world->founders,
-                             .kept = disk->remembers,
-                             .lost = granter->is_copy,
-                             .birth = disk->remembers && !granter->is_copy ? disk->birth
-                                                                           : world->now_ms + 1},
+    granter->recovery = cx_recovery_open(
+        &(cx_recovery_options){.node_id = names[at],
+                               .least = (int64_t)world->founders,
+                               .kept = disk->remembers,
+                               .lost = granter->is_copy,
+                               .birth = disk->remembers && !granter->is_copy ? disk->birth
+                                                                             : world->now_ms + 1},
         now_ms);
     for (size_t i = 0; i < GRANTERS_MAX; i++) {
         if (disk->knows[i])
-            cx_recall_add(granter->recall, names[i], disk->births[i]);
+            cx_recovery_add(granter->recovery, names[i], disk->births[i]);
         if (disk->removed[i])
-            cx_recall_remove(granter->recall, names[i], now_ms);
+            cx_recovery_remove(granter->recovery, names[i], now_ms);
     }
     if (disk->lease.name != NULL) {
         saved = cx_lease_copy(&disk->lease);
@@ -325,7 +325,7 @@ static void stop(struct granter *granter)
 {
     granter->up = false;
     cx_granter_close(&granter->core);
-    cx_recall_close(&granter->recall);
+    cx_recovery_close(&granter->recovery);
 }
 
 static void go_down(struct world *world, size_t at)
@@ -342,7 +342,7 @@ static void send_word(struct world *world, struct item *item)
 {
     const struct granter *from = &world->granter[item->granter];
 
-    item->word = cx_recall_say(from->recall, names[item->to]);
+    item->word = cx_recovery_say(from->recovery, names[item->to]);
     if (from->group == world->granter[item->to].group)
         send_item(world, item);
 }
@@ -360,11 +360,11 @@ static void on_ask(struct world *world, const struct item *item)
                                 .to = i,
                                 .asked_ms = granter_now(world, item->granter)};
 
-        if (!cx_recall_wants(granter->recall, names[i]))
+        if (!cx_recovery_wants(granter->recovery, names[i]))
             continue;
         /* Nobody listens, or nothing comes through: known at once or after a while. */
         if (!world->granter[i].up || world->granter[i].group != granter->group)
-            cx_recall_miss_answer(granter->recall, names[i]);
+            cx_recovery_miss_answer(granter->recovery, names[i]);
         send_word(world, &question);
     }
     push(world, item, ASK_MS);
@@ -383,11 +383,11 @@ static void on_question(struct world *world, const struct item *item)
     if (!granter->up)
         return;
     now_ms = granter_now(world, item->to);
-    (void)cx_recall_hear_question(granter->recall, names[item->granter], &item->word, now_ms);
+    (void)cx_recovery_hear_question(granter->recovery, names[item->granter], &item->word, now_ms);
     save_member(granter, item->granter, false);
-    while ((member = cx_recall_next(granter->recall, &cursor)) != NULL) {
+    while ((member = cx_recovery_next(granter->recovery, &cursor)) != NULL) {
         answer.members[place_of(member)] = true;
-        answer.births[place_of(member)] = cx_recall_birth(granter->recall, member);
+        answer.births[place_of(member)] = cx_recovery_birth(granter->recovery, member);
     }
     lease = lease_of(granter);
     if (lease != NULL) {
@@ -412,10 +412,10 @@ static void on_answer(struct world *world, const struct item *item)
 
     if (!granter->up)
         return;
-    if (cx_recall_hear_answer(granter->recall, names[item->granter], &item->word, item->asked_ms,
-                              now_ms))
+    if (cx_recovery_hear_answer(granter->recovery, names[item->granter], &item->word,
+                                item->asked_ms, now_ms))
         save_member(granter, item->granter, false);
-    if (cx_recall_grants(granter->recall))
+    if (cx_recovery_grants(granter->recovery))
         return;
     for (size_t i = 0; i < GRANTERS_MAX; i++)
         if (item->members[i])
@@ -463,7 +463,7 @@ static void on_see(struct world *world, const struct item *item)
             if (reaches(granter, &world->granter[j]))
                 add_member(granter, j, 0);
             else if (!world->granter[j].member && hears_of_removal(world, i, j) &&
-                     cx_recall_remove(granter->recall, names[j], granter_now(world, i)))
+                     cx_recovery_remove(granter->recovery, names[j], granter_now(world, i)))
                 save_member(granter, j, true);
         }
     push(world, item, between(world, 0, SEE_MS));
@@ -541,7 +541,8 @@ static void remove_dead(struct world *world, size_t at)
     struct granter *by = &world->granter[cx_rng_below(&world->rng, GRANTERS_MAX)];
 
     if (!world->granter[at].member || world->granter[at].up || !by->up ||
-        !cx_recall_remove(by->recall, names[at], granter_now(world, (size_t)(by - world->granter))))
+        !cx_recovery_remove(by->recovery, names[at],
+                            granter_now(world, (size_t)(by - world->granter))))
         return;
     save_member(by, at, true);
     world->granter[at].member = false;
@@ -588,7 +589,7 @@ static void on_request(struct world *world, const struct item *item)
     if (!granter->up || granter->group != world->client[item->client].group)
         return;
     event.kind = item->event == CX_LEASE_CLAIM ? CX_LEASE_CLAIM : CX_LEASE_RELEASE;
-    if (event.kind == CX_LEASE_CLAIM && !cx_recall_grants(granter->recall)) {
+    if (event.kind == CX_LEASE_CLAIM && !cx_recovery_grants(granter->recovery)) {
         reply.kind = REPLY;
         reply.vote = (cx_lease_vote){.kind = CX_VOTE_FAILED};
         send_item(world, &reply);
@@ -607,7 +608,7 @@ static void on_request(struct world *world, const struct item *item)
         return;
     reply.kind = REPLY;
     reply.vote = (cx_lease_vote){.last_fence = answer.last_fence,
-                                 .expected = cx_recall_expected(granter->recall)};
+                                 .expected = cx_recovery_expected(granter->recovery)};
     if (answer.outcome == CX_LEASE_GRANTED) {
         reply.vote.kind = CX_VOTE_GRANTED;
         reply.vote.fence = answer.lease->fence;

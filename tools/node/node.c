@@ -61,7 +61,7 @@ static json_t *counted_nodes(void *arg)
 {
     const node_self *node = arg;
 
-    return node_recall_nodes(node_leases_recall(node->leases));
+    return node_recovery_nodes(node_leases_recovery(node->leases));
 }
 
 static void on_counted(void *arg)
@@ -80,7 +80,7 @@ static void on_members(const json_t *answer, void *arg)
     node_router_members(node->router, answer);
     if (answer != NULL) {
         members = node_members_merge(node->members, answer, cx_now_ms());
-        node_recall_members(node_leases_recall(node->leases), members);
+        node_recovery_members(node_leases_recovery(node->leases), members);
         node_tenures_members(node->tenures, members);
         node_starts_members(node->starts, members);
         node_hosting_members(node->hosting, members);

@@ -13,7 +13,7 @@ typedef struct node_gossip_options {
     const cx_log *log;
     const char *socket_path;
     json_t *(*tags)(void *arg);  /* what this node tells of itself; new reference */
-    json_t *(*nodes)(void *arg); /* see node_recall_nodes */
+    json_t *(*nodes)(void *arg); /* see node_recovery_nodes */
     /* The members changed: the agent's answer {"members":[…],…}. NULL: the link is lost. */
     void (*members)(const json_t *answer, void *arg);
     void *arg;

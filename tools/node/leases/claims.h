@@ -4,7 +4,7 @@
  * {"ttl","claims":[{"agent","fence"}],"releases":[{"agent","fence"}]} is answered by {"node_id",
  * "expected","claims":[{"agent","granted","fence","last_fence","holder","holder_fence",
  * "expires_in_seconds"}]}, one for each claim in the same order. An empty request asks whether the
- * node is there. With "memory" a node tells of its own and asks for the other one's (recall.h).
+ * node is there. With "memory" a node tells of its own and asks for the other one's (recovery.h).
  *
  * Pure: what travels, read and written. */
 #pragma once

@@ -12,7 +12,7 @@ node_hearsay *node_hearsay_open(void);
 void node_hearsay_close(node_hearsay **owner);
 /* `teller` has answered, and tells whom it knows by node_hearsay_tell. */
 void node_hearsay_begin(node_hearsay *hearsay, const char *teller);
-/* True: another node has told the name, too. *birth (recall.h) becomes the lower of both: a wrong higher one would make
+/* True: another node has told the name, too. *birth (recovery.h) becomes the lower of both: a wrong higher one would make
  * that node doubt its own memory. */
 bool node_hearsay_tell(node_hearsay *hearsay, const char *teller, const char *node_id,
                        int64_t *birth);

@@ -6,14 +6,14 @@
 #include "base/mark.h"
 #include "base/time.h"
 #include "loop/timer.h"
-#include "recall.h"
+#include "recovery.h"
 
 enum { EXPIRY_LOOK_MAX_MS = 60000, MS_PER_SECOND = 1000 };
 
 struct node_leases {
     node_leases_options options;
     cx_granter *granter;
-    node_recall *recall;
+    node_recovery *recovery;
     struct event *expiry;
     char boot_id[CX_BOOT_ID_SIZE];
 };
@@ -104,7 +104,7 @@ typedef struct whole_job {
     cx_lease *copies;
     size_t count;
     int64_t floor;
-    node_recall_name name;
+    node_recovery_name name;
 } whole_job;
 
 static bool save_whole(node_storage *storage, node_job *base, cx_err *err)
@@ -117,7 +117,7 @@ static bool save_whole(node_storage *storage, node_job *base, cx_err *err)
     for (size_t i = 0; i < job->count; i++)
         if (!save_lease(db, &job->copies[i], job->boot_id, err))
             return false;
-    return node_recall_mark(db, job->name, err);
+    return node_recovery_mark(db, job->name, err);
 }
 
 static void whole_saved(node_job *base)
@@ -126,7 +126,7 @@ static void whole_saved(node_job *base)
 
     if (!base->ok)
         cx_log_error(job->leases->options.log, CX_ERROR, "leases_not_saved", &base->err);
-    node_recall_saved(job->leases->recall, base->ok);
+    node_recovery_saved(job->leases->recovery, base->ok);
     set_expiry(job->leases);
     for (size_t i = 0; i < job->count; i++)
         cx_lease_free(&job->copies[i]);
@@ -142,7 +142,7 @@ static void on_known(bool over, bool changed, void *arg)
     whole_job *job;
 
     if (!changed && !over) {
-        node_recall_saved(leases->recall, true);
+        node_recovery_saved(leases->recovery, true);
         return;
     }
     /* Fences count holders: none has had one in each second since 1970. */
@@ -154,7 +154,7 @@ static void on_known(bool over, bool changed, void *arg)
     job->leases = leases;
     memcpy(job->boot_id, leases->boot_id, sizeof job->boot_id);
     job->floor = cx_granter_floor(leases->granter);
-    job->name = node_recall_name_of(leases->recall);
+    job->name = node_recovery_name_of(leases->recovery);
     job->copies = cx_alloc(CX_LEASE_NAMES_MAX + 1, sizeof *job->copies);
     while ((lease = cx_granter_next(leases->granter, &cursor)) != NULL)
         job->copies[job->count++] = cx_lease_copy(lease);
@@ -195,7 +195,7 @@ static bool load_leases(node_leases *leases, cx_err *err)
     int64_t floor = 0;
     bool row = false;
 
-    if (!node_recall_get(db, "floor", &floor, err))
+    if (!node_recovery_get(db, "floor", &floor, err))
         return false;
     cx_granter_set_floor(leases->granter, floor);
     if (!cx_db_prepare(db,
@@ -257,19 +257,19 @@ bool node_leases_open(const node_leases_options *options, node_leases **result, 
     if (leases->expiry == NULL)
         return cx_fail(err, CX_INTERNAL, "can't create a timer for leases");
     if (!load_leases(leases, err) ||
-        !node_recall_open(&(node_recall_options){.loop = options->loop,
-                                                 .log = options->log,
-                                                 .storage = options->storage,
-                                                 .tls = options->tls,
-                                                 .granter = leases->granter,
-                                                 .node_id = options->node_id,
-                                                 .bootstrap_expect = options->bootstrap_expect,
-                                                 .has_seeds = options->has_seeds,
-                                                 .data_dir = options->data_dir,
-                                                 .known = on_known,
-                                                 .counted = on_counted,
-                                                 .arg = leases},
-                          &leases->recall, err))
+        !node_recovery_open(&(node_recovery_options){.loop = options->loop,
+                                                     .log = options->log,
+                                                     .storage = options->storage,
+                                                     .tls = options->tls,
+                                                     .granter = leases->granter,
+                                                     .node_id = options->node_id,
+                                                     .bootstrap_expect = options->bootstrap_expect,
+                                                     .has_seeds = options->has_seeds,
+                                                     .data_dir = options->data_dir,
+                                                     .known = on_known,
+                                                     .counted = on_counted,
+                                                     .arg = leases},
+                            &leases->recovery, err))
         return cx_wrap(err, "leases");
     set_expiry(leases);
     *result = CX_TAKE(leases);
@@ -284,14 +284,14 @@ void node_leases_close(node_leases **owner)
         return;
     if (leases->expiry != NULL)
         event_free(leases->expiry);
-    node_recall_close(&leases->recall);
+    node_recovery_close(&leases->recovery);
     cx_granter_close(&leases->granter);
     cx_free(owner);
 }
 
-node_recall *node_leases_recall(node_leases *leases)
+node_recovery *node_leases_recovery(node_leases *leases)
 {
-    return leases->recall;
+    return leases->recovery;
 }
 
 bool node_leases_is_agent(const char *name)
@@ -301,12 +301,12 @@ bool node_leases_is_agent(const char *name)
 
 int64_t node_leases_expected(const node_leases *leases)
 {
-    return node_recall_expected(leases->recall);
+    return node_recovery_expected(leases->recovery);
 }
 
 bool node_leases_counts(const node_leases *leases, const char *node_id)
 {
-    return node_recall_counts(leases->recall, node_id);
+    return node_recovery_counts(leases->recovery, node_id);
 }
 
 void node_leases_input(node_leases *leases, const cx_lease_event *event, node_leases_done *done,
@@ -316,7 +316,7 @@ void node_leases_input(node_leases *leases, const cx_lease_event *event, node_le
     lease_job *job;
     cx_err err;
 
-    if (event->kind == CX_LEASE_CLAIM && !node_recall_grants(leases->recall, &err)) {
+    if (event->kind == CX_LEASE_CLAIM && !node_recovery_grants(leases->recovery, &err)) {
         done(&(node_lease_result){.outcome = CX_LEASE_UNCHANGED}, &err, arg);
         return;
     }

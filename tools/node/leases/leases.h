@@ -1,13 +1,13 @@
 /* Leases: this node's granter (lease/grant.h) with its memory on disk (leases.db). What was promised is
  * durable before anybody is told. leases.db is never backed up nor restored: an old copy of it would
  * forget promises. A node without it asks the others what they know, and grants nothing before
- * (recall.h). */
+ * (recovery.h). */
 #pragma once
 
 #include "lease/claim.h"
 #include "lease/grant.h"
 #include "node/store/audit.h"
-#include "recall.h"
+#include "recovery.h"
 
 typedef struct node_leases node_leases;
 
@@ -20,7 +20,7 @@ typedef struct node_leases_options {
     const char *data_dir, *node_id;
     int64_t bootstrap_expect;   /* the least number of nodes that the cluster counts as */
     bool has_seeds;             /* other nodes are named in the configuration */
-    void (*counted)(void *arg); /* see node_recall_nodes; told from the loop */
+    void (*counted)(void *arg); /* see node_recovery_nodes; told from the loop */
     void *arg;
 } node_leases_options;
 
@@ -29,10 +29,10 @@ CX_MUST_CHECK bool node_leases_open(const node_leases_options *options, node_lea
                                     cx_err *err);
 void node_leases_close(node_leases **owner); /* after the storage is closed */
 
-node_recall *node_leases_recall(node_leases *leases); /* is told of the members */
+node_recovery *node_leases_recovery(node_leases *leases); /* is told of the members */
 /* How many nodes the cluster has, at least bootstrap_expect: a majority of these makes a lease. */
 int64_t node_leases_expected(const node_leases *leases);
-/* Whether the member is one of these (recall.h). */
+/* Whether the member is one of these (recovery.h). */
 bool node_leases_counts(const node_leases *leases, const char *node_id);
 
 typedef struct node_lease_result {

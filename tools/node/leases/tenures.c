@@ -11,7 +11,7 @@ enum {
     TICK_MS = 200,
     TOGETHER_MS = 500, /* a renewal that is due so soon goes with one that is due now */
     HEARTBEAT_MS = 1000,
-    RECALL_MS = 500,
+    RECOVERY_MS = 500,
     TRANSFERS_MAX = 64,
     FAREWELL_MS = 1000,
 };
@@ -205,8 +205,8 @@ static void ask_others(node_tenures *tenures, tenure **begun, size_t count)
         bundle *batch;
 
         /* Apart from the claims: a node of an earlier version refuses the whole request. */
-        if (now_ms - to->recalled_ms >= RECALL_MS &&
-            node_recall_wants(node_leases_recall(tenures->options.leases), to->node_id))
+        if (now_ms - to->memory_asked_ms >= RECOVERY_MS &&
+            node_recovery_wants(node_leases_recovery(tenures->options.leases), to->node_id))
             tenures_ask_memory(tenures, to);
         if (count == 0 && to->pending == NULL &&
             (!tenures->watch || now_ms - to->asked_ms < HEARTBEAT_MS))

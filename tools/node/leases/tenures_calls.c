@@ -105,8 +105,8 @@ static bool read_votes(bundle *sent, const json_t *answer, cx_err *err)
 static void learn_memory(const bundle *sent, const json_t *answer)
 {
     if (sent->claims.memory != NULL)
-        node_recall_learn(node_leases_recall(sent->tenures->options.leases), sent->to->node_id,
-                          json_object_get(answer, "memory"), sent->posted_ms);
+        node_recovery_learn(node_leases_recovery(sent->tenures->options.leases), sent->to->node_id,
+                            json_object_get(answer, "memory"), sent->posted_ms);
 }
 
 static bool take_answer(bundle *sent, const cx_http_answer *answer, cx_err *err)
@@ -145,18 +145,18 @@ static void on_answer(cx_http_answer *answer, void *arg)
 
     tenures->calls--;
     if (!tenures->closing) {
-        node_recall *recall = node_leases_recall(tenures->options.leases);
+        node_recovery *recovery = node_leases_recovery(tenures->options.leases);
         bool good;
 
         if (answer->status != 0) /* only the node itself can answer there */
-            node_recall_prove(recall, sent->to->node_id);
+            node_recovery_prove(recovery, sent->to->node_id);
         good = take_answer(sent, answer, &err);
 
         set_answers(tenures, sent->to, answer->status != 0);
         if (!good) {
             learn_memory(sent, NULL);
             if (sent->claims.memory != NULL && answer->status == 400)
-                sent->to->recalled_ms = cx_now_ms() + REFUSED_MS;
+                sent->to->memory_asked_ms = cx_now_ms() + REFUSED_MS;
             if (sent->to->silent_calls <= 1)
                 cx_log_write(tenures->options.log, CX_INFO, "granter_failed", "{s:s, s:o}", "node",
                              sent->to->node_id, "reason", cx_json_text(err.message));
@@ -221,9 +221,9 @@ void tenures_ask_memory(node_tenures *tenures, granter *to)
 {
     bundle *batch = new_bundle(tenures, to);
 
-    to->recalled_ms = cx_now_ms();
+    to->memory_asked_ms = cx_now_ms();
     batch->claims.memory =
-        node_recall_question(node_leases_recall(tenures->options.leases), to->node_id);
+        node_recovery_question(node_leases_recovery(tenures->options.leases), to->node_id);
     tenures_post(batch);
 }
 

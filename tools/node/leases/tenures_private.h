@@ -14,7 +14,7 @@ typedef struct granter {
     bool gone;   /* was forgotten; kept while a round knows it */
     size_t holds;
     int64_t asked_ms;
-    int64_t recalled_ms;     /* when it was asked for its memory */
+    int64_t memory_asked_ms; /* when it was asked for its memory */
     int64_t silent_since_ms; /* 0: it answered the last time */
     size_t silent_calls;
     struct bundle *pending; /* what is given back with the next request; NULL: nothing */
@@ -70,7 +70,7 @@ void tenures_forget_granter(granter *gone); /* it is no member any more */
 /* A request to be filled, with what is to be given back already in it. */
 bundle *tenures_bundle_for(node_tenures *tenures, granter *to);
 void tenures_post(bundle *batch); /* takes the bundle */
-/* Tells it of this node's memory, and asks for its own (recall.h). */
+/* Tells it of this node's memory, and asks for its own (recovery.h). */
 void tenures_ask_memory(node_tenures *tenures, granter *to);
 /* Gives back what one granter has granted: this node's own one at once, others in the next turn. */
 void tenures_add_release(node_tenures *tenures, granter *to, const char *agent, int64_t fence);

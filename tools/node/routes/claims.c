@@ -119,8 +119,8 @@ void node_post_claims(node_call *call)
         apply_claim(batch, true, i);
     if (asked.memory != NULL) {
         batch->outstanding++;
-        node_recall_answer(node_leases_recall(call->node->leases), call->who.name, asked.memory,
-                           on_memory, batch);
+        node_recovery_answer(node_leases_recovery(call->node->leases), call->who.name, asked.memory,
+                             on_memory, batch);
     }
     answer_if_complete(batch);
 }

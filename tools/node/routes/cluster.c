@@ -95,8 +95,8 @@ void node_post_farewell(node_call *call)
     request->call = call;
     if (!cx_json_parse(cx_exchange_body(call->exchange), NODE_FAREWELL_BYTES_MAX, "farewell",
                        &order, &err) ||
-        !node_recall_farewell(node_leases_recall(call->node->leases), order, &request->farewell,
-                              &changed, on_farewell_saved, request, &err))
+        !node_recovery_farewell(node_leases_recovery(call->node->leases), order, &request->farewell,
+                                &changed, on_farewell_saved, request, &err))
         answer_farewell(request, false, &err);
     else if (!changed)
         answer_farewell(request, false, NULL);

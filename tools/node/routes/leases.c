@@ -351,7 +351,7 @@ void node_get_leases(node_call *call)
     const char *agents = cx_exchange_query(call->exchange, "agents");
     json_t *leases = json_array();
     CX_AUTO(cx_json_free)
-    json_t *counted = node_recall_nodes(node_leases_recall(call->node->leases));
+    json_t *counted = node_recovery_nodes(node_leases_recovery(call->node->leases));
 
     node_leases_each(call->node->leases, add_lease,
                      &(lease_list){leases, agents != NULL && strcmp(agents, "1") == 0});

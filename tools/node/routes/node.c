@@ -107,7 +107,7 @@ static json_t *backup_figures(const node_self *node)
     if (cx_json_read_file(path, 64 * 1024, &note, &err))
         at = cx_json_text_or_empty(note, "last_success_at");
     return json_pack("{s:o, s:o}", "last_success_at", cx_json_text_or_null(at), "wanted_since",
-                     cx_json_time(node_recall_name_of(node_leases_recall(node->leases)).birth));
+                     cx_json_time(node_recovery_name_of(node_leases_recovery(node->leases)).birth));
 }
 
 static void add_host_work(const node_self *node, json_t *json)
@@ -116,7 +116,7 @@ static void add_host_work(const node_self *node, json_t *json)
     json_t *timers = node_timers_to_json(node->config, uptime_ms);
 
     node_timers_expect_backups(node->config, timers,
-                               node_recall_name_of(node_leases_recall(node->leases)).birth,
+                               node_recovery_name_of(node_leases_recovery(node->leases)).birth,
                                json_object_get(json, "backup"));
     json_object_set_new(json, "timers", timers);
     json_object_set_new(

@@ -70,7 +70,7 @@ static const char *const registry_migrations[] = {
 
 /* A name keeps its row while it is free, for its last fence. Times in milliseconds of the monotonic
  * clock of the boot boot_id. setting.floor: the highest fence of names whose row is gone.
- * (recall.c adds a table of its own.) */
+ * (recovery.c adds a table of its own.) */
 static const char *const lease_migrations[] = {
     "CREATE TABLE lease ("
     " name TEXT PRIMARY KEY,"

@@ -1,4 +1,4 @@
-#include "recall_json.h"
+#include "recovery_json.h"
 
 #include <string.h>
 
@@ -21,7 +21,7 @@ static bool need_text(const json_t *json, const char *key, size_t max, char **te
     return true;
 }
 
-json_t *node_recall_lease_to_json(const cx_lease *lease, int64_t now_ms)
+json_t *node_recovery_lease_to_json(const cx_lease *lease, int64_t now_ms)
 {
     bool held = cx_lease_is_held(lease, now_ms) && lease->fence > 0;
 
@@ -35,7 +35,7 @@ json_t *node_recall_lease_to_json(const cx_lease *lease, int64_t now_ms)
                      "closed", lease->closed);
 }
 
-bool node_recall_parse_lease(const json_t *json, int64_t now_ms, cx_lease *lease, cx_err *err)
+bool node_recovery_parse_lease(const json_t *json, int64_t now_ms, cx_lease *lease, cx_err *err)
 {
     int64_t in_ms = 0, fence_max = cx_lease_fence_limit(cx_wall_ms()) + CX_LEASE_FENCE_SLACK;
 
@@ -56,18 +56,18 @@ bool node_recall_parse_lease(const json_t *json, int64_t now_ms, cx_lease *lease
     return true;
 }
 
-json_t *node_recall_word_to_json(cx_recall_word word)
+json_t *node_recovery_word_to_json(cx_recovery_word word)
 {
     return json_pack("{s:I, s:b, s:b, s:I}", "birth", (json_int_t)word.birth, "remembers",
                      word.remembers, "grants", word.grants, "your_birth",
                      (json_int_t)word.your_birth);
 }
 
-bool node_recall_parse_word(const json_t *json, cx_recall_word *word, cx_err *err)
+bool node_recovery_parse_word(const json_t *json, cx_recovery_word *word, cx_err *err)
 {
-    return cx_json_need_int(json, "memory", "birth", 1, CX_RECALL_BIRTH_MAX, &word->birth, err) &&
+    return cx_json_need_int(json, "memory", "birth", 1, CX_RECOVERY_BIRTH_MAX, &word->birth, err) &&
            cx_json_get_bool(json, "memory", "remembers", &word->remembers, err) &&
            cx_json_get_bool(json, "memory", "grants", &word->grants, err) &&
-           cx_json_need_int(json, "memory", "your_birth", CX_RECALL_REMOVED, CX_RECALL_BIRTH_MAX,
-                            &word->your_birth, err);
+           cx_json_need_int(json, "memory", "your_birth", CX_RECOVERY_REMOVED,
+                            CX_RECOVERY_BIRTH_MAX, &word->your_birth, err);
 }

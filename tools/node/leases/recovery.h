@@ -1,5 +1,5 @@
-/* Recall: which nodes the cluster has, and whether this node's granter may grant. The rules are those of
- * lease/recall.h; here are leases.db, where both are kept, and what travels between the nodes.
+/* Recovery: which nodes the cluster has, and whether this node's granter may grant. The rules are those of
+ * node/leases/recovery_rules.h; here are leases.db, where both are kept, and what travels between the nodes.
  *
  * Gossip tells where a member may be, never that there is such a node, nor that it left: who has only the gossip key
  * changes nothing here. A node counts once it has shown its certificate, or two others have told of it. It counts no
@@ -19,9 +19,9 @@
 
 #define NODE_LEASES_CARRIED "leases.carried"
 
-typedef struct node_recall node_recall;
+typedef struct node_recovery node_recovery;
 
-typedef struct node_recall_options {
+typedef struct node_recovery_options {
     struct event_base *loop;
     const cx_log *log;
     node_storage *storage;
@@ -31,55 +31,56 @@ typedef struct node_recall_options {
     int64_t bootstrap_expect; /* the least number of nodes that the cluster counts as */
     bool has_seeds;           /* there are other nodes, though none may be known yet */
     const char *data_dir;     /* where leases.db is */
-    /* All is known that must be: the owner saves the granter's leases, then calls node_recall_saved.
+    /* All is known that must be: the owner saves the granter's leases, then calls node_recovery_saved.
      * over: nobody told the last fences. changed: the others told what this node did not know. */
     void (*known)(bool over, bool changed, void *arg);
     void (*counted)(void *arg); /* other nodes count now, or fewer */
     void *arg;
-} node_recall_options;
+} node_recovery_options;
 
 /* Before the loop runs. */
-CX_MUST_CHECK bool node_recall_open(const node_recall_options *options, node_recall **recall,
-                                    cx_err *err);
-void node_recall_close(node_recall **owner);
+CX_MUST_CHECK bool node_recovery_open(const node_recovery_options *options,
+                                      node_recovery **recovery, cx_err *err);
+void node_recovery_close(node_recovery **owner);
 /* The members (members.h). */
-void node_recall_members(node_recall *recall, const json_t *members);
-int64_t node_recall_expected(const node_recall *recall);
+void node_recovery_members(node_recovery *recovery, const json_t *members);
+int64_t node_recovery_expected(const node_recovery *recovery);
 /* Another node has shown its certificate to this one. */
-void node_recall_prove(node_recall *recall, const char *node_id);
+void node_recovery_prove(node_recovery *recovery, const char *node_id);
 /* {"expected","nodes":["node-2",…]}: the other nodes; NULL as long as this node may not know all. New reference. */
-json_t *node_recall_nodes(const node_recall *recall);
+json_t *node_recovery_nodes(const node_recovery *recovery);
 /* Whether the member counts as a node of the cluster. */
-bool node_recall_counts(const node_recall *recall, const char *node_id);
+bool node_recovery_counts(const node_recovery *recovery, const char *node_id);
 /* False: not yet, and why. */
-CX_MUST_CHECK bool node_recall_grants(const node_recall *recall, cx_err *err);
-/* For `known`: the leases and the mark that they are whole (node_recall_mark) are on disk, or could not
+CX_MUST_CHECK bool node_recovery_grants(const node_recovery *recovery, cx_err *err);
+/* For `known`: the leases and the mark that they are whole (node_recovery_mark) are on disk, or could not
  * be written: then `known` is called again later. */
-void node_recall_saved(node_recall *recall, bool ok);
-typedef struct node_recall_name { /* of a memory */
+void node_recovery_saved(node_recovery *recovery, bool ok);
+typedef struct node_recovery_name { /* of a memory */
     int64_t birth;
     int64_t file; /* tells leases.db from a copy of it */
-} node_recall_name;
-node_recall_name node_recall_name_of(const node_recall *recall);
-CX_MUST_CHECK bool node_recall_mark(cx_db *db, node_recall_name name, cx_err *err);
+} node_recovery_name;
+node_recovery_name node_recovery_name_of(const node_recovery *recovery);
+CX_MUST_CHECK bool node_recovery_mark(cx_db *db, node_recovery_name name, cx_err *err);
 
 /* What nodes ask each other: "memory" of POST /api/v1/leases. New references. */
-bool node_recall_wants(const node_recall *recall, const char *node_id); /* is it to be asked? */
-json_t *node_recall_question(const node_recall *recall, const char *node_id);
+bool node_recovery_wants(const node_recovery *recovery,
+                         const char *node_id); /* is it to be asked? */
+json_t *node_recovery_question(const node_recovery *recovery, const char *node_id);
 /* answer NULL: it did not answer. asked_ms: when it was asked. */
-void node_recall_learn(node_recall *recall, const char *node_id, const json_t *answer,
-                       int64_t asked_ms);
+void node_recovery_learn(node_recovery *recovery, const char *node_id, const json_t *answer,
+                         int64_t asked_ms);
 /* Another node asks, and is known from now on, durably, before `done` is told once, now or later. It
  * takes the answer. */
-typedef void node_recall_done(json_t *answer, const cx_err *err, void *arg);
-void node_recall_answer(node_recall *recall, const char *node_id, const json_t *question,
-                        node_recall_done *done, void *arg);
+typedef void node_recovery_done(json_t *answer, const cx_err *err, void *arg);
+void node_recovery_answer(node_recovery *recovery, const char *node_id, const json_t *question,
+                          node_recovery_done *done, void *arg);
 
 /* A node left or was removed: the order that proves it. *changed: that is news. Then `done` (may be NULL) is told when it
  * is on disk; else it is not called. */
-CX_MUST_CHECK bool node_recall_farewell(node_recall *recall, const json_t *order, cx_farewell *read,
-                                        bool *changed, node_farewells_done *done, void *arg,
-                                        cx_err *err);
+CX_MUST_CHECK bool node_recovery_farewell(node_recovery *recovery, const json_t *order,
+                                          cx_farewell *read, bool *changed,
+                                          node_farewells_done *done, void *arg, cx_err *err);
 
 /* Numbers in leases.db; 0 when there is none. */
-CX_MUST_CHECK bool node_recall_get(cx_db *db, const char *name, int64_t *value, cx_err *err);
+CX_MUST_CHECK bool node_recovery_get(cx_db *db, const char *name, int64_t *value, cx_err *err);
