@@ -81,7 +81,7 @@ static void on_members(const json_t *answer, void *arg)
     if (answer != NULL) {
         members = node_members_merge(node->members, answer, cx_now_ms());
         node_recovery_members(node_leases_recovery(node->leases), members);
-        node_tenures_members(node->tenures, members);
+        node_held_leases_members(node->held_leases, members);
         node_starts_members(node->starts, members);
         node_hosting_members(node->hosting, members);
     }
@@ -108,7 +108,7 @@ static void on_learned(const char *node_id, const json_t *registry, void *arg)
     node_outbox_wake(node->outbox);
 }
 
-static void on_tenures(void *arg)
+static void on_held_leases(void *arg)
 {
     node_hosting_look(((node_self *)arg)->hosting);
 }
@@ -129,7 +129,7 @@ static int64_t until_ms(const node_spec *spec, void *arg)
 {
     return spec->placement == NODE_PINNED
                ? INT64_MAX
-               : node_tenures_until_ms(((node_self *)arg)->tenures, spec->id);
+               : node_held_leases_until_ms(((node_self *)arg)->held_leases, spec->id);
 }
 
 /* A placed agent works while its lease is ours. */
@@ -139,14 +139,14 @@ static bool may_take(const node_spec *spec, void *arg)
 
     if (node->shared != NULL && !node_shared_is_loaded(node->shared))
         return false;
-    return spec->placement == NODE_PINNED || node_tenures_is_valid(node->tenures, spec->id);
+    return spec->placement == NODE_PINNED || node_held_leases_is_valid(node->held_leases, spec->id);
 }
 
 static int64_t fence_of(const node_spec *spec, void *arg)
 {
     return spec->placement == NODE_PINNED
                ? 0
-               : node_tenures_fence(((node_self *)arg)->tenures, spec->id);
+               : node_held_leases_fence(((node_self *)arg)->held_leases, spec->id);
 }
 
 static void on_hosted(const node_spec *spec, void *arg)
@@ -156,7 +156,7 @@ static void on_hosted(const node_spec *spec, void *arg)
 
 static void on_fenced(const char *lane, int64_t fence, int64_t newest, void *arg)
 {
-    node_tenures_outdate(((node_self *)arg)->tenures, lane, fence, newest);
+    node_held_leases_outdate(((node_self *)arg)->held_leases, lane, fence, newest);
 }
 
 static void on_start(const node_spec *spec, const node_message *messages, size_t count,
@@ -398,20 +398,21 @@ static void open_outside(node_self *node)
                                                            .node_id = node->config->node_id,
                                                            .gone = on_out_gone,
                                                            .arg = node});
-    node->tenures = node_tenures_open(&(node_tenures_options){.loop = node->loop,
-                                                              .log = &node->log,
-                                                              .tls = node->tls,
-                                                              .leases = node->leases,
-                                                              .node_id = node->config->node_id,
-                                                              .changed = on_tenures,
-                                                              .arg = node});
+    node->held_leases =
+        node_held_leases_open(&(node_held_leases_options){.loop = node->loop,
+                                                          .log = &node->log,
+                                                          .tls = node->tls,
+                                                          .leases = node->leases,
+                                                          .node_id = node->config->node_id,
+                                                          .changed = on_held_leases,
+                                                          .arg = node});
     node->starts = node_starts_open(
         &(node_starts_options){.loop = node->loop,
                                .log = &node->log,
                                .tls = node->tls,
                                .storage = node->storage,
                                .leases = node->leases,
-                               .tenures = node->tenures,
+                               .held_leases = node->held_leases,
                                .node_id = node->config->node_id,
                                .retention_ms = node->config->message_retention_ms});
     node->hosting =
@@ -427,7 +428,7 @@ static void open_outside(node_self *node)
                                                   .registry = node->registry,
                                                   .router = node->router,
                                                   .leases = node->leases,
-                                                  .tenures = node->tenures,
+                                                  .held_leases = node->held_leases,
                                                   .audit = node->audit,
                                                   .is_working = is_working,
                                                   .is_in_gossip = is_in_gossip,
@@ -544,7 +545,7 @@ static void on_agents_ended(void *arg)
     node_self *node = arg;
 
     node_starts_flush(node->starts);
-    node_tenures_end(node->tenures, on_farewell, node);
+    node_held_leases_end(node->held_leases, on_farewell, node);
 }
 
 static void stop_agents(node_self *node)
@@ -640,8 +641,8 @@ void node_self_close(node_self *node)
     cx_http_loop_close(&node->http);
     if (node->starts != NULL)
         node_starts_stop(node->starts);
-    if (node->tenures != NULL)
-        node_tenures_stop(node->tenures);
+    if (node->held_leases != NULL)
+        node_held_leases_stop(node->held_leases);
     node_gossip_close(&node->gossip);
     node_members_close(&node->members);
     node_disks_close(&node->disks);
@@ -655,7 +656,7 @@ void node_self_close(node_self *node)
     cx_guard_close(&node->guard);
     node_hosting_close(&node->hosting);
     node_starts_close(&node->starts);
-    node_tenures_close(&node->tenures);
+    node_held_leases_close(&node->held_leases);
     node_router_close(&node->router);
     node_waiters_close(&node->waiters);
     node_registry_close(&node->registry);

@@ -76,7 +76,7 @@ bool node_sharing_open(node_self *node, const node_queue_options *queue, cx_err 
 void node_sharing_claim(node_self *node, const node_spec *spec)
 {
     int64_t fence =
-        spec->placement == NODE_PINNED ? 0 : node_tenures_fence(node->tenures, spec->id);
+        spec->placement == NODE_PINNED ? 0 : node_held_leases_fence(node->held_leases, spec->id);
 
     if (node->shared != NULL && (fence != 0 || spec->placement == NODE_PINNED))
         node_shared_claim(node->shared, spec->id, fence);

@@ -22,8 +22,8 @@
 #include "node/host/sampler.h"
 #include "node/host/services.h"
 #include "node/host/window.h"
+#include "node/leases/held_leases.h"
 #include "node/leases/leases.h"
-#include "node/leases/tenures.h"
 #include "node/store/audit.h"
 #include "node/store/registry.h"
 #include "pki/tls.h"
@@ -55,7 +55,7 @@ typedef struct node_self {
     cx_http_loop *http;
     node_router *router;
     node_outbox *outbox;
-    node_tenures *tenures;
+    node_held_leases *held_leases;
     node_starts *starts;
     node_hosting *hosting;
     node_waiters *waiters;

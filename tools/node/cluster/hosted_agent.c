@@ -198,7 +198,7 @@ static void start_copy(hosted_agent *hosted, const node_placed *placed)
         return;
     }
     cx_log_write(options->log, CX_INFO, "agent_hosted", "{s:s, s:I}", "agent", hosted->id, "fence",
-                 (json_int_t)node_tenures_fence(options->tenures, hosted->id));
+                 (json_int_t)node_held_leases_fence(options->held_leases, hosted->id));
     keep_version(hosted, placed);
     hosted->agent =
         node_agents_put(options->agents, node_spec_copy(placed->spec), placed->suspended);
@@ -222,7 +222,7 @@ void node_hosted_end(hosted_agent *hosted)
     if (hosted->agent == NULL || hosted->hurried)
         return;
     hosted->hurried = true;
-    node_agent_hurry(hosted->agent, NODE_TENURE_GRACE_MS);
+    node_agent_hurry(hosted->agent, NODE_LEASE_GRACE_MS);
 }
 
 static void remove_copy(hosted_agent *hosted)
@@ -304,11 +304,11 @@ static node_facts collect_facts(const hosted_agent *hosted, const node_placed *p
                         .lease = NODE_LEASE_NONE,
                         .copy = NODE_COPY_NONE};
 
-    switch (node_tenures_of(hosting->options.tenures, hosted->id)) {
-    case NODE_TENURE_NONE: break;
-    case NODE_TENURE_ASKED: facts.lease = NODE_LEASE_ASKED; break;
-    case NODE_TENURE_HELD: facts.lease = NODE_LEASE_HELD; break;
-    case NODE_TENURE_LOST: facts.lease = NODE_LEASE_LOST; break;
+    switch (node_held_leases_of(hosting->options.held_leases, hosted->id)) {
+    case NODE_HOLDING_NONE: break;
+    case NODE_HOLDING_ASKED: facts.lease = NODE_LEASE_ASKED; break;
+    case NODE_HOLDING_HELD: facts.lease = NODE_LEASE_HELD; break;
+    case NODE_HOLDING_LOST: facts.lease = NODE_LEASE_LOST; break;
     }
     if (hosted->agent != NULL && !is_only_unstored(hosted))
         facts.copy = hosted->leaving ? NODE_COPY_LEAVING : NODE_COPY_RUNS;
@@ -326,16 +326,16 @@ static int64_t patience_ms_of(const hosted_agent *hosted)
 
 static void take_step(hosted_agent *hosted, const node_placed *placed, node_placement_step step)
 {
-    node_tenures *tenures = hosted->hosting->options.tenures;
+    node_held_leases *held_leases = hosted->hosting->options.held_leases;
 
     switch (step) { /* no default: the compiler names a step that we forgot */
     case NODE_PLACE_REST: break;
-    case NODE_PLACE_CLAIM: node_tenures_claim(tenures, hosted->id); break;
+    case NODE_PLACE_CLAIM: node_held_leases_claim(held_leases, hosted->id); break;
     case NODE_PLACE_START: start_copy(hosted, placed); break;
     case NODE_PLACE_LEAVE: retire_copy(hosted, patience_ms_of(hosted)); break;
     case NODE_PLACE_END: node_hosted_end(hosted); break;
     case NODE_PLACE_REMOVE: remove_copy(hosted); break;
-    case NODE_PLACE_RELEASE: node_tenures_release(tenures, hosted->id); break;
+    case NODE_PLACE_RELEASE: node_held_leases_release(held_leases, hosted->id); break;
     }
 }
 
@@ -368,7 +368,7 @@ void node_hosted_consider(node_hosting *hosting, const node_placed *placed)
 
     if (placed->version <= hosted->disowned_version) {
         if (hosted->agent == NULL) /* a copy that was leaving then is gone now */
-            node_tenures_release(hosting->options.tenures, hosted->id);
+            node_held_leases_release(hosting->options.held_leases, hosted->id);
         return;
     }
     if (placed->spec != NULL)

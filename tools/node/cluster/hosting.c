@@ -34,7 +34,7 @@ static bool is_reachable(const node_hosting *hosting, const json_t *member)
 
     return is_peer(hosting, member) && is_live(member) &&
            node_leases_counts(options->leases, node_id) &&
-           node_tenures_answers(options->tenures, node_id);
+           node_held_leases_answers(options->held_leases, node_id);
 }
 
 static bool can_host(const node_hosting *hosting, const json_t *member)
@@ -139,7 +139,7 @@ static void renew_agents(const node_hosting *hosting)
 
     while (cx_map_next(hosting->by_id, &cursor, NULL, &value)) {
         const hosted_agent *hosted = value;
-        int64_t until_ms = node_tenures_until_ms(hosting->options.tenures, hosted->id);
+        int64_t until_ms = node_held_leases_until_ms(hosting->options.held_leases, hosted->id);
 
         if (hosted->agent != NULL && until_ms != 0)
             node_agent_set_until(hosted->agent, until_ms);
@@ -156,7 +156,7 @@ static void end_lost(node_hosting *hosting)
         hosted_agent *hosted = value;
 
         if (hosted->agent != NULL &&
-            node_tenures_of(hosting->options.tenures, hosted->id) == NODE_TENURE_LOST)
+            node_held_leases_of(hosting->options.held_leases, hosted->id) == NODE_HOLDING_LOST)
             node_hosted_end(hosted);
     }
 }
@@ -185,7 +185,7 @@ static void on_look(evutil_socket_t fd, short what, void *arg)
         any |= placed->spec != NULL;
         node_hosted_consider(hosting, placed);
     }
-    node_tenures_watch(hosting->options.tenures, any);
+    node_held_leases_watch(hosting->options.held_leases, any);
 }
 
 /* ---- public */
@@ -260,7 +260,7 @@ void node_hosting_disown(node_hosting *hosting, const char *agent)
     if (hosted->leaving)
         return;
     hosted->agent = NULL;
-    node_tenures_release(hosting->options.tenures, agent);
+    node_held_leases_release(hosting->options.held_leases, agent);
 }
 
 json_t *node_hosting_unable(const node_hosting *hosting)
@@ -318,7 +318,7 @@ json_t *node_hosting_to_json(const node_hosting *hosting)
                      (json_int_t)hosting->reachable_count, "expected",
                      (json_int_t)node_leases_expected(options->leases), "majority",
                      node_hosting_has_majority(hosting), "ready", hosting->ready, "leases",
-                     (json_int_t)node_tenures_count(options->tenures), "leaving",
+                     (json_int_t)node_held_leases_count(options->held_leases), "leaving",
                      (json_int_t)node_hosting_leaving(hosting));
 }
 

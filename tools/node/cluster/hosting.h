@@ -10,7 +10,7 @@
 #include "node/agents/agents.h"
 #include "node/cluster/router.h"
 #include "node/host/disks.h"
-#include "node/leases/tenures.h"
+#include "node/leases/held_leases.h"
 #include "node/shared/shared.h"
 #include "node/store/audit.h"
 
@@ -29,7 +29,7 @@ typedef struct node_hosting_options {
     node_registry *registry;
     node_router *router;
     node_leases *leases;
-    node_tenures *tenures;
+    node_held_leases *held_leases;
     node_audit *audit;
     bool (*is_working)(void *arg); /* whether this node takes work: it is active and does not end */
     bool (*is_in_gossip)(void *arg); /* whether the gossip agent of this host answers */

@@ -407,7 +407,7 @@ static void send_next(node_starts *starts, keeper *to)
 
 static void look_at_delivery(node_starts *starts, delivery *told)
 {
-    if (!node_tenures_is_valid(starts->options.tenures, told->agent)) {
+    if (!node_held_leases_is_valid(starts->options.held_leases, told->agent)) {
         end_delivery(starts, told, false);
         return;
     }

@@ -8,8 +8,8 @@
  * starts.db is no part of a backup, and an old copy of it must not come back: the others know more. */
 #pragma once
 
+#include "node/leases/held_leases.h"
 #include "node/leases/leases.h"
-#include "node/leases/tenures.h"
 #include "node/store/message.h"
 #include "node/store/once.h"
 #include "pki/tls.h"
@@ -22,8 +22,8 @@ typedef struct node_starts_options {
     const cx_log *log;
     cx_tls *tls;
     node_storage *storage;
-    const node_leases *leases;   /* how many nodes there are */
-    const node_tenures *tenures; /* under which the agents work */
+    const node_leases *leases;           /* how many nodes there are */
+    const node_held_leases *held_leases; /* under which the agents work */
     const char *node_id;
     int64_t retention_ms; /* what is finished is known for so long */
 } node_starts_options;

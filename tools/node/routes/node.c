@@ -192,8 +192,9 @@ static json_t *registry_entry(const node_self *node, const node_agent *agent)
                               node_agent_state_word(node_agent_state_of(agent)));
 
     if (spec->placement == NODE_ANY)
-        json_object_set_new(entry, "fence",
-                            json_integer((json_int_t)node_tenures_fence(node->tenures, spec->id)));
+        json_object_set_new(
+            entry, "fence",
+            json_integer((json_int_t)node_held_leases_fence(node->held_leases, spec->id)));
     return entry;
 }
 

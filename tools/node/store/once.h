@@ -8,7 +8,7 @@
  * attempt. When the answers differ, it tells the highest number, until a majority has the same: so the numbers
  * grow from attempt to attempt. Of what is done every node is told within a second.
  *
- * Hosts never work at the same time: each delivers only while it holds the agent's lease (tenures.h),
+ * Hosts never work at the same time: each delivers only while it holds the agent's lease (held_leases.h),
  * and looks at the lease again after the majority has answered.
  *
  * What this can't do: a node forgets a message message_retention after its end. When a majority of the

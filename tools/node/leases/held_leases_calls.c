@@ -4,10 +4,10 @@
 #include "api/client.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "tenures_private.h"
+#include "held_leases_private.h"
 
 enum {
-    CALL_MS = NODE_TENURE_TTL_MS / 3,
+    CALL_MS = NODE_LEASE_TTL_MS / 3,
     CONNECT_MS = 1000,
     SILENT_MS = 4000, /* without an answer for so long, and SILENT_CALLS in a row */
     SILENT_CALLS = 3,
@@ -17,7 +17,7 @@ enum {
 
 /* ---- granters */
 
-void tenures_drop_granter(granter *dropped)
+void held_leases_drop_granter(granter *dropped)
 {
     if (--dropped->holds > 0)
         return;
@@ -26,27 +26,27 @@ void tenures_drop_granter(granter *dropped)
     cx_free(&dropped);
 }
 
-static granter *find_granter(const node_tenures *tenures, const char *node_id)
+static granter *find_granter(const node_held_leases *held_leases, const char *node_id)
 {
-    for (size_t i = 0; i < tenures->granter_count; i++)
-        if (strcmp(tenures->granters[i]->node_id, node_id) == 0)
-            return tenures->granters[i];
+    for (size_t i = 0; i < held_leases->granter_count; i++)
+        if (strcmp(held_leases->granters[i]->node_id, node_id) == 0)
+            return held_leases->granters[i];
     return NULL;
 }
 
-granter *tenures_add_granter(node_tenures *tenures, const char *node_id)
+granter *held_leases_add_granter(node_held_leases *held_leases, const char *node_id)
 {
     granter *added = cx_alloc(1, sizeof *added);
 
     added->node_id = cx_strdup(node_id);
     added->holds = 1;
-    tenures->granters =
-        cx_realloc(tenures->granters, tenures->granter_count + 1, sizeof *tenures->granters);
-    tenures->granters[tenures->granter_count++] = added;
+    held_leases->granters = cx_realloc(held_leases->granters, held_leases->granter_count + 1,
+                                       sizeof *held_leases->granters);
+    held_leases->granters[held_leases->granter_count++] = added;
     return added;
 }
 
-static void set_answers(node_tenures *tenures, granter *asked, bool answers)
+static void set_answers(node_held_leases *held_leases, granter *asked, bool answers)
 {
     bool before = asked->silent_calls < SILENT_CALLS;
     bool told = asked->silent_since_ms != 0 && cx_now_ms() - asked->silent_since_ms >= SILENT_MS;
@@ -55,26 +55,26 @@ static void set_answers(node_tenures *tenures, granter *asked, bool answers)
         asked->silent_since_ms = 0;
         asked->silent_calls = 0;
         if (!before)
-            tenures->options.changed(tenures->options.arg);
+            held_leases->options.changed(held_leases->options.arg);
         return;
     }
     if (asked->silent_since_ms == 0)
         asked->silent_since_ms = asked->asked_ms;
     asked->silent_calls++;
     if (!told)
-        tenures->options.changed(tenures->options.arg);
+        held_leases->options.changed(held_leases->options.arg);
 }
 
 /* ---- calls */
 
-void tenures_tell_if_ended(node_tenures *tenures)
+void held_leases_tell_if_ended(node_held_leases *held_leases)
 {
-    void (*ended)(void *) = tenures->ended;
+    void (*ended)(void *) = held_leases->ended;
 
-    if (ended == NULL || tenures->calls > 0)
+    if (ended == NULL || held_leases->calls > 0)
         return;
-    tenures->ended = NULL;
-    ended(tenures->ended_arg);
+    held_leases->ended = NULL;
+    ended(held_leases->ended_arg);
 }
 
 static bool read_votes(bundle *sent, const json_t *answer, cx_err *err)
@@ -96,8 +96,8 @@ static bool read_votes(bundle *sent, const json_t *answer, cx_err *err)
             return false;
         if (vote.last_fence > cx_lease_fence_limit(cx_wall_ms()))
             vote = (cx_lease_vote){.kind = CX_VOTE_FAILED};
-        tenures_take_vote(sent->tenures, sent->claims.claims[i].agent, sent->rounds[i], sent->to,
-                          &vote);
+        held_leases_take_vote(sent->held_leases, sent->claims.claims[i].agent, sent->rounds[i],
+                              sent->to, &vote);
     }
     return true;
 }
@@ -105,8 +105,8 @@ static bool read_votes(bundle *sent, const json_t *answer, cx_err *err)
 static void learn_memory(const bundle *sent, const json_t *answer)
 {
     if (sent->claims.memory != NULL)
-        node_recovery_learn(node_leases_recovery(sent->tenures->options.leases), sent->to->node_id,
-                            json_object_get(answer, "memory"), sent->posted_ms);
+        node_recovery_learn(node_leases_recovery(sent->held_leases->options.leases),
+                            sent->to->node_id, json_object_get(answer, "memory"), sent->posted_ms);
 }
 
 static bool take_answer(bundle *sent, const cx_http_answer *answer, cx_err *err)
@@ -130,7 +130,7 @@ static bool take_answer(bundle *sent, const cx_http_answer *answer, cx_err *err)
 
 static void free_bundle(bundle *sent)
 {
-    tenures_drop_granter(sent->to);
+    held_leases_drop_granter(sent->to);
     node_claims_free(&sent->claims);
     cx_free(&sent->rounds);
     cx_free(&sent);
@@ -139,75 +139,75 @@ static void free_bundle(bundle *sent)
 static void on_answer(cx_http_answer *answer, void *arg)
 {
     bundle *sent = arg;
-    node_tenures *tenures = sent->tenures;
+    node_held_leases *held_leases = sent->held_leases;
     const cx_lease_vote failed = {.kind = CX_VOTE_FAILED};
     cx_err err;
 
-    tenures->calls--;
-    if (!tenures->closing) {
-        node_recovery *recovery = node_leases_recovery(tenures->options.leases);
+    held_leases->calls--;
+    if (!held_leases->closing) {
+        node_recovery *recovery = node_leases_recovery(held_leases->options.leases);
         bool good;
 
         if (answer->status != 0) /* only the node itself can answer there */
             node_recovery_prove(recovery, sent->to->node_id);
         good = take_answer(sent, answer, &err);
 
-        set_answers(tenures, sent->to, answer->status != 0);
+        set_answers(held_leases, sent->to, answer->status != 0);
         if (!good) {
             learn_memory(sent, NULL);
             if (sent->claims.memory != NULL && answer->status == 400)
                 sent->to->memory_asked_ms = cx_now_ms() + REFUSED_MS;
             if (sent->to->silent_calls <= 1)
-                cx_log_write(tenures->options.log, CX_INFO, "granter_failed", "{s:s, s:o}", "node",
-                             sent->to->node_id, "reason", cx_json_text(err.message));
+                cx_log_write(held_leases->options.log, CX_INFO, "granter_failed", "{s:s, s:o}",
+                             "node", sent->to->node_id, "reason", cx_json_text(err.message));
             for (size_t i = 0; i < sent->claims.claim_count; i++)
-                tenures_take_vote(tenures, sent->claims.claims[i].agent, sent->rounds[i], sent->to,
-                                  &failed);
+                held_leases_take_vote(held_leases, sent->claims.claims[i].agent, sent->rounds[i],
+                                      sent->to, &failed);
         }
-        tenures_tell_if_ended(tenures);
+        held_leases_tell_if_ended(held_leases);
     }
     free_bundle(sent);
 }
 
-static bundle *new_bundle(node_tenures *tenures, granter *to)
+static bundle *new_bundle(node_held_leases *held_leases, granter *to)
 {
     bundle *batch = cx_alloc(1, sizeof *batch);
 
-    batch->tenures = tenures;
+    batch->held_leases = held_leases;
     batch->to = to;
-    batch->claims.ttl_ms = NODE_TENURE_TTL_MS;
+    batch->claims.ttl_ms = NODE_LEASE_TTL_MS;
     to->holds++;
     return batch;
 }
 
-bundle *tenures_bundle_for(node_tenures *tenures, granter *to)
+bundle *held_leases_bundle_for(node_held_leases *held_leases, granter *to)
 {
-    return to->pending != NULL ? CX_TAKE(to->pending) : new_bundle(tenures, to);
+    return to->pending != NULL ? CX_TAKE(to->pending) : new_bundle(held_leases, to);
 }
 
-void tenures_forget_granter(granter *gone)
+void held_leases_forget_granter(granter *gone)
 {
     bundle *pending = CX_TAKE(gone->pending);
 
     gone->gone = true;
     if (pending != NULL)
         free_bundle(pending);
-    tenures_drop_granter(gone);
+    held_leases_drop_granter(gone);
 }
 
 /* Takes the bundle. */
-void tenures_post(bundle *batch)
+void held_leases_post(bundle *batch)
 {
     static const char *const headers[] = {"Content-Type: application/json", NULL};
-    node_tenures *tenures = batch->tenures;
+    node_held_leases *held_leases = batch->held_leases;
     CX_AUTO(cx_json_free) json_t *json = node_claims_to_json(&batch->claims);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
 
     batch->to->asked_ms = batch->posted_ms = cx_now_ms();
-    tenures->calls++;
+    held_leases->calls++;
     cx_peer_ask(
-        tenures->http,
-        &(cx_peer){tenures->options.tls, batch->to->node_id, batch->to->api, "/api/v1/leases"},
+        held_leases->http,
+        &(cx_peer){held_leases->options.tls, batch->to->node_id, batch->to->api, "/api/v1/leases"},
         &(cx_http_request){.method = "POST",
                            .headers = headers,
                            .body = cx_bytes_of(text),
@@ -217,14 +217,14 @@ void tenures_post(bundle *batch)
         on_answer, batch);
 }
 
-void tenures_ask_memory(node_tenures *tenures, granter *to)
+void held_leases_ask_memory(node_held_leases *held_leases, granter *to)
 {
-    bundle *batch = new_bundle(tenures, to);
+    bundle *batch = new_bundle(held_leases, to);
 
     to->memory_asked_ms = cx_now_ms();
     batch->claims.memory =
-        node_recovery_question(node_leases_recovery(tenures->options.leases), to->node_id);
-    tenures_post(batch);
+        node_recovery_question(node_leases_recovery(held_leases->options.leases), to->node_id);
+    held_leases_post(batch);
 }
 
 static void ignore_result(const node_lease_result *result, const cx_err *err, void *arg)
@@ -234,23 +234,24 @@ static void ignore_result(const node_lease_result *result, const cx_err *err, vo
     (void)arg;
 }
 
-void tenures_add_release(node_tenures *tenures, granter *to, const char *agent, int64_t fence)
+void held_leases_add_release(node_held_leases *held_leases, granter *to, const char *agent,
+                             int64_t fence)
 {
     if (to->api == NULL) {
-        node_leases_release_agent(tenures->options.leases, agent, tenures->owner, fence,
+        node_leases_release_agent(held_leases->options.leases, agent, held_leases->owner, fence,
                                   ignore_result, NULL);
         return;
     }
     if (to->gone)
         return;
     if (to->pending == NULL)
-        to->pending = new_bundle(tenures, to);
+        to->pending = new_bundle(held_leases, to);
     node_claims_add_release(&to->pending->claims, agent, fence);
 }
 
 /* ---- public */
 
-static void list_granter(node_tenures *tenures, const json_t *member)
+static void list_granter(node_held_leases *held_leases, const json_t *member)
 {
     const char *node_id = cx_json_text_or_empty(member, "node_id");
     const char *api = cx_api_member_address(member);
@@ -259,16 +260,17 @@ static void list_granter(node_tenures *tenures, const json_t *member)
     granter *known;
     cx_err ignored;
 
-    if (strcmp(node_id, tenures->options.node_id) == 0 || !cx_check_id("node", node_id, &ignored) ||
+    if (strcmp(node_id, held_leases->options.node_id) == 0 ||
+        !cx_check_id("node", node_id, &ignored) ||
         /* Anybody who has the gossip key can say that it left. */
         (strcmp(cx_json_text_or_empty(member, "status"), "left") == 0 &&
-         !node_leases_counts(tenures->options.leases, node_id)) ||
+         !node_leases_counts(held_leases->options.leases, node_id)) ||
         !cx_parse_host_port(api, 0, &host, &port, &ignored) ||
-        tenures->granter_count >= CX_CLAIM_NODES_MAX)
+        held_leases->granter_count >= CX_CLAIM_NODES_MAX)
         return;
-    known = find_granter(tenures, node_id);
+    known = find_granter(held_leases, node_id);
     if (known == NULL)
-        known = tenures_add_granter(tenures, node_id);
+        known = held_leases_add_granter(held_leases, node_id);
     known->listed = true;
     if (known->api == NULL || strcmp(known->api, api) != 0) {
         cx_free(&known->api);
@@ -276,29 +278,29 @@ static void list_granter(node_tenures *tenures, const json_t *member)
     }
 }
 
-void node_tenures_members(node_tenures *tenures, const json_t *answer)
+void node_held_leases_members(node_held_leases *held_leases, const json_t *answer)
 {
     const json_t *member;
     size_t at, kept = 1;
 
     json_array_foreach (json_object_get(answer, "members"), at, member)
-        list_granter(tenures, member);
-    for (size_t i = 1; i < tenures->granter_count; i++) {
-        granter *each = tenures->granters[i];
+        list_granter(held_leases, member);
+    for (size_t i = 1; i < held_leases->granter_count; i++) {
+        granter *each = held_leases->granters[i];
 
         if (each->listed) {
             each->listed = false;
-            tenures->granters[kept++] = each;
+            held_leases->granters[kept++] = each;
         } else {
-            tenures_forget_granter(each);
+            held_leases_forget_granter(each);
         }
     }
-    tenures->granter_count = kept;
+    held_leases->granter_count = kept;
 }
 
-bool node_tenures_answers(const node_tenures *tenures, const char *node_id)
+bool node_held_leases_answers(const node_held_leases *held_leases, const char *node_id)
 {
-    const granter *asked = find_granter(tenures, node_id);
+    const granter *asked = find_granter(held_leases, node_id);
 
     return asked == NULL || asked->silent_calls < SILENT_CALLS ||
            cx_now_ms() - asked->silent_since_ms < SILENT_MS;

@@ -1,11 +1,11 @@
-/* What the files of the tenures share. tenures.c: rounds and their turns; tenures_calls.c: the granters,
+/* What the files of the held leases share. held_leases.c: rounds and their turns; held_leases_calls.c: the granters,
  * and the requests to them. */
 #pragma once
 
 #include "base/map.h"
 #include "claims.h"
+#include "held_leases.h"
 #include "pki/peer.h"
-#include "tenures.h"
 
 /* A node that grants. This one has no address. */
 typedef struct granter {
@@ -20,10 +20,10 @@ typedef struct granter {
     struct bundle *pending; /* what is given back with the next request; NULL: nothing */
 } granter;
 
-typedef struct tenure {
-    node_tenures *tenures;
+typedef struct held_lease {
+    node_held_leases *held_leases;
     char *agent;
-    node_tenure state;
+    node_holding state;
     cx_claim claim;
     bool begins; /* at wake_ms a round begins; else the open one is judged */
     int64_t wake_ms;
@@ -34,10 +34,10 @@ typedef struct tenure {
     cx_lease_vote *votes;
     size_t vote_count;
     cx_list texts; /* that votes borrow */
-} tenure;
+} held_lease;
 
-struct node_tenures {
-    node_tenures_options options;
+struct node_held_leases {
+    node_held_leases_options options;
     char *owner; /* "node/ID" */
     cx_http_loop *http;
     cx_map *by_agent;
@@ -47,7 +47,7 @@ struct node_tenures {
     bool watch, ending, closing;
     size_t calls; /* to others, under way */
     uint64_t rounds;
-    int64_t fence_floor; /* see node_tenures_outdate */
+    int64_t fence_floor; /* see node_held_leases_outdate */
     cx_rng rng;
     void (*ended)(void *arg);
     void *ended_arg;
@@ -55,29 +55,30 @@ struct node_tenures {
 
 /* What goes to one granter in one request. */
 typedef struct bundle {
-    node_tenures *tenures;
+    node_held_leases *held_leases;
     granter *to;
     node_claims claims;
     uint64_t *rounds; /* of each claim: an answer that comes too late is none */
     int64_t posted_ms;
 } bundle;
 
-/* ---- tenures_calls.c */
+/* ---- held_leases_calls.c */
 
-void tenures_drop_granter(granter *dropped);
-granter *tenures_add_granter(node_tenures *tenures, const char *node_id);
-void tenures_forget_granter(granter *gone); /* it is no member any more */
+void held_leases_drop_granter(granter *dropped);
+granter *held_leases_add_granter(node_held_leases *held_leases, const char *node_id);
+void held_leases_forget_granter(granter *gone); /* it is no member any more */
 /* A request to be filled, with what is to be given back already in it. */
-bundle *tenures_bundle_for(node_tenures *tenures, granter *to);
-void tenures_post(bundle *batch); /* takes the bundle */
+bundle *held_leases_bundle_for(node_held_leases *held_leases, granter *to);
+void held_leases_post(bundle *batch); /* takes the bundle */
 /* Tells it of this node's memory, and asks for its own (recovery.h). */
-void tenures_ask_memory(node_tenures *tenures, granter *to);
+void held_leases_ask_memory(node_held_leases *held_leases, granter *to);
 /* Gives back what one granter has granted: this node's own one at once, others in the next turn. */
-void tenures_add_release(node_tenures *tenures, granter *to, const char *agent, int64_t fence);
-void tenures_tell_if_ended(node_tenures *tenures);
+void held_leases_add_release(node_held_leases *held_leases, granter *to, const char *agent,
+                             int64_t fence);
+void held_leases_tell_if_ended(node_held_leases *held_leases);
 
-/* ---- tenures.c */
+/* ---- held_leases.c */
 
 /* A granter's word about a claim of this round; of an earlier round it counts for nothing. */
-void tenures_take_vote(node_tenures *tenures, const char *agent, uint64_t round,
-                       const granter *from, const cx_lease_vote *vote);
+void held_leases_take_vote(node_held_leases *held_leases, const char *agent, uint64_t round,
+                           const granter *from, const cx_lease_vote *vote);
