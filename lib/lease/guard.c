@@ -14,7 +14,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "lease/guard_private.h"
-#include "lease/wards.h"
+#include "lease/guarded.h"
 
 enum {
     TICK_MS = 1000,
@@ -22,7 +22,7 @@ enum {
     PATIENCE_MS = 5000, /* a guard that has not answered for so long is replaced */
 };
 
-struct ward {
+struct guarded {
     char *mark;
     enum { RUNS, ENDS, FORGOTTEN } state;
     int64_t until_ms;
@@ -43,10 +43,10 @@ struct cx_guard {
     bool has_answered, is_reported;
 };
 
-static void free_ward(struct ward *ward)
+static void free_guarded(struct guarded *guarded)
 {
-    cx_free(&ward->mark);
-    cx_free(&ward);
+    cx_free(&guarded->mark);
+    cx_free(&guarded);
 }
 
 static void set_timer(struct event *timer, int64_t after_ms)
@@ -58,14 +58,14 @@ static void set_timer(struct event *timer, int64_t after_ms)
 
 /* ---- telling */
 
-static json_t *ward_to_json(const struct ward *ward)
+static json_t *guarded_to_json(const struct guarded *guarded)
 {
-    if (ward->state == FORGOTTEN)
-        return json_pack("{s:s, s:b}", "mark", ward->mark, "forget", true);
-    return json_pack("{s:s, s:I, s:I, s:I, s:b}", "mark", ward->mark, "until_ms",
-                     (json_int_t)(ward->state == ENDS ? 0 : ward->until_ms), "group",
-                     (json_int_t)ward->group, "started_ticks", (json_int_t)ward->started_ticks,
-                     "below_holder", ward->below_holder);
+    if (guarded->state == FORGOTTEN)
+        return json_pack("{s:s, s:b}", "mark", guarded->mark, "forget", true);
+    return json_pack("{s:s, s:I, s:I, s:I, s:b}", "mark", guarded->mark, "until_ms",
+                     (json_int_t)(guarded->state == ENDS ? 0 : guarded->until_ms), "group",
+                     (json_int_t)guarded->group, "started_ticks",
+                     (json_int_t)guarded->started_ticks, "below_holder", guarded->below_holder);
 }
 
 static bool send_list(cx_guard *guard, const json_t *list)
@@ -84,17 +84,17 @@ static bool send_list(cx_guard *guard, const json_t *list)
 static bool send_some_changes(cx_guard *guard)
 {
     CX_AUTO(cx_json_free) json_t *list = json_array();
-    struct ward *sent[GUARD_CHANGES_MAX];
+    struct guarded *sent[GUARD_CHANGES_MAX];
     size_t count = 0, cursor = 0;
     void *value = NULL;
 
     while (count < GUARD_CHANGES_MAX && cx_map_next(guard->by_mark, &cursor, NULL, &value)) {
-        struct ward *ward = value;
+        struct guarded *guarded = value;
 
-        if (ward->is_told)
+        if (guarded->is_told)
             continue;
-        sent[count++] = ward;
-        json_array_append_new(list, ward_to_json(ward));
+        sent[count++] = guarded;
+        json_array_append_new(list, guarded_to_json(guarded));
     }
     if (!send_list(guard, list))
         return false;
@@ -104,7 +104,7 @@ static bool send_some_changes(cx_guard *guard)
         if (sent[i]->state == RUNS)
             continue;
         cx_map_remove(guard->by_mark, sent[i]->mark);
-        free_ward(sent[i]);
+        free_guarded(sent[i]);
     }
     return true;
 }
@@ -126,10 +126,10 @@ static void on_tell(evutil_socket_t fd, short what, void *arg)
 }
 
 /* All changes of one turn of the loop are sent in one message. */
-static void note_change(cx_guard *guard, struct ward *ward)
+static void note_change(cx_guard *guard, struct guarded *guarded)
 {
-    guard->untold += ward->is_told;
-    ward->is_told = false;
+    guard->untold += guarded->is_told;
+    guarded->is_told = false;
     if (!evtimer_pending(guard->teller, NULL))
         set_timer(guard->teller, 0);
 }
@@ -189,7 +189,7 @@ static bool start_guard(cx_guard *guard, cx_err *err)
     guard->has_answered = false;
     guard->untold = 0;
     while (cx_map_next(guard->by_mark, &cursor, NULL, &value)) {
-        ((struct ward *)value)->is_told = false;
+        ((struct guarded *)value)->is_told = false;
         guard->untold++;
     }
     send_changes(guard);
@@ -310,7 +310,7 @@ void cx_guard_close(cx_guard **owner)
     event_free(guard->ticker);
     event_free(guard->teller);
     while (cx_map_next(guard->by_mark, &cursor, NULL, &value))
-        free_ward(value);
+        free_guarded(value);
     cx_map_close(&guard->by_mark);
     cx_free(&guard);
 }
@@ -322,51 +322,51 @@ pid_t cx_guard_pid(const cx_guard *guard)
 
 void cx_guard_watch(cx_guard *guard, const char *mark, int64_t until_ms, bool below_holder)
 {
-    struct ward *ward = cx_alloc(1, sizeof *ward);
+    struct guarded *guarded = cx_alloc(1, sizeof *guarded);
 
-    ward->mark = cx_strdup(mark);
-    ward->until_ms = until_ms;
-    ward->below_holder = below_holder;
-    cx_map_put(guard->by_mark, mark, ward);
+    guarded->mark = cx_strdup(mark);
+    guarded->until_ms = until_ms;
+    guarded->below_holder = below_holder;
+    cx_map_put(guard->by_mark, mark, guarded);
     guard->untold++;
     send_changes(guard); /* the process may start now, and this one stop at any moment */
 }
 
 void cx_guard_set_group(cx_guard *guard, const char *mark, pid_t leader)
 {
-    struct ward *ward = cx_map_get(guard->by_mark, mark);
+    struct guarded *guarded = cx_map_get(guard->by_mark, mark);
 
-    ward->group = leader;
-    ward->started_ticks = cx_process_started(leader);
-    note_change(guard, ward);
+    guarded->group = leader;
+    guarded->started_ticks = cx_process_started(leader);
+    note_change(guard, guarded);
 }
 
 void cx_guard_set_until(cx_guard *guard, const char *mark, int64_t until_ms)
 {
-    struct ward *ward = cx_map_get(guard->by_mark, mark);
+    struct guarded *guarded = cx_map_get(guard->by_mark, mark);
 
-    if (ward->until_ms == until_ms)
+    if (guarded->until_ms == until_ms)
         return;
-    ward->until_ms = until_ms;
-    note_change(guard, ward);
+    guarded->until_ms = until_ms;
+    note_change(guard, guarded);
 }
 
-static void finish_ward(cx_guard *guard, const char *mark, bool end)
+static void finish_guarded(cx_guard *guard, const char *mark, bool end)
 {
-    struct ward *ward = cx_map_get(guard->by_mark, mark);
+    struct guarded *guarded = cx_map_get(guard->by_mark, mark);
 
-    ward->state = end ? ENDS : FORGOTTEN;
-    note_change(guard, ward);
+    guarded->state = end ? ENDS : FORGOTTEN;
+    note_change(guard, guarded);
 }
 
 void cx_guard_end(cx_guard *guard, const char *mark)
 {
-    finish_ward(guard, mark, true);
+    finish_guarded(guard, mark, true);
 }
 
 void cx_guard_forget(cx_guard *guard, const char *mark)
 {
-    finish_ward(guard, mark, false);
+    finish_guarded(guard, mark, false);
 }
 
 void cx_guard_listen(cx_guard *guard)
@@ -384,5 +384,5 @@ char *cx_guard_mark(const char *name)
 
 char *cx_guard_entry(const char *mark)
 {
-    return cx_format(CX_WARD_MARK "=%s", mark);
+    return cx_format(CX_GUARDED_MARK "=%s", mark);
 }

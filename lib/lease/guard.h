@@ -1,7 +1,7 @@
 /* Guard: a process of its own that ends what may run only under a lease when its time is over, even if the process that
  * holds the lease does nothing any more: stopped, in a debugger, or waiting for a disk that doesn't answer.
  *
- * The holder tells the guard what runs (wards.h) and until when it may, and again with each renewal. At that time the
+ * The holder tells the guard what runs (guarded.h) and until when it may, and again with each renewal. At that time the
  * guard ends all of its processes by SIGKILL. It counts the time asleep, too. It needs no disk, and nothing of the
  * holder but the socket between them. It ends nothing that it was not told of.
  *
@@ -17,7 +17,7 @@ typedef struct cx_guard cx_guard;
 
 typedef struct cx_guard_options {
     struct event_base *loop;
-    /* The guard ended the processes of a ward, since their time was over. */
+    /* The guard ended the processes of a guarded run, since their time was over. */
     void (*ended)(const char *mark, void *arg);
     void (*lost)(const cx_err *why, void *arg); /* the guard is gone; another one is on its way */
     void *arg;
@@ -26,7 +26,7 @@ typedef struct cx_guard_options {
 /* The program must have the command `guard`, which calls cx_guard_serve. Never fails: when no guard can be started, `lost` tells why, and it
  * is tried again. */
 cx_guard *cx_guard_open(const cx_guard_options *options);
-/* The guard goes on until the time of every ward that was not forgotten is over. */
+/* The guard goes on until the time of every guarded run that was not forgotten is over. */
 void cx_guard_close(cx_guard **owner);
 pid_t cx_guard_pid(const cx_guard *guard); /* our child; 0: none */
 

@@ -1,4 +1,4 @@
-/* The guard itself: lib/lease/guard.h tells what it is for, wards.h what it is told.
+/* The guard itself: lib/lease/guard.h tells what it is for, guarded.h what it is told.
  *
  * Each message gets an answer, a list of the marks whose processes it had to end, so that the holder sees that the guard
  * lives. */
@@ -20,7 +20,7 @@
 #include "base/time.h"
 #include "lease/guard.h"
 #include "lease/guard_private.h"
-#include "lease/wards.h"
+#include "lease/guarded.h"
 
 enum {
     AGAIN_MS = 10,        /* between two looks at the processes while some are left, */
@@ -32,7 +32,7 @@ enum {
 };
 
 struct guard {
-    cx_wards *wards;
+    cx_guarded_set *guarded_set;
     pid_t holder;
     bool is_alone; /* the holder has closed the socket, or is dead */
     int timer;
@@ -44,7 +44,7 @@ struct guard {
 
 static void guard_close(struct guard *guard)
 {
-    cx_wards_close(&guard->wards);
+    cx_guarded_set_close(&guard->guarded_set);
     cx_fd_close(&guard->timer);
     cx_json_free(&guard->ended);
     cx_free(&guard->environment);
@@ -90,14 +90,15 @@ static bool read_process(pid_t pid, cx_process *process)
     return true;
 }
 
-static cx_ward *ask_environment(const struct guard *guard, pid_t pid)
+static cx_guarded *ask_environment(const struct guard *guard, pid_t pid)
 {
     char path[64];
     size_t size;
 
     snprintf(path, sizeof path, "/proc/%d/environ", (int)pid);
     size = read_all(path, guard->environment, ENVIRONMENT_MAX);
-    return cx_wards_find(guard->wards, (cx_bytes){(const uint8_t *)guard->environment, size});
+    return cx_guarded_set_find(guard->guarded_set,
+                               (cx_bytes){(const uint8_t *)guard->environment, size});
 }
 
 static void read_processes(struct guard *guard, bool with_environment)
@@ -119,13 +120,13 @@ static void read_processes(struct guard *guard, bool with_environment)
         if (!read_process(pid, &guard->processes[guard->count]))
             continue;
         if (with_environment)
-            guard->processes[guard->count].ward = ask_environment(guard, pid);
+            guard->processes[guard->count].guarded = ask_environment(guard, pid);
         guard->count++;
     }
     if (folder != NULL)
         closedir(folder);
-    cx_wards_assign(guard->wards, guard->processes, guard->count,
-                    getppid() == guard->holder ? guard->holder : 0);
+    cx_guarded_set_assign(guard->guarded_set, guard->processes, guard->count,
+                          getppid() == guard->holder ? guard->holder : 0);
 }
 
 /* ---- ending them */
@@ -144,15 +145,15 @@ static size_t end_overdue(struct guard *guard, int64_t now_ms)
     size_t ended = 0;
 
     for (size_t i = 0; i < guard->count; i++) {
-        cx_ward *ward = guard->processes[i].ward;
+        cx_guarded *guarded = guard->processes[i].guarded;
 
-        if (ward == NULL || ward->until_ms > now_ms || guard->processes[i].is_over ||
+        if (guarded == NULL || guarded->until_ms > now_ms || guard->processes[i].is_over ||
             !end_process(&guard->processes[i]))
             continue;
         ended++;
-        if (!ward->is_told && ward->until_ms > 0)
-            json_array_append_new(guard->ended, json_string(ward->mark));
-        ward->is_told = true;
+        if (!guarded->is_told && guarded->until_ms > 0)
+            json_array_append_new(guard->ended, json_string(guarded->mark));
+        guarded->is_told = true;
     }
     return ended;
 }
@@ -160,7 +161,7 @@ static size_t end_overdue(struct guard *guard, int64_t now_ms)
 /* Processes that are found by their parents are killed first. Reading another process's
  * environment can block as long as the disk that the process waits for. Returns whether any
  * process was left. */
-static bool check_wards(struct guard *guard, int64_t now_ms)
+static bool check_guarded_set(struct guard *guard, int64_t now_ms)
 {
     size_t ended;
 
@@ -171,7 +172,7 @@ static bool check_wards(struct guard *guard, int64_t now_ms)
     read_processes(guard, true);
     if (end_overdue(guard, now_ms) > 0)
         return true;
-    cx_wards_forget_over(guard->wards, now_ms);
+    cx_guarded_set_forget_over(guard->guarded_set, now_ms);
     return false;
 }
 
@@ -198,7 +199,7 @@ static void take_messages(struct guard *guard)
         guard->is_alone = size == 0;
         changes = json_loadb(data, (size_t)size, 0, NULL);
         /* A message that can't be read must not end any process. */
-        if (!guard->is_alone && cx_wards_change(guard->wards, changes, &ignored))
+        if (!guard->is_alone && cx_guarded_set_change(guard->guarded_set, changes, &ignored))
             send_ended(guard);
     }
     if (!guard->is_alone && errno != EAGAIN && errno != EINTR)
@@ -207,7 +208,7 @@ static void take_messages(struct guard *guard)
 
 static void set_timer(const struct guard *guard)
 {
-    int64_t next_ms = cx_wards_next_ms(guard->wards);
+    int64_t next_ms = cx_guarded_set_next_ms(guard->guarded_set);
     struct itimerspec when = {0};
 
     if (next_ms != INT64_MAX) { /* 0 would turn it off */
@@ -218,12 +219,12 @@ static void set_timer(const struct guard *guard)
     timerfd_settime(guard->timer, TFD_TIMER_ABSTIME, &when, NULL);
 }
 
-static void watch_wards(struct guard *guard)
+static void watch_guarded_set(struct guard *guard)
 {
     bool any_left = false;
     size_t looks = 0; /* in a row, at processes that have to end */
 
-    while (!guard->is_alone || cx_wards_count(guard->wards) > 0) {
+    while (!guard->is_alone || cx_guarded_set_count(guard->guarded_set) > 0) {
         struct pollfd fds[] = {{.fd = guard->is_alone ? -1 : STDIN_FILENO, .events = POLLIN},
                                {.fd = guard->timer, .events = POLLIN}};
         int64_t now_ms;
@@ -236,7 +237,8 @@ static void watch_wards(struct guard *guard)
                                   : AGAIN_LATER_MS);
         take_messages(guard); /* first: it may have been renewed */
         now_ms = cx_boot_ms();
-        any_left = cx_wards_next_ms(guard->wards) <= now_ms && check_wards(guard, now_ms);
+        any_left = cx_guarded_set_next_ms(guard->guarded_set) <= now_ms &&
+                   check_guarded_set(guard, now_ms);
         looks = any_left ? looks + 1 : 0;
         if (json_array_size(guard->ended) > 0)
             send_ended(guard);
@@ -273,12 +275,12 @@ bool cx_guard_serve(cx_err *err)
     for (size_t i = 0; i < CX_COUNT(ignored); i++)
         signal(ignored[i], SIG_IGN);
     (void)!chdir("/");
-    guard.wards = cx_wards_open();
+    guard.guarded_set = cx_guarded_set_open();
     guard.environment = cx_alloc(ENVIRONMENT_MAX, 1);
     guard.timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
     if (guard.timer < 0)
         return cx_fail_errno(err, "make a timer");
     lock_memory(&guard);
-    watch_wards(&guard);
+    watch_guarded_set(&guard);
     return true;
 }

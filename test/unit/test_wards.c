@@ -4,48 +4,49 @@
 
 #include <cmocka.h>
 
-#include "lease/wards.h"
+#include "lease/guarded.h"
 
 enum { HOLDER = 100 };
 
-static void change(cx_wards *wards, const char *text)
+static void change(cx_guarded_set *guarded_set, const char *text)
 {
     CX_AUTO(cx_json_free) json_t *changes = json_loads(text, 0, NULL);
     cx_err err;
 
-    if (!cx_wards_change(wards, changes, &err))
+    if (!cx_guarded_set_change(guarded_set, changes, &err))
         fail_msg("%s: %s", text, err.message);
 }
 
 static const char *mark_of(const cx_process *process)
 {
-    return process->ward == NULL ? "" : process->ward->mark;
+    return process->guarded == NULL ? "" : process->guarded->mark;
 }
 
 static void the_latest_word_on_the_time_counts(void **state)
 {
-    CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+    CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
 
     (void)state;
-    assert_int_equal(cx_wards_next_ms(wards), INT64_MAX);
-    change(wards, "[{\"mark\": \"a\", \"until_ms\": 6000}, {\"mark\": \"b\", \"until_ms\": 9000}]");
-    assert_int_equal(cx_wards_next_ms(wards), 6000);
-    change(wards, "[{\"mark\": \"a\", \"until_ms\": 12000}]");
-    assert_int_equal(cx_wards_next_ms(wards), 9000);
-    change(wards, "[{\"mark\": \"a\", \"forget\": true}, {\"mark\": \"b\", \"group\": 7}]");
-    assert_int_equal(cx_wards_next_ms(wards), 9000);
-    cx_wards_forget_over(wards, 8999);
-    assert_int_equal(cx_wards_count(wards), 1);
-    cx_wards_forget_over(wards, 9000);
-    assert_int_equal(cx_wards_count(wards), 0);
+    assert_int_equal(cx_guarded_set_next_ms(guarded_set), INT64_MAX);
+    change(guarded_set,
+           "[{\"mark\": \"a\", \"until_ms\": 6000}, {\"mark\": \"b\", \"until_ms\": 9000}]");
+    assert_int_equal(cx_guarded_set_next_ms(guarded_set), 6000);
+    change(guarded_set, "[{\"mark\": \"a\", \"until_ms\": 12000}]");
+    assert_int_equal(cx_guarded_set_next_ms(guarded_set), 9000);
+    change(guarded_set, "[{\"mark\": \"a\", \"forget\": true}, {\"mark\": \"b\", \"group\": 7}]");
+    assert_int_equal(cx_guarded_set_next_ms(guarded_set), 9000);
+    cx_guarded_set_forget_over(guarded_set, 8999);
+    assert_int_equal(cx_guarded_set_count(guarded_set), 1);
+    cx_guarded_set_forget_over(guarded_set, 9000);
+    assert_int_equal(cx_guarded_set_count(guarded_set), 0);
     /* What comes late does not bring it back without its time. */
-    change(wards, "[{\"mark\": \"b\", \"group\": 7}]");
-    assert_int_equal(cx_wards_count(wards), 0);
+    change(guarded_set, "[{\"mark\": \"b\", \"group\": 7}]");
+    assert_int_equal(cx_guarded_set_count(guarded_set), 0);
 }
 
 static void an_environment_names_its_ward(void **state)
 {
-    CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+    CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
     static const struct {
         const char *name;
         cx_bytes environment;
@@ -59,9 +60,9 @@ static void an_environment_names_its_ward(void **state)
     };
 
     (void)state;
-    change(wards, "[{\"mark\": \"a/1\", \"until_ms\": 1}]");
+    change(guarded_set, "[{\"mark\": \"a/1\", \"until_ms\": 1}]");
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        const cx_ward *found = cx_wards_find(wards, rows[i].environment);
+        const cx_guarded *found = cx_guarded_set_find(guarded_set, rows[i].environment);
 
         if (strcmp(found == NULL ? "" : found->mark, rows[i].mark) != 0)
             fail_msg("%s", rows[i].name);
@@ -70,7 +71,7 @@ static void an_environment_names_its_ward(void **state)
 
 static void processes_belong_by_group_and_descent(void **state)
 {
-    CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+    CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
     cx_process processes[] = {
         {.pid = 303, .parent = 302, .group = 303}, /* a grandchild in a group of its own */
         {.pid = 1, .parent = 0, .group = 1},
@@ -89,10 +90,11 @@ static void processes_belong_by_group_and_descent(void **state)
     static const char *const marks[] = {"", "", "a", "a", "b", "b", "b", "", "", ""};
 
     (void)state;
-    change(wards, "[{\"mark\": \"a\", \"until_ms\": 1, \"group\": 200, \"started_ticks\": 20},"
-                  " {\"mark\": \"b\", \"until_ms\": 1, \"group\": 300, \"started_ticks\": 30},"
-                  " {\"mark\": \"c\", \"until_ms\": 1, \"group\": 400, \"started_ticks\": 40}]");
-    cx_wards_assign(wards, processes, CX_COUNT(processes), HOLDER);
+    change(guarded_set,
+           "[{\"mark\": \"a\", \"until_ms\": 1, \"group\": 200, \"started_ticks\": 20},"
+           " {\"mark\": \"b\", \"until_ms\": 1, \"group\": 300, \"started_ticks\": 30},"
+           " {\"mark\": \"c\", \"until_ms\": 1, \"group\": 400, \"started_ticks\": 40}]");
+    cx_guarded_set_assign(guarded_set, processes, CX_COUNT(processes), HOLDER);
     for (size_t i = 0; i < CX_COUNT(processes); i++)
         if (strcmp(mark_of(&processes[i]), marks[i]) != 0)
             fail_msg("process %d belongs to \"%s\"", (int)processes[i].pid, mark_of(&processes[i]));
@@ -100,7 +102,7 @@ static void processes_belong_by_group_and_descent(void **state)
 
 static void all_below_the_holder_belong_to_its_one_command(void **state)
 {
-    CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+    CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
     cx_process processes[] = {
         {.pid = HOLDER, .parent = 50, .group = 50},
         {.pid = 200, .parent = HOLDER, .group = 50},
@@ -109,17 +111,17 @@ static void all_below_the_holder_belong_to_its_one_command(void **state)
     };
 
     (void)state;
-    change(wards, "[{\"mark\": \"a\", \"until_ms\": 1, \"below_holder\": true}]");
-    cx_wards_assign(wards, processes, CX_COUNT(processes), HOLDER);
+    change(guarded_set, "[{\"mark\": \"a\", \"until_ms\": 1, \"below_holder\": true}]");
+    cx_guarded_set_assign(guarded_set, processes, CX_COUNT(processes), HOLDER);
     assert_string_equal(mark_of(&processes[0]), "");
     assert_string_equal(mark_of(&processes[1]), "a");
     assert_string_equal(mark_of(&processes[2]), "a");
     assert_string_equal(mark_of(&processes[3]), "");
 
     for (size_t i = 0; i < CX_COUNT(processes); i++)
-        processes[i].ward = NULL;
-    cx_wards_assign(wards, processes, CX_COUNT(processes),
-                    0); /* it is dead: its number says nothing */
+        processes[i].guarded = NULL;
+    cx_guarded_set_assign(guarded_set, processes, CX_COUNT(processes),
+                          0); /* it is dead: its number says nothing */
     for (size_t i = 0; i < CX_COUNT(processes); i++)
         assert_string_equal(mark_of(&processes[i]), "");
 }
@@ -127,13 +129,13 @@ static void all_below_the_holder_belong_to_its_one_command(void **state)
 /* All processes of a host that have lost their parent are children of process 1. */
 static void children_of_process_1_belong_to_nobody(void **state)
 {
-    CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+    CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
     cx_process processes[] = {
         {.pid = 1}, {.pid = 200, .parent = 1, .group = 200}, {.pid = 201, .parent = 200}};
 
     (void)state;
-    change(wards, "[{\"mark\": \"a\", \"until_ms\": 1, \"below_holder\": true}]");
-    cx_wards_assign(wards, processes, CX_COUNT(processes), 1);
+    change(guarded_set, "[{\"mark\": \"a\", \"until_ms\": 1, \"below_holder\": true}]");
+    cx_guarded_set_assign(guarded_set, processes, CX_COUNT(processes), 1);
     for (size_t i = 0; i < CX_COUNT(processes); i++)
         assert_string_equal(mark_of(&processes[i]), "");
 }
@@ -144,13 +146,13 @@ static void what_is_no_list_of_wards_is_refused(void **state)
 
     (void)state;
     for (size_t i = 0; i < CX_COUNT(texts); i++) {
-        CX_AUTO(cx_wards_close) cx_wards *wards = cx_wards_open();
+        CX_AUTO(cx_guarded_set_close) cx_guarded_set *guarded_set = cx_guarded_set_open();
         CX_AUTO(cx_json_free) json_t *changes = json_loads(texts[i], 0, NULL);
         cx_err err;
 
-        assert_false(cx_wards_change(wards, changes, &err));
+        assert_false(cx_guarded_set_change(guarded_set, changes, &err));
         assert_int_equal(err.code, CX_PROTOCOL);
-        assert_int_equal(cx_wards_count(wards), 0);
+        assert_int_equal(cx_guarded_set_count(guarded_set), 0);
     }
 }
 

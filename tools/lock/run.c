@@ -19,7 +19,7 @@
 #include "family.h"
 #include "lease/grant.h"
 #include "lease/guard.h"
-#include "lease/wards.h"
+#include "lease/guarded.h"
 #include "lock.h"
 #include "once.h"
 
@@ -89,7 +89,7 @@ static void set_environment(const struct job *job, const char *name)
 
     setenv("CX_LOCK_NAME", name, 1);
     setenv("CX_LOCK_FENCE", fence, 1);
-    setenv(CX_WARD_MARK, job->mark, 1);
+    setenv(CX_GUARDED_MARK, job->mark, 1);
 }
 
 /* In the child. If this process dies, nobody renews the lease. So the command must end with it. */
