@@ -19,7 +19,7 @@ enum {
 struct tally {
     int64_t granted, refused, failed, pending;
     int64_t last_fence; /* the highest of the grants */
-    int64_t tenures;    /* grants that had the owner's fence before it asked */
+    int64_t terms;      /* grants that had the owner's fence before it asked */
 };
 
 static int64_t smaller_of(int64_t a, int64_t b)
@@ -92,7 +92,7 @@ static struct tally count_votes(const cx_claim *claim, const cx_lease_vote *vote
                 break;
             }
             tally.granted++;
-            tally.tenures += claim->phase == CX_CLAIM_ASKING && votes[i].fence > 0;
+            tally.terms += claim->phase == CX_CLAIM_ASKING && votes[i].fence > 0;
             if (votes[i].last_fence > tally.last_fence)
                 tally.last_fence = votes[i].last_fence;
             break;
@@ -243,7 +243,7 @@ cx_claim_verdict cx_claim_judge(cx_claim *claim, const cx_lease_vote *votes, siz
 
     claim->expected = cx_claim_expected(claim->known, votes, count);
     tally = count_votes(claim, votes, count);
-    claim->had_tenure |= tally.tenures > 0;
+    claim->had_term |= tally.terms > 0;
     if (holding && now_ms >= cx_claim_stop_at_ms(claim) &&
         (too_late || tally.granted < cx_claim_majority(claim)))
         return lose_claim(claim, votes, count);

@@ -15,7 +15,7 @@ enum {
     CX_CLAIM_NODES_MAX = 10000,   /* a node that says that it expects more is not believed */
     CX_CLAIM_STRAGGLERS_MS = 100, /* once a majority granted, the others are given so long */
     /* A round that takes longer gives no lease: so a node without memory knows from when on the answers of
-     * the others are complete (recovery.h). */
+     * the others are complete (recovery_rules.h). */
     CX_CLAIM_ROUND_MAX_MS = 5000,
     CX_CLAIM_GRACE_MAX_MS = 10000, /* between SIGTERM and SIGKILL for who lost the lease */
 };
@@ -28,7 +28,7 @@ typedef struct cx_lease_vote {
         CX_VOTE_REFUSED, /* it answered: another has it, or the fence is stale */
         CX_VOTE_FAILED,  /* no answer, or an error */
     } kind;
-    int64_t fence;         /* GRANTED: of the tenure, 0 while it has none */
+    int64_t fence;         /* GRANTED: of the term, 0 while it has none */
     int64_t last_fence;    /* the highest that it knows of for the name */
     int64_t expected;      /* how many nodes it expects in the cluster; 0: it does not say */
     const char *holder;    /* REFUSED: who has it; "": nobody, the fence is stale */
@@ -51,7 +51,7 @@ typedef struct cx_claim {
     int64_t expected; /* by what the granters of this round say */
     int64_t fence;    /* to send; 0: ask */
     int64_t fence_floor; /* the caller may set it: the fence is chosen above it */
-    bool had_tenure;  /* some granter had it for the owner: an earlier claim of the same owner may
+    bool had_term;    /* some granter had it for the owner: an earlier claim of the same owner may
                          still count on it, so a claim that fails must not give it back */
     int64_t round_ms; /* when this round was sent */
     int64_t majority_ms;    /* since when this round has its majority; -1: it has none */
@@ -85,7 +85,7 @@ cx_claim_verdict cx_claim_judge(cx_claim *claim, const cx_lease_vote *votes, siz
 /* How many nodes the cluster has, by what granters say: an operator's configuration may not know all, nor a
  * granter that was off. So the highest number is right, unless three or more tell theirs and one alone names it:
  * that node may have been broken into, and its vote does not count. A node that is new grants nothing before a
- * majority knows it (recovery.h), so the votes of those that do not know it yet make no lease. */
+ * majority knows it (recovery_rules.h), so the votes of those that do not know it yet make no lease. */
 int64_t cx_claim_expected(int64_t known, const cx_lease_vote *votes, size_t count);
 /* How many of the nodes make a majority. */
 int64_t cx_claim_majority(const cx_claim *claim);

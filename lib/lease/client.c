@@ -144,7 +144,7 @@ static void send_release(cx_lease_client *client, size_t granter, int64_t fence)
  * be reached are left out. */
 static void give_back(cx_lease_client *client)
 {
-    if (client->claim.had_tenure)
+    if (client->claim.had_term)
         return;
     for (size_t i = 0; i < client->nodes.count; i++)
         if (client->votes[i].kind != CX_VOTE_REFUSED &&

@@ -27,7 +27,7 @@ static int64_t larger_of(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-static void end_tenure(cx_lease *lease)
+static void end_term(cx_lease *lease)
 {
     set_text(&lease->owner, "");
     set_text(&lease->about, "");
@@ -119,7 +119,7 @@ static void claim_lease(cx_granter *granter, const cx_lease_event *event, int64_
         return;
     }
     if (!cx_lease_is_held(lease, now_ms))
-        end_tenure(lease);
+        end_term(lease);
     set_text(&lease->owner, event->owner);
     set_text(&lease->about, event->about);
     extend_lease(lease, event, now_ms);
@@ -139,7 +139,7 @@ static bool clears_any_owner(const cx_lease_event *event)
     return event->kind == CX_LEASE_CLEAR && event->owner == NULL;
 }
 
-/* The highest fence whose tenure the event ends. */
+/* The highest fence whose term the event ends. */
 static int64_t highest_ended_fence(const cx_lease_event *event)
 {
     return event->kind == CX_LEASE_CLEAR ? INT64_MAX : event->fence;
@@ -168,14 +168,14 @@ static void end_lease(cx_granter *granter, const cx_lease_event *event, int64_t 
         !(clears_any_owner(event) || is_same(lease->owner, event->owner)) ||
         lease->fence > highest_ended_fence(event))
         return;
-    end_tenure(lease);
+    end_term(lease);
     answer->outcome = CX_LEASE_FREED;
     answer->save = true;
 }
 
 int64_t cx_lease_fence_limit(int64_t wall_ms)
 {
-    /* Four in each second. They may begin at the seconds since 1970 (recovery.h), and a clock may begin anew. */
+    /* Four in each second. They may begin at the seconds since 1970 (recovery_rules.h), and a clock may begin anew. */
     return (INT64_C(1) << 33) + wall_ms / 250;
 }
 
@@ -264,7 +264,7 @@ static void adopt_fence(cx_lease *known, const cx_lease *reported)
     set_text(&known->last_owner, reported->last_owner);
 }
 
-static void adopt_tenure(cx_lease *known, const cx_lease *reported)
+static void adopt_term(cx_lease *known, const cx_lease *reported)
 {
     set_text(&known->owner, reported->owner);
     set_text(&known->about, reported->about);
@@ -274,9 +274,9 @@ static void adopt_tenure(cx_lease *known, const cx_lease *reported)
     known->expires_ms = reported->expires_ms;
 }
 
-/* Whether the other granter knows of a later tenure, or of a later end of the same tenure. An
- * owner that only asked holds nothing yet. A tenure that was released here is over. */
-static bool is_later_tenure(const cx_lease *known, const cx_lease *reported)
+/* Whether the other granter knows of a later term, or of a later end of the same term. An
+ * owner that only asked holds nothing yet. A term that was released here is over. */
+static bool is_later_term(const cx_lease *known, const cx_lease *reported)
 {
     if (reported->owner[0] == '\0' || reported->fence == 0 || reported->fence < known->last_fence ||
         (reported->fence == known->last_fence && known->closed))
@@ -294,8 +294,8 @@ bool cx_granter_adopt(cx_granter *granter, cx_lease *reported)
         changed |= reported->last_fence > granter->floor;
         granter->floor = larger_of(granter->floor, reported->last_fence);
     } else {
-        if (is_later_tenure(known, reported)) {
-            adopt_tenure(known, reported);
+        if (is_later_term(known, reported)) {
+            adopt_term(known, reported);
             changed = true;
         }
         if (reported->last_fence > known->last_fence) {
@@ -352,7 +352,7 @@ bool cx_granter_expire(cx_granter *granter, int64_t now_ms, cx_lease *gone)
         if (lease->owner[0] == '\0' || cx_lease_is_held(lease, now_ms))
             continue;
         *gone = cx_lease_copy(lease);
-        end_tenure(lease);
+        end_term(lease);
         return true;
     }
     return false;

@@ -21,15 +21,15 @@
  * any later majority shares a granter with it, and a granter accepts only a number above the last
  * that it accepted for the name (or that same number again from its owner, until it was released).
  * Hence a late renewal of an earlier holder, whose number is the lower one, is refused. An owner that
- * acquires anew gets a new number too, so that a late release of its earlier tenure ends nothing.
+ * acquires anew gets a new number too, so that a late release of its earlier term ends nothing.
  * Numbers may have gaps.
  *
  * A granter that forgot what it promised grants nothing until it knows it again, and one that is new
- * grants nothing until enough others count it: recovery.h. So two majorities share a granter also when
+ * grants nothing until enough others count it: tools/node/leases/recovery_rules.h. So two majorities share a granter also when
  * the cluster grows. It gets smaller only by nodes that left or were removed, and these grant nothing.
  *
  * What this cannot do: clearing by force frees a name while its holder may still believe in it; the
- * fence is what protects then. Who removes nodes that are alive behind a cut makes two clusters.
+ * fence is what protects then. Removing live nodes during a partition splits the cluster in two.
  *
  * Pure: no clock, no I/O. Times are milliseconds of the caller's monotonic clock, never of the wall. */
 #pragma once
@@ -64,13 +64,13 @@ typedef struct cx_lease {
     char *name;
     char *owner;
     char *about;   /* what the owner told of itself; opaque here */
-    int64_t fence; /* accepted for this owner's present tenure; 0: it only asked */
+    int64_t fence; /* accepted for this owner's present term; 0: it only asked */
     int64_t ttl_ms;
     int64_t granted_ms; /* the last time that it was granted or renewed */
     int64_t expires_ms;
     int64_t last_fence; /* the highest ever accepted for the name */
     char *last_owner;   /* whose it is */
-    bool closed; /* its tenure was released or cleared: not even its owner may use it again */
+    bool closed;        /* its term was released or cleared: not even its owner may use it again */
 } cx_lease;
 
 void cx_lease_free(cx_lease *lease); /* what it points to; leaves an empty one */
@@ -105,8 +105,7 @@ typedef struct cx_lease_event {
     const char *owner;
     const char *about; /* of a claim */
     int64_t ttl_ms;
-    int64_t
-        fence; /* claim: 0 asks. release: CX_LEASE_ANY_FENCE, or only a tenure with this fence or
+    int64_t fence; /* claim: 0 asks. release: CX_LEASE_ANY_FENCE, or only a term with this fence or
                       with none, so that giving back what was asked for ends nothing else */
 } cx_lease_event;
 
@@ -126,7 +125,7 @@ typedef struct cx_lease_answer {
     int64_t last_fence; /* of the name, also when lease is NULL */
     int64_t expires_in_ms; /* of who has it; 0: free */
     bool save;             /* make lease durable before answering */
-    bool confirmed;        /* a claim's fence was accepted that the tenure did not have before */
+    bool confirmed;        /* a claim's fence was accepted that the term did not have before */
     cx_list forgotten;     /* free names that made room: delete them and save the floor, in the same
                               transaction. The caller frees the list. */
 } cx_lease_answer;

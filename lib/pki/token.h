@@ -2,8 +2,8 @@
  *
  * `cxj1.` and the base64url of a small JSON object: the CA's URL, the SHA-256 of its certificate (by
  * which the joining host knows the CA before it says anything), the node that may join, if it is for
- * one alone, and a secret. The CA stores only the secret's hash, and counts whom it has let in. Two-way trust as kubeadm and k3s have it
- * (reference/lessons-from-peers.md, section 1). */
+ * one alone, and a secret. The CA stores only the secret's hash, and counts whom it has let in.
+ * Each side proves itself to the other, as in kubeadm and k3s. */
 #pragma once
 
 #include "pki/cert.h"

@@ -115,7 +115,7 @@ static void a_renewal_after_the_release_is_refused(void **state)
     assert_int_equal(release(granter, "ann", 1, 1).outcome, CX_LEASE_FREED);
     assert_int_equal(claim(granter, "ann", 1, 2).outcome, CX_LEASE_STALE);
     assert_int_equal(claim(granter, "ann", 2, 3).outcome, CX_LEASE_GRANTED);
-    /* Also when the tenure had expired before it was released. */
+    /* Also when the term had expired before it was released. */
     assert_int_equal(release(granter, "ann", 2, 3 + TTL_MS).outcome, CX_LEASE_UNCHANGED);
     assert_int_equal(claim(granter, "ann", 2, 4 + TTL_MS).outcome, CX_LEASE_STALE);
 }
@@ -503,7 +503,7 @@ static void an_owner_that_asks_again_gives_nothing_back_when_it_fails(void **sta
     cx_claim_begin(&claimed, 1000);
     cx_lease_vote votes[3] = {vote_of('f', 5), vote_of('x', 0), vote_of('x', 0)};
     assert_int_equal(cx_claim_judge(&claimed, votes, 3, 1010).kind, CX_CLAIM_SILENT);
-    assert_true(claimed.had_tenure);
+    assert_true(claimed.had_term);
 }
 
 static void tries_come_at_growing_irregular_times(void **state)

@@ -733,7 +733,7 @@ static void judge(struct world *world, size_t at)
     case CX_CLAIM_BUSY:
     case CX_CLAIM_SPLIT:
     case CX_CLAIM_SILENT:
-        if (!client->claim.had_tenure)
+        if (!client->claim.had_term)
             for (size_t i = 0; i < GRANTERS_MAX; i++)
                 send_event(world, at, i, CX_LEASE_RELEASE, tried);
         wake_at(world, at, verdict.wake_at_ms);

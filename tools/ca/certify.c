@@ -68,16 +68,17 @@ static bool ask_with_token(const ca_source *source, const cx_token *token, const
 
 static bool sign_here(const ca_source *source, const char *service, ca_holder *holder, cx_err *err)
 {
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request leaf_request = {0};
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool is_new;
 
-    if (!ca_leaf_wish_make(&(ca_leaf_subject){.service = service}, &holder->names,
-                           CA_LEAF_VALIDITY_MS, &wish, err) ||
+    if (!ca_leaf_request_make(&(ca_leaf_subject){.service = service}, &holder->names,
+                              CA_LEAF_VALIDITY_MS, &leaf_request, err) ||
         !ca_store_open(source->run, source->options, &store, err))
         return false;
-    ca_leaf_wish_bind(&wish, store);
-    return ca_leaf_make(store, holder->key, &wish, "issued", false, &holder->cert, &is_new, err);
+    ca_leaf_request_bind(&leaf_request, store);
+    return ca_leaf_make(store, holder->key, &leaf_request, "issued", false, &holder->cert, &is_new,
+                        err);
 }
 
 static bool is_certified(const ca_source *source, const ca_holder *holder)

@@ -41,7 +41,7 @@ static const cx_option options[] = {
 
 /* A certificate of somebody else is not overwritten unasked. */
 static bool check_owner(const ca_store *store, const struct issue_options *option,
-                        const ca_leaf_wish *wish, const ca_leaf_files *files, X509 *cert,
+                        const ca_leaf_request *leaf_request, const ca_leaf_files *files, X509 *cert,
                         cx_err *err)
 {
     cx_identity identity = {0};
@@ -49,8 +49,9 @@ static bool check_owner(const ca_store *store, const struct issue_options *optio
 
     if (option->force)
         return true;
-    if (!cx_cert_identity(cert, &identity, &unused) || identity.kind != wish->identity.kind ||
-        strcmp(identity.name, wish->identity.name) != 0) {
+    if (!cx_cert_identity(cert, &identity, &unused) ||
+        identity.kind != leaf_request->identity.kind ||
+        strcmp(identity.name, leaf_request->identity.name) != 0) {
         cx_fail(err, CX_EXISTS, "%s is the certificate of %s", files->cert,
                 identity.name[0] != '\0' ? identity.name : "somebody else");
         return cx_hint(err, "choose another --output; --force replaces it");
@@ -73,16 +74,16 @@ static bool read_current(const struct issue_options *option, const ca_leaf_files
 
 /* Without --san and --force the names of the current certificate stay. Otherwise a remark tells which are lost. */
 static void keep_names(cx_run *run, const struct issue_options *option, X509 *current,
-                       ca_leaf_wish *wish)
+                       ca_leaf_request *leaf_request)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
 
     cx_cert_sans(current, &names);
     for (size_t i = 0; i < names.count; i++) {
-        if (cx_list_has(&wish->sans, names.items[i]))
+        if (cx_list_has(&leaf_request->sans, names.items[i]))
             continue;
         if (option->sans.count == 0 && !option->force)
-            cx_list_add(&wish->sans, names.items[i]);
+            cx_list_add(&leaf_request->sans, names.items[i]);
         else
             cx_remark(run, "the new certificate lacks a name of the old one; --san %s keeps it",
                       names.items[i]);
@@ -90,8 +91,8 @@ static void keep_names(cx_run *run, const struct issue_options *option, X509 *cu
 }
 
 static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_store *store,
-                         ca_leaf_wish *wish, ca_leaf_files *files, X509 **cert, json_t *revoked,
-                         bool *changed, cx_err *err)
+                         ca_leaf_request *leaf_request, ca_leaf_files *files, X509 **cert,
+                         json_t *revoked, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *current = NULL;
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
@@ -102,21 +103,21 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
     if (!cx_key_type_parse(option->key_type, &type, err) ||
         (!option->force && !ca_leaf_check_ca_file(store, files, err)) ||
         !read_current(option, files, &current, err) ||
-        (current != NULL && !check_owner(store, option, wish, files, current, err)))
+        (current != NULL && !check_owner(store, option, leaf_request, files, current, err)))
         return false;
     if (current != NULL)
-        keep_names(run, option, current, wish);
+        keep_names(run, option, current, leaf_request);
     if (!ca_leaf_take_key(store, files, type, option->new_key, &key, changed, err) ||
-        (current != NULL && !ca_leaf_matches(store, current, key, wish, &matches, err)))
+        (current != NULL && !ca_leaf_matches(store, current, key, leaf_request, &matches, err)))
         return false;
     if (matches && !option->force) {
         *cert = CX_TAKE(current);
-        return ca_withdraw_higher_roles(store, &wish->identity, revoked, err) &&
+        return ca_withdraw_higher_roles(store, &leaf_request->identity, revoked, err) &&
                ca_leaf_publish(store, files, NULL, changed, err);
     }
     *changed = true;
-    return ca_leaf_make(store, key, wish, "issued", option->force, cert, &is_new, err) &&
-           ca_withdraw_higher_roles(store, &wish->identity, revoked, err) &&
+    return ca_leaf_make(store, key, leaf_request, "issued", option->force, cert, &is_new, err) &&
+           ca_withdraw_higher_roles(store, &leaf_request->identity, revoked, err) &&
            ca_leaf_publish(store, files, *cert, changed, err);
 }
 
@@ -155,7 +156,7 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct issue_options *option = parsed;
     CX_AUTO(ca_store_close) ca_store *store = NULL;
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request leaf_request = {0};
     CX_AUTO(ca_leaf_files_close) ca_leaf_files files = {.lock = -1};
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
@@ -169,22 +170,24 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
     }
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");
-    if (!ca_leaf_wish_make(&option->subject, &option->sans, option->validity_ms, &wish, err))
+    if (!ca_leaf_request_make(&option->subject, &option->sans, option->validity_ms, &leaf_request,
+                              err))
         return false;
     if (!ca_store_open(run, &option->ca, &store, err))
         return advise_request(run, option, err);
-    ca_leaf_wish_bind(&wish, store);
-    if (!ca_leaf_files_open(run, option->output, wish.identity.kind, &files, err) ||
-        !make_or_keep(run, option, store, &wish, &files, &cert, revoked, &changed, err))
+    ca_leaf_request_bind(&leaf_request, store);
+    if (!ca_leaf_files_open(run, option->output, leaf_request.identity.kind, &files, err) ||
+        !make_or_keep(run, option, store, &leaf_request, &files, &cert, revoked, &changed, err))
         return false;
-    if (changed && cx_cert_not_after_ms(cert) < store->now_ms + wish.validity_ms - 1000)
+    if (changed && cx_cert_not_after_ms(cert) < store->now_ms + leaf_request.validity_ms - 1000)
         cx_remark(
             run,
             "the certificate is valid for less than --validity, because the CA's ends earlier");
     if (files.dropped_crl)
         cx_remark(run, "%s belonged to another CA and was removed", files.crl);
-    document = ca_leaf_describe(cert, &wish.identity, changed || json_array_size(revoked) > 0);
-    ca_tell_revoked(run, &wish.identity, revoked, document);
+    document =
+        ca_leaf_describe(cert, &leaf_request.identity, changed || json_array_size(revoked) > 0);
+    ca_tell_revoked(run, &leaf_request.identity, revoked, document);
     add_paths(document, &files, store, changed);
     return cx_emit(run, document, err);
 }

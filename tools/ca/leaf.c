@@ -17,24 +17,25 @@ enum { LOCK_WAIT_MS = 10000 };
 
 /* ---- what is wanted */
 
-static bool set_identity(cx_identity_kind kind, const char *name, ca_leaf_wish *wish, cx_err *err)
+static bool set_identity(cx_identity_kind kind, const char *name, ca_leaf_request *request,
+                         cx_err *err)
 {
     static const char *const options[] = {"--node-id", "--operator", "--service"};
 
     if (!cx_check_id(options[kind], name, err))
         return false;
-    wish->identity.kind = kind;
-    memcpy(wish->identity.name, name, strlen(name) + 1);
+    request->identity.kind = kind;
+    memcpy(request->identity.name, name, strlen(name) + 1);
     return true;
 }
 
-static bool set_role(const char *role, ca_leaf_wish *wish, cx_err *err)
+static bool set_role(const char *role, ca_leaf_request *request, cx_err *err)
 {
     if (role == NULL) {
         cx_fail(err, CX_USAGE, "--operator needs --role");
         return cx_hint(err, "viewer reads; operator drains, suspends and sends; admin deploys");
     }
-    return cx_role_parse(role, &wish->identity.role, err);
+    return cx_role_parse(role, &request->identity.role, err);
 }
 
 bool ca_leaf_check_node_id(const char *node_id, cx_err *err)
@@ -45,8 +46,8 @@ bool ca_leaf_check_node_id(const char *node_id, cx_err *err)
     return cx_check_id("--node-id", node_id, err);
 }
 
-bool ca_leaf_wish_make(const ca_leaf_subject *subject, const cx_list *sans, int64_t validity_ms,
-                       ca_leaf_wish *wish, cx_err *err)
+bool ca_leaf_request_make(const ca_leaf_subject *subject, const cx_list *sans, int64_t validity_ms,
+                          ca_leaf_request *request, cx_err *err)
 {
     const char *node_id = subject->node_id;
 
@@ -56,33 +57,33 @@ bool ca_leaf_wish_make(const ca_leaf_subject *subject, const cx_list *sans, int6
         return cx_fail(err, CX_USAGE, "--role goes with --operator");
     if (!cx_cert_check_validity(validity_ms, err))
         return cx_wrap(err, "--validity");
-    wish->validity_ms = validity_ms;
+    request->validity_ms = validity_ms;
     if (node_id != NULL) {
         if (!ca_leaf_check_node_id(node_id, err) ||
-            !set_identity(CX_IDENTITY_NODE, node_id, wish, err) ||
-            (cx_is_dns_name(node_id) && !cx_sans_add(&wish->sans, node_id, err)))
+            !set_identity(CX_IDENTITY_NODE, node_id, request, err) ||
+            (cx_is_dns_name(node_id) && !cx_sans_add(&request->sans, node_id, err)))
             return false;
     } else if (subject->service != NULL) {
-        if (!set_identity(CX_IDENTITY_SERVICE, subject->service, wish, err))
+        if (!set_identity(CX_IDENTITY_SERVICE, subject->service, request, err))
             return false;
-    } else if (!set_identity(CX_IDENTITY_OPERATOR, subject->operator_name, wish, err) ||
-               !set_role(subject->role, wish, err)) {
+    } else if (!set_identity(CX_IDENTITY_OPERATOR, subject->operator_name, request, err) ||
+               !set_role(subject->role, request, err)) {
         return false;
     }
     for (size_t i = 0; i < sans->count; i++)
-        if (!cx_sans_add(&wish->sans, sans->items[i], err))
+        if (!cx_sans_add(&request->sans, sans->items[i], err))
             return cx_wrap(err, "--san");
     return true;
 }
 
-void ca_leaf_wish_bind(ca_leaf_wish *wish, const ca_store *store)
+void ca_leaf_request_bind(ca_leaf_request *request, const ca_store *store)
 {
-    memcpy(wish->identity.cluster, store->cluster, CX_ID_SIZE);
+    memcpy(request->identity.cluster, store->cluster, CX_ID_SIZE);
 }
 
-void ca_leaf_wish_free(ca_leaf_wish *wish)
+void ca_leaf_request_free(ca_leaf_request *request)
 {
-    cx_list_free(&wish->sans);
+    cx_list_free(&request->sans);
 }
 
 /* ---- the certificate */
@@ -102,7 +103,7 @@ static bool is_revoked(const ca_store *store, X509 *cert, bool *revoked, cx_err 
 }
 
 bool ca_leaf_matches(const ca_store *store, X509 *cert, const EVP_PKEY *key,
-                     const ca_leaf_wish *wish, bool *matches, cx_err *err)
+                     const ca_leaf_request *request, bool *matches, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list sans = {0};
     cx_identity identity;
@@ -114,29 +115,29 @@ bool ca_leaf_matches(const ca_store *store, X509 *cert, const EVP_PKEY *key,
         return false;
     cx_cert_sans(cert, &sans);
     *matches = !revoked && cx_cert_identity(cert, &identity, &unused) &&
-               same_identity(&identity, &wish->identity) && cx_sans_equal(&sans, &wish->sans) &&
-               cx_cert_not_after_ms(cert) > store->now_ms &&
+               same_identity(&identity, &request->identity) &&
+               cx_sans_equal(&sans, &request->sans) && cx_cert_not_after_ms(cert) > store->now_ms &&
                cx_cert_is_signed_by(cert, store->cert) &&
                cx_cert_check_key(cert, "", key, "", &unused);
     return true;
 }
 
 /* The newest recorded certificate, where it will do; else NULL. */
-static bool find_recorded(ca_store *store, const EVP_PKEY *key, const ca_leaf_wish *wish,
+static bool find_recorded(ca_store *store, const EVP_PKEY *key, const ca_leaf_request *request,
                           X509 **cert, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *newest = NULL;
     char uri[CX_URI_SIZE];
     bool matches;
 
-    cx_identity_uri(&wish->identity, uri);
+    cx_identity_uri(&request->identity, uri);
     if (!ca_store_newest(store, uri, &newest, err))
         return false;
     if (newest == NULL)
         return true;
-    if (!ca_leaf_matches(store, newest, key, wish, &matches, err))
+    if (!ca_leaf_matches(store, newest, key, request, &matches, err))
         return false;
-    if (matches && cx_cert_not_after_ms(newest) >= store->now_ms + wish->validity_ms / 3 * 2)
+    if (matches && cx_cert_not_after_ms(newest) >= store->now_ms + request->validity_ms / 3 * 2)
         *cert = CX_TAKE(newest);
     return true;
 }
@@ -174,18 +175,18 @@ static bool issue_leaf(const ca_store *store, EVP_PKEY *key, const cx_cert_spec 
             cx_authority_allows(store->cert, *cert, err));
 }
 
-bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, const char *how,
+bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_request *request, const char *how,
                   bool anew, X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *new_cert = NULL;
-    cx_cert_spec spec = {.identity = wish->identity,
-                         .sans = &wish->sans,
+    cx_cert_spec spec = {.identity = request->identity,
+                         .sans = &request->sans,
                          .now_ms = store->now_ms,
-                         .validity_ms = wish->validity_ms};
+                         .validity_ms = request->validity_ms};
 
     if (!check_clock(store, err) || !check_key(store, key, err))
         return false;
-    if (!anew && !find_recorded(store, key, wish, &new_cert, err))
+    if (!anew && !find_recorded(store, key, request, &new_cert, err))
         return false;
     *changed = new_cert == NULL;
     if (new_cert == NULL &&
@@ -226,19 +227,20 @@ static bool ends_with_ca(const ca_store *store, X509 *cert)
 }
 
 /* A service keeps the names that were approved last: an older certificate brings none back. */
-static bool check_names(ca_store *store, const EVP_PKEY *key, const ca_leaf_wish *wish, cx_err *err)
+static bool check_names(ca_store *store, const EVP_PKEY *key, const ca_leaf_request *request,
+                        cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *latest = NULL;
     CX_AUTO(cx_list_free) cx_list approved = {0};
     const char *missing;
 
-    if (wish->identity.kind == CX_IDENTITY_SERVICE &&
-        !ca_store_latest_of_key(store, &wish->identity, key, &latest, err))
+    if (request->identity.kind == CX_IDENTITY_SERVICE &&
+        !ca_store_latest_of_key(store, &request->identity, key, &latest, err))
         return false;
     if (latest == NULL)
         return true;
     cx_cert_sans(latest, &approved);
-    missing = cx_sans_missing(&wish->sans, &approved);
+    missing = cx_sans_missing(&request->sans, &approved);
     return missing == NULL ||
            cx_fail(err, CX_PERMISSION, "%s is no longer approved for this key", missing);
 }
@@ -273,14 +275,14 @@ static bool check_predecessor(ca_store *store, const EVP_PKEY *key, X509 *old,
                                identity->name);
 }
 
-bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X509 *old, bool anew,
-                   X509 **cert, bool *changed, cx_err *err)
+bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_request *request, X509 *old,
+                   bool anew, X509 **cert, bool *changed, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *found = NULL;
 
-    if (!check_role(store, &wish->identity, err) || !check_names(store, key, wish, err) ||
-        !check_recorded(store, old, &wish->identity, err) ||
-        !check_predecessor(store, key, old, &wish->identity, err))
+    if (!check_role(store, &request->identity, err) || !check_names(store, key, request, err) ||
+        !check_recorded(store, old, &request->identity, err) ||
+        !check_predecessor(store, key, old, &request->identity, err))
         return false;
     if (!anew && ends_with_ca(store, old)) {
         X509_up_ref(old);
@@ -289,23 +291,23 @@ bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish, X50
         return true;
     }
     /* An interrupted run may have recorded a newer certificate without writing its file. */
-    if (!ca_leaf_make(store, key, wish, "renewed", anew, &found, changed, err))
+    if (!ca_leaf_make(store, key, request, "renewed", anew, &found, changed, err))
         return false;
     if (*changed || X509_cmp(found, old) != 0) {
         *cert = CX_TAKE(found);
         return true;
     }
-    return ca_leaf_make(store, key, wish, "renewed", true, cert, changed, err);
+    return ca_leaf_make(store, key, request, "renewed", true, cert, changed, err);
 }
 
-bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish,
+bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key, const ca_leaf_request *request,
                             const char *token_id, X509 **cert, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *new_cert = NULL;
-    cx_cert_spec spec = {.identity = wish->identity,
-                         .sans = &wish->sans,
+    cx_cert_spec spec = {.identity = request->identity,
+                         .sans = &request->sans,
                          .now_ms = store->now_ms,
-                         .validity_ms = wish->validity_ms};
+                         .validity_ms = request->validity_ms};
 
     if (!check_clock(store, err) || !check_key(store, key, err) ||
         !issue_leaf(store, key, &spec, &new_cert, err) ||

@@ -11,11 +11,11 @@
 #define CA_LEAF_VALIDITY_MS (INT64_C(90) * 24 * 60 * 60 * 1000) /* unless an option says else */
 
 /* What is wanted. */
-typedef struct ca_leaf_wish {
+typedef struct ca_leaf_request {
     cx_identity identity;
     cx_list sans; /* as of cx_sans_add */
     int64_t validity_ms;
-} ca_leaf_wish;
+} ca_leaf_request;
 
 /* A node id as an argument; INVALID else. The name of the CA's own server is kept for it. */
 CX_MUST_CHECK bool ca_leaf_check_node_id(const char *node_id, cx_err *err);
@@ -42,20 +42,20 @@ typedef struct ca_leaf_subject {
 
 /* A node's own name is its first alternative name; a service has those of --san alone, since its name may
  * be that of a host. sans are those of --san. */
-CX_MUST_CHECK bool ca_leaf_wish_make(const ca_leaf_subject *subject, const cx_list *sans,
-                                     int64_t validity_ms, ca_leaf_wish *wish, cx_err *err);
+CX_MUST_CHECK bool ca_leaf_request_make(const ca_leaf_subject *subject, const cx_list *sans,
+                                        int64_t validity_ms, ca_leaf_request *request, cx_err *err);
 /* The cluster is the CA's. */
-void ca_leaf_wish_bind(ca_leaf_wish *wish, const ca_store *store);
-void ca_leaf_wish_free(ca_leaf_wish *wish);
+void ca_leaf_request_bind(ca_leaf_request *request, const ca_store *store);
+void ca_leaf_request_free(ca_leaf_request *request);
 
 /* Whether the certificate is what is wanted: identity, role, names, this CA, this key, in date, not
  * revoked. */
 CX_MUST_CHECK bool ca_leaf_matches(const ca_store *store, X509 *cert, const EVP_PKEY *key,
-                                   const ca_leaf_wish *wish, bool *matches, cx_err *err);
+                                   const ca_leaf_request *request, bool *matches, cx_err *err);
 /* A certificate for the key: the newest recorded one when it is what is wanted and has two thirds of
  * its life left (a run that was cut short after the record), else a new one, recorded. *changed tells
  * whether it is new. `anew` forces a new one. REVOKED for a key that was revoked as compromised. */
-CX_MUST_CHECK bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish,
+CX_MUST_CHECK bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_request *request,
                                 const char *how, bool anew, X509 **cert, bool *changed,
                                 cx_err *err);
 
@@ -63,12 +63,13 @@ CX_MUST_CHECK bool ca_leaf_make(ca_store *store, EVP_PKEY *key, const ca_leaf_wi
  * PERMISSION when the latest
  * certificate of an operator has another role: an older one does not bring a role back. Else as
  * ca_leaf_make. */
-CX_MUST_CHECK bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish,
+CX_MUST_CHECK bool ca_leaf_renew(ca_store *store, EVP_PKEY *key, const ca_leaf_request *request,
                                  X509 *old, bool anew, X509 **cert, bool *changed, cx_err *err);
 
 /* A new certificate, recorded together with the token that is spent on it. */
-CX_MUST_CHECK bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key, const ca_leaf_wish *wish,
-                                          const char *token_id, X509 **cert, cx_err *err);
+CX_MUST_CHECK bool ca_leaf_make_for_token(ca_store *store, EVP_PKEY *key,
+                                          const ca_leaf_request *request, const char *token_id,
+                                          X509 **cert, cx_err *err);
 
 /* The files of a leaf in a folder. */
 typedef struct ca_leaf_files {

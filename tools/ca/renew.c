@@ -61,13 +61,13 @@ static bool check_old(const ca_store *store, const char *path, X509 *cert, cx_er
     return true;
 }
 
-static bool make_wish(X509 *cert, int64_t validity_ms, ca_leaf_wish *wish, cx_err *err)
+static bool make_request(X509 *cert, int64_t validity_ms, ca_leaf_request *request, cx_err *err)
 {
     if (!cx_cert_check_validity(validity_ms, err))
         return cx_wrap(err, "--validity");
-    wish->validity_ms = validity_ms;
-    cx_cert_sans(cert, &wish->sans);
-    return cx_cert_identity(cert, &wish->identity, err);
+    request->validity_ms = validity_ms;
+    cx_cert_sans(cert, &request->sans);
+    return cx_cert_identity(cert, &request->identity, err);
 }
 
 static bool is_due(const struct renew_options *option, X509 *cert)
@@ -98,7 +98,7 @@ static void remark_on_ca_end(cx_run *run, X509 *ca, X509 *cert)
 }
 
 static bool renew_here(cx_run *run, const struct renew_options *option, EVP_PKEY *key,
-                       const ca_leaf_wish *wish, X509 **cert, cx_err *err)
+                       const ca_leaf_request *request, X509 **cert, cx_err *err)
 {
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     CX_AUTO(cx_cert_free) X509 *fresh = NULL;
@@ -109,7 +109,7 @@ static bool renew_here(cx_run *run, const struct renew_options *option, EVP_PKEY
         return false;
     if (!is_due(option, *cert))
         return true;
-    if (!ca_leaf_renew(store, key, wish, *cert, option->force, &fresh, &is_new, err))
+    if (!ca_leaf_renew(store, key, request, *cert, option->force, &fresh, &is_new, err))
         return false;
     remark_on_ca_end(run, store->cert, fresh);
     return put_in_place(run, option->cert, fresh, cert, err);
@@ -122,7 +122,7 @@ static bool renew_there(cx_run *run, const struct renew_options *option, const c
     CX_AUTO(cx_free) char *sibling = cx_path_join(folder, "ca.crt");
     CX_AUTO(cx_cert_free) X509 *fresh = NULL;
     CX_AUTO(cx_cert_free) X509 *ca = NULL;
-    cx_renewal wish = {
+    cx_renewal request = {
         .url = url,
         .force = option->force,
         .validity_ms = option->validity_ms,
@@ -134,7 +134,7 @@ static bool renew_there(cx_run *run, const struct renew_options *option, const c
 
     if (!is_due(option, *cert) || run->dry_run)
         return true;
-    if (!cx_cert_read(wish.ca, &ca, err) || !cx_renew(&wish, *cert, key, &fresh, err))
+    if (!cx_cert_read(request.ca, &ca, err) || !cx_renew(&request, *cert, key, &fresh, err))
         return false;
     remark_on_ca_end(run, ca, fresh);
     return put_in_place(run, option->cert, fresh, cert, err);
@@ -178,7 +178,7 @@ static bool check_url(const struct renew_options *option, cx_err *err)
 static bool renew_certificate(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct renew_options *option = parsed;
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request request = {0};
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
@@ -191,17 +191,17 @@ static bool renew_certificate(cx_run *run, const void *parsed, cx_err *err)
     if (!check_url(option, err) || !find_url(run, option, &url, err) ||
         !cx_cert_read(option->cert, &cert, err) || !cx_key_read(option->key, NULL, &key, err) ||
         !cx_cert_check_key(cert, option->cert, key, option->key, err) ||
-        !make_wish(cert, option->validity_ms != 0 ? option->validity_ms : CA_LEAF_VALIDITY_MS,
-                   &wish, err))
+        !make_request(cert, option->validity_ms != 0 ? option->validity_ms : CA_LEAF_VALIDITY_MS,
+                      &request, err))
         return false;
     changed = is_due(option, cert);
     cx_cert_serial(cert, before);
     if (!(url != NULL ? renew_there(run, option, url, key, &cert, err)
-                      : renew_here(run, option, key, &wish, &cert, err)))
+                      : renew_here(run, option, key, &request, &cert, err)))
         return false;
     cx_cert_serial(cert, after);
     changed = run->dry_run && url != NULL ? changed : strcmp(before, after) != 0;
-    document = ca_leaf_describe(cert, &wish.identity, changed);
+    document = ca_leaf_describe(cert, &request.identity, changed);
     json_object_set_new(document, "certificate", cx_json_text(option->cert));
     if (changed && run->dry_run)
         json_object_set_new(document, "serial", json_null());

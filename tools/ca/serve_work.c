@@ -170,7 +170,8 @@ bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who
                  const json_t *body, json_t **answer, cx_err *err)
 {
     static const char *const keys[] = {"certificate_pem", "csr_pem", "force", "validity_ms", NULL};
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {.validity_ms = self->option->validity_ms};
+    CX_AUTO(ca_leaf_request_free)
+    ca_leaf_request request = {.validity_ms = self->option->validity_ms};
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *old = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
@@ -180,18 +181,18 @@ bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who
 
     if (!cx_json_only_keys(body, "renew", keys, err) ||
         !cx_json_get_bool(body, "renew", "force", &force, err) ||
-        !take_validity(body, &wish.validity_ms, err) ||
+        !take_validity(body, &request.validity_ms, err) ||
         !cx_json_need_text(body, "renew", "certificate_pem", &pem, err) ||
         !cx_json_need_text(body, "renew", "csr_pem", &csr, err) ||
         !cx_cert_from_pem(cx_bytes_of(pem), "certificate_pem", &old, err) ||
         !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, unused_name, err) ||
         !cx_cert_check_key(old, "certificate_pem", key, "csr_pem", err) ||
-        !cx_cert_identity(old, &wish.identity, err))
+        !cx_cert_identity(old, &request.identity, err))
         return false;
-    cx_cert_sans(old, &wish.sans);
-    if (!check_old(self, store, who, &wish.identity, old, err) ||
-        !ca_leaf_renew(store, key, &wish, old, force, &cert, &changed, err)) {
-        audit_refusal(store, "renew_refused", wish.identity.name, err);
+    cx_cert_sans(old, &request.sans);
+    if (!check_old(self, store, who, &request.identity, old, err) ||
+        !ca_leaf_renew(store, key, &request, old, force, &cert, &changed, err)) {
+        audit_refusal(store, "renew_refused", request.identity.name, err);
         return false;
     }
     return make_answer(self, store, cert, false, changed, answer, err);
@@ -250,27 +251,27 @@ static bool keep_own_certificate(const cx_run *run, const cx_list *names, ca_sto
 {
     CX_AUTO(cx_free) char *folder = cx_path_join(store->place.folder, "serve");
     CX_AUTO(ca_leaf_files_close) ca_leaf_files files = {.lock = -1};
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {.validity_ms = OWN_VALIDITY_MS};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request request = {.validity_ms = OWN_VALIDITY_MS};
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *current = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     bool changed = false, matches = false;
     cx_err unused;
 
-    wish.identity = (cx_identity){.kind = CX_IDENTITY_NODE, .name = CX_CA_SERVER_NAME};
-    ca_leaf_wish_bind(&wish, store);
+    request.identity = (cx_identity){.kind = CX_IDENTITY_NODE, .name = CX_CA_SERVER_NAME};
+    ca_leaf_request_bind(&request, store);
     for (size_t i = 0; i < names->count; i++)
-        cx_list_add(&wish.sans, names->items[i]);
-    if (!cx_sans_add(&wish.sans, CX_CA_SERVER_NAME, err) ||
+        cx_list_add(&request.sans, names->items[i]);
+    if (!cx_sans_add(&request.sans, CX_CA_SERVER_NAME, err) ||
         !ca_leaf_files_open(run, folder, CX_IDENTITY_NODE, &files, err) ||
         !ca_leaf_take_key(store, &files, CX_KEY_P256, false, &key, &changed, err))
         return false;
     if (cx_cert_read(files.cert, &current, &unused) &&
-        !ca_leaf_matches(store, current, key, &wish, &matches, err))
+        !ca_leaf_matches(store, current, key, &request, &matches, err))
         return false;
     if (matches && cx_cert_not_after_ms(current) - store->now_ms > OWN_VALIDITY_MS / 3)
         return ca_leaf_publish(store, &files, NULL, &changed, err);
-    return ca_leaf_make(store, key, &wish, "issued", false, &cert, &changed, err) &&
+    return ca_leaf_make(store, key, &request, "issued", false, &cert, &changed, err) &&
            ca_leaf_publish(store, &files, cert, &changed, err);
 }
 

@@ -40,29 +40,30 @@ static const cx_option options[] = {
 };
 
 /* A name that only the request proposes must not belong to another key already. */
-static bool check_proposed(ca_store *store, const ca_leaf_wish *wish, const EVP_PKEY *key,
-                           cx_err *err)
+static bool check_proposed(ca_store *store, const ca_leaf_request *leaf_request,
+                           const EVP_PKEY *key, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *newest = NULL;
     char uri[CX_URI_SIZE];
     cx_err unused;
 
-    cx_identity_uri(&wish->identity, uri);
+    cx_identity_uri(&leaf_request->identity, uri);
     if (!ca_store_newest(store, uri, &newest, err))
         return false;
     if (newest == NULL || cx_cert_not_after_ms(newest) <= store->now_ms ||
         cx_cert_check_key(newest, "", key, "", &unused))
         return true;
-    cx_fail(err, CX_EXISTS, "%s has a valid certificate with another key", wish->identity.name);
+    cx_fail(err, CX_EXISTS, "%s has a valid certificate with another key",
+            leaf_request->identity.name);
     return cx_hint(err,
                    "--node-id %s signs it all the same; cx-ca revoke --node-id %s if the old "
                    "host is gone",
-                   wish->identity.name, wish->identity.name);
+                   leaf_request->identity.name, leaf_request->identity.name);
 }
 
 /* The request's names count only with the operator's consent. Remarks say what became of them. */
 static bool take_names(const cx_run *run, const struct sign_options *option, cx_bytes request,
-                       ca_leaf_wish *wish, cx_err *err)
+                       ca_leaf_request *leaf_request, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list asked = {0}, more = {0};
     size_t others = cx_csr_names(request, &asked);
@@ -71,7 +72,7 @@ static bool take_names(const cx_run *run, const struct sign_options *option, cx_
         cx_remark(run, "names of the request that are no host name or address are left out: %zu",
                   others);
     for (size_t i = 0; i < asked.count; i++)
-        if (!cx_list_has(&wish->sans, asked.items[i]))
+        if (!cx_list_has(&leaf_request->sans, asked.items[i]))
             cx_list_add(&more, asked.items[i]);
     if (more.count == 0)
         return true;
@@ -84,17 +85,18 @@ static bool take_names(const cx_run *run, const struct sign_options *option, cx_
         return true;
     }
     cx_remark(run, "names taken from the request: %s", names);
-    return cx_sans_add(&wish->sans, names, err);
+    return cx_sans_add(&leaf_request->sans, names, err);
 }
 
 /* Adds the gossip key ring and the seeds for a node, but does not print the secret on a
  * terminal. */
 static bool add_gossip(cx_run *run, const struct sign_options *option, const ca_store *store,
-                       const ca_leaf_wish *wish, json_t *document, cx_err *err)
+                       const ca_leaf_request *leaf_request, json_t *document, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
 
-    if (option->no_gossip || run->table || run->dry_run || wish->identity.kind != CX_IDENTITY_NODE)
+    if (option->no_gossip || run->table || run->dry_run ||
+        leaf_request->identity.kind != CX_IDENTITY_NODE)
         return true;
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
         !ca_admission_add_gossip(config, store, document, err))
@@ -108,18 +110,18 @@ static bool add_gossip(cx_run *run, const struct sign_options *option, const ca_
 }
 
 static bool print_result(cx_run *run, const struct sign_options *option, const ca_store *store,
-                         const ca_leaf_wish *wish, X509 *cert, bool changed, json_t *revoked,
-                         cx_err *err)
+                         const ca_leaf_request *leaf_request, X509 *cert, bool changed,
+                         json_t *revoked, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
 
     if (option->pem && !run->dry_run)
         return cx_cert_to_pem(cert, &pem, err) && cx_emit_text(run, (const char *)pem.data, err);
-    if (!ca_admission_make(store, cert, &wish->identity, changed, &document, err) ||
-        !add_gossip(run, option, store, wish, document, err))
+    if (!ca_admission_make(store, cert, &leaf_request->identity, changed, &document, err) ||
+        !add_gossip(run, option, store, leaf_request, document, err))
         return false;
-    ca_tell_revoked(run, &wish->identity, revoked, document);
+    ca_tell_revoked(run, &leaf_request->identity, revoked, document);
     if (run->dry_run && changed) {
         json_object_set_new(document, "serial", json_null());
         json_object_del(document, "certificate_pem");
@@ -132,7 +134,7 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
     const struct sign_options *option = parsed;
     const char *path = run->arg_count > 0 ? run->args[0] : "-";
     CX_AUTO(ca_store_close) ca_store *store = NULL;
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request leaf_request = {0};
     CX_AUTO(cx_buffer_free) cx_buffer request = {0};
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
@@ -152,16 +154,16 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
                        "needed");
     if (is_proposed)
         subject.node_id = name;
-    if (!ca_leaf_wish_make(&subject, &option->sans, option->validity_ms, &wish, err) ||
-        !take_names(run, option, cx_buffer_bytes(&request), &wish, err) ||
+    if (!ca_leaf_request_make(&subject, &option->sans, option->validity_ms, &leaf_request, err) ||
+        !take_names(run, option, cx_buffer_bytes(&request), &leaf_request, err) ||
         !ca_store_open(run, &option->ca, &store, err))
         return false;
-    ca_leaf_wish_bind(&wish, store);
-    if ((is_proposed && !check_proposed(store, &wish, key, err)) ||
-        !ca_leaf_make(store, key, &wish, "signed", option->force, &cert, &changed, err) ||
-        !ca_withdraw_higher_roles(store, &wish.identity, revoked, err))
+    ca_leaf_request_bind(&leaf_request, store);
+    if ((is_proposed && !check_proposed(store, &leaf_request, key, err)) ||
+        !ca_leaf_make(store, key, &leaf_request, "signed", option->force, &cert, &changed, err) ||
+        !ca_withdraw_higher_roles(store, &leaf_request.identity, revoked, err))
         return false;
-    return print_result(run, option, store, &wish, cert, changed, revoked, err);
+    return print_result(run, option, store, &leaf_request, cert, changed, revoked, err);
 }
 
 const cx_command ca_sign = {

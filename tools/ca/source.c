@@ -37,14 +37,14 @@ static bool ask_for_trust(ca_source *source, bool wants_crl, cx_err *err)
 
 static bool renew_here(const ca_source *source, EVP_PKEY *key, X509 *old, X509 **cert, cx_err *err)
 {
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {.validity_ms = CA_LEAF_VALIDITY_MS};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request request = {.validity_ms = CA_LEAF_VALIDITY_MS};
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool is_new;
 
-    cx_cert_sans(old, &wish.sans);
-    return cx_cert_identity(old, &wish.identity, err) &&
+    cx_cert_sans(old, &request.sans);
+    return cx_cert_identity(old, &request.identity, err) &&
            ca_store_open(source->run, source->options, &store, err) &&
-           ca_leaf_renew(store, key, &wish, old, false, cert, &is_new, err);
+           ca_leaf_renew(store, key, &request, old, false, cert, &is_new, err);
 }
 
 static bool renew_there(const ca_source *source, EVP_PKEY *key, X509 *old, X509 **cert, cx_err *err)

@@ -101,7 +101,7 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_token_wipe) cx_token token = {0};
     CX_AUTO(cx_free_secret) char *text = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish service = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request service = {0};
     bool is_for_service = option->service != NULL;
     int64_t expires_at_ms, hosts = option->hosts != 0 ? option->hosts : HOSTS_DEFAULT;
 
@@ -109,8 +109,8 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--node-id is for one host: leave --hosts out");
     if (is_for_service ? option->node_id != NULL : option->sans.count > 0)
         return cx_fail(err, CX_USAGE, "--san goes with --service, and --node-id does not");
-    if (is_for_service && !ca_leaf_wish_make(&(ca_leaf_subject){.service = option->service},
-                                             &option->sans, CA_LEAF_VALIDITY_MS, &service, err))
+    if (is_for_service && !ca_leaf_request_make(&(ca_leaf_subject){.service = option->service},
+                                                &option->sans, CA_LEAF_VALIDITY_MS, &service, err))
         return false;
     if (option->node_id != NULL || (is_for_service && option->hosts == 0))
         hosts = 1;

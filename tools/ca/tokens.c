@@ -73,7 +73,7 @@ static json_t *node_id_json(const char *node_id)
     return node_id[0] != '\0' ? cx_json_text(node_id) : json_null();
 }
 
-static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
+static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_request *service,
                          int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = service != NULL ? cx_sans_text(&service->sans) : NULL;
@@ -229,7 +229,7 @@ static bool check_new_name(ca_store *store, const char *node_id, cx_err *err)
                    node_id);
 }
 
-bool ca_token_add(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
+bool ca_token_add(ca_store *store, const cx_token *token, const ca_leaf_request *service,
                   int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
     if (!cx_db_begin(store->db, err))
@@ -306,7 +306,7 @@ bool ca_token_list(cx_db *db, int64_t now_ms, bool all, json_t *tokens, cx_err *
 bool ca_token_spend(ca_store *store, const ca_token_claim *claim, EVP_PKEY *key,
                     int64_t validity_ms, X509 **cert, bool *changed, cx_err *err)
 {
-    CX_AUTO(ca_leaf_wish_free) ca_leaf_wish wish = {0};
+    CX_AUTO(ca_leaf_request_free) ca_leaf_request request = {0};
     CX_AUTO(free_record) struct record record = {0};
     bool found;
 
@@ -322,11 +322,11 @@ bool ca_token_spend(ca_store *store, const ca_token_claim *claim, EVP_PKEY *key,
         return refuse_used(&record, err);
     if ((claim->service == NULL && record.node_id[0] == '\0' &&
          !check_new_name(store, claim->node_id, err)) ||
-        !ca_leaf_wish_make(&(ca_leaf_subject){.node_id = claim->node_id, .service = claim->service},
-                           claim->service != NULL ? claim->sans : &(cx_list){0}, validity_ms, &wish,
-                           err))
+        !ca_leaf_request_make(
+            &(ca_leaf_subject){.node_id = claim->node_id, .service = claim->service},
+            claim->service != NULL ? claim->sans : &(cx_list){0}, validity_ms, &request, err))
         return false;
-    ca_leaf_wish_bind(&wish, store);
+    ca_leaf_request_bind(&request, store);
     *changed = true;
-    return ca_leaf_make_for_token(store, key, &wish, claim->id, cert, err);
+    return ca_leaf_make_for_token(store, key, &request, claim->id, cert, err);
 }

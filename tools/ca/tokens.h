@@ -7,8 +7,9 @@
 #include "pki/token.h"
 
 /* Records a token that lets in so many hosts, with an audit line. service NULL: it is for nodes. */
-CX_MUST_CHECK bool ca_token_add(ca_store *store, const cx_token *token, const ca_leaf_wish *service,
-                                int64_t hosts, int64_t expires_at_ms, cx_err *err);
+CX_MUST_CHECK bool ca_token_add(ca_store *store, const cx_token *token,
+                                const ca_leaf_request *service, int64_t hosts,
+                                int64_t expires_at_ms, cx_err *err);
 /* NOT_FOUND for an unknown id; *changed is false when it was revoked, used or over already. */
 CX_MUST_CHECK bool ca_token_revoke(ca_store *store, const char *id, bool *changed, cx_err *err);
 /* All tokens as `token list` prints them. */

@@ -142,7 +142,7 @@ static size_t pick_failed(cx_gossip *core, cx_gossip_addr *addrs, size_t wanted)
     return failed < wanted ? failed : wanted;
 }
 
-/* Those of the last run. */
+/* Rejoins the members that this node knew before its restart. */
 static void join_the_past(cx_gossip *core)
 {
     cx_gossip_addr addrs[PAST_TRIED];

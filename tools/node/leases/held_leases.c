@@ -60,7 +60,7 @@ static held_lease *find_round(node_held_leases *held_leases, const char *agent, 
 /* What was granted in a round that came to nothing: else it is blocked for others for a while. */
 static void give_back(held_lease *held)
 {
-    if (held->claim.had_tenure) /* may be counted on by nobody else, and we come again */
+    if (held->claim.had_term) /* may be counted on by nobody else, and we come again */
         return;
     for (size_t i = 0; i < held->vote_count; i++)
         if (held->votes[i].kind == CX_VOTE_GRANTED)

@@ -1,5 +1,5 @@
 /* Recovery: which nodes the cluster has, and whether this node's granter may grant. The rules are those of
- * node/leases/recovery_rules.h; here are leases.db, where both are kept, and what travels between the nodes.
+ * recovery_rules.h; here are leases.db, where both are kept, and what travels between the nodes.
  *
  * Gossip tells where a member may be, never that there is such a node, nor that it left: who has only the gossip key
  * changes nothing here. A node counts once it has shown its certificate, or two others have told of it. It counts no

@@ -7,7 +7,7 @@
 #include "drain.h"
 #include "node/cluster/hosting.h"
 
-/* It is so on disk; where it runs, and since when, the agent's document tells. */
+/* The change is stored. The answer says where the agent runs, and since when. */
 static void answer_placed(node_call *call, bool changed, bool pending)
 {
     node_self *node = call->node;
