@@ -66,27 +66,29 @@ static const struct setting settings[] = {
      .doc = "the address that clients use; default: api_addr, with the host of advertise_addr when "
             "api_addr is every address"},
     {"data_dir", KIND_FOLDER, AT(data_dir), "/var/lib/caxton", .max = PATH_MAX / 2,
-     .doc = "queues, agents' state, registry"},
+     .doc = "directory of the queues, the agents' state and the registry"},
     {"cert_dir", KIND_FOLDER, AT(cert_dir), "/etc/caxton/certs", .max = PATH_MAX / 2,
-     .doc = "ca.crt node.crt node.key crl.pem gossip.keys"},
+     .doc = "directory of ca.crt, node.crt, node.key, crl.pem and gossip.keys"},
     {"ca_dir", KIND_FOLDER, AT(ca_dir), NULL, .max = PATH_MAX / 2,
-     .doc = "folder of the certificate authority; default: whichever has a CA of: ca beside "
+     .doc = "directory of the certificate authority; default: whichever has a CA of: ca beside "
             "cert_dir, cert_dir/ca, the parent of cert_dir"},
     {"ca_url", KIND_URL, AT(ca_url), "", .reloads = true,
      .doc = "address of cx-ca serve, where certificates are renewed"},
     {"log_dir", KIND_FOLDER, AT(log_dir), "/var/log/caxton", .max = PATH_MAX / 2,
-     .doc = "logs of the node and its agents"},
+     .doc = "directory of the logs of the node and its agents"},
     {"run_dir", KIND_FOLDER, AT(run_dir), "/run/caxton", .max = RUN_DIR_MAX,
-     .doc = "control sockets and locks"},
+     .doc = "directory of the control sockets and locks"},
     {"policy_dir", KIND_FOLDER, AT(policy_dir), NULL, .max = PATH_MAX / 2,
-     .doc = "policies that override the installed ones; default: the folder policies beside this "
-            "file"},
+     .doc = "policies that override the installed ones; default: the directory policies beside "
+            "this file"},
     {"bootstrap_expect", KIND_COUNT, AT(bootstrap_expect), "3", .min = 1, .max = 100000,
-     .doc = "expected number of nodes in the cluster; a majority is more than half of it"},
+     .doc =
+         "the least number of nodes that the cluster counts as: locks and agents with placement "
+         "any need a majority of at least so many, and health checks warn while fewer are alive"},
     {"seeds", KIND_SEEDS, AT(seeds), "", .port = CX_CONFIG_GOSSIP_PORT,
      .doc = "gossip addresses of nodes to join through"},
     {"max_agents", KIND_COUNT, AT(max_agents), "10000", .min = 1, .max = 1000000, .reloads = true,
-     .doc = "agents that this node hosts at most"},
+     .doc = "how many agents this node hosts at most"},
     {"gossip_profile", KIND_WORD, AT(gossip_profile), "lan", .choices = "lan|wan|local",
      .doc = "timing of the membership protocol"},
     {"gossip_keys_by", KIND_WORD, AT(gossip_keys_by), "certificate",
@@ -616,7 +618,26 @@ json_t *cx_config_needs_restart(const cx_config *running, const cx_config *read)
     return keys;
 }
 
-json_t *cx_config_keys(void)
+static json_t *bound_to_json(const struct setting *setting, int64_t bound)
+{
+    char text[CX_TIME_TEXT_SIZE];
+
+    return setting->kind == KIND_COUNT ? json_integer(bound)
+                                       : cx_json_text(cx_duration_text(bound, text));
+}
+
+static void add_details(const struct setting *setting, json_t *key)
+{
+    json_object_set_new(key, "reloads", json_boolean(setting->reloads));
+    if (setting->kind == KIND_WORD)
+        json_object_set_new(key, "choices", json_string(setting->choices));
+    if (setting->kind == KIND_COUNT || setting->kind == KIND_DURATION) {
+        json_object_set_new(key, "min", bound_to_json(setting, setting->min));
+        json_object_set_new(key, "max", bound_to_json(setting, setting->max));
+    }
+}
+
+json_t *cx_config_keys(bool with_details)
 {
     json_t *list = json_array();
 
@@ -631,6 +652,8 @@ json_t *cx_config_keys(void)
         json_array_append_new(list, json_pack("{s:s, s:s, s:o, s:s}", "key", setting->name, "kind",
                                               kind_text(setting->kind), "default", fallback, "help",
                                               setting->doc));
+        if (with_details)
+            add_details(setting, json_array_get(list, i));
     }
     return list;
 }

@@ -63,8 +63,9 @@ json_t *cx_config_to_json(const cx_config *config, bool with_origin);
 /* The list of keys whose values differ, without those that a reload puts in force. New reference. */
 json_t *cx_config_needs_restart(const cx_config *running, const cx_config *read);
 /* The table of keys: a list of {"key","kind","default","help"}; default is null where the value is
- * derived from other keys or from the host. */
-json_t *cx_config_keys(void);
+ * derived from other keys or from the host. with_details adds "reloads" (a change needs no restart),
+ * and for a word its "choices", for a number or duration its "min" and "max". */
+json_t *cx_config_keys(bool with_details);
 /* All findings of a document that was read, for `cx-config check`. */
 void cx_config_check_conf(const cx_conf *conf, cx_conf_errors *errors);
 /* A config.yaml (0644) from values: what cx-join init writes. Takes the keys of the table only, and

@@ -60,7 +60,7 @@ static bool check_text(const char *path, cx_bytes text, cx_err *err)
 bool cx_config_write(const char *path, const json_t *values, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    CX_AUTO(cx_json_free) json_t *keys = cx_config_keys();
+    CX_AUTO(cx_json_free) json_t *keys = cx_config_keys(false);
     size_t count = json_array_size(keys);
     CX_AUTO(cx_free) const char **names = cx_alloc(count + 1, sizeof *names);
 

@@ -100,7 +100,11 @@ static void blame_word(const cx_rules *rules, const cx_conf_node *node, const ch
         hint = cx_format("did you mean \"%s\"?", nearest);
     else if (list != NULL)
         hint = cx_format("one of %s", list);
-    cx_rule_blame(rules, node, where, hint, "unknown %s \"%.64s\"", what, word);
+
+    cx_conf_error *error = cx_conf_blame(rules->conf, node, NULL, where, hint, rules->errors,
+                                         "unknown %s \"%.64s\"", what, word);
+
+    cx_conf_set_known(error, words);
 }
 
 /* The scalar's text of a key; NULL when it is left out or wrong. */

@@ -45,6 +45,7 @@ typedef struct cx_conf_error {
     char *file, *where, *message, *hint;
     size_t line, column;
     bool is_misspelt_key; /* the key is unknown, and a known one is near */
+    json_t *known;        /* of an unknown key or word: all that may stand there; else NULL */
 } cx_conf_error;
 
 typedef struct cx_conf_errors {
@@ -71,6 +72,8 @@ const char *cx_conf_kind_word(cx_conf_kind kind); /* for messages: "a list", "no
 cx_conf_error *cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, const char *key,
                              const char *where, const char *hint, cx_conf_errors *errors,
                              const char *format, ...) CX_PRINTF(7, 8);
+/* Sets `known` of a finding (may be NULL) to a NULL-terminated list of words. */
+void cx_conf_set_known(cx_conf_error *error, const char *const *known);
 /* Blames each key of a map that is not in the list; the hint names the nearest known key. */
 void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char *where,
                        const char *const *known, cx_conf_errors *errors);

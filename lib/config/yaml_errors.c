@@ -76,6 +76,15 @@ cx_conf_error *cx_conf_blame(const cx_conf *conf, const cx_conf_node *node, cons
     return error;
 }
 
+void cx_conf_set_known(cx_conf_error *error, const char *const *known)
+{
+    if (error == NULL)
+        return;
+    error->known = json_array();
+    for (; *known != NULL; known++)
+        json_array_append_new(error->known, cx_json_text(*known));
+}
+
 void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char *where,
                        const char *const *known, cx_conf_errors *errors)
 {
@@ -98,6 +107,7 @@ void cx_conf_only_keys(const cx_conf *conf, const cx_conf_node *map, const char 
         cx_conf_error *error =
             cx_conf_blame(conf, map, name, where, hint, errors, "unknown key \"%s\"", name);
 
+        cx_conf_set_known(error, known);
         if (error != NULL)
             error->is_misspelt_key = nearest != NULL;
     }
@@ -125,6 +135,8 @@ json_t *cx_conf_errors_to_json(const cx_conf_errors *errors)
                             "line", (json_int_t)error->line, "column", (json_int_t)error->column,
                             "key", cx_json_text(error->where), "message",
                             cx_json_text(error->message), "hint", cx_json_text(error->hint)));
+        if (error->known != NULL)
+            json_object_set(json_array_get(list, i), "known", error->known);
     }
     return list;
 }
@@ -165,6 +177,7 @@ void cx_conf_errors_free(cx_conf_errors *errors)
         cx_free(&errors->items[i].where);
         cx_free(&errors->items[i].message);
         cx_free(&errors->items[i].hint);
+        cx_json_free(&errors->items[i].known);
     }
     cx_free(&errors->items);
     errors->count = 0;
