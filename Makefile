@@ -8,6 +8,7 @@
 #   make bench                        speed beside peers, as a table; bench-doc writes it into doc/performance.md
 #   make footprint                    the size of the package, and the memory and CPU time of idle daemons
 #   make curves                       cost against size; curves-doc writes tables and pictures into that page
+#   make reference                    writes doc/configuration.md, checks.md, limits.md and api.md
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
@@ -71,7 +72,7 @@ FORCE:
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
-.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc footprint curves curves-doc layers style lint manual install uninstall deb release clean
+.PHONY: FORCE all unit fuzz fuzz-run bench bench-doc footprint curves curves-doc layers style lint manual reference install uninstall deb release clean
 .SECONDARY:
 .SECONDEXPANSION:
 .DELETE_ON_ERROR:
@@ -239,13 +240,19 @@ lint:
 # ---- manual: what the programs say of themselves
 
 MANUAL := scripts/manual scripts/manual.jq scripts/completion.bash libexec/common.sh share/man/examples \
-          share/man/files share/man/environment doc/agents.md
-PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-scripts.7 $(BUILD)/man/cx-agent.7
+          share/man/files share/man/environment doc/agents.md doc/configuration.md
+PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-scripts.7 $(BUILD)/man/cx-agent.7 \
+          $(BUILD)/man/caxton.conf.5
+# Other names that people try: `man 5 caxton`, `man 5 cx-config`.
+CONF_LINKS := caxton.5 cx-config.5
 manual: $(PAGES) $(BUILD)/man/completions
 
 $(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wildcard libexec/* runbooks/*) | $(BINARIES)
 	@mkdir -p $(@D)
 	CX_BUILD=$(CURDIR)/$(BUILD) scripts/manual $(if $(filter completions,$*),$*,man $(basename $*)) >$@
+
+reference: $(BUILD)/cx-config
+	CX_BUILD=$(CURDIR)/$(BUILD) scripts/reference
 
 # ---- install
 
@@ -258,7 +265,7 @@ FOLDERS     := $(filter-out man systemd debian logrotate,$(notdir $(wildcard sha
 
 install: all manual
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/share/man/man1 $(DESTDIR)$(PREFIX)/share/man/man7 \
-	  $(DESTDIR)$(COMPLETIONS) $(DESTDIR)$(UNITS_DIR)
+	  $(DESTDIR)$(PREFIX)/share/man/man5 $(DESTDIR)$(COMPLETIONS) $(DESTDIR)$(UNITS_DIR)
 	install -m 0755 $(BINARIES) $(DESTDIR)$(PREFIX)/bin
 	rm -rf $(DESTDIR)$(SHARE)
 	install -d $(DESTDIR)$(SHARE)
@@ -267,6 +274,8 @@ install: all manual
 	chmod -R u+rwX,go+rX,go-w $(DESTDIR)$(SHARE)
 	ln -sfn ../share/cx/scripts/caxton $(DESTDIR)$(PREFIX)/bin/caxton
 	install -m 0644 $(filter %.1,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man1
+	install -m 0644 $(filter %.5,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man5
+	for name in $(CONF_LINKS); do ln -sfn caxton.conf.5 $(DESTDIR)$(PREFIX)/share/man/man5/$$name; done
 	install -m 0644 $(filter %.7,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man7
 	install -m 0644 $(BUILD)/man/completions $(DESTDIR)$(COMPLETIONS)/caxton
 	for name in $(TOOLS); do ln -sfn caxton $(DESTDIR)$(COMPLETIONS)/cx-$$name; done
@@ -280,6 +289,7 @@ uninstall:
 	rm -f $(TOOLS:%=$(DESTDIR)$(PREFIX)/bin/cx-%) $(DESTDIR)$(PREFIX)/bin/caxton \
 	  $(TOOLS:%=$(DESTDIR)$(COMPLETIONS)/cx-%) $(DESTDIR)$(COMPLETIONS)/caxton \
 	  $(patsubst $(BUILD)/man/%.1,$(DESTDIR)$(PREFIX)/share/man/man1/%.1,$(filter %.1,$(PAGES))) \
+	  $(addprefix $(DESTDIR)$(PREFIX)/share/man/man5/,caxton.conf.5 $(CONF_LINKS)) \
 	  $(patsubst $(BUILD)/man/%.7,$(DESTDIR)$(PREFIX)/share/man/man7/%.7,$(filter %.7,$(PAGES))) \
 	  $(DESTDIR)$(PREFIX)/lib/sysusers.d/cx.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/cx.conf \
 	  $(patsubst share/systemd/%,$(DESTDIR)$(UNITS_DIR)/%,$(UNIT_FILES))

@@ -68,7 +68,7 @@ def files($program): variables($program), named($files; "FILES"; $program);
 def see_also($program):
     ".SH SEE ALSO",
     ([$others | split(" ")[] | select(. != $program and . != "")]
-     | map(".BR \(typed) (1),") | .[]), ".BR cx\\-agent (7)";
+     | map(".BR \(typed) (1),") | .[]), ".BR caxton.conf (5),", ".BR cx\\-agent (7)";
 
 # Markdown within a line: `code`, **bold** and links. Other pages of doc are named by their files.
 def inline: split("`") | to_entries
@@ -76,22 +76,31 @@ def inline: split("`") | to_entries
           else .value | gsub("\\[(?<text>[^]]*)\\]\\([^)]*\\)"; .text) | gsub("[*][*]"; "") | plain end)
     | join("") | gsub("^(?<d>[.'])"; "\\&\(.d)");
 
+def cells: replace("\\|"; "\u0001") | split("|")[1:-1] | map(gsub("^ +| +$"; "") | replace("\u0001"; "|"));
+
+# The text of a table's row. In a table of keys the meaning comes first, then each other cell with the name of its column.
+def row_text($head):
+    if $head[:2] != ["key", "type"] then .[1:] | map(inline) | join(" ")
+    else [(.[-1] | inline),
+          (range(1; length - 1) as $at | select(.[$at] != "–") | "\($head[$at]): \(.[$at])" | inline)] | join("\n.br\n") end;
+
 # A page of doc: headings, paragraphs, lists, tables of at least two columns, and blocks of code.
 def document:
     def add($lines): .lines += $lines | .is_apart = false;
     def paragraph: if .is_apart then add([".PP"]) else . end;
     (.text | split("\n")) as $text
-    | title(.name; 7), ".SH NAME", "\(.name | typed) \\- \($text[0] | sub("^# [^:]*: "; "") | plain)", ".SH DESCRIPTION",
+    | title(.name; .section), ".SH NAME", "\(.name | typed) \\- \($text[0] | sub("^# [^:]*: "; "") | plain)", ".SH DESCRIPTION",
+    (if .section == "5" then ".ad l", ".nh" else empty end), # its lines have many long names
     (reduce $text[1:][] as $line ({lines: [], is_apart: false, is_code: false};
         if .is_code and ($line | startswith("```")) then add([".fi", ".in"]) | .is_code = false | .is_apart = true
         elif .is_code then add([$line | if . == "" then ".sp" else typed end])
         elif $line | startswith("```") then paragraph | add([".in +4n", ".nf"]) | .is_code = true
         elif $line | startswith("## ") then add([".SH \($line[3:] | typed)"])
+        elif $line | startswith("<!--") then .
         elif $line == "" then .is_apart = (.lines != [] and (.lines[-1] | startswith(".SH") | not))
-        elif $line | test("^[|][-| ]+$") then .lines = .lines[:-3] # what stands above is the table's head
+        elif $line | test("^[|][-| ]+$") then .lines = .lines[:-3] | .head = .cells # what stands above is the table's head
         elif $line | startswith("|") then
-            ($line | split("|")[1:-1] | map(gsub("^ +| +$"; "") | inline)) as $cells
-            | add([".TP", $cells[0], ($cells[1:] | join(" "))])
+            .head as $head | .cells = ($line | cells) | add([".TP", (.cells | (.[0] | inline), row_text($head))])
         elif $line | startswith("- ") then add([".IP \\(bu 2", ($line[2:] | inline)])
         else paragraph | add([$line | inline]) end) | .lines[]),
     see_also("");

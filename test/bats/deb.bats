@@ -91,7 +91,7 @@ installed() {
 
 @test "manual: every page is clean for man and for mandoc" {
     local page
-    for page in "$CX_ROOT"/build/man/*.[17]; do
+    for page in "$CX_ROOT"/build/man/*.[157]; do
         run mandoc -Tlint -W warning "$page"
         assert_output ""
         LC_ALL=C.UTF-8 man --warnings -E UTF-8 -l -Tutf8 -Z "$page" 2>"$BATS_TEST_TMPDIR/warnings" >/dev/null

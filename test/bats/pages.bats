@@ -73,6 +73,12 @@ need_installed() {
     gzip -t "$BATS_TEST_TMPDIR/folder/files/report.gz"
 }
 
+@test "doc/api.md works as it stands: curl sends a message and gets the reply" {
+    run_page doc/api.md --nodes 1 --no-watch
+    run grep -o '{"message_id".*' "$BATS_TEST_TMPDIR/page.log"
+    assert_json '[.status, .reply]' '["done","HELLO"]'
+}
+
 @test "every page with commands is run by a test" {
     local page
     cd "$CX_ROOT"

@@ -1,0 +1,54 @@
+#!/usr/bin/env bats
+# The reference pages of doc say what the programs do. scripts/reference writes them.
+
+load common
+load fake
+load node
+
+@test "the reference pages are up to date, with exactly the keys and checks that the parsers accept" {
+    "$CX_ROOT/scripts/reference" --check
+}
+
+@test "a key or check that only the parser or only the reference has fails, and so does a stale page" {
+    local source=$BATS_TEST_TMPDIR/reference
+    cp -R "$CX_ROOT/share/man/reference" "$source"
+    echo '{{keys maintenance}}' >"$source/configuration.in"
+    sed -i 's/^    logs\.keep:/    logs.copies:/; s/^  cpu_usage:/  cpu_load:/' "$source/keys.yaml"
+    echo '| a new limit | {{size CX_CONF_KEY_MAX}} |' >>"$source/limits.in"
+
+    run -1 "$CX_ROOT/scripts/reference" --check --from "$source" configuration
+    assert_output --partial 'logs.keep is accepted, but not described; logs.copies is described, but not accepted'
+    run -1 "$CX_ROOT/scripts/reference" --check --from "$source" checks
+    assert_output --partial 'cpu_usage is accepted, but not described; cpu_load is described, but not accepted'
+    run -1 "$CX_ROOT/scripts/reference" --check --from "$source" limits
+    assert_output --partial 'doc/limits.md is stale'
+}
+
+@test "a node accepts each key of an agent's spec in the reference, and has the defaults that it states" {
+    local spec
+    make_pki
+    write_node 1
+    start_node 1
+    # shellcheck disable=SC2016 # the backquotes are Markdown
+    spec=$(sed -n '/^## Agent specs/,$p' "$CX_ROOT/doc/configuration.md" | jq -Rnc '
+        reduce (inputs | capture("^[|] `(?<key>[a-z_.]+)` [|][^|]*[|] `(?<default>[^`]*)` [|]")) as $row ({command: ["echo"]};
+            setpath($row.key | split("."); $row.default | if test("^[a-z]|s$") then . else fromjson end))')
+    run jq '[.[], .limits[]] | length > 15' <<<"$spec"
+    assert_output true
+
+    run api adam PUT /api/v1/agents/echo --data-binary '{"command":["echo"]}'
+    assert_json .changed true
+    run api adam PUT /api/v1/agents/echo --data-binary "$spec"
+    assert_json .changed false
+}
+
+@test "a finding about an unknown key or word lists the known ones, and keys --details has the ranges" {
+    echo 'maintenance: {goals: {cost: 1}, schedule: {weekday: someday}}' >"$BATS_TEST_TMPDIR/maintenance.yaml"
+    run -1 cx-config check "$BATS_TEST_TMPDIR/maintenance.yaml"
+    assert_json '[.errors[0].known, (.errors[1].known | length)]' '[["rpo","rto"],7]'
+    validate_schema cx-config-check
+
+    run -0 cx-config keys --details
+    assert_json '.keys[] | select(.key == "drain_timeout") | [.min, .max, .reloads]' '["0s","1d",true]'
+    validate_schema cx-config-keys
+}
