@@ -13,11 +13,9 @@ static bool has_text(const json_t *object, const char *key, const char *text)
 
 /* ---- what systemd says */
 
-/* The properties of each unit, by its name. An empty line ends a unit. */
-static json_t *parse_units(const char *text)
+json_t *cx_systemd_parse_units(const char *text)
 {
-    CX_AUTO(cx_json_free) json_t *unit = json_object();
-    json_t *units = json_object();
+    json_t *units = json_array(), *unit = NULL;
 
     while (*text != '\0') {
         size_t size = strcspn(text, "\n");
@@ -25,16 +23,14 @@ static json_t *parse_units(const char *text)
         char *value = strchr(key, '=');
 
         text += size + (text[size] != '\0');
-        if (size == 0) {
-            cx_json_free(&unit);
-            unit = json_object();
-        }
+        if (size == 0)
+            unit = NULL;
         if (value == NULL)
             continue;
         *value++ = '\0';
+        if (unit == NULL)
+            json_array_append_new(units, unit = json_object());
         json_object_set_new(unit, key, cx_json_text(value));
-        if (strcmp(key, "Id") == 0)
-            json_object_set(units, value, unit);
     }
     return units;
 }
@@ -88,10 +84,13 @@ static json_t *make_item(const char *name, const json_t *timer, const json_t *se
 
 json_t *cx_timers_parse(const char *text, const json_t *previous)
 {
-    CX_AUTO(cx_json_free) json_t *units = parse_units(text);
+    CX_AUTO(cx_json_free) json_t *list = cx_systemd_parse_units(text), *units = json_object();
     json_t *items = json_array(), *unit;
     const char *id;
+    size_t i;
 
+    json_array_foreach (list, i, unit)
+        json_object_set(units, cx_json_text_or_empty(unit, "Id"), unit);
     json_object_foreach (units, id, unit) {
         const char *suffix = strrchr(id, '.');
 

@@ -18,6 +18,8 @@
 #define CX_TIMERS_PROPERTIES \
     "--property=Id,LoadState,ActiveState,UnitFileState,Result,ExecMainStatus,ExecStart"
 
+/* What `systemctl show` printed, as a list with an object of properties for each unit. An empty line ends a unit. New reference. */
+json_t *cx_systemd_parse_units(const char *text);
 /* The items, from what `systemctl show` printed of each NAME.timer and NAME.service. `previous` (may be NULL) are the items
  * of the look before: a job that is running keeps its last result, and a timer counts as stopped at the second look, since it
  * may be just being set up. New reference. */

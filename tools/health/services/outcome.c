@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "health/timers.h"
 #include "services.h"
 
 enum {
@@ -158,84 +159,58 @@ json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms)
 
 /* ---- units */
 
-/* The value of a property of the first unit, up to the end of its line. Caller owns; "" when it is missing. */
-static char *property_of(const char *properties, const char *name)
+static bool has_property(const json_t *unit, const char *name, const char *value)
 {
-    size_t size = strlen(name);
-
-    for (const char *at = properties; *at != '\0' && *at != '\n';
-         at += strcspn(at, "\n"), at += *at == '\n')
-        if (strncmp(at, name, size) == 0 && at[size] == '=')
-            return cx_strndup(at + size + 1, strcspn(at + size + 1, "\n"));
-    return cx_strdup("");
+    return strcmp(cx_json_text_or_empty(unit, name), value) == 0;
 }
 
-static bool has_property(const char *unit, const char *name, const char *value)
+static bool property_contains(const json_t *unit, const char *name, const char *part)
 {
-    CX_AUTO(cx_free) char *found = property_of(unit, name);
-
-    return strcmp(found, value) == 0;
+    return strstr(cx_json_text_or_empty(unit, name), part) != NULL;
 }
 
-static bool property_contains(const char *unit, const char *name, const char *part)
+static int64_t number_of(const json_t *unit, const char *name)
 {
-    CX_AUTO(cx_free) char *found = property_of(unit, name);
-
-    return strstr(found, part) != NULL;
+    return strtoll(cx_json_text_or_empty(unit, name), NULL, 10);
 }
 
-static int64_t number_of(const char *unit, const char *name)
-{
-    CX_AUTO(cx_free) char *found = property_of(unit, name);
-
-    return strtoll(found, NULL, 10);
-}
-
-/* The properties of the unit after this one; NULL: there is none. */
-static const char *next_unit(const char *unit)
-{
-    const char *gap = strstr(unit, "\n\n");
-
-    return gap != NULL && gap[2] != '\0' ? gap + 2 : NULL;
-}
-
-static bool is_up(const char *unit)
+static bool is_up(const json_t *unit)
 {
     return has_property(unit, "ActiveState", "active") ||
            has_property(unit, "ActiveState", "reloading") ||
            has_property(unit, "ActiveState", "refreshing");
 }
 
-static bool is_loaded(const char *unit)
+static bool is_loaded(const json_t *unit)
 {
     return has_property(unit, "LoadState", "loaded");
 }
 
 /* A oneshot that remains after its exit stands for something that must be up, as postgresql.service does. */
-static bool is_oneshot(const char *unit)
+static bool is_oneshot(const json_t *unit)
 {
     return has_property(unit, "Type", "oneshot") && !has_property(unit, "RemainAfterExit", "yes");
 }
 
 /* With Restart=, a unit that has failed waits in the state `activating`. */
-static bool has_failed(const char *unit)
+static bool has_failed(const json_t *unit)
 {
     return has_property(unit, "ActiveState", "failed") ||
            (property_contains(unit, "SubState", "auto-restart") &&
             !has_property(unit, "Result", "success"));
 }
 
-static int64_t started_ago_ms(const char *unit, int64_t now_ms)
+static int64_t started_ago_ms(const json_t *unit, int64_t now_ms)
 {
     return now_ms - number_of(unit, "InactiveExitTimestampMonotonic") / 1000;
 }
 
-static void describe_unit(const char *unit, cx_buffer *text)
+static void describe_unit(const json_t *unit, cx_buffer *text)
 {
-    CX_AUTO(cx_free) char *id = property_of(unit, "Id");
-    CX_AUTO(cx_free) char *load = property_of(unit, "LoadState");
-    CX_AUTO(cx_free) char *active = property_of(unit, "ActiveState");
-    CX_AUTO(cx_free) char *detail = property_of(unit, has_failed(unit) ? "Result" : "SubState");
+    const char *id = cx_json_text_or_empty(unit, "Id");
+    const char *load = cx_json_text_or_empty(unit, "LoadState");
+    const char *active = cx_json_text_or_empty(unit, "ActiveState");
+    const char *detail = cx_json_text_or_empty(unit, has_failed(unit) ? "Result" : "SubState");
 
     if (strcmp(load, "not-found") == 0)
         cx_buffer_addf(text, "%s: this host has no such unit", id);
@@ -256,13 +231,13 @@ static json_t *unit_outcome(cx_health health, const cx_buffer *text, int64_t run
 }
 
 /* A unit that must run all the time. */
-static json_t *judge_daemon(const char *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
+static json_t *judge_daemon(const json_t *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
 {
     bool is_starting = has_property(unit, "ActiveState", "activating");
     int64_t running_ms = is_up(unit) || is_starting ? started_ago_ms(unit, now_ms) : -1;
 
     if (running_ms >= 0 && running_ms < ready_ms && number_of(unit, "NRestarts") >= RESTARTS_MAX) {
-        CX_AUTO(cx_free) char *id = property_of(unit, "Id");
+        const char *id = cx_json_text_or_empty(unit, "Id");
 
         cx_buffer_addf(text, "%s keeps ending: systemd has restarted it %" PRId64 " times", id,
                        number_of(unit, "NRestarts"));
@@ -281,7 +256,7 @@ static json_t *judge_daemon(const char *unit, int64_t now_ms, int64_t ready_ms, 
 }
 
 /* A unit that runs now and then. One that goes on for longer than ready_ms, and is no oneshot, has started well. */
-static json_t *judge_job(const char *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
+static json_t *judge_job(const json_t *unit, int64_t now_ms, int64_t ready_ms, cx_buffer *text)
 {
     bool is_idle = has_property(unit, "ActiveState", "inactive");
     bool is_broken = has_failed(unit) || (is_idle && !is_loaded(unit));
@@ -301,18 +276,21 @@ static json_t *judge_job(const char *unit, int64_t now_ms, int64_t ready_ms, cx_
     return outcome;
 }
 
-static bool is_any_up(const char *units)
+static bool is_any_relative_up(const json_t *units)
 {
-    while (units != NULL && !is_up(units))
-        units = next_unit(units);
-    return units != NULL;
+    for (size_t i = 1; i < json_array_size(units); i++)
+        if (is_up(json_array_get(units, i)))
+            return true;
+    return false;
 }
 
 void service_unit_relatives(const char *properties, cx_list *units)
 {
-    CX_AUTO(cx_free) char *triggers = property_of(properties, "Triggers");
-    CX_AUTO(cx_free) char *triggered_by = property_of(properties, "TriggeredBy");
-    char *rest = triggers[0] != '\0' ? triggers : triggered_by, *name;
+    CX_AUTO(cx_json_free) json_t *shown = cx_systemd_parse_units(properties);
+    const json_t *unit = json_array_get(shown, 0);
+    const char *key = has_property(unit, "Triggers", "") ? "TriggeredBy" : "Triggers";
+    CX_AUTO(cx_free) char *names = cx_strdup(cx_json_text_or_empty(unit, key));
+    char *rest = names, *name;
 
     /* systemctl quotes a name that has a backslash, and doubles the backslash. */
     while ((name = strtok_r(rest, " \"", &rest)) != NULL) {
@@ -324,30 +302,31 @@ void service_unit_relatives(const char *properties, cx_list *units)
 
 json_t *service_unit_outcome(const char *properties, int64_t now_ms, int64_t ready_ms)
 {
-    const char *relatives = next_unit(properties);
+    CX_AUTO(cx_json_free) json_t *units = cx_systemd_parse_units(properties);
+    const json_t *unit = json_array_get(units, 0), *relative = json_array_get(units, 1);
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    bool is_trigger = !has_property(properties, "Triggers", "");
-    bool is_idle = has_property(properties, "ActiveState", "inactive");
-    bool is_job = is_oneshot(properties) || property_contains(properties, "TriggeredBy", ".timer");
+    bool is_trigger = !has_property(unit, "Triggers", "");
+    bool is_idle = has_property(unit, "ActiveState", "inactive");
+    bool is_job = is_oneshot(unit) || property_contains(unit, "TriggeredBy", ".timer");
 
-    if (is_trigger && relatives != NULL && is_up(properties)) {
-        describe_unit(properties, &text);
+    if (is_trigger && relative != NULL && is_up(unit)) {
+        describe_unit(unit, &text);
         cx_buffer_add_text(&text, "; ");
         /* The service of a socket starts for its clients, and may be as young as a daemon after its start. */
-        if (!property_contains(properties, "Id", ".socket") ||
-            has_property(relatives, "ActiveState", "inactive"))
-            return judge_job(relatives, now_ms, ready_ms, &text);
-        return judge_daemon(relatives, now_ms, ready_ms, &text);
+        if (!property_contains(unit, "Id", ".socket") ||
+            has_property(relative, "ActiveState", "inactive"))
+            return judge_job(relative, now_ms, ready_ms, &text);
+        return judge_daemon(relative, now_ms, ready_ms, &text);
     }
-    if (!is_trigger && relatives != NULL && is_idle && !is_any_up(relatives)) {
-        describe_unit(properties, &text);
+    if (!is_trigger && relative != NULL && is_idle && !is_any_relative_up(units)) {
+        describe_unit(unit, &text);
         cx_buffer_add_text(&text, ", and nothing starts it: ");
-        describe_unit(relatives, &text);
+        describe_unit(relative, &text);
         return unit_outcome(CX_HEALTH_CRITICAL, &text, -1);
     }
-    if (is_job || (!is_trigger && relatives != NULL && is_idle))
-        return judge_job(properties, now_ms, ready_ms, &text);
-    return judge_daemon(properties, now_ms, ready_ms, &text);
+    if (is_job || (!is_trigger && relative != NULL && is_idle))
+        return judge_job(unit, now_ms, ready_ms, &text);
+    return judge_daemon(unit, now_ms, ready_ms, &text);
 }
 
 /* ---- certificates */
