@@ -9,6 +9,7 @@
 #include "gossip/core/look.h"
 #include "gossip/core/out.h"
 #include "gossip/core/probe.h"
+#include "gossip/core/reachability.h"
 #include "gossip/core/rules.h"
 #include "gossip/core/serf.h"
 #include "gossip/core/spread.h"
@@ -537,4 +538,12 @@ void cx_gossip_settle(cx_gossip *core, cx_gossip *const *cluster, size_t count)
     cx_broadcasts_forget(&core->queues[CX_QUEUE_MEMBERS], &core->self->broadcast);
     core->push_pull_ms = core->now_ms + cx_out_jitter(core, cx_exchange_interval_ms(core));
     cx_look_partition(core);
+}
+
+cx_gossip_status cx_gossip_look(cx_gossip *core)
+{
+    cx_gossip_status status = cx_look_status(core);
+
+    cx_reachability_look(core, &status);
+    return status;
 }

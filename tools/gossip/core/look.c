@@ -5,7 +5,6 @@
 
 #include "base/map.h"
 #include "base/text.h"
-#include "gossip/core/reachability.h"
 
 enum { NODE_STARTS_MS = 60000 };
 
@@ -229,7 +228,7 @@ const char *cx_gossip_next_gone(const cx_gossip *core, size_t *cursor)
     return NULL;
 }
 
-cx_gossip_status cx_gossip_look(cx_gossip *core)
+cx_gossip_status cx_look_status(cx_gossip *core)
 {
     cx_gossip_status status = count_members(core, NULL);
 
@@ -257,7 +256,6 @@ cx_gossip_status cx_gossip_look(cx_gossip *core)
     for (size_t i = 0; i < CX_QUEUES; i++)
         status.queued += core->queues[i].count;
     digest_of(core, status.digest);
-    cx_reachability_look(core, &status);
     return status;
 }
 
