@@ -77,6 +77,7 @@ struct create {
     int lock_fd;          /* of the cache */
 };
 
+void cx_create_free_names(struct owner_names *names);
 cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item);
 /* Adds an entry that can't be read to the missing ones; the backup goes on without it. False
  * when the backup can't go on: it was interrupted, or the component has no other entry. */

@@ -1,7 +1,7 @@
 /* Mode: whether the node takes new work, and why not. Active, draining (refuses new messages, finishes
  * what it has), drained, or in maintenance (drained, with an end and a list of what is allowed).
  *
- * It is a mark as the architecture wants it: it stores who set it, why and since when, is on disk
+ * The mode stores who set it, why and since when, is on disk
  * before anything acts on it, and survives a restart. Maintenance ends by itself.
  *
  * Pure: no clock, no files. Times are wall milliseconds, since they outlive the process. */
