@@ -10,12 +10,12 @@
 
 #include "api/client_private.h"
 #include "api/credentials.h"
-#include "base/advice.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/advice.h"
 #include "http/client.h"
 #include "pki/order.h"
 

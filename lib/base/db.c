@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/db_files.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/time.h"
 
 enum {

@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/db.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/text.h"
 
 enum {

@@ -13,7 +13,7 @@
 
 #include <sodium.h>
 
-#include "base/advice.h"
+#include "base/rights.h"
 #include "base/text.h"
 
 enum {

@@ -9,8 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/time.h"
 
 enum { POLL_MS = 25 }; /* flock has no time-out of its own */

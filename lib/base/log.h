@@ -1,5 +1,5 @@
 /* Log: NDJSON lines on stderr for daemons, one object a line:
- * {"time":"…","level":"info","program":"cx-node","event":"agent_started",…fields}.
+ * {"time":"…","level":"info","program":"NAME","event":"started",…fields}.
  * A log is a value that its owner passes on; there is no global one. Writing never fails: a line
  * that can't be written is dropped. */
 #pragma once

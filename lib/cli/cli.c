@@ -8,6 +8,7 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "cli/cli_private.h"
@@ -526,6 +527,7 @@ int cx_tool_main(const char *summary, const cx_command *const *commands, int arg
         .commands = commands,
     };
 
+    cx_rights_set_group("caxton"); /* share/systemd/sysusers.conf */
     occupy_standard_descriptors();
     signal(SIGPIPE, SIG_IGN);
     cx_interrupt_catch();

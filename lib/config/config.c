@@ -7,11 +7,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/address.h"
+#include "config/advice.h"
 #include "config/store_url.h"
 
 enum {

@@ -9,10 +9,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/interrupt.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/time.h"
+#include "config/advice.h"
 
 enum {
     READ_BYTES = 64 * 1024,

@@ -7,10 +7,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/time.h"
 #include "http/server_private.h"
+#include "loop/port_advice.h"
 
 enum {
     BACKLOG = 128,

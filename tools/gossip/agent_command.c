@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "agent.h"
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
+#include "config/advice.h"
 #include "config/config.h"
 #include "gossip.h"
 

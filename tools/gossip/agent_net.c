@@ -11,10 +11,10 @@
 #include <event2/bufferevent.h>
 
 #include "agent.h"
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "loop/listener.h"
+#include "loop/port_advice.h"
 
 enum {
     RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024, /* as the reference asks of the kernel */

@@ -7,12 +7,12 @@
 #include <unistd.h>
 
 #include "agent_sends.h"
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "cli/cli.h"
+#include "config/advice.h"
 #include "loop/timer.h"
 #include "node/agents/process.h"
 #include "node/api/server.h"

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "base/advice.h"
 #include "base/io.h"
 #include "base/text.h"
+#include "config/advice.h"
 #include "loop/pool.h"
 
 enum {

@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/advice.h"
 #include "base/io.h"
+#include "base/rights.h"
 #include "base/text.h"
 #include "base/time.h"
 
