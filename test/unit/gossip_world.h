@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "gossip/sim/world.h"
+#include "gossip/wire/packet.h"
+#include "gossip/wire/wire.h"
 
 enum { WORLD_NODES_MAX = 64 }; /* in a test */
 
@@ -30,6 +32,27 @@ static inline struct world *world_new(size_t count, uint64_t seed)
     if (getenv("CX_WORLD_LOG") != NULL)
         world->on_log = world_print_log;
     return world;
+}
+
+/* The node receives the user event "deploy", as from a Serf peer. ring NULL: not encrypted. */
+static inline void world_user_event(struct world *world, size_t node, const cx_keyring *ring,
+                                    cx_bytes payload)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0}, datagram = {0};
+    const cx_wire_user_event event = {.ltime = cx_gossip_look(world->nodes[node].core).event_clock,
+                                      .name = cx_bytes_of("deploy"),
+                                      .payload = payload};
+    cx_rng nonces = cx_rng_seed((uint64_t)world->now_us);
+
+    cx_wire_put_serf(&message, CX_SERF_USER_EVENT, &cx_wire_user_event_record, &event);
+
+    const cx_bytes part = cx_buffer_bytes(&message);
+
+    cx_packet_write(&part, 1, &(cx_packet_options){.ring = ring, .nonces = &nonces}, &datagram);
+    world_input(world, node,
+                &(cx_gossip_event){.kind = CX_GOSSIP_ON_PACKET,
+                                   .from = world_addr((node + 1) % world->count),
+                                   .bytes = cx_buffer_bytes(&datagram)});
 }
 
 /* Runs until the condition holds; false: it did not within that time. */

@@ -700,11 +700,7 @@ static void a_user_event_arrives_once_everywhere(void **state)
     must(world, world_wait(world, 10000, world_agrees));
     world->watcher = counts;
     world->on_notice = count_event;
-    world_input(world, 3,
-                &(cx_gossip_event){.kind = CX_GOSSIP_ON_USER_EVENT,
-                                   .name = "deploy",
-                                   .bytes = cx_bytes_of("v1.2"),
-                                   .ticket = 1});
+    world_user_event(world, 3, NULL, cx_bytes_of("v1.2"));
     /* Gossip brings it to nearly all, push/pull to the rest. */
     world_run(world, 70000);
     for (size_t i = 0; i < 10; i++)

@@ -292,7 +292,7 @@ static void attack(struct world *world, const struct hostile *hostile, const cx_
 
 /* ---- what operators do */
 
-static void operate(struct world *world, cx_rng *rng)
+static void operate(struct world *world, const cx_keyring *ring, cx_rng *rng)
 {
     static const cx_gossip_tag set[] = {{"state", "draining"}};
     static const uint8_t payload[400] = {7};
@@ -319,10 +319,7 @@ static void operate(struct world *world, cx_rng *rng)
                     &(cx_gossip_event){.kind = CX_GOSSIP_ON_TAGS, .set = set, .set_count = 1});
         break;
     case 4:
-        world_input(world, node,
-                    &(cx_gossip_event){.kind = CX_GOSSIP_ON_USER_EVENT,
-                                       .name = "deploy",
-                                       .bytes = {payload, (size_t)cx_rng_below(rng, 400)}});
+        world_user_event(world, node, ring, (cx_bytes){payload, (size_t)cx_rng_below(rng, 400)});
         break;
     case 5:
         world_input(world, node, &(cx_gossip_event){.kind = CX_GOSSIP_ON_PING, .node = name});
@@ -352,7 +349,7 @@ static void live(struct reader *reader, bool under_attack)
     for (int i = 0; i < 600; i++) {
         world_run(world, 200);
         if (cx_rng_below(&rng, 5) == 0)
-            operate(world, &rng);
+            operate(world, reader->ring, &rng);
         for (int j = 0; j < 20 && under_attack; j++)
             attack(world, &hostile, reader->ring, &rng);
     }

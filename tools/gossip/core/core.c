@@ -275,14 +275,6 @@ static void on_tags(cx_gossip *core, const cx_gossip_event *event)
     cx_out_answer(core, event->ticket, NULL)->changed = changed;
 }
 
-static void on_user_event(cx_gossip *core, const cx_gossip_event *event)
-{
-    cx_err err;
-    bool sent = cx_events_send(core, event->name, event->bytes, event->coalesce, &err);
-
-    cx_out_answer(core, event->ticket, sent ? NULL : &err);
-}
-
 /* ---- time */
 
 static void on_start(cx_gossip *core)
@@ -416,7 +408,6 @@ static void dispatch_event(cx_gossip *core, const cx_gossip_event *event)
     case CX_GOSSIP_ON_TAGS: on_tags(core, event); break;
     case CX_GOSSIP_ON_KEYS: cx_keys_change(core, event); break;
     case CX_GOSSIP_ON_KEYRING: cx_keys_take_ring(core, event); break;
-    case CX_GOSSIP_ON_USER_EVENT: on_user_event(core, event); break;
     }
 }
 

@@ -65,7 +65,6 @@ typedef enum cx_gossip_event_kind {
                                 own key ring, then those of all others; the answer has `holders` */
     CX_GOSSIP_ON_KEYRING, /* node, bytes: the key ring file of that node, which shows a certificate of
                                 the cluster; or reason: why there is none. No command, no answer */
-    CX_GOSSIP_ON_USER_EVENT, /* name, bytes (payload), coalesce */
 } cx_gossip_event_kind;
 
 typedef enum cx_gossip_key_change {
@@ -86,7 +85,7 @@ typedef struct cx_gossip_event {
     uint64_t ticket; /* commands: chosen by the caller, not 0; 0 means that no answer is wanted */
     const cx_gossip_addr *addrs;
     size_t addr_count;
-    const char *node, *name;
+    const char *node;
     const cx_gossip_tag *set;
     size_t set_count;
     const char *const *unset;
@@ -95,7 +94,7 @@ typedef struct cx_gossip_event {
     uint64_t key_id;
     const char *const *except; /* members that get no keys */
     size_t except_count;
-    bool prune, replay, again, coalesce;
+    bool prune, replay, again;
 } cx_gossip_event;
 
 /* ---- what comes out */

@@ -4,7 +4,6 @@
 
 #include "gossip/core/clock.h"
 #include "gossip/core/out.h"
-#include "gossip/core/spread.h"
 
 static void empty_slot(cx_gossip *core, cx_event_slot *slot)
 {
@@ -148,28 +147,6 @@ bool cx_events_take(cx_gossip *core, cx_bytes message, bool *is_news, cx_err *er
         !check_event(core, &event, err))
         return false;
     *is_news = accept_event(core, &event);
-    return true;
-}
-
-bool cx_events_send(cx_gossip *core, const char *name, cx_bytes payload, bool coalesce, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
-    cx_wire_user_event event = {.ltime = core->event_clock,
-                                .name = cx_bytes_of(name),
-                                .payload = payload,
-                                .coalesce = coalesce};
-
-    if (event.name.size == 0 || !cx_text_is_plain(event.name))
-        return cx_fail(err, CX_INVALID, "an event needs a name without control characters");
-    if (payload.size == 0)
-        event.payload = (cx_bytes){0};
-    cx_wire_put_serf(&message, CX_SERF_USER_EVENT, &cx_wire_user_event_record, &event);
-    if (event.name.size + payload.size > CX_EVENT_SEND_MAX || message.size - 1 > CX_EVENT_SEND_MAX)
-        return cx_fail(err, CX_TOO_LARGE, "an event of %zu bytes, at most %d are possible",
-                       message.size - 1, CX_EVENT_SEND_MAX);
-    if (!accept_event(core, &event))
-        return cx_fail(err, CX_BUSY, "the event buffer is full");
-    cx_spread_queue(core, CX_QUEUE_EVENTS, cx_buffer_bytes(&message), NULL);
     return true;
 }
 
