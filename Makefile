@@ -217,8 +217,8 @@ curves: all
 curves-doc: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/performance.md $(CURVES)
 
-layers:
-	@scripts/layers
+layers: all
+	@CX_BUILD=$(BUILD) scripts/layers
 
 # Each version of clang-format lays some lines out in its own way: that of Debian 12 decides.
 style:
