@@ -104,7 +104,7 @@ CX_MUST_CHECK bool cx_health_store_carry(cx_health_store *from, cx_health_store 
 /* ---- silences: {"id","name","subject","reason","owner","host","boot_id","pid","started_at",
  * "started_ticks","starts_at","ends_at","updated_ms"} */
 
-/* Ids of the silences that keep a watcher of an older release quiet begin with this. They are not for
+/* Ids of the silences that keep a watcher of 0.2.0 or older quiet begin with this. They are not for
  * this release, and are not listed. */
 #define CX_HEALTH_HANDOVER "handover-"
 

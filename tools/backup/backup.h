@@ -147,7 +147,7 @@ CX_MUST_CHECK bool backup_read_recipients(const cx_run *run, cx_age_recipients *
 /* Whether each of today's recipients can open a backup for these recipients: true, false, or
  * null when it is not known. */
 json_t *backup_opens_for_all(const cx_age_recipients *recipients, const cx_age_recipients *today);
-/* Whether exactly these recipients can open it. False for a backup of an old release, which does
+/* Whether exactly these recipients can open it. False for a backup of 0.1.0, which does
  * not name them. */
 bool backup_is_for(const cx_manifest *manifest, const cx_age_recipients *recipients);
 

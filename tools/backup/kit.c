@@ -66,7 +66,7 @@ static const cx_option check_options[] = {
 
 /* ---- the passphrase */
 
-/* untrimmed (may be NULL) gets the first line as it stands, which older releases sealed with. */
+/* untrimmed (may be NULL) gets the first line as it stands, which 0.2.0 and older sealed with. */
 static bool read_passphrase(const char *path, char **passphrase, char **untrimmed, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -348,7 +348,7 @@ static bool compare_inventory(const struct opened_kit *opened, cx_err *err)
     return true;
 }
 
-/* Older releases sealed any identity, without a try. */
+/* 0.2.0 and older sealed any identity, without a try. */
 static bool check_identity(const struct opened_kit *opened, cx_err *err)
 {
     cx_age_recipients own = {0};

@@ -9,7 +9,7 @@
 #include "base/time.h"
 #include "pki/san.h"
 
-/* For a service, the column node_id has "SERVICE/NAME,NAME". So the previous release can still open ca.db,
+/* For a service, the column node_id has "SERVICE/NAME,NAME". So the first 0.2.0 can still open ca.db,
  * and lets no node in with such a token. */
 
 /* A token as it is recorded. */

@@ -89,7 +89,7 @@ static bool fail_elsewhere(const cx_run *run, const char *id, const cx_err *miss
 }
 
 /* Checks that the process runs on this host: its number alone could belong to another process
- * here. A node of an earlier release does not report when the process began; then it must be a
+ * here. A node of 0.1.0 does not report when the process began; then it must be a
  * child of the node's own process. */
 static bool check_host(const char *id, const cx_api_node *node, pid_t pid, uint64_t started_ticks,
                        pid_t node_pid, cx_err *err)

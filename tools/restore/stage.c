@@ -30,7 +30,7 @@ static const struct {
 static const char *const left_behind[] = {"node.lock", ".cx-backup"};
 
 /* Files that must never go back in time: the leases that the node granted, who belongs to the
- * cluster, and which messages are done. The present files stay. Backups of older versions
+ * cluster, and which messages are done. The present files stay. Backups of 0.1.0
  * contain such files; these are ignored. */
 static bool is_never_restored(const char *path)
 {

@@ -50,7 +50,7 @@ static cx_scan read_line(cx_cache *cache)
     return (cx_scan){.at = fgets(cache->line, LINE_SIZE, cache->file) != NULL ? cache->line : ""};
 }
 
-/* Older releases did not note the index. */
+/* 0.1.0 and the first 0.2.0 did not note the index. */
 static void parse_index(const json_t *json, cx_segment *index)
 {
     cx_err ignored;

@@ -34,9 +34,8 @@ typedef struct cx_manifest {
     char *cluster, *node_id, *version;
     int64_t created_ms; /* when reading began, by the node's clock */
     int64_t files, bytes;
-    int64_t missing; /* entries that could not be read: the backup has all but these */
-    cx_age_recipients
-        recipients;     /* each can open it; none: an old release made it, and did not say */
+    int64_t missing;              /* entries that could not be read: the backup has all but these */
+    cx_age_recipients recipients; /* each can open it; none: 0.1.0 made it, and did not say */
     char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
     cx_manifest_component *components;
     size_t component_count;

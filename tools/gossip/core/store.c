@@ -8,7 +8,7 @@
 #include "gossip/core/clock.h"
 #include "gossip/core/out.h"
 
-/* A previous version let one message raise the clocks up to their end, and saved them. Times above these
+/* Version 0.1.0 let one message raise the clocks up to their end, and saved them. Times above these
  * begin anew. */
 #define LTIME_MAX       (UINT64_C(1) << 62)
 #define INCARNATION_MAX (UINT32_MAX / 2)

@@ -152,7 +152,7 @@ typedef struct cx_alerts {
     struct cx_map *by_key, *notice_by_key;
     int64_t nodes_looked_ms, split_looked_ms; /* cx_alerts_looked_for, 0: not since the start */
     /* {"NODE": its cx_alert_abilities}, this watcher's too; set by the caller, freed with the alerts.
-     * A watcher that is not in it is of an older release. NULL: all are alike. */
+     * A watcher that is not in it is of 0.2.0 or older. NULL: all are alike. */
     json_t *abilities;
     /* Set by the caller: receivers are not told of what they have missed. After a change of policy,
      * the other watchers need a moment to learn of it, or to say that they have the same change. */
@@ -226,7 +226,7 @@ void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_lis
  * this watcher answers for and whose end was not told, silenced or not. They do not count as told. */
 void cx_alerts_refresh(const cx_alerts *alerts, const cx_alert_rules *rules,
                        const cx_list *watchers, int64_t wall_ms, json_t *notices);
-/* For state that an older release has saved with these rules: its notices went to their receivers. */
+/* For state that 0.2.0 or older has saved with these rules: its notices went to their receivers. */
 void cx_alerts_upgrade(cx_alerts *alerts, const cx_alert_rules *rules);
 /* Takes over a notice of a peer, or of the own outbox; the newer one counts. Returns whether it said
  * anything new. */

@@ -40,7 +40,7 @@ cx_alert_ability cx_alerts_ability(const cx_alerts *alerts, const char *node_id,
     const json_t *abilities = json_object_get(alerts->abilities, node_id);
     int64_t ability = cx_json_int_or_zero(abilities, name);
 
-    if (abilities == NULL) /* nobody knows whether an older release has a receiver */
+    if (abilities == NULL) /* nobody knows whether 0.2.0 or older has a receiver */
         return CX_ALERT_LOGS;
     return ability >= 0 && ability <= CX_ALERT_SENDS ? (cx_alert_ability)ability : CX_ALERT_NO_RULE;
 }
@@ -50,7 +50,7 @@ bool cx_alerts_is_watching(const cx_alerts *alerts, const cx_list *watchers, con
     return strcmp(node_id, alerts->self) == 0 || cx_list_has(watchers, node_id);
 }
 
-/* Among watchers that are alike, this is the choice that older releases make, too. */
+/* Among watchers that are alike, this is the choice that 0.2.0 and older make, too. */
 static bool is_chosen(const cx_alerts *alerts, const cx_alert *alert, const cx_list *watchers)
 {
     CX_AUTO(cx_free) const char **names = cx_alloc(watchers->count + 1, sizeof *names);

@@ -89,7 +89,7 @@ static void check_disk_failures(const cx_health_policy *policy, const cx_health_
     const char *first = NULL;
     size_t at = json_array_size(checks), i;
 
-    if (!json_is_array(disks)) /* an earlier version, or nobody: that has its own check */
+    if (!json_is_array(disks)) /* 0.1.0, or nobody: that has its own check */
         return;
     json_array_foreach (disks, i, disk) {
         const char *problem = cx_json_text_or_empty(disk, "problem");
@@ -163,7 +163,7 @@ struct silence {
     const char *first; /* the id of one that does not work */
 };
 
-/* Whether one agent works. A node of an older release does not say for how long it has not. */
+/* Whether one agent works. A node of 0.1.0 does not say for how long it has not. */
 static bool is_silent(const json_t *agent, const cx_condition *healthy, double *seconds)
 {
     const char *state = cx_json_text_or_empty(agent, "state");
@@ -255,7 +255,7 @@ static void check_isolation(const cx_health_policy *policy, const cx_health_node
         first = cx_json_text_or_empty(agent, "id");
         missing = json_string_value(json_array_get(gaps, json_array_size(gaps) - 1));
     }
-    if (told == 0) /* no agent runs, or an earlier release does not tell */
+    if (told == 0) /* no agent runs, or 0.1.0 does not tell */
         return;
     message = count == 0 ? cx_format("all %zu agents are isolated from the node", told)
                          : cx_format("%zu of %zu agents are not isolated from the node (%s%s): %s; "
@@ -325,7 +325,7 @@ void cx_health_check_agents(const cx_health_policy *policy, const cx_health_node
     check_signatures(policy, node, checks);
 }
 
-/* Nodes of earlier releases don't say when their CA ends. */
+/* Nodes of 0.1.0 and of the first 0.2.0 don't say when their CA ends. */
 static void check_ca_expiry(const cx_health_policy *policy, const cx_health_node *node,
                             int64_t wall_ms, json_t *checks)
 {

@@ -26,7 +26,7 @@ static const struct {
     {NULL, "error_rate_percent"},
 };
 
-/* No migration makes the table: after a rollback, the release before this one must be able to open the file. */
+/* No migration makes the table: after a rollback, the first 0.2.0 must be able to open the file. */
 static const char table[] =
     "CREATE TABLE IF NOT EXISTS figure (minute INT, node_id TEXT, p50 INT, p99 INT, queued INT,"
     " cpu INT, memory INT, disk INT, errors INT, PRIMARY KEY (minute, node_id)) WITHOUT ROWID";

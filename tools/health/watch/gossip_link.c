@@ -35,7 +35,7 @@ struct connect_job {
     bool is_tagged;
 };
 
-/* Both tags at once: without the second, others take this watcher for one of an older release. */
+/* Both tags at once: without the second, others take this watcher for one of 0.2.0 or older. */
 static bool set_tags(cx_control *control, const char *address, const char *tag, cx_err *err)
 {
     CX_AUTO(cx_json_free)

@@ -70,7 +70,7 @@ CX_MUST_CHECK bool watch_reload_policies(watch_self *watch, cx_err *err);
 /* Puts the policies that were taken in force, unless a round still uses the old ones. */
 void watch_adopt_policies(watch_self *watch);
 
-/* State that an older release has saved is judged by the policies that were saved with it. */
+/* State that 0.2.0 or older has saved is judged by the policies that were saved with it. */
 void watch_upgrade_state(watch_self *watch);
 
 /* ---- watch_share.c */

@@ -72,7 +72,7 @@ void node_router_refresh(node_router *router, void (*done)(void *arg), void *arg
 /* The version of the agent's spec that this node says it can't run, for want of a program, say; 0: none. */
 int64_t node_router_unable_version(const node_router *router, const char *node_id,
                                    const char *agent);
-/* Whether that node can run agents with this protocol: older releases know json only. */
+/* Whether that node can run agents with this protocol: 0.1.0 knows json only. */
 bool node_router_speaks(const node_router *router, const char *node_id, node_protocol protocol);
 
 /* Whether the node's registry was read since this node started. */

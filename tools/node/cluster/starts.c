@@ -327,7 +327,7 @@ static void on_learned(const node_start_answer *answers, const cx_err *err, void
     end_call(ended, answers);
 }
 
-/* A node of an earlier version doesn't know the path: it remembers nothing. */
+/* A node of 0.1.0 doesn't know the path: it remembers nothing. */
 static bool read_answer(const call *ended, const cx_http_answer *answer, node_start_answer *answers,
                         cx_err *err)
 {

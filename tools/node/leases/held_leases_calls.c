@@ -11,7 +11,7 @@ enum {
     CONNECT_MS = 1000,
     SILENT_MS = 4000, /* without an answer for so long, and SILENT_CALLS in a row */
     SILENT_CALLS = 3,
-    REFUSED_MS = 10000, /* until a node of an earlier version is asked for its memory again */
+    REFUSED_MS = 10000, /* until a node of 0.1.0 is asked for its memory again */
     ANSWER_MAX = 4 * 1024 * 1024,
 };
 

@@ -76,7 +76,7 @@ static bool set_number(cx_db *db, const char *name, int64_t value, cx_err *err)
 
 typedef struct member_job {
     node_job job;
-    char *node_id; /* NULL: the number of an earlier version is done with */
+    char *node_id; /* NULL: the number of 0.1.0 is done with */
     int64_t birth;
     bool gone;
     json_t *answer;
@@ -216,7 +216,7 @@ static bool load_state(node_recovery *recovery, cx_err *err)
         !node_recovery_get(db, "file", &file, err) ||
         !node_recovery_get(db, "remembers", &remembers, err))
         return false;
-    if (recovery->counted > 0) /* an earlier version was here, and has stored whatever it granted */
+    if (recovery->counted > 0) /* 0.1.0 was here, and has stored whatever it granted */
         remembers = 1;
     recovery->file = name_file(path);
     is_copy = file != 0 && file != recovery->file && !is_last;

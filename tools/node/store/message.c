@@ -232,7 +232,7 @@ static bool is_hop(const json_t *hop, const char *node_id, const char *event)
            (node_id == NULL || strcmp(cx_json_text_or_empty(hop, "node_id"), node_id) == 0);
 }
 
-/* The first hop, which says who sent the message; NULL: a release before this one took it. */
+/* The first hop, which says who sent the message; NULL: 0.1.0 took it. */
 static json_t *sent_hop(const json_t *hops)
 {
     json_t *first = json_array_get(hops, 0);

@@ -74,7 +74,7 @@ static bool delete_pinned(cx_db *db, const registry_job *job, cx_err *err)
 }
 
 /* A version that is not newer than what is there writes nothing, in both tables. One that is too far ahead of
- * the clock, as an earlier release took it, holds up nobody. */
+ * the clock, as 0.1.0 took it, holds up nobody. */
 #define IS_OLDER                                                                 \
     "(?3 < placed.version OR (?3 = placed.version AND ?4 <= placed.changed_by))" \
     " AND placed.version <= ?5"
@@ -207,7 +207,7 @@ static bool read_spec(const char *text, const char *id, node_spec **spec, cx_err
            node_spec_parse(json, id, spec, err);
 }
 
-/* One that an earlier version kept like the pinned ones becomes the first version of a placed one. */
+/* One that a build before 0.1.0 kept like the pinned ones becomes the first version of a placed one. */
 static bool convert_spec(node_registry *registry, node_spec *spec, bool suspended, cx_err *err)
 {
     cx_db *db = node_storage_db(registry->options.storage, NODE_REGISTRY_DB);
@@ -336,7 +336,7 @@ bool node_registry_open(const node_registry_options *options, node_registry **re
     registry->options = *options;
     registry->folder = cx_path_join(options->data_dir, "agents");
     registry->placed = cx_map_open();
-    /* In one transaction: agents of an earlier version are converted, or still there. */
+    /* In one transaction: agents of a build before 0.1.0 are converted, or still there. */
     if (!cx_db_begin(db, err) || !read_revision(db, &registry->revision, err) ||
         !load_placed(registry, err) || !load_pinned(registry, err) || !cx_db_commit(db, err))
         return false;

@@ -46,7 +46,7 @@ CX_MUST_CHECK bool node_spec_parse(const json_t *json, const char *id, node_spec
                                    cx_err *err);
 void node_spec_free(node_spec **owner);
 node_spec *node_spec_copy(const node_spec *spec);
-/* New reference. What a node of an earlier release does not know is left out unless it was set: during a rolling
+/* New reference. What a node of 0.1.0 does not know is left out unless it was set: during a rolling
  * upgrade such nodes get the specs of placed agents, too. */
 json_t *node_spec_to_json(const node_spec *spec);
 json_t *node_spec_limits(const node_spec *spec); /* new reference; the part "limits" */
