@@ -3,7 +3,7 @@
 openapi: 3.1.0
 info:
   title: Caxton node management API
-  version: "1" # of the API; each node tells its own
+  version: "1" # of the API; each node reports its own
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
     JSON over mutual TLS 1.3 on `api_addr`. A client is known by the SPIFFE URI of its certificate:
@@ -28,7 +28,7 @@ info:
 
     A message for an agent with placement any that is on its way to another node is answered 503. When a node was sent a
     message and did not answer, it may have it: until it has said so, the message goes to no other node, and who sends it
-    again hears 503. To another node, the error of a message tells `known` (false: it is not in this node's queue) or
+    again hears 503. To another node, the error of a message says `known` (false: it is not in this node's queue) or
     `moved_to` (the node that has it).
 servers:
   - url: https://{host}:8080
@@ -53,9 +53,9 @@ paths:
         default: {$ref: "#/components/responses/Error"}
   /metrics:
     get:
-      summary: Figures in Prometheus' text format.
+      summary: Metrics in Prometheus' text format.
       responses:
-        "200": {description: Figures, content: {text/plain: {schema: {type: string}}}}
+        "200": {description: Metrics, content: {text/plain: {schema: {type: string}}}}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/node:
     get:
@@ -145,7 +145,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
   /api/v1/starts:
     post:
-      summary: Another node tells which messages start and are finished at its agents with placement any. Nodes only.
+      summary: Another node reports which messages start and are finished at its agents with placement any. Nodes only.
       requestBody:
         required: true
         content:
@@ -207,7 +207,7 @@ paths:
         "200": {description: This node's word., content: {application/json: {schema: {$ref: "node-lease.json"}}}}
         default: {$ref: "#/components/responses/Error"}
     delete:
-      summary: Give a lease back, or with force take it away.
+      summary: Give a lease back, or with force revoke it.
       requestBody:
         required: true
         content:
@@ -258,7 +258,7 @@ paths:
         "202": {$ref: "#/components/responses/AgentChange"}
         default: {$ref: "#/components/responses/Error"}
     delete:
-      summary: Remove an agent. Its state folder stays.
+      summary: Remove an agent. Its state directory stays.
       requestBody: {$ref: "#/components/requestBodies/Signed"}
       parameters:
         - {$ref: "#/components/parameters/DryRun"}
@@ -595,7 +595,7 @@ paths:
                         priority: {enum: [low, normal, critical]}
                         placement: {enum: [pinned, any]}
                         state: {$ref: "#/components/schemas/AgentState"}
-                        fence: {type: integer, description: "placement any: of the lease; of two nodes that tell of it, the higher one hosts it"}
+                        fence: {type: integer, description: "placement any: of the lease; of two nodes that report it, the higher one hosts it"}
                   unable:
                     type: object
                     description: agents with placement any that this node can't run (no such program, max_agents), and which version of their specs
@@ -748,12 +748,12 @@ components:
           default: pinned
           description: >-
             pinned: on the node that it is deployed on. any: the cluster runs one copy, on a live and active node that
-            hashing picks; it moves with its queue when that node drains or dies, its state folder stays.
+            hashing picks; it moves with its queue when that node drains or dies, its state directory stays.
         env: {type: object, maxProperties: 64, additionalProperties: {type: string}}
         read:
           type: array
           description: >-
-            absolute paths that the agent may read, beside the system, its program with the folder around it, and its state folder
+            absolute paths that the agent may read, beside the system, its program with the directory around it, and its state folder
           maxItems: 32
           items: {type: string, maxLength: 4096}
         write: {type: array, maxItems: 32, items: {type: string, maxLength: 4096}, description: the same to read and write}
@@ -772,9 +772,9 @@ components:
               minimum: 0
               default: 0
               description: >-
-                on disk, of its state folder; 0 is no limit. An agent above it is ended, with the reason in last_error, and
+                on disk, of its state directory; 0 is no limit. An agent above it is ended, with the reason in last_error, and
                 starts again when there is room
-            cpu_percent: {type: integer, minimum: 0, default: 0, description: 100 is one processor; 0 is what others leave}
+            cpu_percent: {type: integer, minimum: 0, default: 0, description: 100 is one CPU; 0 is what others leave}
             message_timeout: {type: string, default: 30s}
     StoredSpec:
       type: object
