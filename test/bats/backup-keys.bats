@@ -59,3 +59,17 @@ kit() {
     printf '\xef\xbb\xbfa long passphrase \r\n' >passphrase
     run -0 cx-backup kit check kit.age --passphrase-file passphrase
 }
+
+# bats test_tags=long
+@test "create: --naming-key names the segments, wherever the key is kept" {
+    save
+    mv etc/backup/naming.key elsewhere.key
+    run -0 cx-backup create --quiet --path src --repo "$repo" --type full --naming-key elsewhere.key
+    assert_json .new_segments 0
+    (umask 077 && openssl rand -hex 32 >other.key)
+    run -0 cx-backup create --quiet --path src --repo "$repo" --type full --naming-key other.key
+    assert_json '.new_segments > 0' true
+    run --separate-stderr cx-backup create --path src --repo "$repo" --naming-key missing.key
+    assert_error not_found
+    [[ $stderr == *missing.key* ]]
+}

@@ -2,6 +2,7 @@
 # cx-join: a host becomes a node; run twice, interrupted, refused.
 
 load common
+load fake
 
 setup() {
     root=$BATS_TEST_TMPDIR/node
@@ -290,4 +291,18 @@ node_answers() { cx-node status; }
     run --separate-stderr cx-join verify --json
     assert_equal "$status" 1
     assert_json '.checks[] | select(.name == "smoke_message") | .detail | test("this node can.t run agents: .*exit 3")' true
+}
+
+# bats test_tags=long
+@test "preflight: --max-skew is how far this clock may differ from a seed's" {
+    local clock='.checks[] | select(.name == "clock_skew") | .ok' seed
+    make_certs
+    write_config
+    echo "bind_addr: $ADDRESS:$(free_port)" >>"$CX_CONFIG"
+    seed=$ADDRESS:$(free_port)
+    start_fake '{"GET /api/v1/node": {json: {node_id: "node-1", time: (now - 600 | todate)}}}'
+    run --separate-stderr cx-join preflight --seed "$seed"
+    assert_json "$clock" false
+    run --separate-stderr cx-join preflight --seed "$seed" --max-skew 20m
+    assert_json "$clock" true
 }

@@ -21,13 +21,13 @@ messages() {
 @test "send: the message goes out with an id of its own and the answer is printed" {
     start_fake '{"POST /api/v1/messages": {status: 202, json: {message_id: "x", status: "accepted", duplicate: false}}}'
 
-    run --separate-stderr cx-queue send --to echo --content '{"a":1}'
+    run --separate-stderr cx-queue send --to echo --content '{"a":1}' --sender billing --performative inform
 
     assert_success
     assert_json .status accepted
     validate_schema cx-queue-send
     run jq -r .body "$FAKE/requests"
-    assert_json '.receiver, .content.a' $'echo\n1'
+    assert_json '.receiver, .content.a, .sender, .performative' $'echo\n1\nbilling\ninform'
     assert_json '.message_id | test("^[0-9A-Z]{26}$")' true
 }
 

@@ -876,3 +876,16 @@ signal.pause()' "$listen"
     run --separate-stderr cx-health dashboard
     assert_json '[.may_silence, .expires_at]' '[false,null]'
 }
+
+# bats test_tags=long
+@test "--peer-listen: other watchers are served there, and an address in use is an error" {
+    local port
+    port=$(free_port)
+    write_policies
+    start_fake "$(all_say)"
+    run --separate-stderr timeout 10 cx-health watch --policy "$HEALTH" --alerts "$ALERTS" --peer-listen "$ADDRESS:$PORT"
+    assert_failure
+    [[ $stderr == *"$ADDRESS:$PORT"* ]]
+    start_watch --peer-listen "$ADDRESS:$port"
+    wait_until 10 listens "$ADDRESS" "$port"
+}
