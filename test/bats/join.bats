@@ -298,6 +298,7 @@ node_answers() { cx-node status; }
     local clock='.checks[] | select(.name == "clock_skew") | .ok' seed
     make_certs
     write_config
+    # shellcheck disable=SC2153 # write_config sets it
     echo "bind_addr: $ADDRESS:$(free_port)" >>"$CX_CONFIG"
     seed=$ADDRESS:$(free_port)
     start_fake '{"GET /api/v1/node": {json: {node_id: "node-1", time: (now - 600 | todate)}}}'

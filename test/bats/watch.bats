@@ -879,13 +879,13 @@ signal.pause()' "$listen"
 
 # bats test_tags=long
 @test "--peer-listen: other watchers are served there, and an address in use is an error" {
-    local port
-    port=$(free_port)
+    local peer_port
+    peer_port=$(free_port)
     write_policies
     start_fake "$(all_say)"
     run --separate-stderr timeout 10 cx-health watch --policy "$HEALTH" --alerts "$ALERTS" --peer-listen "$ADDRESS:$PORT"
     assert_failure
     [[ $stderr == *"$ADDRESS:$PORT"* ]]
-    start_watch --peer-listen "$ADDRESS:$port"
-    wait_until 10 listens "$ADDRESS" "$port"
+    start_watch --peer-listen "$ADDRESS:$peer_port"
+    wait_until 10 listens "$ADDRESS" "$peer_port"
 }
