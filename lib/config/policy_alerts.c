@@ -398,7 +398,7 @@ static const struct built_in {
     {"alerts_not_delivered", "critical", "alert_delivery", 0,
      "a receiver of alerts refuses them or can't be reached; another action sends them meanwhile"},
     {"disk_not_writable", "critical", "disk_failures > 0", 0,
-     "the node can't write to one of its directories: it is full, read-only, without free inodes, "
+     "the node can't write to one of its folders: it is full, read-only, without free inodes, "
      "or does not respond"},
     /* Somebody may be at work on the file. */
     {"configuration_bad", "warning", "configuration", 10000,

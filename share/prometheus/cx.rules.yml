@@ -57,7 +57,7 @@ groups:
         labels: {severity: critical, action: "page_oncall"}
         annotations:
           summary: "disk_not_writable on {{ $labels.node_id }}"
-          description: "the node can't write to one of its directories: it is full, read-only, without free inodes, or does not respond"
+          description: "the node can't write to one of its folders: it is full, read-only, without free inodes, or does not respond"
           runbook: "caxton runbook disk-full {{ $labels.node_id }}"
       - alert: configuration_bad
         expr: "max by (job, node_id) ((cx_check_status{name=\"configuration\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
