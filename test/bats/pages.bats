@@ -152,3 +152,13 @@ need_installed() {
     has_called() { on one cx-agents show webhooks | jq -e '.last_error // "" | startswith("curl:")'; }
     wait_until 60 has_called
 }
+
+@test "pages: every scripts/NAME that a page names runs from a checkout" {
+    local path paths
+    cd "$CX_ROOT"
+    paths=$(grep -ohE '\bscripts/[a-z][a-z-]*' README.md doc/*.md runbooks/*.md | sort -u)
+    for path in $paths; do
+        [[ -x $path ]] || fail "$path is missing: link it to ../libexec"
+    done
+    (cd / && "$CX_ROOT/scripts/local-cluster" --help && "$CX_ROOT/scripts/rolling-upgrade" --help && "$CX_ROOT/scripts/caxton" --version)
+}
