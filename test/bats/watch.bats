@@ -212,6 +212,22 @@ has_beats() {
     assert_json .outbox '{}'
 }
 
+# bats test_tags=long
+@test "an outbox that fails before a retry is logged, and the page arrives when it works again" {
+    local db=$BATS_TEST_TMPDIR/data/health.db
+    write_policies
+    start_fake "$(all_say '.system.disk_percent = 95')"
+    start_watch
+    wait_until 10 grep -q not_sent "$BATS_TEST_TMPDIR/watch.log"
+    # Only the query that drops old alerts before a retry reads this column.
+    sqlite3 -cmd '.timeout 5000' "$db" 'ALTER TABLE outbox RENAME created_ms TO hidden'
+    wait_until 15 grep -q 'outbox_failed.*began.created_ms' "$BATS_TEST_TMPDIR/watch.log"
+
+    sqlite3 -cmd '.timeout 5000' "$db" 'ALTER TABLE outbox RENAME hidden TO created_ms'
+    start_receiver
+    wait_until 30 paged 'firing disk node-1'
+}
+
 @test "what waited for over a day is given up, and nothing else of its group" {
     local db=$BATS_TEST_TMPDIR/data/health.db fresh
     write_policies '  critical: [{name: disk, condition: disk_usage > 80%, action: page}, {name: cpu, condition: cpu_usage > 70%, action: page}]'

@@ -137,7 +137,7 @@ static bool take_from_outbox(struct send_job *job, cx_health_store **store, cx_e
         !cx_health_store_done(*store, &(cx_notice_batch){.action = job->name}, &job->trouble))
         job->is_due = false; /* they are sent at their time */
     if (job->state.failures > 0 &&
-        !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, &job->trouble))
+        !cx_health_store_drop_over(*store, job->name, cx_wall_ms() - OVER_MS, err))
         return false;
     return cx_health_store_take(
         *store,
