@@ -1,4 +1,4 @@
-/* tools/node/leases/farewells: which ones are told to other nodes. */
+/* tools/node/farewells: which ones are told to other nodes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

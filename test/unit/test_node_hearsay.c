@@ -1,4 +1,4 @@
-/* tools/node/leases/hearsay: whom others tell of. */
+/* tools/node/hearsay: whom others tell of. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* tools/node/cluster/members: a gossip agent that starts again makes nobody be forgotten. */
+/* tools/node/members: a gossip agent that starts again makes nobody be forgotten. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* tools/node/store/once: a message is done once by a cluster whose hosts die, move and come back, and whose senders try
+/* tools/node/once: a message is done once by a cluster whose hosts die, move and come back, and whose senders try
  * again. CX_SEED=N runs that one history. */
 #include <setjmp.h>
 #include <stdarg.h>

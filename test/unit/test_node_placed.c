@@ -1,4 +1,4 @@
-/* tools/node/store/placed, tools/node/leases/claims: what nodes tell each other of agents with placement any. */
+/* tools/node/placed, tools/node/claims: what nodes tell each other of agents with placement any. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

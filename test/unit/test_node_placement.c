@@ -1,4 +1,4 @@
-/* tools/node/cluster/placement: who hosts an agent with placement any, and what a node does about it. */
+/* tools/node/placement: who hosts an agent with placement any, and what a node does about it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
