@@ -82,6 +82,27 @@ static bool add_sans(X509 *cert, const cx_list *sans, const char *uri, cx_err *e
     return true;
 }
 
+static void object_free(ASN1_OBJECT **owner)
+{
+    ASN1_OBJECT_free(CX_TAKE(*owner));
+}
+
+static bool add_owner_extension(X509 *cert)
+{
+    X509_EXTENSION *extension = X509V3_EXT_nconf(NULL, NULL, CX_OWNER_OID, "DER:05:00");
+    bool done = extension != NULL && X509_add_ext(cert, extension, -1) == 1;
+
+    X509_EXTENSION_free(extension);
+    return done;
+}
+
+static bool has_owner_extension(const X509 *cert)
+{
+    CX_AUTO(object_free) ASN1_OBJECT *oid = OBJ_txt2obj(CX_OWNER_OID, 1);
+
+    return oid != NULL && X509_get_ext_by_OBJ(cert, oid, -1) >= 0;
+}
+
 static bool sign_cert(X509 *cert, EVP_PKEY *key)
 {
     return X509_sign(cert, key, cx_digest_for(key)) > 0;
@@ -248,7 +269,8 @@ bool cx_cert_issue(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *key, const cx_cert_spec
         !add_extension(new_cert, ca, NID_ext_key_usage,
                        is_operator ? "clientAuth" : "serverAuth,clientAuth") ||
         !add_extension(new_cert, ca, NID_subject_key_identifier, "hash") ||
-        !add_extension(new_cert, ca, NID_authority_key_identifier, "keyid:always"))
+        !add_extension(new_cert, ca, NID_authority_key_identifier, "keyid:always") ||
+        (identity->is_owner && !add_owner_extension(new_cert)))
         return cx_openssl_fail(err, CX_INTERNAL, "make the certificate of %s", identity->name);
     if (!add_sans(new_cert, spec->sans, uri, err))
         return false;
@@ -397,6 +419,8 @@ bool cx_cert_identity(X509 *cert, cx_identity *identity, cx_err *err)
     if (!only_uri(cert, uri, err) || !cx_identity_parse_uri(uri, &found, err) ||
         (found.kind == CX_IDENTITY_OPERATOR && !role_of(cert, &found.role, err)))
         return false;
+    found.is_owner = found.kind == CX_IDENTITY_OPERATOR && found.role == CX_ROLE_ADMIN &&
+                     has_owner_extension(cert);
     *identity = found;
     return true;
 }

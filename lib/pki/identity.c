@@ -84,6 +84,32 @@ bool cx_role_parse(const char *text, cx_role *role, cx_err *err)
     return cx_fail(err, CX_INVALID, "unknown role (roles: viewer, operator, admin)");
 }
 
+const char *cx_identity_role_word(const cx_identity *identity)
+{
+    return identity->is_owner ? CX_OWNER_WORD : cx_role_word(identity->role);
+}
+
+/* Where the tools look for it: api/client.h. */
+static bool advise_role(cx_err *err, const char *name, const char *role)
+{
+    return cx_hint(err,
+                   "as root on the CA's host: cx-ca issue --operator %s --role %s --output "
+                   "~/.config/caxton",
+                   name != NULL ? name : "NAME", role);
+}
+
+bool cx_identity_need_owner(const cx_identity *identity, cx_err *err)
+{
+    bool is_person = identity->kind == CX_IDENTITY_OPERATOR;
+
+    if (identity->is_owner)
+        return true;
+    cx_fail(err, CX_PERMISSION, "this needs the role owner, and %s has %s %s", identity->name,
+            is_person ? "the role" : "the certificate of a",
+            is_person ? cx_role_word(identity->role) : cx_identity_kind_word(identity->kind));
+    return advise_role(err, is_person ? identity->name : NULL, CX_OWNER_WORD);
+}
+
 const char *cx_identity_kind_word(cx_identity_kind kind)
 {
     switch (kind) {
@@ -94,13 +120,9 @@ const char *cx_identity_kind_word(cx_identity_kind kind)
     return NULL;
 }
 
-/* Where the tools look for it: api/client.h. */
 bool cx_identity_advise(cx_err *err, const char *name, cx_role role)
 {
-    return cx_hint(err,
-                   "as root on the CA's host: cx-ca issue --operator %s --role %s --output "
-                   "~/.config/caxton",
-                   name != NULL ? name : "NAME", cx_role_word(role));
+    return advise_role(err, name, cx_role_word(role));
 }
 
 bool cx_identity_has_rights(const cx_identity *identity, cx_err *err)

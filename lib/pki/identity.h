@@ -3,6 +3,9 @@
  * specifications); exactly one URI SAN counts. An operator's role stands in the subject's OU; a node's
  * OU is "node", a service's "service".
  *
+ * An owner is an admin whose certificate also has the extension CX_OWNER_OID. The extension is not
+ * critical, so a release that does not know it sees an admin.
+ *
  * A service is a program that is no part of cx, such as a web server. Its certificate proves its name
  * to others and gives no right in the cluster. A kind that this version does not know is refused. */
 #pragma once
@@ -24,14 +27,24 @@ typedef struct cx_identity {
     char cluster[CX_ID_SIZE];
     char name[CX_ID_SIZE];
     cx_identity_kind kind;
-    cx_role role; /* of an operator; a node's is decided by whom it speaks to */
+    cx_role role;  /* of an operator; a node's is decided by whom it speaks to */
+    bool is_owner; /* an admin who may also change the settings and order any step */
 } cx_identity;
+
+/* A UUID under the arc that Microsoft offers for that, without registration. Below 2.25 the UUID would be
+ * one number, too large for the certificate parser of Go. The extension's value is NULL. */
+#define CX_OWNER_OID  "1.2.840.113556.1.8000.2554.38145.16428.434.18231.33657.2372033.9385902"
+#define CX_OWNER_WORD "owner"
 
 /* The node id of `cx-ca serve` itself: no node gets it, so none can pose as the CA. */
 #define CX_CA_SERVER_NAME "ca"
 
 const char *cx_role_word(cx_role role);
 CX_MUST_CHECK bool cx_role_parse(const char *text, cx_role *role, cx_err *err);
+/* An operator's role as --role names it: "owner" for an owner, else as cx_role_word. */
+const char *cx_identity_role_word(const cx_identity *identity);
+/* PERMISSION for all but an owner, with the hint how to become one. */
+CX_MUST_CHECK bool cx_identity_need_owner(const cx_identity *identity, cx_err *err);
 const char *cx_identity_kind_word(cx_identity_kind kind); /* "node", "operator", "service" */
 /* PERMISSION for a service, with the certificates that are needed in its place; true for the others. */
 CX_MUST_CHECK bool cx_identity_has_rights(const cx_identity *identity, cx_err *err);

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <sodium.h>
+
 #include "base/text.h"
 #include "pki/cert.h"
 #include "pki/key.h"
@@ -23,10 +25,9 @@ static char *signed_bytes(const char *text)
     return cx_format("%s%s", prefix, text);
 }
 
-static bool make_signature(EVP_PKEY *key, const char *text, char **signature, cx_err *err)
+static bool make_signature(EVP_PKEY *key, const char *bytes, char **signature, cx_err *err)
 {
     CX_AUTO(digest_free) EVP_MD_CTX *context = EVP_MD_CTX_new();
-    CX_AUTO(cx_free) char *bytes = signed_bytes(text);
     uint8_t raw[SIGNATURE_MAX];
     size_t size = sizeof raw;
 
@@ -37,10 +38,9 @@ static bool make_signature(EVP_PKEY *key, const char *text, char **signature, cx
     return true;
 }
 
-static bool check_signature(EVP_PKEY *key, const char *text, cx_bytes signature, cx_err *err)
+static bool check_signature(EVP_PKEY *key, const char *bytes, cx_bytes signature, cx_err *err)
 {
     CX_AUTO(digest_free) EVP_MD_CTX *context = EVP_MD_CTX_new();
-    CX_AUTO(cx_free) char *bytes = signed_bytes(text);
 
     if (context != NULL && key != NULL &&
         EVP_DigestVerifyInit(context, NULL, cx_digest_for(key), NULL, key) == 1 &&
@@ -50,18 +50,21 @@ static bool check_signature(EVP_PKEY *key, const char *text, cx_bytes signature,
     return cx_openssl_fail(err, CX_CERT_INVALID, "its signature does not match its certificate");
 }
 
-static bool read_certificate(const json_t *order, X509 **cert, cx_err *err)
+/* What the CA signs. */
+static bool make_countersigned_bytes(const json_t *order, char **bytes, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer der = {0};
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    char text_sha256[CX_FINGERPRINT_SIZE], cert_sha256[CX_FINGERPRINT_SIZE];
     const char *text = NULL;
-    const uint8_t *at;
 
-    if (!cx_json_need_text(order, "order", "certificate", &text, err) ||
-        !cx_from_base64(text, CERT_MAX, &der, err))
-        return cx_wrap(err, "certificate");
-    at = cx_buffer_bytes(&der).data;
-    *cert = d2i_X509(NULL, &at, (long)cx_buffer_bytes(&der).size);
-    return *cert != NULL || cx_openssl_fail(err, CX_MALFORMED, "certificate");
+    if (!cx_order_text(order, &text, err) || !cx_order_certificate(order, &cert, err))
+        return false;
+    crypto_hash_sha256(digest, (const uint8_t *)text, strlen(text));
+    sodium_bin2hex(text_sha256, sizeof text_sha256, digest, sizeof digest);
+    cx_cert_fingerprint(cert, cert_sha256);
+    *bytes = cx_format("cx countersignature 1\n%s\n%s\n", text_sha256, cert_sha256);
+    return true;
 }
 
 bool cx_order_sign(const char *text, const char *cert_file, const char *key_file, json_t **order,
@@ -71,12 +74,13 @@ bool cx_order_sign(const char *text, const char *cert_file, const char *key_file
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_free) char *signature = NULL;
     CX_AUTO(cx_free) char *certificate = NULL;
+    CX_AUTO(cx_free) char *bytes = signed_bytes(text);
     uint8_t der[CERT_MAX], *at = der;
     int size;
 
     if (!cx_cert_read(cert_file, &cert, err) || !cx_key_read(key_file, NULL, &key, err) ||
         !cx_cert_check_key(cert, cert_file, key, key_file, err) ||
-        !make_signature(key, text, &signature, err))
+        !make_signature(key, bytes, &signature, err))
         return false;
     size = i2d_X509(cert, NULL);
     if (size <= 0 || size > CERT_MAX || i2d_X509(cert, &at) != size)
@@ -97,11 +101,14 @@ bool cx_order_signer(const json_t *order, const cx_trust *trust, int64_t at_ms, 
     if (!cx_order_text(order, &text, err) ||
         !cx_json_need_text(order, "order", "signature", &signature_text, err) ||
         !cx_from_base64(signature_text, SIGNATURE_MAX, &signature, err) ||
-        !read_certificate(order, &cert, err) ||
-        !cx_trust_verify_signer(trust, cert, at_ms, was_kept, err) ||
-        !check_signature(X509_get0_pubkey(cert), text, cx_buffer_bytes(&signature), err))
+        !cx_order_certificate(order, &cert, err) ||
+        !cx_trust_verify_signer(trust, cert, at_ms, was_kept, err))
         return false;
-    return cx_cert_identity(cert, who, err);
+
+    CX_AUTO(cx_free) char *bytes = signed_bytes(text);
+
+    return check_signature(X509_get0_pubkey(cert), bytes, cx_buffer_bytes(&signature), err) &&
+           cx_cert_identity(cert, who, err);
 }
 
 bool cx_order_check(const json_t *order, const cx_trust *trust, int64_t at_ms, bool was_kept,
@@ -129,7 +136,7 @@ bool cx_order_is_under(const json_t *order, X509 *authority)
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     cx_err ignored;
 
-    return json_is_object(order) && read_certificate(order, &cert, &ignored) &&
+    return json_is_object(order) && cx_order_certificate(order, &cert, &ignored) &&
            cx_cert_is_signed_by(cert, authority);
 }
 
@@ -139,8 +146,63 @@ bool cx_order_has_key(const json_t *order, const cx_list *key_ids)
     char id[CX_KEY_ID_SIZE];
     cx_err ignored;
 
-    if (!read_certificate(order, &cert, &ignored) || X509_get0_pubkey(cert) == NULL)
+    if (!cx_order_certificate(order, &cert, &ignored) || X509_get0_pubkey(cert) == NULL)
         return false;
     cx_key_id(X509_get0_pubkey(cert), id);
     return cx_list_has(key_ids, id);
+}
+
+bool cx_order_certificate(const json_t *order, X509 **cert, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer der = {0};
+    const char *text = NULL;
+    const uint8_t *at;
+
+    if (!cx_json_need_text(order, "order", "certificate", &text, err) ||
+        !cx_from_base64(text, CERT_MAX, &der, err))
+        return cx_wrap(err, "certificate");
+    at = cx_buffer_bytes(&der).data;
+    *cert = d2i_X509(NULL, &at, (long)cx_buffer_bytes(&der).size);
+    return *cert != NULL || cx_openssl_fail(err, CX_MALFORMED, "certificate");
+}
+
+bool cx_order_countersign(const json_t *order, EVP_PKEY *authority_key, json_t **countersignature,
+                          cx_err *err)
+{
+    CX_AUTO(cx_free) char *bytes = NULL, *signature = NULL;
+    char id[CX_KEY_ID_SIZE];
+
+    if (!make_countersigned_bytes(order, &bytes, err) ||
+        !make_signature(authority_key, bytes, &signature, err))
+        return false;
+    cx_key_id(authority_key, id);
+    *countersignature = json_pack("{s:s, s:s}", "authority", id, "signature", signature);
+    return true;
+}
+
+bool cx_order_check_countersignature(const json_t *order, const json_t *countersignature,
+                                     const cx_trust *trust, cx_identity *who, cx_err *err)
+{
+    CX_AUTO(cx_certs_free)
+    STACK_OF(X509) *authorities = X509_STORE_get1_all_certs(cx_trust_store(trust));
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
+    CX_AUTO(cx_free) char *bytes = NULL;
+
+    if (!make_countersigned_bytes(order, &bytes, err) || !cx_order_certificate(order, &cert, err))
+        return false;
+    for (int i = 0; i < sk_X509_num(authorities); i++) {
+        EVP_PKEY *key = X509_get0_pubkey(sk_X509_value(authorities, i));
+        char id[CX_KEY_ID_SIZE];
+
+        cx_key_id(key, id);
+        if (strcmp(id, cx_json_text_or_empty(countersignature, "authority")) != 0)
+            continue;
+        if (!cx_from_base64(cx_json_text_or_empty(countersignature, "signature"), SIGNATURE_MAX,
+                            &signature, err) ||
+            !check_signature(key, bytes, cx_buffer_bytes(&signature), err))
+            return cx_fail(err, CX_CERT_INVALID, "the CA's countersignature does not match");
+        return cx_cert_identity(cert, who, err);
+    }
+    return cx_fail(err, CX_CERT_INVALID, "it has no countersignature of a trusted CA");
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "base/json.h"
+#include "pki/key.h"
 #include "pki/trust.h"
 
 enum { CX_ORDER_TEXT_MAX = 256 * 1024 };
@@ -26,3 +27,17 @@ CX_MUST_CHECK bool cx_order_text(const json_t *order, const char **text, cx_err 
 bool cx_order_is_under(const json_t *order, X509 *authority);
 /* Whether the key of the certificate in the order is one of these (cx_key_id). */
 bool cx_order_has_key(const json_t *order, const cx_list *key_ids);
+/* The certificate in the order, not yet checked. */
+CX_MUST_CHECK bool cx_order_certificate(const json_t *order, X509 **cert, cx_err *err);
+
+/* A countersignature is the CA's word that the signer of an order was a valid owner. It outlasts the
+ * signer's certificate: {"authority": cx_key_id of the CA's key, "signature": base64}. The CA signs a
+ * prefix and the SHA-256 of the order's text and of its certificate. New reference. */
+CX_MUST_CHECK bool cx_order_countersign(const json_t *order, EVP_PKEY *authority_key,
+                                        json_t **countersignature, cx_err *err);
+/* Who signed the order, if one of the trusted authorities has countersigned it; else CERT_INVALID,
+ * also for a countersignature that is NULL. The signer may have expired or been revoked since. */
+CX_MUST_CHECK bool cx_order_check_countersignature(const json_t *order,
+                                                   const json_t *countersignature,
+                                                   const cx_trust *trust, cx_identity *who,
+                                                   cx_err *err);

@@ -98,6 +98,8 @@ static json_t *identity_of(X509 *cert)
                        cx_identity_kind_word(identity.kind), "name", identity.name);
     if (identity.kind == CX_IDENTITY_OPERATOR)
         set_text(object, "role", cx_role_word(identity.role));
+    if (identity.is_owner)
+        json_object_set_new(object, "owner", json_true());
     return object;
 }
 

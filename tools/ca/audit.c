@@ -14,6 +14,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "pki/identity.h"
 
 enum {
     HASH_SIZE = 65,
@@ -308,7 +309,10 @@ static bool apply_issued(cx_db *db, const json_t *line, cx_err *err)
             return cx_wrap(err, "audit log: %s", times[i]);
         cx_bind_int(statement, at++, at_ms);
     }
-    cx_bind_text(statement, at, json_string_value(json_object_get(line, "role")));
+    cx_bind_text(statement, at,
+                 json_is_true(json_object_get(line, "owner"))
+                     ? CX_OWNER_WORD
+                     : json_string_value(json_object_get(line, "role")));
     return cx_run_statement(statement, err);
 }
 

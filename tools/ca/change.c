@@ -191,7 +191,8 @@ bool ca_change_list_administrators(ca_store *store, json_t *keys, cx_err *err)
 
     if (store->db == NULL)
         return true;
-    if (!cx_db_prepare(store->db, "SELECT DISTINCT key_sha256 FROM issued WHERE role = 'admin'",
+    if (!cx_db_prepare(store->db,
+                       "SELECT DISTINCT key_sha256 FROM issued WHERE role IN ('admin', 'owner')",
                        &row, err))
         return false;
     while (cx_step(row, &has_row, err)) {

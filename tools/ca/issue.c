@@ -199,7 +199,9 @@ const cx_command ca_issue = {
         "If a valid certificate with the same properties exists, it is kept, and `changed` is "
         "false. An existing key is used again. An operator has one role: a lower role than before "
         "revokes the certificates with the higher one, and an older certificate with another role "
-        "is not renewed. The certificate of a service, such as a web server, is for other "
+        "is not renewed. An owner is an admin who may also change the settings of the cluster, and "
+        "so is root on every host that has opted in. The certificate of a service, such as a web "
+        "server, is for other "
         "programs: no node, no operator's tool and no CA accepts it for anything but its renewal.",
     .options = options,
     .options_size = sizeof(struct issue_options),

@@ -33,9 +33,12 @@ static bool set_role(const char *role, ca_leaf_request *request, cx_err *err)
 {
     if (role == NULL) {
         cx_fail(err, CX_USAGE, "--operator needs --role");
-        return cx_hint(err, "viewer reads; operator drains, suspends and sends; admin deploys");
+        return cx_hint(err, "viewer reads; operator drains, suspends and sends; admin deploys; "
+                            "owner changes the settings");
     }
-    return cx_role_parse(role, &request->identity.role, err);
+    request->identity.is_owner = strcmp(role, CX_OWNER_WORD) == 0;
+    request->identity.role = CX_ROLE_ADMIN;
+    return request->identity.is_owner || cx_role_parse(role, &request->identity.role, err);
 }
 
 bool ca_leaf_check_node_id(const char *node_id, cx_err *err)
@@ -91,7 +94,8 @@ void ca_leaf_request_free(ca_leaf_request *request)
 static bool same_identity(const cx_identity *a, const cx_identity *b)
 {
     return a->kind == b->kind && strcmp(a->cluster, b->cluster) == 0 &&
-           strcmp(a->name, b->name) == 0 && (a->kind != CX_IDENTITY_OPERATOR || a->role == b->role);
+           strcmp(a->name, b->name) == 0 && a->is_owner == b->is_owner &&
+           (a->kind != CX_IDENTITY_OPERATOR || a->role == b->role);
 }
 
 static bool is_revoked(const ca_store *store, X509 *cert, bool *revoked, cx_err *err)
@@ -206,15 +210,15 @@ static bool check_role(ca_store *store, const cx_identity *identity, cx_err *err
         return true;
     if (!ca_store_latest_role(store, identity, latest, err))
         return false;
-    if (latest[0] == '\0' || strcmp(latest, cx_role_word(identity->role)) == 0)
+    if (latest[0] == '\0' || strcmp(latest, cx_identity_role_word(identity)) == 0)
         return true;
     cx_fail(err, CX_PERMISSION,
             "%s was given the role %s later: the older certificate with the role %s is not renewed",
-            identity->name, latest, cx_role_word(identity->role));
+            identity->name, latest, cx_identity_role_word(identity));
     return cx_hint(err,
                    "use the newer certificate; cx-ca issue --operator %s --role %s gives the "
                    "role again",
-                   identity->name, cx_role_word(identity->role));
+                   identity->name, cx_identity_role_word(identity));
 }
 
 /* Whether the certificate is valid, and a new one would end no later. */
@@ -492,6 +496,8 @@ json_t *ca_leaf_describe(X509 *cert, const cx_identity *identity, bool changed)
         break;
     case CX_IDENTITY_OPERATOR:
         json_object_set_new(document, "role", json_string(cx_role_word(identity->role)));
+        if (identity->is_owner)
+            json_object_set_new(document, "owner", json_true());
         break;
     case CX_IDENTITY_SERVICE:
         json_object_set_new(document, "service", json_string(identity->name));

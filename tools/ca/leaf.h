@@ -31,7 +31,7 @@ typedef struct ca_leaf_subject {
 #define CA_LEAF_SUBJECT_OPTIONS(type, field)                                                  \
     {"node-id", CX_TEXT(type, field.node_id), "ID", NULL, "for this node"},                   \
         {"operator", CX_TEXT(type, field.operator_name), "NAME", NULL, "for this person"},    \
-        {"role", CX_CHOICE(type, field.role), "viewer|operator|admin", NULL,                  \
+        {"role", CX_CHOICE(type, field.role), "viewer|operator|admin|owner", NULL,            \
          "what the person may do"},                                                           \
     {                                                                                         \
         "service", CX_TEXT(type, field.service), "NAME", NULL,                                \

@@ -67,11 +67,16 @@ static bool is_wanted(cx_statement *row, const struct list_options *option, int6
 static json_t *describe_row(cx_statement *row, int64_t now_ms)
 {
     int64_t not_after_ms = cx_column_int(row, NOT_AFTER);
-    json_t *item = json_pack("{s:s, s:s, s:s, s:s, s:s?, s:s}", "serial",
-                             cx_column_text(row, SERIAL), "status", status_of(row, now_ms), "kind",
-                             cx_column_text(row, KIND), "name", cx_column_text(row, NAME), "role",
-                             cx_column_text(row, ROLE), "uri", cx_column_text(row, URI));
+    const char *role = cx_column_text(row, ROLE);
+    bool is_owner = role != NULL && strcmp(role, CX_OWNER_WORD) == 0;
+    json_t *item =
+        json_pack("{s:s, s:s, s:s, s:s, s:s?, s:s}", "serial", cx_column_text(row, SERIAL),
+                  "status", status_of(row, now_ms), "kind", cx_column_text(row, KIND), "name",
+                  cx_column_text(row, NAME), "role", is_owner ? cx_role_word(CX_ROLE_ADMIN) : role,
+                  "uri", cx_column_text(row, URI));
 
+    if (is_owner)
+        json_object_set_new(item, "owner", json_true());
     json_object_set_new(item, "not_before", cx_json_time(cx_column_int(row, NOT_BEFORE)));
     json_object_set_new(item, "not_after", cx_json_time(not_after_ms));
     json_object_set_new(item, "days_left",

@@ -11,7 +11,6 @@
 #include "config/config.h"
 
 enum {
-    BODY_MAX = 64 * 1024,
     CONNECTIONS_MAX = 128,
     JOBS_MAX = 64,
     UPKEEP_SECONDS = 3600,
@@ -150,7 +149,7 @@ static bool open_server(serve_self *self, cx_err *err)
                          &(cx_httpd_options){.address = address,
                                              .tls = get_server_context,
                                              .tls_arg = self->tls,
-                                             .body_max = BODY_MAX,
+                                             .body_max = SERVE_ORDER_BODY_MAX,
                                              .connections_max = CONNECTIONS_MAX,
                                              .handler = serve_on_request,
                                              .handler_arg = self,

@@ -8,7 +8,11 @@
 #include "http/server.h"
 #include "limit.h"
 #include "loop/pool.h"
+#include "pki/order.h"
 #include "pki/tls.h"
+
+/* Only /countersign takes the larger body: an order, which JSON may escape to twice its size. */
+enum { SERVE_BODY_MAX = 64 * 1024, SERVE_ORDER_BODY_MAX = SERVE_BODY_MAX + 2 * CX_ORDER_TEXT_MAX };
 
 typedef struct serve_options {
     ca_key_options ca;
@@ -47,6 +51,9 @@ CX_MUST_CHECK bool serve_certify(const serve_self *self, ca_store *store, const 
                                  json_t **answer, cx_err *err);
 /* {"crl"}: see ca_admission_trust. */
 CX_MUST_CHECK bool serve_trust(ca_store *store, const json_t *body, json_t **answer, cx_err *err);
+/* {"order","countersignature"?}: a version of the settings. Answers {"countersignature","uri"}. */
+CX_MUST_CHECK bool serve_countersign(ca_store *store, const json_t *body, json_t **answer,
+                                     cx_err *err);
 /* For a command that changes the authorities: gives the server, if there is one, the new ca.crt and a
  * certificate of `authority`. */
 CX_MUST_CHECK bool serve_follow(const cx_run *run, const ca_store *store, const X509 *authority,

@@ -6,7 +6,7 @@
 #include "base/time.h"
 #include "serve.h"
 
-enum serve_work { JOIN, RENEW, CERTIFY, TRUST };
+enum serve_work { JOIN, RENEW, CERTIFY, TRUST, COUNTERSIGN };
 
 /* One request on its way through the worker. */
 struct job {
@@ -28,6 +28,7 @@ static const char *work_word(enum serve_work work)
     case RENEW: return "renew";
     case CERTIFY: return "certify";
     case TRUST: return "trust";
+    case COUNTERSIGN: return "countersign";
     }
     return NULL;
 }
@@ -70,6 +71,10 @@ static void do_work(void *arg)
         return;
     case TRUST:
         if (!serve_trust(store, job->body, &job->answer, &job->err))
+            job->answer = NULL;
+        return;
+    case COUNTERSIGN:
+        if (!serve_countersign(store, job->body, &job->answer, &job->err))
             job->answer = NULL;
         return;
     case RENEW:
@@ -144,7 +149,8 @@ static void start_job(serve_self *self, cx_exchange *exchange, enum serve_work w
         refuse_request(self, exchange, work_word(work), &err);
         return;
     }
-    if (!cx_json_parse(body, body.size, "body", &document, &err)) {
+    if (!cx_json_parse(body, work == COUNTERSIGN ? SERVE_ORDER_BODY_MAX : SERVE_BODY_MAX, "body",
+                       &document, &err)) {
         refuse_request(self, exchange, work_word(work), &err);
         return;
     }
@@ -212,10 +218,12 @@ void serve_on_request(cx_exchange *exchange, void *arg)
         start_job(self, exchange, CERTIFY);
     } else if (is_post && strcmp(path, "/trust") == 0) {
         start_job(self, exchange, TRUST);
+    } else if (is_post && strcmp(path, "/countersign") == 0) {
+        start_job(self, exchange, COUNTERSIGN);
     } else {
         cx_fail(&err, CX_NOT_FOUND,
                 "no such request (GET /ca.crt, GET /crl.pem, POST /join, POST "
-                "/renew, POST /certify, POST /trust)");
+                "/renew, POST /certify, POST /trust, POST /countersign)");
         refuse_request(self, exchange, "unknown", &err);
     }
 }

@@ -117,17 +117,18 @@ static bool insert_issued(ca_store *store, X509 *cert, const cx_identity *identi
     cx_cert_serial(cert, serial);
     cx_identity_uri(identity, uri);
     cx_key_id(X509_get0_pubkey(cert), key_id);
-    return cx_db_run(
-        store->db,
-        "INSERT INTO issued (serial, kind, name, role, uri, key_sha256, how, "
-        "not_before_ms, not_after_ms, issued_at_ms, certificate_pem, token_id) "
-        "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-        CX_ARGS(cx_text(serial), cx_text(cx_identity_kind_word(identity->kind)),
-                cx_text(identity->name), cx_text(is_operator ? cx_role_word(identity->role) : NULL),
-                cx_text(uri), cx_text(key_id), cx_text(how),
-                cx_integer(cx_cert_not_before_ms(cert)), cx_integer(cx_cert_not_after_ms(cert)),
-                cx_integer(store->now_ms), cx_text(pem), cx_text(token_id)),
-        err);
+    return cx_db_run(store->db,
+                     "INSERT INTO issued (serial, kind, name, role, uri, key_sha256, how, "
+                     "not_before_ms, not_after_ms, issued_at_ms, certificate_pem, token_id) "
+                     "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                     CX_ARGS(cx_text(serial), cx_text(cx_identity_kind_word(identity->kind)),
+                             cx_text(identity->name),
+                             cx_text(is_operator ? cx_identity_role_word(identity) : NULL),
+                             cx_text(uri), cx_text(key_id), cx_text(how),
+                             cx_integer(cx_cert_not_before_ms(cert)),
+                             cx_integer(cx_cert_not_after_ms(cert)), cx_integer(store->now_ms),
+                             cx_text(pem), cx_text(token_id)),
+                     err);
 }
 
 /* All that apply_issued of the audit log needs to make the record anew. */
@@ -147,6 +148,8 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
                        cx_json_time(cx_cert_not_after_ms(cert)));
     if (identity->kind == CX_IDENTITY_OPERATOR)
         json_object_set_new(fields, "role", json_string(cx_role_word(identity->role)));
+    if (identity->is_owner)
+        json_object_set_new(fields, "owner", json_true());
     if (store->peer[0] != '\0')
         json_object_set_new(fields, "from", cx_json_text(store->peer));
     return fields;

@@ -91,7 +91,8 @@ CX_MUST_CHECK bool ca_store_latest_of_key(ca_store *store, const cx_identity *id
 /* Whether the record says that this CA made this very certificate. One that was only found may be a thief's. */
 CX_MUST_CHECK bool ca_store_is_recorded(ca_store *store, X509 *cert, const cx_identity *identity,
                                         bool *is_recorded, cx_err *err);
-/* The role in the certificate that an operator got last, revoked or not; "" when there is none. */
+/* The role in the certificate that an operator got last, revoked or not, as cx_identity_role_word and the
+ * column `role` have it; "" when there is none. */
 enum { CA_ROLE_SIZE = 16 };
 CX_MUST_CHECK bool ca_store_latest_role(ca_store *store, const cx_identity *identity,
                                         char role[CA_ROLE_SIZE], cx_err *err);

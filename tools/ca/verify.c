@@ -148,6 +148,8 @@ static json_t *describe_verdict(const cx_trust *trust, X509 *cert, const cx_err 
     if (cx_cert_identity(cert, &identity, &unused)) {
         cx_identity_uri(&identity, uri);
         json_object_set_new(document, "uri", json_string(uri));
+        if (identity.is_owner)
+            json_object_set_new(document, "owner", json_true());
     } else {
         json_object_set_new(document, "uri", json_null());
     }

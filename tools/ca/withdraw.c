@@ -72,7 +72,8 @@ static bool find_higher_roles(ca_store *store, const cx_identity *identity, cx_l
     char uri[CX_URI_SIZE];
 
     cx_identity_uri(identity, uri);
-    for (cx_role role = identity->role + 1; cx_role_word(role) != NULL; role++) {
+    for (cx_role role = identity->role; cx_role_word(role) != NULL && !identity->is_owner; role++) {
+        const char *higher = role == CX_ROLE_ADMIN ? CX_OWNER_WORD : cx_role_word(role + 1);
         CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
         if (!cx_db_prepare(store->db,
@@ -82,7 +83,7 @@ static bool find_higher_roles(ca_store *store, const cx_identity *identity, cx_l
                            &statement, err))
             return false;
         cx_bind_text(statement, 1, uri);
-        cx_bind_text(statement, 2, cx_role_word(role));
+        cx_bind_text(statement, 2, higher);
         cx_bind_int(statement, 3, store->now_ms - RENEWABLE_MS);
         if (!collect_serials(statement, serials, err))
             return false;
@@ -178,6 +179,6 @@ void ca_tell_revoked(const cx_run *run, const cx_identity *identity, json_t *rev
     cx_remark(run,
               "%s has the role %s from now on: older certificates with a higher role %s revoked "
               "(%zu). run caxton security distribute-crl: until then, nodes still accept them",
-              identity->name, cx_role_word(identity->role), run->dry_run ? "would be" : "are",
+              identity->name, cx_identity_role_word(identity), run->dry_run ? "would be" : "are",
               json_array_size(revoked));
 }
