@@ -1,11 +1,16 @@
 #include "base/secret.h"
 
 #include <ctype.h>
+#include <endian.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <string.h>
+#include <sys/xattr.h>
 
 #include "base/io.h"
 
 enum {
+    ACL_ENTRIES_MAX = 256,
     SECRET_MAX = 8 * 1024,
     PIECE_MIN = 4,  /* shorter pieces are too common to give anything away */
     UNIQUE_MIN = 8, /* a shorter piece may be part of an ordinary word */
@@ -28,6 +33,25 @@ cx_bytes cx_secret_line(cx_bytes text)
     return (cx_bytes){text.data, size};
 }
 
+/* With an access list, the group bits of the mode are its mask (acl(5)), and say nothing about groups. This accepts
+ * a list that gives rights to named users only, as the secrets of the cluster's settings have it. */
+static bool is_closed_to_groups(const char *path)
+{
+    struct {
+        struct posix_acl_xattr_header header;
+        struct posix_acl_xattr_entry entries[ACL_ENTRIES_MAX];
+    } list;
+    ssize_t size = lgetxattr(path, "system.posix_acl_access", &list, sizeof list);
+
+    if (size <= (ssize_t)sizeof list.header)
+        return false;
+    for (size_t i = 0; i < ((size_t)size - sizeof list.header) / sizeof list.entries[0]; i++)
+        if ((le16toh(list.entries[i].e_tag) & (ACL_GROUP_OBJ | ACL_GROUP)) != 0 &&
+            list.entries[i].e_perm != 0)
+            return false;
+    return true;
+}
+
 bool cx_secret_read(const char *path, char **secret, cx_err *err)
 {
     CX_AUTO(cx_free) char *target = cx_follow_own_links(path);
@@ -35,7 +59,8 @@ bool cx_secret_read(const char *path, char **secret, cx_err *err)
     cx_bytes line;
     bool is_text;
 
-    if (!cx_read_secret_file(target, SECRET_MAX, &text, err))
+    if (!(is_closed_to_groups(target) ? cx_read_group_secret
+                                      : cx_read_secret_file)(target, SECRET_MAX, &text, err))
         return false;
     line = cx_secret_line(cx_buffer_bytes(&text));
     is_text = line.size > 0 && memchr(line.data, '\0', line.size) == NULL;

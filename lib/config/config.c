@@ -4,18 +4,22 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/address.h"
 #include "config/advice.h"
+#include "config/settings.h"
 #include "config/store_url.h"
 
 enum {
     SEEDS_MAX = 256,
+    TAGS_BYTES_MAX = 256, /* gossip carries 512, and cx needs the rest */
     URL_MAX = 512,
     SOCKET_NAME_MAX = 24, /* "/gossip.sock" and its kin, which follow run_dir */
     RUN_DIR_MAX = (int)sizeof((struct sockaddr_un *)0)->sun_path - 1 - SOCKET_NAME_MAX,
@@ -25,6 +29,7 @@ enum kind {
     KIND_ID,       /* const char * */
     KIND_ADDRESS,  /* const char *, host:port */
     KIND_SEEDS,    /* cx_list of addresses */
+    KIND_TAGS,     /* cx_list of KEY=VALUE */
     KIND_COMMAND,  /* cx_list of words */
     KIND_FOLDER,   /* const char *, absolute */
     KIND_COUNT,    /* int64_t */
@@ -87,6 +92,8 @@ static const struct setting settings[] = {
          "any need a majority of at least so many, and health checks warn while fewer are alive"},
     {"seeds", KIND_SEEDS, AT(seeds), "", .port = CX_CONFIG_GOSSIP_PORT,
      .doc = "gossip addresses of nodes to join through"},
+    {"tags", KIND_TAGS, AT(tags), "",
+     .doc = "tags of this host, such as [role=web], for `hosts` in descriptions of services"},
     {"max_agents", KIND_COUNT, AT(max_agents), "10000", .min = 1, .max = 1000000, .reloads = true,
      .doc = "how many agents this node hosts at most"},
     {"gossip_profile", KIND_WORD, AT(gossip_profile), "lan", .choices = "lan|wan|local",
@@ -118,7 +125,7 @@ enum { SETTING_COUNT = CX_COUNT(settings) };
 struct cx_config_memory {
     cx_list texts; /* owns what the config's const char * point to */
     struct origin {
-        enum { FROM_DEFAULT, FROM_FILE, DERIVED } source;
+        enum { FROM_DEFAULT, FROM_FILE, DERIVED, LEARNED } source;
         size_t line, column;
     } origins[SETTING_COUNT];
 };
@@ -277,6 +284,24 @@ static bool add_seed(cx_config *config, const struct setting *setting, const cha
     return true;
 }
 
+static bool add_tag(cx_config *config, const char *text, cx_err *err)
+{
+    size_t size = strlen(text) + 2;
+
+    if (!cx_config_check_tag(text, err))
+        return false;
+    for (size_t i = 0; i < config->tags.count; i++) {
+        if (strncmp(config->tags.items[i], text, strcspn(text, "=") + 1) == 0)
+            return cx_fail(err, CX_INVALID, "%s and %s have the same key", config->tags.items[i],
+                           text) ||
+                   cx_hint(err, "give each its own key, as in [web=yes, db=yes]");
+        size += strlen(config->tags.items[i]) + 2;
+    }
+    cx_list_add(&config->tags, text);
+    return size <= TAGS_BYTES_MAX ||
+           cx_fail(err, CX_INVALID, "the tags have more than %d bytes", TAGS_BYTES_MAX);
+}
+
 static bool set_from_text(cx_config *config, const struct setting *setting, const char *text,
                           cx_err *err)
 {
@@ -286,6 +311,7 @@ static bool set_from_text(cx_config *config, const struct setting *setting, cons
         return cx_check_id(setting->name, text, err);
     case KIND_ADDRESS: return set_address(config, setting, text, err);
     case KIND_SEEDS: return add_seed(config, setting, text, err);
+    case KIND_TAGS: return add_tag(config, text, err);
     case KIND_COMMAND: cx_list_add(field_of(config, setting), text); return true;
     case KIND_FOLDER: return set_folder(config, setting, text, err);
     case KIND_COUNT: return set_count(config, setting, text, err);
@@ -308,6 +334,7 @@ static const char *kind_text(enum kind kind)
     case KIND_ID: return "a name";
     case KIND_ADDRESS: return "an address";
     case KIND_SEEDS: return "a list of addresses";
+    case KIND_TAGS: return "a list of KEY=VALUE";
     case KIND_COMMAND: return "a list of a program and its arguments";
     case KIND_FOLDER: return "a path";
     case KIND_COUNT: return "a whole number";
@@ -324,6 +351,7 @@ static bool has_kind(const struct setting *setting, cx_conf_kind kind)
 {
     switch (setting->kind) {
     case KIND_COMMAND:
+    case KIND_TAGS:
     case KIND_SEEDS: return kind == CX_CONF_LIST;
     case KIND_COUNT: return kind == CX_CONF_INT;
     case KIND_FLAG: return kind == CX_CONF_BOOL;
@@ -500,6 +528,7 @@ static json_t *to_json(const cx_config *config, const struct setting *setting)
     case KIND_DURATION: return cx_json_text(cx_duration_text(*(const int64_t *)value, text));
     case KIND_FLAG: return json_boolean(*(const bool *)value);
     case KIND_COMMAND:
+    case KIND_TAGS:
     case KIND_SEEDS:
         list = json_array();
         for (size_t i = 0; i < ((const cx_list *)value)->count; i++)
@@ -514,12 +543,39 @@ static json_t *origin_to_json(const cx_config *config, const struct origin *orig
     switch (origin->source) {
     case FROM_DEFAULT: return json_string("default");
     case DERIVED: return json_string("derived");
+    case LEARNED:
     case FROM_FILE: break;
     }
 
     CX_AUTO(cx_free)
-    char *text = cx_format("%s:%zu:%zu", config->path, origin->line, origin->column);
+    char *text = origin->source == LEARNED
+                     ? cx_settings_path(config, "ca_url")
+                     : cx_format("%s:%zu:%zu", config->path, origin->line, origin->column);
     return cx_json_text(text);
+}
+
+/* Where root has found the CA. If config.yaml was changed since then, its address is tried first again. */
+static void use_learned_ca_url(cx_config *config)
+{
+    CX_AUTO(cx_free) char *path = cx_settings_path(config, "ca_url");
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const struct setting *setting = settings;
+    struct stat learned, written;
+    cx_err ignored;
+
+    if (stat(path, &learned) < 0 || !cx_settings_opted_in(config) ||
+        (config->ca_url[0] != '\0' && stat(config->path, &written) == 0 &&
+         written.st_mtime > learned.st_mtime) ||
+        !cx_read_file(path, URL_MAX, &text, &ignored) || text.size == 0)
+        return;
+
+    cx_bytes line = cx_secret_line(cx_buffer_bytes(&text));
+    CX_AUTO(cx_free) char *url = cx_strndup((const char *)line.data, line.size);
+
+    while (setting->offset != AT(ca_url))
+        setting++;
+    if (line.size > 0 && set_url(config, setting, url, &ignored))
+        config->memory->origins[setting - settings].source = LEARNED;
 }
 
 /* ---- public */
@@ -541,6 +597,7 @@ bool cx_config_load(const char *path, bool missing_ok, cx_config **config, cx_er
 
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
+    use_learned_ca_url(built);
     *config = CX_TAKE(built);
     return true;
 }
@@ -550,6 +607,7 @@ void cx_config_free(cx_config **owner)
     if (*owner == NULL)
         return;
     cx_list_free(&(*owner)->seeds);
+    cx_list_free(&(*owner)->tags);
     cx_list_free(&(*owner)->on_members_change);
     cx_list_free(&(*owner)->memory->texts);
     cx_free(&(*owner)->memory);
@@ -569,6 +627,33 @@ char *cx_config_run(const cx_config *config, const char *name)
 char *cx_config_data(const cx_config *config, const char *name)
 {
     return cx_path_join(config->data_dir, name);
+}
+
+bool cx_config_check_tag(const char *text, cx_err *err)
+{
+    static const char *const taken[] = {"api",    "stores", "state",   "version",
+                                        "agents", "rev",    "settings"};
+    CX_AUTO(cx_free) char *key = cx_strndup(text, strcspn(text, "="));
+    const char *equals = text + strlen(key);
+
+    if (*equals != '=' || !cx_check_id("key", key, err) || !cx_check_id("value", equals + 1, err))
+        return cx_fail(err, CX_INVALID, "\"%.64s\" is not a tag", text) ||
+               cx_hint(err, "KEY=VALUE of letters, digits, . _ and -, as in role=web");
+    for (size_t i = 0; i < CX_COUNT(taken); i++)
+        if (strcmp(key, taken[i]) == 0)
+            return cx_fail(err, CX_INVALID, "cx sets the tag %s by itself", key) ||
+                   cx_hint(err, "choose another key");
+    return true;
+}
+
+void cx_config_put_tags(const cx_config *config, json_t *object)
+{
+    for (size_t i = 0; i < config->tags.count; i++) {
+        const char *tag = config->tags.items[i];
+        size_t size = strcspn(tag, "=");
+
+        json_object_setn_new(object, tag, size, cx_json_text(tag + size + 1));
+    }
 }
 
 /* The folder beside cert_dir comes first: the nodes' user can't put another CA there. */

@@ -28,6 +28,7 @@ typedef struct cx_config {
     const char *policy_dir; /* default: the folder `policies` beside the config file */
     int64_t bootstrap_expect;
     cx_list seeds; /* host:port */
+    cx_list tags;  /* KEY=VALUE */
     int64_t max_agents;
     const char *gossip_profile; /* lan, wan, local */
     const char *gossip_keys_by; /* certificate, gossip */
@@ -56,6 +57,10 @@ char *cx_config_beside(const cx_config *config, const char *name);
 /* Where `cx-health run-checks` writes, and the node reads, how the services of this host do: in a folder of its own, which
  * the node can't change. Caller owns. */
 char *cx_config_results(const cx_config *config);
+/* A tag that a user may give a host: KEY=VALUE, both ids, and not a key that cx sets by itself. */
+CX_MUST_CHECK bool cx_config_check_tag(const char *text, cx_err *err);
+/* Sets the keys of `tags` in the object. */
+void cx_config_put_tags(const cx_config *config, json_t *object);
 /* The default of ca_dir for a node with this cert_dir (absolute); caller owns. */
 char *cx_config_ca_dir(const char *cert_dir);
 /* The effective values in the table's order; with origins each is {"value","origin"}. */

@@ -241,12 +241,12 @@ static void add_url_files(struct search *search, const char *url)
 static void add_policies(struct search *search, const cx_config *config)
 {
     for (const char *const *name = cx_policy_names; *name != NULL; name++) {
-        CX_AUTO(cx_free) char *path = cx_format("%s/%s.yaml", config->policy_dir, *name);
+        CX_AUTO(cx_free) char *path = cx_policy_own_file(*name, config);
         CX_AUTO(cx_json_free) json_t *policy = NULL;
         cx_err err;
 
         search->named_by = path;
-        if (cx_exists(path) && !cx_policy_load(*name, path, NULL, &policy, &err))
+        if (path != NULL && !cx_policy_load(*name, NULL, config, &policy, &err))
             note_unknown(search, path, err.message);
         add_settings(search, "", policy);
     }

@@ -9,6 +9,7 @@
 #include "config/config.h"
 #include "config/policy_rules.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "config/share.h"
 
 static const struct policy {
@@ -61,13 +62,11 @@ static bool unknown_policy(const char *name, cx_err *err)
 }
 
 /* The document of a policy whose file was read; with findings it is not complete. */
-static json_t *read_document(const struct policy *policy, const cx_conf *conf, bool is_of_host,
-                             cx_conf_errors *errors)
+static json_t *read_document(const struct policy *policy, cx_rules rules)
 {
+    const cx_conf *conf = rules.conf;
     const char *known[] = {policy->root, NULL};
     CX_AUTO(cx_conf_errors_free) cx_conf_errors warnings = {0};
-    cx_rules rules = {
-        .conf = conf, .errors = errors, .warnings = &warnings, .is_of_host = is_of_host};
     json_t *document =
         json_pack("{s:s, s:o}", "policy", policy->name, "source", cx_json_text(cx_conf_name(conf)));
     cx_rule_map top = cx_rule_enter(&rules, cx_conf_root(conf), "", known);
@@ -75,6 +74,7 @@ static json_t *read_document(const struct policy *policy, const cx_conf *conf, b
     const cx_conf_node *node = cx_conf_at(root, policy->root);
     bool is_empty = root->kind == CX_CONF_NULL || (root->kind == CX_CONF_MAP && root->count == 0);
 
+    rules.warnings = &warnings;
     (void)top; /* anything else at the top level was blamed there */
     if (is_empty)
         cx_rule_blame(&rules, root, "", NULL, "the top-level key \"%s\" is missing", policy->root);
@@ -95,21 +95,32 @@ static char *installed_file(const char *name)
     return cx_share_path(below);
 }
 
-char *cx_policy_own_file(const char *name, const char *policy_dir)
+static char *local_file(const char *name, const char *policy_dir)
 {
     CX_AUTO(cx_free) char *base = cx_format("%s.yaml", name);
-    CX_AUTO(cx_free) char *path = policy_dir != NULL ? cx_path_join(policy_dir, base) : NULL;
+    CX_AUTO(cx_free) char *path = cx_path_join(policy_dir, base);
     struct stat about;
 
-    if (path == NULL)
-        return NULL;
     if (lstat(path, &about) == 0 || (errno != ENOENT && errno != ENOTDIR))
         return CX_TAKE(path);
     /* A link to a directory that is gone, as on a disk that is not mounted. */
     return cx_exists(policy_dir) && stat(policy_dir, &about) < 0 ? CX_TAKE(path) : NULL;
 }
 
-bool cx_policy_load(const char *name, const char *file, const char *policy_dir, json_t **policy,
+char *cx_policy_own_file(const char *name, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *in_settings = cx_format("policies/%s.yaml", name);
+    char *path = config != NULL ? local_file(name, config->policy_dir) : NULL;
+
+    return path != NULL || config == NULL ? path : cx_settings_file(config, in_settings);
+}
+
+json_t *cx_policy_read(const char *name, const cx_rules *rules)
+{
+    return read_document(find_policy(name), *rules);
+}
+
+bool cx_policy_load(const char *name, const char *file, const cx_config *config, json_t **policy,
                     cx_err *err)
 {
     const struct policy *found = find_policy(name);
@@ -120,7 +131,7 @@ bool cx_policy_load(const char *name, const char *file, const char *policy_dir, 
 
     if (found == NULL)
         return unknown_policy(name, err);
-    path = file != NULL ? cx_strdup(file) : cx_policy_own_file(name, policy_dir);
+    path = file != NULL ? cx_strdup(file) : cx_policy_own_file(name, config);
 
     bool is_of_host = file == NULL && path != NULL;
 
@@ -128,7 +139,9 @@ bool cx_policy_load(const char *name, const char *file, const char *policy_dir, 
         path = installed_file(name);
     if (!cx_conf_read(path, &conf, &errors, err))
         return false;
-    document = read_document(found, conf, is_of_host, &errors);
+    document = read_document(
+        found,
+        (cx_rules){.conf = conf, .errors = &errors, .is_of_host = is_of_host, .config = config});
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
     *policy = CX_TAKE(document);
@@ -160,7 +173,7 @@ void cx_policy_check_conf(const char *name, const cx_conf *conf, cx_conf_errors 
     if (policy == NULL)
         policy = find_by_file_name(cx_conf_name(conf));
     if (policy != NULL)
-        document = read_document(policy, conf, false, errors);
+        document = read_document(policy, (cx_rules){.conf = conf, .errors = errors});
     else
         cx_config_check_conf(conf, errors);
 }
@@ -176,6 +189,6 @@ json_t *cx_policy_warnings(const char *file)
     if (cx_conf_read(file, &conf, &errors, &ignored))
         policy = find_by_root(conf);
     if (policy != NULL)
-        document = read_document(policy, conf, false, &errors);
+        document = read_document(policy, (cx_rules){.conf = conf, .errors = &errors});
     return json_incref(json_object_get(document, "warnings"));
 }

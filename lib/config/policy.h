@@ -2,13 +2,13 @@
  * completed: durations gain a `_seconds` twin, defaults are filled in. */
 #pragma once
 
-#include "config/yaml.h"
+#include "config/config.h"
 
 /* Names of the policies, NULL-terminated. */
 extern const char *const cx_policy_names[];
 
-/* Finds NAME.yaml: file if given, else policy_dir (may be NULL), else share/policies; `source` in
- * the document says which. The document is as `cx-config policy NAME` prints it:
+/* Finds NAME.yaml: file if given, else cx_policy_own_file, else share/policies; `source` in
+ * the document says which. config may be NULL. secrets/NAME and files/NAME become absolute paths. The document is as `cx-config policy NAME` prints it:
  * {"policy","source",ROOT:{…}}, where ROOT is the file's top-level key. Scalars that are left out
  * have their defaults, lists that are left out are empty. Beside that stand
  * - upgrade: at the top level canary_duration (of that key, else of the step monitor_canary_24h),
@@ -20,13 +20,13 @@ extern const char *const cx_policy_names[];
  *   `actions`, the list of names; `alerts.actions` has a definition for each. The installed alerts
  *   follow the file's own; `alerts.built_in` are those that no file has, each with its `severity`. An alert
  *   of the file replaces the one of its name, and those in `alerts.disabled` are left out.
- * The health.yaml of policy_dir adds to the installed checks in the same way; a file that is given stands alone.
+ * The health.yaml of the host or the settings adds to the installed checks in the same way; a file that is given stands alone.
  * `warnings`, if there are any, has the form of cx_conf_errors_to_json.
  * Findings are CONFIG with file, line, column. */
-CX_MUST_CHECK bool cx_policy_load(const char *name, const char *file, const char *policy_dir,
+CX_MUST_CHECK bool cx_policy_load(const char *name, const char *file, const cx_config *config,
                                   json_t **policy, cx_err *err);
-/* The path of NAME.yaml in policy_dir (may be NULL); NULL only if it is certain that there is no such file. Caller owns. */
-char *cx_policy_own_file(const char *name, const char *policy_dir);
+/* The path of NAME.yaml in policy_dir, else in the cluster's settings; NULL only if it is certain that there is no such file. Caller owns. */
+char *cx_policy_own_file(const char *name, const cx_config *config);
 /* `warnings` of the policy in this file; NULL: none, or it is no policy. New reference. */
 json_t *cx_policy_warnings(const char *file);
 /* Every finding, for `cx-config check`; true when the file could be read at all. With name NULL the

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "config/policy_rules.h"
+#include "config/settings.h"
 
 enum { ALERTS_MAX = 200, ACTIONS_MAX = 50, ARGUMENTS_MAX = 64, DAY_MS = 86400000 };
 enum {
@@ -34,10 +35,11 @@ static void put_command(const cx_rule_map *map, json_t *out)
         const cx_conf_node *word = node->kind == CX_CONF_LIST ? &node->items[i] : node;
         const char *text = cx_rule_text_of(map->rules, word, where);
 
-        if (i == 0 && text != NULL && text[0] != '/')
+        if (i == 0 && text != NULL && text[0] != '/' && !cx_settings_is_reference(text))
             cx_rule_blame(map->rules, word, where, "begin with /; arguments are items of a list",
                           "\"%.64s\" is not an absolute path of a program", text);
-        json_array_append_new(command, cx_json_text(text != NULL ? text : ""));
+        json_array_append_new(command, cx_rule_command_word(map->rules, word, where,
+                                                            text != NULL ? text : "", i == 0));
     }
 }
 

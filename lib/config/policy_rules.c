@@ -1,12 +1,19 @@
 #include "config/policy_rules.h"
 
+#include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/settings.h"
 #include "config/share.h"
 
 enum { TEXT_MAX = 1024 }; /* bytes of a text in a policy */
@@ -404,6 +411,63 @@ void cx_rule_put_time(const cx_rule_map *map, const char *key, const char *fallb
                       "\"%.64s\" is not a time of day", text);
 }
 
+/* A file that an option names may be part of a team's directory: DIRECTORY/policies/alerts.yaml. */
+static char *find_reference(const cx_rules *rules, const char *reference)
+{
+    CX_AUTO(cx_free) char *above = NULL;
+    CX_AUTO(cx_free) char *path = NULL;
+
+    if (rules->tree != NULL)
+        return cx_path_join(rules->tree, reference);
+    if (!rules->is_of_host && (above = realpath(cx_conf_name(rules->conf), NULL)) != NULL &&
+        (fnmatch("*/policies", dirname(above), 0) == 0 || fnmatch("*/services", above, 0) == 0)) {
+        path = cx_path_join(dirname(above), reference);
+        if (cx_exists(path))
+            return CX_TAKE(path);
+    }
+    return rules->config != NULL ? cx_settings_resolve(rules->config, reference)
+                                 : cx_path_join("/etc/caxton", reference);
+}
+
+/* An argument such as files/uploads may be meant for the command itself. So on a host, it is a reference only if the
+ * file is there: may_be_text. */
+static char *resolve(const cx_rules *rules, const cx_conf_node *node, const char *where,
+                     const char *reference, bool may_be_text)
+{
+    CX_AUTO(cx_free) char *path = find_reference(rules, reference);
+    struct stat about;
+    bool is_missing = stat(path, &about) < 0 ? errno != EACCES : !S_ISREG(about.st_mode);
+
+    if (is_missing && rules->tree != NULL)
+        cx_rule_blame(rules, node, where,
+                      "add the file; one that each host has by itself needs its absolute path",
+                      "the settings have no file %.128s", reference);
+    if (is_missing && may_be_text)
+        return cx_strdup(reference);
+    json_object_set_new(rules->references, reference, cx_json_text(path));
+    return CX_TAKE(path);
+}
+
+json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, const char *where,
+                             const char *word, bool is_program)
+{
+    size_t size = strcspn(word, "= /");
+    const char *reference = word[size] == '=' && !is_program ? word + size + 1 : word;
+    CX_AUTO(cx_free) char *path = NULL;
+    CX_AUTO(cx_free) char *whole = NULL;
+    struct stat about;
+
+    if (!cx_settings_is_reference(reference))
+        return cx_json_text(word);
+    path = resolve(rules, node, where, reference, !is_program);
+    if (is_program && rules->tree != NULL && stat(path, &about) == 0 &&
+        (reference[0] == 's' || (about.st_mode & S_IXUSR) == 0))
+        cx_rule_blame(rules, node, where, "a program belongs in files/, and needs chmod +x",
+                      "%.128s is not executable", reference);
+    whole = cx_format("%.*s%s", (int)(reference - word), word, path);
+    return cx_json_text(whole);
+}
+
 void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, json_t *out)
 {
     const cx_conf_node *node = NULL;
@@ -412,9 +476,22 @@ void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, js
 
     if (text == NULL)
         return;
+
+    bool takes_reference = fnmatch("*_file", key, 0) == 0;
+
+    if (takes_reference && cx_settings_is_reference(text)) {
+        CX_AUTO(cx_free) char *path = resolve(map->rules, node, where, text, false);
+
+        if (text[0] == 'f')
+            cx_rule_blame(map->rules, node, where, "move it to secrets/",
+                          "every user can read %.64s", text);
+        json_object_set_new(out, key, cx_json_text(path));
+        return;
+    }
     if (text[0] != '/')
-        cx_rule_blame(map->rules, node, where, "begin with /", "\"%.64s\" is not an absolute path",
-                      text);
+        cx_rule_blame(map->rules, node, where,
+                      takes_reference ? "begin with /, or write secrets/NAME" : "begin with /",
+                      "\"%.64s\" is not an absolute path", text);
     for (const char *at = text; *at != '\0'; at++)
         if ((unsigned char)*at < 0x20) {
             cx_rule_blame(map->rules, node, where, NULL, "the path has a control character");

@@ -4,12 +4,16 @@
 #pragma once
 
 #include "config/policy.h"
+#include "config/service.h"
 
 typedef struct cx_rules {
     const cx_conf *conf;
     cx_conf_errors *errors;
     cx_conf_errors *warnings; /* what is probably a mistake, but no reason to refuse the file */
-    bool is_of_host;          /* the file was found in policy_dir, not named by an option */
+    bool is_of_host;          /* the file is the host's or the settings', not named by an option */
+    const cx_config *config;  /* the host on which secrets/NAME and files/NAME are found; or NULL */
+    const char *tree;         /* or the directory of settings that must have them; or NULL */
+    json_t *references;       /* collects {"secrets/NAME":PATH}; may be NULL */
 } cx_rules;
 
 /* One map of the document and its dotted path. */
@@ -66,7 +70,10 @@ void cx_rule_put_count(const cx_rule_map *map, const char *key, int64_t fallback
 void cx_rule_put_flag(const cx_rule_map *map, const char *key, bool fallback, json_t *out);
 /* HH:MM. */
 void cx_rule_put_time(const cx_rule_map *map, const char *key, const char *fallback, json_t *out);
-/* An absolute path of a file or folder. */
+/* A word of a command as JSON. A reference (settings.h), also behind `=`, becomes its path. */
+json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, const char *where,
+                             const char *word, bool is_program);
+/* An absolute path of a file or directory; for a key that ends in _file also a reference. */
 void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, json_t *out);
 /* http://… or https://… without spaces, quotes, fragment or user. */
 void cx_rule_put_url(const cx_rule_map *map, const char *key, bool required, json_t *out);
@@ -75,6 +82,10 @@ void cx_rule_put_words(const cx_rule_map *map, const char *key, const char *what
                        const char *const *words, bool all_by_default, json_t *out);
 /* Sets KEY to the duration as text and KEY_seconds to its number. */
 void cx_rule_set_duration(json_t *out, const char *key, int64_t ms);
+
+/* The document of a file, for policy.h and service.h; with findings it is not complete. New reference. */
+json_t *cx_policy_read(const char *name, const cx_rules *rules);
+json_t *cx_service_read(const cx_rules *rules);
 
 /* The readers: each turns the value of its top-level key into JSON, a new reference; more may be
  * put into document, which is what stands at the top level. */

@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/policy_rules.h"
+#include "config/settings.h"
 
 enum {
     SECOND_MS = 1000,
@@ -93,6 +94,11 @@ static void put_command(const cx_rule_map *map, const char *key, bool required, 
     if (program != NULL && strstr(program, " -") != NULL)
         cx_rule_blame(map->rules, node, where, "as in [/usr/bin/program, -x]",
                       "a comma is missing between the program and its option");
+    for (size_t i = 0; i < json_array_size(words); i++)
+        json_array_set_new(words, i,
+                           cx_rule_command_word(map->rules, node, where,
+                                                json_string_value(json_array_get(words, i)),
+                                                i == 0));
     json_object_set_new(out, key, words);
 }
 
@@ -394,21 +400,51 @@ static char *name_of(const char *path)
     return cx_strndup(base, size > 5 && strcmp(base + size - 5, ".yaml") == 0 ? size - 5 : size);
 }
 
-static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
+static void put_hosts(const cx_rule_map *service, json_t *out)
 {
-    static const char *const known[] = {
-        "unit",   "user",   "package", "upgrade",     "ready_within", "primary", "drain",
-        "resume", "checks", "backup",  "certificate", "logs",         "version", NULL};
+    static const char *const known[] = {"tag", NULL};
+    const cx_conf_node *node = cx_rule_at(service, "hosts", false);
+    const char *tag;
+    cx_err err;
+
+    if (node == NULL)
+        return;
+    if (node->kind != CX_CONF_MAP) {
+        put_texts(service, "hosts", out);
+        check_each(service, "hosts", json_object_get(out, "hosts"), is_id,
+                   "node id; a tag is written {tag: role=web}");
+        return;
+    }
+
+    cx_rule_map map = cx_rule_enter(service->rules, node, "hosts", known);
+
+    json_object_set_new(out, "hosts", json_object());
+    cx_rule_put_text(&map, "tag", true, NULL, json_object_get(out, "hosts"));
+    tag = json_string_value(json_object_get(json_object_get(out, "hosts"), "tag"));
+    if (tag != NULL && !cx_config_check_tag(tag, &err))
+        cx_rule_blame(map.rules, cx_conf_at(node, "tag"), "hosts.tag", err.hint, "%s", err.message);
+}
+
+json_t *cx_service_read(const cx_rules *given)
+{
+    static const char *const known[] = {"unit",         "user",    "package",     "upgrade",
+                                        "ready_within", "primary", "drain",       "resume",
+                                        "checks",       "backup",  "certificate", "logs",
+                                        "version",      "hosts",   "steps_by",    NULL};
+    static const char *const roles[] = {"owner", "admin", NULL};
     static const char *const commands[] = {"upgrade", "version", "primary", "drain", "resume"};
-    const cx_rules rules = {.conf = conf, .errors = errors};
+    CX_AUTO(cx_json_free) json_t *references = json_object();
+    const cx_conf *conf = given->conf;
+    cx_rules rules = *given;
     cx_rule_map map = cx_rule_enter(&rules, cx_conf_root(conf), "", known);
     CX_AUTO(cx_free) char *name = name_of(cx_conf_name(conf));
     const char *user;
     json_t *service = json_pack("{s:o, s:o}", "service", cx_json_text(name), "source",
                                 cx_json_text(cx_conf_name(conf)));
 
+    rules.references = references;
     if (!is_service_name(name))
-        cx_conf_errors_add(errors, cx_conf_name(conf), 0, 0, "",
+        cx_conf_errors_add(rules.errors, cx_conf_name(conf), 0, 0, "",
                            "letters, digits, _ and -, first a letter or digit",
                            "the file's name can't be a service's name");
     put_texts(&map, "unit", service);
@@ -433,6 +469,10 @@ static json_t *read_service(const cx_conf *conf, cx_conf_errors *errors)
     put_certificate(&map, service);
     put_texts(&map, "logs", service);
     check_each(&map, "logs", json_object_get(service, "logs"), is_absolute, "absolute path");
+    put_hosts(&map, service);
+    cx_rule_put_word(&map, "steps_by", false, "owner", roles, service);
+    if (json_object_size(references) > 0)
+        json_object_set(service, "references", references);
     return service;
 }
 
@@ -461,8 +501,8 @@ static int compare_names(const void *left, const void *right)
     return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
-/* The names of the descriptions, without .yaml, sorted. What begins with a dot is an editor's. */
-static bool list_names(const char *folder, cx_list *names, cx_err *err)
+/* Adds the names of the descriptions, without .yaml, and sorts them. What begins with a dot is an editor's. */
+static bool add_names(const char *folder, cx_list *names, cx_err *err)
 {
     DIR *entries = opendir(folder);
     const struct dirent *entry;
@@ -477,7 +517,8 @@ static bool list_names(const char *folder, cx_list *names, cx_err *err)
 
         CX_AUTO(cx_free) char *name = cx_strndup(entry->d_name, size - 5);
 
-        cx_list_add(names, name);
+        if (!cx_list_has(names, name))
+            cx_list_add(names, name);
     }
     closedir(entries);
     if (names->count > CX_SERVICES_MAX)
@@ -485,6 +526,42 @@ static bool list_names(const char *folder, cx_list *names, cx_err *err)
     if (names->count > 0)
         qsort(names->items, names->count, sizeof names->items[0], compare_names);
     return true;
+}
+
+static bool list_names(const cx_config *config, cx_list *names, cx_err *err)
+{
+    CX_AUTO(cx_free) char *local = cx_config_beside(config, "services");
+    CX_AUTO(cx_free) char *shared = cx_settings_file(config, "services");
+
+    return add_names(local, names, err) && (shared == NULL || add_names(shared, names, err));
+}
+
+static char *path_of(const cx_config *config, const char *name)
+{
+    CX_AUTO(cx_free) char *below = cx_format("services/%s.yaml", name);
+
+    return cx_settings_resolve(config, below);
+}
+
+/* Only `hosts` is read, so that a description for other hosts need not be usable here. In doubt it is for this host,
+ * where its mistake is then reported. */
+static bool is_for_host(const cx_config *config, const char *path)
+{
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
+    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
+    CX_AUTO(cx_json_free) json_t *service = json_object();
+    CX_AUTO(cx_json_free) json_t *tags = NULL;
+    cx_err ignored;
+
+    if (!cx_service_check_safe(path, &ignored) || !cx_conf_read(path, &conf, &errors, &ignored) ||
+        cx_conf_root(conf)->kind != CX_CONF_MAP)
+        return true;
+    put_hosts(&(cx_rule_map){&(cx_rules){.conf = conf, .errors = &errors}, cx_conf_root(conf), ""},
+              service);
+    if (json_is_object(json_object_get(service, "hosts")))
+        tags = cx_settings_tags(config);
+    return errors.count > 0 ||
+           cx_settings_hosts_match(json_object_get(service, "hosts"), config->node_id, tags);
 }
 
 /* ---- public */
@@ -529,7 +606,7 @@ bool cx_service_check_safe(const char *path, cx_err *err)
     return is_safe_part("/", &about) || fail_unsafe(path, "/", &about, err);
 }
 
-bool cx_service_load(const char *path, json_t **service, cx_err *err)
+bool cx_service_load(const cx_config *config, const char *path, json_t **service, cx_err *err)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
@@ -537,7 +614,11 @@ bool cx_service_load(const char *path, json_t **service, cx_err *err)
 
     if (!cx_service_check_safe(path, err) || !cx_conf_read(path, &conf, &errors, err))
         return false;
-    document = read_service(conf, &errors);
+    document = cx_service_read(
+        &(cx_rules){.conf = conf,
+                    .errors = &errors,
+                    .config = config,
+                    .is_of_host = config != NULL && cx_settings_has_path(config, path)});
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
     if (!check_programs(document, err))
@@ -548,15 +629,16 @@ bool cx_service_load(const char *path, json_t **service, cx_err *err)
 
 bool cx_service_find(const cx_config *config, const char *name, json_t **service, cx_err *err)
 {
-    CX_AUTO(cx_free) char *folder = cx_config_beside(config, "services");
     CX_AUTO(cx_list_free) cx_list names = {0};
-    CX_AUTO(cx_free) char *base = cx_format("%s.yaml", name);
-    CX_AUTO(cx_free) char *path = cx_path_join(folder, base);
+    CX_AUTO(cx_free) char *path = path_of(config, name);
 
-    if (!cx_check_id("service", name, err) || !list_names(folder, &names, err))
+    if (!cx_check_id("service", name, err) || !list_names(config, &names, err))
         return false;
     if (cx_list_has(&names, name))
-        return cx_service_load(path, service, err);
+        return is_for_host(config, path)
+                   ? cx_service_load(config, path, service, err)
+                   : cx_fail(err, CX_NOT_FOUND, "this host has no service %s", name) ||
+                         cx_hint(err, "`hosts` in %s leaves out %s", path, config->node_id);
 
     const char *nearest = cx_nearest(name, (const char *const *)names.items, names.count);
 
@@ -567,19 +649,19 @@ bool cx_service_find(const cx_config *config, const char *name, json_t **service
 
 bool cx_services_load(const cx_config *config, json_t **services, cx_err *err)
 {
-    CX_AUTO(cx_free) char *folder = cx_config_beside(config, "services");
     CX_AUTO(cx_list_free) cx_list names = {0};
 
-    if (!list_names(folder, &names, err))
+    if (!list_names(config, &names, err))
         return false;
     *services = json_array();
     for (size_t i = 0; i < names.count; i++) {
-        CX_AUTO(cx_free) char *base = cx_format("%s.yaml", names.items[i]);
-        CX_AUTO(cx_free) char *path = cx_path_join(folder, base);
+        CX_AUTO(cx_free) char *path = path_of(config, names.items[i]);
         json_t *service = NULL;
         cx_err problem = {0};
 
-        if (!cx_service_load(path, &service, &problem)) {
+        if (!is_for_host(config, path))
+            continue;
+        if (!cx_service_load(config, path, &service, &problem)) {
             service = cx_err_to_json(&problem);
             json_object_set_new(service, "service", cx_json_text(names.items[i]));
             json_object_set_new(service, "source", cx_json_text(path));
@@ -591,11 +673,18 @@ bool cx_services_load(const cx_config *config, json_t **services, cx_err *err)
 
 bool cx_services_exist(const cx_config *config)
 {
-    CX_AUTO(cx_free) char *folder = cx_config_beside(config, "services");
     CX_AUTO(cx_list_free) cx_list names = {0};
     cx_err ignored;
 
-    return list_names(folder, &names, &ignored) && names.count > 0;
+    if (!list_names(config, &names, &ignored))
+        return false;
+    for (size_t i = 0; i < names.count; i++) {
+        CX_AUTO(cx_free) char *path = path_of(config, names.items[i]);
+
+        if (is_for_host(config, path))
+            return true;
+    }
+    return false;
 }
 
 char *cx_service_notes(const cx_config *config)
@@ -609,7 +698,8 @@ char *cx_service_notes(const cx_config *config)
 
 void cx_service_check_conf(const cx_conf *conf, cx_conf_errors *errors)
 {
-    CX_AUTO(cx_json_free) json_t *ignored = read_service(conf, errors);
+    CX_AUTO(cx_json_free)
+    json_t *ignored = cx_service_read(&(cx_rules){.conf = conf, .errors = errors});
 }
 
 bool cx_service_is_path(const char *path)

@@ -12,15 +12,19 @@ enum {
 /* Reads one description. It is complete, with defaults and with durations also as `_seconds`:
  * {"service","source","unit":[…],"user","ready_within","checks":{NAME:{"kind","interval","timeout",…}},
  *  "backup":{"paths","exclude","streams":{FILE:{"save","load"}}},"logs":[…]}, and where the file has them "package",
- * "upgrade", "version", "primary", "drain", "resume" and "certificate". Commands are lists of words.
+ * "upgrade", "version", "primary", "drain", "resume", "certificate" and "hosts" (settings.h). "steps_by" is owner or admin.
+ * Commands are lists of words. In them secrets/NAME and files/NAME have become paths on the host of `config` (may be
+ * NULL), which "references" lists as {"secrets/NAME":PATH}.
  *
  * CONFIG with file, line and column for what is wrong in it. PERMISSION when somebody else than root, or than the user of
  * this process, could change the file or a program that root runs for it. */
-CX_MUST_CHECK bool cx_service_load(const char *path, json_t **service, cx_err *err);
+CX_MUST_CHECK bool cx_service_load(const cx_config *config, const char *path, json_t **service,
+                                   cx_err *err);
 /* The description of one service of this host. NOT_FOUND names those that there are. */
 CX_MUST_CHECK bool cx_service_find(const cx_config *config, const char *name, json_t **service,
                                    cx_err *err);
-/* All descriptions of this host, sorted by name. One that can't be used is {"service","source","error":{…}}, so that one
+/* All descriptions of this host, sorted by name: the local ones and those of the cluster's settings, unless their `hosts`
+ * leaves this host out. One that can't be used is {"service","source","error":{…}}, so that one
  * mistake does not hide the others. */
 CX_MUST_CHECK bool cx_services_load(const cx_config *config, json_t **services, cx_err *err);
 /* Whether this host has a description at all. */

@@ -146,7 +146,7 @@ static bool choose_retention(const struct prune_options *option, const cx_config
         keep->keep_full_ms = keep->keep_incremental_ms = INT64_MAX;
         return true;
     }
-    if (!cx_policy_load("backup", NULL, config->policy_dir, &policy, err))
+    if (!cx_policy_load("backup", NULL, config, &policy, err))
         return false;
     *keep = backup_retention(json_object_get(policy, "backup"));
     if (keep->keep_full_ms < full_ms)

@@ -431,7 +431,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
                                  "destinations", outcome.destinations);
 
     if (!backup_config(run, &config, err) ||
-        !cx_policy_load("backup", option->policy, config->policy_dir, &policy, err) ||
+        !cx_policy_load("backup", option->policy, config, &policy, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;
     session.config = config;

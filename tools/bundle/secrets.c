@@ -32,7 +32,7 @@ static void add_action_secrets(const cx_config *config, cx_redactor *redactor)
     json_t *action, *value;
     cx_err ignored;
 
-    if (!cx_policy_load("alerts", NULL, config->policy_dir, &policy, &ignored))
+    if (!cx_policy_load("alerts", NULL, config, &policy, &ignored))
         return;
     json_object_foreach (json_object_get(json_object_get(policy, "alerts"), "actions"), name,
                          action) {

@@ -43,7 +43,7 @@ static void blame_action_files(const cx_config *config, cx_conf_errors *errors)
     size_t i;
     cx_err reported_later;
 
-    if (!cx_policy_load("alerts", NULL, config->policy_dir, &policy, &reported_later))
+    if (!cx_policy_load("alerts", NULL, config, &policy, &reported_later))
         return;
     cx_watcher_check_files(config->run_dir, policy, problems);
     json_array_foreach (problems, i, problem)
@@ -53,20 +53,18 @@ static void blame_action_files(const cx_config *config, cx_conf_errors *errors)
 
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
-static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *errors,
-                          json_t *warnings)
+static void add_own_files(const cx_run *run, const cx_config *config, cx_list *files,
+                          cx_conf_errors *errors, json_t *warnings)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors strays = {0};
     CX_AUTO(cx_json_free) json_t *found = NULL;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
-    cx_err err = {0};
 
     if (!run->config_is_default || cx_exists(run->config_path))
         cx_list_add(files, run->config_path);
-    if (!config_load(run, &config, &err))
+    if (config == NULL)
         return;
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
-        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config->policy_dir);
+        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config);
 
         if (path != NULL)
             cx_list_add(files, path);
@@ -80,7 +78,8 @@ static void add_own_files(const cx_run *run, cx_list *files, cx_conf_errors *err
 }
 
 /* A description whose text is right is still not used if others may change it, or a program that root runs for it. */
-static bool check_file(const char *path, cx_conf_errors *errors, cx_err *err)
+static bool check_file(const cx_config *config, const char *path, cx_conf_errors *errors,
+                       cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *service = NULL;
     size_t count_before = errors->count;
@@ -88,7 +87,7 @@ static bool check_file(const char *path, cx_conf_errors *errors, cx_err *err)
 
     if (!cx_policy_check(NULL, path, errors, err))
         return false;
-    if (cx_service_is_path(path) && !cx_service_load(path, &service, &refusal) &&
+    if (cx_service_is_path(path) && !cx_service_load(config, path, &service, &refusal) &&
         (refusal.code == CX_PERMISSION || errors->count == count_before))
         cx_conf_errors_add(errors, path, 0, 0, "", refusal.hint, "%s", refusal.message);
     return true;
@@ -100,15 +99,19 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_list_free) cx_list files = {0};
     CX_AUTO(cx_json_free) json_t *result = NULL;
     CX_AUTO(cx_json_free) json_t *warnings = json_array();
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
     json_t *checked = NULL;
+    cx_err reported_later;
 
     (void)parsed;
+    if (!config_load(run, &config, &reported_later))
+        config = NULL;
     for (size_t i = 0; i < run->arg_count; i++)
         cx_list_add(&files, run->args[i]);
     if (run->arg_count == 0)
-        add_own_files(run, &files, &errors, warnings);
+        add_own_files(run, config, &files, &errors, warnings);
     for (size_t i = 0; i < files.count; i++)
-        if (!check_file(files.items[i], &errors, err))
+        if (!check_file(config, files.items[i], &errors, err))
             return false;
     checked = json_array();
     for (size_t i = 0; i < files.count; i++) {

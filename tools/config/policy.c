@@ -2,6 +2,7 @@
 #include "config/policy.h"
 
 #include "commands.h"
+#include "config/settings.h"
 
 struct policy_options {
     const char *file;
@@ -21,9 +22,13 @@ static bool show_policy(cx_run *run, const void *parsed, cx_err *err)
 
     if (option->file == NULL && !config_load(run, &config, err))
         return false;
-    if (!cx_policy_load(run->args[0], option->file, config != NULL ? config->policy_dir : NULL,
-                        &document, err))
+    if (!cx_policy_load(run->args[0], option->file, config, &document, err))
         return false;
+    if (config != NULL) {
+        CX_AUTO(cx_free) char *name = cx_format("policies/%s.yaml", run->args[0]);
+
+        cx_settings_put_origin(config, name, document);
+    }
     return cx_emit(run, document, err);
 }
 
@@ -33,8 +38,10 @@ const cx_command config_policy = {
     .arguments_min = 1,
     .arguments_max = 1,
     .summary = "print a policy as JSON, defaults filled in, durations also in seconds",
-    .description = "The policy is NAME.yaml in the configuration's policy_dir, else the installed "
-                   "one; `source` says which.",
+    .description =
+        "The policy is NAME.yaml in the configuration's policy_dir, else in the cluster's "
+        "settings, else the installed one. `source` is the file, `origin` is local, settings or "
+        "installed, and `overrides` is the file of the settings that a local one hides.",
     .options = options,
     .options_size = sizeof(struct policy_options),
     .run = show_policy,

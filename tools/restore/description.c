@@ -36,13 +36,13 @@ void restore_list_lacking_files(const restore_backup *backup, cx_list *paths)
 }
 
 /* Another user of this host can sign backups with the node's key. That user must not get root's rights by it. */
-static bool check_trust(const restore_backup *backup, const char *name, const char *path,
-                        const cx_list *lacking, cx_err *err)
+static bool check_trust(const cx_config *config, const restore_backup *backup, const char *name,
+                        const char *path, const cx_list *lacking, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *service = NULL;
 
     if (geteuid() != 0 || !backup->is_key_shared ||
-        (lacking->count == 0 && cx_service_load(path, &service, err) &&
+        (lacking->count == 0 && cx_service_load(config, path, &service, err) &&
          !has_root_commands(service)))
         return true;
     cx_fail(err, CX_PERMISSION,
@@ -124,12 +124,12 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);
-    if (!check_trust(backup, name, path, &lacking, err) ||
+    if (!check_trust(config, backup, name, path, &lacking, err) ||
         (!run->dry_run && lacking.count > 0 && !install_files(config, backup, err)))
         return false;
     for (size_t i = 0; i < lacking.count; i++)
         cx_remark(run, "%s %s restored: the description names it", lacking.items[i], verb);
-    if (!cx_service_load(path, service, err) ||
+    if (!cx_service_load(config, path, service, err) ||
         (!run->dry_run && !install_description(path, installed, err)))
         return cx_wrap(err, "the description in backup %s", backup->manifest->id);
     cx_remark(run, "%s %s restored from backup %s", installed, verb, backup->manifest->id);

@@ -17,7 +17,7 @@ static bool policy_destinations(const cx_config *config, cx_list *dests, cx_err 
     size_t at;
     const json_t *destination;
 
-    if (!cx_policy_load("backup", NULL, config->policy_dir, &policy, err))
+    if (!cx_policy_load("backup", NULL, config, &policy, err))
         return false;
     json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
                         destination)

@@ -54,10 +54,10 @@ static bool load_policy(struct session *session, const struct check_options *opt
 {
     CX_AUTO(cx_json_free) json_t *health = NULL;
     CX_AUTO(cx_json_free) json_t *alerts = NULL;
-    const char *folder = session->config->policy_dir;
+    const cx_config *config = session->config;
 
-    return cx_policy_load("health", option->policy, folder, &health, err) &&
-           cx_policy_load("alerts", option->alerts, folder, &alerts, err) &&
+    return cx_policy_load("health", option->policy, config, &health, err) &&
+           cx_policy_load("alerts", option->alerts, config, &alerts, err) &&
            cx_health_policy_read(health, alerts, &session->policy, err);
 }
 

@@ -136,7 +136,7 @@ static bool test_action(cx_run *run, const void *parsed, cx_err *err)
     bool is_by_watcher;
 
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !cx_policy_load("alerts", option->alerts, config->policy_dir, &policy, err) ||
+        !cx_policy_load("alerts", option->alerts, config, &policy, err) ||
         !try_in_watcher(run, config, option->alerts != NULL ? policy : NULL, &result, err))
         return false;
     is_by_watcher = result != NULL;

@@ -56,7 +56,7 @@ static int64_t backup_period_seconds(const cx_config *config)
     cx_err ignored;
 
     return cx_backup_period_seconds(
-        cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored) ? policy : NULL);
+        cx_policy_load("backup", NULL, config, &policy, &ignored) ? policy : NULL);
 }
 
 static void add_backup(const cx_config *config, const json_t *service, service_expected *expected,
@@ -64,16 +64,16 @@ static void add_backup(const cx_config *config, const json_t *service, service_e
 {
     int64_t since_ms = changed_ms(cx_json_text_or_empty(service, "source"));
     const json_t *content = json_object_get(service, "backup");
-    CX_AUTO(cx_free) char *policy = cx_path_join(config->policy_dir, "backup.yaml");
+    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config);
     CX_AUTO(cx_json_free) json_t *note = NULL;
 
     if (json_array_size(json_object_get(content, "paths")) == 0 &&
         json_object_size(json_object_get(content, "streams")) == 0)
         return;
     note = cx_service_backup_read(config, cx_json_text_or_empty(service, "service"));
-    if (json_object_size(note) == 0 && !cx_exists(policy))
+    if (json_object_size(note) == 0 && policy == NULL)
         return;
-    if (cx_exists(policy) && changed_ms(policy) > since_ms)
+    if (policy != NULL && changed_ms(policy) > since_ms)
         since_ms = changed_ms(policy);
     since_ms = service_expected_since(expected, cx_json_text_or_empty(service, "service"),
                                       "backup_age", since_ms);

@@ -42,10 +42,10 @@ static void find_files(const watch_policy_files *files, const char **health, con
             *health = files->given->items[i];
 }
 
-static bool read_policy(const char *name, const char *file, const char *folder, json_t **policy,
-                        json_t *bad, cx_err *err)
+static bool read_policy(const char *name, const char *file, const cx_config *config,
+                        json_t **policy, json_t *bad, cx_err *err)
 {
-    if (cx_policy_load(name, file, folder, policy, err))
+    if (cx_policy_load(name, file, config, policy, err))
         return true;
     json_array_append_new(bad, json_pack("{s:s, s:s, s:o}", "policy", name, "file",
                                          file != NULL ? file : name, "message",
@@ -72,8 +72,8 @@ bool watch_policies_load(const watch_policy_files *files, watch_policies *polici
     *policies = (watch_policies){0};
     json_array_clear(bad);
     find_files(files, &health, &alerts);
-    good = read_policy("health", health, files->folder, &policies->health, bad, err);
-    good = read_policy("alerts", alerts, files->folder, &policies->alerts, bad, err) && good;
+    good = read_policy("health", health, files->config, &policies->health, bad, err);
+    good = read_policy("alerts", alerts, files->config, &policies->alerts, bad, err) && good;
     if (good && parse_policies(policies, err))
         return true;
     watch_policies_free(policies);
@@ -99,10 +99,10 @@ bool watch_policies_load_around(const watch_policy_files *files, const json_t *l
     *policies = (watch_policies){0};
     json_array_clear(bad);
     find_files(files, &health, &alerts);
-    if (!read_policy("health", health, files->folder, &policies->health, bad, &ignored) &&
+    if (!read_policy("health", health, files->config, &policies->health, bad, &ignored) &&
         !fall_back("health", last, &policies->health, err))
         return false;
-    if (!read_policy("alerts", alerts, files->folder, &policies->alerts, bad, &ignored) &&
+    if (!read_policy("alerts", alerts, files->config, &policies->alerts, bad, &ignored) &&
         !fall_back("alerts", last, &policies->alerts, err))
         return false;
     return parse_policies(policies, err);

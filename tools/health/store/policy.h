@@ -11,9 +11,9 @@ typedef struct watch_policies {
 } watch_policies;
 
 typedef struct watch_policy_files {
-    const cx_list *given; /* each is one of the two: its top-level key says which */
-    const char *alerts;   /* --alerts; NULL: one of `given`, or the file in the folder */
-    const char *folder;   /* a policy that is missing there came with cx */
+    const cx_list *given;    /* each is one of the two: its top-level key says which */
+    const char *alerts;      /* --alerts; NULL: one of `given`, or the host's */
+    const cx_config *config; /* of the host whose policies are read */
 } watch_policy_files;
 
 /* Reads both policies. `bad` becomes the list of the files that could not be read,

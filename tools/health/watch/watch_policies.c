@@ -12,7 +12,7 @@ static watch_policy_files policy_files(const watch_self *watch)
 {
     return (watch_policy_files){.given = &watch->options->policy,
                                 .alerts = watch->options->alerts,
-                                .folder = watch->config->policy_dir};
+                                .config = watch->config};
 }
 
 static bool load_policies(watch_self *watch, watch_policies *policies, cx_err *err)

@@ -65,7 +65,7 @@ static uint32_t fingerprint_backup(const cx_config *config)
     CX_AUTO(cx_json_free) json_t *policy = NULL;
     cx_err ignored;
 
-    return cx_policy_load("backup", NULL, config->policy_dir, &policy, &ignored)
+    return cx_policy_load("backup", NULL, config, &policy, &ignored)
                ? (uint32_t)cx_fingerprint_json(json_object_get(policy, "backup"))
                : 0;
 }

@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "config/policy.h"
 #include "config/policy_strays.h"
+#include "config/settings.h"
 #include "gossip/crypt.h"
 #include "health/action_files.h"
 #include "pki/cert.h"
@@ -116,11 +117,11 @@ static void look_at_policies(node_files *files, const cx_config *config, json_t 
 {
     cx_json_free(&files->alerts);
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
-        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config->policy_dir);
+        CX_AUTO(cx_free) char *path = cx_policy_own_file(cx_policy_names[i], config);
         CX_AUTO(cx_json_free) json_t *policy = NULL;
         cx_err err = {0};
 
-        if (path != NULL && !cx_policy_load(cx_policy_names[i], path, NULL, &policy, &err))
+        if (path != NULL && !cx_policy_load(cx_policy_names[i], NULL, config, &policy, &err))
             add_fault(bad, "policy", path, &err);
         if (strcmp(cx_policy_names[i], "alerts") == 0)
             files->alerts = CX_TAKE(policy);
@@ -181,7 +182,7 @@ static void add_stamp(cx_buffer *stamps, const char *path)
 {
     struct stat info = {0};
 
-    if (stat(path, &info) < 0)
+    if (path == NULL || stat(path, &info) < 0)
         info = (struct stat){0};
     cx_buffer_addf(stamps, "%llu %lld %lld.%ld %lld.%ld %o\n", (unsigned long long)info.st_ino,
                    (long long)info.st_size, (long long)info.st_mtim.tv_sec, info.st_mtim.tv_nsec,
@@ -193,6 +194,7 @@ static char *stamps_of(const cx_config *config)
     static const char *const names[] = {"ca.crt",      "node.crt",         "node.key",
                                         "crl.pem",     "ca/ca.crt",        "ca/crl.pem",
                                         "gossip.keys", "ca/serve/node.crt"};
+    CX_AUTO(cx_free) char *settings = cx_settings_file(config, "version.json");
     cx_buffer stamps = {0};
 
     for (size_t i = 0; i < CX_COUNT(names); i++) {
@@ -200,6 +202,7 @@ static char *stamps_of(const cx_config *config)
 
         add_stamp(&stamps, path);
     }
+    add_stamp(&stamps, settings);
     add_stamp(&stamps, config->path);
     add_stamp(&stamps, config->policy_dir);
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {

@@ -177,7 +177,7 @@ static void expect_renewal(const cx_config *config, const json_t *policy, const 
 static void expect_jobs(const cx_config *config, const char *cron, json_t *timers)
 {
     static const char *const periods[] = {"daily", "weekly", "monthly", "quarterly"};
-    CX_AUTO(cx_free) char *backup_policy = cx_policy_own_file("backup", config->policy_dir);
+    CX_AUTO(cx_free) char *backup_policy = cx_policy_own_file("backup", config);
     CX_AUTO(cx_json_free) json_t *document = NULL;
     json_t *items = json_object_get(timers, "items");
     const json_t *policy;
@@ -185,7 +185,7 @@ static void expect_jobs(const cx_config *config, const char *cron, json_t *timer
 
     if (backup_policy != NULL)
         expect(items, "cx-backup", cron, "cx-backup run");
-    if (!cx_policy_load("maintenance", NULL, config->policy_dir, &document, &ignored))
+    if (!cx_policy_load("maintenance", NULL, config, &document, &ignored))
         return;
     policy = json_object_get(document, "maintenance");
     expect_renewal(config, policy, cron, timers);
@@ -228,7 +228,7 @@ json_t *node_timers_to_json(const cx_config *config, int64_t uptime_ms)
 void node_timers_expect_backups(const cx_config *config, const json_t *timers, int64_t birth_ms,
                                 json_t *backup)
 {
-    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config->policy_dir);
+    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config);
     CX_AUTO(cx_free) char *keys = cx_config_beside(config, "backup/recipients.txt");
     CX_AUTO(cx_json_free) json_t *document = NULL;
     int64_t since_ms = modified_ms(policy != NULL ? policy : keys);
@@ -236,7 +236,7 @@ void node_timers_expect_backups(const cx_config *config, const json_t *timers, i
 
     if (policy == NULL && cx_timers_find(json_object_get(timers, "items"), "cx-backup") == NULL)
         return;
-    if (!cx_policy_load("backup", NULL, config->policy_dir, &document, &ignored))
+    if (!cx_policy_load("backup", NULL, config, &document, &ignored))
         document = NULL;
     json_object_set_new(backup, "expected_since",
                         cx_json_time(since_ms > birth_ms ? since_ms : birth_ms));

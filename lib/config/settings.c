@@ -1,0 +1,266 @@
+#include "config/settings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "base/time.h"
+
+enum { READ_SIZE = 64 * 1024 };
+
+static json_t *read_object(const cx_config *config, const char *name)
+{
+    CX_AUTO(cx_free) char *path = cx_settings_path(config, name);
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    cx_err ignored;
+
+    return cx_json_read_file(path, CX_SETTINGS_LINE_MAX, &json, &ignored) && json_is_object(json)
+               ? CX_TAKE(json)
+               : NULL;
+}
+
+static char *local_path(const cx_config *config, const char *name)
+{
+    return strncmp(name, "policies/", strlen("policies/")) == 0
+               ? cx_path_join(config->policy_dir, name + strlen("policies/"))
+               : cx_config_beside(config, name);
+}
+
+/* Sends `line` and reads up to the end of the answer's line. */
+static bool exchange(int fd, cx_bytes line, int64_t deadline_ms, cx_buffer *answer, cx_err *err)
+{
+    while (answer->size == 0 || answer->data[answer->size - 1] != '\n') {
+        struct pollfd wait = {.fd = fd, .events = line.size > 0 ? POLLOUT : POLLIN};
+        int64_t left_ms = deadline_ms - cx_now_ms();
+        ssize_t count;
+
+        if (left_ms <= 0 || poll(&wait, 1, left_ms < INT_MAX ? (int)left_ms : INT_MAX) == 0)
+            return cx_fail(err, CX_TIMEOUT, "cx-config follow did not answer in time");
+        count = line.size > 0
+                    ? send(fd, line.data, line.size, MSG_NOSIGNAL | MSG_DONTWAIT)
+                    : recv(fd, cx_buffer_reserve(answer, READ_SIZE), READ_SIZE, MSG_DONTWAIT);
+        if (count < 0 && (errno == EAGAIN || errno == EINTR))
+            continue;
+        if (count <= 0 && line.size == 0)
+            return cx_fail(err, CX_UNAVAILABLE, "cx-config follow hung up without an answer");
+        if (line.size == 0)
+            answer->size += (size_t)count;
+        else /* a follower that hangs up early may have said why */
+            line = count < 0 ? (cx_bytes){0}
+                             : (cx_bytes){line.data + count, line.size - (size_t)count};
+        if (answer->size > CX_SETTINGS_LINE_MAX)
+            return cx_fail(err, CX_TOO_LARGE, "the answer of cx-config follow is too long");
+    }
+    return true;
+}
+
+/* ---- public */
+
+char *cx_settings_path(const cx_config *config, const char *name)
+{
+    size_t size = strlen(config->data_dir);
+
+    while (size > 1 && config->data_dir[size - 1] == '/')
+        size--;
+    return cx_format("%.*s-settings%s%s", (int)size, config->data_dir, name[0] != '\0' ? "/" : "",
+                     name);
+}
+
+bool cx_settings_opted_in(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *path = cx_settings_path(config, "trust/ca.crt");
+
+    return cx_exists(path);
+}
+
+char *cx_settings_current_id(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *path = cx_settings_path(config, "current");
+    char target[PATH_MAX] = "";
+
+    if (readlink(path, target, sizeof target - 1) <= 0 || !cx_settings_opted_in(config))
+        return NULL;
+    return cx_strdup(strrchr(target, '/') != NULL ? strrchr(target, '/') + 1 : target);
+}
+
+json_t *cx_settings_current(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
+    CX_AUTO(cx_free) char *name = id != NULL ? cx_format("trees/%s/version.json", id) : NULL;
+    json_t *manifest = name != NULL ? read_object(config, name) : NULL;
+
+    json_object_set_new(manifest, "id", cx_json_text(id));
+    return manifest;
+}
+
+json_t *cx_settings_state(const cx_config *config)
+{
+    return read_object(config, "state.json");
+}
+
+char *cx_settings_file(const cx_config *config, const char *name)
+{
+    CX_AUTO(cx_free) char *current = cx_settings_path(config, "current");
+    CX_AUTO(cx_free) char *path = cx_path_join(current, name);
+    struct stat about;
+
+    if (!cx_settings_opted_in(config) || !cx_exists(current))
+        return NULL;
+    /* If `current` leads nowhere, the caller must fail instead of using the defaults. */
+    return lstat(path, &about) == 0 || errno != ENOENT || stat(current, &about) < 0 ? CX_TAKE(path)
+                                                                                    : NULL;
+}
+
+bool cx_settings_has_path(const cx_config *config, const char *path)
+{
+    CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
+
+    return strncmp(path, home, strlen(home)) == 0 && path[strlen(home)] == '/';
+}
+
+json_t *cx_settings_overrides(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config);
+    json_t *overrides = json_array();
+    const json_t *file;
+    size_t i;
+
+    json_array_foreach (json_object_get(manifest, "files"), i, file) {
+        CX_AUTO(cx_free) char *path = local_path(config, cx_json_text_or_empty(file, "path"));
+
+        if (cx_exists(path))
+            json_array_append_new(overrides, cx_json_text(path));
+    }
+    return overrides;
+}
+
+void cx_settings_put_origin(const cx_config *config, const char *name, json_t *document)
+{
+    const char *source = cx_json_text_or_empty(document, "source");
+    CX_AUTO(cx_free) char *local = local_path(config, name);
+    bool is_local = strcmp(source, local) == 0;
+    CX_AUTO(cx_free) char *hidden = is_local ? cx_settings_file(config, name) : NULL;
+
+    json_object_set_new(document, "origin",
+                        json_string(is_local                               ? "local"
+                                    : cx_settings_has_path(config, source) ? "settings"
+                                                                           : "installed"));
+    if (hidden != NULL)
+        json_object_set_new(document, "overrides", cx_json_text(hidden));
+}
+
+bool cx_settings_is_reference(const char *text)
+{
+    static const char allowed[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-+@/";
+
+    return (strncmp(text, "secrets/", strlen("secrets/")) == 0 ||
+            strncmp(text, "files/", strlen("files/")) == 0) &&
+           text[strspn(text, allowed)] == '\0' && strstr(text, "/.") == NULL &&
+           text[strlen(text) - 1] != '/';
+}
+
+char *cx_settings_resolve(const cx_config *config, const char *reference)
+{
+    CX_AUTO(cx_free) char *local = cx_config_beside(config, reference);
+    char *shared = cx_exists(local) ? NULL : cx_settings_file(config, reference);
+
+    return shared != NULL ? shared : CX_TAKE(local);
+}
+
+json_t *cx_settings_tags(const cx_config *config)
+{
+    json_t *seen = cx_settings_opted_in(config) ? read_object(config, "tags.json") : NULL;
+    json_t *tags = seen != NULL ? seen : json_object();
+
+    cx_config_put_tags(config, tags);
+    return tags;
+}
+
+bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const json_t *tags)
+{
+    const char *tag = cx_json_text_or_empty(hosts, "tag"), *equals = strchr(tag, '=');
+    const json_t *name;
+    size_t i;
+
+    if (equals != NULL) {
+        const char *value = json_string_value(json_object_getn(tags, tag, (size_t)(equals - tag)));
+
+        return value != NULL && strcmp(value, equals + 1) == 0;
+    }
+    json_array_foreach (hosts, i, name)
+        if (json_is_string(name) && strcmp(json_string_value(name), node_id) == 0)
+            return true;
+    return hosts == NULL || json_is_null(hosts);
+}
+
+cx_settings_rank cx_settings_rank_of(const json_t *manifest)
+{
+    return (cx_settings_rank){cx_json_int_or_zero(manifest, "epoch"),
+                              cx_json_int_or_zero(manifest, "fence")};
+}
+
+int cx_settings_rank_compare(cx_settings_rank left, cx_settings_rank right)
+{
+    if (left.epoch != right.epoch)
+        return left.epoch < right.epoch ? -1 : 1;
+    return (left.fence > right.fence) - (left.fence < right.fence);
+}
+
+const char *cx_settings_rank_text(cx_settings_rank rank, char text[CX_SETTINGS_RANK_SIZE])
+{
+    snprintf(text, CX_SETTINGS_RANK_SIZE, "%" PRId64 ".%" PRId64, rank.epoch, rank.fence);
+    return text;
+}
+
+bool cx_settings_rank_parse(const char *text, cx_settings_rank *rank)
+{
+    char epoch[19], fence[19];
+    int end = 0;
+
+    if (text == NULL || sscanf(text, "%18[0-9].%18[0-9]%n", epoch, fence, &end) != 2 ||
+        text[end] != '\0')
+        return false;
+    *rank = (cx_settings_rank){strtoll(epoch, NULL, 10), strtoll(fence, NULL, 10)};
+    return true;
+}
+
+bool cx_settings_ask(const cx_config *config, const json_t *request, int64_t timeout_ms,
+                     json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_settings_path(config, "socket");
+    CX_AUTO(cx_fd_close) int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    CX_AUTO(cx_free) char *text = cx_json_line(request);
+    CX_AUTO(cx_free) char *line = cx_format("%s\n", text);
+    CX_AUTO(cx_buffer_free) cx_buffer received = {0};
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    const struct timeval limit = {timeout_ms / 1000, timeout_ms % 1000 * 1000 + 1};
+    int64_t deadline_ms = cx_now_ms() + timeout_ms;
+    struct sockaddr_un address;
+
+    if (!cx_unix_address(path, &address))
+        return cx_fail(err, CX_CONFIG, "%s: the path is too long for a socket", path);
+    /* The limit for sending also bounds connect, which waits while the follower's backlog is full. */
+    if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) < 0 ||
+        connect(fd, (struct sockaddr *)&address, sizeof address) < 0)
+        return errno == EACCES
+                   ? cx_fail_errno(err, "%s", path) || cx_hint(err, "run it with sudo")
+                   : cx_fail(err, CX_UNAVAILABLE, "cx-config follow does not answer at %s: %s",
+                             path, strerror(errno)) ||
+                         cx_hint(err, "sudo systemctl start cx-settings");
+    if (!exchange(fd, cx_bytes_of(line), deadline_ms, &received, err) ||
+        !cx_json_parse(cx_buffer_bytes(&received), CX_SETTINGS_LINE_MAX, path, &json, err))
+        return false;
+    if (json_is_object(json_object_get(json, "error")))
+        return cx_err_from_json(json, err);
+    *answer = CX_TAKE(json);
+    return true;
+}
