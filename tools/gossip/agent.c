@@ -360,6 +360,8 @@ static bool open_core(struct agent *agent, cx_err *err)
         .compress = true,
     };
 
+    if (settings->config != NULL)
+        cx_config_put_tags(settings->config, object);
     if (!parse_tags(settings->tags, object, &tags, &core.tag_count, err))
         return false;
     core.tags = tags;

@@ -365,6 +365,16 @@ static bool give_tags(struct client *client, const json_t *request, cx_gossip_ev
     return true;
 }
 
+bool agent_keeps_tag(const struct agent *agent, const char *key)
+{
+    const cx_gossip_member *self = cx_gossip_find(agent->core, agent->settings->node_id);
+
+    for (size_t i = 0; self != NULL && strcmp(key, "role") == 0 && i < self->tag_count; i++)
+        if (strcmp(self->tags[i].key, key) == 0)
+            return strcmp(self->tags[i].value, "node") != 0;
+    return false;
+}
+
 static bool on_tags_set(struct client *client, const json_t *request, cx_err *err)
 {
     json_t *object = json_object_get(request, "tags");
@@ -384,7 +394,8 @@ static bool on_tags_set(struct client *client, const json_t *request, cx_err *er
             return false;
         if (!json_is_string(value))
             return cx_fail(err, CX_INVALID, "tags.%s: not a text", key);
-        tags[event.set_count++] = (cx_gossip_tag){key, json_string_value(value)};
+        if (!lent || !agent_keeps_tag(client->control->agent, key))
+            tags[event.set_count++] = (cx_gossip_tag){key, json_string_value(value)};
     }
     for (size_t i = 0; lent && i < event.set_count && client->lent.count < TAGS_MAX; i++)
         if (!cx_list_has(&client->lent, tags[i].key))
