@@ -44,7 +44,7 @@ static bool sign_change(cx_api *api, const cx_api_change *change, const json_t *
     CX_AUTO(cx_free) char *text = NULL;
     json_t *order = NULL;
 
-    if (!write_order(change, sign, &text, err) || !api_sign(api, text, &order, err))
+    if (!write_order(change, sign, &text, err) || !cx_api_sign(api, text, &order, err))
         return cx_wrap(err, "sign the change of %s", change->agent);
     *body = json_pack("{s:o}", "order", order);
     if (change->spec != NULL)
@@ -132,7 +132,7 @@ bool cx_api_tell_removed(cx_api *api, const cx_api_nodes *nodes, const char *nod
     CX_AUTO(cx_free) char *text = cx_farewell_text(node_id, cx_wall_ms());
     CX_AUTO(cx_json_free) json_t *order = NULL;
 
-    return api_sign(api, text, &order, err) &&
+    return cx_api_sign(api, text, &order, err) &&
            cx_api_call_all(api, nodes, "POST", "/api/v1/cluster/farewells", order, timeout_ms,
                            answers, errors, err);
 }

@@ -306,7 +306,7 @@ bool cx_api_call_raw(cx_api *api, const cx_api_node *node, const char *method, c
     return true;
 }
 
-bool api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err)
+bool cx_api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err)
 {
     return cx_order_sign(text, api->credentials.cert, api->credentials.key, order, err);
 }

@@ -3,8 +3,6 @@
 
 #include "api/client.h"
 
-/* Signs with the certificate that the client uses for TLS. */
-CX_MUST_CHECK bool api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err);
 /* As cx_api_ask_all, but PUT of the JSON text bodies[i]. */
 CX_MUST_CHECK bool api_put_all(cx_api *api, const cx_api_question *questions,
                                const char *const *bodies, size_t count, int64_t timeout_ms,
