@@ -388,7 +388,8 @@ static void update_clear(cx_alerts *alerts, cx_alert *alert, const struct look *
         alert->since_ms = alert->holds_ms = alert->fired_ms =
             not_after(notice->at_ms, look->wall_ms);
     }
-    if (alert == NULL)
+    if (alert == NULL || (alerts->held_since_ms != 0 && alert->state == CX_ALERT_FIRING &&
+                          alert->fired_ms >= alerts->held_since_ms))
         return;
     take_values(alert, look);
     alert->observed_ms = look->wall_ms;

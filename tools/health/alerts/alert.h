@@ -157,6 +157,9 @@ typedef struct cx_alerts {
     /* Set by the caller: receivers are not told of what they have missed. After a change of policy,
      * the other watchers need a moment to learn of it, or to say that they have the same change. */
     bool is_settling;
+    /* Set by the caller: since when it holds its notifications; 0: it does not. An alert that has fired since then
+     * keeps firing, so that it is not lost. */
+    int64_t held_since_ms;
 } cx_alerts;
 
 cx_alerts *cx_alerts_open(const char *cluster, const char *self);

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/service_command.h"
+#include "config/settings.h"
 #include "drained.h"
 #include "loop/timer.h"
 #include "outcome.h"
@@ -359,6 +360,21 @@ static bool load_services(const struct runner *runner, json_t **services, cx_err
     return true;
 }
 
+/* Whether the host has another version of the settings than at the last call. */
+static bool look_at_settings(struct runner *runner)
+{
+    CX_AUTO(cx_free) char *id = cx_settings_current_id(runner->config);
+
+    if (strcmp(id != NULL ? id : "", runner->settings_id != NULL ? runner->settings_id : "") == 0)
+        return false;
+    cx_free(&runner->settings_id);
+    runner->settings_id = CX_TAKE(id);
+    cx_json_free(&runner->hosts);
+    runner->hosts = cx_settings_hosts(runner->config);
+    runner->is_changed = true;
+    return true;
+}
+
 /* A description that changed may have changed each of its checks: all of them run again at once. */
 static void read_services(struct runner *runner)
 {
@@ -367,7 +383,7 @@ static void read_services(struct runner *runner)
     void *value = NULL;
     cx_err err;
 
-    if (cx_now_ms() < runner->read_ms)
+    if (!look_at_settings(runner) && cx_now_ms() < runner->read_ms)
         return;
     runner->read_ms = cx_now_ms() + DESCRIPTIONS_MS;
     if (!load_services(runner, &services, &err)) {
@@ -459,6 +475,8 @@ static void runner_close(struct runner *runner)
     cx_json_free(&runner->services);
     service_expected_close(&runner->expected);
     cx_json_free(&runner->published);
+    cx_json_free(&runner->hosts);
+    cx_free(&runner->settings_id);
     cx_free(&runner->program);
     cx_free(&runner->results_path);
     cx_config_free(&runner->config);

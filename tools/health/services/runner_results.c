@@ -163,6 +163,10 @@ void runner_write_results(struct runner *runner)
     runner->is_changed = false;
     runner->written_ms = cx_now_ms();
     document = runner_describe(runner);
+    if (runner->settings_id != NULL && runner->read_error.code == CX_OK) {
+        json_object_set_new(document, "settings_id", cx_json_text(runner->settings_id));
+        json_object_set(document, "hosts", runner->hosts);
+    }
     text = cx_json_line(document);
     if (runner->services != NULL && !service_expected_save(&runner->expected, &err))
         cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);

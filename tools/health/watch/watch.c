@@ -29,13 +29,13 @@ static bool may_work(void *arg)
 
 static bool may_send(void *arg)
 {
-    return may_work(arg) && watch_peers_may_tell(((watch_self *)arg)->peers);
+    return may_work(arg) && watch_may_notify(arg);
 }
 
 static bool is_done(const watch_self *watch)
 {
-    return watch_peers_may_tell(watch->peers) && !is_busy(watch) &&
-           watch_rounds_are_done(watch->rounds) && watch_outbox_is_idle(watch->outbox);
+    return watch_may_notify(watch) && !is_busy(watch) && watch_rounds_are_done(watch->rounds) &&
+           watch_outbox_is_idle(watch->outbox);
 }
 
 static void on_job_ended(void *arg)
@@ -59,6 +59,7 @@ static bool take_membership(watch_self *watch, const json_t *cluster, int64_t as
         return false;
     health_board_keep(watch->board, &watch->members.subjects);
     watch_learn_abilities(watch);
+    watch_look_at_settings(watch);
     watch_peers_members_changed(watch->peers);
     return true;
 }
@@ -178,6 +179,7 @@ static json_t *state_of(void *arg)
         "policies", "health", json_deep_copy(watch->policies.health), "alerts",
         json_deep_copy(watch->policies.alerts), "agents", health_board_to_json(watch->board));
 
+    json_object_set_new(state, "held_ms", json_integer(watch->version.hold.used_ms));
     json_object_set_new(state, "services", json_deep_copy(watch->services));
     json_object_set_new(
         state, "abilities",
@@ -440,9 +442,12 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
     watch->loop = event_base_new();
     if (watch->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");
-    opened = open_folder(watch, err) && watch_load_first_policies(watch, err) &&
-             open_outbox(watch, err) && open_rounds(watch, err) && open_dashboard(watch, err) &&
-             open_peers(watch, err) && open_gossip(watch, err) && open_control(watch, err);
+    if (!open_folder(watch, err))
+        return false;
+    watch_open_settings(watch);
+    opened = watch_load_first_policies(watch, err) && open_outbox(watch, err) &&
+             open_rounds(watch, err) && open_dashboard(watch, err) && open_peers(watch, err) &&
+             open_gossip(watch, err) && open_control(watch, err);
     cx_json_free(&watch->saved);
     return opened;
 }
@@ -483,6 +488,7 @@ void watch_close(watch_self **owner)
     watch_silences_close(&watch->silences);
     watch_figures_close(&watch->figures);
     watch_folder_close(&watch->folder);
+    watch_close_settings(watch);
     if (watch->files_timer != NULL)
         event_free(watch->files_timer);
     if (watch->loop != NULL)
@@ -520,7 +526,7 @@ static void on_files(evutil_socket_t fd, short what, void *arg)
     cx_timer_set(watch->files_timer, watch_look_at_policies(watch) ? FILES_SOON_MS : FILES_LOOK_MS);
     watch_tick(watch);
     watch_silences_look(watch->silences);
-    if (watch_rounds_failed(watch->rounds, NULL, NULL) == 0 &&
+    if (watch->alerts->held_since_ms == 0 && watch_rounds_failed(watch->rounds, NULL, NULL) == 0 &&
         watch_outbox_late(watch->outbox) == 0)
         watch_heartbeat_look(
             watch->heartbeat,
@@ -569,6 +575,7 @@ bool watch_run(watch_self *watch, bool *ended, cx_err *err)
     cx_timer_set(watch->files_timer, 0);
     watch_outbox_set_policies(watch->outbox, &watch->policies);
     watch_rounds_set_policies(watch->rounds, &watch->policies);
+    watch_look_at_settings(watch);
     cx_log_write(&watch->log, CX_INFO, "ready", "{s:s, s:s, s:I, s:I, s:s}", "node_id",
                  watch->config->node_id, "cluster", watch->config->cluster, "rules",
                  (json_int_t)watch->policies.rules.count, "alerts",

@@ -10,9 +10,20 @@
 #include "health/store/figures.h"
 #include "health/store/silences.h"
 #include "heartbeat.h"
+#include "hold.h"
 #include "peers.h"
 #include "rounds.h"
 #include "watch.h"
+
+/* The version of the cluster's settings that the watcher uses. */
+typedef struct watch_version {
+    char *id, *published_id; /* NULL: none */
+    cx_settings_rank rank;
+    bool is_opted_in, is_synced, is_taking; /* as in watch_hold_facts */
+    int64_t started_ms;                     /* monotonic */
+    watch_hold hold;
+    struct event *timer;
+} watch_version;
 
 struct watch_self {
     struct event_base *loop;
@@ -29,6 +40,7 @@ struct watch_self {
     json_t *bad_secrets;           /* as cx_action_check_files, of the policies in force */
     json_t *bad_policies;          /* files that could not be read: [{"file","message"}] */
     struct event *files_timer;
+    watch_version version;
     int64_t settled_ms;    /* monotonic: when alerts->is_settling ends */
     int64_t refresh_ms;    /* monotonic: when Alertmanagers hear of all alerts again */
     json_int_t settings;   /* fingerprint of what is read only at the start; 0: not yet */
@@ -73,6 +85,14 @@ void watch_adopt_policies(watch_self *watch);
 /* State that 0.2.0 or older has saved is judged by the policies that were saved with it. */
 void watch_upgrade_state(watch_self *watch);
 
+/* ---- watch_settings.c */
+
+/* Before the first policies are loaded, so that a version that comes meanwhile is seen as new. */
+void watch_open_settings(watch_self *watch);
+/* Takes a new version, and begins or ends a hold. It also runs by a timer of its own. */
+void watch_look_at_settings(watch_self *watch);
+void watch_close_settings(watch_self *watch);
+
 /* ---- watch_share.c */
 
 /* Notes which alerts this watcher is able to send, and says so in its gossip tag. */
@@ -84,6 +104,8 @@ void watch_learn_abilities(watch_self *watch);
 
 /* Does what is due by the clock. Call it every few seconds. */
 void watch_tick(watch_self *watch);
+/* Whether the other watchers have said what they have sent, and notifications are not held. */
+bool watch_may_notify(const watch_self *watch);
 /* Something was found, heard or silenced: tells what is to be told, and saves. */
 void watch_turn(watch_self *watch);
 /* What a round has found goes to the alerts and to the board. */

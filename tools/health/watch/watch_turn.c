@@ -189,6 +189,11 @@ static cx_silence *silences_now(watch_self *watch, int64_t wall_ms, size_t *coun
     return watch_silences_with(watch->silences, watch->quiet, count);
 }
 
+bool watch_may_notify(const watch_self *watch)
+{
+    return watch_peers_may_tell(watch->peers) && watch->alerts->held_since_ms == 0;
+}
+
 void watch_turn(watch_self *watch)
 {
     CX_AUTO(cx_json_free) json_t *notices = json_array();
@@ -199,7 +204,7 @@ void watch_turn(watch_self *watch)
     look_at_self(watch);
     /* Nothing is told before the silences are known and the other watchers have said what they
      * told. Then comes another turn. */
-    if (watch_silences_are_known(watch->silences) && watch_peers_may_tell(watch->peers)) {
+    if (watch_silences_are_known(watch->silences) && watch_may_notify(watch)) {
         cx_alerts_sift(watch->alerts, &watch->policies.rules, silences, count, wall_ms);
         cx_alerts_tell(watch->alerts, &watch->policies.rules, &watch->members.watchers, wall_ms,
                        notices);
@@ -219,7 +224,7 @@ void watch_tick(watch_self *watch)
         watch->alerts->is_settling = false;
         watch_turn(watch);
     }
-    if (cx_now_ms() < watch->refresh_ms || !watch_peers_may_tell(watch->peers))
+    if (cx_now_ms() < watch->refresh_ms || !watch_may_notify(watch))
         return;
     watch->refresh_ms = cx_now_ms() + REFRESH_MS;
     cx_alerts_refresh(watch->alerts, &watch->policies.rules, &watch->members.watchers, cx_wall_ms(),
