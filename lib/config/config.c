@@ -597,6 +597,7 @@ bool cx_config_load(const char *path, bool missing_ok, cx_config **config, cx_er
 
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
+    built->configured_ca_url = built->ca_url;
     use_learned_ca_url(built);
     *config = CX_TAKE(built);
     return true;

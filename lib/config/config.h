@@ -23,6 +23,8 @@ typedef struct cx_config {
                            there (the package makes it), else cert_dir/ca; in any case where a CA is,
                            which may be right in the folder that holds cert_dir, too */
     const char *ca_url; /* of cx-ca serve, without a slash at the end; "" for none */
+    const char
+        *configured_ca_url; /* the same, but never the address at which root has found the CA */
     const char *log_dir;
     const char *run_dir;
     const char *policy_dir; /* default: the folder `policies` beside the config file */

@@ -10,6 +10,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/settings.h"
 
 struct keygen_options {
     const char *output;
@@ -166,7 +167,8 @@ static bool make_sign_files(struct keygen *keygen, cx_err *err)
 }
 
 /* The folder with the node's keys belongs to root, because sign.pub in it decides which backups
- * are trusted. The secret files belong to the owner of the node's data, who makes the backups. */
+ * are trusted. The secret files belong to the owner of the node's data, who makes the backups. But the
+ * identity opens the CA's key, which is root on every host that has opted in. */
 static bool give_to_service(const cx_run *run, struct keygen *keygen, cx_err *err)
 {
     const char *const names[] = {backup_identity_file, backup_sign_file, backup_naming_file};
@@ -182,7 +184,11 @@ static bool give_to_service(const cx_run *run, struct keygen *keygen, cx_err *er
         return false;
     if (stat(config->data_dir, &data) < 0 || data.st_uid == 0)
         return true;
-    for (size_t i = 0; i < CX_COUNT(names); i++) {
+
+    CX_AUTO(cx_free) char *ca_key = cx_path_join(config->ca_dir, "ca.key");
+    bool root_keeps_identity = cx_settings_opted_in(config) && cx_exists(ca_key);
+
+    for (size_t i = root_keeps_identity ? 1 : 0; i < CX_COUNT(names); i++) {
         CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, names[i]);
 
         if (lstat(path, &key) < 0 || key.st_uid != 0)

@@ -2,10 +2,13 @@
  * The order is: the key, the record, the CA's files, the certificate. So until the last step the
  * old certificate (or none) is there, and the key always belongs to the certificate. */
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/time.h"
 #include "commands.h"
+#include "config/config.h"
 #include "leaf.h"
 #include "withdraw.h"
 
@@ -90,6 +93,34 @@ static void keep_names(cx_run *run, const struct issue_options *option, X509 *cu
     }
 }
 
+/* Whoever can read the key is an owner, and the node's user must never be one. */
+static bool check_output_of_owner(const cx_run *run, const char *output, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    struct stat data;
+    cx_err unused;
+
+    if (!cx_config_load(run->config_path, true, &config, &unused) ||
+        stat(config->data_dir, &data) < 0 || data.st_uid == 0 || data.st_uid == geteuid() ||
+        !(cx_path_is_within(output, config->cert_dir) ||
+          cx_path_is_within(output, config->data_dir)))
+        return true;
+    return cx_fail(err, CX_PERMISSION,
+                   "--output %s: the node's user could read an owner's key there", output) ||
+           cx_hint(err, "name a directory of that person, such as ~/.config/caxton");
+}
+
+/* An owner's certificate is public, in every version that it signs. With the key of a lower role, each old
+ * copy of that key would become an owner's. */
+static bool needs_new_key(const ca_leaf_request *leaf_request, X509 *current)
+{
+    cx_identity identity;
+    cx_err unused;
+
+    return leaf_request->identity.is_owner && current != NULL &&
+           !(cx_cert_identity(current, &identity, &unused) && identity.is_owner);
+}
+
 static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_store *store,
                          ca_leaf_request *leaf_request, ca_leaf_files *files, X509 **cert,
                          json_t *revoked, bool *changed, cx_err *err)
@@ -107,7 +138,9 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
         return false;
     if (current != NULL)
         keep_names(run, option, current, leaf_request);
-    if (!ca_leaf_take_key(store, files, type, option->new_key, &key, changed, err) ||
+    if (!ca_leaf_take_key(store, files, type,
+                          option->new_key || needs_new_key(leaf_request, current), &key, changed,
+                          err) ||
         (current != NULL && !ca_leaf_matches(store, current, key, leaf_request, &matches, err)))
         return false;
     if (matches && !option->force) {
@@ -171,7 +204,8 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");
     if (!ca_leaf_request_make(&option->subject, &option->sans, option->validity_ms, &leaf_request,
-                              err))
+                              err) ||
+        (leaf_request.identity.is_owner && !check_output_of_owner(run, option->output, err)))
         return false;
     if (!ca_store_open(run, &option->ca, &store, err))
         return advise_request(run, option, err);
@@ -197,7 +231,8 @@ const cx_command ca_issue = {
     .summary = "make a certificate and its key for a node, an operator or a service",
     .description =
         "If a valid certificate with the same properties exists, it is kept, and `changed` is "
-        "false. An existing key is used again. An operator has one role: a lower role than before "
+        "false. An existing key is used again, except when a person becomes an owner. An operator "
+        "has one role: a lower role than before "
         "revokes the certificates with the higher one, and an older certificate with another role "
         "is not renewed. An owner is an admin who may also change the settings of the cluster, and "
         "so is root on every host that has opted in. The certificate of a service, such as a web "

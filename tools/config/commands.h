@@ -10,6 +10,8 @@ extern const cx_command config_check;
 extern const cx_command config_policy;
 extern const cx_command config_services;
 extern const cx_command config_keys;
+extern const cx_command config_opt_in;
+extern const cx_command config_opt_out;
 
 /* The node's configuration; the default file may be missing, one that was named may not. */
 CX_MUST_CHECK bool config_load(const cx_run *run, cx_config **config, cx_err *err);

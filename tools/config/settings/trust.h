@@ -16,9 +16,16 @@ CX_MUST_CHECK bool settings_trust_open(const cx_config *config, cx_trust **trust
 /* The cx_key_id of the pinned authority that signs: the "authority" of an up-to-date countersignature. */
 CX_MUST_CHECK bool settings_trust_signing_id(const cx_config *config, char id[CX_KEY_ID_SIZE],
                                              cx_err *err);
-/* Pins these authorities (PEM), whatever was pinned before. *changed is set when a file was written. */
-CX_MUST_CHECK bool settings_trust_pin(const cx_config *config, cx_bytes authorities, bool *changed,
-                                      cx_err *err);
+/* Pins these authorities (PEM), whatever was pinned before. */
+CX_MUST_CHECK bool settings_trust_pin(const cx_config *config, cx_bytes authorities, cx_err *err);
+/* The revocation lists stay, for the next opt-in. */
+CX_MUST_CHECK bool settings_trust_unpin(const cx_config *config, cx_err *err);
+/* CERT_INVALID if a server answers at ca_url and is not that of a CA in ca_file. No answer is fine. */
+CX_MUST_CHECK bool settings_trust_check_server(const cx_config *config, const char *ca_file,
+                                               cx_err *err);
+/* For files that the node's user may have written: never through a link, and a pipe does not block. Reads
+ * about size_max bytes at most, and nothing of what is missing or no regular file. */
+void settings_read_plain_file(const char *path, size_t size_max, cx_buffer *data);
 
 /* Where else to look for the CA. Each address is only a guess, and may come from the node. */
 typedef struct settings_ca_search {
@@ -30,7 +37,7 @@ typedef struct settings_ca_search {
 /* Takes the node's crl.pem if it is newer, then the authorities and the list of the CA. False when the
  * CA was not reached; the pinned trust still counts, so go on and report err. Open the trust afterwards.
  *
- * search NULL, before an order is verified: 2 s for the known address, and after a failure the same
+ * search NULL, before an order is verified: 2 s for the known address, and after a timeout the same
  * error at once for 30 s. With search, for a sync: always asks, at every address, within about 4 s. An
  * address that proves to be the CA and is not that of config.yaml is recorded in the file `ca_url`. */
 CX_MUST_CHECK bool settings_trust_refresh(const cx_config *config, const settings_ca_search *search,
