@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "cli/cli.h"
 #include "config/advice.h"
+#include "config/settings.h"
 #include "loop/timer.h"
 #include "node/agents/process.h"
 #include "node/api/server.h"
@@ -442,6 +443,13 @@ static void open_outside(node_self *node)
         node_outbox_queued(node->outbox, lanes.items[i]);
 }
 
+static void open_relay(node_self *node)
+{
+    CX_AUTO(cx_free) char *socket_path = cx_settings_path(node->config, "socket");
+
+    node->relay = node_relay_open(node->loop, socket_path);
+}
+
 static void open_gossip(node_self *node)
 {
     char *socket_path = cx_config_run(node->config, "gossip.sock");
@@ -521,6 +529,7 @@ bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_e
     if (!node_drain_open(node, err))
         return false;
     node_sharing_admit(node);
+    open_relay(node);
     open_gossip(node);
     node->files = node_files_open(node->config, &node->log);
     on_certs(-1, 0, node);
@@ -636,6 +645,7 @@ void node_self_close(node_self *node)
 {
     /* Nobody asks any more, then nobody answers any more, then what is written is written. */
     cx_httpd_close(&node->httpd);
+    node_relay_close(&node->relay);
     if (node->router != NULL)
         node_router_stop(node->router);
     cx_http_loop_close(&node->http);

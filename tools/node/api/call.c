@@ -44,6 +44,15 @@ static bool hides_words(const node_call *call)
     return call->who.kind == CX_IDENTITY_OPERATOR && call->who.role < CX_ROLE_OPERATOR;
 }
 
+static void on_relayed(json_t *answer, const cx_err *err, void *call)
+{
+    if (answer == NULL)
+        node_answer_error(call, err);
+    else
+        node_answer_changed(call, !json_is_false(json_object_get(answer, "changed")), 200,
+                            json_incref(answer));
+}
+
 void node_answer(node_call *call, int status, json_t *document)
 {
     node_answer_changed(call, true, status, document);
@@ -69,6 +78,14 @@ void node_answer_bytes(node_call *call, int status, const char *content_type, cx
     if (call->exchange != NULL)
         cx_exchange_answer(call->exchange, status, content_type, body);
     free_call(call);
+}
+
+void node_answer_by_follower(node_call *call, json_t *request, int64_t timeout_ms)
+{
+    CX_AUTO(cx_free) char *text = cx_json_line(request);
+
+    cx_json_free(&request);
+    node_relay_ask(call->node->relay, text, timeout_ms, on_relayed, call);
 }
 
 json_t *node_hide_message(const node_call *call, json_t *message)

@@ -30,6 +30,9 @@ void node_answer(node_call *call, int status, json_t *document);
 void node_answer_changed(node_call *call, bool changed, int status, json_t *document);
 void node_answer_error(node_call *call, const cx_err *err);
 void node_answer_bytes(node_call *call, int status, const char *content_type, cx_bytes body);
+/* Hands the request, which is taken, to this host's follower (host/relay.h), and ends the call with its answer or its error.
+ * An answer with "changed": false is audited as unchanged. */
+void node_answer_by_follower(node_call *call, json_t *request, int64_t timeout_ms);
 
 /* The role viewer sees how things are, not what they say: from such callers these hide (node_hide) the content and the
  * reply of a message, the arguments of an agent's command and what it printed last. Other nodes do not read what messages

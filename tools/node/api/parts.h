@@ -19,6 +19,7 @@
 #include "node/cluster/starts.h"
 #include "node/host/disks.h"
 #include "node/host/files.h"
+#include "node/host/relay.h"
 #include "node/host/sampler.h"
 #include "node/host/services.h"
 #include "node/host/window.h"
@@ -65,6 +66,7 @@ typedef struct node_self {
     node_sampler *sampler;
     node_files *files;
     node_services *services;
+    node_relay *relay;
     cx_httpd *httpd;
     const node_route *routes;
     /* What other nodes see of this one changed: they are told. */

@@ -1,0 +1,86 @@
+#include "requests.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "config/settings.h"
+
+enum {
+    REQUEST_MAX = 8 * 1024 * 1024 + 4096, /* the node's largest body, and what the node adds */
+    READ_BYTES = 64 * 1024,
+    TRANSFER_SECONDS = 10, /* for the whole request, and for the whole answer */
+};
+
+static const struct operation {
+    const char *name;
+    follow_handler *handle;
+    unsigned seconds_max;
+} operations[] = {
+    {0},
+};
+
+static bool read_request(int fd, json_t **body, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer line = {0};
+    const uint8_t *end = NULL;
+
+    while (end == NULL && line.size <= REQUEST_MAX) {
+        uint8_t *room = cx_buffer_reserve(&line, READ_BYTES);
+        ssize_t count = read(fd, room, READ_BYTES);
+
+        if (count <= 0)
+            return cx_fail(err, CX_MALFORMED, "the request ends before its line does");
+        end = memchr(room, '\n', (size_t)count);
+        line.size += end != NULL ? (size_t)(end - room) : (size_t)count;
+    }
+    return cx_json_parse(cx_buffer_bytes(&line), REQUEST_MAX, "request", body, err);
+}
+
+static bool dispatch(const char *config_path, follow_request request, json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    const struct operation *operation = operations;
+    const char *name;
+
+    if (!cx_json_need_text(request.body, "request", "op", &name, err))
+        return false;
+    if (strcmp(name, "ping") == 0) {
+        *answer = json_pack("{s:b}", "following", true);
+        return true;
+    }
+    while (operation->name != NULL && strcmp(operation->name, name) != 0)
+        operation++;
+    if (operation->name == NULL)
+        return cx_fail(err, CX_INVALID, "request: no such op: %.64s", name);
+    if (!cx_config_load(config_path, false, &config, err))
+        return false;
+    if (!cx_settings_opted_in(config))
+        return cx_fail(err, CX_CONFIG, "%s has not opted in to the cluster's settings",
+                       config->node_id) ||
+               cx_hint(err, "as root on that host: cx-config opt-in");
+    request.config = config;
+    alarm(operation->seconds_max);
+    return operation->handle(&request, answer, err);
+}
+
+void follow_serve(const char *config_path, const cx_log *log, int fd, bool is_trusted)
+{
+    CX_AUTO(cx_json_free) json_t *body = NULL, *answer = NULL;
+    cx_err err;
+
+    alarm(TRANSFER_SECONDS);
+    if (!read_request(fd, &body, &err) ||
+        !dispatch(config_path,
+                  (follow_request){.log = log, .body = body, .fd = fd, .is_trusted = is_trusted},
+                  &answer, &err)) {
+        cx_json_free(&answer);
+        answer = cx_err_to_json(&err);
+    }
+
+    CX_AUTO(cx_free) char *text = cx_json_line(answer);
+    CX_AUTO(cx_free) char *line = cx_format("%s\n", text);
+
+    alarm(TRANSFER_SECONDS);
+    (void)!cx_write_all(fd, cx_bytes_of(line), "the answer", &err);
+}
