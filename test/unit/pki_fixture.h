@@ -33,6 +33,7 @@ struct wish {
     const char *name;
     cx_identity_kind kind;
     cx_role role;
+    bool is_owner;
     int64_t age_ms; /* issued that long ago */
     int64_t validity_ms;
 };
@@ -92,7 +93,7 @@ static inline X509 *make_certificate(const struct authority *authority, const st
     CX_AUTO(cx_free) char *key_path = in_scratch(wish->file, ".key");
     X509 *cert = NULL;
     cx_cert_spec spec = {
-        .identity = {.kind = wish->kind, .role = wish->role},
+        .identity = {.kind = wish->kind, .role = wish->role, .is_owner = wish->is_owner},
         .sans = &sans,
         .now_ms = cx_wall_ms() - wish->age_ms,
         .validity_ms = wish->validity_ms != 0 ? wish->validity_ms : 90 * DAY_MS,

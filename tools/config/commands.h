@@ -10,6 +10,11 @@ extern const cx_command config_check;
 extern const cx_command config_policy;
 extern const cx_command config_services;
 extern const cx_command config_keys;
+extern const cx_command config_apply;
+extern const cx_command config_pull;
+extern const cx_command config_status;
+extern const cx_command config_history;
+extern const cx_command config_rollback;
 extern const cx_command config_opt_in;
 extern const cx_command config_opt_out;
 

@@ -1,0 +1,103 @@
+/* apply: a directory becomes the next version of the cluster's settings. */
+#include <string.h>
+
+#include "commands.h"
+#include "config/settings.h"
+#include "settings/directory.h"
+#include "settings/publish.h"
+
+struct apply_options {
+    const char *parent;
+    const char *message;
+    bool allow_empty;
+};
+
+static const cx_option options[] = {
+    {"parent", CX_TEXT(struct apply_options, parent), "VERSION", NULL,
+     "refuse unless this is the newest version: its number or id, 0 for none"},
+    {"message", CX_TEXT(struct apply_options, message), "TEXT", NULL, "why, for the history"},
+    {"allow-empty", CX_FLAG(struct apply_options, allow_empty), NULL, NULL,
+     "accept a directory without files, which removes all settings"},
+    {0},
+};
+
+/* The first finding is the error, and the others are remarks. */
+static bool check_directory(const cx_run *run, const char *directory, cx_err *err)
+{
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
+
+    cx_settings_check_tree(directory, &errors);
+    for (size_t i = 1; i < errors.count; i++) {
+        cx_conf_fail(&(cx_conf_errors){&errors.items[i], 1}, err);
+        cx_remark(run, "%s", err->message);
+    }
+    return errors.count == 0 || cx_conf_fail(&errors, err);
+}
+
+/* No error: the host may be about to join. */
+static void remark_unknown_hosts(const settings_survey *survey, const settings_file *file)
+{
+    CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
+    cx_err ignored;
+
+    if (strncmp(file->path, "services/", strlen("services/")) != 0 ||
+        !cx_conf_parse(cx_buffer_bytes(&file->content), file->path, &conf, &errors, &ignored))
+        return;
+
+    const cx_conf_node *names = cx_conf_at(cx_conf_root(conf), "hosts");
+
+    for (size_t i = 0; names != NULL && names->kind == CX_CONF_LIST && i < names->count; i++) {
+        bool is_member = false;
+
+        for (size_t at = 0; at < survey->count; at++)
+            is_member |= strcmp(survey->hosts[at].node.items->node_id, names->items[i].text) == 0;
+        if (!is_member)
+            cx_remark(survey->run, "%s:%zu: hosts: %s is not a member of the cluster", file->path,
+                      names->items[i].line, names->items[i].text);
+    }
+}
+
+static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct apply_options *option = parsed;
+    const char *directory = run->args[0], *parent = option->parent;
+    CX_AUTO(settings_files_free) settings_files files = {0};
+    CX_AUTO(settings_survey_close) settings_survey survey = {0};
+
+    if (parent != NULL && strlen(parent) != SETTINGS_ID_SIZE - 1 &&
+        (parent[0] == '\0' || parent[strspn(parent, "0123456789")] != '\0'))
+        return cx_fail(err, CX_USAGE, "--parent: %s is not the number or id of a version", parent);
+    if (option->message != NULL && strlen(option->message) > SETTINGS_MESSAGE_MAX)
+        return cx_fail(err, CX_USAGE, "--message: at most %d bytes", SETTINGS_MESSAGE_MAX);
+    if (!settings_directory_read(directory, (settings_reading){0}, &files, err) ||
+        !check_directory(run, directory, err))
+        return false;
+    if (files.count == 0 && !option->allow_empty)
+        return cx_fail(err, CX_INVALID, "%s has no settings", directory) ||
+               cx_hint(err, "--allow-empty removes all settings from the cluster");
+    if (!settings_survey_open(run, true, &survey, err) || !settings_survey_ask(&survey, false, err))
+        return false;
+    for (size_t i = 0; i < files.count; i++)
+        remark_unknown_hosts(&survey, &files.items[i]);
+    return settings_publish(run, &survey, &(settings_change){&files, parent, option->message}, err);
+}
+
+const cx_command config_apply = {
+    .name = "apply",
+    .arguments = "DIR",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .summary = "make a directory the settings of the whole cluster",
+    .description =
+        "DIR has policies/, services/, secrets/ and files/, with at most 4 MiB in all. Dot files, "
+        "editors' backups and a README are ignored. The command checks all files, signs a new "
+        "version with an owner's certificate, and waits until every living host uses it. A host "
+        "that is down is `pending`, and gets the version when it is back. Exit status 1: a host "
+        "has `failed`, and its entry says why. 75: somebody else has applied a version meanwhile, "
+        "or no majority answers.",
+    .options = options,
+    .options_size = sizeof(struct apply_options),
+    .changes = true,
+    .run = run_apply,
+};
