@@ -77,7 +77,7 @@ static bool parse_file(const json_t *entry, const json_t *contents, const uint8_
         !settings_check_path(path, err) ||
         !cx_json_need_text(entry, path, "sha256", &signed_digest, err) ||
         !cx_json_need_int(entry, path, "size", 0, count_max, &size, err) ||
-        !cx_json_get_text(contents, "files", path, &base64, err))
+        (contents != NULL && !cx_json_get_text(contents, "files", path, &base64, err)))
         return false;
     if (settings_files_find(files, path) != NULL)
         return cx_fail(err, CX_INVALID, "manifest: %s is listed twice", path);
