@@ -39,6 +39,7 @@ installed() {
     # RestrictSUIDSGID would keep the bubblewrap of Debian 13 from it. What runs the checks of services is root, to become the
     # user of each, and must not keep it from what that user may do.
     for unit in "$TREE"/lib/systemd/system/{cx-*,caxton-agents}.service; do
+        [[ $unit != */cx-settings.service ]] || continue # it runs an owner's steps, which may do all that root may
         exposure=$(systemd-analyze security --offline=yes --no-pager "$unit" | sed -n 's/.*Overall.*: \([0-9.]*\) .*/\1/p')
         [[ ${exposure/./} -lt 20 || $unit == */@(caxton-agents|cx-service-checks).service && ${exposure/./} -lt 32 ]] || fail "$unit: exposure $exposure"
     done

@@ -17,6 +17,8 @@ extern const cx_command config_history;
 extern const cx_command config_rollback;
 extern const cx_command config_opt_in;
 extern const cx_command config_opt_out;
+extern const cx_command config_follow;
+extern const cx_command config_sync;
 
 /* The node's configuration; the default file may be missing, one that was named may not. */
 CX_MUST_CHECK bool config_load(const cx_run *run, cx_config **config, cx_err *err);

@@ -53,9 +53,10 @@ static json_t *describe_member(const json_t *member)
     json_t *tags = json_copy(json_object_get(member, "tags"));
 
     if (json_object_get(tags,
-                        "api")) { /* a node's counters, which change with each of its agents */
+                        "api")) { /* a node's counters, which change with its agents and settings */
         json_object_del(tags, "agents");
         json_object_del(tags, "rev");
+        json_object_del(tags, "settings");
     }
     return json_pack("{s:O, s:s%, s:s, s:o}", "node_id", json_object_get(member, "node_id"), "host",
                      addr + brackets, (size_t)(strrchr(addr, ':') - addr) - 2 * brackets, "addr",

@@ -1,5 +1,6 @@
 #include "node.h"
 
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,13 +50,13 @@ static json_t *tags_of(void *arg)
 {
     const node_self *node = arg;
 
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o, s:o}", "role", "node", "api",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:s*}", "role", "node", "api",
                      node->config->api_advertise_addr, "stores",
                      node_hosting_can_store(node->hosting) ? "yes" : "no", "state",
                      node_state_word(node->stopping ? NODE_DRAINING : node->mode.state), "version",
                      cx_version, "agents", json_sprintf("%zu", node_agents_count(node->agents)),
-                     "rev",
-                     json_sprintf("%lld", (long long)node_registry_revision(node->registry)));
+                     "rev", json_sprintf("%lld", (long long)node_registry_revision(node->registry)),
+                     "settings", node_settings_tag(node->settings));
 }
 
 static json_t *counted_nodes(void *arg)
@@ -73,6 +74,24 @@ static void on_counted(void *arg)
         node_gossip_nodes_changed(node->gossip);
 }
 
+static void ignore_answer(const json_t *answer, const cx_err *err, void *arg)
+{
+    (void)answer, (void)err, (void)arg;
+}
+
+/* A host that has opted out announces no rank. The gossip agent keeps a tag until it is told otherwise. */
+static void on_settings(void *arg)
+{
+    node_self *node = arg;
+
+    if (node_settings_has_stale_tag(node->settings))
+        node_gossip_ask(node->gossip,
+                        json_pack("{s:s, s:[s]}", "command", "tags_unset", "keys", "settings"),
+                        ignore_answer, NULL);
+    else
+        node_gossip_tags_changed(node->gossip);
+}
+
 static void on_members(const json_t *answer, void *arg)
 {
     node_self *node = arg;
@@ -85,6 +104,7 @@ static void on_members(const json_t *answer, void *arg)
         node_held_leases_members(node->held_leases, members);
         node_starts_members(node->starts, members);
         node_hosting_members(node->hosting, members);
+        node_settings_members(node->settings, json_object_get(answer, "members"));
     }
     node_outbox_wake(node->outbox);
 }
@@ -303,6 +323,21 @@ static void on_registered(node_spec *spec, bool suspended, void *arg)
     node_agents_put(((node_self *)arg)->agents, spec, suspended);
 }
 
+/* Root may make this directory after the node has started, so only its parent can be resolved. */
+static void list_settings(const cx_config *config, cx_list *hidden)
+{
+    CX_AUTO(cx_free) char *directory = cx_settings_path(config, "");
+    CX_AUTO(cx_free) char *real = realpath(directory, NULL), *copy = cx_strdup(directory);
+    CX_AUTO(cx_free) char *parent = realpath(dirname(copy), NULL);
+
+    if (real != NULL)
+        cx_list_add(hidden, real);
+    else if (parent != NULL)
+        cx_list_take(hidden, cx_path_join(parent, basename(directory)));
+    if (!cx_list_has(hidden, "/var/lib/caxton-settings"))
+        cx_list_add(hidden, "/var/lib/caxton-settings");
+}
+
 /* What is the node's own on this host, also where another configuration is used than the host's usual one. */
 static void list_hidden(const cx_config *config, cx_list *hidden)
 {
@@ -317,6 +352,7 @@ static void list_hidden(const cx_config *config, cx_list *hidden)
         if (real != NULL && !cx_list_has(hidden, real))
             cx_list_add(hidden, real);
     }
+    list_settings(config, hidden);
 }
 
 static bool open_agents(node_self *node, cx_err *err)
@@ -443,11 +479,18 @@ static void open_outside(node_self *node)
         node_outbox_queued(node->outbox, lanes.items[i]);
 }
 
-static void open_relay(node_self *node)
+static bool open_settings(node_self *node, cx_err *err)
 {
     CX_AUTO(cx_free) char *socket_path = cx_settings_path(node->config, "socket");
 
     node->relay = node_relay_open(node->loop, socket_path);
+    return node_settings_open(&(node_settings_options){.loop = node->loop,
+                                                       .config = node->config,
+                                                       .relay = node->relay,
+                                                       .audit = node->audit,
+                                                       .changed = on_settings,
+                                                       .arg = node},
+                              &node->settings, err);
 }
 
 static void open_gossip(node_self *node)
@@ -529,7 +572,8 @@ bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_e
     if (!node_drain_open(node, err))
         return false;
     node_sharing_admit(node);
-    open_relay(node);
+    if (!open_settings(node, err))
+        return false;
     open_gossip(node);
     node->files = node_files_open(node->config, &node->log);
     on_certs(-1, 0, node);
@@ -654,6 +698,7 @@ void node_self_close(node_self *node)
     if (node->held_leases != NULL)
         node_held_leases_stop(node->held_leases);
     node_gossip_close(&node->gossip);
+    node_settings_close(&node->settings);
     node_members_close(&node->members);
     node_disks_close(&node->disks);
     node_state_limits_close(&node->state_limits);

@@ -5,10 +5,13 @@
 
 #include "base/io.h"
 #include "config/settings.h"
+#include "sync.h"
+#include "take.h"
 
 enum {
     REQUEST_MAX = 8 * 1024 * 1024 + 4096, /* the node's largest body, and what the node adds */
     READ_BYTES = 64 * 1024,
+    TAKE_SECONDS = 3 * 60,
     TRANSFER_SECONDS = 10, /* for the whole request, and for the whole answer */
 };
 
@@ -17,6 +20,8 @@ static const struct operation {
     follow_handler *handle;
     unsigned seconds_max;
 } operations[] = {
+    {"take", follow_take, TAKE_SECONDS},
+    {"sync", follow_sync, FOLLOW_SYNC_SECONDS},
     {0},
 };
 

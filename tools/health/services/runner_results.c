@@ -1,5 +1,6 @@
 /* The results of run-checks: the document, and the file that the node publishes. */
 #include <string.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/time.h"
@@ -163,6 +164,7 @@ void runner_write_results(struct runner *runner)
     runner->is_changed = false;
     runner->written_ms = cx_now_ms();
     document = runner_describe(runner);
+    json_object_set_new(document, "pid", json_integer(getpid())); /* for the node: it still runs */
     if (runner->settings_id != NULL && runner->read_error.code == CX_OK) {
         json_object_set_new(document, "settings_id", cx_json_text(runner->settings_id));
         json_object_set(document, "hosts", runner->hosts);

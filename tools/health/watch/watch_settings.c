@@ -64,22 +64,24 @@ static bool has_bad_policy(const watch_self *watch)
     return false;
 }
 
-/* The node reads this file. After a failure, the next look tries again. */
+/* The node reads this file, and waits for the watcher only if it exists: also for the first version. After a failure, the next look tries again. */
 static void publish_version(watch_self *watch)
 {
     watch_version *version = &watch->version;
+    const char *id = version->id != NULL ? version->id : "";
     CX_AUTO(cx_free) char *path = NULL, *text = NULL;
     cx_err ignored;
 
-    if (watch->options->once || version->id == NULL ||
-        is_same(version->id, version->published_id) || has_bad_policy(watch))
+    if (watch->options->once || !version->is_opted_in ||
+        (version->published_id != NULL && is_same(id, version->published_id)) ||
+        has_bad_policy(watch))
         return;
     path = cx_config_run(watch->config, "watch.settings");
-    text = cx_format("%d %s\n", (int)getpid(), version->id);
+    text = cx_format("%d %s\n", (int)getpid(), id);
     if (!cx_replace(path, 0644, cx_bytes_of(text), &ignored))
         return;
     cx_free(&version->published_id);
-    version->published_id = cx_strdup(version->id);
+    version->published_id = cx_strdup(id);
 }
 
 /* Whether a hold has ended. */

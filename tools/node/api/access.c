@@ -31,6 +31,8 @@ static bool is_allowed(const node_route *route, const cx_identity *who, const ch
 {
     if (strcmp(who->cluster, cluster) != 0)
         return false;
+    if (route->role == NODE_OWNER)
+        return who->is_owner;
     switch (who->kind) {
     case CX_IDENTITY_NODE: return route->peers || strcmp(who->name, node_id) == 0;
     case CX_IDENTITY_OPERATOR: return who->role >= route->role;
@@ -70,6 +72,8 @@ bool node_access_check(const node_route *route, const cx_identity *who, const ch
         return false;
     if (is_allowed(route, who, cluster, node_id))
         return true;
+    if (route->role == NODE_OWNER && !cx_identity_need_owner(who, err))
+        return false;
     if (route->verb != NULL)
         cx_fail(err, CX_PERMISSION, "%s may not %s", node_who(who, name), route->verb);
     else

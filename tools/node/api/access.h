@@ -12,7 +12,7 @@ struct node_call; /* call.h */
 typedef struct node_route {
     const char *method;
     const char *path; /* {id} stands for one segment */
-    cx_role role;     /* the least role that may, or NODE_NO_OPERATOR */
+    cx_role role;     /* the least role that may, NODE_NO_OPERATOR or NODE_OWNER */
     bool peers;       /* other nodes of the cluster may */
     const char *verb; /* its name in the audit log; NULL: a read, not audited when it is allowed */
     void (*handle)(struct node_call *call);
@@ -20,6 +20,8 @@ typedef struct node_route {
 
 /* Above every role: for certificates of nodes alone. */
 #define NODE_NO_OPERATOR ((cx_role)(CX_ROLE_ADMIN + 1))
+/* For owners alone: no node may, not even this one. */
+#define NODE_OWNER ((cx_role)(CX_ROLE_ADMIN + 2))
 
 enum { NODE_ROUTE_ID_SIZE = 129 };
 

@@ -11,8 +11,8 @@ static const char *const operations[] = {
     "resume", "retry",  "checkpoint", "lease",   NULL,
 };
 
-/* And what it never forbids: to enter and leave it, to hear who left the cluster, and that a job ran. */
-static const char *const always[] = {"drain", "undrain", "farewell", "beat"};
+/* And what it never forbids: to enter and leave it, to hear who left the cluster, that a job ran, and new settings. */
+static const char *const always[] = {"drain", "undrain", "farewell", "beat", "apply_settings"};
 
 const char *node_state_word(node_state state)
 {

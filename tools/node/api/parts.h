@@ -22,6 +22,7 @@
 #include "node/host/relay.h"
 #include "node/host/sampler.h"
 #include "node/host/services.h"
+#include "node/host/settings.h"
 #include "node/host/window.h"
 #include "node/leases/held_leases.h"
 #include "node/leases/leases.h"
@@ -67,6 +68,7 @@ typedef struct node_self {
     node_files *files;
     node_services *services;
     node_relay *relay;
+    node_settings *settings;
     cx_httpd *httpd;
     const node_route *routes;
     /* What other nodes see of this one changed: they are told. */

@@ -170,6 +170,7 @@ static json_t *node_figures(const node_self *node)
     json_object_set_new(json, "services", node_services_results(node->services));
     json_object_set_new(json, "beats", node_services_beats(node->services));
     json_object_set(json, "file_warnings", node_files_warnings(node->files));
+    json_object_set_new(json, "settings", node_settings_summary(node->settings));
     add_host_work(node, json);
     return json;
 }

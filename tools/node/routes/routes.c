@@ -29,6 +29,9 @@ const node_route node_routes[] = {
     {"POST", "/api/v1/cluster/reach", NODE_NO_OPERATOR, true, "reach", node_post_reach},
     {"GET", "/api/v1/cluster/crl", CX_ROLE_VIEWER, true, NULL, node_get_crl},
     {"PUT", "/api/v1/cluster/crl", CX_ROLE_OPERATOR, true, "take_crl", node_put_crl},
+    {"GET", "/api/v1/settings", CX_ROLE_VIEWER, true, NULL, node_get_settings},
+    {"PUT", "/api/v1/settings", NODE_OWNER, false, "apply_settings", node_put_settings},
+    {"GET", "/api/v1/settings/{id}", CX_ROLE_VIEWER, true, NULL, node_get_settings_version},
     {"GET", "/api/v1/registry", CX_ROLE_VIEWER, true, NULL, node_get_registry},
     /* Leases audit themselves: a renewal every few seconds is no news. */
     {"GET", "/api/v1/leases", CX_ROLE_VIEWER, true, NULL, node_get_leases},
