@@ -48,12 +48,13 @@ static json_t *describe_authority(X509 *cert, bool signs)
 {
     CX_AUTO(cx_free) char *subject = cx_cert_name_text(X509_get_subject_name(cert));
     CX_AUTO(cx_free) char *issuer = cx_cert_name_text(X509_get_issuer_name(cert));
-    char fingerprint[CX_FINGERPRINT_SIZE];
+    char fingerprint[CX_FINGERPRINT_SIZE], key_id[CX_KEY_ID_SIZE];
 
     cx_cert_fingerprint(cert, fingerprint);
-    return json_pack("{s:o, s:b, s:o, s:o, s:s}", "subject", cx_json_text(subject), "signs", signs,
-                     "not_after", cx_json_time(cx_cert_not_after_ms(cert)), "issuer",
-                     cx_json_text(issuer), "fingerprint_sha256", fingerprint);
+    cx_key_id(X509_get0_pubkey(cert), key_id);
+    return json_pack("{s:o, s:b, s:o, s:o, s:s, s:s}", "subject", cx_json_text(subject), "signs",
+                     signs, "not_after", cx_json_time(cx_cert_not_after_ms(cert)), "issuer",
+                     cx_json_text(issuer), "fingerprint_sha256", fingerprint, "key_sha256", key_id);
 }
 
 static bool print_state(cx_run *run, ca_store *store, bool changed, cx_err *err)
