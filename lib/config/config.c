@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -463,6 +462,7 @@ static void derive_settings(cx_config *config)
         config->node_id = keep_text(config, own_node_id());
     if (config->ca_url == NULL)
         config->ca_url = "";
+    config->configured_ca_url = config->ca_url;
     if (config->store == NULL)
         config->store = "";
     if (config->ca_dir == NULL)
@@ -547,26 +547,23 @@ static json_t *origin_to_json(const cx_config *config, const struct origin *orig
     case FROM_FILE: break;
     }
 
+    CX_AUTO(cx_free) char *learned = cx_settings_path(config, "ca_url");
     CX_AUTO(cx_free)
-    char *text = origin->source == LEARNED
-                     ? cx_settings_path(config, "ca_url")
-                     : cx_format("%s:%zu:%zu", config->path, origin->line, origin->column);
+    char *text = cx_format("%s:%zu:%zu", origin->source == LEARNED ? learned : config->path,
+                           origin->line, origin->column);
     return cx_json_text(text);
 }
 
-/* Where root has found the CA. If config.yaml was changed since then, its address is tried first again. */
+/* Where root has found the CA. */
 static void use_learned_ca_url(cx_config *config)
 {
     CX_AUTO(cx_free) char *path = cx_settings_path(config, "ca_url");
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     const struct setting *setting = settings;
-    struct stat learned, written;
     cx_err ignored;
 
-    if (stat(path, &learned) < 0 || !cx_settings_opted_in(config) ||
-        (config->ca_url[0] != '\0' && stat(config->path, &written) == 0 &&
-         written.st_mtime > learned.st_mtime) ||
-        !cx_read_file(path, URL_MAX, &text, &ignored) || text.size == 0)
+    if (!cx_settings_opted_in(config) || !cx_read_file(path, URL_MAX, &text, &ignored) ||
+        text.size == 0)
         return;
 
     cx_bytes line = cx_secret_line(cx_buffer_bytes(&text));
@@ -575,7 +572,7 @@ static void use_learned_ca_url(cx_config *config)
     while (setting->offset != AT(ca_url))
         setting++;
     if (line.size > 0 && set_url(config, setting, url, &ignored))
-        config->memory->origins[setting - settings].source = LEARNED;
+        config->memory->origins[setting - settings] = (struct origin){LEARNED, 1, 1};
 }
 
 /* ---- public */

@@ -14,9 +14,13 @@
 #include "base/text.h"
 #include "config/policy.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "config/share.h"
 
 enum { FILES_MAX = 2000, DEPTH_MAX = 8, REGISTRY_WAIT_MS = 10000 };
+
+const char cx_named_settings_of_node[] = "config/cluster-settings";
+const char cx_named_settings_of_service[] = "cx-service/settings";
 
 struct search {
     cx_named_files *files;
@@ -211,7 +215,7 @@ static void add_settings(struct search *search, const char *key, json_t *value)
     json_t *inner;
     size_t at;
 
-    if (json_is_string(value) && matches(key, files))
+    if (json_is_string(value) && (matches(key, files) || cx_settings_is_reference(key)))
         add_file(search, json_string_value(value));
     if (json_is_array(value) && matches(key, commands))
         add_command(search, value);
@@ -235,6 +239,30 @@ static void add_url_files(struct search *search, const char *url)
         CX_AUTO(cx_free) char *path = cx_strndup(at + 1, strcspn(at + 1, "&"));
 
         add_file(search, path);
+    }
+}
+
+/* The files of the version in force: all, or those that `only` has as keys. They are read from the version's own
+ * directory, so that an apply during the backup does not mix two versions. */
+static void add_version(struct search *search, const cx_config *config, const char *prefix,
+                        const json_t *only)
+{
+    CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config);
+    CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
+    json_t *files = json_object_get(manifest, "files"), *file;
+    size_t at;
+
+    cx_list_add(&search->covered, home);
+    json_array_append_new(files, json_pack("{s:s}", "path", "version.json"));
+    json_array_foreach (files, at, file) {
+        const char *below = cx_json_text_or_empty(file, "path");
+        CX_AUTO(cx_free) char *name = cx_path_join(prefix, below);
+        CX_AUTO(cx_free)
+        char *path =
+            cx_format("%s/trees/%s/%s", home, cx_json_text_or_empty(manifest, "id"), below);
+
+        if (only == NULL || cx_settings_has_path(config, cx_json_text_or_empty(only, below)))
+            add_item(search, path, name);
     }
 }
 
@@ -346,6 +374,7 @@ void cx_named_files_of_node(const cx_config *config, cx_named_files *files)
         if (!cx_path_is_within(search.home, covered[i]))
             cx_list_add(&search.covered, covered[i]);
     cx_list_add(&search.covered, keys);
+    add_version(&search, config, cx_named_settings_of_node, NULL);
     if (cx_exists(keys))
         cx_named_files_leave_out(files, keys, true,
                                  "the keys of the backups belong in the recovery kit");
@@ -360,8 +389,11 @@ void cx_named_files_of_node(const cx_config *config, cx_named_files *files)
     add_agents(&search, config);
 }
 
-void cx_named_files_of_service(const json_t *service, cx_named_files *files)
+void cx_named_files_of_service(const cx_config *config, const json_t *service,
+                               cx_named_files *files)
 {
+    CX_AUTO(cx_json_free)
+    json_t *named = json_pack("{s:O*}", "version.json", json_object_get(service, "source"));
     CX_AUTO(cx_free)
     char *name = cx_format("cx-service/%s.yaml", cx_json_text_or_empty(service, "service"));
     CX_AUTO(free_search)
@@ -371,6 +403,8 @@ void cx_named_files_of_service(const json_t *service, cx_named_files *files)
 
     *files = (cx_named_files){.left_out = json_array()};
     add_item(&search, search.named_by, name);
+    json_object_update(named, json_object_get(service, "references"));
+    add_version(&search, config, cx_named_settings_of_service, named);
     add_settings(&search, "", (json_t *)(uintptr_t)service);
 }
 

@@ -7,6 +7,8 @@
 
 #include "config/config.h"
 
+extern const char cx_named_settings_of_node[], cx_named_settings_of_service[]; /* see below */
+
 typedef struct cx_named_file {
     char *path;     /* on this host */
     char *name;     /* in the backup */
@@ -22,10 +24,12 @@ typedef struct cx_named_files {
 
 /* Descriptions of services, what they and the policies and config.yaml name, the programs of agents; and, if the
  * directory of config.yaml is called `caxton`, all else in it. Names are config/RELATIVE for what is below that directory,
- * else config/elsewhere/ABSOLUTE. */
+ * else config/elsewhere/ABSOLUTE. The cluster's settings in force are there whole, as config/cluster-settings/. */
 void cx_named_files_of_node(const cx_config *config, cx_named_files *files);
-/* The description, as cx-service/NAME.yaml, and what it names, as cx-service/files/ABSOLUTE. */
-void cx_named_files_of_service(const json_t *service, cx_named_files *files);
+/* The description, as cx-service/NAME.yaml, and what it names, as cx-service/files/ABSOLUTE. What it names of the cluster's
+ * settings is in cx-service/settings/, and so is their version.json if the description comes from them. */
+void cx_named_files_of_service(const cx_config *config, const json_t *service,
+                               cx_named_files *files);
 void cx_named_files_leave_out(cx_named_files *files, const char *path, bool on_purpose,
                               const char *reason);
 void cx_named_files_free(cx_named_files *files);

@@ -1,6 +1,7 @@
 /* backup: schedule, destinations, components. */
 #include <string.h>
 
+#include "base/text.h"
 #include "config/policy_rules.h"
 
 enum { DAY_MS = 86400000, HOUR_MS = 3600000, DESTINATIONS_MAX = 16, KEEP_MAX = 10000 };
@@ -147,6 +148,11 @@ static void read_s3(const cx_rule_map *map, json_t *out)
         cx_buffer_addf(&dest, "&path_style=%d", json_is_true(json_object_get(out, "path_style")));
     if (storage_class[0] != '\0')
         cx_buffer_addf(&dest, "&storage_class=%s", storage_class);
+    cx_rule_put_path(map, "credentials_file", false, out);
+    if (json_object_get(out, "credentials_file") != NULL) {
+        cx_buffer_add_text(&dest, "&credentials_file=");
+        cx_percent_add(&dest, cx_json_text_or_empty(out, "credentials_file"), true);
+    }
     CX_AUTO(cx_free) char *text = cx_buffer_take_text(&dest);
     json_object_set_new(out, "dest", cx_json_text(text));
 }
@@ -154,11 +160,12 @@ static void read_s3(const cx_rule_map *map, json_t *out)
 static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node, const char *where)
 {
     static const char *const local_keys[] = {"type", "path", NULL};
-    static const char *const s3_keys[] = {"type",     "bucket",     "region",        "prefix",
-                                          "endpoint", "path_style", "storage_class", NULL};
-    static const char *const all_keys[] = {"type",       "path",          "bucket",
-                                           "region",     "prefix",        "endpoint",
-                                           "path_style", "storage_class", NULL};
+    static const char *const s3_keys[] = {"type",          "bucket",           "region",
+                                          "prefix",        "endpoint",         "path_style",
+                                          "storage_class", "credentials_file", NULL};
+    static const char *const all_keys[] = {
+        "type",     "path",       "bucket",        "region",           "prefix",
+        "endpoint", "path_style", "storage_class", "credentials_file", NULL};
     static const char *const types[] = {"local", "s3", NULL};
     const cx_conf_node *type_node = cx_conf_at(node, "type");
     bool is_s3 = type_node != NULL && strcmp(type_node->text, "s3") == 0;

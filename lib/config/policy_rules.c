@@ -1,6 +1,7 @@
 #include "config/policy_rules.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <libgen.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -448,6 +450,17 @@ static char *resolve(const cx_rules *rules, const cx_conf_node *node, const char
     return CX_TAKE(path);
 }
 
+/* cx-config apply makes scripts executable, also where a checkout has lost their mode. */
+static bool is_executable(const char *path)
+{
+    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    char start[8] = "";
+    struct stat about;
+
+    return fstat(fd, &about) == 0 && read(fd, start, sizeof start - 1) > 0 &&
+           ((about.st_mode & S_IXUSR) != 0 || strstr(start, "#!") != NULL);
+}
+
 json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, const char *where,
                              const char *word, bool is_program)
 {
@@ -455,14 +468,14 @@ json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, co
     const char *reference = word[size] == '=' && !is_program ? word + size + 1 : word;
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_free) char *whole = NULL;
-    struct stat about;
 
     if (!cx_settings_is_reference(reference))
         return cx_json_text(word);
     path = resolve(rules, node, where, reference, !is_program);
-    if (is_program && rules->tree != NULL && stat(path, &about) == 0 &&
-        (reference[0] == 's' || (about.st_mode & S_IXUSR) == 0))
-        cx_rule_blame(rules, node, where, "a program belongs in files/, and needs chmod +x",
+    if (is_program && rules->tree != NULL && cx_exists(path) &&
+        (reference[0] == 's' || !is_executable(path)))
+        cx_rule_blame(rules, node, where,
+                      "a program belongs in files/, and begins with #! or has chmod +x",
                       "%.128s is not executable", reference);
     whole = cx_format("%.*s%s", (int)(reference - word), word, path);
     return cx_json_text(whole);

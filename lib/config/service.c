@@ -611,14 +611,15 @@ bool cx_service_load(const cx_config *config, const char *path, json_t **service
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_free) char *name = name_of(path);
+    CX_AUTO(cx_free) char *own = config != NULL ? path_of(config, name) : NULL;
 
     if (!cx_service_check_safe(path, err) || !cx_conf_read(path, &conf, &errors, err))
         return false;
-    document = cx_service_read(
-        &(cx_rules){.conf = conf,
-                    .errors = &errors,
-                    .config = config,
-                    .is_of_host = config != NULL && cx_settings_has_path(config, path)});
+    document = cx_service_read(&(cx_rules){.conf = conf,
+                                           .errors = &errors,
+                                           .config = config,
+                                           .is_of_host = own != NULL && strcmp(own, path) == 0});
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
     if (!check_programs(document, err))
@@ -644,7 +645,9 @@ bool cx_service_find(const cx_config *config, const char *name, json_t **service
 
     cx_fail(err, CX_NOT_FOUND, "this host has no service %s", name);
     return nearest != NULL ? cx_hint(err, "did you mean %s?", nearest)
-                           : cx_hint(err, "describe it in %s; share/services has examples", path);
+           : cx_settings_opted_in(config)
+               ? cx_hint(err, "caxton edit services/%s describes it", name)
+               : cx_hint(err, "describe it in %s; share/services has examples", path);
 }
 
 bool cx_services_load(const cx_config *config, json_t **services, cx_err *err)

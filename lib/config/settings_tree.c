@@ -1,17 +1,18 @@
 /* A directory of settings as a whole: the team's, or a version on this host. */
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/io.h"
-#include "base/text.h"
 #include "config/policy_rules.h"
 #include "config/settings.h"
 
-static int is_visible(const struct dirent *entry)
+static int is_yaml(const struct dirent *entry)
 {
-    return entry->d_name[0] != '.';
+    return fnmatch("*.yaml", entry->d_name, FNM_PERIOD | FNM_CASEFOLD) == 0 ||
+           fnmatch("*.yml", entry->d_name, FNM_PERIOD | FNM_CASEFOLD) == 0;
 }
 
 /* The document of one file of policies/ or services/; NULL if it has none. */
@@ -29,7 +30,7 @@ static json_t *read_file(const char *directory, const char *kind, const char *ba
 
     for (size_t i = 0; cx_policy_names[i] != NULL; i++)
         is_known |= strcmp(cx_policy_names[i], name) == 0 && suffix == base + strlen(name);
-    if (!is_known || suffix == NULL || strcmp(suffix, ".yaml") != 0) {
+    if (!is_known || strcmp(suffix, ".yaml") != 0) {
         cx_conf_errors_add(errors, path, 0, 0, "",
                            is_service ? "rename it to NAME.yaml, or remove it"
                                       : "policies are alerts.yaml, backup.yaml, health.yaml, "
@@ -52,7 +53,7 @@ static json_t *read_all(const char *directory, const char *kind, cx_conf_errors 
 {
     CX_AUTO(cx_free) char *path = cx_path_join(directory, kind);
     CX_AUTO(cx_free) struct dirent **entries = NULL;
-    int count = scandir(path, &entries, is_visible, alphasort);
+    int count = scandir(path, &entries, is_yaml, alphasort);
     json_t *documents = json_array();
 
     if (count < 0 && errno != ENOENT)

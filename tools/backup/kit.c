@@ -11,6 +11,7 @@
 #include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/settings.h"
 #include "config/share.h"
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
@@ -145,6 +146,9 @@ static char *find_recipients(const cx_run *run, const struct kit_options *option
 static void lay_out(const cx_run *run, const cx_config *config, const struct kit_options *option,
                     struct kit *kit)
 {
+    CX_AUTO(cx_free) char *version = cx_settings_current_id(config);
+    CX_AUTO(cx_free) char *tree = version != NULL ? cx_path_join("trees", version) : NULL;
+
     add_root(kit,
              option->identity != NULL ? cx_strdup(option->identity)
                                       : backup_key_path(run, backup_identity_file),
@@ -158,6 +162,8 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     add_root(kit, cx_strdup(config->path[0] != '\0' ? config->path : run->config_path),
              "config.yaml", "config");
     add_root(kit, cx_strdup(config->policy_dir), "policies", NULL);
+    if (version != NULL) /* it says where the backups are, and has the bucket's keys */
+        add_root(kit, cx_settings_path(config, tree), "cluster-settings", NULL);
     add_root(kit, backup_key_path(run, backup_sign_file), "backup/sign.key", NULL);
     add_root(kit, backup_key_path(run, backup_naming_file), "backup/naming.key", NULL);
     add_root(kit, find_recipients(run, option), "backup/recipients.txt", NULL);

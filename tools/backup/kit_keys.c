@@ -3,6 +3,7 @@
 
 #include "backup.h"
 #include "base/io.h"
+#include "config/policy.h"
 #include "repo/content.h"
 
 bool backup_identity_fits(const cx_age_identities *identities, const cx_age_recipients *recipients)
@@ -74,12 +75,12 @@ static bool try_newest(cx_repo *repo, const cx_age_identities *identities, const
 static bool try_backups(const cx_run *run, const cx_config *config, const backup_kit_keys *keys,
                         const cx_age_identities *identities, bool *is_tried, cx_err *err)
 {
-    CX_AUTO(cx_free) char *policy = cx_path_join(config->policy_dir, "backup.yaml");
+    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config);
     CX_AUTO(cx_list_free) cx_list own = {0};
     const cx_list *dests = keys->repos->count > 0 ? keys->repos : &own;
     const cx_repo_owner owner = {.cluster = config->cluster, .node_id = config->node_id};
 
-    if (dests == &own && cx_exists(policy) && !backup_policy_destinations(config, &own, err))
+    if (dests == &own && policy != NULL && !backup_policy_destinations(config, &own, err))
         cx_remark(run, "the keys were not tried on a backup: %s", err->message);
     for (size_t i = 0; i < dests->count; i++) {
         CX_AUTO(cx_repo_close) cx_repo *repo = NULL;

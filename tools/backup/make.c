@@ -497,12 +497,12 @@ static void add_settings(const cx_config *config, struct layout *layout)
         }
 }
 
-static void add_description(const json_t *service, struct layout *layout)
+static void add_description(const cx_config *config, const json_t *service, struct layout *layout)
 {
     cx_create_component *component = &layout->components[layout->count++];
 
     *component = (cx_create_component){.name = cx_manifest_description, .is_foreign = true};
-    cx_named_files_of_service(service, &layout->named);
+    cx_named_files_of_service(config, service, &layout->named);
     layout->named_roots = backup_add_named(&layout->named, component);
 }
 
@@ -536,7 +536,7 @@ static bool choose_content(const cx_config *config, const backup_repos *repos,
     }
     lay_out_files(job->content, layout);
     if (job->content->service != NULL)
-        add_description(job->content->service, layout);
+        add_description(config, job->content->service, layout);
     name = name_files(layout, &keys->naming);
     for (size_t i = 0; i < repos->count; i++)
         if (repos->items[i]->name == NULL)

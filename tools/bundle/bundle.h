@@ -73,6 +73,9 @@ bundle_collect_function bundle_collect_state, bundle_collect_metrics, bundle_col
 bundle_collect_function bundle_collect_logs, bundle_collect_config, bundle_collect_system;
 /* service.c: a service of this host */
 bundle_collect_function bundle_collect_service;
+/* The descriptions in force on this host as one list, without the arguments of their commands. */
+CX_MUST_CHECK bool bundle_add_descriptions(const cx_config *config, bundle_collector *collector,
+                                           const char *path, cx_err *err);
 
 /* The young part of a log, if it is there. A link is not followed. */
 CX_MUST_CHECK bool bundle_add_log(bundle_source *source, bundle_collector *collector,

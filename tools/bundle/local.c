@@ -14,6 +14,7 @@
 #include "base/proc.h"
 #include "base/time.h"
 #include "bundle.h"
+#include "config/settings.h"
 #include "pki/show.h"
 #include "window.h"
 
@@ -354,6 +355,32 @@ static bool add_policies(const bundle_source *source, bundle_collector *collecto
     return true;
 }
 
+/* Never secrets/ and files/: a script may hold a password in a form that the redactor does not know. */
+static bool add_settings(const cx_config *config, bundle_collector *collector, cx_err *err)
+{
+    static const char *const names[] = {"state.json",
+                                        "tags.json",
+                                        "current/version.json",
+                                        "current/policies/upgrade.yaml",
+                                        "current/policies/backup.yaml",
+                                        "current/policies/health.yaml",
+                                        "current/policies/alerts.yaml",
+                                        "current/policies/maintenance.yaml"};
+    CX_AUTO(cx_json_free) json_t *overrides = cx_settings_overrides(config);
+
+    if (!cx_settings_opted_in(config))
+        return true;
+    for (size_t i = 0; i < CX_COUNT(names); i++) {
+        CX_AUTO(cx_free) char *from = cx_settings_path(config, names[i]);
+        CX_AUTO(cx_free) char *path = cx_path_join("host/settings", names[i]);
+
+        if (!add_own_file(collector, from, path, err))
+            return false;
+    }
+    return bundle_add_json(collector, "host/settings/overrides.json", overrides, err) &&
+           bundle_add_descriptions(config, collector, "host/settings/services.json", err);
+}
+
 /* Certificates as what they say, never a key. */
 static bool add_certificates(const bundle_source *source, bundle_collector *collector, cx_err *err)
 {
@@ -381,7 +408,8 @@ bool bundle_collect_config(bundle_source *source, bundle_collector *collector, c
         bundle_failed(collector, source->config_path, &source->config_error);
     return bundle_add_json(collector, "host/config/effective.json", effective, err) &&
            add_own_file(collector, source->config_path, "host/config/config.yaml", err) &&
-           add_policies(source, collector, err) && add_certificates(source, collector, err);
+           add_policies(source, collector, err) && add_settings(source->config, collector, err) &&
+           add_certificates(source, collector, err);
 }
 
 /* ---- the host */

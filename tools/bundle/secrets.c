@@ -1,4 +1,5 @@
 /* Gives the redactor the secrets that this host knows, so that it finds them in any text. */
+#include <glob.h>
 #include <string.h>
 
 #include <sodium.h>
@@ -6,6 +7,7 @@
 #include "base/io.h"
 #include "bundle.h"
 #include "config/policy.h"
+#include "config/settings.h"
 
 extern char **environ;
 
@@ -20,6 +22,10 @@ static void add_file_secret(const char *path, cx_redactor *redactor)
     if (!cx_read_file(path, SECRET_FILE_MAX, &content, &ignored))
         return;
     cx_redactor_know(redactor, cx_buffer_bytes(&content));
+    /* Of NAME = VALUE, as in a bucket's credentials, a log has only the value. */
+    for (const char *at = (char *)content.data; at != NULL && (at = strchr(at, '=')) != NULL;
+         at += strcspn(at, "\n"))
+        cx_redactor_know(redactor, (cx_bytes){(const uint8_t *)at + 1, strcspn(at + 1, "\n")});
     sodium_memzero(content.data, content.size);
 }
 
@@ -41,6 +47,28 @@ static void add_action_secrets(const cx_config *config, cx_redactor *redactor)
                 json_is_string(value))
                 add_file_secret(json_string_value(value), redactor);
     }
+}
+
+/* Every secrets/NAME, also of the version before: its errors may still be in the logs. */
+static void add_named_secrets(const cx_config *config, cx_redactor *redactor)
+{
+    CX_AUTO(cx_free) char *local = cx_config_beside(config, "secrets/*");
+    CX_AUTO(cx_free) char *shared = cx_settings_path(config, "trees/*/secrets/*");
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    const json_t *destination;
+    glob_t found = {0};
+    size_t at;
+    cx_err ignored;
+
+    glob(local, 0, NULL, &found);
+    glob(shared, GLOB_APPEND, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++)
+        add_file_secret(found.gl_pathv[i], redactor);
+    globfree(&found);
+    if (cx_policy_load("backup", NULL, config, &policy, &ignored))
+        json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
+                            destination)
+            add_file_secret(cx_json_text_or_empty(destination, "credentials_file"), redactor);
 }
 
 /* Variables of our environment whose names look like those of secrets. */
@@ -71,5 +99,6 @@ void bundle_add_known_secrets(const cx_config *config, cx_redactor *redactor)
     }
     add_file_secret(ca_key, redactor);
     add_action_secrets(config, redactor);
+    add_named_secrets(config, redactor);
     add_environment_secrets(redactor);
 }

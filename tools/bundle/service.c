@@ -6,6 +6,7 @@
 
 #include "base/io.h"
 #include "bundle.h"
+#include "config/settings.h"
 
 enum { RESULTS_MAX = 4 * 1024 * 1024 };
 
@@ -49,7 +50,7 @@ static bool add_logs(bundle_source *source, bundle_collector *collector, const c
 /* Any argument of a command may be a password, so only its program stays. A list that is not known here counts as a command. */
 static void remove_arguments(json_t *object)
 {
-    static const char *const plain_lists[] = {"unit", "paths", "exclude", "logs", "names"};
+    static const char *const plain_lists[] = {"unit", "paths", "exclude", "logs", "names", "hosts"};
     const char *key;
     json_t *value;
 
@@ -64,13 +65,30 @@ static void remove_arguments(json_t *object)
     }
 }
 
+bool bundle_add_descriptions(const cx_config *config, bundle_collector *collector, const char *path,
+                             cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    json_t *service;
+    size_t i;
+    cx_err why;
+
+    if (!cx_services_load(config, &services, &why)) {
+        bundle_failed(collector, path, &why);
+        return true;
+    }
+    json_array_foreach (services, i, service)
+        remove_arguments(service);
+    return bundle_add_json(collector, path, services, err);
+}
+
 bool bundle_collect_service(bundle_source *source, bundle_collector *collector, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = cx_format("host/services/%s", source->service);
     CX_AUTO(cx_free) char *journal = cx_path_join(folder, "journal.log");
     CX_AUTO(cx_free) char *description = cx_path_join(folder, "description.yaml");
     CX_AUTO(cx_free) char *name = cx_format("services/%s.yaml", source->service);
-    CX_AUTO(cx_free) char *from = cx_config_beside(source->config, name);
+    CX_AUTO(cx_free) char *from = cx_settings_resolve(source->config, name);
     CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(cx_list_free) cx_list units = {0};
     const json_t *each;

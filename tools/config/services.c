@@ -5,6 +5,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/service.h"
+#include "config/settings.h"
 
 enum { CALL_MS = 10000, CALLS_MAX = 3 /* in a row: who the members are, then the nodes */ };
 
@@ -68,9 +69,13 @@ static bool list_own(const cx_run *run, json_t *entries, cx_err *err)
     } else if (!cx_services_load(config, &services, err)) {
         return false;
     }
-    json_array_foreach (services, i, service)
-        json_array_append_new(entries, make_entry(cx_json_text_or_empty(service, "service"),
-                                                  config->node_id, service));
+    json_array_foreach (services, i, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+        CX_AUTO(cx_free) char *file = cx_format("services/%s.yaml", name);
+
+        cx_settings_put_origin(config, file, service);
+        json_array_append_new(entries, make_entry(name, config->node_id, service));
+    }
     return true;
 }
 
@@ -175,7 +180,9 @@ const cx_command config_services = {
     .arguments_max = 1,
     .summary = "print what cx knows of the services of this host, or of all hosts",
     .description =
-        "Each service has a description, services/NAME.yaml beside the configuration. Exit status "
+        "Each service has a description, services/NAME.yaml beside the configuration or in the "
+        "cluster's settings. `origin` is local or settings, and `overrides` is the file of the "
+        "settings that a local one hides. Exit status "
         "1: a description can't be used, and its entry says why; or a host did not answer: "
         "see `errors`.",
     .options = options,

@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "config/named_files.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "restore.h"
 
 enum { DESCRIPTION_MAX = 1024 * 1024 };
@@ -53,7 +55,8 @@ static bool check_trust(const cx_config *config, const restore_backup *backup, c
                         "naming the key: --trusted-key FILE");
 }
 
-static bool install_files(const cx_config *config, restore_backup *backup, cx_err *err)
+static bool install_files(const cx_config *config, restore_backup *backup, const char *prefix,
+                          const char *folder, cx_err *err)
 {
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config,
@@ -64,8 +67,42 @@ static bool install_files(const cx_config *config, restore_backup *backup, cx_er
                        .node_lock_fd = -1};
 
     cx_list_add(&job.components, cx_manifest_description);
-    return restore_plan_merge(&job, "/", files_prefix, err) && restore_make_stages(&job, err) &&
+    return cx_make_folders(folder, 0755, NULL, err) &&
+           restore_plan_merge(&job, folder, prefix, err) && restore_make_stages(&job, err) &&
            restore_fill_stages(&job, err) && restore_swap(&job, err);
+}
+
+/* Adds where the files/ and secrets/ of the cluster's settings go, which this host lacks. Returns whether the backup has
+ * anything of the settings. */
+static bool list_references(const cx_config *config, const restore_backup *backup, cx_list *paths)
+{
+    bool has_any = false;
+
+    for (size_t i = 0; i < backup->index.count; i++) {
+        const cx_content_entry *entry = &backup->index.entries[i];
+        const char *below = restore_below(entry->path, cx_named_settings_of_service);
+        CX_AUTO(cx_free) char *path = NULL;
+
+        if (below == NULL || strcmp(entry->component, cx_manifest_description) != 0)
+            continue;
+        has_any = true;
+        path = cx_settings_resolve(config, below);
+        if (strcmp(below, "version.json") != 0 && !cx_exists(path))
+            cx_list_add(paths, path);
+    }
+    return has_any;
+}
+
+static bool install_references(const cx_config *config, restore_backup *backup, const char *kind,
+                               cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_path_join(cx_named_settings_of_service, kind);
+    CX_AUTO(cx_free) char *folder = cx_config_beside(config, kind);
+
+    for (size_t i = 0; i < backup->index.count; i++)
+        if (restore_below(backup->index.entries[i].path, prefix) != NULL)
+            return install_files(config, backup, prefix, folder, err);
+    return true;
 }
 
 static bool install_description(const char *from, const char *to, cx_err *err)
@@ -117,15 +154,27 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
                 backup->manifest->id);
         return cx_hint(err, "write the description again, or restore the files with --target DIR");
     }
+    restore_list_lacking_files(backup, &lacking);
+
+    bool lacks_files = lacking.count > 0,
+         is_of_settings = list_references(config, backup, &lacking);
+
+    /* A local copy would hide every later version. */
+    if (is_of_settings && cx_settings_opted_in(config)) {
+        cx_fail(err, CX_NOT_FOUND, "the cluster's settings on this host have no service %s", name);
+        return cx_hint(err, "add it with cx-config apply; --target DIR puts the saved description "
+                            "into DIR/cx-service");
+    }
     if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;
     path = cx_format("%s/%s/cx-service/%s.yaml", scratch, cx_manifest_description, name);
-    restore_list_lacking_files(backup, &lacking);
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);
     if (!check_trust(config, backup, name, path, &lacking, err) ||
-        (!run->dry_run && lacking.count > 0 && !install_files(config, backup, err)))
+        (!run->dry_run && lacks_files && !install_files(config, backup, files_prefix, "/", err)) ||
+        (!run->dry_run && (!install_references(config, backup, "files", err) ||
+                           !install_references(config, backup, "secrets", err))))
         return false;
     for (size_t i = 0; i < lacking.count; i++)
         cx_remark(run, "%s %s restored: the description names it", lacking.items[i], verb);
@@ -133,6 +182,9 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
         (!run->dry_run && !install_description(path, installed, err)))
         return cx_wrap(err, "the description in backup %s", backup->manifest->id);
     cx_remark(run, "%s %s restored from backup %s", installed, verb, backup->manifest->id);
+    if (is_of_settings)
+        cx_remark(run, "it came from the cluster's settings: remove these local copies when this "
+                       "host opts in, or they override the settings");
     remark_commands(run, *service);
     return true;
 }

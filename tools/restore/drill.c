@@ -318,7 +318,7 @@ static bool check_named_files(const struct drill *drill, const cx_config *config
     if (name == NULL)
         cx_named_files_of_node(config, &files);
     else if (cx_service_find(config, name, &service, err))
-        cx_named_files_of_service(service, &files);
+        cx_named_files_of_service(config, service, &files);
     else if (err->code != CX_NOT_FOUND) /* else it is a backup of directories */
         return false;
     for (size_t i = 0; i < files.count; i++) {

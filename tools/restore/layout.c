@@ -228,6 +228,8 @@ static bool lay_out_target(restore_job *job, cx_err *err)
             cx_path_is_within(target, job->backup->needed.items[i]))
             return cx_fail(err, CX_INVALID, "--target: %s is in %s, which the next restore needs",
                            target, job->backup->needed.items[i]);
+    if (restore_is_settings(job, target, ""))
+        return cx_fail(err, CX_INVALID, "--target: only cx-config follow writes in %s", target);
     if (!cx_exists(target)) {
         add_place(job, target, "", false);
         return true;

@@ -1,6 +1,7 @@
 /* What a restore does not bring back although it is in the repository, or although the description names it. */
 #include <string.h>
 
+#include "config/named_files.h"
 #include "restore.h"
 
 enum { LEFT_OUT_MAX = 100 };
@@ -25,6 +26,12 @@ static void add_unplaced(restore_job *job, json_t *list)
             (last != NULL && restore_below(entry->path, last) != NULL) ||
             restore_has_place(job, entry))
             continue;
+        if (restore_below(entry->path, cx_named_settings_of_node) != NULL) {
+            last = cx_named_settings_of_node;
+            add(list, "path", last,
+                "a host gets the settings from its cluster; --target DIR restores a copy");
+            continue;
+        }
         last = entry->path;
         add(list, "path", entry->path,
             job->service != NULL ? "the description does not name it; --target DIR restores it"

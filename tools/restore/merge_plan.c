@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "config/settings.h"
 #include "restore.h"
 
 const char restore_merge_name[] = ".cx-restore";
@@ -147,6 +148,18 @@ static bool add_places(const struct plan *plan, const char *prefix, cx_err *err)
     return true;
 }
 
+bool restore_is_settings(const restore_job *job, const char *folder, const char *below)
+{
+    CX_AUTO(cx_free) char *path = cx_path_join(folder, below);
+    CX_AUTO(cx_free) char *home = NULL;
+
+    if (strstr(path, "-settings") == NULL) /* spares the other entries the system calls */
+        return false;
+    home = cx_settings_path(job->config, "");
+    return strcmp(path, home) == 0 || cx_settings_has_path(job->config, path) ||
+           (cx_exists(home) && cx_path_is_within(path, home));
+}
+
 bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix, cx_err *err)
 {
     const cx_content_index *index = &job->backup->index;
@@ -166,7 +179,7 @@ bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix
         const char *below = restore_below(entry->path, prefix);
 
         if (below != NULL && cx_list_has(&job->components, entry->component) &&
-            restore_is_named(job->glob, entry->path) &&
+            restore_is_named(job->glob, entry->path) && !restore_is_settings(job, folder, below) &&
             !plan_entry(&plan, below, entry->kind == CX_TAR_FOLDER, err))
             return false;
     }

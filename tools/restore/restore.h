@@ -237,6 +237,8 @@ CX_MUST_CHECK bool restore_switch_units(const cx_run *run, const json_t *service
 CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
                                    const char *component, char **scratch, cx_err *err);
 void restore_remove_scratch(char **path);
+/* Whether FOLDER/BELOW is in DATA_DIR-settings. No restore writes there: root's trust never comes from a backup. */
+bool restore_is_settings(const restore_job *job, const char *folder, const char *below);
 char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
 /* Adds the files that the description in the backup names, that the backup has, and that this host lacks. */
 void restore_list_lacking_files(const restore_backup *backup, cx_list *paths);

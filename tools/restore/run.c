@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "restore.h"
 
 enum { REMARKS_MAX = 10 };
@@ -219,9 +220,15 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
 
 static void remark_result(const cx_run *run, const restore_job *job, const json_t *left_out)
 {
+    CX_AUTO(cx_json_free)
+    json_t *overrides = job->target == NULL ? cx_settings_overrides(job->config) : NULL;
     const json_t *item;
     size_t at;
 
+    /* A backup from before the host opted in brings its local policies back. */
+    json_array_foreach (overrides, at, item)
+        cx_remark(run, "%s overrides the cluster's settings; remove it to use them",
+                  json_string_value(item));
     for (size_t i = 0; i < job->place_count; i++)
         if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
             cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
@@ -248,7 +255,8 @@ static char *clean_path(const char *path)
 
 static bool has_description(const cx_config *config, const char *service)
 {
-    CX_AUTO(cx_free) char *path = restore_description_path(config, service);
+    CX_AUTO(cx_free) char *name = cx_format("services/%s.yaml", service);
+    CX_AUTO(cx_free) char *path = cx_settings_resolve(config, name);
 
     return cx_exists(path);
 }

@@ -80,7 +80,9 @@ static restore_place *find_place(restore_job *job, const char *component, const 
         const char *rest = path_below(place, path);
 
         if (rest == NULL || (job->target == NULL && place->is_data != restore_is_data(component)) ||
-            (found != NULL && strlen(found->prefix) >= strlen(place->prefix)))
+            (found != NULL && strlen(found->prefix) >= strlen(place->prefix)) ||
+            restore_is_settings(job, place->merged_into != NULL ? place->merged_into : place->path,
+                                rest))
             continue;
         found = place;
         *below = rest;

@@ -11,6 +11,16 @@ struct cx_dest {
     bool may_be_new;
 };
 
+/* What a host remembers of a repository is filed under its name, so where the keys are is no part of the name. */
+static char *name_of_bucket(const char *url)
+{
+    const char *option = strstr(url, "&credentials_file=");
+
+    if (option == NULL)
+        return cx_strdup(url);
+    return cx_format("%.*s%s", (int)(option - url), url, option + 1 + strcspn(option + 1, "&"));
+}
+
 bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
 {
     bool is_s3 = strncmp(text, "s3://", 5) == 0;
@@ -31,7 +41,8 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
     if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err))
         return cx_wrap(err, "destination %s", text);
     *dest = cx_alloc(1, sizeof **dest);
-    **dest = (cx_dest){.kind = kind, .self = self, .name = cx_strdup(text)};
+    **dest = (cx_dest){
+        .kind = kind, .self = self, .name = is_s3 ? name_of_bucket(text) : cx_strdup(text)};
     return true;
 }
 

@@ -16,9 +16,11 @@ typedef struct cx_s3_place {
     char *access_key, *secret_key, *session_token; /* the token may be NULL */
     char *storage_class;                           /* of bulk data; NULL: the bucket's default */
     char *ca_file;                                 /* NULL: the system's */
+    char *credentials_file;                        /* NULL: the URL names none */
 } cx_s3_place;
 
-/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1&storage_class=…". Credentials from AWS_ACCESS_KEY_ID,
+/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1&storage_class=…&credentials_file=…".
+ * Credentials only from credentials_file if it is given. Else from AWS_ACCESS_KEY_ID,
  * AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, else from the file aws-credentials in
  * $CREDENTIALS_DIRECTORY, $AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials (profile $AWS_PROFILE,
  * else default). Without an endpoint in the URL $AWS_ENDPOINT_URL_S3 is used, else $AWS_ENDPOINT_URL,
@@ -28,7 +30,7 @@ void cx_s3_place_free(cx_s3_place *place);
 /* Reads the credentials again, as cx_s3_place_parse does. True when the place has other ones now. */
 bool cx_s3_renew_credentials(cx_s3_place *place);
 /* The keys of one profile of a credentials file; those that it does not have stay as they are. INVALID when one
- * can't be a key. */
+ * can't be a key. With profile NULL: the keys in [default] and before any section, also in upper case. */
 CX_MUST_CHECK bool cx_s3_read_credentials(cx_bytes file, const char *profile, cx_s3_place *place,
                                           cx_err *err);
 

@@ -63,9 +63,12 @@ static bool set_option(cx_s3_place *place, const char *name, size_t name_size, c
         }
         cx_free(&place->storage_class);
         place->storage_class = CX_TAKE(owned);
+    } else if (name_size == 16 && memcmp(name, "credentials_file", 16) == 0) {
+        cx_free(&place->credentials_file);
+        place->credentials_file = CX_TAKE(owned);
     } else {
         cx_fail(err, CX_USAGE, "%.*s: no such option", (int)name_size, name);
-        return cx_hint(err, "endpoint, region, path_style, storage_class");
+        return cx_hint(err, "endpoint, region, path_style, storage_class, credentials_file");
     }
     return true;
 }
@@ -148,10 +151,10 @@ static bool read_pair(char *line, const char **name, const char **value)
 /* Keys become headers of a request: a line break in one would begin another. */
 static bool set_credential(cx_s3_place *place, const char *name, const char *value, cx_err *err)
 {
-    char **to = strcmp(name, "aws_access_key_id") == 0       ? &place->access_key
-                : strcmp(name, "aws_secret_access_key") == 0 ? &place->secret_key
-                : strcmp(name, "aws_session_token") == 0     ? &place->session_token
-                                                             : NULL;
+    char **to = strcasecmp(name, "aws_access_key_id") == 0       ? &place->access_key
+                : strcasecmp(name, "aws_secret_access_key") == 0 ? &place->secret_key
+                : strcasecmp(name, "aws_session_token") == 0     ? &place->session_token
+                                                                 : NULL;
 
     if (to == NULL)
         return true;
@@ -168,8 +171,9 @@ bool cx_s3_read_credentials(cx_bytes file, const char *profile, cx_s3_place *pla
 {
     char *text = cx_strndup((const char *)file.data, file.size);
     size_t text_size = text == NULL ? 0 : strlen(text);
-    bool is_ours = false, is_right = true;
+    bool is_ours = profile == NULL, is_right = true;
 
+    profile = profile != NULL ? profile : "default";
     for (char *line = text, *next; line != NULL && is_right; line = next) {
         const char *name, *value;
         size_t size;
@@ -212,17 +216,17 @@ static char *credentials_path(void)
 
 static bool read_credentials_file(cx_s3_place *place, cx_err *err)
 {
-    const char *profile = get_variable("AWS_PROFILE");
-    CX_AUTO(cx_free) char *path = credentials_path();
+    const char *named = place->credentials_file, *chosen = get_variable("AWS_PROFILE");
+    const char *profile = named != NULL ? NULL : chosen != NULL ? chosen : "default";
+    CX_AUTO(cx_free) char *path = named != NULL ? cx_strdup(named) : credentials_path();
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     bool is_right;
 
-    if (path == NULL || !cx_exists(path))
+    if (named == NULL && (path == NULL || !cx_exists(path)))
         return true;
     if (!cx_read_file(path, CREDENTIALS_MAX, &text, err))
         return false;
-    is_right = cx_s3_read_credentials(cx_buffer_bytes(&text), profile != NULL ? profile : "default",
-                                      place, err);
+    is_right = cx_s3_read_credentials(cx_buffer_bytes(&text), profile, place, err);
     if (text.size > 0)
         explicit_bzero(text.data, text.size);
     return is_right || cx_wrap(err, "%s", path);
@@ -234,7 +238,7 @@ static bool read_credentials(cx_s3_place *place, cx_err *err)
     const char *secret_key = get_variable("AWS_SECRET_ACCESS_KEY");
     const char *token = get_variable("AWS_SESSION_TOKEN");
 
-    if (access_key != NULL && secret_key != NULL)
+    if (place->credentials_file == NULL && access_key != NULL && secret_key != NULL)
         return set_credential(place, "aws_access_key_id", access_key, err) &&
                set_credential(place, "aws_secret_access_key", secret_key, err) &&
                (token == NULL || set_credential(place, "aws_session_token", token, err));
@@ -242,8 +246,15 @@ static bool read_credentials(cx_s3_place *place, cx_err *err)
         return false;
     if (place->access_key != NULL && place->secret_key != NULL)
         return true;
+    if (place->credentials_file != NULL)
+        return cx_fail(err, CX_UNAUTHENTICATED, "%s has no S3 credentials",
+                       place->credentials_file) ||
+               cx_hint(
+                   err,
+                   "write two lines: aws_access_key_id = KEY and aws_secret_access_key = SECRET");
     cx_fail(err, CX_UNAUTHENTICATED, "there are no S3 credentials");
-    return cx_hint(err, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials");
+    return cx_hint(err, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials, or "
+                        "credentials_file in backup.yaml");
 }
 
 /* ---- public */
@@ -290,6 +301,7 @@ void cx_s3_place_free(cx_s3_place *place)
     cx_free_secret(&place->session_token);
     cx_free(&place->storage_class);
     cx_free(&place->ca_file);
+    cx_free(&place->credentials_file);
     *place = (cx_s3_place){0};
 }
 
@@ -305,7 +317,8 @@ static bool swap_key(char **key, char **other)
 
 bool cx_s3_renew_credentials(cx_s3_place *place)
 {
-    CX_AUTO(cx_s3_place_free) cx_s3_place fresh = {0};
+    CX_AUTO(cx_s3_place_free)
+    cx_s3_place fresh = {.credentials_file = cx_strdup(place->credentials_file)};
     bool differs;
     cx_err ignored;
 
