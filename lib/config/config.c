@@ -462,7 +462,6 @@ static void derive_settings(cx_config *config)
         config->node_id = keep_text(config, own_node_id());
     if (config->ca_url == NULL)
         config->ca_url = "";
-    config->configured_ca_url = config->ca_url;
     if (config->store == NULL)
         config->store = "";
     if (config->ca_dir == NULL)

@@ -1,13 +1,16 @@
 /* check: everything that is wrong with configuration files and policies. */
 #include <glob.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/io.h"
 #include "commands.h"
 #include "config/policy.h"
 #include "config/policy_strays.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "health/watcher.h"
+#include "settings/directory.h"
 
 static void add_services(const cx_config *config, cx_list *files)
 {
@@ -93,6 +96,38 @@ static bool check_file(const cx_config *config, const char *path, cx_conf_errors
     return true;
 }
 
+/* A team's directory is judged as apply judges it: nothing of this host counts. Adds its YAML files to `files`. */
+static void check_directory(const char *directory, cx_list *files, cx_conf_errors *errors)
+{
+    static const char *const kinds[] = {"policies", "services"};
+    CX_AUTO(settings_files_free) settings_files content = {0};
+    cx_err refusal;
+
+    if (!settings_directory_read(directory, (settings_reading){0}, &content, &refusal))
+        cx_conf_errors_add(errors, directory, 0, 0, "", refusal.hint, "%s", refusal.message);
+    cx_settings_check_tree(directory, errors);
+    for (size_t i = 0; i < CX_COUNT(kinds); i++) {
+        CX_AUTO(cx_free) char *pattern = cx_format("%s/%s/*.yaml", directory, kinds[i]);
+        glob_t found = {0};
+
+        if (glob(pattern, 0, NULL, &found) == 0)
+            for (size_t j = 0; j < found.gl_pathc; j++)
+                cx_list_add(files, found.gl_pathv[j]);
+        globfree(&found);
+    }
+}
+
+static void put_settings(const cx_config *config, json_t *result)
+{
+    CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config);
+
+    if (manifest != NULL)
+        json_object_set_new(result, "settings",
+                            json_pack("{s:I, s:o}", "version",
+                                      (json_int_t)cx_json_int_or_zero(manifest, "version"),
+                                      "overrides", cx_settings_overrides(config)));
+}
+
 static bool check_files(cx_run *run, const void *parsed, cx_err *err)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
@@ -106,13 +141,21 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     (void)parsed;
     if (!config_load(run, &config, &reported_later))
         config = NULL;
-    for (size_t i = 0; i < run->arg_count; i++)
-        cx_list_add(&files, run->args[i]);
     if (run->arg_count == 0)
         add_own_files(run, config, &files, &errors, warnings);
     for (size_t i = 0; i < files.count; i++)
         if (!check_file(config, files.items[i], &errors, err))
             return false;
+    for (size_t i = 0; i < run->arg_count; i++) {
+        struct stat about;
+
+        if (stat(run->args[i], &about) == 0 && S_ISDIR(about.st_mode))
+            check_directory(run->args[i], &files, &errors);
+        else if (check_file(config, run->args[i], &errors, err))
+            cx_list_add(&files, run->args[i]);
+        else
+            return false;
+    }
     checked = json_array();
     for (size_t i = 0; i < files.count; i++) {
         CX_AUTO(cx_json_free)
@@ -127,18 +170,22 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
                        cx_conf_errors_to_json(&errors), "files", checked);
     if (json_array_size(warnings) > 0)
         json_object_set(result, "warnings", warnings);
+    if (run->arg_count == 0 && config != NULL)
+        put_settings(config, result);
     return cx_emit(run, result, err);
 }
 
 const cx_command config_check = {
     .name = "check",
-    .arguments = "[FILE…|-]",
+    .arguments = "[FILE…|DIR|-]",
     .summary = "report everything that is wrong in configuration files and policies",
     .description =
         "A file with the top-level key of a policy, or with its name (backup.yaml), is "
-        "checked as that policy, any other as a node's configuration. Without FILE: the "
-        "node's configuration, the policies in its policy_dir, and the "
-        "descriptions of services, also who may write them. Exit 1 when something is wrong. "
+        "checked as that policy, any other as a node's configuration. DIR is a directory of "
+        "settings, as cx-config apply takes it; that check needs no cluster. Without FILE: the "
+        "node's configuration, the policies in force, and the "
+        "descriptions of services, also who may write them; `settings` has the version of the "
+        "cluster's settings, and the local files that override it. Exit 1 when something is wrong. "
         "`warnings` are probable mistakes in files that are used all the same.",
     .run = check_files,
 };

@@ -40,7 +40,7 @@ alerts:
     actions.NAME.timeout: How long one attempt may take; for mail, each step.
     actions.NAME.retries: How many more attempts are made before another receiver is notified instead.
     actions.NAME.send_resolved: Whether the receiver is also notified when an alert ends.
-    actions.NAME.command: {type: command, is: "A program, by its absolute path, that gets the alert as JSON on stdin."}
+    actions.NAME.command: {type: command, is: "A program, by its absolute path or as `files/NAME`, that gets the alert as JSON on stdin."}
     actions.NAME.url: Where the alert is sent; a webhook or ntfy may have `url_file` instead.
     actions.NAME.url_file: A file with the URL, for one that is a secret.
     actions.NAME.token_file: A file with a bearer token.
@@ -104,6 +104,7 @@ backup:
     destinations[].endpoint: The server, if it is not Amazon's.
     destinations[].path_style: Whether the bucket stands in the URL's path and not in its host name; with `endpoint` the default is `true`.
     destinations[].storage_class: The storage class of new objects.
+    destinations[].credentials_file: {default: "the `AWS_` variables, or `~/.aws/credentials`", is: "A file with the lines `aws_access_key_id = KEY` and `aws_secret_access_key = SECRET`."}
     components: What a backup of the node contains.
 
 upgrade:
@@ -157,6 +158,8 @@ service:
     certificate: {certificate: /certificate, key: /key}
   same: {'^checks\.\w+': checks.NAME, '^backup\.streams\.\w+': backup.streams.FILE}
   keys:
+    hosts: {type: "node ids, or `{tag: KEY=VALUE}`", default: every host, is: "The hosts that have this service; a host gets its tags from `tags` in config.yaml."}
+    steps_by: Who may order the steps of a rolling change of this service without ssh.
     unit: {type: text or list, is: The systemd units that must run; `nginx` means `nginx.service`.}
     user: The user who runs the checks and the commands that don't need root.
     ready_within: For so long after a start a failing check does not count, and a rolling restart waits for the checks.
