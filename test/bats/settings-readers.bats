@@ -38,6 +38,12 @@ os.setxattr(sys.argv[1], "system.posix_acl_access", struct.pack("<I", 2) + b"".j
 END
 }
 
+# The node that a drill starts needs a certificate.
+make_certificates() {
+    cx-ca init --quiet --cluster prod --ca-dir "$PWD/etc/ca"
+    cx-ca issue --quiet --ca-dir "$PWD/etc/ca" --node-id web-1 --output "$PWD/etc/certs"
+}
+
 # A service whose commands need a program and a secret of the settings.
 describe_shop() {
     echo sesame-of-the-shop >team/secrets/shop
@@ -174,6 +180,7 @@ team/services/db.yaml:4:resume"
     run -0 cx-restore run --quiet --service shop
     assert_json .left_out '[]'
     assert_equal "$(cat src/a loaded)" $'first\nsesame-of-the-shop\nsesame-of-the-shop'
+    make_certificates
     cx-restore drill --quiet --name shop
 
     rm team/services/shop.yaml
@@ -218,6 +225,7 @@ team/services/db.yaml:4:resume"
     assert_error invalid
 }
 
+# bats test_tags=long
 @test "credentials_file gives every command the bucket's keys" {
     local address
     address=$(free_loopback):$(free_port)
@@ -235,6 +243,7 @@ team/services/db.yaml:4:resume"
     cx-backup status --quiet
     cx-backup prune --quiet
     cx-restore run --quiet --service shop --target out
+    make_certificates
     cx-restore drill --quiet --name shop
 
     echo nothing >team/secrets/s3
