@@ -272,6 +272,7 @@ static const struct {
     {"backup_age", "caxton runbook backup-failure"},
     {"backup", "caxton runbook backup-failure"},
     {"renewal", "caxton runbook certificate-expiry {subject}"},
+    {"settings", "cx-config status"},
     {"service_critical", "caxton runbook service-down {subject}"},
     {"service_warning", "caxton runbook service-down {subject}"},
     {"service_backup", "cx-backup create --service {subject}"},
@@ -423,7 +424,8 @@ static const struct built_in {
     {"store_on_one_disk", "warning", "store_standby", 300000,
      "the shared store has no synchronous standby: a message is lost when its one disk is"},
     {"policies_differ", "warning", "policy_consistency", 600000,
-     "the hosts have different alerts.yaml or health.yaml: copy the same files to every host"},
+     "the hosts have different alerts.yaml or health.yaml: cx-config apply gives every host the "
+     "same"},
     /* Somebody may be setting the timers up. */
     {"backup_failed", "warning", "backup", 30000,
      "backups are set up, and the last one has failed or is overdue, or their timer is missing"},
@@ -431,6 +433,11 @@ static const struct built_in {
      "the renewal of the node's certificate has failed, or its timer is missing"},
     {"timer_failed", "warning", "timers", 30000,
      "a timer of cx is missing or stopped, or its last run has failed"},
+    /* Somebody may be opting the hosts in, or restarting the CA's host. */
+    {"settings_not_in_force", "warning", "settings", 120000,
+     "a host does not use the cluster's newest settings, or they name a host that does not exist"},
+    {"ca_unreachable", "warning", "ca_reachable", 600000,
+     "a host can't reach the certificate authority: it can't renew its certificate"},
 };
 
 static bool has_name(const json_t *names, const char *name)

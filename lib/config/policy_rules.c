@@ -48,6 +48,8 @@ static const struct subject {
     {"timers", CX_SUBJECT_NODE, "timers", true},
     {"renewal", CX_SUBJECT_NODE, "", true},
     {"backup", CX_SUBJECT_NODE, "", true},
+    {"settings", CX_SUBJECT_NODE, "", true},
+    {"ca_reachable", CX_SUBJECT_NODE, "", true},
     {"watcher", CX_SUBJECT_NODE, "", true},
     {"alert_delivery", CX_SUBJECT_NODE, "alerts", true},
     {"agent_responsiveness", CX_SUBJECT_AGENT, "seconds", false},

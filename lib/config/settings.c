@@ -106,6 +106,16 @@ json_t *cx_settings_state(const cx_config *config)
     return read_object(config, "state.json");
 }
 
+bool cx_settings_has_synced(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *state = cx_settings_state(config);
+    char boot_id[40];
+
+    cx_boot_id(boot_id);
+    return json_is_string(json_object_get(state, "synced_at")) &&
+           strcmp(cx_json_text_or_empty(state, "boot_id"), boot_id) == 0;
+}
+
 char *cx_settings_file(const cx_config *config, const char *name)
 {
     CX_AUTO(cx_free) char *current = cx_settings_path(config, "current");

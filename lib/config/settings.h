@@ -24,6 +24,8 @@ char *cx_settings_current_id(const cx_config *config);
 json_t *cx_settings_current(const cx_config *config);
 /* state.json; NULL if it is missing or unreadable. New reference. */
 json_t *cx_settings_state(const cx_config *config);
+/* Whether the follower's first sync since its start, in this boot, has ended. */
+bool cx_settings_has_synced(const cx_config *config);
 /* The path of a file of the version in force, such as "policies/alerts.yaml", by way of `current`. NULL only if it is
  * certain that there is no such file. Caller owns. */
 char *cx_settings_file(const cx_config *config, const char *name);

@@ -131,7 +131,7 @@ groups:
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "policies_differ on {{ $labels.job }}"
-          description: "the hosts have different alerts.yaml or health.yaml: copy the same files to every host"
+          description: "the hosts have different alerts.yaml or health.yaml: cx-config apply gives every host the same"
       - alert: backup_failed
         expr: "max by (job, node_id) ((cx_check_status{name=\"backup\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 30s
@@ -155,6 +155,21 @@ groups:
         annotations:
           summary: "timer_failed on {{ $labels.node_id }}"
           description: "a timer of cx is missing or stopped, or its last run has failed"
+      - alert: settings_not_in_force
+        expr: "max by (job, node_id) ((cx_check_status{name=\"settings\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 2m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "settings_not_in_force on {{ $labels.node_id }}"
+          description: "a host does not use the cluster's newest settings, or they name a host that does not exist"
+          runbook: "cx-config status"
+      - alert: ca_unreachable
+        expr: "max by (job, node_id) ((cx_check_status{name=\"ca_reachable\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 10m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "ca_unreachable on {{ $labels.node_id }}"
+          description: "a host can't reach the certificate authority: it can't renew its certificate"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

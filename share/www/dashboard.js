@@ -160,7 +160,8 @@ function fillNode(element, row) {
   const latency = figures.latency_ms || {};
   setText(more, row.figures
     ? [textOf(figures.version) && `cx ${textOf(figures.version)}`,
-       numberOf(latency.p99) !== null && `p99 ${latencyWords(latency.p99)}`].filter((part) => part).join(' · ')
+       numberOf(latency.p99) !== null && `p99 ${latencyWords(latency.p99)}`,
+       row.overrides.length && `local overrides: ${row.overrides.join(', ')}`].filter((part) => part).join(' · ')
     : '');
   element.title = textOf(row.member.addr);
 }
@@ -174,7 +175,9 @@ function nodeRows() {
   }
   return listOf(state.members).map((member) => {
     const id = textOf(member.node_id);
-    return { id, member, figures: figures.get(id), tone: nodeTone(member, figures.get(id)),
+    const settings = listOf(state.checks).find((check) => check.name === 'settings' && check.node_id === id) || {};
+    return { id, member, overrides: listOf(settings.overrides).map((path) => textOf(path).split('/').slice(-2).join('/')),
+      figures: figures.get(id), tone: nodeTone(member, figures.get(id)),
       checks: (checks.get(id) || []).filter((check) => check.status !== 'unknown') };
   }).sort((a, b) => natural.compare(a.id, b.id));
 }
@@ -395,7 +398,9 @@ function verdict(rows) {
 function render() {
   const rows = nodeRows();
   const [tone, words] = verdict(rows);
-  const errors = listOf(state.errors).map(textOf);
+  // A check of the settings that is about no node has no card to stand on.
+  const unplaced = listOf(state.checks).filter((check) => check.name === 'settings' && check.scope === 'cluster');
+  const errors = [...listOf(state.errors), ...unplaced.map((check) => check.message)].map(textOf);
   setText(byId('cluster'), textOf(state.cluster));
   setText(byId('verdict'), words);
   setTone(byId('verdict'), tone);

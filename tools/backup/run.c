@@ -8,9 +8,11 @@
 #include "base/interrupt.h"
 #include "base/time.h"
 #include "config/service.h"
+#include "config/settings.h"
 #include "repo/schedule.h"
 
 enum { DESTINATIONS_MAX = 16, WAIT_MS = 10 * 60 * 1000 };
+enum { SETTINGS_SYNC_MS = 30 * 1000, FOLLOWER_START_MS = 5 * 1000 };
 
 struct run_options {
     const char *policy;
@@ -418,6 +420,35 @@ static bool run_services(const struct session *like, struct outcome *outcome, cx
     return true;
 }
 
+/* At a boot, a timer may fire before the follower listens, or while its first sync still waits for a majority. The wait is
+ * bounded: a backup by an old policy is better than none. */
+static bool await_settings(const cx_run *run, const cx_config *config, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *request = json_pack("{s:s}", "op", "sync"), *answer = NULL;
+    int64_t started_ms = cx_now_ms();
+    cx_err why = {0};
+
+    if (run->dry_run || !cx_settings_opted_in(config))
+        return true;
+    while (answer == NULL || !cx_settings_has_synced(config)) {
+        int64_t waited_ms = cx_now_ms() - started_ms;
+
+        if (cx_interrupted())
+            return cx_fail(err, CX_INTERRUPTED, "interrupted");
+        if (answer == NULL &&
+            cx_settings_ask(config, request, SETTINGS_SYNC_MS - waited_ms, &answer, &why))
+            continue;
+        if (answer != NULL ? waited_ms >= SETTINGS_SYNC_MS
+                           : why.code != CX_UNAVAILABLE || waited_ms >= FOLLOWER_START_MS) {
+            cx_remark(run, "this host may lack the newest settings: %s",
+                      answer != NULL ? "no majority of the nodes has answered" : why.message);
+            break;
+        }
+        usleep(100 * 1000);
+    }
+    return true;
+}
+
 static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct run_options *option = parsed;
@@ -430,7 +461,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     json_t *document = json_pack("{s:b, s:b, s:n, s:o}", "ok", false, "changed", false, "type",
                                  "destinations", outcome.destinations);
 
-    if (!backup_config(run, &config, err) ||
+    if (!backup_config(run, &config, err) || !await_settings(run, config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;

@@ -245,6 +245,8 @@ checks:
   backup: Whether the last backup has worked and is not overdue, and its timer runs; only where backups are set up.
   renewal: Whether the timer that renews the node's certificate runs, and its last run has worked.
   timers: The same for the other timers of cx.
+  settings: "Warns when a host has another version of the cluster's settings than the newest ({{time SETTINGS_GRACE_MS}} after an apply or a start), could not apply it, has not opted in, does not run `cx-config follow`, or lacks a service that they give it; and when a name or tag in `hosts:` fits no node. It names the local files that override the settings, which are no fault. Only in clusters with settings."
+  ca_reachable: Warns when a host that has opted in has not reached the CA for {{time CA_GRACE_MS}}.
   configuration: Whether the certificates, keys, configuration and policies on disk can be loaded.
   watcher: Whether the host runs its watcher.
   alert_delivery: Whether the receivers accept the alerts of the host's watcher.

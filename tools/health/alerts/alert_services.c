@@ -112,6 +112,27 @@ static void add_worst(json_t *looks, const json_t *check, const char *service)
         json_array_append_new(json_object_get(look, "parts"), cx_json_text(part));
 }
 
+/* An alert about a check that was taken out of the description must end. */
+static void clear_removed_checks(const cx_alert_rules *rules, const json_t *checks,
+                                 const char *service, json_t *looks)
+{
+    size_t size = strlen(service), at;
+    const json_t *check;
+
+    for (size_t i = 0; i < rules->count; i++) {
+        const char *name = rules->items[i].condition.name;
+        bool is_removed = strncmp(name, service, size) == 0 && name[size] == '.';
+
+        /* A check with the bare name of the service says that its description can't be read. */
+        for (at = 0; is_removed && (check = json_array_get(checks, at)) != NULL; at++)
+            is_removed = strcmp(cx_json_text_or_empty(check, "name"), name) != 0 &&
+                         strcmp(cx_json_text_or_empty(check, "name"), service) != 0;
+        if (is_removed)
+            json_array_append_new(looks,
+                                  check_of(name, service, "ok", "no host has this check any more"));
+    }
+}
+
 static void look_at_service(const cx_alert_rules *rules, const json_t *checks, const char *service,
                             json_t *looks)
 {
@@ -137,6 +158,7 @@ static void look_at_service(const cx_alert_rules *rules, const json_t *checks, c
             add_failure(strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other,
                         check, own);
     }
+    clear_removed_checks(rules, checks, service, looks);
     json_array_append_new(
         looks, look_of("service_critical", service, &critical, "critical", "no check is critical"));
     json_array_append_new(looks,

@@ -3,6 +3,7 @@
 
 #include "alert_private.h"
 #include "base/rendezvous.h"
+#include "health/checks/check.h"
 
 static cx_alert_ability ability_of_action(const cx_alert_rules *rules, const char *action,
                                           const cx_list *failing)
@@ -50,16 +51,28 @@ bool cx_alerts_is_watching(const cx_alerts *alerts, const cx_list *watchers, con
     return strcmp(node_id, alerts->self) == 0 || cx_list_has(watchers, node_id);
 }
 
+/* The higher, the better. A host that lacks the newest settings may have old receivers, so an alert about that is
+ * sent by another host if one is just as able. */
+static int suitability(const cx_alerts *alerts, const cx_alert_rule *rule, const cx_alert *alert,
+                       const char *node_id)
+{
+    bool is_in_doubt = rule != NULL && strcmp(node_id, alert->subject) == 0 &&
+                       strcmp(rule->condition.name, cx_check_name(CX_CHECK_SETTINGS)) == 0;
+
+    return 2 * (int)cx_alerts_ability(alerts, node_id, alert->name) - is_in_doubt;
+}
+
 /* Among watchers that are alike, this is the choice that 0.2.0 and older make, too. */
-static bool is_chosen(const cx_alerts *alerts, const cx_alert *alert, const cx_list *watchers)
+static bool is_chosen(const cx_alerts *alerts, const cx_alert_rule *rule, const cx_alert *alert,
+                      const cx_list *watchers)
 {
     CX_AUTO(cx_free) const char **names = cx_alloc(watchers->count + 1, sizeof *names);
-    cx_alert_ability own = cx_alerts_ability(alerts, alerts->self, alert->name);
+    int own = suitability(alerts, rule, alert, alerts->self);
     size_t count = 0;
 
     names[count++] = alerts->self;
     for (size_t i = 0; i < watchers->count; i++) {
-        cx_alert_ability other = cx_alerts_ability(alerts, watchers->items[i], alert->name);
+        int other = suitability(alerts, rule, alert, watchers->items[i]);
 
         if (other > own)
             return false;
@@ -88,5 +101,5 @@ bool cx_alerts_is_teller(const cx_alerts *alerts, const cx_alert_rule *rule, con
             cx_alerts_ability(alerts, alerts->self, alert->name))
             return false;
     }
-    return is_chosen(alerts, alert, watchers);
+    return is_chosen(alerts, rule, alert, watchers);
 }

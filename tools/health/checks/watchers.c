@@ -144,10 +144,13 @@ static void check_policies(const struct census *census, json_t *checks)
     if (json_object_size(census->alerts) == 1)
         add_difference("a setting of the actions in alerts.yaml", census->actions, &message);
     add_difference("backup.yaml", census->backup, &message);
-    if (message.size == 0)
+    if (message.size == 0) {
         add_check("policy_consistency", FINE, "the hosts have the same policies", checks);
-    else
-        add_check("policy_consistency", weight, (const char *)message.data, checks);
+        return;
+    }
+    cx_buffer_add_text(
+        &message, ": keep one copy for all hosts, and no local ones, with `cx-config apply DIR`");
+    add_check("policy_consistency", weight, (const char *)message.data, checks);
 }
 
 static void check_receivers(const struct census *census, json_t *checks)
@@ -162,12 +165,12 @@ static void check_receivers(const struct census *census, json_t *checks)
     if (logs[0] != '\0')
         cx_buffer_addf(&message,
                        "critical alerts go only to the log on %s: set page_oncall in "
-                       "policies/alerts.yaml",
+                       "policies/alerts.yaml, then `cx-config apply DIR`",
                        logs);
     if (warnings[0] != '\0')
         cx_buffer_addf(&message,
                        "%swarnings, such as a failed backup, go only to the log on %s: set "
-                       "send_alert in policies/alerts.yaml",
+                       "send_alert in policies/alerts.yaml, then `cx-config apply DIR`",
                        message.size > 0 ? "; " : "", warnings);
     if (fails[0] != '\0')
         cx_buffer_addf(&message,

@@ -5,6 +5,7 @@
 #include "commands.h"
 #include "health/checks/collect.h"
 #include "health/checks/print.h"
+#include "health/checks/settings_checks.h"
 #include "health/checks/watchers.h"
 
 enum { CALL_MS = 5000 };
@@ -93,15 +94,18 @@ static bool find_nodes(struct session *session, const cx_run *run,
 
 /* ---- the checks */
 
-/* A beat is known to every node, so services are checked for all nodes together. */
-static void check_services(const health_answers *answers, size_t count, int64_t wall_ms,
-                           json_t *checks)
+/* A beat is known to every node, and any node may have the newest settings. */
+static void check_together(struct session *session, const health_answers *answers, size_t count,
+                           health_parts parts, int64_t wall_ms)
 {
     CX_AUTO(cx_free) cx_health_node *nodes = cx_alloc(count, sizeof *nodes);
 
     for (size_t i = 0; i < count; i++)
         nodes[i] = health_answer(answers, i);
-    cx_health_check_services(nodes, count, wall_ms, checks);
+    if (parts.cluster)
+        cx_health_check_settings(&session->policy, nodes, count, session->cluster, wall_ms,
+                                 session->checks, NULL);
+    cx_health_check_services(nodes, count, wall_ms, session->checks);
 }
 
 static bool check_nodes(struct session *session, const cx_api_nodes *nodes, health_parts parts,
@@ -119,7 +123,7 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
         cx_health_check_watcher(&session->policy, &node, session->cluster, session->checks);
     }
     if (parts.services)
-        check_services(&answers, nodes->count, wall_ms, session->checks);
+        check_together(session, &answers, nodes->count, parts, wall_ms);
     return true;
 }
 
@@ -341,7 +345,7 @@ const cx_command health_services = {
 const cx_command health_all = {
     .name = "all",
     .arguments = "[NODE…|-]",
-    .summary = "all checks, including services, timers and backups",
+    .summary = "all checks, including services, settings, timers and backups",
     .description = DESCRIPTION,
     .options = options,
     .options_size = sizeof(struct check_options),

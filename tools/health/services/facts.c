@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "config/policy.h"
 #include "config/service_backup.h"
+#include "config/settings.h"
 #include "health/timers.h"
 
 enum { SLACK_SECONDS = 2 * 3600 }; /* the delay that is allowed, as for the node's backup */
@@ -18,6 +19,27 @@ static int64_t changed_ms(const char *path)
     struct stat about;
 
     return stat(path, &about) == 0 ? (int64_t)about.st_ctim.tv_sec * 1000 : cx_wall_ms();
+}
+
+/* A description may be old, and have come to this host just now, by a tag. */
+static int64_t described_ms(const json_t *service)
+{
+    return json_is_object(json_object_get(service, "hosts"))
+               ? cx_wall_ms()
+               : changed_ms(cx_json_text_or_empty(service, "source"));
+}
+
+/* The settings have moved the service back to this host: the note of its earlier stay must not make its backup overdue. */
+static void forget_earlier_stay(json_t *note, int64_t before_ms)
+{
+    int64_t last_ms = 0;
+    cx_err ignored;
+
+    if (!cx_time_parse(cx_json_text_or_empty(note, "last_success_at"), &last_ms, &ignored) ||
+        last_ms >= before_ms)
+        return;
+    json_object_del(note, "last_success_at");
+    json_object_del(note, "streams_saved_at");
 }
 
 static json_t *make_outline(const json_t *service)
@@ -62,7 +84,7 @@ static int64_t backup_period_seconds(const cx_config *config)
 static void add_backup(const cx_config *config, const json_t *service, service_expected *expected,
                        json_t *entry)
 {
-    int64_t since_ms = changed_ms(cx_json_text_or_empty(service, "source"));
+    int64_t since_ms = described_ms(service), max_age_seconds;
     const json_t *content = json_object_get(service, "backup");
     CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config);
     CX_AUTO(cx_json_free) json_t *note = NULL;
@@ -77,16 +99,18 @@ static void add_backup(const cx_config *config, const json_t *service, service_e
         since_ms = changed_ms(policy);
     since_ms = service_expected_since(expected, cx_json_text_or_empty(service, "service"),
                                       "backup_age", since_ms);
+    max_age_seconds = backup_period_seconds(config) + SLACK_SECONDS;
+    if (cx_settings_has_path(config, cx_json_text_or_empty(service, "source")))
+        forget_earlier_stay(note, since_ms - max_age_seconds * 1000);
     json_object_set_new(note, "since", cx_json_time(since_ms));
-    json_object_set_new(note, "max_age_seconds",
-                        json_integer(backup_period_seconds(config) + SLACK_SECONDS));
+    json_object_set_new(note, "max_age_seconds", json_integer(max_age_seconds));
     json_object_set(entry, "backup", note);
 }
 
 int64_t service_expects_since(service_expected *expected, const json_t *service, const char *check)
 {
     return service_expected_since(expected, cx_json_text_or_empty(service, "service"), check,
-                                  changed_ms(cx_json_text_or_empty(service, "source")));
+                                  described_ms(service));
 }
 
 void service_add_facts(const cx_config *config, const json_t *service, service_expected *expected,

@@ -19,6 +19,8 @@
 typedef struct watch_version {
     char *id, *published_id; /* NULL: none */
     cx_settings_rank rank;
+    json_t *hosts;  /* as cx_settings_hosts */
+    json_t *checks; /* settings_checks.h, of the last round; NULL: none yet */
     bool is_opted_in, is_synced, is_taking; /* as in watch_hold_facts */
     int64_t started_ms;                     /* monotonic */
     watch_hold hold;
@@ -53,7 +55,7 @@ struct watch_self {
     json_t *quiet;          /* as health_quiet_list, of the last turn */
     json_t *node_bad;       /* what this host's node says of bad files; NULL: nothing */
     json_t *service_checks; /* of all hosts, of the last round; NULL: none yet */
-    json_t *services;       /* {"SERVICE":{"NODE":true}}: where each was seen last */
+    json_t *services;       /* {"SERVICE":{"NODE":true or "settings"}}: where each was seen last */
 
     watch_folder *folder;
     watch_silences *silences;
@@ -91,6 +93,8 @@ void watch_upgrade_state(watch_self *watch);
 void watch_open_settings(watch_self *watch);
 /* Takes a new version, and begins or ends a hold. It also runs by a timer of its own. */
 void watch_look_at_settings(watch_self *watch);
+/* Forgets the services that the settings have taken from a host which has not heard of that yet, or does not answer. */
+void watch_drop_withdrawn_services(watch_self *watch, watch_found *found);
 void watch_close_settings(watch_self *watch);
 
 /* ---- watch_share.c */

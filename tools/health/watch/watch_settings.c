@@ -5,6 +5,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "health/checks/settings_checks.h"
 #include "loop/timer.h"
 #include "watch_private.h"
 
@@ -15,21 +16,13 @@ static bool is_same(const char *id, const char *other)
     return strcmp(id != NULL ? id : "", other != NULL ? other : "") == 0;
 }
 
-static bool has_synced(const cx_config *config)
-{
-    CX_AUTO(cx_json_free) json_t *state = cx_settings_state(config);
-    char boot_id[40];
-
-    cx_boot_id(boot_id);
-    return json_is_string(json_object_get(state, "synced_at")) &&
-           is_same(cx_json_text_or_empty(state, "boot_id"), boot_id);
-}
-
 static void note_version(watch_self *watch, const json_t *manifest)
 {
     cx_free(&watch->version.id);
     watch->version.id = manifest != NULL ? cx_strdup(cx_json_text_or_empty(manifest, "id")) : NULL;
     watch->version.rank = cx_settings_rank_of(manifest);
+    cx_json_free(&watch->version.hosts);
+    watch->version.hosts = cx_settings_hosts(watch->config);
 }
 
 static void take_version(watch_self *watch)
@@ -119,6 +112,34 @@ static void on_look(evutil_socket_t fd, short what, void *arg)
     watch_look_at_settings(watch);
 }
 
+/* By this host's own version: what another node says of the settings could silence any service. */
+static bool is_withdrawn(const watch_self *watch, const char *service, const char *node_id)
+{
+    return watch->version.id != NULL && watch->members.cluster != NULL &&
+           !cx_health_is_service_given(watch->version.hosts, service, watch->members.cluster,
+                                       node_id);
+}
+
+static void drop_from_results(const watch_self *watch, const watch_node_found *node)
+{
+    const json_t *results = json_object_get(node->node, "services");
+    json_t *services = json_object_get(results, "services");
+    cx_settings_rank rank;
+
+    if (is_same(cx_json_text_or_empty(results, "settings_id"), watch->version.id) ||
+        !cx_settings_rank_parse(
+            cx_json_text_or_empty(json_object_get(node->node, "settings"), "rank"), &rank) ||
+        cx_settings_rank_compare(rank, watch->version.rank) > 0)
+        return;
+    for (size_t i = json_array_size(services); i-- > 0;) {
+        const char *name = cx_json_text_or_empty(json_array_get(services, i), "service");
+
+        if (cx_health_is_service_of_settings(node->node, name) &&
+            is_withdrawn(watch, name, node->node_id))
+            json_array_remove(services, i);
+    }
+}
+
 /* ---- public */
 
 void watch_open_settings(watch_self *watch)
@@ -142,7 +163,8 @@ void watch_look_at_settings(watch_self *watch)
 
     /* In this order: the version that the first sync has brought is taken before the hold ends. */
     if (!version->is_synced)
-        version->is_synced = cx_settings_opted_in(watch->config) && has_synced(watch->config);
+        version->is_synced =
+            cx_settings_opted_in(watch->config) && cx_settings_has_synced(watch->config);
     id = cx_settings_current_id(watch->config);
     version->is_opted_in = id != NULL || cx_settings_opted_in(watch->config);
     if (!is_same(id, version->id))
@@ -154,10 +176,32 @@ void watch_look_at_settings(watch_self *watch)
     watch_turn(watch);
 }
 
+void watch_drop_withdrawn_services(watch_self *watch, watch_found *found)
+{
+    const char *service, *node_id;
+    json_t *nodes, *origin;
+    void *next, *next_node;
+
+    for (size_t i = 0; i < found->node_count; i++)
+        drop_from_results(watch, &found->nodes[i]);
+    json_object_foreach_safe(watch->services, next, service, nodes)
+    {
+        json_object_foreach_safe(nodes, next_node, node_id, origin)
+        {
+            if (json_is_string(origin) && is_withdrawn(watch, service, node_id))
+                json_object_del(nodes, node_id);
+        }
+        if (json_object_size(nodes) == 0)
+            json_object_del(watch->services, service);
+    }
+}
+
 void watch_close_settings(watch_self *watch)
 {
     if (watch->version.timer != NULL)
         event_free(watch->version.timer);
     cx_free(&watch->version.id);
     cx_free(&watch->version.published_id);
+    cx_json_free(&watch->version.hosts);
+    cx_json_free(&watch->version.checks);
 }

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "health/checks/settings_checks.h"
 #include "own_checks.h"
 #include "quiet.h"
 #include "watch_private.h"
@@ -31,6 +32,8 @@ json_t *watch_checks(const watch_self *watch)
     json_t *checks = own_checks(watch);
 
     watch_rounds_add_checks(watch->rounds, checks);
+    if (watch->version.checks != NULL)
+        json_array_extend(checks, watch->version.checks);
     if (watch->service_checks != NULL)
         json_array_extend(checks, watch->service_checks);
     return checks;
@@ -89,22 +92,40 @@ static void note_services(watch_self *watch, const watch_node_found *node)
             nodes = json_object();
             json_object_set_new(watch->services, name, nodes);
         }
-        json_object_set_new(nodes, node->node_id, json_true());
+        json_object_set_new(nodes, node->node_id,
+                            cx_health_is_service_of_settings(node->node, name)
+                                ? json_string("settings")
+                                : json_true());
     }
 }
 
-static void take_services(watch_self *watch, const watch_found *found, int64_t wall_ms,
-                          json_t *changes)
+static void take_settings(watch_self *watch, const cx_health_node *nodes, size_t count,
+                          int64_t wall_ms, json_t *changes)
+{
+    CX_AUTO(cx_json_free) json_t *looks = json_array();
+
+    cx_json_free(&watch->version.checks);
+    watch->version.checks = json_array();
+    cx_health_check_settings(&watch->policies.policy, nodes, count, watch->members.cluster, wall_ms,
+                             watch->version.checks, looks);
+    json_array_extend(looks, watch->version.checks);
+    cx_alerts_look(watch->alerts, &watch->policies.rules, looks, 0, wall_ms, changes);
+}
+
+/* The checks that need the answers of all nodes. */
+static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_ms, json_t *changes)
 {
     CX_AUTO(cx_free)
     cx_health_node *nodes = cx_alloc(found->node_count + 1, sizeof *nodes);
 
+    watch_drop_withdrawn_services(watch, found);
     for (size_t i = 0; i < found->node_count; i++) {
         nodes[i] =
             (cx_health_node){.node_id = found->nodes[i].node_id, .node = found->nodes[i].node};
         if (found->nodes[i].node != NULL)
             note_services(watch, &found->nodes[i]);
     }
+    take_settings(watch, nodes, found->node_count, wall_ms, changes);
     cx_json_free(&watch->service_checks);
     watch->service_checks = json_array();
     cx_health_check_services(nodes, found->node_count, wall_ms, watch->service_checks);
@@ -160,7 +181,7 @@ void watch_take_found(watch_self *watch, watch_found *found)
     if (found->for_nodes)
         cx_alerts_looked_for(watch->alerts, CX_ALERT_OF_NODE, wall_ms);
     if (found->for_nodes)
-        take_services(watch, found, wall_ms, changes);
+        take_all_nodes(watch, found, wall_ms, changes);
     if (found->cluster != NULL)
         forget_subjects(watch, wall_ms, changes);
     note_changes(watch, changes);

@@ -4,10 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/time.h"
 #include "config/policy.h"
+#include "config/settings.h"
 #include "health/timers.h"
 
 enum {
@@ -185,6 +187,9 @@ static void expect_jobs(const cx_config *config, const char *cron, json_t *timer
 
     if (backup_policy != NULL)
         expect(items, "cx-backup", cron, "cx-backup run");
+    /* The settings' timers run as the node's user, who can't back up services. */
+    if (backup_policy != NULL && cx_settings_has_path(config, backup_policy) && geteuid() != 0)
+        expect(items, "cx-backup-services", cron, "cx-backup run --services");
     if (!cx_policy_load("maintenance", NULL, config, &document, &ignored))
         return;
     policy = json_object_get(document, "maintenance");
