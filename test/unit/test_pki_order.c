@@ -118,6 +118,40 @@ static void a_change_of_any_part_shows(void **state)
     }
 }
 
+static void a_countersignature_holds_for_one_order_and_outlasts_its_signer(void **state)
+{
+    CX_AUTO(cx_cert_free)
+    X509 *cert = make_certificate(&ours, &(struct wish){.file = "eve",
+                                                        .name = "eve",
+                                                        .kind = CX_IDENTITY_OPERATOR,
+                                                        .role = CX_ROLE_ADMIN,
+                                                        .is_owner = true,
+                                                        .age_ms = 20 * DAY_MS,
+                                                        .validity_ms = DAY_MS});
+    CX_AUTO(cx_cert_free)
+    X509 *second = make_certificate(
+        &ours, &(struct wish){.file = "max", .name = "max", .kind = CX_IDENTITY_OPERATOR});
+    CX_AUTO(cx_free) char *crl = make_crl(&ours, "eve", cert, 0, DAY_MS);
+    CX_AUTO(cx_trust_close) cx_trust *trust = open_trust(crl);
+    CX_AUTO(cx_json_free) json_t *order = sign("eve", "{}"), *other_text = sign("eve", "[]");
+    CX_AUTO(cx_json_free) json_t *other_signer = sign("max", "{}"), *good = NULL, *foreign = NULL;
+    cx_identity who;
+    cx_err refusal;
+
+    (void)state;
+    must(cx_order_countersign(order, ours.key, &good, err));
+    must(cx_order_countersign(order, other.key, &foreign, err));
+    must(cx_order_check_countersignature(order, good, trust, &who, err));
+    assert_true(who.is_owner);
+    assert_false(cx_order_check_countersignature(other_text, good, trust, &who, &refusal));
+    assert_false(cx_order_check_countersignature(other_signer, good, trust, &who, &refusal));
+    assert_false(cx_order_check_countersignature(order, NULL, trust, &who, &refusal));
+    assert_false(cx_order_check_countersignature(order, foreign, trust, &who, &refusal));
+    json_object_set(foreign, "authority", json_object_get(good, "authority"));
+    assert_false(cx_order_check_countersignature(order, foreign, trust, &who, &refusal));
+    assert_int_equal(refusal.code, CX_CERT_INVALID);
+}
+
 static int set_up(void **state)
 {
     if (make_scratch(state) != 0)
@@ -140,6 +174,7 @@ int main(void)
         cmocka_unit_test(an_order_counts_for_the_time_when_its_certificate_was_valid),
         cmocka_unit_test(who_is_revoked_signs_nothing_new_and_what_was_kept_stays),
         cmocka_unit_test(a_change_of_any_part_shows),
+        cmocka_unit_test(a_countersignature_holds_for_one_order_and_outlasts_its_signer),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

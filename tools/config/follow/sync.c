@@ -330,6 +330,7 @@ bool follow_sync(const follow_request *request, json_t **answer, cx_err *err)
         json_object_get(manifest, "id"), "majority", has_majority(&run, run.heard_count), "refused",
         run.refused, "ca_error", json_object_get(state, "ca_error"), "countersigned_by",
         json_object_get(state, "countersigned_by"), "failed", json_object_get(state, "failed"));
+    json_object_set_new(*answer, "authorities", settings_trust_fingerprints(request->config));
     return true;
 }
 

@@ -327,6 +327,23 @@ bool settings_trust_signing_id(const cx_config *config, char id[CX_KEY_ID_SIZE],
     return true;
 }
 
+json_t *settings_trust_fingerprints(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *ca = cx_settings_path(config, SETTINGS_TRUST_CA);
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
+    json_t *fingerprints = json_array();
+    char fingerprint[CX_FINGERPRINT_SIZE];
+    cx_err ignored;
+
+    (void)!cx_certs_read(ca, &certs, &ignored);
+    for (int i = 0; i < sk_X509_num(certs); i++) {
+        cx_cert_fingerprint(sk_X509_value(certs, i), fingerprint);
+        if (cx_is_authority(sk_X509_value(certs, i)))
+            json_array_append_new(fingerprints, json_string(fingerprint));
+    }
+    return fingerprints;
+}
+
 bool settings_trust_pin(const cx_config *config, cx_bytes authorities, cx_err *err)
 {
     CX_AUTO(cx_free) char *directory = cx_settings_path(config, "trust");

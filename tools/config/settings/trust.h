@@ -16,6 +16,8 @@ CX_MUST_CHECK bool settings_trust_open(const cx_config *config, cx_trust **trust
 /* The cx_key_id of the pinned authority that signs: the "authority" of an up-to-date countersignature. */
 CX_MUST_CHECK bool settings_trust_signing_id(const cx_config *config, char id[CX_KEY_ID_SIZE],
                                              cx_err *err);
+/* The SHA-256 fingerprints of the pinned authorities, the signing one first. New reference. */
+json_t *settings_trust_fingerprints(const cx_config *config);
 /* Pins these authorities (PEM), whatever was pinned before. */
 CX_MUST_CHECK bool settings_trust_pin(const cx_config *config, cx_bytes authorities, cx_err *err);
 /* The revocation lists stay, for the next opt-in. */

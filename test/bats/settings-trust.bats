@@ -1,0 +1,139 @@
+#!/usr/bin/env bats
+# Root's pinned trust in a living cluster: it follows the CA, and not the node's files.
+
+bats_require_minimum_version 1.5.0
+
+setup() {
+    load common
+    cd "$BATS_TEST_TMPDIR" || return
+    export CX_CLUSTER_DIR=$PWD/c CX_CLUSTER_BASE=$CX_NETWORK CX_CLUSTER_WATCH=no
+    url=https://$CX_NETWORK.11:8443
+    local-cluster up --nodes 2 >/dev/null
+    eval "$(local-cluster env node-1)"
+    ca=$(cx-config get ca_dir --raw)
+    pinned=c/node-2/data-settings/trust
+}
+
+teardown() {
+    end_daemons
+    local-cluster down --timeout 5
+}
+
+on() { local-cluster exec "$1" -- "${@:2}"; }
+fingerprints() { cx-ca show "$1" | jq -r '[.items[].fingerprint_sha256] | join(" ")'; }
+is_revoked() { [[ $(cx-ca verify --ca-cert "$pinned/ca.crt" --cert "$1/operator.crt" | jq -r .code) == revoked ]]; }
+uses_version() { [[ $(on "$1" cx-config sync | jq .version) == "$2" ]]; }
+
+# serve NUMBER [OPTION…]: the CA answers at the address of that node.
+serve() {
+    rm -f ca.log
+    start_daemon ca cx-ca serve --listen "$CX_NETWORK.1$1:8443" "${@:2}"
+    wait_until 10 grep -qs '"event":"ready"' ca.log
+}
+
+set_ca_url() {
+    sed -i '/^ca_url:/d' c/node-*/etc/config.yaml
+    echo "ca_url: $url" | tee -a c/node-*/etc/config.yaml >/dev/null
+}
+
+# apply_as PERSON: a first version, with a secret.
+apply_as() {
+    mkdir -p settings/secrets
+    echo swordfish >settings/secrets/password
+    CX_CERT_DIR=$PWD/$1 cx-config apply settings
+}
+
+@test "root takes revocations from the CA and the node, but no other CA and no older list; it finds a CA that has moved" {
+    local name
+    set_ca_url
+    serve 1
+    for name in alice bob; do cx-ca issue --operator $name --role owner --output $name; done
+    cx-ca revoke --operator alice
+    cp "$ca/crl.pem" older.pem
+    on 2 cx-config sync
+    is_revoked alice
+
+    stop_daemon ca
+    cx-ca revoke --operator bob
+    cp "$ca/crl.pem" c/node-2/certs/crl.pem
+    run --separate-stderr on 2 cx-config sync
+    assert_json '.ca_error != null' true
+    is_revoked bob
+
+    # The node's files name another CA, whose server answers at ca_url.
+    cp -r "$pinned" expected
+    cp c/node-2/certs/ca.crt right.crt
+    cx-ca init --ca-dir other
+    start_daemon other cx-ca serve --ca-dir other --listen "${url#https://}"
+    wait_until 10 grep -qs '"event":"ready"' other.log
+    cat other/ca.crt >>c/node-2/certs/ca.crt
+    cp older.pem c/node-2/certs/crl.pem
+    run --separate-stderr on 2 cx-config sync
+    assert_json '.ca_error | test("another CA")' true
+    rm c/node-2/certs/crl.pem
+    mkfifo c/node-2/certs/crl.pem
+    cp right.crt c/node-2/certs/ca.crt
+    on 2 cx-config sync --timeout 20s
+    rm c/node-2/certs/crl.pem
+    cmp expected/ca.crt "$pinned/ca.crt"
+    cmp expected/crl.pem "$pinned/crl.pem"
+
+    serve 2
+    run --separate-stderr on 2 cx-config sync
+    assert_json .ca_error null
+    assert_equal "$(on 2 cx-config get ca_url --raw)" "https://$CX_NETWORK.12:8443"
+    run --separate-stderr on 2 cx-ca refresh --force
+    assert_json '[.ok, .changed]' '[true,true]'
+    run --separate-stderr on 2 cx-ca token create --ca-dir "$ca" --node-id node-3
+    assert_json .url "https://$CX_NETWORK.12:8443"
+
+    stop_daemon other
+    stop_daemon ca
+    serve 1
+    on 2 cx-config sync
+    assert_equal "$(on 2 cx-config get ca_url --raw)" "$url"
+}
+
+@test "the owner's certificate expires and the CA is rotated: a host that joins afterwards gets the settings" {
+    local number
+    has_expired() { ! cx-ca verify --cert brief/operator.crt >/dev/null; }
+    set_ca_url
+    # apply renews a certificate that ends so soon.
+    serve 1 --validity 8s
+    cx-ca issue --operator brief --role owner --validity 1s --output brief
+    apply_as brief
+    stop_daemon ca
+    serve 1
+    wait_until 15 has_expired
+
+    # Without CX_REMOTE, the steps go by signed order.
+    run --separate-stderr env -u CX_REMOTE rotate-ca --reload-delay 0s --yes
+    assert_success
+    validate_schema --lines procedure-record
+    assert_equal "$(cx-ca verify --cert "$CX_CERT_DIR/operator.crt" | jq -c '[.valid, .owner]')" '[true,true]'
+    for number in 1 2; do cmp "$ca/ca.crt" "c/node-$number/data-settings/trust/ca.crt"; done
+
+    stop_daemon ca
+    local-cluster up --nodes 3
+    wait_until 20 uses_version 3 1
+    cmp settings/secrets/password c/node-3/data-settings/current/secrets/password
+}
+
+# bats test_tags=long
+@test "without ca_url, rotate-ca has the settings countersigned, and keeps the old CA until they are" {
+    cx-ca issue --operator gone --role owner --output gone
+    apply_as gone
+    cx-ca revoke --operator gone --reason key_compromise
+
+    run -1 --separate-stderr rotate-ca --reload-delay 0s --yes
+    [[ $stderr == *"does not countersign version 1"* ]]
+    assert_equal "$(cx-ca authority status | jq -r .state)" switched
+
+    echo changed >settings/secrets/password
+    cx-config apply settings
+    rotate-ca --resume
+    run --separate-stderr on 2 cx-config sync
+    assert_json '[.version, .countersigned_by]' "[2,$(cx-ca authority status | jq '.authorities[0].key_sha256')]"
+    cmp "$ca/ca.crt" "$pinned/ca.crt"
+    assert_equal "$(on 2 cx-config get ca_url --raw)" ""
+}
