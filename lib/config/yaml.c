@@ -467,6 +467,9 @@ static bool read_text(cx_bytes text, const char *name, cx_conf_node *root, cx_co
 
     if (text.size == 0)
         text = cx_bytes_of("");
+    /* libyaml would count a byte order mark as a column, and so take the first key for indented. */
+    if (text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0)
+        text = (cx_bytes){text.data + 3, text.size - 3};
     if (has_surrogates(text) && is_json(text)) {
         join_surrogates(text, &joined);
         text = cx_buffer_bytes(&joined);

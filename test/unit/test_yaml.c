@@ -69,8 +69,8 @@ static void a_plain_scalar_has_the_type_of_the_core_schema(void **state)
         {"", "null"},
         {"# nothing\n", "null"},
         {"\xef\xbb\xbf"
-         "a: 1",
-         "{\"a\":1}"},
+         "a: 1\r\nb: 2",
+         "{\"a\":1,\"b\":2}"},
         {"<<: 1", "{\"<<\":1}"},
         {"é: ü", "{\"é\":\"ü\"}"},
     };
