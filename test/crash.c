@@ -88,3 +88,6 @@ STEP(symlink, (const char *target, const char *path), target, path)
 STEP(symlinkat, (const char *target, int fd, const char *path), target, fd, path)
 STEP(fchownat, (int fd, const char *path, uid_t uid, gid_t gid, int flags), fd, path, uid, gid,
      flags)
+/* For a client, whose durable steps are taken by the servers that it calls: before each request. */
+STEP(SSL_write_ex, (void *ssl, const void *data, size_t size, size_t *written), ssl, data, size,
+     written)
