@@ -106,8 +106,7 @@ apply_as() {
     serve 1
     wait_until 15 has_expired
 
-    # Without CX_REMOTE, the steps go by signed order.
-    run --separate-stderr env -u CX_REMOTE rotate-ca --reload-delay 0s --yes
+    run --separate-stderr rotate-ca --reload-delay 0s --yes
     assert_success
     validate_schema --lines procedure-record
     assert_equal "$(cx-ca verify --cert "$CX_CERT_DIR/operator.crt" | jq -c '[.valid, .owner]')" '[true,true]'
