@@ -135,7 +135,7 @@ static bool countersign(const settings_survey *survey, settings_version *version
         return json_object_set_new(version->package, "countersignature", countersignature) == 0;
     if (err->code == CX_REVOKED || err->code == CX_PERMISSION || err->code == CX_INTERRUPTED)
         return cx_wrap(err, "the CA does not countersign the version");
-    cx_remark(survey->run, "the hosts will ask the CA for its countersignature later: %s",
+    cx_remark(survey->run, "the CA has not countersigned the version; hosts ask it later: %s",
               err->message);
     return true;
 }
