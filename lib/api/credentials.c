@@ -162,6 +162,11 @@ static bool fail_expired(const cx_identity *identity, const char *path, const cx
 {
     cx_fail(err, CX_CERT_EXPIRED, "%s has expired, and the CA did not renew it: %s", path,
             reason->message);
+    if (identity->is_owner) /* the role admin would take the owner's rights away */
+        return cx_hint(err,
+                       "as root on the CA's host: cx-ca issue --operator %s --role owner --output "
+                       "~/.config/caxton",
+                       identity->name);
     return cx_identity_advise(err, identity->name, identity->role);
 }
 

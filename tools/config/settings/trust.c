@@ -23,6 +23,12 @@ static const char FOUND_URL[] = "ca_url", FAILURE[] = "trust/failure.json", LOCK
 
 /* ---- the pinned files */
 
+/* Only a missing file counts as empty: a list that can't be read must not be replaced by an older one. */
+static bool read_pinned(const char *path, cx_buffer *data, cx_err *err)
+{
+    return cx_read_file(path, CX_CERTS_BYTES_MAX, data, err) || err->code == CX_NOT_FOUND;
+}
+
 /* Empty content removes the file. */
 static bool write_if_changed(const cx_config *config, const char *name, cx_bytes content,
                              cx_err *err)
@@ -30,7 +36,8 @@ static bool write_if_changed(const cx_config *config, const char *name, cx_bytes
     CX_AUTO(cx_free) char *path = cx_settings_path(config, name);
     CX_AUTO(cx_buffer_free) cx_buffer present = {0};
 
-    settings_read_plain_file(path, CX_CERTS_BYTES_MAX, &present);
+    if (!read_pinned(path, &present, err))
+        return false;
     if (cx_bytes_equal(cx_buffer_bytes(&present), content))
         return true;
     return content.size == 0 ? cx_remove_file(path, err) : cx_replace(path, 0644, content, err);
@@ -80,10 +87,9 @@ static bool update_pinned(const cx_config *config, cx_bytes authorities_pem, cx_
     CX_AUTO(cx_fd_close) int lock = -1;
     bool has_diverged = false;
 
-    if (!cx_lock_wait(lock_path, LOCK_MS, &lock, err))
+    if (!cx_lock_wait(lock_path, LOCK_MS, &lock, err) || !read_pinned(ca, &pinned, err) ||
+        !read_pinned(crl, &present, err))
         return false;
-    settings_read_plain_file(ca, CX_CERTS_BYTES_MAX, &pinned);
-    settings_read_plain_file(crl, CX_CERTS_BYTES_MAX, &present);
     if (!is_pin && pinned.size == 0)
         return cx_fail(err, CX_NOT_FOUND, "%s is missing or empty", ca);
     if (authorities_pem.size == 0)
