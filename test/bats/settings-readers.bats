@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# How the tools read the cluster's settings. No cluster runs: the tests lay out DATA_DIR-settings as the follower does.
+# How the tools read the cluster's settings. Most tests lay out DATA_DIR-settings as the follower does.
 
 load common
 load backup-host
@@ -9,6 +9,11 @@ setup() {
     make_host
     mkdir -p team/{policies,services,files,secrets}
     current=$PWD/data-settings/current
+}
+
+teardown() {
+    end_daemons
+    [[ ! -d $BATS_TEST_TMPDIR/cluster ]] || local-cluster down --purge >/dev/null
 }
 
 # follow: the directory `team` becomes the version in force.
@@ -268,4 +273,33 @@ team/services/db.yaml:4:resume"
     jq -e '.[0].service == "shop"' out/host/settings/services.json
     grep -rq 'refused .* today' out
     run -1 grep -rE 'sesame|plain words' out
+}
+
+# bats test_tags=long
+@test "with a real follower, a service's own user reads its secret, and no other" {
+    ((EUID == 0)) || skip "needs root"
+    local keys=$PWD/etc/backup
+    chmod o+x "$BATS_RUN_TMPDIR"
+    export CX_CLUSTER_DIR=$PWD/cluster
+    local-cluster up --nodes 1 --base "$CX_NETWORK"
+    export CX_CONFIG=$CX_CLUSTER_DIR/node-1/etc/config.yaml CX_CERT_DIR=$CX_CLUSTER_DIR/operator
+    chmod o+x "$CX_CLUSTER_DIR" "$CX_CLUSTER_DIR/node-1"
+    cp -a "$keys" "${CX_CONFIG%/*}"
+    describe_shop
+    echo private >team/secrets/other
+    program team/files/dump "cat \"\$1\"; cat \"\${1%/*}/other\" || echo refused"
+    sed -i "s/user: [a-z]*/user: nobody/" team/services/shop.yaml
+    install -o nobody /dev/null loaded
+    cx-config apply --quiet team
+    cx-backup create --quiet --service shop
+    cx-restore run --quiet --service shop
+    assert_equal "$(cat loaded)" $'sesame-of-the-shop\nrefused\nsesame-of-the-shop'
+
+    # The copy in the node's backup is a directory that apply takes.
+    cx-backup create --quiet
+    cx-restore drill --quiet
+    cx-restore run --quiet --target out
+    rm out/config/cluster-settings/version.json
+    run -0 cx-config apply --quiet out/config/cluster-settings
+    assert_json .changed false
 }
