@@ -16,8 +16,10 @@ info:
     | viewer | read (GET) |
     | operator | also send messages, retry, restart, suspend, resume, drain, checkpoint, lease |
     | admin, the node's own certificate | also deploy and remove agents |
+    | owner | also change the cluster's settings, and read their secrets |
     | another node's certificate | read, lease, and send messages on (`hops`); these are never forwarded again |
     | a node's certificate alone | read the gossip key ring |
+    | any node's certificate | read the secrets of the cluster's settings |
 
     A later release may add fields to any answer. A request with a field that the node does not know is refused.
 
@@ -570,6 +572,72 @@ paths:
                   enforced: {type: boolean, description: The node refuses every certificate on that list.}
                   node_id: {type: string}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/settings:
+    get:
+      summary: The version of the cluster's settings that this host has, and whether its daemons use it.
+      parameters: [{name: history, in: query, description: 1 adds the orders of the versions that the host keeps., schema: {enum: [0, 1]}}]
+      responses:
+        "200":
+          description: The fields about a version are null on a host that has none.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node_id, opted_in, following, version, id, rank, order, in_use, waiting_for, failed, overrides]
+                properties:
+                  node_id: {type: string}
+                  opted_in: {type: boolean}
+                  following: {type: boolean, description: "`cx-config follow` answers."}
+                  version: {type: [integer, "null"]}
+                  id: {type: [string, "null"], description: The SHA-256 of the order's text.}
+                  rank: {type: [string, "null"], description: "EPOCH.FENCE, as in the gossip tag `settings`; null without opting in."}
+                  by: {type: [string, "null"]}
+                  at: {type: [string, "null"], format: date-time}
+                  order: {type: [object, "null"], description: The signed manifest.}
+                  countersignature: {type: [object, "null"]}
+                  countersigned_by: {type: [string, "null"], description: The key id of the authority.}
+                  in_use: {type: boolean, description: The host has a version and waiting_for is empty.}
+                  waiting_for: {type: array, items: {enum: [follower, watcher, checks]}}
+                  failed:
+                    type: [object, "null"]
+                    description: A valid version that could not be applied.
+                    properties: {version: {type: integer}, id: {type: string}, reason: {type: string}}
+                  overrides: {type: array, items: {type: string}, description: Local files that hide files of the settings.}
+                  synced_at: {type: [string, "null"], format: date-time, description: Null until the follower's first sync has ended.}
+                  ca_reached_at: {type: [string, "null"], format: date-time}
+                  ca_error: {type: [string, "null"]}
+                  history: {type: array, items: {type: object}, description: The newest first.}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: |
+        A version of the cluster's settings. The node hands it to root, who verifies it and puts it in force. A version
+        that is not newer than the one in force is refused (409). There is no dry run.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/SettingsPackage"}}}
+      responses:
+        "200":
+          description: The version is in force, durably.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, node_id, version, id]
+                properties:
+                  changed: {type: boolean}
+                  node_id: {type: string}
+                  version: {type: integer}
+                  id: {type: string}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/settings/{id}:
+    get:
+      summary: The package of a version that this host keeps. Only owners and nodes get its secrets and its salt.
+      parameters: [{name: id, in: path, required: true, schema: {type: string, pattern: "^[0-9a-f]{64}$"}}]
+      responses:
+        "200":
+          description: The package.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SettingsPackage"}}}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/registry:
     get:
       summary: What other nodes pull when the tag `rev` of this node changes.
@@ -688,6 +756,14 @@ components:
               revision: {type: integer}
               agent: {type: object}
   schemas:
+    SettingsPackage:
+      type: object
+      required: [order, files]
+      properties:
+        order: {type: object, description: "Signed by an owner. Its text is the manifest, with the path, size and digest of each file."}
+        countersignature: {type: object, description: Of the CA. With it the version outlasts its signer's certificate.}
+        salt: {type: string, description: The key of the digests of secrets.}
+        files: {type: object, additionalProperties: {type: string, contentEncoding: base64}, description: By path.}
     SignedChange:
       type: object
       required: [order]

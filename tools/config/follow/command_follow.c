@@ -81,6 +81,7 @@ static bool open_follower(follower *self, cx_err *err)
     if (!check_place(self->config, directory, err) ||
         !cx_make_folders(directory, 0755, NULL, err) || !cx_lock(lock, &self->lock, err))
         return false;
+    (void)!cx_sweep_stages(directory, err); /* what is left only takes room */
     cx_boot_id(boot_id);
     follow_state_update(&(follow_request){.config = self->config, .log = &self->log},
                         json_pack("{s:s, s:o, s:n}", "boot_id", boot_id, "started_at",

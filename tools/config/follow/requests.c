@@ -11,7 +11,7 @@
 enum {
     REQUEST_MAX = 8 * 1024 * 1024 + 4096, /* the node's largest body, and what the node adds */
     READ_BYTES = 64 * 1024,
-    TAKE_SECONDS = 3 * 60,
+    TAKE_SECONDS = 5 * 60,
     TRANSFER_SECONDS = 10, /* for the whole request, and for the whole answer */
 };
 

@@ -15,7 +15,7 @@
 #include "base/io.h"
 #include "config/settings.h"
 
-enum { LOCK_MS = 30000 };
+enum { LOCK_MS = 150 * 1000 }; /* longer than the hook may run */
 
 /* Each stands before the directory that holds it. */
 static const char *const tree_directories[] = {"policies",       "services", "secrets",

@@ -28,7 +28,8 @@ enum {
 
 typedef struct sync_run {
     const follow_request *request;
-    bool asks_all, searches_ca;
+    bool asks_all;
+    bool is_own; /* root or the timer has asked for it, not a node */
     const char *ca_url;
 
     json_t *members;
@@ -104,11 +105,13 @@ static void refresh_trust(const sync_run *run)
 
     for (size_t i = 0; i < json_array_size(run->members) && i < FOLLOW_MEMBERS_MAX; i++)
         cx_list_add(&addresses, cx_json_text_or_empty(json_array_get(run->members, i), "addr"));
-    if (settings_trust_refresh(
-            run->request->config,
-            run->searches_ca ? &(settings_ca_search){run->ca_url, &addresses} : NULL, &err))
+    if (settings_trust_refresh(run->request->config,
+                               run->is_own ? &(settings_ca_search){run->ca_url, &addresses} : NULL,
+                               &err))
         follow_state_update(run->request, json_pack("{s:o, s:n}", "ca_reached_at",
                                                     cx_json_time(cx_wall_ms()), "ca_error"));
+    else if (run->request->config->ca_url[0] == '\0' && run->ca_url == NULL)
+        follow_state_update(run->request, json_pack("{s:n}", "ca_error")); /* no CA serves here */
     else
         follow_state_update(run->request,
                             json_pack("{s:o}", "ca_error", cx_json_text(err.message)));
@@ -297,7 +300,8 @@ static bool sync_host(sync_run *run, bool is_last, cx_err *err)
     refresh_trust(run);
     ok = save_tags(run, err);
     ok = take_newest(run, err) && ok;
-    ok = follow_finish(request, ok ? err : &later) && ok;
+    /* Not for a node: it could have a hook that fails run again and again, with the lock. */
+    ok = (!run->is_own || follow_finish(request, ok ? err : &later)) && ok;
     if (is_last || has_majority(run, run->heard_count))
         follow_state_update(request, json_pack("{s:o}", "synced_at", cx_json_time(cx_wall_ms())));
     if (follow_store_current(request->config, &current, &later) && current.manifest != NULL) {
@@ -307,18 +311,29 @@ static bool sync_host(sync_run *run, bool is_last, cx_err *err)
     return ok;
 }
 
+/* A host may opt in long after the follower has started. */
+static bool is_start_over(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *state = cx_settings_state(config);
+    int64_t started_ms;
+    cx_err ignored;
+
+    return cx_time_parse(cx_json_text_or_empty(state, "started_at"), &started_ms, &ignored) &&
+           cx_wall_ms() - started_ms > FIRST_SYNC_MS;
+}
+
 /* ---- public */
 
 bool follow_sync(const follow_request *request, json_t **answer, cx_err *err)
 {
     bool is_thorough = request->is_trusted && !json_is_true(json_object_get(request->body, "poke"));
     CX_AUTO(sync_run_free)
-    sync_run run = {.request = request, .asks_all = is_thorough, .searches_ca = is_thorough};
+    sync_run run = {.request = request, .asks_all = is_thorough, .is_own = is_thorough};
 
     if (request->is_trusted && !cx_json_get_text(request->body, "request", "url", &run.ca_url, err))
         return false;
     choose_nodes(&run);
-    if (!sync_host(&run, is_thorough, err))
+    if (!sync_host(&run, is_thorough || is_start_over(request->config), err))
         return false;
 
     CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(request->config);
@@ -350,7 +365,7 @@ void follow_sync_by_timer(const char *config_path, const cx_log *log, bool is_fi
     const follow_request request = {.config = config, .log = log, .fd = -1, .is_trusted = true};
 
     while (!is_done && cx_settings_opted_in(config)) {
-        CX_AUTO(sync_run_free) sync_run run = {.request = &request, .searches_ca = true};
+        CX_AUTO(sync_run_free) sync_run run = {.request = &request, .is_own = true};
         bool is_last = cx_now_ms() >= deadline_ms;
 
         choose_nodes(&run);

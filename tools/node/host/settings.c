@@ -19,7 +19,8 @@ enum {
     PING_MS = 2000,
     POKE_MS = 60 * 1000,
     POKE_PAUSE_MAX_MS = 10000, /* a member that announces a false rank causes a sync so often */
-    READS_MAX = 64,
+    SETTINGS_READS_MAX = 128,
+    CALLER_READS_MAX = 16, /* so that no caller shuts the others out */
     HISTORY_MAX = 20,
     ID_LENGTH = 2 * CX_SHA256_SIZE,
 };
@@ -29,6 +30,7 @@ struct node_settings {
     cx_pool *pool;
     struct event *timer;
     json_t *status;
+    json_t *read_counts;        /* of the reads under way, by caller */
     cx_settings_rank announced; /* the highest of the living members */
     json_t *tags, *poked_tags;  /* this node's, and those at the last poke */
     int64_t poke_at_ms, poke_pause_ms;
@@ -38,7 +40,7 @@ struct node_settings {
 typedef struct read_job {
     node_settings *settings;
     node_settings_part part;
-    char *id;
+    char *id, *who;
     node_settings_done *done; /* NULL: a look of our own */
     void *arg;
     json_t *status;
@@ -270,10 +272,22 @@ static void take_status(node_settings *settings, json_t *status)
     poke_follower(settings);
 }
 
+static int64_t count_reads(node_settings *settings, const char *who, int change)
+{
+    int64_t count = cx_json_int_or_zero(settings->read_counts, who) + change;
+
+    if (count == 0)
+        json_object_del(settings->read_counts, who);
+    else
+        json_object_set_new(settings->read_counts, who, json_integer(count));
+    return count;
+}
+
 static void end_read(void *arg)
 {
     read_job *job = arg;
 
+    count_reads(job->settings, job->who, -1);
     if (job->status != NULL && job->settings->timer != NULL)
         take_status(job->settings, CX_TAKE(job->status));
     if (job->done != NULL)
@@ -281,6 +295,7 @@ static void end_read(void *arg)
     cx_json_free(&job->status);
     cx_buffer_free(&job->text);
     cx_free(&job->id);
+    cx_free(&job->who);
     cx_free(&job);
 }
 
@@ -290,7 +305,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 
     (void)fd, (void)what;
     cx_timer_set(settings->timer, LOOK_MS);
-    node_settings_read(settings, NODE_SETTINGS_STATUS, NULL, NULL, NULL);
+    node_settings_read(settings, NODE_SETTINGS_STATUS, NULL, "", NULL, NULL);
 }
 
 /* The tags by which descriptions choose hosts: without those that the node changes as it works. */
@@ -311,10 +326,11 @@ bool node_settings_open(const node_settings_options *options, node_settings **re
     CX_AUTO(node_settings_close) node_settings *settings = cx_alloc(1, sizeof *settings);
 
     settings->options = *options;
+    settings->read_counts = json_object();
     settings->status = read_status(options->config, cx_settings_opted_in(options->config));
     settings->timer = evtimer_new(options->loop, on_timer, settings);
     cx_timer_set(settings->timer, SOON_MS);
-    if (!cx_pool_open(options->loop, 1, READS_MAX, &settings->pool, err))
+    if (!cx_pool_open(options->loop, 1, SETTINGS_READS_MAX, &settings->pool, err))
         return false;
     *result = CX_TAKE(settings);
     return true;
@@ -329,6 +345,7 @@ void node_settings_close(node_settings **owner)
     event_free(CX_TAKE(settings->timer));
     cx_pool_close(&settings->pool);
     cx_json_free(&settings->status);
+    cx_json_free(&settings->read_counts);
     cx_json_free(&settings->tags);
     cx_json_free(&settings->poked_tags);
     cx_free(owner);
@@ -391,14 +408,19 @@ void node_settings_look(node_settings *settings)
 }
 
 void node_settings_read(node_settings *settings, node_settings_part part, const char *id,
-                        node_settings_done *done, void *arg)
+                        const char *who, node_settings_done *done, void *arg)
 {
     read_job *job = cx_alloc(1, sizeof *job);
 
-    *job = (read_job){
-        .settings = settings, .part = part, .id = cx_strdup(id), .done = done, .arg = arg};
-    if (cx_pool_add(settings->pool, do_read, end_read, job))
+    *job = (read_job){.settings = settings,
+                      .part = part,
+                      .id = cx_strdup(id),
+                      .who = cx_strdup(who),
+                      .done = done,
+                      .arg = arg};
+    if (count_reads(settings, who, 1) <= CALLER_READS_MAX &&
+        cx_pool_add(settings->pool, do_read, end_read, job))
         return;
-    cx_fail(&job->err, CX_BUSY, "%d requests for the settings wait already", READS_MAX);
+    cx_fail(&job->err, CX_BUSY, "too many requests for the settings are waiting");
     end_read(job);
 }

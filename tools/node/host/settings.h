@@ -40,6 +40,6 @@ typedef enum node_settings_part {
 
 /* Called once, with a JSON text, or with err. */
 typedef void node_settings_done(cx_bytes text, const cx_err *err, void *arg);
-/* Reads the part from disk; id names the version of a package. NOT_FOUND, BUSY. */
+/* Reads the part from disk; id names the version of a package. NOT_FOUND; BUSY if too many reads of `who` are waiting. */
 void node_settings_read(node_settings *settings, node_settings_part part, const char *id,
-                        node_settings_done *done, void *arg);
+                        const char *who, node_settings_done *done, void *arg);

@@ -34,8 +34,8 @@ void node_get_settings(node_call *call)
         history != NULL && (strcmp(history, "1") == 0 || strcmp(history, "true") == 0);
 
     node_settings_read(call->node->settings,
-                       has_history ? NODE_SETTINGS_HISTORY : NODE_SETTINGS_STATUS, NULL, on_read,
-                       call);
+                       has_history ? NODE_SETTINGS_HISTORY : NODE_SETTINGS_STATUS, NULL,
+                       call->who_text, on_read, call);
 }
 
 void node_get_settings_version(node_call *call)
@@ -44,7 +44,7 @@ void node_get_settings_version(node_call *call)
 
     node_settings_read(call->node->settings,
                        reads_secrets ? NODE_SETTINGS_PACKAGE : NODE_SETTINGS_PUBLIC_PACKAGE,
-                       call->id, on_read, call);
+                       call->id, call->who_text, on_read, call);
 }
 
 /* The body is not parsed here: megabytes of JSON would hold up the loop. */
