@@ -238,7 +238,7 @@ static void poke_follower(node_settings *settings)
                    settings);
 }
 
-/* Root may have fetched the version by itself, so that no request tells of it. */
+/* Root may have fetched the version by itself, with no request to audit, also while the node was stopped. */
 static void audit_version(const node_settings *settings)
 {
     const json_t *status = settings->status;
@@ -246,6 +246,8 @@ static void audit_version(const node_settings *settings)
     char *detail = cx_format("version %" PRId64 ", by %s", cx_json_int_or_zero(status, "version"),
                              cx_json_text_or_empty(status, "by"));
 
+    if (!json_is_string(json_object_get(status, "id")))
+        return;
     node_audit_write(settings->options.audit,
                      &(node_audit_entry){"", "", "", "settings_in_force",
                                          cx_json_text_or_empty(status, "id"), "ok", detail},
@@ -258,8 +260,7 @@ static void take_status(node_settings *settings, json_t *status)
 
     settings->status = status;
     if (!json_equal(json_object_get(before, "rank"), json_object_get(status, "rank"))) {
-        if (json_is_string(json_object_get(status, "id")))
-            audit_version(settings);
+        audit_version(settings);
         settings->options.changed(settings->options.arg);
     }
 
@@ -328,6 +329,7 @@ bool node_settings_open(const node_settings_options *options, node_settings **re
     settings->options = *options;
     settings->read_counts = json_object();
     settings->status = read_status(options->config, cx_settings_opted_in(options->config));
+    audit_version(settings);
     settings->timer = evtimer_new(options->loop, on_timer, settings);
     cx_timer_set(settings->timer, SOON_MS);
     if (!cx_pool_open(options->loop, 1, SETTINGS_READS_MAX, &settings->pool, err))
