@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/advice.h"
+#include "config/workstation.h"
 #include "http/client.h"
 #include "pki/order.h"
 
@@ -90,6 +91,8 @@ static bool explain_failure(const cx_api *api, const cx_api_node *node, const cx
     *err = peer->error.code != CX_OK ? peer->error : *error;
     if (is_about_certificates(err->code) && llabs(api->skew_ms) >= SKEW_MS)
         cx_hint(err, "the clocks differ by %" PRId64 " s; set both by NTP", api->skew_ms / 1000);
+    else if (err->code == CX_UNAVAILABLE && cx_config_is_workstation(api->config))
+        cx_hint(err, "caxton cluster members shows who is alive; --node NODE asks another node");
     else if (err->code == CX_UNAVAILABLE && strcmp(node->node_id, api->config->node_id) == 0)
         cx_advise_start(err, api->config->run_dir, "cx-node");
     else if (err->code == CX_UNAVAILABLE && err->hint[0] == '\0')
@@ -251,7 +254,8 @@ void cx_api_close(cx_api **owner)
 
 bool cx_api_start(const char *config_path, cx_config **config, cx_api **api, cx_err *err)
 {
-    return cx_config_load(config_path, false, config, err) && cx_api_open_person(*config, api, err);
+    return cx_config_load_client(config_path, false, config, err) &&
+           cx_api_open_person(*config, api, err);
 }
 
 const cx_config *cx_api_config(const cx_api *api)

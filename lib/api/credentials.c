@@ -1,7 +1,6 @@
 #include "api/credentials.h"
 
 #include <errno.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,6 +10,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "pki/authority.h"
 #include "pki/cert.h"
 #include "pki/identity.h"
@@ -54,22 +54,6 @@ static char *choose_path(const char *first, const char *second, const char *name
 }
 
 /* ---- whose folder */
-
-static char *home_of(const struct passwd *entry)
-{
-    return entry != NULL && entry->pw_dir[0] == '/' ? cx_strdup(entry->pw_dir) : NULL;
-}
-
-/* With sudo the caller is still the person: `sudo cx-drain enter node-2` is their deed. NULL: no home. */
-static char *home_folder(void)
-{
-    const char *caller = getenv("SUDO_USER");
-    const char *home = getenv("HOME");
-
-    if (geteuid() == 0 && caller != NULL && caller[0] != '\0')
-        return home_of(getpwnam(caller));
-    return home != NULL && home[0] == '/' ? cx_strdup(home) : home_of(getpwuid(geteuid()));
-}
 
 /* Whether the host's ca.crt has the authority of this certificate, and one that the file `own` lacks. Then
  * the authority is being replaced, or was, and the person's copy is out of date. */
@@ -116,9 +100,13 @@ static bool is_of_cluster(const char *folder, const cx_config *config)
 /* The folder of the person's certificate for this cluster; NULL when there is none. */
 static char *person_folder(const cx_config *config)
 {
-    CX_AUTO(cx_free) char *home = home_folder();
-    CX_AUTO(cx_free) char *folder = home != NULL ? cx_path_join(home, ".config/caxton") : NULL;
+    CX_AUTO(cx_free) char *folder = cx_person_path("");
+    CX_AUTO(cx_free) char *beside = cx_config_beside(config, "operator.crt");
 
+    if (cx_exists(beside) && cx_config_is_workstation(config)) {
+        *strrchr(beside, '/') = '\0';
+        return CX_TAKE(beside);
+    }
     return folder != NULL && is_of_cluster(folder, config) ? CX_TAKE(folder) : NULL;
 }
 

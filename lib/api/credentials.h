@@ -1,8 +1,8 @@
 /* Credentials: the certificate by which a client of the cluster is known, and where it is.
  *
- * A person's: operator.crt and operator.key of $CX_CERT_DIR, else of ~/.config/caxton, when it is of the
- * configuration's cluster, else of cert_dir. With sudo, the home folder is that of who called it. Where there is
- * none, and for daemons (which look into no home folder), the node's own: node.crt and node.key. */
+ * A person's: operator.crt and operator.key of $CX_CERT_DIR, else those beside a workstation's configuration, else of
+ * ~/.config/caxton, when it is of the configuration's cluster, else of cert_dir. With sudo, the home folder is that of who
+ * called it. Where there is none, and for daemons (which look into no home folder), the node's own: node.crt and node.key. */
 #pragma once
 
 #include "config/config.h"

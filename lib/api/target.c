@@ -2,9 +2,11 @@
 #include <string.h>
 
 #include "api/client.h"
+#include "api/entry.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "gossip/control.h"
 
 enum {
@@ -195,7 +197,8 @@ static bool find_addresses(cx_api *api, cx_api_nodes *nodes, cx_err *err)
 
         if (named.api_addr[0] != '\0')
             continue;
-        if (strcmp(named.node_id, cx_api_config(api)->node_id) == 0)
+        if (strcmp(named.node_id, cx_api_config(api)->node_id) == 0 &&
+            (has_node_id(cx_api_config(api)) || !cx_config_is_workstation(cx_api_config(api))))
             add_own(cx_api_config(api), &found);
         else if (!find_member(api, named.node_id, &found, err))
             return false;
@@ -277,6 +280,8 @@ bool cx_api_cluster(cx_api *api, int64_t timeout_ms, json_t **cluster, cx_err *e
     cx_err gossip = {0};
     int64_t deadline_ms = cx_now_ms() + timeout_ms;
 
+    if (cx_config_is_workstation(cx_api_config(api)))
+        return cx_api_entry(api, timeout_ms, &own, cluster, err);
     if (ask_gossip(api, timeout_ms < GOSSIP_TIMEOUT_MS ? timeout_ms : GOSSIP_TIMEOUT_MS, cluster,
                    &gossip))
         return true;

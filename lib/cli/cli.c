@@ -12,12 +12,11 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "cli/cli_private.h"
+#include "config/workstation.h"
 
 const char cx_version[] = CX_VERSION;
 
 enum { SHELL_SIGNAL_BASE = 128 }; /* what a shell adds to a signal that ended a process */
-
-static const char config_default[] = "/etc/caxton/config.yaml";
 
 const cx_option cx_cli_common_options[CX_CLI_COMMON_MAX] = {
     {"config", CX_TEXT(cx_cli_common, config), "FILE", NULL,
@@ -412,7 +411,7 @@ static cx_run new_run(const struct line *line)
         .command = line->command,
         .config_path = common->config != NULL ? common->config
                        : variable_set         ? variable
-                                              : config_default,
+                                              : cx_config_default,
         .config_is_default = common->config == NULL && !variable_set,
         .args = line->args,
         .arg_count = line->arg_count,
@@ -435,6 +434,8 @@ static bool run_command(struct line *line, int *status, cx_err *err)
 
     if (!done && err->code == CX_OK)
         cx_fail(err, CX_INTERNAL, "%s failed without a reason", line->command->name);
+    if (!done && !line->command->is_daemon)
+        cx_advise_on_node(err, run.config_path, run.program, line->command->name);
     if (done)
         *status = run.exit_status != 0 ? run.exit_status : run.answer_no ? 1 : 0;
     else

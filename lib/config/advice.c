@@ -7,8 +7,8 @@
 #include "base/io.h"
 #include "base/rights.h"
 #include "base/text.h"
+#include "config/workstation.h"
 
-static const char config_default[] = "/etc/caxton/config.yaml";
 static const char run_dir_default[] = "/run/caxton";
 
 /* Whether the node is one of local-cluster: DIR/NODE/run, and DIR/cluster.json. Sets the folder and the node's name. */
@@ -46,8 +46,20 @@ static bool is_active(const char *unit)
 
 bool cx_advise_configuration(cx_err *err, const char *path)
 {
-    if (strcmp(path, config_default) != 0)
+    if (strcmp(path, cx_config_default) != 0)
         return cx_hint(err, "--config FILE or $CX_CONFIG names it; cx-join init writes one");
+
+    CX_AUTO(cx_free) char *cert = cx_person_path("operator.crt");
+    CX_AUTO(cx_free) char *own = cx_person_path("config.yaml");
+
+    /* Whoever has a certificate has a cluster, and bootstrap would make a second one. */
+    if (cert != NULL && cx_exists(cert))
+        return cx_hint(
+            err,
+            cx_exists(own)
+                ? "this machine is no node: caxton on-node NODE -- COMMAND runs a command on a host"
+                : "this machine is no node: write cluster, api_addr and ca_url into "
+                  "~/.config/caxton/config.yaml, as operators.md shows");
     return cx_hint(err,
                    "this host is not a node yet: %scaxton bootstrap; --config FILE or $CX_CONFIG "
                    "names another configuration",
@@ -64,8 +76,8 @@ bool cx_advise_start(cx_err *err, const char *run_dir, const char *unit)
     if (strcmp(run_dir, run_dir_default) != 0)
         return cx_hint(
             err, "start cx-gossip agent and cx-node run, or check run_dir in the configuration");
-    if (access(config_default, F_OK) < 0 && errno == ENOENT)
-        return cx_advise_configuration(err, config_default);
+    if (access(cx_config_default, F_OK) < 0 && errno == ENOENT)
+        return cx_advise_configuration(err, cx_config_default);
     if (!cx_exists("/run/systemd/system"))
         return cx_hint(err, "%scaxton server start", cx_as_root());
     /* The unit of all daemons stays active when one of them has ended: then its start does nothing. */

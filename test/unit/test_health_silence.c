@@ -31,8 +31,8 @@ static json_t *make(const char *reason)
     json_t *silence = NULL;
     cx_err err;
 
-    if (!health_silence_make(
-            &(health_silence_request){
+    if (!cx_health_silence_make(
+            &(cx_health_silence_request){
                 .name = "disk", .reason = reason, .owner = "alice", .for_ms = 3600 * 1000},
             &silence, &err))
         fail_msg("%s", err.message);
@@ -62,8 +62,8 @@ static void one_that_was_made_by_a_clock_that_is_ahead_can_be_ended(void **state
 
     json_object_set_new(silence, "updated_ms", json_integer(wall_ms + 600 * 1000));
     assert_true(cx_health_store_put_silence(store, silence, NULL, &err));
-    assert_true(health_silence_ended(store, cx_json_text_or_empty(silence, "id"), "alice", &ended,
-                                     &over, &err));
+    assert_true(cx_health_silence_ended(store, cx_json_text_or_empty(silence, "id"), "alice",
+                                        &ended, &over, &err));
     assert_false(over);
     assert_true(cx_health_store_put_silence(store, ended, &changed, &err));
     assert_true(changed);
@@ -81,12 +81,12 @@ static void only_who_made_it_ends_it(void **state)
     cx_err err;
 
     assert_true(cx_health_store_put_silence(store, silence, NULL, &err));
-    assert_false(health_silence_ended(store, id, "bob", &ended, &over, &err));
+    assert_false(cx_health_silence_ended(store, id, "bob", &ended, &over, &err));
     assert_int_equal(err.code, CX_PERMISSION);
-    assert_false(health_silence_ended(store, "nobody", "alice", &ended, &over, &err));
+    assert_false(cx_health_silence_ended(store, "nobody", "alice", &ended, &over, &err));
     assert_int_equal(err.code, CX_NOT_FOUND);
     assert_null(ended);
-    assert_true(health_silence_ended(store, id, NULL, &ended, &over, &err));
+    assert_true(cx_health_silence_ended(store, id, NULL, &ended, &over, &err));
     cx_json_free(&ended);
 }
 
@@ -95,7 +95,7 @@ static void a_wish_is_bounded(void **state)
     char reason[400] = "";
     const struct {
         const char *name;
-        health_silence_request wish;
+        cx_health_silence_request wish;
         cx_code code;
     } rows[] = {
         {"no time", {.name = "disk", .reason = ""}, CX_USAGE},
@@ -111,7 +111,7 @@ static void a_wish_is_bounded(void **state)
         json_t *silence = NULL;
         cx_err err = {0};
 
-        if (health_silence_make(&rows[i].wish, &silence, &err) || err.code != rows[i].code)
+        if (cx_health_silence_make(&rows[i].wish, &silence, &err) || err.code != rows[i].code)
             fail_msg("%s: %s", rows[i].name, err.message);
         assert_null(silence);
     }

@@ -98,8 +98,8 @@ static void a_silence_of_another_watcher_counts_before_anything_is_told(void **s
     cx_err err;
 
     wait_until_known(scene);
-    if (!health_silence_make(
-            &(health_silence_request){
+    if (!cx_health_silence_make(
+            &(cx_health_silence_request){
                 .name = "disk", .reason = "", .owner = "alice", .for_ms = 3600 * 1000},
             &silence, &err))
         fail_msg("%s", err.message);

@@ -10,6 +10,7 @@
 #include "base/time.h"
 #include "bundle.h"
 #include "config/service.h"
+#include "config/workstation.h"
 #include "seal/age.h"
 #include "seal/sha256.h"
 
@@ -148,10 +149,13 @@ static bool choose_names(making *job, cx_err *err)
 static bool load_config(making *job, cx_err *err)
 {
     job->source.config_path = job->run->config_path;
-    if (!cx_config_load(job->run->config_path, true, &job->config, &job->source.config_error) &&
+    if (!cx_config_load_client(job->run->config_path, true, &job->config,
+                               &job->source.config_error) &&
         !cx_config_load("", true, &job->config, err))
         return false;
     job->source.config = job->config;
+    if (job->config->path[0] != '\0')
+        job->source.config_path = job->config->path;
     return true;
 }
 

@@ -9,6 +9,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
+#include "config/workstation.h"
 #include "leaf.h"
 #include "withdraw.h"
 
@@ -33,7 +34,8 @@ static const cx_option options[] = {
     {"key-type", CX_CHOICE(struct issue_options, key_type), "p256|p384|ed25519", "p256",
      "kind of a new key; a key that is there is kept"},
     {"output", CX_TEXT(struct issue_options, output), "DIR", NULL,
-     "directory for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem"},
+     "directory for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem; an operator "
+     "also gets a config.yaml"},
     {"force", CX_FLAG(struct issue_options, force), NULL, NULL,
      "replace the certificate even if it is valid or belongs to somebody else"},
     {"new-key", CX_FLAG(struct issue_options, new_key), NULL, NULL,
@@ -154,6 +156,27 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
            ca_leaf_publish(store, files, *cert, changed, err);
 }
 
+/* A person's directory also says how a workstation reaches the cluster: by this host. A file that is there stays. */
+static bool write_config(const cx_run *run, const cx_identity *identity, const char *folder,
+                         bool *changed, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_free) char *path = cx_path_join(folder, "config.yaml");
+    CX_AUTO(cx_json_free) json_t *values = NULL;
+    cx_err unused;
+
+    if (identity->kind != CX_IDENTITY_OPERATOR || cx_exists(path) ||
+        !cx_config_load(run->config_path, false, &config, &unused) ||
+        strcmp(config->cluster, identity->cluster) != 0)
+        return true;
+    values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id", config->node_id,
+                       "api_addr", config->api_advertise_addr);
+    if (config->ca_url[0] != '\0')
+        json_object_set_new(values, "ca_url", json_string(config->ca_url));
+    *changed = true;
+    return run->dry_run || cx_config_write(path, values, err);
+}
+
 static void add_paths(json_t *document, const ca_leaf_files *files, const ca_store *store,
                       bool changed)
 {
@@ -211,7 +234,8 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         return advise_request(run, option, err);
     ca_leaf_request_bind(&leaf_request, store);
     if (!ca_leaf_files_open(run, option->output, leaf_request.identity.kind, &files, err) ||
-        !make_or_keep(run, option, store, &leaf_request, &files, &cert, revoked, &changed, err))
+        !make_or_keep(run, option, store, &leaf_request, &files, &cert, revoked, &changed, err) ||
+        !write_config(run, &leaf_request.identity, option->output, &changed, err))
         return false;
     if (changed && cx_cert_not_after_ms(cert) < store->now_ms + leaf_request.validity_ms - 1000)
         cx_remark(

@@ -1,14 +1,17 @@
 /* get: one key's value. */
 #include "base/text.h"
 #include "commands.h"
+#include "config/workstation.h"
 
 struct get_options {
-    bool raw;
+    bool raw, on_host;
 };
 
 static const cx_option options[] = {
     {"raw", CX_FLAG(struct get_options, raw), NULL, NULL,
      "print only the value; the items of a list on one line each"},
+    {"on-host", CX_FLAG(struct get_options, on_host), NULL, NULL,
+     "on a workstation print nothing, and exit with 1"},
     {0},
 };
 
@@ -64,8 +67,11 @@ static bool get_setting(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *result = NULL;
     json_t *value = NULL;
 
-    if (!config_load(run, &config, err))
+    if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
+    run->answer_no = option->on_host && cx_config_is_workstation(config);
+    if (run->answer_no)
+        return true;
     document = cx_config_to_json(config, false);
     value = json_object_get(document, key);
     if (value == NULL)

@@ -1,5 +1,6 @@
 /* show: every key with the value that is in force. */
 #include "commands.h"
+#include "config/workstation.h"
 
 struct show_options {
     bool origin;
@@ -17,7 +18,7 @@ static bool show_config(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
-    if (!config_load(run, &config, err))
+    if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
     document = cx_config_to_json(config, option->origin);
     return cx_emit(run, document, err);

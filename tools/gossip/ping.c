@@ -22,6 +22,14 @@ static const cx_option options[] = {
 
 enum { COUNT_MAX = 1000 };
 
+/* control: NULL on a workstation. */
+static bool ask_agent(cx_run *run, cx_control *control, json_t *request, int64_t timeout_ms,
+                      json_t **answer, cx_err *err)
+{
+    return control != NULL ? cx_control_ask(control, request, timeout_ms, answer, err)
+                           : gossip_ask(run, NULL, json_incref(request), answer, err);
+}
+
 static bool ping_once(cx_run *run, cx_control *control, const char *node, json_t *pings,
                       size_t *lost, cx_err *err)
 {
@@ -30,8 +38,8 @@ static bool ping_once(cx_run *run, cx_control *control, const char *node, json_t
     CX_AUTO(cx_json_free) json_t *answer = NULL;
     cx_err failed = {0};
 
-    if (cx_control_ask(control, request, cx_timeout_for(run, GOSSIP_ASK_TIMEOUT_MS), &answer,
-                       &failed)) {
+    if (ask_agent(run, control, request, cx_timeout_for(run, GOSSIP_ASK_TIMEOUT_MS), &answer,
+                  &failed)) {
         json_object_set_new(answer, "ok", json_true());
         json_array_append(pings, answer);
         return true;
@@ -61,8 +69,8 @@ static bool choose_members(cx_run *run, cx_control *control, cx_list *nodes, cx_
         cx_list_add(nodes, run->args[0]);
         return true;
     }
-    if (!cx_control_ask(control, request, GOSSIP_ASK_TIMEOUT_MS, &answer, err) ||
-        !cx_control_ask(control, status_request, GOSSIP_ASK_TIMEOUT_MS, &status, err))
+    if (!ask_agent(run, control, request, GOSSIP_ASK_TIMEOUT_MS, &answer, err) ||
+        !ask_agent(run, control, status_request, GOSSIP_ASK_TIMEOUT_MS, &status, err))
         return false;
     json_array_foreach (json_object_get(answer, "members"), i, member)
         if (strcmp(cx_json_text_or_empty(member, "status"), "left") != 0 &&
@@ -76,6 +84,7 @@ static bool run_ping(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct ping_options *option = parsed;
     CX_AUTO(cx_control_close) cx_control *control = NULL;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_list_free) cx_list nodes = {0};
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_json_free) json_t *pings = json_array();
@@ -83,9 +92,11 @@ static bool run_ping(cx_run *run, const void *parsed, cx_err *err)
 
     if (option->count < 1 || option->count > COUNT_MAX)
         return cx_fail(err, CX_USAGE, "--count: 1 to %d", COUNT_MAX);
-    if (!gossip_socket(run, option->run_dir, &path, err) ||
-        !cx_control_open(path, GOSSIP_ASK_TIMEOUT_MS, &control, err) ||
-        !choose_members(run, control, &nodes, err))
+    if (!gossip_is_remote(run, option->run_dir, &config) &&
+        (!gossip_socket(run, option->run_dir, &path, err) ||
+         !cx_control_open(path, GOSSIP_ASK_TIMEOUT_MS, &control, err)))
+        return false;
+    if (!choose_members(run, control, &nodes, err))
         return false;
     for (int64_t n = 0; n < option->count; n++)
         for (size_t i = 0; i < nodes.count; i++) {

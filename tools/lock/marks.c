@@ -8,9 +8,11 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "api/entry.h"
 #include "api/gather.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "health/store.h"
 #include "lock.h"
 
@@ -230,15 +232,22 @@ static json_t *silence_mark(const json_t *silence)
 json_t *lock_silence_marks(const cx_config *config, cx_err *err)
 {
     CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
+    CX_AUTO(cx_json_free) json_t *report = NULL;
     CX_AUTO(cx_json_free) json_t *silences = NULL;
     json_t *marks;
     size_t at;
     json_t *silence;
 
-    if (!cx_health_store_open(config->data_dir, true, &store, err))
+    if (cx_config_is_workstation(config)) {
+        if (!cx_api_call_entry(config, NULL, "GET", "/api/v1/alerts", NULL, CX_API_TIMEOUT_MS,
+                               &report, err))
+            return err->code == CX_NOT_FOUND ? json_array() : NULL;
+        silences = json_incref(json_object_get(report, "silences"));
+    } else if (!cx_health_store_open(config->data_dir, true, &store, err)) {
         return err->code == CX_NOT_FOUND ? json_array() : NULL;
-    if (!cx_health_store_silences(store, false, cx_wall_ms(), &silences, err))
+    } else if (!cx_health_store_silences(store, false, cx_wall_ms(), &silences, err)) {
         return NULL;
+    }
     marks = json_array();
     json_array_foreach (silences, at, silence)
         json_array_append_new(marks, silence_mark(silence));

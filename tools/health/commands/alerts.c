@@ -3,29 +3,26 @@
  * It reads health.db and does not ask the watcher, so it works while the watcher is stopped. The keys
  * of `state` are those that watch/watch.c saves. Scripts read the output, whose keys are fixed by
  * share/schemas/cx-health-alerts.json. */
-#include <errno.h>
-#include <fcntl.h>
-#include <string.h>
-#include <sys/file.h>
-
-#include "base/io.h"
+#include "api/entry.h"
 #include "base/time.h"
 #include "commands.h"
-#include "config/config.h"
+#include "config/workstation.h"
 #include "health/alerts/alert.h"
-#include "health/store.h"
-
-enum { HISTORY_MAX = 10000 };
+#include "health/report.h"
+#include "silence.h"
 
 struct alerts_options {
     bool active;
     int64_t history_ms;
+    const char *node;
 };
 
 static const cx_option options[] = {
     {"active", CX_FLAG(struct alerts_options, active), NULL, NULL, "leave out resolved alerts"},
     {"history", CX_DURATION(struct alerts_options, history_ms), "DUR", NULL,
      "every change in this period, oldest first (kept for 30 days)"},
+    {"node", CX_TEXT(struct alerts_options, node), "NODE_ID|ADDR", NULL,
+     "those of this node's watcher"},
     {0},
 };
 
@@ -62,53 +59,42 @@ static bool read_alerts(const json_t *state, bool only_active, json_t *list, jso
     return true;
 }
 
-/* Whether a watcher runs: it holds health.lock. Ours is a shared lock, so that two of these
- * commands don't take each other for the watcher. */
-static bool is_watched(const cx_config *config)
+bool health_read_report(const cx_run *run, const cx_config *config, const char *node,
+                        int64_t history_ms, json_t **report, cx_err *err)
 {
-    CX_AUTO(cx_free) char *lock = cx_config_data(config, "health.lock");
-    CX_AUTO(cx_fd_close) int fd = open(lock, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    CX_AUTO(cx_free) char *path = cx_format("/api/v1/alerts?history=%lldms", (long long)history_ms);
 
-    return fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-}
-
-static bool show_alerts(cx_run *run, const struct alerts_options *option, const cx_config *config,
-                        cx_health_store *store, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *state = NULL;
-    CX_AUTO(cx_json_free) json_t *silences = NULL;
-    CX_AUTO(cx_json_free) json_t *outbox = NULL;
-    CX_AUTO(cx_json_free) json_t *list = json_array();
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    int64_t wall_ms = cx_wall_ms();
-
-    if (!cx_health_store_load(store, &state, err) ||
-        !cx_health_store_silences(store, false, wall_ms, &silences, err) ||
-        !cx_health_store_waiting(store, &outbox, NULL, err))
-        return false;
-    if (option->history_ms > 0) {
-        cx_json_free(&list);
-        if (!cx_health_store_history(store, wall_ms - option->history_ms, HISTORY_MAX, &list, err))
-            return false;
-    } else if (state != NULL && !read_alerts(state, option->active, list, silences, err)) {
-        return false;
-    }
-    document =
-        json_pack("{s:O, s:I, s:O, s:b, s:o, s:O}", "alerts", list, "count",
-                  (json_int_t)json_array_size(list), "silences", silences, "watched",
-                  is_watched(config), "evaluated_at",
-                  cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox", outbox);
-    return cx_emit(run, document, err);
+    if (node == NULL && !cx_config_is_workstation(config))
+        return cx_health_report(config->data_dir, history_ms, report, err);
+    return cx_api_call_entry(config, node, "GET", path, NULL, cx_timeout_or(run, CX_API_TIMEOUT_MS),
+                             report, err);
 }
 
 static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
 {
+    const struct alerts_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
+    CX_AUTO(cx_json_free) json_t *report = NULL;
+    CX_AUTO(cx_json_free) json_t *list = json_array();
+    CX_AUTO(cx_json_free) json_t *document = NULL;
 
-    return cx_config_load(run->config_path, run->config_is_default, &config, err) &&
-           cx_health_store_open(config->data_dir, true, &store, err) &&
-           show_alerts(run, parsed, config, store, err);
+    if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err) ||
+        !health_read_report(run, config, option->node, option->history_ms, &report, err))
+        return false;
+
+    json_t *state = json_object_get(report, "state"),
+           *silences = json_object_get(report, "silences");
+
+    if (option->history_ms > 0)
+        json_array_extend(list, json_object_get(report, "changes"));
+    else if (json_is_object(state) && !read_alerts(state, option->active, list, silences, err))
+        return false;
+    document = json_pack("{s:O, s:I, s:O?, s:O?, s:o, s:O?}", "alerts", list, "count",
+                         (json_int_t)json_array_size(list), "silences", silences, "watched",
+                         json_object_get(report, "watched"), "evaluated_at",
+                         cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox",
+                         json_object_get(report, "outbox"));
+    return cx_emit(run, document, err);
 }
 
 const cx_command health_alerts = {
@@ -116,7 +102,8 @@ const cx_command health_alerts = {
     .summary = "list the current or past alerts of this host's watcher",
     .description =
         "Works even when the watcher is stopped. `watched` says whether it runs, `evaluated_at` "
-        "when it last checked, `outbox` what is still to be sent, by action.",
+        "when it last checked, `outbox` what is still to be sent, by action. On a workstation it "
+        "asks a node.",
     .options = options,
     .options_size = sizeof(struct alerts_options),
     .run = run_alerts,

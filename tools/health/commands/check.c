@@ -3,6 +3,7 @@
 
 #include "base/time.h"
 #include "commands.h"
+#include "config/workstation.h"
 #include "health/checks/collect.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
@@ -201,7 +202,7 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     bool is_about_service = parts.services && !parts.node;
 
     session->checks = json_array();
-    if (!cx_config_load(run->config_path, false, &session->config, err) ||
+    if (!cx_config_load_client(run->config_path, false, &session->config, err) ||
         !load_policy(session, option, err))
         return false;
     if (!cx_api_open_person(session->config, &session->api, err))

@@ -5,19 +5,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/io.h"
-#include "base/mark.h"
+#include "api/entry.h"
 #include "base/text.h"
-#include "base/time.h"
 #include "commands.h"
-#include "config/config.h"
+#include "config/workstation.h"
 #include "health/alerts/alert.h"
 
-enum { REASON_MAX = 300 }; /* up to a thousand silences go into one request */
-
-const char health_dashboard_owner[] = "dashboard";
 const char health_dashboard_file[] = "dashboard.json";
-static const int64_t for_max_ms = INT64_C(90) * 86400 * 1000;
 
 struct silence_options {
     const char *subject, *reason;
@@ -63,66 +57,20 @@ char *health_person(void)
     return user != NULL ? cx_strdup(user->pw_name) : cx_format("%u", (unsigned)geteuid());
 }
 
-/* The watcher may never have run here. */
-static bool open_store(const cx_config *config, cx_health_store **store, cx_err *err)
-{
-    return cx_make_folders(config->data_dir, 0750, NULL, err) &&
-           cx_health_store_open(config->data_dir, false, store, err);
-}
-
 /* ---- silence */
 
-static bool check_name(const char *name, const char *subject, cx_err *err)
-{
-    if (strcmp(name, "*") != 0 && !cx_check_id("alert", name, err))
-        return cx_hint(err, "the name of an alert of alerts.yaml, or '*' for all");
-    return subject == NULL || cx_check_id("subject", subject, err);
-}
-
-bool health_silence_make(const health_silence_request *request, json_t **silence, cx_err *err)
-{
-    int64_t wall_ms = cx_wall_ms();
-    char id[CX_ULID_SIZE];
-    cx_mark mark;
-
-    if (request->for_ms <= 0 || request->for_ms > for_max_ms)
-        return cx_fail(err, CX_USAGE, "--for: more than 0 and at most 90d");
-    if (strlen(request->reason) > REASON_MAX)
-        return cx_fail(err, CX_TOO_LARGE, "reason: longer than %d bytes", REASON_MAX);
-    if (!check_name(request->name, request->subject, err) ||
-        !cx_mark_of(getppid() > 1 ? getppid() : getpid(), &mark, err))
-        return false;
-    cx_ulid(wall_ms, id);
-    *silence =
-        json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:I, s:b}", "id", id, "name", request->name,
-                  "subject", cx_json_text(request->subject), "reason",
-                  cx_json_text(request->reason), "owner", cx_json_text(request->owner), "starts_at",
-                  cx_json_time(wall_ms), "ends_at", cx_json_time(wall_ms + request->for_ms),
-                  "updated_ms", (json_int_t)wall_ms, "until_over", request->until_over);
-    cx_mark_put(*silence, &mark);
-    return true;
-}
-
-static bool emit_silence(cx_run *run, const json_t *silence, bool changed, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *document = json_pack("{s:b}", "changed", changed);
-
-    json_object_update(document, (json_t *)silence);
-    if (run->dry_run)
-        json_object_set_new(document, "dry_run", json_true());
-    return cx_emit(run, document, err);
-}
-
 /* Whether such an alert fires: one that a person can take. */
-static bool check_fires(const cx_config *config, const health_silence_request *request, cx_err *err)
+static bool check_fires(const cx_run *run, const cx_config *config,
+                        const cx_health_silence_request *request, cx_err *err)
 {
-    CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
-    CX_AUTO(cx_json_free) json_t *state = NULL;
+    CX_AUTO(cx_json_free) json_t *report = NULL;
+    const json_t *saved;
     CX_AUTO(cx_alerts_close) cx_alerts *alerts = cx_alerts_open(config->cluster, config->node_id);
 
-    if (!cx_health_store_open(config->data_dir, true, &store, err) ||
-        !cx_health_store_load(store, &state, err) ||
-        (state != NULL && !cx_alerts_from_json(alerts, json_object_get(state, "alerts"), err)))
+    if (!health_read_report(run, config, NULL, 0, &report, err))
+        return false;
+    saved = json_object_get(json_object_get(report, "state"), "alerts");
+    if (saved != NULL && !cx_alerts_from_json(alerts, saved, err))
         return false;
     for (size_t i = 0; i < alerts->count; i++) {
         const cx_alert *alert = alerts->items[i];
@@ -138,24 +86,37 @@ static bool check_fires(const cx_config *config, const health_silence_request *r
     return cx_hint(err, "cx-health alerts lists them");
 }
 
-static bool store_silence(cx_run *run, health_silence_request *request, cx_err *err)
+static bool send_silence(const cx_run *run, const cx_config *config,
+                         const cx_health_silence_request *request, json_t **result, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *body = json_pack("{s:o, s:o, s:I, s:b}", "name", cx_json_text(request->name), "reason",
+                             cx_json_text(request->reason), "for_ms", (json_int_t)request->for_ms,
+                             "until_over", request->until_over);
+
+    if (request->subject != NULL)
+        json_object_set_new(body, "subject", cx_json_text(request->subject));
+    return cx_api_call_entry(config, NULL, "POST",
+                             run->dry_run ? "/api/v1/silences?dry_run=true" : "/api/v1/silences",
+                             body, cx_timeout_or(run, CX_API_TIMEOUT_MS), result, err);
+}
+
+static bool store_silence(cx_run *run, cx_health_silence_request *request, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
-    CX_AUTO(cx_json_free) json_t *new_silence = NULL;
+    CX_AUTO(cx_json_free) json_t *checked = NULL;
+    CX_AUTO(cx_json_free) json_t *result = NULL;
     CX_AUTO(cx_free) char *owner = health_person();
 
     request->name = run->args[0];
     request->owner = owner;
-    if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !health_silence_make(request, &new_silence, err) ||
-        (request->until_over && !check_fires(config, request, err)))
-        return false;
-    if (run->dry_run)
-        return emit_silence(run, new_silence, false, err);
-    return open_store(config, &store, err) &&
-           cx_health_store_put_silence(store, new_silence, NULL, err) &&
-           emit_silence(run, new_silence, true, err);
+    return cx_config_load_client(run->config_path, run->config_is_default, &config, err) &&
+           cx_health_silence_make(request, &checked, err) &&
+           (!request->until_over || check_fires(run, config, request, err)) &&
+           (cx_config_is_workstation(config)
+                ? send_silence(run, config, request, &result, err)
+                : cx_health_silence_add(config->data_dir, request, run->dry_run, &result, err)) &&
+           cx_emit(run, result, err);
 }
 
 static bool silence(cx_run *run, const void *parsed, cx_err *err)
@@ -163,9 +124,9 @@ static bool silence(cx_run *run, const void *parsed, cx_err *err)
     const struct silence_options *option = parsed;
 
     return store_silence(run,
-                         &(health_silence_request){.subject = option->subject,
-                                                   .reason = option->reason,
-                                                   .for_ms = option->for_ms},
+                         &(cx_health_silence_request){.subject = option->subject,
+                                                      .reason = option->reason,
+                                                      .for_ms = option->for_ms},
                          err);
 }
 
@@ -192,10 +153,10 @@ static bool acknowledge(cx_run *run, const void *parsed, cx_err *err)
     const struct ack_options *option = parsed;
 
     return store_silence(run,
-                         &(health_silence_request){.subject = option->subject,
-                                                   .reason = option->reason,
-                                                   .for_ms = HEALTH_TAKEN_MS,
-                                                   .until_over = true},
+                         &(cx_health_silence_request){.subject = option->subject,
+                                                      .reason = option->reason,
+                                                      .for_ms = HEALTH_TAKEN_MS,
+                                                      .until_over = true},
                          err);
 }
 
@@ -216,70 +177,26 @@ const cx_command health_ack = {
 
 /* ---- unsilence */
 
-/* "dashboard" may end the silences of everybody who used the dashboard; a person only their own. */
-static bool is_owner(const char *self, const char *owner)
-{
-    size_t size = strlen(self);
-
-    return strcmp(owner, self) == 0 || (strcmp(self, health_dashboard_owner) == 0 &&
-                                        strncmp(owner, self, size) == 0 && owner[size] == '@');
-}
-
-/* The version with the later time counts. So the time must grow, even if the clock of the host
- * that made the silence was ahead. */
-static json_int_t next_change_ms(const json_t *silence, int64_t wall_ms)
-{
-    json_int_t updated_ms = cx_json_int_or_zero(silence, "updated_ms");
-
-    return updated_ms < wall_ms || updated_ms == INT64_MAX ? wall_ms : updated_ms + 1;
-}
-
-bool health_silence_ended(cx_health_store *store, const char *id, const char *owner,
-                          json_t **silence, bool *over, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *found = NULL;
-    int64_t wall_ms = cx_wall_ms(), ends_ms = 0;
-
-    if (!cx_health_store_silence(store, id, &found, err))
-        return false;
-    if (found == NULL) {
-        cx_fail(err, CX_NOT_FOUND, "there is no silence %.64s", id);
-        return cx_hint(err, "cx-health alerts lists them");
-    }
-    if (!cx_time_parse(cx_json_text_or_empty(found, "ends_at"), &ends_ms, err))
-        return false;
-    *over = ends_ms <= wall_ms;
-    if (!*over) {
-        if (owner != NULL && !is_owner(owner, cx_json_text_or_empty(found, "owner"))) {
-            cx_fail(err, CX_PERMISSION, "the silence is %.64s's: %.128s",
-                    cx_json_text_or_empty(found, "owner"), cx_json_text_or_empty(found, "reason"));
-            return cx_hint(err, "--force ends it all the same");
-        }
-        json_object_set_new(found, "ends_at", cx_json_time(wall_ms));
-        json_object_set_new(found, "updated_ms", json_integer(next_change_ms(found, wall_ms)));
-    }
-    *silence = CX_TAKE(found);
-    return true;
-}
-
 static bool unsilence(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct unsilence_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_health_store_close) cx_health_store *store = NULL;
-    CX_AUTO(cx_json_free) json_t *ended = NULL;
+    CX_AUTO(cx_json_free) json_t *result = NULL;
     CX_AUTO(cx_free) char *owner = option->force ? NULL : health_person();
-    bool over = false;
+    CX_AUTO(cx_free)
+    char *path = cx_format("/api/v1/silences/%s?force=%s%s", run->args[0],
+                           option->force ? "true" : "false", run->dry_run ? "&dry_run=true" : "");
 
-    if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !(run->dry_run ? cx_health_store_open(config->data_dir, true, &store, err)
-                       : open_store(config, &store, err)) ||
-        !health_silence_ended(store, run->args[0], owner, &ended, &over, err))
+    if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
-    if (over || run->dry_run)
-        return emit_silence(run, ended, false, err);
-    return cx_health_store_put_silence(store, ended, NULL, err) &&
-           emit_silence(run, ended, true, err);
+    if (cx_config_is_workstation(config))
+        return cx_check_id("silence", run->args[0], err) &&
+               cx_api_call_entry(config, NULL, "DELETE", path, NULL,
+                                 cx_timeout_or(run, CX_API_TIMEOUT_MS), &result, err) &&
+               cx_emit(run, result, err);
+    return cx_health_silence_end(config->data_dir, run->args[0], owner, run->dry_run, &result,
+                                 err) &&
+           cx_emit(run, result, err);
 }
 
 const cx_command health_unsilence = {

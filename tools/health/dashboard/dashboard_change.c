@@ -73,7 +73,7 @@ static void begin_job(watch_dashboard *dashboard, cx_exchange *exchange,
     *job = (struct ask_job){
         .dashboard = dashboard, .exchange = exchange, .work = work, .asked = asked};
     job->owner = person[0] != '\0' ? cx_strdup(person)
-                                   : cx_format("%s@%.*s", health_dashboard_owner,
+                                   : cx_format("%s@%.*s", cx_health_dashboard_owner,
                                                (int)(strrchr(peer, ':') - peer), peer);
     job->is_person = person[0] != '\0';
     cx_exchange_keep(exchange, on_gone, job);
@@ -135,7 +135,7 @@ static bool save_silence(struct ask_job *job, cx_health_store *store, json_t *si
 
 static bool silence_work(struct ask_job *job, cx_health_store *store, cx_err *err)
 {
-    health_silence_request request = {.owner = job->owner, .reason = ""};
+    cx_health_silence_request request = {.owner = job->owner, .reason = ""};
     json_t *silence = NULL;
 
     return cx_json_need_text(job->asked, "silence", "name", &request.name, err) &&
@@ -144,7 +144,7 @@ static bool silence_work(struct ask_job *job, cx_health_store *store, cx_err *er
            cx_json_need_int(job->asked, "silence", "for_seconds", 1, INT32_MAX, &request.for_ms,
                             err) &&
            cx_json_get_bool(job->asked, "silence", "until_over", &request.until_over, err) &&
-           (request.for_ms *= 1000, health_silence_make(&request, &silence, err)) &&
+           (request.for_ms *= 1000, cx_health_silence_make(&request, &silence, err)) &&
            save_silence(job, store, silence, err);
 }
 
@@ -156,11 +156,11 @@ static bool unsilence_work(struct ask_job *job, cx_health_store *store, cx_err *
 
     if (!cx_json_need_text(job->asked, "unsilence", "id", &id, err) ||
         !cx_json_get_bool(job->asked, "unsilence", "force", &force, err) ||
-        !health_silence_ended(store, id,
-                              force            ? NULL
-                              : job->is_person ? job->owner
-                                               : health_dashboard_owner,
-                              &found, &over, err))
+        !cx_health_silence_ended(store, id,
+                                 force            ? NULL
+                                 : job->is_person ? job->owner
+                                                  : cx_health_dashboard_owner,
+                                 &found, &over, err))
         return false;
     if (!over)
         return save_silence(job, store, found, err);

@@ -120,11 +120,12 @@ static json_t *handover_silences(const watch_self *watch)
 
         if (cx_json_int_or_zero(abilities, rule->name) != CX_ALERT_SENDS ||
             strcmp(rule->condition.name, cx_check_name(CX_CHECK_DELIVERY)) == 0 ||
-            !health_silence_make(
-                &(health_silence_request){.name = rule->name,
-                                          .reason = "upgraded hosts send this alert for this one",
-                                          .owner = watch->alerts->self,
-                                          .for_ms = HANDOVER_MS},
+            !cx_health_silence_make(
+                &(cx_health_silence_request){.name = rule->name,
+                                             .reason =
+                                                 "upgraded hosts send this alert for this one",
+                                             .owner = watch->alerts->self,
+                                             .for_ms = HANDOVER_MS},
                 &silence, &ignored))
             continue;
         json_object_set_new(silence, "id", json_string(id));

@@ -8,6 +8,7 @@
 #include "access.h"
 #include "config/config.h"
 #include "http/server.h"
+#include "loop/pool.h"
 #include "mode.h"
 #include "node/agents/agents.h"
 #include "node/agents/state_limits.h"
@@ -69,6 +70,7 @@ typedef struct node_self {
     node_services *services;
     node_relay *relay;
     node_settings *settings;
+    cx_pool *errands; /* of routes/errands.c; NULL until the first one */
     cx_httpd *httpd;
     const node_route *routes;
     /* What other nodes see of this one changed: they are told. */

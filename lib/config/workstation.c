@@ -1,0 +1,96 @@
+#include "config/workstation.h"
+
+#include <errno.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+
+const char cx_config_default[] = "/etc/caxton/config.yaml";
+
+/* The package closes /etc/caxton to others, also where it is empty. Then the unit shows whether there is a node. */
+static bool is_default_missing(void)
+{
+    if (access(cx_config_default, F_OK) == 0)
+        return false;
+    return errno == ENOENT ||
+           (!cx_exists("/etc/systemd/system/multi-user.target.wants/caxton.service") &&
+            !cx_exists("/run/systemd/units/invocation:cx-gossip.service"));
+}
+
+static bool has_only_client_keys(const json_t *values)
+{
+    const char *key;
+    json_t *value;
+
+    json_object_foreach ((json_t *)values, key, value) {
+        CX_AUTO(cx_free) char *word = cx_format(" %s ", key);
+        bool is_set = strchr(cx_json_text_or_empty(value, "origin"), ':') != NULL;
+
+        if (is_set ? strstr(" cluster node_id api_addr ca_url seeds cert_dir bootstrap_expect ",
+                            word) == NULL
+                   : strcmp(key, "api_addr") == 0)
+            return false;
+    }
+    return true;
+}
+
+char *cx_person_path(const char *name)
+{
+    const char *caller = getenv("SUDO_USER"), *home = getenv("HOME");
+    bool by_sudo = geteuid() == 0 && caller != NULL && caller[0] != '\0';
+
+    if (by_sudo || home == NULL || home[0] != '/') {
+        const struct passwd *entry = by_sudo ? getpwnam(caller) : getpwuid(geteuid());
+
+        home = entry != NULL ? entry->pw_dir : "";
+    }
+    if (home[0] != '/')
+        return NULL;
+
+    CX_AUTO(cx_free) char *folder = cx_path_join(home, ".config/caxton");
+
+    return name[0] != '\0' ? cx_path_join(folder, name) : CX_TAKE(folder);
+}
+
+bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config, cx_err *err)
+{
+    CX_AUTO(cx_free)
+    char *own =
+        path == cx_config_default && is_default_missing() ? cx_person_path("config.yaml") : NULL;
+
+    return cx_config_load(own != NULL && cx_exists(own) ? own : path, missing_ok, config, err);
+}
+
+bool cx_config_is_workstation(const cx_config *config)
+{
+    if (config->path[0] == '\0' || strcmp(config->path, cx_config_default) == 0)
+        return false;
+
+    CX_AUTO(cx_json_free) json_t *values = cx_config_to_json(config, true);
+    CX_AUTO(cx_free) char *person = cx_config_beside(config, "operator.crt");
+    CX_AUTO(cx_free) char *node = cx_config_cert(config, "node.crt");
+
+    /* A person may work with one cluster from a host of another one. */
+    return has_only_client_keys(values) && (cx_exists(person) || !cx_exists(node));
+}
+
+void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command)
+{
+    static const char *const places[] = {"/etc/caxton", "/var/lib/caxton", "/var/log/caxton",
+                                         "/run/caxton"};
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    bool names_place = false;
+    cx_err ignored;
+
+    for (size_t i = 0; i < CX_COUNT(places); i++)
+        names_place |= strstr(err->message, places[i]) != NULL;
+    /* cx-restore also runs on a host that has lost its configuration, and its own hints say how. */
+    if (!names_place || strcmp(program, "cx-restore") == 0 ||
+        !cx_config_load_client(path, false, &config, &ignored) || !cx_config_is_workstation(config))
+        return;
+    cx_wrap(err, "this needs the host of %s", strcmp(program, "cx-ca") == 0 ? "the CA" : "a node");
+    cx_hint(err, "caxton on-node NODE -- %s %s …", program, command);
+}

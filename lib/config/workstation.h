@@ -1,0 +1,19 @@
+/* Workstation: a machine with a person's certificate and no node. Its configuration only says how to reach the cluster.
+ *
+ * Only the clients of the node API look for the person's configuration. A daemon and a host's own work never do. */
+#pragma once
+
+#include "config/config.h"
+
+/* /etc/caxton/config.yaml. A path is "the default" only if it is this pointer: then nobody has named a file. */
+extern const char cx_config_default[];
+
+/* The path of a file in ~/.config/caxton; with sudo, of who called it. NULL without a home. Caller owns. */
+char *cx_person_path(const char *name);
+/* cx_config_load for a client: where the default is missing, ~/.config/caxton/config.yaml takes its place. */
+CX_MUST_CHECK bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config,
+                                         cx_err *err);
+/* Whether the configuration is a workstation's: it has api_addr and no key of a daemon, and belongs to no node here. */
+bool cx_config_is_workstation(const cx_config *config);
+/* If a command has failed on a workstation for want of a host's files, the error then says how to run it on a host. */
+void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command);

@@ -1,0 +1,34 @@
+/* Silences as documents, for the commands, the dashboard and the node API. */
+#pragma once
+
+#include "health/store.h"
+
+/* The owner of a silence from the dashboard is "dashboard@ADDRESS" when only the common token is
+ * known. */
+extern const char cx_health_dashboard_owner[];
+
+typedef struct cx_health_silence_request {
+    const char *name;    /* of an alert, or "*" */
+    const char *subject; /* NULL: any */
+    const char *reason, *owner;
+    int64_t for_ms;
+    bool until_over; /* only for what fires now, until it is over: somebody has taken it */
+} cx_health_silence_request;
+
+/* A new silence that begins now. It is marked with the parent of this process, or with this
+ * process when it is a daemon. USAGE, INVALID: the request is out of bounds. */
+CX_MUST_CHECK bool cx_health_silence_make(const cx_health_silence_request *request,
+                                          json_t **silence, cx_err *err);
+/* The silence as it will be when it ends now; it is not stored yet. owner: who ends it
+ * ("dashboard" for any user of the dashboard); PERMISSION when the silence is somebody else's.
+ * NULL may end any silence. *over: the silence had ended before and is unchanged. */
+CX_MUST_CHECK bool cx_health_silence_ended(cx_health_store *store, const char *id,
+                                           const char *owner, json_t **silence, bool *over,
+                                           cx_err *err);
+
+/* These two change the store in data_dir, whether or not the watcher runs. *result: the silence, with "changed". */
+CX_MUST_CHECK bool cx_health_silence_add(const char *data_dir,
+                                         const cx_health_silence_request *request, bool dry_run,
+                                         json_t **result, cx_err *err);
+CX_MUST_CHECK bool cx_health_silence_end(const char *data_dir, const char *id, const char *owner,
+                                         bool dry_run, json_t **result, cx_err *err);

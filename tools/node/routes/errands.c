@@ -1,0 +1,153 @@
+/* What a workstation asks of this host's gossip agent and watcher, because it has neither: /api/v1/alerts,
+ * /api/v1/silences and /api/v1/cluster/members. All of it may block, so a worker does it. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/time.h"
+#include "gossip/control.h"
+#include "health/report.h"
+#include "health/silence.h"
+#include "routes.h"
+
+enum { THREADS = 2, JOBS_MAX = 32, BODY_MAX = 4096, GOSSIP_MS = 8000 };
+
+typedef struct errand errand;
+typedef bool errand_work(errand *job);
+
+/* The worker only reads what never changes in `call`. */
+struct errand {
+    node_call *call;
+    errand_work *work;
+    char *path; /* data_dir, or the gossip agent's socket */
+    json_t *request, *answer;
+    cx_err err;
+};
+
+static void do_errand(void *arg)
+{
+    errand *job = arg;
+
+    if (!job->work(job))
+        cx_json_free(&job->answer);
+}
+
+static void end_errand(void *arg)
+{
+    errand *job = arg;
+    node_call *call = job->call;
+
+    if (call->id[0] == '\0') /* the audit log names a new silence */
+        snprintf(call->id, sizeof call->id, "%s", cx_json_text_or_empty(job->answer, "id"));
+    if (job->answer == NULL)
+        node_answer_error(call, &job->err);
+    else if (call->route->verb == NULL)
+        node_answer(call, 200, job->answer);
+    else
+        node_answer_changed(call, json_is_true(json_object_get(job->answer, "changed")), 200,
+                            job->answer);
+    cx_json_free(&job->request);
+    cx_free(&job->path);
+    cx_free(&job);
+}
+
+/* Takes the request. The workers start with the first errand: most nodes never get one. */
+static void start_errand(node_call *call, errand_work *work, const char *path, json_t *request)
+{
+    node_self *node = call->node;
+    errand *job = cx_alloc(1, sizeof *job);
+
+    *job = (errand){.call = call, .work = work, .path = cx_strdup(path), .request = request};
+    cx_fail(&job->err, CX_UNAVAILABLE, "%d such requests wait already", JOBS_MAX);
+    if ((node->errands == NULL &&
+         !cx_pool_open(node->loop, THREADS, JOBS_MAX, &node->errands, &job->err)) ||
+        !cx_pool_add(node->errands, do_errand, end_errand, job))
+        end_errand(job);
+}
+
+static bool is_asked(const node_call *call, const char *name)
+{
+    const char *value = cx_exchange_query(call->exchange, name);
+
+    return value != NULL && strcmp(value, "true") == 0;
+}
+
+/* ---- the gossip agent */
+
+static bool ask_agent(errand *job)
+{
+    return cx_control_once(job->path, job->request, GOSSIP_MS, &job->answer, &job->err);
+}
+
+void node_get_ping(node_call *call)
+{
+    start_errand(call, ask_agent, call->node->gossip_socket,
+                 json_pack("{s:s, s:o}", "command", "ping", "node", cx_json_text(call->id)));
+}
+
+void node_delete_member(node_call *call)
+{
+    start_errand(call, ask_agent, call->node->gossip_socket,
+                 json_pack("{s:s, s:o, s:b, s:b}", "command", "remove", "node",
+                           cx_json_text(call->id), "prune", is_asked(call, "prune"), "dry_run",
+                           call->dry_run));
+}
+
+/* ---- the watcher */
+
+static bool read_alerts(errand *job)
+{
+    return cx_health_report(job->path, json_integer_value(job->request), &job->answer, &job->err);
+}
+
+void node_get_alerts(node_call *call)
+{
+    const char *history = cx_exchange_query(call->exchange, "history");
+    int64_t history_ms = 0;
+    cx_err err;
+
+    if (history != NULL && !cx_duration_parse(history, &history_ms, &err)) {
+        cx_wrap(&err, "history");
+        node_answer_error(call, &err);
+        return;
+    }
+    start_errand(call, read_alerts, call->node->data_dir, json_integer(history_ms));
+}
+
+static bool add_silence(errand *job)
+{
+    cx_health_silence_request request = {.owner = job->call->who.name, .reason = ""};
+    const json_t *body = job->request;
+    cx_err *err = &job->err;
+
+    return cx_json_need_text(body, "silence", "name", &request.name, err) &&
+           cx_json_get_text(body, "silence", "subject", &request.subject, err) &&
+           cx_json_get_text(body, "silence", "reason", &request.reason, err) &&
+           cx_json_need_int(body, "silence", "for_ms", 1, INT64_MAX, &request.for_ms, err) &&
+           cx_json_get_bool(body, "silence", "until_over", &request.until_over, err) &&
+           cx_health_silence_add(job->path, &request, job->call->dry_run, &job->answer, err);
+}
+
+void node_post_silence(node_call *call)
+{
+    json_t *body = NULL;
+    cx_err err;
+
+    if (cx_json_parse(cx_exchange_body(call->exchange), BODY_MAX, "silence", &body, &err))
+        start_errand(call, add_silence, call->node->data_dir, body);
+    else
+        node_answer_error(call, &err);
+}
+
+static bool end_silence(errand *job)
+{
+    const node_call *call = job->call;
+
+    return cx_health_silence_end(job->path, call->id,
+                                 json_is_true(job->request) ? NULL : call->who.name, call->dry_run,
+                                 &job->answer, &job->err);
+}
+
+void node_delete_silence(node_call *call)
+{
+    start_errand(call, end_silence, call->node->data_dir, json_boolean(is_asked(call, "force")));
+}
