@@ -147,6 +147,20 @@ close_inherited() {
     done
 }
 
+# ---- workstations: machines with a person's certificate and no node
+
+is_workstation() {
+    local status=0
+    cx-config get node_id --on-host >/dev/null 2>&1 || status=$?
+    ((status == 1))
+}
+
+# need_host WORDS [WHOSE]: ends the script on a workstation. WORDS follow `caxton` in its command.
+need_host() {
+    ! is_workstation ||
+        give_up unavailable "this needs the host of ${2:-a node}, and this machine is a workstation" "caxton on-node NODE -- caxton $1 …"
+}
+
 # ---- tools
 
 # find_tools FOLDER: puts the tools and scripts that belong to FOLDER first in PATH. FOLDER: a checkout with a folder build

@@ -39,8 +39,9 @@ node_versions() {
          | {key: .node_id, value: (.tags.version // "")}] | sort_by(.key) | from_entries'
 }
 
+# local_node: prints the name of this host's node; nothing on a workstation.
 local_node() {
-    cx-config get node_id --raw
+    cx-config get node_id --raw --on-host || (($? == 1))
 }
 
 node_document() {

@@ -7,8 +7,8 @@
 #                    computed from it
 #   output/NODE/     what commands on the nodes have printed
 #
-# RUNS is $CX_RUNS, or runs/ in log_dir. It is a folder in the user's home if log_dir can't be written or is full. Root also
-# uses its home if others may write to log_dir: --resume runs commands from run.json.
+# RUNS is $CX_RUNS, or runs/ in log_dir. It is a folder in the user's home on a workstation, and if log_dir can't be written
+# or is full. Root also uses its home if others may write to log_dir: --resume runs commands from run.json.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
@@ -104,7 +104,7 @@ choose_runs_folder() {
     ! belongs_to_others "$state" || state=~root/.local/state # `sudo -E` keeps the HOME of the caller
     other_runs=$state/cx/runs/$2
     runs=$1/runs
-    if belongs_to_others "$runs"; then
+    if belongs_to_others "$runs" || is_workstation; then
         runs=$other_runs
     elif ! mkdir -p "$runs" 2>/dev/null || [[ ! -w $runs ]] || ! has_room "$runs"; then
         other_runs=$runs

@@ -137,6 +137,11 @@ check_host_identity() {
         return
     fi
     folder=${CX_CERT_DIR:-$(cx-config get cert_dir --raw)}
+    if [[ -z ${CX_CERT_DIR-} ]] && is_workstation; then
+        for folder in "$(dirname "${CX_CONFIG:-$HOME/.config/caxton/config.yaml}")" "$HOME/.config/caxton" "$folder"; do
+            [[ ! -e $folder/ca.crt ]] || break
+        done
+    fi
     verdict=$(cx-ca verify --ca-cert "$folder/ca.crt" --cert "$proof/crt" --json 2>"$proof/errors") || true
     if [[ -z $verdict ]]; then
         problem="its certificate can't be checked here: $(jq -r '.error.message' "$proof/errors" 2>/dev/null)"

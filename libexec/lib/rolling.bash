@@ -63,12 +63,12 @@ load_order() {
     [[ -z ${option[without]-} ]] || ((${#order[@]})) || give_up usage "--without leaves no host"
 }
 
-# upgrade_order: prints the names of the nodes as JSON. The node of this host comes last, because we watch the others through
-# it.
+# upgrade_order: prints the names of the nodes as JSON. The node of this host, or that of a workstation's configuration,
+# comes last, because we watch the others through it.
 upgrade_order() {
     local nodes own_node
     nodes=$(cluster_nodes)
-    own_node=$(local_node)
+    own_node=$(cx-config get node_id --raw)
     jq -Rnc --arg here "$own_node" '[inputs | select(. != "")] | map(select(. != $here)) + map(select(. == $here))' \
         <<<"$nodes"
 }

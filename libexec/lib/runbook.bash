@@ -443,6 +443,7 @@ write_incident() {
     local folder=${option[incident_dir]}
     incident=""
     ((${#dry[@]} == 0)) || return 0
+    [[ -n $folder ]] || ! is_workstation || folder=$run_dir
     [[ -n $folder ]] || folder=$(cx-config get data_dir --raw)/incidents || return
     records "$run_dir" | jq -s --slurpfile run "$run_dir/run.json" --arg outcome "$1" --arg text "$2" \
         --arg runbook "${0##*/}" --arg cause "$cause" --arg explained "$explained" --arg cluster "$(cx-config get cluster --raw)" \
@@ -517,6 +518,8 @@ run_runbook() {
         print_last_incident
         return
     fi
+    # A workstation sees the cluster only through a node. If none answers, that error is all that can be said.
+    ! is_workstation || cx-gossip status --json >/dev/null
     if ${option[resume]}; then
         resume_runbook
     else

@@ -453,6 +453,117 @@ paths:
                   node_id: {type: string}
                   beat: {type: string}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/alerts:
+    get:
+      summary: What the watcher of this host has saved, for `cx-health alerts` on a workstation.
+      parameters:
+        - {name: history, in: query, schema: {type: string, examples: [24h]}, description: also the changes in this period}
+      responses:
+        "200":
+          description: Also when the watcher is stopped.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, silences, outbox, changes, watched]
+                properties:
+                  state: {type: [object, "null"], description: "the alerts as the watcher saves them; null before its first round"}
+                  silences: {type: array, items: {type: object}, description: those in force}
+                  outbox: {type: object, description: "how many notifications wait, by action"}
+                  changes: {type: array, items: {type: object}}
+                  watched: {type: boolean, description: the watcher runs}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/silences:
+    post:
+      summary: Silence or acknowledge an alert. The owner of the silence is the name in the certificate.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, for_ms]
+              properties:
+                name: {type: string, description: 'of an alert, or "*"'}
+                subject: {type: string}
+                reason: {type: string}
+                for_ms: {type: integer, minimum: 1, description: at most 90 days}
+                until_over: {type: boolean, description: "only for what fires now, until it is resolved"}
+      responses:
+        "200":
+          description: It is on disk here, and the watcher passes it on to the others.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, id, name, owner, ends_at]
+                properties:
+                  changed: {type: boolean}
+                  id: {type: string}
+                  name: {type: string}
+                  subject: {type: [string, "null"]}
+                  owner: {type: string}
+                  starts_at: {type: string, format: date-time}
+                  ends_at: {type: string, format: date-time}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/silences/{id}:
+    delete:
+      summary: End a silence.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+        - {name: force, in: query, schema: {type: boolean}, description: "somebody else's, too"}
+      responses:
+        "200":
+          description: It is over.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, id, name, owner, ends_at]
+                properties:
+                  changed: {type: boolean}
+                  id: {type: string}
+                  name: {type: string}
+                  subject: {type: [string, "null"]}
+                  owner: {type: string}
+                  starts_at: {type: string, format: date-time}
+                  ends_at: {type: string, format: date-time}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/cluster/members/{id}:
+    delete:
+      summary: Declare a failed member as left. It counts for a majority until there is a farewell.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+        - {name: prune, in: query, schema: {type: boolean}, description: forget the member at once}
+      responses:
+        "200":
+          description: The gossip agent of this host has done it.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, node_id]
+                properties:
+                  changed: {type: boolean}
+                  node_id: {type: string}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/cluster/members/{id}/ping:
+    get:
+      summary: Measure the round trip of gossip from this host to a member.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The member has answered.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node_id, rtt_ms]
+                properties:
+                  node_id: {type: string}
+                  rtt_ms: {type: number}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/cluster/farewells:
     post:
       summary: |

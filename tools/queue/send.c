@@ -3,10 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/entry.h"
 #include "base/io.h"
 #include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "queue.h"
 
 enum { CONTENT_MAX = 256 * 1024, CALL_SLACK_MS = 10000 };
@@ -176,6 +178,19 @@ static bool send_one(cx_run *run, cx_api_scope *scope, const struct send_options
     return cx_emit(run, result, err);
 }
 
+/* If no node answers, the configured one stays: sending may wait for it. */
+static bool use_entry(cx_api_scope *scope, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *cluster = NULL;
+    cx_api_nodes entry = {0};
+
+    if (!cx_api_entry(scope->api, scope->timeout_ms, &entry, &cluster, err))
+        return err->code != CX_INTERRUPTED;
+    cx_api_nodes_free(&scope->nodes);
+    scope->nodes = entry;
+    return true;
+}
+
 static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct send_options *option = parsed;
@@ -190,6 +205,10 @@ static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
     if (bulk && run->dry_run)
         return cx_fail(err, CX_USAGE, "--dry-run is for one message");
     if (!cx_api_scope_open(run, &option->target, false, &scope, err))
+        return false;
+    /* Any node takes a message and passes it on. */
+    if (option->target.node == NULL && !option->target.all &&
+        cx_config_is_workstation(scope.config) && !use_entry(&scope, err))
         return false;
     return bulk ? queue_send_bulk(run, &scope, option->to, err)
                 : send_one(run, &scope, option, err);
