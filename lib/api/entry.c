@@ -10,15 +10,19 @@ enum { TRY_MS = 2000, KNOWN_BYTES_MAX = 1024 * 1024 };
 
 static const char known_file[] = "members.json"; /* beside the configuration; only a cache */
 
-static void add_known(const cx_config *config, cx_api_nodes *nodes)
+/* False: no members are known from before. The next answer of a node replaces a damaged file. */
+static bool add_remembered(const cx_config *config, cx_api_nodes *nodes)
 {
     CX_AUTO(cx_free) char *path = cx_config_beside(config, known_file);
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     cx_err ignored;
 
-    if (!cx_read_file(path, KNOWN_BYTES_MAX, &text, &ignored) ||
-        !cx_api_nodes_parse(cx_buffer_bytes(&text), nodes, &ignored))
-        ignored.code = CX_OK; /* the next answer replaces the file */
+    return cx_read_file(path, KNOWN_BYTES_MAX, &text, &ignored) &&
+           cx_api_nodes_parse(cx_buffer_bytes(&text), nodes, &ignored);
+}
+
+static void add_seeds(const cx_config *config, cx_api_nodes *nodes)
+{
     for (size_t i = 0; i < config->seeds.count; i++) {
         CX_AUTO(cx_free)
         char *address = cx_address_combine(config->seeds.items[i], config->api_addr);
@@ -59,7 +63,8 @@ bool cx_api_entry(cx_api *api, int64_t timeout_ms, cx_api_nodes *nodes, json_t *
 
     if (!cx_api_targets(api, &(cx_target){0}, false, &known, err))
         return false;
-    add_known(cx_api_config(api), &known);
+    add_remembered(cx_api_config(api), &known);
+    add_seeds(cx_api_config(api), &known);
     for (size_t i = 0; i < known.count && (i == 0 || cx_now_ms() < deadline_ms); i++) {
         const cx_api_node *node = &known.items[i];
         int64_t left_ms = deadline_ms - cx_now_ms();

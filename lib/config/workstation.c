@@ -9,6 +9,7 @@
 #include "base/io.h"
 
 const char cx_config_default[] = "/etc/caxton/config.yaml";
+static const char no_host[] = "this needs the host of a node, and this machine is a workstation";
 
 /* The package closes /etc/caxton to others, also where it is empty. Then the unit shows whether there is a node. */
 static bool is_default_missing(void)
@@ -55,13 +56,20 @@ char *cx_person_path(const char *name)
     return name[0] != '\0' ? cx_path_join(folder, name) : CX_TAKE(folder);
 }
 
-bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config, cx_err *err)
+char *cx_client_config_path(const char *path)
 {
     CX_AUTO(cx_free)
     char *own =
         path == cx_config_default && is_default_missing() ? cx_person_path("config.yaml") : NULL;
 
-    return cx_config_load(own != NULL && cx_exists(own) ? own : path, missing_ok, config, err);
+    return cx_strdup(own != NULL && cx_exists(own) ? own : path);
+}
+
+bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config, cx_err *err)
+{
+    CX_AUTO(cx_free) char *chosen = cx_client_config_path(path);
+
+    return cx_config_load(chosen, missing_ok, config, err);
 }
 
 bool cx_config_is_workstation(const cx_config *config)
@@ -77,20 +85,31 @@ bool cx_config_is_workstation(const cx_config *config)
     return has_only_client_keys(values) && (cx_exists(person) || !cx_exists(node));
 }
 
+bool cx_need_host(const char *path, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    cx_err ignored;
+
+    return !cx_config_load_client(path[0] != '\0' ? path : cx_config_default, false, &config,
+                                  &ignored) ||
+           !cx_config_is_workstation(config) || cx_fail(err, CX_UNAVAILABLE, "%s", no_host);
+}
+
 void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command)
 {
     static const char *const places[] = {"/etc/caxton", "/var/lib/caxton", "/var/log/caxton",
                                          "/run/caxton"};
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    bool is_of_ca = strcmp(program, "cx-ca") == 0 && strcmp(command, "refresh") != 0 &&
+                    strcmp(command, "certify") != 0;
     bool names_place = false;
     cx_err ignored;
 
     for (size_t i = 0; i < CX_COUNT(places); i++)
         names_place |= strstr(err->message, places[i]) != NULL;
     /* cx-restore also runs on a host that has lost its configuration, and its own hints say how. */
-    if (!names_place || strcmp(program, "cx-restore") == 0 ||
-        !cx_config_load_client(path, false, &config, &ignored) || !cx_config_is_workstation(config))
+    if (names_place && strcmp(program, "cx-restore") != 0 && !cx_need_host(path, &ignored))
+        cx_wrap(err, "this needs the host of %s", is_of_ca ? "the CA" : "a node");
+    else if (strstr(err->message, no_host) == NULL)
         return;
-    cx_wrap(err, "this needs the host of %s", strcmp(program, "cx-ca") == 0 ? "the CA" : "a node");
     cx_hint(err, "caxton on-node NODE -- %s %s …", program, command);
 }

@@ -10,10 +10,14 @@ extern const char cx_config_default[];
 
 /* The path of a file in ~/.config/caxton; with sudo, of who called it. NULL without a home. Caller owns. */
 char *cx_person_path(const char *name);
-/* cx_config_load for a client: where the default is missing, ~/.config/caxton/config.yaml takes its place. */
+/* The file that a client reads: where the default is missing, ~/.config/caxton/config.yaml takes its place. Caller owns. */
+char *cx_client_config_path(const char *path);
+/* cx_config_load of that file. */
 CX_MUST_CHECK bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config,
                                          cx_err *err);
 /* Whether the configuration is a workstation's: it has api_addr and no key of a daemon, and belongs to no node here. */
 bool cx_config_is_workstation(const cx_config *config);
+/* UNAVAILABLE if the configuration of a client at this path is a workstation's. "" stands for the default. */
+CX_MUST_CHECK bool cx_need_host(const char *path, cx_err *err);
 /* If a command has failed on a workstation for want of a host's files, the error then says how to run it on a host. */
 void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command);

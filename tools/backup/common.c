@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "config/workstation.h"
 #include "repo/home.h"
 
 enum { NAMING_FILE_MAX = 256 };
@@ -34,7 +35,10 @@ bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err 
     CX_AUTO(cx_json_free) json_t *policy = NULL;
     size_t at;
     const json_t *destination;
+    CX_AUTO(cx_free) char *own = cx_policy_own_file("backup", config);
 
+    if (own == NULL && !cx_need_host(config->path, err))
+        return cx_wrap(err, "without --repo");
     if (!cx_policy_load("backup", NULL, config, &policy, err))
         return false;
     json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,

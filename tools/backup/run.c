@@ -9,6 +9,7 @@
 #include "base/time.h"
 #include "config/service.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 #include "repo/schedule.h"
 
 enum { DESTINATIONS_MAX = 16, WAIT_MS = 10 * 60 * 1000 };
@@ -461,7 +462,8 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     json_t *document = json_pack("{s:b, s:b, s:n, s:o}", "ok", false, "changed", false, "type",
                                  "destinations", outcome.destinations);
 
-    if (!backup_config(run, &config, err) || !await_settings(run, config, err) ||
+    if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
+        !backup_config(run, &config, err) || !await_settings(run, config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;

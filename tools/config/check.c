@@ -9,6 +9,7 @@
 #include "config/policy_strays.h"
 #include "config/service.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 #include "health/watcher.h"
 #include "settings/directory.h"
 
@@ -56,14 +57,14 @@ static void blame_action_files(const cx_config *config, cx_conf_errors *errors)
 
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
-static void add_own_files(const cx_run *run, const cx_config *config, cx_list *files,
-                          cx_conf_errors *errors, json_t *warnings)
+static void add_own_files(const cx_run *run, const char *config_path, const cx_config *config,
+                          cx_list *files, cx_conf_errors *errors, json_t *warnings)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors strays = {0};
     CX_AUTO(cx_json_free) json_t *found = NULL;
 
-    if (!run->config_is_default || cx_exists(run->config_path))
-        cx_list_add(files, run->config_path);
+    if (!run->config_is_default || cx_exists(config_path))
+        cx_list_add(files, config_path);
     if (config == NULL)
         return;
     for (size_t i = 0; cx_policy_names[i] != NULL; i++) {
@@ -137,12 +138,13 @@ static bool check_files(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     json_t *checked = NULL;
     cx_err reported_later;
+    CX_AUTO(cx_free) char *own = cx_client_config_path(run->config_path);
 
     (void)parsed;
-    if (!config_load(run, &config, &reported_later))
+    if (!cx_config_load(own, run->config_is_default, &config, &reported_later))
         config = NULL;
     if (run->arg_count == 0)
-        add_own_files(run, config, &files, &errors, warnings);
+        add_own_files(run, own, config, &files, &errors, warnings);
     for (size_t i = 0; i < files.count; i++)
         if (!check_file(config, files.items[i], &errors, err))
             return false;

@@ -3,6 +3,7 @@
 
 #include "commands.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 
 struct policy_options {
     const char *file;
@@ -20,7 +21,8 @@ static bool show_policy(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
-    if (option->file == NULL && !config_load(run, &config, err))
+    if (option->file == NULL &&
+        !cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
     if (!cx_policy_load(run->args[0], option->file, config, &document, err))
         return false;

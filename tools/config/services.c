@@ -6,6 +6,7 @@
 #include "commands.h"
 #include "config/service.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 
 enum { CALL_MS = 10000, CALLS_MAX = 3 /* in a row: who the members are, then the nodes */ };
 
@@ -60,7 +61,7 @@ static bool list_own(const cx_run *run, json_t *entries, cx_err *err)
     json_t *service = NULL;
     size_t i;
 
-    if (!config_load(run, &config, err))
+    if (!cx_need_host(run->config_path, err) || !config_load(run, &config, err))
         return false;
     if (run->arg_count > 0) {
         if (!cx_service_find(config, run->args[0], &service, err))

@@ -23,12 +23,12 @@ static bool ask_node(const cx_run *run, const cx_config *config, const json_t *r
     bool removes = strcmp(command, "remove") == 0;
     CX_AUTO(cx_json_free) json_t *got = NULL;
     CX_AUTO(cx_free)
-    char *path =
-        member == NULL ? cx_strdup("/api/v1/cluster")
-        : removes      ? cx_format("/api/v1/cluster/members/%s?prune=%s%s", member,
-                              json_is_true(json_object_get(request, "prune")) ? "true" : "false",
-                              run->dry_run ? "&dry_run=true" : "")
-                       : cx_format("/api/v1/cluster/members/%s/ping", member);
+    char *path = member == NULL ? cx_strdup("/api/v1/cluster")
+                 : removes
+                     ? cx_format("/api/v1/cluster/members/%s?prune=%s%s", member,
+                                 json_is_true(json_object_get(request, "prune")) ? "true" : "false",
+                                 run->dry_run ? "&dry_run=true" : "")
+                     : cx_format("/api/v1/cluster/members/%s/ping", member);
 
     if ((member != NULL && !cx_check_id("node", member, err)) ||
         !cx_api_call_entry(config, NULL, removes ? "DELETE" : "GET", path, NULL,
@@ -54,11 +54,9 @@ bool gossip_socket(cx_run *run, const char *run_dir, char **path, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
 
     if (!run_dir) {
-        if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err))
+        if (!cx_need_host(run->config_path, err) ||
+            !cx_config_load(run->config_path, run->config_is_default, &config, err))
             return false;
-        if (cx_config_is_workstation(config))
-            return cx_fail(err, CX_UNAVAILABLE, "%s: a workstation has no gossip agent",
-                           config->run_dir);
         run_dir = config->run_dir;
     }
     *path = cx_path_join(run_dir, "gossip.sock");

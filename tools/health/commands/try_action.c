@@ -7,6 +7,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
+#include "config/workstation.h"
 #include "health/alerts/alert.h"
 #include "health/notify/action.h"
 #include "health/watcher.h"
@@ -135,7 +136,8 @@ static bool test_action(cx_run *run, const void *parsed, cx_err *err)
     cx_log log = {.program = run->program, .level = CX_INFO, .fd = 2};
     bool is_by_watcher;
 
-    if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
+    if ((option->alerts == NULL && !cx_need_host(run->config_path, err)) ||
+        !cx_config_load(run->config_path, run->config_is_default, &config, err) ||
         !cx_policy_load("alerts", option->alerts, config, &policy, err) ||
         !try_in_watcher(run, config, option->alerts != NULL ? policy : NULL, &result, err))
         return false;
