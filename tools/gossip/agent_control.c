@@ -25,7 +25,7 @@ static void take_tags_back(struct client *client)
 
     for (size_t i = 0; i < client->lent.count; i++) {
         struct client *other;
-        bool kept = agent_keeps_tag(agent, client->lent.items[i]);
+        bool kept = false;
 
         TAILQ_FOREACH (other, &client->control->clients, next)
             kept |= cx_list_has(&other->lent, client->lent.items[i]);

@@ -40,7 +40,5 @@ void agent_reply(struct client *client, json_t *document);
 void agent_reply_error(struct client *client, const cx_err *err);
 /* Serves one request. The reply is written now, or when the core has answered. False: the caller replies with err. */
 CX_MUST_CHECK bool agent_serve_request(struct client *client, cx_bytes line, cx_err *err);
-/* Whether a client may neither lend this tag nor take it back: a role that the user has set wins over role=node. */
-bool agent_keeps_tag(const struct agent *agent, const char *key);
 /* Frees the requests that wait for the core, without a reply. */
 void agent_drop_requests(struct agent_control *control);

@@ -365,7 +365,8 @@ static bool give_tags(struct client *client, const json_t *request, cx_gossip_ev
     return true;
 }
 
-bool agent_keeps_tag(const struct agent *agent, const char *key)
+/* A node sets role=node among its tags, again and again. A role that the user has set wins over that. */
+static bool is_role_of_user(const struct agent *agent, const char *key)
 {
     const cx_gossip_member *self = cx_gossip_find(agent->core, agent->settings->node_id);
 
@@ -394,7 +395,7 @@ static bool on_tags_set(struct client *client, const json_t *request, cx_err *er
             return false;
         if (!json_is_string(value))
             return cx_fail(err, CX_INVALID, "tags.%s: not a text", key);
-        if (!lent || !agent_keeps_tag(client->control->agent, key))
+        if (json_object_get(object, "api") == NULL || !is_role_of_user(client->control->agent, key))
             tags[event.set_count++] = (cx_gossip_tag){key, json_string_value(value)};
     }
     for (size_t i = 0; lent && i < event.set_count && client->lent.count < TAGS_MAX; i++)
