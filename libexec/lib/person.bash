@@ -1,4 +1,4 @@
-# person.bash: makes the person who called the script, directly or by sudo, an administrator of a new cluster; sourced by
+# person.bash: makes the person who called the script, directly or by sudo, the owner of a new cluster; sourced by
 # bootstrap. Both functions are steps (journal.bash).
 # shellcheck shell=bash
 # shellcheck source=variables.bash
@@ -6,12 +6,21 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 person=""                              # name of that user
 own_folder=""                          # folder of the person's certificate
+new_role="admin"                       # of a certificate that is issued
+own_role=""                            # of the one that this run has issued
 joined_group=false                     # the person has joined the group caxton in this run
 service_config=/etc/caxton/config.yaml # the configuration that the systemd units use
-export -n own_folder joined_group
+export -n own_folder own_role joined_group
 
-# give_certificate: issues a certificate with the role admin, into ~/.config/caxton. If that folder has a certificate of
-# another CA, the folder is renamed.
+# describe_cluster: prints what the tools need on a machine that is no node.
+describe_cluster() {
+    echo "# How the tools reach the cluster from a machine that is no node."
+    cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url}
+        | to_entries[] | select(.value != "") | "\(.key): \(.value | tojson)"'
+}
+
+# give_certificate: issues a certificate with the role $new_role, into ~/.config/caxton, beside a config.yaml for
+# workstations. If that folder has a certificate of another CA, the folder is renamed.
 give_certificate() {
     local home name ca old
     person=${SUDO_USER:-$(id -un)}
@@ -38,7 +47,9 @@ give_certificate() {
     fi
     name=$person
     is_id "$name" || name="admin"
-    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role admin --output "$scratch/person" --json >"$scratch/issued"
+    tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" --output "$scratch/person" --json >"$scratch/issued"
+    own_role=$new_role
+    describe_cluster >"$scratch/person/config.yaml"
     # The certificate is moved last. If we are interrupted before, the tools and the next run take the folder for empty.
     # shellcheck disable=SC2016 # expanded there
     (cd "$scratch/person" && tar -c -- *) | as_owner "$home" bash -c 'set -euo pipefail
@@ -48,7 +59,7 @@ give_certificate() {
         temp=$(mktemp -d "$1/.new-XXXXXX")
         tar -x --no-same-owner -C "$temp"
         sync "$temp"/*
-        for name in ca.crt crl.pem operator.key operator.crt; do
+        for name in config.yaml ca.crt crl.pem operator.key operator.crt; do
             [[ ! -e $temp/$name ]] || mv -T "$temp/$name" "$1/$name"
         done
         rm -rf "$temp"

@@ -254,6 +254,16 @@ automated() {
     kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
 }
 
+@test "bootstrap: a tag that is none, or that cx sets by itself, is refused before anything is written" {
+    local tag
+    export CX_CONFIG=$root/config.yaml
+    for tag in web api=1 'role=a b'; do
+        run --separate-stderr automated "$(free_loopback)" --tag zone=a --tag "$tag"
+        assert_error usage
+        assert_equal "$(ls -A "$root")" ""
+    done
+}
+
 @test "bootstrap: no seed that answers is a time-out, and says so" {
     local address
     address=$(free_loopback)
@@ -278,6 +288,8 @@ automated() {
         --log-dir "$root/2/log" --run-dir "$root/2/run" --gossip-profile local --yes
 
     assert_success
+    # Copied certificates prove nothing to root.
+    [[ -e $root/data-settings/trust/ca.crt && ! -e $root/2/data-settings/trust/ca.crt && $stderr == *"cx-config opt-in"* ]]
     cmp "$root/certs/gossip.keys" "$root/2/certs/gossip.keys"
     run --separate-stderr cx-gossip members --config "$root/2/config.yaml"
     assert_json .count 2

@@ -29,6 +29,10 @@ well() {
     validate_schema --lines procedure-record
     next=$(invitation)
     [[ $next == "echo cxj1."*" | caxton bootstrap --token-file -" ]]
+    # Its caller is an owner, and the starter directory can be applied as it is.
+    run -0 --separate-stderr on alpha cx-config apply "$CX_ROOT/share/starter" --dry-run
+    assert_json .changed true
+    on alpha caxton edit secrets/word --from - <<<first
     # One host alone works fully.
     on alpha cx-lock run try -- true
     # The token stands in no file.
@@ -37,6 +41,7 @@ well() {
     for name in beta gamma; do
         run --separate-stderr on "$name" bash -c "$next"
         assert_success
+        assert_equal "$(on "$name" cat /var/lib/caxton-settings/current/secrets/word)" first
         # Again, also with a token that has nothing left, it changes nothing.
         run --separate-stderr on "$name" bash -c "$next"
         assert_success
