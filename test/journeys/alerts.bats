@@ -31,14 +31,19 @@ status_has() {
     assert_json '.checks[] | select(.name == "receivers").informational' true
 }
 
-@test "recipes: the phone gets a readable message when the shop is down, and the status names the host without it" {
-    follow node-2 doc/recipes.md "A message to your phone" 1 "s,https://ntfy.sh,$HOOK," >&2
+@test "recipes: the phone gets a readable message when the shop is down" {
+    follow node-1 doc/recipes.md "A message to your phone" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     wait_until 90 has_come /your-secret-topic "[FIRING] service_down shop: page on node-2"
 
     jq -se 'map(select(.path == "/your-secret-topic"))[0] | (.body | startswith("[FIRING]")) and (.headers.title | contains("shop"))' "$HOOKED/received"
-    status_has receivers warning "only to the log on node-1:"
-    status_has policy_consistency warning "(node-1) and (node-2)"
+}
+
+@test "alerts: the status names a host whose local file has no receiver" {
+    as_user node-1 'echo "alerts: {disabled: []}" | sudo tee /etc/caxton/policies/alerts.yaml' >&2
+
+    wait_until 60 status_has receivers warning "only to the log on node-1:"
+    wait_until 30 status_has policy_consistency warning "(node-1) and (node-2)"
 }
 
 @test "alerts: a file with a near name is a warning" {
@@ -49,9 +54,10 @@ status_has() {
     on node-1 rm /etc/caxton/policies/alerts.yml
 }
 
-@test "alerts: a secret that only root can read fails the test, as it would fail a real alert" {
+@test "alerts: a local secret that only root can read fails the test, as it would fail a real alert" {
     local name policy
     policy=$(sed -n '/^```yaml/,/^```$/{/^```$/q; /^```/!p}' "$CX_ROOT/doc/alerts.md" | sed "s,type: pagerduty\,,& url: '$HOOK/pagerduty'\,,")
+    policy=${policy//secrets\//\/etc\/caxton\/} # as local files
     for name in node-{1,2}; do
         as_user "$name" "umask 077; echo ' KEY ' | sudo tee /etc/caxton/pagerduty.key; echo $HOOK/slack | sudo tee /etc/caxton/slack.url" >&2
         as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' <<<"$policy" >&2

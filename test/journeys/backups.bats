@@ -48,7 +48,6 @@ AGENT
     as_user node-1 'cx-agents deploy -' <<<'{"id": "tally", "command": ["/usr/local/bin/tally"]}'
     assert_equal "$(count)" 1
     follow node-1 "$page" "A nightly backup" 1
-    follow node-1 "$page" "A nightly backup" 2
     run_timer cx-backup
 
     on node-1 bash -c 'find /var/lib/caxton -name tally -type f -delete; echo garbage >/var/lib/caxton/registry.db'
@@ -58,7 +57,7 @@ AGENT
 }
 
 @test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {
-    follow node-1 "$page" "A nightly backup" 3
+    follow node-1 "$page" "A nightly backup" 2
     follow node-1 "$page" "Does it work?"
     follow node-1 "$page" "Keep the keys elsewhere"
     # age reads a passphrase only from a terminal.

@@ -109,7 +109,6 @@ renews() {
 @test "install: on the first host the backups and the CA come back, too" {
     local before
     follow node-1 doc/disaster-recovery.md "A nightly backup" 1 >&2
-    follow node-1 doc/disaster-recovery.md "A nightly backup" 2 >&2
     before=$(timers_of node-1)
     as_user node-1 'sudo apt remove --yes cx' >&2
 
@@ -126,7 +125,7 @@ renews() {
 
     assert_output --partial "cx: kept: /var/lib/caxton"
     [[ ! -e $MACHINES/node-2/etc/caxton/config.yaml && -e $MACHINES/node-2/etc/caxton/certs/node.key ]]
-    [[ ! -e $MACHINES/node-2/var/lib/cx-package ]]
+    [[ ! -e $MACHINES/node-2/var/lib/cx-package && ! -e $MACHINES/node-2/var/lib/caxton-settings ]]
     run -0 find "$MACHINES/node-2/etc/systemd/" -name 'cx-*'
     assert_output ""
 }

@@ -123,6 +123,14 @@ make_cluster() {
     done
 }
 
+# copy_certificate FROM NAME…: ops copies ~/.config/caxton to these hosts, to work there as the owner.
+copy_certificate() {
+    local name
+    for name in "${@:2}"; do
+        as_user "$1" 'tar -c .config/caxton' | as_user "$name" 'tar -x'
+    done
+}
+
 # ---- seen from outside
 
 # start_outside DAEMON CMD…: a server or load of the test's own, at 10.0.0.254. It ends with the test; from setup_file, with the file.

@@ -137,7 +137,7 @@ start_ssh() {
 
 @test "recipes: after a new certificate authority, nodes show its certificates and refuse those of the old one" {
     local number old=$BATS_TEST_TMPDIR/old.crt
-    start_ssh node-{1,2,3}
+    as_user node-1 'sudo caxton edit secrets/word --from -' <<<"before the new CA"
     cp "$MACHINES/node-1/etc/caxton/certs/ca.crt" "$old"
     take /home/ops/.config/caxton before
     is_let_in before 2
@@ -170,6 +170,22 @@ has_failed() {
     wait_until 30 counts node-2 2
     run ! is_let_in lost 1
     run ! is_let_in lost 2
+}
+
+@test "operators: a host that joins after the new CA gets the settings from before" {
+    new_machines node-4
+
+    as_user node-4 "echo $(as_root node-1 doc/operators.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
+
+    assert_equal "$(<"$MACHINES/node-4/var/lib/caxton-settings/current/secrets/word")" "before the new CA"
+}
+
+@test "operators: remove-node stops a living host without ssh" {
+    as_user node-1 'sudo caxton remove-node node-4 --yes'
+
+    wait_until 30 counts node-1 2
+    run ! on node-4 systemctl is-active cx-node
+    power_off node-4
 }
 
 is_serving() {

@@ -127,8 +127,8 @@ ends_within_days() {
     assert_output --partial "resized dog.jpg"
 }
 
-@test "readme: with the receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
-    follow node-1 README.md "A mail when" >&2
+@test "readme: with a local receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
+    follow node-1 README.md "A mail when" 1 's,^caxton edit alerts --from -,sudo tee /etc/caxton/policies/alerts.yaml,' >&2
     wait_until 30 has_mail test
 
     break_three_things shop wiki node-3
@@ -137,11 +137,9 @@ ends_within_days() {
     wait_until 120 is_notified resolved node_down node-3
 }
 
-@test "readme: with the receiver on every host, they do too, also for the first host, and so does a disk that fills up" {
-    local name
-    for name in node-{2,3}; do
-        follow "$name" README.md "A mail when" 1 's/^caxton/sudo &/' >&2
-    done
+@test "readme: with the receiver in the settings, they do too, also for the first host, and so does a disk that fills up" {
+    follow node-1 README.md "A mail when" >&2
+    on node-1 rm /etc/caxton/policies/alerts.yaml
     on node-2 fallocate --length 540M /var/lib/caxton/ballast
 
     break_three_things blog forum node-1
@@ -151,6 +149,7 @@ ends_within_days() {
 
 @test "recipes: a cron job that fails sends a mail" {
     local name
+    copy_certificate node-1 node-{2,3}
     for name in node-{2,3}; do
         install /dev/stdin "$MACHINES/$name/usr/local/bin/import" <<<$'#!/bin/sh\nexit 3'
         follow "$name" doc/recipes.md "A cron job" 1 's/0 3 \* /* * * /' >&2

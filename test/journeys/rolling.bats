@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The recipes for rolling changes, typed by the sudo user: nginx on node-1 to node-3, PostgreSQL on node-2 and node-3. HAProxy and
-# the database's client are on node-4, which has no cx. $CX_SEED repeats the moments of the kills.
+# the database's client are on node-4, which has no cx. No host runs sshd.
+# $CX_SEED repeats the moments of the kills.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 
 load journey
@@ -11,20 +12,10 @@ setup_file() {
     new_machines --empty node-4
     start_hook
     make_cluster 3
-    set_up_ssh
     OLD=$(on node-1 dpkg-query -W -f '${Version}' nginx)
     NEW=$OLD+new BROKEN=$OLD+broken
     offer_versions >&2
     start_web >&2
-}
-
-set_up_ssh() {
-    local name key
-    key=$(follow node-1 doc/rolling.md "Set up ssh")
-    for name in node-{2,3}; do
-        as_user "$name" 'sudo mkdir -p /root/.ssh && sudo tee -a /root/.ssh/authorized_keys' <<<"$key" >&2
-        on "$name" systemctl enable --quiet --now ssh
-    done
 }
 
 # pack_versions: runs on a machine. A mirror may have only one version of nginx, so Debian's packages are packed again as two
@@ -67,8 +58,8 @@ start_web() {
         echo "alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK'}}}" >"$MACHINES/$name/etc/caxton/policies/alerts.yaml"
         echo "$name" >"$MACHINES/$name/var/www/html/index.html"
         on "$name" systemctl enable --quiet --now nginx
-        follow "$name" doc/recipes.md "Upgrade nginx" 1
     done
+    follow node-1 doc/recipes.md "Upgrade nginx" 1
     cat >"$MACHINES/node-4/etc/haproxy/haproxy.cfg" <<'END'
 global
     maxconn 2000
@@ -197,10 +188,10 @@ start_typing() {
 
 # bats test_tags=long
 @test "rolling: the control: without drain and resume, requests do fail" {
-    sed -i -E 's/^(drain|resume):/#&/' "$MACHINES"/node-[123]/etc/caxton/services/nginx.yaml
+    follow node-1 doc/recipes.md "Upgrade nginx" 1 '/^drain:/d; /^resume:/d'
     start_requests 200
     run typed node-1 sudo caxton rolling-restart --service nginx
-    sed -i -E 's/^#(drain|resume):/\1:/' "$MACHINES"/node-[123]/etc/caxton/services/nginx.yaml
+    typed node-1 sudo cx-config rollback >&2
     assert_success
     end_requests
     assert_json '.failed > 0' true
@@ -229,7 +220,7 @@ has_started_steps() { # LOG COUNT
 # bats test_tags=long
 @test "rolling: the terminal is killed at ten random moments, and --resume finishes" {
     local seed=${CX_SEED:-$RANDOM} kill signals=(KILL HUP) log=$BATS_TEST_TMPDIR/terminal.log places=""
-    local command=(caxton rolling-upgrade "${quick[@]}" --to "$NEW")
+    local command=(env SUDO_USER=ops caxton rolling-upgrade "${quick[@]}" --to "$NEW")
     RANDOM=$seed
     start_requests
     for kill in {1..10}; do
@@ -241,7 +232,7 @@ has_started_steps() { # LOG COUNT
         on node-1 bash -c 'pkill "-$0" -s "$(</run/terminal)"' "${signals[kill % 2]}"
         wait "$daemon_pid" || true
         places+=" $(grep '"status":"started"' "$log" | tail -n 1 | jq -r '"\(.step)/\(.node_id // "")"')"
-        command=(caxton rolling-upgrade --resume)
+        command=(env SUDO_USER=ops caxton rolling-upgrade --resume)
     done
     echo "# seed $seed, killed at$places" >&3
     run --separate-stderr on node-1 "${command[@]}"
@@ -310,8 +301,7 @@ start_databases() {
         CREATE TABLE orders (id int PRIMARY KEY, server inet DEFAULT inet_server_addr(), at timestamptz DEFAULT now())"
     on node-3 sudo -u postgres bash -euc 'data=$(echo ~/*/main); rm -r "$data"; pg_basebackup -h 10.0.0.2 -D "$data" -R -c fast'
     on node-3 systemctl start postgresql
-    follow node-2 doc/recipes.md "Restart PostgreSQL" 1
-    follow node-3 doc/recipes.md "Restart PostgreSQL" 1
+    follow node-1 doc/recipes.md "Restart PostgreSQL" 1
 }
 
 has_all_rows() {

@@ -16,6 +16,10 @@ setup_file() {
         on "$name" dpkg --install /root/old.deb >&2
     done
     make_cluster 3
+    start_hook
+    for name in node-{1,2,3}; do
+        as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' >&2 <<<"alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK/'}}}"
+    done
 }
 
 # deploy_ledgers: an agent on each host, and one that moves. Each writes down the messages that it gets.
@@ -81,6 +85,61 @@ active_timers() {
         assert_equal "$(on "$name" systemctl --failed --no-legend)" ""
         assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
     done
+}
+
+times_paged() { # SERVICE
+    jq -s --arg name "$1" '[.[].body.alerts[] | select(.status == "firing" and .name == "service_down" and .subject == $name)] | length' \
+        "$HOOKED/received"
+}
+
+is_paged() {
+    (($(times_paged "$1") > 0))
+}
+
+# break_services WORD: four on each host, so that every watcher has some of the alerts to send.
+break_services() {
+    local path
+    for path in "$MACHINES"/node-{1,2,3}/etc/caxton/services; do
+        path=$path/$1-$(basename "${path%/etc/*}")
+        tee "$path"-{a,b,c,d}.yaml <<<'{ready_within: 1s, checks: {port: {tcp: "127.0.0.1:1"}}}' >/dev/null
+    done
+}
+
+# assert_paged_once WORD…
+assert_paged_once() {
+    local word service
+    for word; do
+        for service in "$word"-node-{1,2,3}-{a,b,c,d}; do
+            wait_until 120 is_paged "$service"
+            assert_equal "$service $(times_paged "$service")" "$service 1"
+        done
+    done
+}
+
+@test "upgrade: the local policies count as before, and bootstrap opts nothing in and makes no owner" {
+    as_user node-1 'sudo caxton bootstrap' >&2
+    as_user node-2 'sudo caxton bootstrap' >&2
+    break_services before
+
+    assert_paged_once before
+    run ! ls "$MACHINES"/node-*/var/lib/caxton-settings/trust/ca.crt
+    run --separate-stderr as_user node-1 'sudo cx-config apply /usr/share/cx/starter'
+    assert_failure 77
+}
+
+@test "upgrade: the hosts opt in one after another, and no alert is lost meanwhile" {
+    local fingerprint name
+    fingerprint=$(follow node-1 doc/settings.md "Opt in a cluster" | jq -r '.fingerprint_sha256 // empty')
+    for name in node-{2,3,1}; do
+        break_services "at${name#node-}"
+        follow "$name" doc/settings.md "Opt in a cluster" 2 "s/FINGERPRINT/$fingerprint/" >&2
+        assert_paged_once "at${name#node-}"
+    done
+    break_services after
+
+    assert_paged_once after at{1,2,3} before
+    run -0 --separate-stderr as_user node-1 'sudo cx-config status'
+    assert_json '[.hosts[] | [.version, .overrides]] | unique' '[[1,[]]]'
 }
 
 @test "upgrade: timers that the old package took away with it come back with the new one" {
