@@ -270,6 +270,8 @@ next_review_has() {
 @test "dr-drill: told to end or killed, it leaves no process; without an identity it says so" {
     local signal
     never_answering_node "$BATS_TEST_TMPDIR/bin"
+    run --separate-stderr env CX_BUILD="$BATS_TEST_TMPDIR/bin" dr-drill --no-start
+    assert_json '.facts.drills[0] | [.ok, [.steps[].name]]' '[true,["restore"]]'
     for signal in TERM KILL; do
         start_daemon "drill-$signal" env CX_BUILD="$BATS_TEST_TMPDIR/bin" dr-drill
         wait_until 20 drill_node_runs "$TMPDIR"
