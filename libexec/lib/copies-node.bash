@@ -137,8 +137,9 @@ choose_canary() {
          | [(.node_id == $here), (.tags.agents // "0" | tonumber? // 0), .node_id]] | sort | .[0][2] // ""'
 }
 
+# install_version: the time limit of on-node must leave room for a restart that fails, and for the way back (see release).
 install_version() {
-    run_command "$1" "$4" "${option[upgrade_command]}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
+    run_command "$1" "$4" "${option[upgrade_command]}" CX_REMOTE_TIMEOUT="${CX_REMOTE_TIMEOUT:-300}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
 }
 
 is_consistent() {

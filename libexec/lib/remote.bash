@@ -23,22 +23,37 @@ address_of() {
 
 # on_node NODE COMMAND…: runs a command on the host of a node, and prints its stdout.
 #
-# For the node of this host the command runs directly. Another host is reached by ssh ($CX_SSH: ssh with other options), once
-# it has proved that it is the host of NODE; or by `$CX_REMOTE NODE -- COMMAND…`, if CX_REMOTE is set. The command gets the
-# file $remote_stdin as stdin. It is stopped after $CX_REMOTE_TIMEOUT seconds (60). Its output is saved in the run's folder.
+# It uses `$CX_REMOTE NODE -- COMMAND…`, if CX_REMOTE is set; else a signed order, if the host takes one and CX_SSH is not set.
+# Otherwise the command runs directly for the node of this host, and another host is reached by ssh ($CX_SSH: ssh with other
+# options), once it has proved that it is the host of NODE. The command gets the file $remote_stdin as stdin. It is stopped
+# after $CX_REMOTE_TIMEOUT seconds (60). Its output is saved in the run's folder.
 # Exit status: that of the command; 65: NODE is no valid name; 69: the host can't be reached; 75: the time is over.
 on_node() {
-    local target=$1 command=() address output_path status=0 ssh=()
+    local target=$1 command=() address output_path status=0 ssh=() no_order="" is_here=false
+    local no_login=${scratch%/look-*}/no-login-$1 # looks that run at the same time have a scratch directory each
     shift
     is_id "$target" || {
         printf 'no node has the name %q\n' "$target" | tee "$scratch/reason" >&2
         return 65
     }
+    [[ -n ${CX_REMOTE-}${host_of[$target]-} || $target != "$(local_node)" ]] || is_here=true
+    choose_output_path "$target" "${1##*/}"
+    if [[ -z ${CX_REMOTE-}${CX_SSH-}${host_of[$target]-} ]] && ! { $is_here && ((EUID == 0)); }; then
+        if $node_stays_down; then
+            no_order="the node, which carries orders, has to stay stopped"
+        else
+            order_command "$@" || return
+            [[ -n $no_order ]] || return 0
+        fi
+    fi
     if [[ -n ${CX_REMOTE-} ]]; then
         read -ra command <<<"$CX_REMOTE"
         command+=("$target" -- "$@")
-    elif [[ -z ${host_of[$target]-} && $target == "$(local_node)" ]]; then
+    elif $is_here; then
         command=("$@")
+    elif [[ -n $no_order && -e $no_login ]]; then
+        echo "$target: can't be reached: $no_order" | tee "$scratch/reason" >&2
+        return 69
     elif address=$(address_of "$target"); then
         read -ra ssh <<<"${CX_SSH:-ssh -o BatchMode=yes -o ConnectTimeout=10}"
         command=("${ssh[@]}")
@@ -49,7 +64,6 @@ on_node() {
     else
         return 69
     fi
-    choose_output_path "$target" "${1##*/}"
     run_remote_command || status=$?
     # ssh refuses an unknown host before it reads stdin, so the command can simply run again.
     if ((status == 255)) && grep -qs "host key is known for .* strict checking" "$output_path.err" && learn_host_key "$target" "$address"; then
@@ -61,12 +75,39 @@ on_node() {
     return "$status"
 }
 
+# order_command COMMAND…: the part of on_node that sends a signed order. If none could be sent, it succeeds, has not read
+# stdin, and sets no_order to the reason. Once an order was sent, the command must not be tried in another way.
+order_command() {
+    local seconds=${CX_REMOTE_TIMEOUT:-60} unsent=$scratch/unsent-$BASHPID run=${run_id:-${CX_RUN_ID-}} options=() reason
+    ! is_id "$run" || options=(--run "$run")
+    # cx-config keeps the time limit itself, and needs a little longer to learn how the command has ended.
+    with_remote_stdin setpriv --pdeathsig TERM cx-config step --timeout "${seconds}s" --unsent-file "$unsent" "${options[@]}" \
+        "$target" -- "$@" 2>"$output_path.err" 7>&- 8>&- | tee "$output_path.out" 7>&- 8>&- || status=$?
+    ((status != 0)) || return 0
+    note_reason "$output_path.err" "$status" "${1##*/}"
+    reason=$(<"$scratch/reason")
+    reason=${reason#"$target: "}
+    if [[ -e $unsent ]]; then
+        rm -f "$unsent"
+        : >"$scratch/reason"
+        no_order=$reason$(tail -n 1 "$output_path.err" | jq -r '.error.hint | values | select(. != "") | " (\(.))"' 2>/dev/null || true)
+        status=0
+        return 0
+    fi
+    echo "$target: $reason" >"$scratch/reason"
+    say "$target: $reason"
+    return "$status"
+}
+
 run_remote_command() {
-    local limited=(deadlined "${CX_REMOTE_TIMEOUT:-60}" "${command[@]}")
+    with_remote_stdin deadlined "${CX_REMOTE_TIMEOUT:-60}" "${command[@]}" >"$output_path.out" 2>"$output_path.err"
+}
+
+with_remote_stdin() {
     if [[ $remote_stdin == /dev/stdin ]]; then # a socket can't be opened by its path
-        "${limited[@]}" >"$output_path.out" 2>"$output_path.err"
+        "$@"
     else
-        "${limited[@]}" <"${remote_stdin:-/dev/null}" >"$output_path.out" 2>"$output_path.err"
+        "$@" <"${remote_stdin:-/dev/null}"
     fi
 }
 
@@ -181,8 +222,14 @@ explain_remote() {
             status=69
             host_key_problem "$1" "$2" >"$scratch/reason"
             [[ -s $scratch/reason ]] || echo "$1: can't be reached: $(tail -n 1 "$2")" >"$scratch/reason"
+            if [[ -n $no_order ]]; then
+                echo "$1: no signed order is possible: $no_order; and by ssh: $(tr -d '\r' <"$scratch/reason" | sed "s/^$1: //")" >"$scratch/reason.new"
+                mv "$scratch/reason.new" "$scratch/reason"
+                # A procedure that waits for a host asks often, and many refused logins would get this host banned.
+                ! grep -qs 'Permission denied (' "$2" || : >"$no_login"
+            fi
             ;;
-        *) echo "$1: $(<"$scratch/reason")" >"$scratch/reason.new" &&
+        *) echo "$1: $(<"$scratch/reason")$([[ $status != 77 || -z $no_order ]] || echo "; no signed order is possible: $no_order")" >"$scratch/reason.new" &&
             mv "$scratch/reason.new" "$scratch/reason" ;;
     esac
     say "$(<"$scratch/reason")"

@@ -54,10 +54,11 @@ export -n run_as
 
 # ---- other hosts (remote.bash)
 
-declare -A host_of=()     # host of a node that is no member yet
-export -n remote_stdin="" # file that the next on_node passes as stdin; empty: no stdin
-export -n output_path=""  # see choose_output_path
-deadline_command=()       # see set_deadline_command
+declare -A host_of=()           # host of a node that is no member yet
+export -n remote_stdin=""       # file that the next on_node passes as stdin; empty: no stdin
+export -n node_stays_down=false # true: the command stops the node and leaves it so; on_node then sends no order
+export -n output_path=""        # see choose_output_path
+deadline_command=()             # see set_deadline_command
 export -n host_of deadline_command
 
 # ---- the cluster (cluster.bash)

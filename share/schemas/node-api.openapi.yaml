@@ -564,6 +564,58 @@ paths:
                   node_id: {type: string}
                   rtt_ms: {type: number}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/steps:
+    post:
+      summary: Hands a signed order to root on this host, who runs its command once. `cx-config step` makes such orders.
+      parameters:
+        - {name: dry_run, in: query, schema: {type: boolean}, description: only ask whether the host would take an order with this text from the caller}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                order: {type: object, description: "text, certificate and signature"}
+                text: {type: string, description: with dry_run}
+      responses:
+        "200":
+          description: The step is recorded and started.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed]
+                properties:
+                  changed: {type: boolean, description: "false: the order was taken before, and does not run again"}
+                  id: {type: string, description: SHA-256 of the order's text}
+                  dry_run: {type: boolean}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/steps/{id}:
+    post:
+      summary: Gives a step more input, and fetches its output and exit status. It waits up to a second for news.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [message]
+              properties:
+                message: {type: string, description: "signed with the key that the order names, in base64"}
+      responses:
+        "200":
+          description: What the step has printed since.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [sealed]
+                properties:
+                  sealed: {type: string, description: "encrypted for that key, in base64"}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/cluster/farewells:
     post:
       summary: |

@@ -5,6 +5,7 @@
 
 #include "base/io.h"
 #include "config/settings.h"
+#include "config/steps/handlers.h"
 #include "sync.h"
 #include "take.h"
 
@@ -22,6 +23,8 @@ static const struct operation {
 } operations[] = {
     {"take", follow_take, TAKE_SECONDS},
     {"sync", follow_sync, FOLLOW_SYNC_SECONDS},
+    {"step", step_handle_order, 10},
+    {"output", step_handle_output, 10},
     {0},
 };
 
@@ -60,7 +63,8 @@ static bool dispatch(const char *config_path, follow_request request, json_t **a
         return cx_fail(err, CX_INVALID, "request: no such op: %.64s", name);
     if (!cx_config_load(config_path, false, &config, err))
         return false;
-    if (!cx_settings_opted_in(config))
+    /* A step that has opted the host out still gives its result. */
+    if (operation->handle != step_handle_output && !cx_settings_opted_in(config))
         return cx_fail(err, CX_CONFIG, "%s has not opted in to the cluster's settings",
                        config->node_id) ||
                cx_hint(err, "as root on that host: cx-config opt-in");

@@ -16,7 +16,7 @@ typedef struct follow_request {
     bool is_trusted; /* it comes from the follower's own user: root */
 } follow_request;
 
-/* Sets *answer, a new reference. It is called only on a host that has opted in. */
+/* Sets *answer, a new reference. It is called only on a host that has opted in, except for a step's output. */
 typedef bool follow_handler(const follow_request *request, json_t **answer, cx_err *err);
 
 /* In the request's process: reads the request from the connection fd, handles it, and answers. */

@@ -12,7 +12,8 @@ static const char *const operations[] = {
 };
 
 /* And what it never forbids: to enter and leave it, to hear who left the cluster, that a job ran, and new settings. */
-static const char *const always[] = {"drain", "undrain", "farewell", "beat", "apply_settings"};
+static const char *const always[] = {"drain", "undrain", "farewell",
+                                     "beat",  "step",    "apply_settings"};
 
 const char *node_state_word(node_state state)
 {

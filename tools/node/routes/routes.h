@@ -49,4 +49,6 @@ void node_post_checkpoint(node_call *call);
 void node_get_drain(node_call *call);
 void node_post_drain(node_call *call);
 void node_post_resume(node_call *call);
+void node_post_step(node_call *call);
+void node_post_step_message(node_call *call);
 void node_post_beat(node_call *call);
