@@ -96,8 +96,11 @@ reaches_nothing_of_the_node() {
     local pid other deeds=() file
     read -r pid _ <"$node/run/node.pid"
     other=$(cx-agents show harmless --json | jq .pid)
+    mkdir -p "$BATS_TEST_TMPDIR/settings/secrets"
+    echo hush >"$BATS_TEST_TMPDIR/settings/secrets/token"
+    cx-config apply "$BATS_TEST_TMPDIR/settings" >&2
     for file in "$node"/certs/node.key "$node"/certs/gossip.keys "$node"/data/queues.db "$node"/data/agents/harmless/log.ndjson \
-        "/proc/$pid/mem" "/proc/$pid/environ" "/proc/$other/mem"; do
+        "$node"/data-settings/current/secrets/token "/proc/$pid/mem" "/proc/$pid/environ" "/proc/$other/mem"; do
         [[ -e $file ]] || fail "$file is not there"
         deeds+=(read "$file" write "$file")
     done

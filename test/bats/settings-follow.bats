@@ -247,11 +247,11 @@ make_host() {
         local id
         id=$(id_in "$place")
         if [[ $1 == crashed && $id == "$old" ]]; then
-            diff -r "$place/current/" "$BATS_TEST_TMPDIR/before/current/"
+            diff -r "$place/current/" "$BATS_TEST_TMPDIR/before/current/" || return
         else
-            diff -r "$place/current/" "$(place_of 1)/current/"
+            diff -r "$place/current/" "$(place_of 1)/current/" || return
         fi
-        jq -e .files "$place/versions/$id.json"
+        jq -e .files "$place/versions/$id.json" || return
         [[ $1 == crashed || $(jq -r .finished_id "$place/state.json") == "$new" ]]
     }
     CRASH_CALLS+=" symlink" crash_at_every_step prepare follow check
@@ -292,6 +292,57 @@ signal.pause()' "$place/socket"
     wait_until 10 grep connected "$BATS_TEST_TMPDIR/silent.log"
     run -0 --separate-stderr cx-config sync --config "$config" --timeout 8s
     (($(pgrep -c -P "$(pid_of follower)") <= 34))
+}
+
+# bats test_tags=long
+@test "the hook runs when the policy for maintenance changes, and again until it has succeeded" {
+    need_right mount
+    local share=$BATS_TEST_TMPDIR/share
+    make_host
+    mkdir -p "$share/scripts"
+    ln -s "$CX_ROOT/share/policies" "$share/policies"
+    # shellcheck disable=SC2016 # expanded there
+    printf '#!/bin/sh\necho run >>"$0.runs"\n[ -e "$0.works" ] || { echo first; echo "no timers today"; exit 1; } >&2\n' \
+        >"$share/scripts/follow-settings"
+    chmod +x "$share/scripts/follow-settings"
+    # shellcheck disable=SC2016 # expanded there
+    start_daemon follower env "CX_SHARE=$share" unshare --mount sh -c \
+        'mount -t tmpfs etc /etc && mkdir /etc/caxton && cp "$0" /etc/caxton/ && exec cx-config follow' "$config"
+    wait_until 20 has_synced "$place"
+    [[ ! -e $share/scripts/follow-settings.runs ]]
+
+    cp "$CX_ROOT/share/policies/maintenance.yaml" "$SETTINGS/policies/"
+    change timers
+    run -0 --separate-stderr cx-config sync --config "$config"
+    assert_json '[.failed.id == .id, (.failed.reason | endswith(": no timers today"))]' '[true,true]'
+    has_note "$place" timers
+    touch "$share/scripts/follow-settings.works"
+    run -0 --separate-stderr cx-config sync --config "$config"
+    assert_json .failed null
+    assert_equal "$(jq -r .finished_id "$place/state.json")" "$(id_in "$place")"
+
+    rm "$share/scripts/follow-settings.runs"
+    change 'only a note'
+    cx-config sync --config "$config"
+    [[ ! -e $share/scripts/follow-settings.runs ]]
+    rm "$SETTINGS/policies/maintenance.yaml"
+    change 'no timers'
+    cx-config sync --config "$config"
+    assert_equal "$(<"$share/scripts/follow-settings.runs")" run
+}
+
+# bats test_tags=long
+@test "caxton server start runs the follower, and ends it" {
+    local pid
+    local-cluster stop 3
+    change 'without systemd'
+    start_daemon server caxton server start --config "$CX_CLUSTER_DIR/node-3/etc/config.yaml"
+    wait_until 30 has_note "$(place_of 3)" 'without systemd'
+    pid=$(<"$(place_of 3)/follow.lock")
+    is_running "$pid"
+    stop_daemon server
+    is_gone "$pid"
+    local-cluster start 3
 }
 
 # bats test_tags=long
