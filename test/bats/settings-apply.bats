@@ -352,6 +352,26 @@ refused() {
     assert_json '[.changed, .version, .changes]' "[true,$((version + 1)),[]]"
 }
 
+# bats test_tags=long
+@test "from a workstation the CA countersigns an owner's version, but not a revoked owner's" {
+    local ca=$CX_CLUSTER_DIR/node-1/certs/ca url=https://$CX_NETWORK.11:8443
+    cx-ca issue --ca-dir "$ca" --operator wanda --role owner --output home/.config/caxton
+    start_daemon ca cx-ca serve --ca-dir "$ca" --listen "${url#*//}"
+    wait_until 10 curl -ksSf "$url/ca.crt"
+    printf 'cluster: local\nnode_id: node-2\napi_addr: %s\nca_url: %s\n' "$(jq -r .base "$CX_CLUSTER_DIR/cluster.json").12:8080" "$url" \
+        >home/.config/caxton/config.yaml
+    unset CX_CONFIG CX_CERT_DIR SUDO_USER
+    export HOME=$PWD/home
+    apply_team
+    jq -e .countersignature "$CX_CLUSTER_DIR/node-3/data-settings/versions/$(cx-config status | jq -r .id).json"
+    caxton edit secrets/token --from - <<<"from afar"
+    assert_equal "$(<"$(tree_of node-3)/secrets/token")" "from afar"
+    cx-config rollback
+    CX_CONFIG=$CX_CLUSTER_DIR/node-1/etc/config.yaml cx-ca revoke --ca-dir "$ca" --operator wanda --reason superseded
+    echo "# next" >>team/files/check
+    refused revoked countersign
+}
+
 change_team() {
     cp -rT team old
     echo "# $(next_number change)" | tee -a team/files/check >>team/secrets/token

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 #include "trust.h"
 
 enum { ASK_MS = 5000, FETCH_MS = 30000 };
@@ -16,7 +17,7 @@ static bool open_trust(settings_survey *survey, cx_err *err)
     const char *cert = survey->credentials.cert;
 
     survey->ca = cx_settings_path(survey->config, SETTINGS_TRUST_CA);
-    if (cx_settings_opted_in(survey->config))
+    if (!cx_config_is_workstation(survey->config) && cx_settings_opted_in(survey->config))
         return settings_trust_open(survey->config, &survey->trust, err);
     /* TLS may prefer the ca.crt of cert_dir, which the node can write. */
     cx_free(&survey->ca);
