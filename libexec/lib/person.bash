@@ -12,13 +12,6 @@ joined_group=false                     # the person has joined the group caxton 
 service_config=/etc/caxton/config.yaml # the configuration that the systemd units use
 export -n own_folder own_role joined_group
 
-# describe_cluster: prints what the tools need on a machine that is no node.
-describe_cluster() {
-    echo "# How the tools reach the cluster from a machine that is no node."
-    cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url}
-        | to_entries[] | select(.value != "") | "\(.key): \(.value | tojson)"'
-}
-
 # give_certificate: issues a certificate with the role $new_role, into ~/.config/caxton, beside a config.yaml for
 # workstations. If that folder has a certificate of another CA, the folder is renamed.
 give_certificate() {
@@ -49,7 +42,6 @@ give_certificate() {
     is_id "$name" || name="admin"
     tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" --output "$scratch/person" --json >"$scratch/issued"
     own_role=$new_role
-    describe_cluster >"$scratch/person/config.yaml"
     # The certificate is moved last. If we are interrupted before, the tools and the next run take the folder for empty.
     # shellcheck disable=SC2016 # expanded there
     (cd "$scratch/person" && tar -c -- *) | as_owner "$home" bash -c 'set -euo pipefail
