@@ -296,3 +296,24 @@ automated() {
     # shellcheck disable=SC2046 # process ids
     kill -TERM $(pgrep -f -- "caxton server start --config $root/")
 }
+
+# bats test_tags=long
+@test "bootstrap: a host that joins by a request pins the CA that has answered" {
+    local first second
+    first=$(free_loopback) second=$(free_loopback)
+    CX_CONFIG=$root/config.yaml automated "$first"
+    CX_CONFIG=$root/config.yaml CX_CERT_DIR=$HOME/.config/caxton caxton edit secrets/word --from - <<<first
+    # shellcheck disable=SC2016 # a script
+    printf '#!/bin/sh\nshift\n[ "$1" != -- ] || shift\nCX_CONFIG=%s exec "$@"\n' "$root/config.yaml" >"$root/remote"
+    chmod +x "$root/remote"
+
+    run --separate-stderr env CX_CONFIG="$root/2/config.yaml" CX_REMOTE="$root/remote" bootstrap --node-id node-2 --expect 1 \
+        --seeds "$first:7946" --bind-addr "$second:7946" --api-addr "$second:8080" --data-dir "$root/2/data" \
+        --cert-dir "$root/2/certs" --log-dir "$root/2/log" --run-dir "$root/2/run" --gossip-profile local --yes
+
+    # shellcheck disable=SC2046 # process ids
+    kill -TERM $(pgrep -f -- "caxton server start --config $root/")
+    assert_success
+    cmp "$root/certs/ca/ca.crt" "$root/2/data-settings/trust/ca.crt"
+    assert_equal "$(<"$root/2/data-settings/current/secrets/word")" first
+}

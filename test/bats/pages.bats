@@ -99,6 +99,8 @@ need_installed() {
 # bats test_tags=long
 @test "doc/disaster-recovery.md works as it stands" {
     need_installed
+    # These hosts make no keys and directories by themselves. test/journeys/backups.bats has one that does.
+    moved="s,caxton edit backup --from -,cx-backup keygen; mkdir /srv/backups; tee /etc/caxton/policies/backup.yaml,"
     run_page doc/disaster-recovery.md --nodes 1 --no-watch
 }
 

@@ -45,7 +45,7 @@ was_paged() {
     local node
     move_host_folders
     moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                     # members-recipe.bats runs these
-    moved+="; /cp .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/journeys/rolling.bats these
+    moved+="; /cat .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/journeys/rolling.bats these
     cp -r "$CX_ROOT/share/services" "$PGHOST/services"
     moved+="; s,/usr/share/cx/services/load,$PGHOST/services/load,"
     start_postgresql
@@ -53,7 +53,7 @@ was_paged() {
     sql shop 'CREATE TABLE orders AS SELECT 1 AS id'
     new_receiver
     start_receiver
-    moved+="; s,https://ntfy.sh,http://$RECEIVER,; s,127.0.0.1:3000,$CX_NETWORK.99:3000,"
+    moved+="; s,https://ntfy.sh,http://$RECEIVER,; s,127.0.0.1:3000,$CX_NETWORK.99:3000,; s,hosts: .node-2.,hosts: [node-1],"
     run -1 grep reboot <(script_of "$CX_ROOT/doc/recipes.md" | sed "$moved") # never on this machine
     run_page doc/recipes.md --nodes 3 --no-watch
     grep -q '"reply":"resized dog.jpg"' "$BATS_TEST_TMPDIR/page.log"
