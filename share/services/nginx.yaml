@@ -1,4 +1,4 @@
-# nginx of Debian. Copy this file to /etc/caxton/services/.
+# nginx of Debian. Copy this file to services/ of the settings, and add `hosts`.
 unit: nginx.service
 user: www-data
 package: nginx

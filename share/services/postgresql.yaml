@@ -1,4 +1,4 @@
-# PostgreSQL of Debian, any version. Copy this file to /etc/caxton/services/.
+# PostgreSQL of Debian, any version. Copy this file to services/ of the settings, and add `hosts`.
 unit: postgresql.service
 user: postgres
 ready_within: 2m

@@ -1,4 +1,4 @@
-# Redis of Debian. Copy this file to /etc/caxton/services/.
+# Redis of Debian. Copy this file to services/ of the settings, and add `hosts`.
 unit: redis-server.service
 user: redis
 package: redis-server

@@ -1,4 +1,4 @@
-# Any service of systemd. Copy this file to /etc/caxton/services/NAME.yaml. Every key may be left out.
+# Any service of systemd. Copy this file to services/NAME.yaml of the settings. Every key may be left out.
 unit: my-app.service
 user: my-app                    # who runs the checks; default: nobody
 ready_within: 1m                # after a start, what fails is still starting
