@@ -106,7 +106,10 @@ apply_as() {
     serve 1
     wait_until 15 has_expired
 
-    run --separate-stderr rotate-ca --reload-delay 0s --yes
+    # Without CX_REMOTE and ssh, only signed orders reach the other host.
+    mkdir bin
+    ln -s /bin/false bin/ssh
+    run --separate-stderr env -u CX_REMOTE PATH="$PWD/bin:$PATH" rotate-ca --reload-delay 0s --yes
     assert_success
     validate_schema --lines procedure-record
     assert_equal "$(cx-ca verify --cert "$CX_CERT_DIR/operator.crt" | jq -c '[.valid, .owner]')" '[true,true]'
