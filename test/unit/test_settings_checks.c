@@ -97,8 +97,9 @@ static void findings_follow_the_table(void **state)
         {"{}", HOSTS("['gone']"), "settings", "", "warning", "gone of shop"},
         {"{}", HOSTS("{'tag':'role=db'}"), "settings", "", "warning", "role=db"},
 
-#define LOST_CA(at) "'ca_error':'refused','ca_reached_at':" at
+#define LOST_CA(at) "'ca_url':'https://ca','ca_error':'refused','ca_reached_at':" at
         {"{}", "{}", "ca_reachable", "one", "ok", ""},
+        {SET("'ca_error':'no address'"), "{}", "ca_reachable", "one", "ok", "no ca_url"},
         {SET(LOST_CA(MINUTE_AGO)), "{}", "ca_reachable", "one", "ok", ""},
         {SET(LOST_CA(HOUR_AGO)), "{}", "ca_reachable", "one", "warning", "refused"},
         {SET(LOST_CA("null")), "{}", "ca_reachable", "one", "warning", "refused"},

@@ -207,9 +207,11 @@ static void check_host(const cx_health_policy *policy, const cx_health_node *nod
         json_object_set(json_array_get(checks, at), "overrides", overrides);
 }
 
+/* A host without ca_url need not reach the CA: the check `renewal` says whether something else renews its certificate. */
 static bool misses_ca(const json_t *node, int64_t wall_ms)
 {
-    return cx_json_text_or_empty(settings_of(node), "ca_error")[0] != '\0' &&
+    return json_is_string(json_object_get(settings_of(node), "ca_url")) &&
+           cx_json_text_or_empty(settings_of(node), "ca_error")[0] != '\0' &&
            !is_recent(settings_of(node), "ca_reached_at", wall_ms, CA_GRACE_MS) &&
            !is_recent(node, "started_at", wall_ms, CA_GRACE_MS);
 }
@@ -225,8 +227,10 @@ static void check_ca(const cx_health_policy *policy, const cx_health_node *node,
             ? cx_format("the CA can't be reached (%.*s), so renewals will fail: on the CA's host, "
                         "run `sudo systemctl restart cx-ca-serve`",
                         DETAIL_MAX, error)
-            : cx_strdup(error[0] != '\0' ? "the last attempt to reach the CA has failed"
-                                         : "no attempt to reach the CA is failing");
+            : cx_strdup(!json_is_string(json_object_get(settings_of(node->node), "ca_url"))
+                            ? "this host has no ca_url, and does not ask the CA"
+                        : error[0] != '\0' ? "the last attempt to reach the CA has failed"
+                                           : "the CA answers");
 
     cx_judge_as(policy, (cx_judged){"node", node->node_id, CX_CHECK_CA_REACHABLE}, NULL, "",
                 fails ? CX_HEALTH_WARNING : CX_HEALTH_OK, message, checks);

@@ -161,6 +161,8 @@ void watch_look_at_settings(watch_self *watch)
     watch_version *version = &watch->version;
     CX_AUTO(cx_free) char *id = NULL;
 
+    if (watch->stopping)
+        return;
     /* In this order: the version that the first sync has brought is taken before the hold ends. */
     if (!version->is_synced)
         version->is_synced =

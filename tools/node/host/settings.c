@@ -153,6 +153,7 @@ static json_t *read_status(const cx_config *config, bool pings)
                        json_object_get(stored, "countersignature"), "in_use",
                        manifest != NULL && json_array_size(waiting) == 0, "waiting_for", waiting,
                        "overrides", cx_settings_overrides(config));
+    json_object_set_new(status, "ca_url", cx_json_text_or_null(config->ca_url));
     for (size_t i = 0; i < CX_COUNT(of_state); i++)
         json_object_set_new(status, of_state[i],
                             json_pack("O?", json_object_get(state, of_state[i])));
