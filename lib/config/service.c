@@ -409,6 +409,10 @@ static void put_hosts(const cx_rule_map *service, json_t *out)
 
     if (node == NULL)
         return;
+    if (node->kind == CX_CONF_LIST && node->count == 0) {
+        json_object_set_new(out, "hosts", json_array());
+        return;
+    }
     if (node->kind != CX_CONF_MAP) {
         put_texts(service, "hosts", out);
         check_each(service, "hosts", json_object_get(out, "hosts"), is_id,

@@ -111,6 +111,10 @@ sql() {
     rm "$MACHINES"/node-3/etc/caxton/services/shop?.yaml
 }
 
+has_no_fault_of_settings() {
+    { on node-1 caxton status --json || (($? == 1)); } | jq -e '[.checks[] | select(.name == "settings")] | debug | length > 0 and all(.status == "ok")'
+}
+
 has_service() { # NAME SERVICE
     on "$1" cx-health services "$2" --json | jq -e '.checks | length > 0 and all(.status == "ok")'
 }
@@ -126,6 +130,7 @@ has_service() { # NAME SERVICE
     run ! on node-3 cx-config services web
     assert_equal "$(on node-1 cx-gossip members --json | jq -r '.members[] | select(.tags.role == "web").node_id')" node-4
     as_user node-1 'sudo cx-config status' >&2
+    wait_until 60 has_no_fault_of_settings
 }
 
 as_node() {

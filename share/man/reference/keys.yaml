@@ -158,7 +158,7 @@ service:
     certificate: {certificate: /certificate, key: /key}
   same: {'^checks\.\w+': checks.NAME, '^backup\.streams\.\w+': backup.streams.FILE}
   keys:
-    hosts: {type: "node ids, or `{tag: KEY=VALUE}`", default: every host, is: "The hosts that have this service; a host gets its tags from `tags` in config.yaml."}
+    hosts: {type: "node ids, or `{tag: KEY=VALUE}`", default: every host, is: "The hosts that have this service; `[]` is none. A host gets its tags from `tags` in config.yaml."}
     steps_by: Who may order the steps of a rolling change of this service without ssh.
     unit: {type: text or list, is: The systemd units that must run; `nginx` means `nginx.service`.}
     user: The user who runs the checks and the commands that don't need root.

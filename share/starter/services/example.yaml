@@ -1,6 +1,6 @@
 # A service; the name of the file is its name. Every key may be left out. /usr/share/cx/services has descriptions of
 # PostgreSQL, nginx and Redis: copy them here, and add `hosts`.
-hosts: {tag: role=example}      # no host has this tag. Or a list: [web-1, web-2]. Without `hosts`: every host
+hosts: []                       # no host yet. Write [web-1, web-2], or {tag: role=web}. Without `hosts`: every host
 unit: example.service
 user: nobody                    # who runs the checks
 checks:
