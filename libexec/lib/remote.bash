@@ -78,11 +78,9 @@ on_node() {
 # order_command COMMAND…: the part of on_node that sends a signed order. If none could be sent, it succeeds, has not read
 # stdin, and sets no_order to the reason. Once an order was sent, the command must not be tried in another way.
 order_command() {
-    local seconds=${CX_REMOTE_TIMEOUT:-60} unsent=$scratch/unsent-$BASHPID run=${run_id:-${CX_RUN_ID-}} options=() reason
+    local unsent=$scratch/unsent-$BASHPID run=${run_id:-${CX_RUN_ID-}} options=() reason
     ! is_id "$run" || options=(--run "$run")
-    # cx-config keeps the time limit itself, and needs a little longer to learn how the command has ended.
-    with_remote_stdin setpriv --pdeathsig TERM cx-config step --timeout "${seconds}s" --unsent-file "$unsent" "${options[@]}" \
-        "$target" -- "$@" 2>"$output_path.err" 7>&- 8>&- | tee "$output_path.out" 7>&- 8>&- || status=$?
+    with_remote_stdin send_order --timeout "${CX_REMOTE_TIMEOUT:-60}s" --unsent-file "$unsent" "${options[@]}" "$target" -- "$@" || status=$?
     ((status != 0)) || return 0
     note_reason "$output_path.err" "$status" "${1##*/}"
     reason=$(<"$scratch/reason")
@@ -97,6 +95,11 @@ order_command() {
     echo "$target: $reason" >"$scratch/reason"
     say "$target: $reason"
     return "$status"
+}
+
+# send_order ARGUMENT…: not deadlined, because cx-config keeps the time limit itself, and then learns how the command has ended.
+send_order() {
+    setpriv --pdeathsig KILL cx-config step "$@" 2>"$output_path.err" 7>&- 8>&- | tee "$output_path.out" 7>&- 8>&-
 }
 
 run_remote_command() {
