@@ -9,6 +9,7 @@
 #include "base/secret.h"
 #include "commands.h"
 #include "config/settings.h"
+#include "config/workstation.h"
 #include "pki/authority.h"
 #include "pki/token.h"
 #include "settings/exposure.h"
@@ -154,7 +155,8 @@ static bool opt_in(cx_run *run, const void *parsed, cx_err *err)
     char wanted[CX_FINGERPRINT_SIZE] = "";
     bool took_identity = false;
 
-    if (!read_fingerprint(option, wanted, err) || !config_load(run, &config, err))
+    if (!cx_need_host(run->config_path, err) || !read_fingerprint(option, wanted, err) ||
+        !config_load(run, &config, err))
         return false;
 
     CX_AUTO(cx_free) char *pinned_path = cx_settings_path(config, SETTINGS_TRUST_CA);
