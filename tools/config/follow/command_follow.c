@@ -17,6 +17,7 @@
 #include "config/commands.h"
 #include "config/service.h"
 #include "config/settings.h"
+#include "requests.h"
 #include "state.h"
 #include "store.h"
 #include "sync.h"

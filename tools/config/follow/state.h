@@ -9,7 +9,7 @@
  *     failed                        {"version","id","epoch","fence","reason"} of a valid version that could not be applied */
 #pragma once
 
-#include "requests.h"
+#include "config/settings/request.h"
 
 /* Sets the fields of `changes`, which is taken; a null removes its field. A failure is only logged: the state is a report,
  * and no decision about trust depends on it. */

@@ -4,7 +4,7 @@
  * What a member says of its rank only decides whom to ask. A member that lies or hangs costs one time-out. */
 #pragma once
 
-#include "requests.h"
+#include "config/settings/request.h"
 
 enum { FOLLOW_SYNC_SECONDS = 5 * 60 }; /* after which a sync is ended */
 

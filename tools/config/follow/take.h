@@ -1,8 +1,8 @@
 /* Take: puts a version in force, if it is valid and outranks the one in force. */
 #pragma once
 
+#include "config/settings/request.h"
 #include "config/settings/version.h"
-#include "requests.h"
 
 /* {"op":"take","package"}. Answers {"changed","node_id","version","id"} once the version is durably in force, also if it was
  * before. EXISTS: the version in force is newer. */
