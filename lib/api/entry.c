@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/address.h"
+#include "config/workstation.h"
 
 enum { TRY_MS = 2000, KNOWN_BYTES_MAX = 1024 * 1024 };
 
@@ -110,4 +111,11 @@ bool cx_api_call_entry(const cx_config *config, const char *node, const char *me
         return cx_api_call(api, &nodes.items[0], method, path, body, timeout_ms, answer, err);
     *answer = CX_TAKE(cluster);
     return true;
+}
+
+int64_t cx_api_least_nodes(const cx_api *api)
+{
+    const cx_config *config = cx_api_config(api);
+
+    return cx_config_is_workstation(config) ? 1 : config->bootstrap_expect;
 }

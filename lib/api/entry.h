@@ -11,3 +11,5 @@ CX_MUST_CHECK bool cx_api_entry(cx_api *api, int64_t timeout_ms, cx_api_nodes *n
 CX_MUST_CHECK bool cx_api_call_entry(const cx_config *config, const char *node, const char *method,
                                      const char *path, const json_t *body, int64_t timeout_ms,
                                      json_t **answer, cx_err *err);
+/* bootstrap_expect of a host. 1 on a workstation, which learns the size of the cluster from the nodes. */
+int64_t cx_api_least_nodes(const cx_api *api);

@@ -8,11 +8,11 @@
 
 #include <event2/event.h>
 
+#include "api/entry.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "config/workstation.h"
 #include "http/client.h"
 #include "lease/client_private.h"
 #include "lease/grant.h"
@@ -406,8 +406,7 @@ bool cx_lease_granters(cx_api *api, int64_t timeout_ms, cx_api_nodes *nodes, int
         return cx_fail(err, CX_UNAVAILABLE, "no member has a node API") ||
                cx_hint(err, "is cx-node running? cx-gossip members shows who is there");
     /* Each vote tells how many nodes there are: members that only gossip tells of may have been invented. */
-    *expected =
-        cx_config_is_workstation(cx_api_config(api)) ? 1 : cx_api_config(api)->bootstrap_expect;
+    *expected = cx_api_least_nodes(api);
     return true;
 }
 
