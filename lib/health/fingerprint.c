@@ -1,5 +1,7 @@
 #include "health/fingerprint.h"
 
+#include <string.h>
+
 #include "base/text.h"
 
 json_int_t cx_fingerprint(const char *text)
@@ -13,7 +15,14 @@ json_int_t cx_fingerprint(const char *text)
 json_int_t cx_fingerprint_json(const json_t *json)
 {
     CX_AUTO(cx_free) char *text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
+    static const char tree[] = "-settings/current/";
 
+    /* A file of the cluster's settings is the same on every host, whatever the host's data_dir. */
+    for (char *at = text; at != NULL && (at = strstr(at, tree)) != NULL; at += strlen(tree)) {
+        char *start = (char *)memrchr(text, '"', (size_t)(at - text)) + 1;
+
+        at = memmove(start, at, strlen(at) + 1);
+    }
     return cx_fingerprint(text);
 }
 

@@ -5,7 +5,7 @@
 #include "base/json.h"
 
 json_int_t cx_fingerprint(const char *text);        /* NULL counts as "" */
-json_int_t cx_fingerprint_json(const json_t *json); /* whatever the order of its keys */
+json_int_t cx_fingerprint_json(const json_t *json); /* whatever its order of keys, or data_dir */
 
 enum { CX_FINGERPRINTS_MAX = 128 };
 

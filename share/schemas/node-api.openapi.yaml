@@ -767,6 +767,7 @@ paths:
                     properties: {version: {type: integer}, id: {type: string}, reason: {type: string}}
                   overrides: {type: array, items: {type: string}, description: Local files that hide files of the settings.}
                   synced_at: {type: [string, "null"], format: date-time, description: Null until the follower's first sync has ended.}
+                  ca_url: {type: [string, "null"]}
                   ca_reached_at: {type: [string, "null"], format: date-time}
                   ca_error: {type: [string, "null"]}
                   history: {type: array, items: {type: object}, description: The newest first.}

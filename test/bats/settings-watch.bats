@@ -133,7 +133,8 @@ return_without_follower() {
     apply
     wait_until 20 has_notice '/new resolved service_down shop'
     assert_equal "$(notices | grep ' shop ' | cut -d' ' -f1-4)" $'/new firing service_down shop\n/new resolved service_down shop'
-    check_is settings node-2 ok 'is in use'
+    wait_until 10 check_is policy_consistency '' ok
+    wait_until 10 check_is settings node-2 ok 'is in use'
     run --separate-stderr cat status
     validate_schema cx-health
 }
@@ -229,6 +230,23 @@ return_without_follower() {
     rm team/services/wiki.yaml
     apply
     wait_until 30 has_notice '/old resolved service_down wiki'
+}
+
+# bats test_tags=long
+@test "a service that moves to another host raises no alert" {
+    run_checks_on 2 3
+    printf 'hosts: [node-2]\nuser: %s\nchecks: {up: {exec: [/bin/test, -e, %s], interval: 1s}}\n' "$(id -un)" "$PWD/runs" >team/services/mail.yaml
+    touch runs
+    apply
+    wait_until 20 check_is mail.up node-2 ok
+    sed -i 's/node-2/node-3/' team/services/mail.yaml
+    apply
+    wait_until 20 check_is mail.up node-3 ok
+    assert_equal "$(jq -c '[.checks[] | select(.name == "mail.up").node_id]' status)" '["node-3"]'
+    # The first alert about the service is that of a real fault on its new host.
+    rm runs
+    wait_until 30 has_notice '/old firing service_down mail'
+    assert_equal "$(received '[.[].body.alerts[] | select(.subject == "mail").message | contains("node-2")]')" '[false]'
 }
 
 # bats test_tags=long

@@ -198,12 +198,38 @@ static void an_alert_that_fires_during_a_hold_outlasts_it(void **state)
     assert_int_equal(cx_alerts_find(alerts, "stale", "two")->state, CX_ALERT_RESOLVED);
 }
 
+static void an_alert_about_a_check_that_was_removed_is_cleared(void **state)
+{
+    CX_AUTO(cx_alerts_close) cx_alerts *alerts = cx_alerts_open("test", "one");
+    CX_AUTO(cx_json_free)
+    json_t *policy = parse("{'alerts':{'warning':[{'name':'slow','actions':['page'],"
+                           "'parsed_condition':{'name':'shop.page'}}]}}");
+    static const char *const looks[] = {"[{'name':'shop.page','status':'critical'}]",
+                                        "[{'name':'shop','status':'unknown'}]",
+                                        "[{'name':'shop.unit','status':'ok'}]"};
+    CX_AUTO(cx_json_free) json_t *changes = json_array();
+    CX_AUTO(cx_alert_rules_free) cx_alert_rules rules = {0};
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_alert_rules_read(policy, &rules, &err));
+    for (size_t i = 0; i < CX_COUNT(looks); i++) {
+        CX_AUTO(cx_json_free) json_t *checks = parse(looks[i]);
+
+        for (int look = 0; look < CX_ALERT_CLEARS; look++)
+            cx_alerts_look_at_services(alerts, &rules, checks, now_ms, changes);
+        assert_int_equal(cx_alerts_find(alerts, "slow", "shop")->state,
+                         i + 1 < CX_COUNT(looks) ? CX_ALERT_FIRING : CX_ALERT_RESOLVED);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(findings_follow_the_table),
         cmocka_unit_test(a_host_reports_its_own_old_settings_only_if_no_other_can),
         cmocka_unit_test(an_alert_that_fires_during_a_hold_outlasts_it),
+        cmocka_unit_test(an_alert_about_a_check_that_was_removed_is_cleared),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
