@@ -310,6 +310,13 @@ bool cx_api_call_raw(cx_api *api, const cx_api_node *node, const char *method, c
     return true;
 }
 
+bool cx_api_identity(const cx_api *api, cx_identity *who, cx_err *err)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+
+    return cx_cert_read(api->credentials.cert, &cert, err) && cx_cert_identity(cert, who, err);
+}
+
 bool cx_api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err)
 {
     return cx_order_sign(text, api->credentials.cert, api->credentials.key, order, err);

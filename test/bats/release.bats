@@ -159,6 +159,20 @@ refused() {
     assert_json '[.changed, .restarted]' '[false,true]'
 }
 
+@test "release: by a signed order, a version that does not start is replaced by the one before" {
+    install_version 0.1.0
+    install_version 0.1.1
+    release activate 0.1.0 >/dev/null
+    # shellcheck disable=SC2016 # expanded by release
+    export CX_RESTART='readlink "$CX_RELEASES/current" | tee -a "$CX_RELEASES/started" | grep -qx 0.1.0'
+    CX_STEP_PID=1 run --separate-stderr release activate 0.1.1 --restart
+    assert_error unavailable
+    assert_equal "$(xargs <"$CX_RELEASES/started")" "0.1.1 0.1.0"
+    run --separate-stderr release activate 0.1.1 --restart
+    assert_error unavailable
+    assert_equal "$(readlink "$CX_RELEASES/current")" 0.1.1
+}
+
 @test "release: a version that can't read this host's data, does not run or has changed is not activated" {
     install_version 0.1.0
     release activate 0.1.0 >/dev/null

@@ -193,6 +193,15 @@ END
 }
 
 # bats test_tags=long
+@test "node-failure does not take a host for gone that only refuses ssh" {
+    local-cluster kill node-2 node
+    run --separate-stderr caxton runbook node-failure node-2 --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
+    local-cluster start node-2
+    assert_equal "$status" 1
+    assert_equal "$(jq -r .cause "$BATS_TEST_TMPDIR"/incidents/*.json)" no_login
+}
+
+# bats test_tags=long
 @test "rolling-run, rotate-certs, a runbook and remove-node need no ssh, and a removed host takes no orders" {
     rolling-run --yes --nodes node-2 -- sh -c 'echo "$CX_NODE" >"$0"' "$mark"
     assert_equal "$(<"$mark")" node-2

@@ -5,7 +5,7 @@
 
 #include "base/io.h"
 #include "config/settings.h"
-#include "config/steps/handlers.h"
+#include "steps.h"
 #include "sync.h"
 #include "take.h"
 

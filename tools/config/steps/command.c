@@ -76,6 +76,16 @@ static bool post(struct caller *caller, const char *path, json_t *body, bool ret
     return true;
 }
 
+/* The node would refuse the others too, but would write each look into its audit log. */
+static bool check_role(const cx_api *api, cx_err *err)
+{
+    cx_identity who;
+
+    return cx_api_identity(api, &who, err) &&
+           ((who.kind == CX_IDENTITY_OPERATOR && who.role == CX_ROLE_ADMIN) ||
+            cx_identity_need_owner(&who, err));
+}
+
 /* Signs the order, and asks whether the host would take it. A node that has got an order could claim that it was refused,
  * and hand it to root later. So the question comes first, and holds no signature. */
 static bool prepare_order(const cx_run *run, const char *run_id, struct caller *caller, cx_err *err)
@@ -88,6 +98,7 @@ static bool prepare_order(const cx_run *run, const char *run_id, struct caller *
     if (!cx_check_id("node", run->args[0], err) ||
         (run_id != NULL && !cx_check_id("--run", run_id, err)) ||
         !cx_api_start(run->config_path, &caller->config, &caller->api, err) ||
+        !check_role(caller->api, err) ||
         !cx_api_named(caller->api, run->args, 1, &caller->nodes, err))
         return false;
     if (sodium_init() < 0 || crypto_sign_keypair(step.key, caller->key) != 0)

@@ -19,13 +19,8 @@ static void relay_field(node_call *call, const char *key, json_t *request)
 
 void node_post_step(node_call *call)
 {
-    cx_err err;
-
-    if (call->who.kind != CX_IDENTITY_OPERATOR && !cx_identity_need_owner(&call->who, &err))
-        node_answer_error(call, &err);
-    else
-        relay_field(call, call->dry_run ? "text" : "order",
-                    json_pack("{s:s, s:b}", "op", "step", "owner", call->who.is_owner));
+    relay_field(call, call->dry_run ? "text" : "order",
+                json_pack("{s:s, s:b}", "op", "step", "owner", call->who.is_owner));
 }
 
 void node_post_step_message(node_call *call)

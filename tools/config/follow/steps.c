@@ -1,12 +1,12 @@
-#include "handlers.h"
+#include "steps.h"
 
 #include "base/io.h"
 #include "base/time.h"
 #include "config/service.h"
 #include "config/settings.h"
 #include "config/settings/trust.h"
-#include "records.h"
-#include "runner.h"
+#include "config/steps/records.h"
+#include "config/steps/runner.h"
 
 static bool judge_step(const cx_config *config, const char *text, bool is_owner, config_step *step,
                        cx_err *err)
