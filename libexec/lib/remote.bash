@@ -52,7 +52,7 @@ on_node() {
     elif $is_here; then
         command=("$@")
     elif [[ -n $no_order && -e $no_login ]]; then
-        echo "$target: can't be reached: $no_order" | tee "$scratch/reason" >&2
+        echo "$target: no signed order is possible: $no_order; and by ssh: $(<"$no_login")" | tee "$scratch/reason" >&2
         return 69
     elif address=$(address_of "$target"); then
         read -ra ssh <<<"${CX_SSH:-ssh -o BatchMode=yes -o ConnectTimeout=10}"
@@ -215,6 +215,7 @@ choose_output_path() {
 # explain_remote NODE FILE NAME: translates the exit status of ssh or timeout in $status into ours, and saves the reason of
 # the failure. FILE: stderr of the command NAME.
 explain_remote() {
+    local by_ssh
     note_reason "$2" "$status" "$3"
     case $status in
         124 | 137)
@@ -226,10 +227,11 @@ explain_remote() {
             host_key_problem "$1" "$2" >"$scratch/reason"
             [[ -s $scratch/reason ]] || echo "$1: can't be reached: $(tail -n 1 "$2")" >"$scratch/reason"
             if [[ -n $no_order ]]; then
-                echo "$1: no signed order is possible: $no_order; and by ssh: $(tr -d '\r' <"$scratch/reason" | sed "s/^$1: //")" >"$scratch/reason.new"
-                mv "$scratch/reason.new" "$scratch/reason"
+                by_ssh=$(tr -d '\r' <"$scratch/reason")
+                by_ssh=${by_ssh#"$1: "}
+                echo "$1: no signed order is possible: $no_order; and by ssh: $by_ssh" >"$scratch/reason"
                 # A procedure that waits for a host asks often, and many refused logins would get this host banned.
-                ! grep -qs 'Permission denied (' "$2" || : >"$no_login"
+                [[ $by_ssh != *"Permission denied ("* ]] || echo "$by_ssh" >"$no_login"
             fi
             ;;
         *) echo "$1: $(<"$scratch/reason")$([[ $status != 77 || -z $no_order ]] || echo "; no signed order is possible: $no_order")" >"$scratch/reason.new" &&
