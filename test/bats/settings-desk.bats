@@ -3,10 +3,12 @@
 
 bats_require_minimum_version 1.5.0
 
+load common
+
 setup() {
-    load common
     [[ ! -e /etc/caxton/config.yaml ]] || skip "this host is a node"
     dir=$BATS_TEST_TMPDIR/cluster
+    HOME=$BATS_TEST_TMPDIR/home
     own=$HOME/.config/caxton
     CX_CLUSTER_WATCH=yes local-cluster up --dir "$dir" --base "$CX_NETWORK" >/dev/null
     on 1 cx-ca issue --operator eve --role operator --output "$own" >/dev/null
