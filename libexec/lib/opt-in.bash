@@ -61,6 +61,8 @@ opt_in_by() {
         outcome=skipped detail="this host was a node before"
         return
     fi
+    # Root may still trust the CA of a cluster that this host was in before.
+    ! follows_settings || tool cx-config opt-out >/dev/null 2>&1 || fail_step "$(<"$scratch/reason")"
     noted=$(<"$(unfinished_file)")
     if [[ -n $2 ]]; then
         proof=(--token-file -)

@@ -282,6 +282,9 @@ automated() {
     first=$(free_loopback) second=$(free_loopback)
     CX_CONFIG=$root/config.yaml automated "$first"
     cx-ca issue --ca-dir "$root/certs/ca" --node-id node-2 --output "$root/2/certs"
+    # What an earlier cluster has left on the host.
+    cx-ca init --ca-dir "$root/earlier" --cluster earlier
+    install -D "$root/earlier/ca.crt" "$root/2/data-settings/trust/ca.crt"
 
     run --separate-stderr env CX_CONFIG="$root/2/config.yaml" bootstrap --node-id node-2 --expect 1 --seeds "$first:7946" \
         --bind-addr "$second:7946" --api-addr "$second:8080" --data-dir "$root/2/data" --cert-dir "$root/2/certs" \

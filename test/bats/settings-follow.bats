@@ -50,6 +50,10 @@ package_in() {
     cat "$1/versions/$(id_in "$1").json"
 }
 
+fingerprint_of() {
+    cx-ca show "$1" | jq -r '.items[0].fingerprint_sha256'
+}
+
 has_note() {
     [[ $(<"$1/current/files/note") == "$2" ]]
 }
@@ -166,6 +170,28 @@ make_host() {
     assert_json .changed true
     all_agree() { [[ $(id_in "$(place_of 2)") == "$1" && $(id_in "$(place_of 3)") == "$1" ]]; }
     wait_until 15 all_agree "$(jq -r .id <<<"$output")"
+}
+
+@test "opting in again keeps the version, unless the CA is another one" {
+    local older
+    older=$(package_in "$(place_of 1)")
+    change 'for the first CA'
+    make_host
+    start_daemon follower cx-config follow --config "$config"
+    wait_until 20 has_note "$place" 'for the first CA'
+    mkdir "$BATS_TEST_TMPDIR/certs"
+    sed -i "s,^cert_dir:.*,cert_dir: $BATS_TEST_TMPDIR/certs," "$config"
+    cx-ca init --ca-dir "$BATS_TEST_TMPDIR/other" --cluster local >/dev/null
+    cat "$place/trust/ca.crt" "$BATS_TEST_TMPDIR/other/ca.crt" >"$BATS_TEST_TMPDIR/certs/ca.crt"
+
+    cx-config opt-out --config "$config"
+    cx-config opt-in --config "$config" --fingerprint "$(fingerprint_of "$(place_of 1)/trust/ca.crt")"
+    run hand "$place" "$older"
+    assert_json .error.code exists
+
+    cx-config opt-in --config "$config" --fingerprint "$(fingerprint_of "$BATS_TEST_TMPDIR/other/ca.crt")"
+    [[ ! -e $place/current && ! -e $place/versions && $(stat -c %a "$place"/earlier-*) == 700 ]]
+    assert_equal "$(cat "$place"/earlier-*/current/files/note)" 'for the first CA'
 }
 
 @test "secrets go only to owners and nodes, and only an owner may bring a version" {
@@ -325,6 +351,10 @@ signal.pause()' "$place/socket"
     change 'only a note'
     cx-config sync --config "$config"
     [[ ! -e $share/scripts/follow-settings.runs ]]
+    # While a host is out, its timers follow its local policies.
+    cx-config opt-out --config "$config"
+    cx-config opt-in --config "$config" --fingerprint "$(fingerprint_of "$(place_of 1)/trust/ca.crt")"
+    rm "$share/scripts/follow-settings.runs"
     rm "$SETTINGS/policies/maintenance.yaml"
     change 'no timers'
     cx-config sync --config "$config"

@@ -7,9 +7,12 @@
 
 #include "base/io.h"
 #include "base/secret.h"
+#include "base/time.h"
 #include "commands.h"
 #include "config/settings.h"
 #include "config/workstation.h"
+#include "follow/state.h"
+#include "follow/store.h"
 #include "pki/authority.h"
 #include "pki/token.h"
 #include "settings/exposure.h"
@@ -134,6 +137,52 @@ static bool choose_authorities(const cx_config *config, bool has_ca, bool has_fi
     return cx_cert_to_pem(authority, pem, err);
 }
 
+/* Whether one of the authorities has countersigned the version, or has certified its signer. */
+static bool is_under(const settings_version *version, STACK_OF(X509) * authorities)
+{
+    const json_t *countersignature = json_object_get(version->package, "countersignature");
+    char id[CX_KEY_ID_SIZE];
+
+    for (int i = 0; i < sk_X509_num(authorities); i++) {
+        X509 *authority = sk_X509_value(authorities, i);
+
+        cx_key_id(X509_get0_pubkey(authority), id);
+        if (strcmp(id, cx_json_text_or_empty(countersignature, "authority")) == 0 ||
+            cx_order_is_under(json_object_get(version->package, "order"), authority))
+            return true;
+    }
+    return false;
+}
+
+/* The settings of another CA would come into force again, outrank the new cluster's, and give it their secrets. And the timers
+ * may have changed while the host was out, so the hook must run again. */
+static bool pin_anew(const cx_run *run, const cx_config *config, cx_bytes pem, cx_err *err)
+{
+    const cx_log log = {.program = "cx-config", .level = CX_ERROR, .fd = cx_log_fd()};
+    CX_AUTO(cx_free) char *state = cx_settings_path(config, "state.json");
+    CX_AUTO(cx_free) char *name = cx_format("earlier-%lld", (long long)cx_wall_ms());
+    CX_AUTO(cx_free) char *aside = cx_settings_path(config, name);
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *authorities = NULL;
+    CX_AUTO(settings_version_free) settings_version current = {0};
+    CX_AUTO(cx_fd_close) int lock = -1;
+
+    if (!cx_exists(state))
+        return settings_trust_pin(config, pem, err); /* no follower has ever run */
+    if (!cx_certs_from_pem(pem, "ca.crt", &authorities, err) ||
+        !follow_store_lock(config, &lock, err) || !follow_store_current(config, &current, err))
+        return false;
+    if (current.manifest != NULL && !is_under(&current, authorities)) {
+        if (!follow_store_set_aside(config, aside, err))
+            return false;
+        cx_remark(run, "this host had the settings of another CA: they are kept in %s", aside);
+    }
+    follow_state_update(&(follow_request){.config = config, .log = &log},
+                        json_pack("{s:n, s:n, s:n, s:o*}", "finished_id", "failed",
+                                  "countersigned_by", "hook_started",
+                                  current.manifest != NULL ? json_true() : NULL));
+    return settings_trust_pin(config, pem, err);
+}
+
 /* Neither failure undoes the opt-in: bootstrap opts in before the daemons run. */
 static void catch_up(const cx_run *run, const cx_config *config)
 {
@@ -171,8 +220,7 @@ static bool opt_in(cx_run *run, const void *parsed, cx_err *err)
         (pinned == NULL &&
          !choose_authorities(config, has_ca, has_fingerprint, wanted, &pem, err)) ||
         (has_ca && !settings_protect_identity(config, run->dry_run, &took_identity, err)) ||
-        (pinned == NULL && !run->dry_run &&
-         !settings_trust_pin(config, cx_buffer_bytes(&pem), err)))
+        (pinned == NULL && !run->dry_run && !pin_anew(run, config, cx_buffer_bytes(&pem), err)))
         return advise_root(err);
     if (took_identity)
         cx_remark(

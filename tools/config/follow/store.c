@@ -246,11 +246,12 @@ bool follow_store_read(const cx_config *config, const char *id, bool with_files,
 /* A version that can't be read is never taken for "no version": then an older one would count as new. */
 bool follow_store_current(const cx_config *config, settings_version *version, cx_err *err)
 {
-    CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
     CX_AUTO(cx_free) char *link = cx_settings_path(config, "current");
+    char target[sizeof "trees/" + SETTINGS_ID_SIZE] = "";
 
-    return !cx_exists(link) ||
-           follow_store_read(config, id != NULL ? id : "", false, version, err) ||
+    /* Not cx_settings_current_id: this also reads the version that a host has kept since its opt-out. */
+    return (readlink(link, target, sizeof target - 1) < 0 && errno == ENOENT) ||
+           follow_store_read(config, target + strlen("trees/"), false, version, err) ||
            cx_wrap(err, "the version in force is damaged") ||
            cx_hint(err, "as root on that host: rm %s && cx-config sync", link);
 }
@@ -297,6 +298,24 @@ bool follow_store_grant(const cx_config *config, cx_err *err)
     CX_AUTO(cx_free) char *tree = cx_settings_path(config, "current");
 
     return grant_secrets(config, tree, err);
+}
+
+bool follow_store_set_aside(const cx_config *config, const char *directory, cx_err *err)
+{
+    /* `current` goes first: without it, the rest counts for nothing. */
+    static const char *const names[] = {"current", "trees", "versions", "orders", "ca_url"};
+    CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
+
+    if (!cx_make_folders(directory, 0700, NULL, err))
+        return false;
+    for (size_t i = 0; i < CX_COUNT(names); i++) {
+        CX_AUTO(cx_free) char *from = cx_path_join(home, names[i]);
+        CX_AUTO(cx_free) char *to = cx_path_join(directory, names[i]);
+
+        if (rename(from, to) < 0 && errno != ENOENT)
+            return cx_fail_errno(err, "move %s to %s", from, directory);
+    }
+    return cx_sync_folder(directory, err) && cx_sync_folder(home, err);
 }
 
 void follow_store_prune(const cx_config *config, const settings_version *current,

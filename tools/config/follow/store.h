@@ -39,6 +39,9 @@ CX_MUST_CHECK bool follow_store_install(const cx_config *config, const settings_
                                         cx_err *err);
 /* Renews the access lists of the secrets in force: a description's user may have been created since. */
 CX_MUST_CHECK bool follow_store_grant(const cx_config *config, cx_err *err);
+/* Moves all versions to a new directory that only root reads. The host then has no settings. */
+CX_MUST_CHECK bool follow_store_set_aside(const cx_config *config, const char *directory,
+                                          cx_err *err);
 /* Removes old versions, what a crash has left, and all trees but the current one and that of previous_id. */
 void follow_store_prune(const cx_config *config, const settings_version *current,
                         const char *previous_id);
