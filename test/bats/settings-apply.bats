@@ -336,6 +336,26 @@ refused() {
 }
 
 # bats test_tags=long
+@test "a node that calls the others failed and not opted in does not decide alone what is newest" {
+    local number
+    members_are() { [[ $(cx-gossip members --json | jq "[.members[] | select($1)] | length") == "$2" ]]; }
+    is_disturbed=true
+    apply_team
+    echo "# alone" >>team/files/check
+    for number in 2 3; do mv "$CX_CLUSTER_DIR/node-$number/data-settings/trust/ca.crt" "ca-$number.crt"; done
+    wait_until 20 members_are .tags.settings 1
+    for number in 2 3; do
+        local-cluster kill "$number" gossip
+        mv "ca-$number.crt" "$CX_CLUSTER_DIR/node-$number/data-settings/trust/ca.crt"
+    done
+    wait_until 30 members_are '.status == "failed"' 2
+
+    refused no_majority 'tells its version'
+    run -0 --separate-stderr cx-config pull pulled
+    [[ $stderr == *"may not be the newest"* ]]
+}
+
+# bats test_tags=long
 @test "a version whose owner is revoked before any countersignature is signed again by the next apply" {
     local ca=$CX_CLUSTER_DIR/node-1/certs/ca number
     cx-ca issue --ca-dir "$ca" --operator rita --role owner --output "$CX_CLUSTER_DIR/rita"

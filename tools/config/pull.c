@@ -124,6 +124,8 @@ static bool run_pull(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (newest.number == 0)
         cx_remark(run, "the cluster has no settings yet");
+    if (!settings_survey_has_majority(&survey, 0))
+        cx_remark(run, "no majority of the nodes answers, so this may not be the newest version");
     if (json_array_size(left_out) > 0)
         cx_remark(run, "the secrets are left out: only an owner may read them");
     return cx_emit(run, document, err);

@@ -112,11 +112,9 @@ static bool compare_with_newest(struct publication *publication, const char *par
 }
 
 /* Gossip may not know a member that is down. Unless some host has not opted in, all that the lease counts are voters. */
-static size_t count_majority(const settings_survey *survey, const cx_lease_client *lease)
+static size_t count_majority(const settings_survey *survey, size_t expected)
 {
-    CX_AUTO(cx_json_free) json_t *description = cx_lease_describe(lease);
     size_t voters = settings_survey_voters(survey);
-    size_t expected = (size_t)cx_json_int_or_zero(description, "expected");
 
     for (size_t i = 0; i < survey->count; i++)
         if (!survey->hosts[i].has_opted_in && !survey->hosts[i].has_left)
@@ -205,8 +203,13 @@ static bool publish_under_lease(struct publication *publication, cx_lease_client
         return false;
     publication->deliveries = cx_alloc(survey->count, sizeof *publication->deliveries);
 
-    size_t majority = count_majority(survey, lease);
+    CX_AUTO(cx_json_free) json_t *description = cx_lease_describe(lease);
+    int64_t expected = cx_json_int_or_zero(description, "expected");
+    size_t majority = count_majority(survey, (size_t)expected);
 
+    if (!settings_survey_has_majority(survey, expected))
+        return cx_fail(err, CX_NO_MAJORITY, "no majority of the nodes tells its version") ||
+               cx_hint(err, "nothing was changed; cx-config status shows the hosts");
     for (size_t i = 0; i < survey->count; i++)
         present += settings_host_absence(&survey->hosts[i]) == NULL;
     if (present < majority) {

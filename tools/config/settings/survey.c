@@ -52,6 +52,7 @@ static int compare_hosts(const void *a, const void *b)
 static bool list_hosts(settings_survey *survey, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *cluster = NULL;
+    CX_AUTO(cx_list_free) cx_list listed = {0}; /* a node that lists itself twice has one vote */
     const json_t *members, *member;
     size_t i;
 
@@ -65,8 +66,9 @@ static bool list_hosts(settings_survey *survey, cx_err *err)
         const char *node_id = cx_json_text_or_empty(member, "node_id");
         settings_host *host = &survey->hosts[survey->count];
 
-        if (!cx_check_id("node_id", node_id, err))
+        if (!cx_check_id("node_id", node_id, err) || cx_list_has(&listed, node_id))
             continue;
+        cx_list_add(&listed, node_id);
         survey->count++;
         host->has_left = strcmp(status, "left") == 0;
         host->is_alive = !host->has_left && strcmp(status, "failed") != 0;
@@ -130,6 +132,7 @@ static bool is_in_force(const settings_survey *survey, const settings_version *v
     for (size_t i = 0; i < survey->count; i++)
         holders += has_version(&survey->hosts[i], version->id);
     return holders > settings_survey_voters(survey) / 2 &&
+           settings_survey_has_majority(survey, 0) &&
            cx_time_parse(cx_json_text_or_empty(version->manifest, "at"), &at_ms, &ignored) &&
            cx_order_check(json_object_get(version->package, "order"), survey->trust, at_ms, true,
                           &signer, &ignored) &&
@@ -268,6 +271,16 @@ size_t settings_survey_voters(const settings_survey *survey)
     for (size_t i = 0; i < survey->count; i++)
         voters += survey->hosts[i].has_opted_in && !survey->hosts[i].has_left;
     return voters;
+}
+
+bool settings_survey_has_majority(const settings_survey *survey, int64_t size)
+{
+    int64_t answers = 0;
+
+    for (size_t i = 0; i < survey->count; i++)
+        answers += survey->hosts[i].answer != NULL;
+    return 2 * answers > size && (cx_config_is_workstation(survey->config) ||
+                                  2 * answers > survey->config->bootstrap_expect);
 }
 
 bool settings_host_uses(const settings_host *host, const settings_version *version)

@@ -42,6 +42,9 @@ void settings_survey_close(settings_survey *survey);
 CX_MUST_CHECK bool settings_survey_ask(settings_survey *survey, bool with_history, cx_err *err);
 /* The number of members that have opted in and have not left. */
 size_t settings_survey_voters(const settings_survey *survey);
+/* Whether a majority of `size` nodes, and of bootstrap_expect, has answered, opted in or not. One node names the members: by
+ * leaving out the others, it could pass off an old version as the newest. */
+bool settings_survey_has_majority(const settings_survey *survey, int64_t size);
 /* Whether the host has this version, and all its daemons use it. */
 bool settings_host_uses(const settings_host *host, const settings_version *version);
 /* Why the host can't follow the settings at all: it is down, has not opted in, or runs an earlier release. Else NULL. */
