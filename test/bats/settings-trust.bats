@@ -59,6 +59,11 @@ apply_as() {
     run --separate-stderr on 2 cx-config sync
     assert_json '.ca_error != null' true
     is_revoked bob
+    grep -rq '"event":"ca_unreachable"' c/node-2
+
+    # A file of the node without news does not compete for the lock.
+    run --separate-stderr flock "$pinned/.lock" local-cluster exec 2 -- cx-config sync
+    assert_json '.ca_error | startswith("the CA at")' true
 
     # The node's files name another CA, whose server answers at ca_url.
     cp -r "$pinned" expected

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
-#include "config/settings.h"
+#include "config/settings/trust.h"
 #include "steps.h"
 #include "sync.h"
 #include "take.h"
@@ -64,10 +64,8 @@ static bool dispatch(const char *config_path, follow_request request, json_t **a
     if (!cx_config_load(config_path, false, &config, err))
         return false;
     /* A step that has opted the host out still gives its result. */
-    if (operation->handle != step_handle_output && !cx_settings_opted_in(config))
-        return cx_fail(err, CX_CONFIG, "%s has not opted in to the cluster's settings",
-                       config->node_id) ||
-               cx_hint(err, "as root on that host: cx-config opt-in");
+    if (operation->handle != step_handle_output && !settings_need_opt_in(config, err))
+        return false;
     request.config = config;
     alarm(operation->seconds_max);
     return operation->handle(&request, answer, err);

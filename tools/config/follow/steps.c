@@ -26,8 +26,9 @@ static bool verify_signer(const follow_request *request, const json_t *order, cx
     CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
     cx_err unreached;
 
-    if (!settings_trust_refresh(request->config, NULL, &unreached))
-        cx_log_error(request->log, CX_DEBUG, "step_without_ca", &unreached);
+    if (!settings_trust_refresh(request->config, NULL, &unreached) &&
+        request->config->ca_url[0] != '\0')
+        cx_log_error(request->log, CX_WARN, "step_without_ca", &unreached);
     if (!settings_trust_open(request->config, &trust, err) ||
         !cx_order_check(order, trust, cx_wall_ms(), false, who, err))
         return cx_wrap(err, "the order is refused");

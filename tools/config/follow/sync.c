@@ -98,6 +98,16 @@ static void choose_nodes(sync_run *run)
     }
 }
 
+/* The state reaches people only through the node, so root's own log says it, too. */
+static void report_lost_ca(const follow_request *request, const cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *state = cx_settings_state(request->config);
+
+    if (json_object_get(state, "ca_error") == NULL)
+        cx_log_error(request->log, CX_WARN, "ca_unreachable", err);
+    follow_state_update(request, json_pack("{s:o}", "ca_error", cx_json_text(err->message)));
+}
+
 static void refresh_trust(const sync_run *run)
 {
     CX_AUTO(cx_list_free) cx_list addresses = {0};
@@ -113,8 +123,7 @@ static void refresh_trust(const sync_run *run)
     else if (run->request->config->ca_url[0] == '\0' && run->ca_url == NULL)
         follow_state_update(run->request, json_pack("{s:n}", "ca_error")); /* no CA serves here */
     else
-        follow_state_update(run->request,
-                            json_pack("{s:o}", "ca_error", cx_json_text(err.message)));
+        report_lost_ca(run->request, &err);
     follow_give_revocations(run->request->config);
 }
 

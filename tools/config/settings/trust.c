@@ -113,15 +113,24 @@ static bool update_pinned(const cx_config *config, cx_bytes authorities_pem, cx_
            cx_hint(err, "on the CA's host, `caxton security distribute-crl` merges the lists");
 }
 
-/* The node gets revocations by distribute-crl, also while the CA is down. */
-static bool take_node_list(const cx_config *config, cx_err *err)
+/* The node gets revocations by distribute-crl, also while the CA is down. Its file is judged without the lock: with thousands
+ * of false lists in it, the node's user could keep the lock from those who bring the CA's list. */
+static void take_node_list(const cx_config *config)
 {
     CX_AUTO(cx_free) char *path = cx_config_cert(config, "crl.pem");
-    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    CX_AUTO(cx_free) char *ca = cx_settings_path(config, SETTINGS_TRUST_CA);
+    CX_AUTO(cx_free) char *crl = cx_settings_path(config, SETTINGS_TRUST_CRL);
+    CX_AUTO(cx_certs_free) STACK_OF(X509) *authorities = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0}, present = {0}, chosen = {0};
+    bool has_diverged = false;
+    cx_err ignored; /* the CA's list meets the same error */
 
     settings_read_plain_file(path, CX_CERTS_BYTES_MAX, &pem);
-    return update_pinned(config, (cx_bytes){0}, cx_buffer_bytes(&pem), false, err) ||
-           err->code == CX_EXISTS;
+    if (cx_certs_read(ca, &authorities, &ignored) && read_pinned(crl, &present, &ignored) &&
+        choose_lists(authorities, cx_buffer_bytes(&pem), cx_buffer_bytes(&present), &chosen,
+                     &has_diverged, &ignored) &&
+        !cx_bytes_equal(cx_buffer_bytes(&chosen), cx_buffer_bytes(&present)))
+        (void)!update_pinned(config, (cx_bytes){0}, cx_buffer_bytes(&chosen), false, &ignored);
 }
 
 /* ---- the CA */
@@ -239,7 +248,6 @@ static bool fetch_from_first(const cx_config *config, const cx_list *urls, size_
 static bool search_ca(const cx_config *config, const settings_ca_search *search, cx_err *err)
 {
     CX_AUTO(cx_free) char *recorded = read_found_url(config), *line = NULL;
-    CX_AUTO(cx_free) char *path = cx_settings_path(config, FOUND_URL);
     CX_AUTO(cx_list_free) cx_list urls = {0};
     size_t found = 0;
     bool is_configured;
@@ -259,13 +267,8 @@ static bool search_ca(const cx_config *config, const settings_ca_search *search,
             return false;
     }
     /* A host without ca_url renews nothing over the network, and a search must not change that. */
-    if (!is_configured || found == 0)
-        return recorded == NULL || cx_remove_file(path, err);
-    /* A record that is older than config.yaml does not count, so it is written again. */
-    line = cx_format("%s\n", urls.items[found]);
-    return (recorded != NULL && strcmp(recorded, urls.items[found]) == 0 &&
-            strcmp(config->ca_url, recorded) == 0) ||
-           cx_replace(path, 0644, cx_bytes_of(line), err);
+    line = !is_configured || found == 0 ? cx_strdup("") : cx_format("%s\n", urls.items[found]);
+    return write_if_changed(config, FOUND_URL, cx_bytes_of(line), err);
 }
 
 static bool find_known_url(const cx_config *config, const char *given, cx_list *urls, cx_err *err)
@@ -306,10 +309,10 @@ static void note_outcome(const char *path, const cx_err *failure)
     (void)!cx_replace(path, 0644, cx_bytes_of(line), &ignored);
 }
 
-static bool need_opt_in(const cx_config *config, cx_err *err)
+bool settings_need_opt_in(const cx_config *config, cx_err *err)
 {
     return cx_settings_opted_in(config) ||
-           cx_fail(err, CX_NOT_FOUND, "%s has not opted in to the cluster's settings",
+           cx_fail(err, CX_CONFIG, "%s has not opted in to the cluster's settings",
                    config->node_id) ||
            cx_hint(err, "as root on that host: cx-config opt-in");
 }
@@ -319,7 +322,7 @@ bool settings_trust_open(const cx_config *config, cx_trust **trust, cx_err *err)
     CX_AUTO(cx_free) char *ca = cx_settings_path(config, SETTINGS_TRUST_CA);
     CX_AUTO(cx_free) char *crl = cx_settings_path(config, SETTINGS_TRUST_CRL);
 
-    return need_opt_in(config, err) && cx_trust_open(ca, crl, config->cluster, trust, err);
+    return settings_need_opt_in(config, err) && cx_trust_open(ca, crl, config->cluster, trust, err);
 }
 
 bool settings_trust_signing_id(const cx_config *config, char id[CX_KEY_ID_SIZE], cx_err *err)
@@ -408,8 +411,10 @@ bool settings_trust_refresh(const cx_config *config, const settings_ca_search *s
     size_t found;
     bool is_reached;
 
-    if (!need_opt_in(config, err) || !take_node_list(config, err) ||
-        (search == NULL && has_failed_recently(failure, err)))
+    if (!settings_need_opt_in(config, err))
+        return false;
+    take_node_list(config);
+    if (search == NULL && has_failed_recently(failure, err))
         return false;
     is_reached = search != NULL ? search_ca(config, search, err)
                                 : find_known_url(config, NULL, &urls, err) &&

@@ -11,7 +11,8 @@
 #define SETTINGS_TRUST_CA  "trust/ca.crt" /* for cx_settings_path */
 #define SETTINGS_TRUST_CRL "trust/crl.pem"
 
-/* NOT_FOUND, with the command as hint, on a host that has not opted in. */
+/* CONFIG, with the command as hint, on a host that has not opted in. */
+CX_MUST_CHECK bool settings_need_opt_in(const cx_config *config, cx_err *err);
 CX_MUST_CHECK bool settings_trust_open(const cx_config *config, cx_trust **trust, cx_err *err);
 /* The cx_key_id of the pinned authority that signs: the "authority" of an up-to-date countersignature. */
 CX_MUST_CHECK bool settings_trust_signing_id(const cx_config *config, char id[CX_KEY_ID_SIZE],
