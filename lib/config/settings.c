@@ -195,6 +195,16 @@ json_t *cx_settings_tags(const cx_config *config)
     return tags;
 }
 
+json_t *cx_settings_lasting_tags(json_t *tags)
+{
+    static const char *const changing[] = {"agents", "rev", "settings", "state", "stores"};
+    json_t *copy = json_copy(tags);
+
+    for (size_t i = 0; i < CX_COUNT(changing); i++)
+        json_object_del(copy, changing[i]);
+    return copy;
+}
+
 bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const json_t *tags)
 {
     const char *tag = cx_json_text_or_empty(hosts, "tag"), *equals = strchr(tag, '=');

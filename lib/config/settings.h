@@ -59,6 +59,8 @@ json_t *cx_settings_secret_users(const char *directory);
 json_t *cx_settings_hosts(const cx_config *config);
 /* This host's tags: those of config.yaml, and for other keys those of tags.json. New reference. */
 json_t *cx_settings_tags(const cx_config *config);
+/* A copy of a member's tags, without those that its node changes as it works. */
+json_t *cx_settings_lasting_tags(json_t *tags);
 /* Whether HOSTS (NULL counts as null) includes the node. tags is an object of texts, or NULL. */
 bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const json_t *tags);
 

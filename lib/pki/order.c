@@ -54,14 +54,12 @@ static bool check_signature(EVP_PKEY *key, const char *bytes, cx_bytes signature
 static bool make_countersigned_bytes(const json_t *order, char **bytes, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
-    uint8_t digest[crypto_hash_sha256_BYTES];
     char text_sha256[CX_FINGERPRINT_SIZE], cert_sha256[CX_FINGERPRINT_SIZE];
     const char *text = NULL;
 
     if (!cx_order_text(order, &text, err) || !cx_order_certificate(order, &cert, err))
         return false;
-    crypto_hash_sha256(digest, (const uint8_t *)text, strlen(text));
-    sodium_bin2hex(text_sha256, sizeof text_sha256, digest, sizeof digest);
+    cx_order_id(text, text_sha256);
     cx_cert_fingerprint(cert, cert_sha256);
     *bytes = cx_format("cx countersignature 1\n%s\n%s\n", text_sha256, cert_sha256);
     return true;
@@ -129,6 +127,14 @@ bool cx_order_text(const json_t *order, const char **text, cx_err *err)
         return false;
     return strlen(*text) <= CX_ORDER_TEXT_MAX ||
            cx_fail(err, CX_TOO_LARGE, "order: more than %d bytes", CX_ORDER_TEXT_MAX);
+}
+
+void cx_order_id(const char *text, char id[CX_FINGERPRINT_SIZE])
+{
+    uint8_t digest[CX_SHA256_SIZE];
+
+    cx_sha256(cx_bytes_of(text), digest);
+    sodium_bin2hex(id, CX_FINGERPRINT_SIZE, digest, sizeof digest);
 }
 
 bool cx_order_is_under(const json_t *order, X509 *authority)

@@ -41,3 +41,5 @@ CX_MUST_CHECK bool cx_order_check_countersignature(const json_t *order,
                                                    const json_t *countersignature,
                                                    const cx_trust *trust, cx_identity *who,
                                                    cx_err *err);
+/* The SHA-256 of an order's text, in hex. */
+void cx_order_id(const char *text, char id[CX_FINGERPRINT_SIZE]);

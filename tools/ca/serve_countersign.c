@@ -2,8 +2,6 @@
  * order proves itself, so anybody may ask. */
 #include <string.h>
 
-#include <sodium.h>
-
 #include "pki/order.h"
 #include "serve.h"
 
@@ -50,12 +48,10 @@ static bool audit_once(ca_store *store, const char *text, const cx_identity *who
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     const char *authority = cx_json_text_or_empty(countersignature, "authority");
-    uint8_t digest[crypto_hash_sha256_BYTES];
     char id[CX_FINGERPRINT_SIZE];
     bool is_known = false;
 
-    crypto_hash_sha256(digest, (const uint8_t *)text, strlen(text));
-    sodium_bin2hex(id, sizeof id, digest, sizeof digest);
+    cx_order_id(text, id);
     if (!cx_db_prepare(store->db,
                        "SELECT 1 FROM audit WHERE instr(line, ?) AND instr(line, ?) AND "
                        "instr(line, '\"settings_countersigned\"')",

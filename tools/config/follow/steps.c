@@ -48,7 +48,7 @@ static bool take_order(const follow_request *request, const json_t *order, json_
     if (!cx_order_text(order, &text, err) || !verify_signer(request, order, &who, err) ||
         !judge_step(request->config, text, who.is_owner, &step, err))
         return false;
-    step_id(text, id);
+    cx_order_id(text, id);
     if (!step_record(directory, id, step.expires_ms, cx_wall_ms(), who.is_owner, &listener, err) ||
         (listener >= 0 && !step_start_runner(&step, listener, err)))
         return false;

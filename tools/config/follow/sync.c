@@ -127,10 +127,8 @@ static void refresh_trust(const sync_run *run)
     follow_give_revocations(run->request->config);
 }
 
-/* Tags that the node changes as it works would only make the daemons read their descriptions again. */
 static bool save_tags(const sync_run *run, cx_err *err)
 {
-    static const char *const changing[] = {"agents", "rev", "settings", "state", "stores"};
     const cx_config *config = run->request->config;
     CX_AUTO(cx_free) char *path = cx_settings_path(config, "tags.json");
     CX_AUTO(cx_json_free) json_t *tags = NULL, *saved = NULL;
@@ -140,11 +138,9 @@ static bool save_tags(const sync_run *run, cx_err *err)
 
     json_array_foreach (run->members, i, member)
         if (tags == NULL && strcmp(cx_json_text_or_empty(member, "node_id"), config->node_id) == 0)
-            tags = json_copy(json_object_get(member, "tags"));
+            tags = cx_settings_lasting_tags(json_object_get(member, "tags"));
     if (!json_is_object(tags))
         return true;
-    for (i = 0; i < CX_COUNT(changing); i++)
-        json_object_del(tags, changing[i]);
     text = cx_json_line(tags);
     return strlen(text) > TAGS_BYTES_MAX ||
            (cx_json_read_file(path, TAGS_BYTES_MAX, &saved, err) && json_equal(tags, saved)) ||

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "config/settings.h"
 #include "pki/order.h"
 
 enum { FORMAT = 1, SALT_SIZE = crypto_auth_hmacsha256_KEYBYTES };
@@ -221,13 +222,11 @@ bool settings_version_parse(const json_t *package, settings_version *version, cx
 {
     static const char *const fields[] = {"order", "countersignature", "salt", "files"};
     const char *text = NULL;
-    uint8_t digest[CX_SHA256_SIZE];
 
     if (!cx_order_text(json_object_get(package, "order"), &text, err) ||
         !parse_manifest(text, version, err) || !parse_files(package, version, err))
         return false;
-    cx_sha256(cx_bytes_of(text), digest);
-    sodium_bin2hex(version->id, sizeof version->id, digest, sizeof digest);
+    cx_order_id(text, version->id);
     version->package = json_object();
     for (size_t i = 0; i < CX_COUNT(fields); i++) {
         json_t *value = json_object_get(package, fields[i]);
@@ -259,9 +258,8 @@ bool settings_version_verify(const settings_version *version, const cx_trust *tr
 
 int settings_version_compare(const settings_version *a, const settings_version *b)
 {
-    if (a->epoch != b->epoch)
-        return a->epoch < b->epoch ? -1 : 1;
-    return (a->fence > b->fence) - (a->fence < b->fence);
+    return cx_settings_rank_compare((cx_settings_rank){a->epoch, a->fence},
+                                    (cx_settings_rank){b->epoch, b->fence});
 }
 
 void settings_version_free(settings_version *version)

@@ -10,6 +10,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/commands.h"
+#include "pki/order.h"
 #include "runner.h"
 
 enum {
@@ -246,7 +247,7 @@ static bool order_step(cx_run *run, const void *parsed, cx_err *err)
         answer = json_pack("{s:b, s:s}", "changed", true, "node_id", run->args[0]);
         return cx_emit(run, answer, err);
     }
-    step_id(caller.text, id);
+    cx_order_id(caller.text, id);
 
     CX_AUTO(cx_free) char *path = cx_format("/api/v1/steps/%s", id);
 

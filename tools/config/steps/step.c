@@ -103,14 +103,6 @@ bool step_parse(const char *text, config_step *step, cx_err *err)
            read_command(json_object_get(json, "command"), &step->command, err);
 }
 
-void step_id(const char *text, char id[STEP_ID_SIZE])
-{
-    uint8_t digest[CX_SHA256_SIZE];
-
-    cx_sha256(cx_bytes_of(text), digest);
-    sodium_bin2hex(id, STEP_ID_SIZE, digest, sizeof digest);
-}
-
 bool step_check_target(const config_step *step, const char *cluster, const char *node_id,
                        int64_t now_ms, cx_err *err)
 {

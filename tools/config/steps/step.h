@@ -31,8 +31,6 @@ typedef struct config_step {
 void step_free(config_step *step);
 char *step_text(const config_step *step); /* caller owns */
 CX_MUST_CHECK bool step_parse(const char *text, config_step *step, cx_err *err);
-/* The id of a step is the SHA-256 of its text, in hex. */
-void step_id(const char *text, char id[STEP_ID_SIZE]);
 
 /* PERMISSION unless the step is for this node of this cluster, and valid now. */
 CX_MUST_CHECK bool step_check_target(const config_step *step, const char *cluster,

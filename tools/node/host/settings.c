@@ -310,17 +310,6 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     node_settings_read(settings, NODE_SETTINGS_STATUS, NULL, "", NULL, NULL);
 }
 
-/* The tags by which descriptions choose hosts: without those that the node changes as it works. */
-static json_t *copy_lasting_tags(json_t *tags)
-{
-    static const char *const changing[] = {"agents", "rev", "settings", "state", "stores"};
-    json_t *copy = json_copy(tags);
-
-    for (size_t i = 0; i < CX_COUNT(changing); i++)
-        json_object_del(copy, changing[i]);
-    return copy;
-}
-
 /* ---- public */
 
 bool node_settings_open(const node_settings_options *options, node_settings **result, cx_err *err)
@@ -388,7 +377,7 @@ void node_settings_members(node_settings *settings, const json_t *members)
         if (strcmp(cx_json_text_or_empty(member, "node_id"), settings->options.config->node_id) ==
             0) {
             cx_json_free(&settings->tags);
-            settings->tags = copy_lasting_tags(tags);
+            settings->tags = cx_settings_lasting_tags(tags);
             settings->has_rank_tag = has_rank;
         } else if (strcmp(cx_json_text_or_empty(member, "status"), "alive") == 0 && has_rank &&
                    cx_settings_rank_compare(rank, settings->announced) > 0) {
