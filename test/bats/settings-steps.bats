@@ -193,6 +193,16 @@ END
 }
 
 # bats test_tags=long
+@test "an owner restarts the node that a workstation asks first" {
+    [[ ! -e /etc/caxton/config.yaml ]] || skip "this host is a node"
+    cx-ca issue --operator eve --role owner --output "$HOME/.config/caxton"
+    unset CX_CONFIG CX_CERT_DIR CX_RESTART CX_RELEASES
+    run -0 caxton on-node node-1 -- cx-config get node_id --raw </dev/null
+    assert_output node-1
+    caxton rolling-restart --yes --nodes node-1 --health-timeout 30s
+}
+
+# bats test_tags=long
 @test "node-failure does not take a host for gone that only refuses ssh" {
     local-cluster kill node-2 node
     run --separate-stderr caxton runbook node-failure node-2 --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
