@@ -150,6 +150,8 @@ check_renew() {
     [[ $1 == crashed ]] || {
         differ out/node.crt old.crt
         check_recorded out/node.crt
+        # renew holds no lock on the certificate's directory, so it leaves this file to the task cleanup_temp_files.
+        rm -f out/.node.crt.cxtmp-[0-9]*
         check_ca
     }
 }

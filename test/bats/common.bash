@@ -435,16 +435,12 @@ need_right() {
 # What makes a step durable. Each is a place to die just before.
 CRASH_CALLS=${CRASH_CALLS:-fsync fdatasync rename renameat renameat2 link linkat unlink unlinkat mkdir}
 
-# check_state CHECK WORD WHAT: in a process of its own, where any failing line of CHECK is a failure,
-# as in a test.
+# check_state CHECK WORD &: any failing command of CHECK is a failure, as in a test. Start it in the background and test the
+# status of `wait`: bash ignores `set -e` in everything that runs to the left of || or &&, in a condition, or under `run`.
 check_state() {
-    local pid
-    (
-        set -e
-        "$1" "$2"
-    ) &
-    pid=$!
-    wait "$pid" || fail "$3: wrong state ($1 $2)"
+    set -eE
+    trap 'echo "${BASH_SOURCE[0]##*/}:$LINENO: failed: $BASH_COMMAND" >&2' ERR
+    "$1" "$2"
 }
 
 # crash_at_every_step PREPARE RUN CHECK: for every durable system call of RUN: PREPARE makes a fresh
@@ -452,7 +448,7 @@ check_state() {
 # never between), RUN runs again and must succeed, `CHECK done` looks at the result. All three are
 # functions (CHECK sets no variables: it runs in a subshell); in RUN the program that is to die is written as `"${crash[@]}" PROGRAM ARG…`, which also
 # works for a daemon that RUN starts and uses: then RUN returns when the daemon has died or has done
-# its work. How many crashes there were is in $crash_count.
+# its work. How many crashes there were is in $crash_count. Call it as a command of its own, for the reason given at check_state.
 crash_at_every_step() {
     local prepare=$1 run=$2 check=$3 number call plan=$BATS_TEST_TMPDIR/.crash library=$BATS_FILE_TMPDIR/.crash.so
     if [[ ! -e $library ]]; then
@@ -474,10 +470,12 @@ crash_at_every_step() {
         call=$(tail -c +9 "$plan" | tr -d '\0')
         [[ -n $call ]] || break
         crash_count=$((crash_count + 1))
-        check_state "$check" crashed "$run: killed before step $number, $call" || return
+        check_state "$check" crashed &
+        wait "$!" || fail "$run: killed before step $number, $call: wrong state ($check crashed)" || return
         "$run" >"$BATS_TEST_TMPDIR/.crash-output" 2>&1 ||
             fail "$run: rerun after step $number, $call: $(<"$BATS_TEST_TMPDIR/.crash-output")" || return
-        check_state "$check" 'done' "$run: rerun after step $number, $call" || return
+        check_state "$check" 'done' &
+        wait "$!" || fail "$run: rerun after step $number, $call: wrong state ($check done)" || return
     done
     ((crash_count > 0)) || fail "$run: no durable step seen: $(<"$BATS_TEST_TMPDIR/.crash-output")"
 }

@@ -133,6 +133,23 @@ os.makedirs("a", exist_ok=True); os.makedirs("b", exist_ok=True)' "$BATS_TEST_TM
     assert_equal "$crash_count" 2
 }
 
+@test "crash_at_every_step: every command of the check counts, after the crash and after the rerun" {
+    local word log=$BATS_TEST_TMPDIR/log
+    fresh() { rm -rf "$BATS_TEST_TMPDIR/state"; }
+    one_step() { "${crash[@]}" mkdir -p "$BATS_TEST_TMPDIR/state"; }
+    fails_first() {
+        [[ $1 != "$word" ]]
+        true
+    }
+
+    for word in crashed 'done'; do
+        # Not by `run`, which turns `set -e` off.
+        crash_at_every_step fresh one_step fails_first >"$log" 2>&1 &
+        ! wait "$!" || fail "the check's first command was ignored: $word"
+        grep -F "wrong state (fails_first $word)" "$log"
+    done
+}
+
 @test "crash_at_every_step: a program without a durable step is a failure" {
     nothing() { :; }
     idle() { "${crash[@]}" true; }
