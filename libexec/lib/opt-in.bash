@@ -3,6 +3,7 @@
 # Only the bootstrap that makes a host a node opts it in, and only that one makes its caller an owner. Running bootstrap again
 # on a node does neither, because root may have decided otherwise. So that an interrupted bootstrap can finish, a file beside
 # the configuration says that the first one is under way. Its text is "out", the fingerprint of the CA, or nothing.
+# remove-node leaves that file, too: its opt-out is no decision of root, and ends when the host joins again.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

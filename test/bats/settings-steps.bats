@@ -223,4 +223,5 @@ END
     compgen -G "$CLUSTER/node-2/data/leases.db.damaged-*"
     remove-node node-3 --yes
     assert [ ! -e "$CLUSTER/node-3/data-settings/trust/ca.crt" ]
+    assert [ -e "$CLUSTER/node-3/etc/config.yaml.unfinished" ]
 }
