@@ -5,6 +5,7 @@
 load common
 load fake
 load receiver
+load browser
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=true
@@ -235,7 +236,7 @@ return_without_follower() {
 # bats test_tags=long
 @test "a service that moves to another host raises no alert" {
     run_checks_on 2 3
-    printf 'hosts: [node-2]\nuser: %s\nchecks: {up: {exec: [/bin/test, -e, %s], interval: 1s}}\n' "$(id -un)" "$PWD/runs" >team/services/mail.yaml
+    printf 'hosts: [node-2]\nuser: %s\nchecks: {up: {exec: [/bin/ls, %s], interval: 1s}}\n' "$(id -un)" "$PWD/runs" >team/services/mail.yaml
     touch runs
     apply
     wait_until 20 check_is mail.up node-2 ok
@@ -286,4 +287,38 @@ return_without_follower() {
     run --separate-stderr on 3 cx-backup run
     assert_success
     [[ $stderr == *"may lack the newest settings"* ]]
+}
+
+# bats test_tags=long
+@test "timed maintenance fetches the newest settings first, and goes on without a follower" {
+    is_disturbed=true
+    echo 'maintenance: {daily: [rotate_logs]}' >team/policies/maintenance.yaml
+    apply
+    local-cluster stop node-3 settings
+    local-cluster stop node-3 node
+    run --separate-stderr on 3 "$CX_ROOT/libexec/maintenance" daily --scheduled
+    assert_success
+    [[ $stderr == *"may lack the newest settings"* ]]
+    local-cluster start node-3 settings
+    run --separate-stderr on 3 "$CX_ROOT/libexec/maintenance" daily --scheduled
+    assert_success
+    [[ $stderr != *"may lack the newest settings"* ]]
+}
+
+# bats test_tags=long
+@test "the dashboard shows overrides, a host that differs, and a hosts: that fits no node" {
+    local text
+    printf 'hosts: {tag: role=none}\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
+    run_checks_on 2
+    mkdir -p "$CX_CLUSTER_DIR/node-1/etc/policies"
+    cp team/policies/health.yaml "$CX_CLUSTER_DIR/node-1/etc/policies/"
+    apply
+    is_disturbed=true
+    local-cluster stop node-3 settings
+    open_page
+    for text in '[data-node=node-1]|local overrides: policies/health.yaml' '[data-node=node-3]|restart cx-settings' '#errors|role=none'; do
+        # shellcheck disable=SC2016 # jq's variables
+        browse --arg css "${text%|*}" --arg text "${text#*|}" '{do: "wait", seconds: 60, is: true,
+            script: "return (document.querySelector(\($css | tojson))?.textContent ?? \"\").includes(\($text | tojson))"}'
+    done
 }
