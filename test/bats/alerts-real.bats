@@ -108,7 +108,7 @@ is_over() {
 
 none_fires() {
     local number
-    for number in 1 2 3; do
+    for number in 1 2 3; do || return
         on "$number" cx-health alerts --active | jq -e '.count == 0'
     done
 }

@@ -14,7 +14,7 @@
 enum {
     ANSWER_MAX = 64 * 1024,
     OUTPUT_MAX = 16 * 1024,
-    SAID_MAX = 200, /* of an answer, in a message */
+    SAID_MAX = 200,           /* of an answer, in a message */
     ASKED_MAX_SECONDS = 3600, /* the longest pause that a receiver gets */
     /* Alertmanager ends a firing alert after this time: three refreshes may get lost. */
     ALERTMANAGER_ENDS_MS = 4 * 60 * 1000,
