@@ -86,6 +86,9 @@ void cx_rule_set_duration(json_t *out, const char *key, int64_t ms);
 /* The document of a file, for policy.h and service.h; with findings it is not complete. New reference. */
 json_t *cx_policy_read(const char *name, const cx_rules *rules);
 json_t *cx_service_read(const cx_rules *rules);
+/* Only the key `hosts` of a description: it counts also when another key is wrong. */
+void cx_service_put_hosts(const cx_rule_map *service, json_t *out);
+char *cx_service_name(const char *path); /* of the service that this file describes; caller owns */
 
 /* The readers: each turns the value of its top-level key into JSON, a new reference; more may be
  * put into document, which is what stands at the top level. */

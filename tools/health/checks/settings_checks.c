@@ -271,9 +271,9 @@ static bool check_placement(const cx_health_policy *policy, const json_t *all,
                 parts,
                 json_sprintf("the tag %s of %s", cx_json_text_or_empty(hosts, "tag"), service));
         json_array_foreach (hosts, i, name) {
-            CX_AUTO(cx_json_free) json_t *one = json_pack("[O]", name);
+            CX_AUTO(cx_json_free) json_t *only_name = json_pack("[O]", name);
 
-            if (json_is_string(name) && !fits_a_node(one, cluster))
+            if (json_is_string(name) && !fits_a_node(only_name, cluster))
                 json_array_append_new(parts,
                                       json_sprintf("%s of %s", json_string_value(name), service));
         }
