@@ -11,6 +11,7 @@
 #include "config/service.h"
 #include "config/settings.h"
 #include "config/share.h"
+#include "config/workstation.h"
 
 static const struct policy {
     const char *name;
@@ -132,6 +133,11 @@ bool cx_policy_load(const char *name, const char *file, const cx_config *config,
     if (found == NULL)
         return unknown_policy(name, err);
     path = file != NULL ? cx_strdup(file) : cx_policy_own_file(name, config);
+    if (path == NULL && config != NULL) {
+        CX_AUTO(cx_free) char *in_settings = cx_format("policies/%s.yaml", name);
+
+        path = cx_workstation_file(config, in_settings);
+    }
 
     bool is_of_host = file == NULL && path != NULL;
 

@@ -7,7 +7,7 @@
 /* Names of the policies, NULL-terminated. */
 extern const char *const cx_policy_names[];
 
-/* Finds NAME.yaml: file if given, else cx_policy_own_file, else share/policies; `source` in
+/* Finds NAME.yaml: file if given, else cx_policy_own_file, else cx_workstation_file, else share/policies; `source` in
  * the document says which. config may be NULL. secrets/NAME and files/NAME become absolute paths. The document is as `cx-config policy NAME` prints it:
  * {"policy","source",ROOT:{…}}, where ROOT is the file's top-level key. Scalars that are left out
  * have their defaults, lists that are left out are empty. Beside that stand

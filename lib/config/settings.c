@@ -13,6 +13,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "config/workstation.h"
 
 enum { READ_SIZE = 64 * 1024 };
 
@@ -157,14 +158,17 @@ void cx_settings_put_origin(const cx_config *config, const char *name, json_t *d
     const char *source = cx_json_text_or_empty(document, "source");
     CX_AUTO(cx_free) char *local = local_path(config, name);
     bool is_local = strcmp(source, local) == 0;
-    CX_AUTO(cx_free) char *hidden = is_local ? cx_settings_file(config, name) : NULL;
+    CX_AUTO(cx_free) char *shared = cx_workstation_file(config, name);
+
+    if (shared == NULL)
+        shared = cx_settings_file(config, name);
 
     json_object_set_new(document, "origin",
-                        json_string(is_local                               ? "local"
-                                    : cx_settings_has_path(config, source) ? "settings"
-                                                                           : "installed"));
-    if (hidden != NULL)
-        json_object_set_new(document, "overrides", cx_json_text(hidden));
+                        json_string(is_local         ? "local"
+                                    : shared != NULL ? "settings"
+                                                     : "installed"));
+    if (is_local && shared != NULL)
+        json_object_set_new(document, "overrides", cx_json_text(shared));
 }
 
 bool cx_settings_is_reference(const char *text)

@@ -7,8 +7,10 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/proc.h"
 
 const char cx_config_default[] = "/etc/caxton/config.yaml";
+static const char copy_directory[] = "settings.cache"; /* beside the configuration */
 static const char no_host[] = "this needs the host of a node, and this machine is a workstation";
 
 /* The package closes /etc/caxton to others, also where it is empty. Then the unit shows whether there is a node. */
@@ -83,6 +85,40 @@ bool cx_config_is_workstation(const cx_config *config)
 
     /* A person may work with one cluster from a host of another one. */
     return has_only_client_keys(values) && (cx_exists(person) || !cx_exists(node));
+}
+
+char *cx_workstation_file(const cx_config *config, const char *name)
+{
+    CX_AUTO(cx_free) char *copy = cx_config_beside(config, copy_directory);
+    CX_AUTO(cx_free) char *path = cx_path_join(copy, name);
+
+    return cx_exists(path) && cx_config_is_workstation(config) ? CX_TAKE(path) : NULL;
+}
+
+bool cx_workstation_refresh(const cx_config *config, int64_t timeout_ms, cx_err *err)
+{
+    if (!cx_config_is_workstation(config))
+        return true;
+
+    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-config");
+    CX_AUTO(cx_free) char *copy = cx_config_beside(config, copy_directory);
+    const char *argv[] = {program,    "pull",       "--policies", "--force", "--json", "--quiet",
+                          "--config", config->path, "--",         copy,      NULL};
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = timeout_ms, .output_max = 65536};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_json_free) json_t *failure = NULL;
+
+    if (cx_proc_run(&spec, &result, err)) {
+        if (result.status == 0)
+            return true;
+        if (!result.timed_out && cx_json_parse(cx_buffer_bytes(&result.errors), spec.output_max,
+                                               "cx-config pull", &failure, err))
+            (void)!cx_err_from_json(failure, err);
+        else
+            cx_fail(err, CX_UNAVAILABLE, "cx-config pull %s",
+                    result.timed_out ? "took too long" : "failed");
+    }
+    return cx_wrap(err, "the policies in use may not be the cluster's newest");
 }
 
 bool cx_need_host(const char *path, cx_err *err)

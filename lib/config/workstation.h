@@ -17,6 +17,12 @@ CX_MUST_CHECK bool cx_config_load_client(const char *path, bool missing_ok, cx_c
                                          cx_err *err);
 /* Whether the configuration is a workstation's: it has api_addr and no key of a daemon, and belongs to no node here. */
 bool cx_config_is_workstation(const cx_config *config);
+/* The path of a file, such as "policies/health.yaml", in a workstation's copy of the cluster's policies. NULL on a host, and
+ * if the copy has no such file. Caller owns. */
+char *cx_workstation_file(const cx_config *config, const char *name);
+/* Brings that copy up to date with `cx-config pull`, which verifies the version. Does nothing on a host. After a failure the
+ * old copy still counts: report err and go on. */
+CX_MUST_CHECK bool cx_workstation_refresh(const cx_config *config, int64_t timeout_ms, cx_err *err);
 /* UNAVAILABLE if the configuration of a client at this path is a workstation's. "" stands for the default. */
 CX_MUST_CHECK bool cx_need_host(const char *path, cx_err *err);
 /* If a command has failed on a workstation for want of a host's files, the error then says how to run it on a host. */

@@ -121,3 +121,33 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     assert_success
     [[ $(on 1 cx-ca list --all | jq -r '.certificates[] | select(.name == "node-3").status') == revoked ]]
 }
+
+@test "a workstation uses the cluster's policies, and keeps no secret" {
+    local team=$BATS_TEST_TMPDIR/team
+    on 1 cx-ca issue --operator eve --role owner --output "$own" >/dev/null
+    mkdir -p "$team"/{policies,secrets}
+    echo hunter2 >"$team/secrets/hook"
+    echo 'alerts: {actions: {page_oncall: {type: webhook, url_file: secrets/hook}}}' >"$team/policies/alerts.yaml"
+    echo 'health_checks: {node_health: {checks: [memory_usage < 0.001%]}}' >"$team/policies/health.yaml"
+    sed 's/batch_size: 1/batch_size: 2/' "$BATS_TEST_DIRNAME/../../share/policies/upgrade.yaml" >"$team/policies/upgrade.yaml"
+    cx-config apply "$team" >/dev/null
+
+    run caxton status
+    assert_json '[.checks[] | select(.name == "memory_usage").status] | unique' '["critical"]'
+    run cx-config policy upgrade
+    assert_json '[.origin, .batch_size]' '["settings",2]'
+    run ! grep -r hunter2 "$own"
+
+    rm "$team/policies/upgrade.yaml"
+    cx-config apply "$team" >/dev/null
+    run cx-config policy upgrade
+    assert_json '[.origin, .batch_size]' '["installed",1]'
+
+    local-cluster down --dir "$dir" >/dev/null
+    run --separate-stderr cx-config policy health
+    assert_json .origin settings
+    [[ $stderr == *"may not be the cluster's newest"* ]]
+    cp -r "$team/policies" "$own"
+    run --separate-stderr cx-config policy health
+    assert_json '[.origin, .overrides]' "[\"local\",\"$own/settings.cache/policies/health.yaml\"]"
+}

@@ -5,6 +5,8 @@
 #include "config/settings.h"
 #include "config/workstation.h"
 
+enum { REFRESH_MS = 30 * 1000 };
+
 struct policy_options {
     const char *file;
 };
@@ -24,6 +26,8 @@ static bool show_policy(cx_run *run, const void *parsed, cx_err *err)
     if (option->file == NULL &&
         !cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
+    if (config != NULL && !cx_workstation_refresh(config, cx_timeout_or(run, REFRESH_MS), err))
+        cx_remark(run, "%s", err->message);
     if (!cx_policy_load(run->args[0], option->file, config, &document, err))
         return false;
     if (config != NULL) {

@@ -7,14 +7,29 @@
 #include "settings/survey.h"
 
 struct pull_options {
-    bool force;
+    bool force, policies;
 };
 
 static const cx_option options[] = {
     {"force", CX_FLAG(struct pull_options, force), NULL, NULL,
      "also replace or remove files that no version has"},
+    {"policies", CX_FLAG(struct pull_options, policies), NULL, NULL, "only policies/"},
     {0},
 };
+
+static void keep_policies(settings_files *files)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < files->count; i++)
+        if (strncmp(files->items[i].path, "policies/", strlen("policies/")) == 0) {
+            files->items[kept++] = files->items[i];
+        } else {
+            cx_free(&files->items[i].path);
+            cx_buffer_free(&files->items[i].content);
+        }
+    files->count = kept;
+}
 
 /* Drops from `paths` each local file whose content the version has, too. */
 static void drop_saved_paths(json_t *paths, const settings_files *local,
@@ -101,14 +116,19 @@ static bool run_pull(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(settings_files_free) settings_files local = {0};
 
     if (!settings_survey_open(run, false, &survey, err) ||
-        !settings_survey_ask(&survey, true, err) ||
+        !settings_survey_ask(&survey, !option->force, err) ||
         !settings_survey_fetch(&survey, survey.newest.id, &newest, err))
         return false;
 
     settings_reading reading = {.skips_unknown = true, .skips_secrets = !survey.person.is_owner};
 
-    if ((cx_exists(directory) && !settings_directory_read(directory, reading, &local, err)) ||
-        (!option->force && !check_nothing_is_lost(&survey, &local, &newest, err)))
+    if (cx_exists(directory) && !settings_directory_read(directory, reading, &local, err))
+        return false;
+    if (option->policies) {
+        keep_policies(&local);
+        keep_policies(&newest.files);
+    }
+    if (!option->force && !check_nothing_is_lost(&survey, &local, &newest, err))
         return false;
 
     CX_AUTO(cx_json_free) json_t *changes = settings_files_changes(&local, &newest.files);

@@ -9,7 +9,7 @@
 #include "health/checks/settings_checks.h"
 #include "health/checks/watchers.h"
 
-enum { CALL_MS = 5000 };
+enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
 
 struct check_options {
     cx_target target;
@@ -202,15 +202,19 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     bool is_about_service = parts.services && !parts.node;
 
     session->checks = json_array();
-    if (!cx_config_load_client(run->config_path, false, &session->config, err) ||
-        !load_policy(session, option, err))
+    if (!cx_config_load_client(run->config_path, false, &session->config, err))
+        return false;
+    /* Half of --timeout is left for the checks. */
+    if (!cx_workstation_refresh(session->config, cx_timeout_or(run, REFRESH_MS) / 2, err))
+        cx_remark(run, "%s", err->message);
+    if (!load_policy(session, option, err))
         return false;
     if (!cx_api_open_person(session->config, &session->api, err))
         return (parts.node || parts.certs) && blame_revocations(session, err);
     cx_api_keep_connections(session->api);
     session->ask = (health_session){.api = session->api,
                                     .policy = &session->policy,
-                                    .deadline_ms = cx_now_ms() + cx_timeout_or(run, CALL_MS)};
+                                    .deadline_ms = cx_now_ms() + cx_timeout_for(run, CALL_MS)};
     if (!parts.node && !parts.agents && !parts.certs && !parts.services)
         return check_cluster(session, option->settle_ms, err);
     if (parts.cluster) {
