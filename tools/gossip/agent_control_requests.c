@@ -5,6 +5,7 @@
 
 #include "agent_control_private.h"
 #include "base/text.h"
+#include "config/settings.h"
 #include "gossip/crypt.h"
 #include "pki/key.h"
 
@@ -365,12 +366,17 @@ static bool give_tags(struct client *client, const json_t *request, cx_gossip_ev
     return true;
 }
 
-/* A node sets role=node among its tags, again and again. A role that the user has set wins over that. */
+/* A node sets role=node among its tags, again and again. A role that the user has set wins over that, but only on a
+ * host that has `tags` or has opted in: on others, scripts may rely on role=node. */
 static bool is_role_of_user(const struct agent *agent, const char *key)
 {
     const cx_gossip_member *self = cx_gossip_find(agent->core, agent->settings->node_id);
+    const cx_config *config = agent->settings->config;
 
-    for (size_t i = 0; self != NULL && strcmp(key, "role") == 0 && i < self->tag_count; i++)
+    if (strcmp(key, "role") != 0 || config == NULL ||
+        (config->tags.count == 0 && !cx_settings_opted_in(config)))
+        return false;
+    for (size_t i = 0; self != NULL && i < self->tag_count; i++)
         if (strcmp(self->tags[i].key, key) == 0)
             return strcmp(self->tags[i].value, "node") != 0;
     return false;
