@@ -230,7 +230,9 @@ static void check_ca(const cx_health_policy *policy, const cx_health_node *node,
             : cx_strdup(!json_is_string(json_object_get(settings_of(node->node), "ca_url"))
                             ? "this host has no ca_url, and does not ask the CA"
                         : error[0] != '\0' ? "the last attempt to reach the CA has failed"
-                                           : "the CA answers");
+                        : is_recent(settings_of(node->node), "ca_reached_at", wall_ms, CA_GRACE_MS)
+                            ? "the CA answers"
+                            : "this host has not asked the CA recently");
 
     cx_judge_as(policy, (cx_judged){"node", node->node_id, CX_CHECK_CA_REACHABLE}, NULL, "",
                 fails ? CX_HEALTH_WARNING : CX_HEALTH_OK, message, checks);
