@@ -234,13 +234,14 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         return advise_request(run, option, err);
     ca_leaf_request_bind(&leaf_request, store);
     if (!ca_leaf_files_open(run, option->output, leaf_request.identity.kind, &files, err) ||
-        !make_or_keep(run, option, store, &leaf_request, &files, &cert, revoked, &changed, err) ||
-        !write_config(run, &leaf_request.identity, option->output, &changed, err))
+        !make_or_keep(run, option, store, &leaf_request, &files, &cert, revoked, &changed, err))
         return false;
     if (changed && cx_cert_not_after_ms(cert) < store->now_ms + leaf_request.validity_ms - 1000)
         cx_remark(
             run,
             "the certificate is valid for less than --validity, because the CA's ends earlier");
+    if (!write_config(run, &leaf_request.identity, option->output, &changed, err))
+        return false;
     if (files.dropped_crl)
         cx_remark(run, "%s belonged to another CA and was removed", files.crl);
     document =
