@@ -147,6 +147,11 @@ close_inherited() {
     done
 }
 
+# follows_settings: true when this host has opted in to the cluster's settings.
+follows_settings() {
+    [[ -e $(cx-config get data_dir --raw)-settings/trust/ca.crt ]] && ! is_workstation
+}
+
 # ---- workstations: machines with a person's certificate and no node
 
 is_workstation() {

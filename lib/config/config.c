@@ -15,7 +15,6 @@
 #include "config/advice.h"
 #include "config/settings.h"
 #include "config/store_url.h"
-#include "config/workstation.h"
 
 enum {
     SEEDS_MAX = 256,
@@ -595,8 +594,7 @@ bool cx_config_load(const char *path, bool missing_ok, cx_config **config, cx_er
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
     built->configured_ca_url = built->ca_url;
-    if (!cx_config_is_workstation(built))
-        use_learned_ca_url(built);
+    use_learned_ca_url(built);
     *config = CX_TAKE(built);
     return true;
 }

@@ -67,19 +67,15 @@ static bool exchange(int fd, cx_bytes line, int64_t deadline_ms, cx_buffer *answ
 
 char *cx_settings_path(const cx_config *config, const char *name)
 {
-    size_t size = strlen(config->data_dir);
-
-    while (size > 1 && config->data_dir[size - 1] == '/')
-        size--;
-    return cx_format("%.*s-settings%s%s", (int)size, config->data_dir, name[0] != '\0' ? "/" : "",
-                     name);
+    return cx_format("%s-settings%s%s", config->data_dir, name[0] != '\0' ? "/" : "", name);
 }
 
 bool cx_settings_opted_in(const cx_config *config)
 {
     CX_AUTO(cx_free) char *path = cx_settings_path(config, "trust/ca.crt");
 
-    return cx_exists(path);
+    /* With a workstation's configuration, the directory is that of this host's own cluster, which may be another one. */
+    return cx_exists(path) && !cx_config_is_workstation(config);
 }
 
 char *cx_settings_current_id(const cx_config *config)

@@ -8,9 +8,7 @@ backup_key_directory() {
 
 # settings_have_backups: true when the cluster's settings count on this host, and have a backup.yaml.
 settings_have_backups() {
-    local settings
-    settings=$(cx-config get data_dir --raw)-settings
-    [[ -e $settings/trust/ca.crt && -e $settings/current/policies/backup.yaml ]]
+    [[ -e $(cx-config get data_dir --raw)-settings/current/policies/backup.yaml ]] && follows_settings
 }
 
 # has_backups: true when this host has a backup.yaml, or keys that a person has made. Keys that were made for the settings

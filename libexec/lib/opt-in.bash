@@ -90,10 +90,6 @@ opt_in_by() {
     sync "$(dirname "$CX_CONFIG")"
 }
 
-follows_settings() {
-    [[ -e $(cx-config get data_dir --raw)-settings/trust/ca.crt ]]
-}
-
 # take_settings: a step. Waits until this host uses the newest version, with its backups and timers.
 take_settings() {
     ! is_planned || return 0

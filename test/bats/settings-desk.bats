@@ -151,3 +151,16 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     run --separate-stderr cx-config policy health
     assert_json '[.origin, .overrides]' "[\"local\",\"$own/settings.cache/policies/health.yaml\"]"
 }
+
+# bats test_tags=long
+@test "a role that gossip was given stays only on a host that has opted in" {
+    tags_of() { cx-gossip members | jq -c --arg node "$1" '.members[] | select(.node_id == $node).tags'; }
+    has_tags() { tags_of "$1" | jq -e "$2"; }
+    on 2 cx-config opt-out >/dev/null
+    for number in 2 3; do
+        on "$number" cx-gossip tags set role=web >/dev/null
+        cx-drain enter "node-$number" --force >/dev/null # the node sets its tags again
+    done
+    wait_until 20 has_tags node-2 '.state != "active" and .role == "node"'
+    wait_until 20 has_tags node-3 '.state != "active" and .role == "web"'
+}

@@ -17,7 +17,7 @@ static bool open_trust(settings_survey *survey, cx_err *err)
     const char *cert = survey->credentials.cert;
 
     survey->ca = cx_settings_path(survey->config, SETTINGS_TRUST_CA);
-    if (!cx_config_is_workstation(survey->config) && cx_settings_opted_in(survey->config))
+    if (cx_settings_opted_in(survey->config))
         return settings_trust_open(survey->config, &survey->trust, err);
     /* TLS may prefer the ca.crt of cert_dir, which the node can write. */
     cx_free(&survey->ca);
