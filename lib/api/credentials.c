@@ -228,7 +228,10 @@ bool api_credentials_find(const cx_config *config, bool for_person, api_credenti
         cx_free(&credentials->ca);
         credentials->ca = cx_config_cert(config, "ca.crt");
     }
-    credentials->crl = choose_path(folder, config->cert_dir, "crl.pem");
+    /* The package closes cert_dir to others, also on a workstation, where it is empty. */
+    bool is_closed = access(config->cert_dir, X_OK) != 0 && cx_config_is_workstation(config);
+
+    credentials->crl = choose_path(folder, is_closed ? folder : config->cert_dir, "crl.pem");
     return !for_person || renew_in_time(config, credentials, err);
 }
 

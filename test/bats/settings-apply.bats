@@ -232,6 +232,9 @@ refused() {
     kept=$(jq -r '.kept // empty' <<<"$stderr")
     assert_equal "$(find tmp -type f -printf "$PWD/%p")" "$kept"
     assert_equal "$(stat -c %a "${kept%/*}")" 700
+    run --separate-stderr caxton edit services/shop --from - </dev/null
+    assert_error invalid
+    [[ $stderr == *"services/shop.yaml is empty"* ]]
     sed s/hots.*// "$kept" | caxton edit services/shop --from -
     run grep -c hosts "$(tree_of node-1)/services/shop.yaml"
     assert_output 0

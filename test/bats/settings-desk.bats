@@ -23,12 +23,19 @@ has_silence() { cx-health alerts --node "$1" | jq -e --arg id "$2" 'any(.silence
 has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.members[]; .node_id == $node)'; }
 
 @test "a workstation asks the nodes, says what needs a host, and goes on when its node is down" {
-    local id words
+    local id words as_person=()
     run caxton cluster members
     validate_schema cx-gossip-members
     assert_json .count 3
     run caxton cluster ping
     assert_json '[.sent, .lost]' '[2,0]'
+
+    # The package's cert_dir is closed to a person who is not in the group caxton.
+    mkdir -m 0 "$HOME/closed"
+    echo "cert_dir: $HOME/closed" | cat "$own/config.yaml" - >"$own/closed.yaml"
+    ((EUID != 0)) || as_person=(setpriv --bounding-set '-dac_override,-dac_read_search')
+    CX_CONFIG=$own/closed.yaml run -0 "${as_person[@]}" cx-gossip members
+    rmdir "$HOME/closed"
 
     id=$(caxton health silence node_down --subject node-9 | jq -r .id)
     on 1 cx-health alerts | jq -e --arg id "$id" '.silences[] | select(.id == $id) | .owner == "eve"'
