@@ -54,9 +54,10 @@ static bool exchange(int fd, cx_bytes line, int64_t deadline_ms, cx_buffer *answ
             return cx_fail(err, CX_UNAVAILABLE, "cx-config follow hung up without an answer");
         if (line.size == 0)
             answer->size += (size_t)count;
-        else /* a follower that hangs up early may have said why */
-            line = count < 0 ? (cx_bytes){0}
-                             : (cx_bytes){line.data + count, line.size - (size_t)count};
+        else if (count < 0)
+            line.size = 0; /* a follower that hangs up early may have said why */
+        else
+            line = (cx_bytes){line.data + count, line.size - (size_t)count};
         if (answer->size > CX_SETTINGS_LINE_MAX)
             return cx_fail(err, CX_TOO_LARGE, "the answer of cx-config follow is too long");
     }

@@ -7,11 +7,11 @@
 
 #include "node/routes/routes.h"
 
-static const cx_identity viewer = {"prod", "v", CX_IDENTITY_OPERATOR, CX_ROLE_VIEWER};
-static const cx_identity operator= {"prod", "o", CX_IDENTITY_OPERATOR, CX_ROLE_OPERATOR};
-static const cx_identity admin = {"prod", "a", CX_IDENTITY_OPERATOR, CX_ROLE_ADMIN};
-static const cx_identity self = {"prod", "node-1", CX_IDENTITY_NODE, CX_ROLE_VIEWER};
-static const cx_identity peer = {"prod", "node-2", CX_IDENTITY_NODE, CX_ROLE_VIEWER};
+static const cx_identity viewer = {"prod", "v", CX_IDENTITY_OPERATOR, CX_ROLE_VIEWER, false};
+static const cx_identity operator= {"prod", "o", CX_IDENTITY_OPERATOR, CX_ROLE_OPERATOR, false};
+static const cx_identity admin = {"prod", "a", CX_IDENTITY_OPERATOR, CX_ROLE_ADMIN, false};
+static const cx_identity self = {"prod", "node-1", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false};
+static const cx_identity peer = {"prod", "node-2", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false};
 
 static bool may(const cx_identity *who, const node_route *route)
 {
@@ -77,8 +77,8 @@ static void a_service_may_nothing_and_hears_what_is_needed(void **state)
 {
     /* The role does not count, nor does a name that a node has. */
     static const cx_identity services[] = {
-        {"prod", "www", CX_IDENTITY_SERVICE, CX_ROLE_VIEWER},
-        {"prod", "node-1", CX_IDENTITY_SERVICE, CX_ROLE_ADMIN},
+        {"prod", "www", CX_IDENTITY_SERVICE, CX_ROLE_VIEWER, false},
+        {"prod", "node-1", CX_IDENTITY_SERVICE, CX_ROLE_ADMIN, false},
     };
 
     (void)state;
