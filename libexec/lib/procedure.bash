@@ -160,7 +160,7 @@ answer() {
 note_reason() {
     local line
     line=$(tail -n 1 "$1")
-    line=$(jq -r '.error | .message + if .hint // "" == "" then "" else " (\(.hint))" end' \
+    line=$(jq -r '.error | .message + if (.hint // "") == "" then "" else " (\(.hint))" end' \
         <<<"$line" 2>/dev/null) || line=$(tail -n 1 "$1")
     echo "${line:-$3: exit status $2}" >"$scratch/reason"
 }
