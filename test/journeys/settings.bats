@@ -78,6 +78,17 @@ sql() {
     assert_equal "$(sql 'SELECT id FROM orders')" 7
 }
 
+@test "settings: an owner silences alerts without sudo, and works from a machine that has only the package" {
+    local id
+    id=$(as_user node-1 'cx-health silence node_down --subject node-9' | jq -r .id)
+    on node-1 cx-health alerts | jq -e --arg id "$id" 'any(.silences[]; .id == $id and .owner == "ops")'
+    as_user node-1 "cx-health alerts; cx-health unsilence $id" >&2
+
+    copy_certificate node-1 node-4
+    run -0 as_user node-4 'caxton on-node node-2 -- id -un; rm -r .config/caxton'
+    assert_output root
+}
+
 @test "settings: one command changes the receiver, and the next real alert arrives there" {
     follow node-1 "$page" "Commands" 1 "s,https://ntfy.sh,$HOOK," >&2
 

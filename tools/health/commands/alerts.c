@@ -64,7 +64,7 @@ bool health_read_report(const cx_run *run, const cx_config *config, const char *
 {
     CX_AUTO(cx_free) char *path = cx_format("/api/v1/alerts?history=%lldms", (long long)history_ms);
 
-    if (node == NULL && !cx_config_is_workstation(config))
+    if (node == NULL && !health_asks_node(config))
         return cx_health_report(config->data_dir, history_ms, report, err);
     return cx_api_call_entry(config, node, "GET", path, NULL, cx_timeout_or(run, CX_API_TIMEOUT_MS),
                              report, err);

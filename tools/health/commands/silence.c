@@ -1,11 +1,13 @@
 #include "silence.h"
 
+#include <errno.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "api/entry.h"
+#include "base/io.h"
 #include "base/text.h"
 #include "commands.h"
 #include "config/workstation.h"
@@ -55,6 +57,13 @@ char *health_person(void)
     if (behind != NULL && behind[0] != '\0' && geteuid() == 0)
         return cx_strdup(behind);
     return user != NULL ? cx_strdup(user->pw_name) : cx_format("%u", (unsigned)geteuid());
+}
+
+bool health_asks_node(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *database = cx_path_join(config->data_dir, "health.db");
+
+    return cx_config_is_workstation(config) || (access(database, R_OK) != 0 && errno == EACCES);
 }
 
 /* ---- silence */
@@ -113,7 +122,7 @@ static bool store_silence(cx_run *run, cx_health_silence_request *request, cx_er
     return cx_config_load_client(run->config_path, run->config_is_default, &config, err) &&
            cx_health_silence_make(request, &checked, err) &&
            (!request->until_over || check_fires(run, config, request, err)) &&
-           (cx_config_is_workstation(config)
+           (health_asks_node(config)
                 ? send_silence(run, config, request, &result, err)
                 : cx_health_silence_add(config->data_dir, request, run->dry_run, &result, err)) &&
            cx_emit(run, result, err);
@@ -189,7 +198,7 @@ static bool unsilence(cx_run *run, const void *parsed, cx_err *err)
 
     if (!cx_config_load_client(run->config_path, run->config_is_default, &config, err))
         return false;
-    if (cx_config_is_workstation(config))
+    if (health_asks_node(config))
         return cx_check_id("silence", run->args[0], err) &&
                cx_api_call_entry(config, NULL, "DELETE", path, NULL,
                                  cx_timeout_or(run, CX_API_TIMEOUT_MS), &result, err) &&
