@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
@@ -443,9 +444,11 @@ static char *resolve(const cx_rules *rules, const cx_conf_node *node, const char
     bool is_missing = stat(path, &about) < 0 ? errno != EACCES : !S_ISREG(about.st_mode);
 
     if (is_missing && rules->tree != NULL)
-        cx_rule_blame(rules, node, where,
-                      "add the file; one that each host has by itself needs its absolute path",
-                      "the settings have no file %.128s", reference);
+        cx_rule_blame(
+            rules, node, where,
+            "add the file, or fetch it with cx-config pull; one that each host has by itself "
+            "needs its absolute path",
+            "the settings have no file %.128s", reference);
     if (is_missing && may_be_text)
         return cx_strdup(reference);
     json_object_set_new(rules->references, reference, cx_json_text(path));
@@ -483,6 +486,26 @@ json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, co
     return cx_json_text(whole);
 }
 
+/* What a secret lacks for this key, or NULL. An apply would take the mistake to all hosts at once, and no receiver would be
+ * left to report it. */
+static const char *secret_fault(const char *key, const char *path)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    cx_err ignored;
+
+    if (!cx_read_file(path, 65536, &text, &ignored))
+        return NULL;
+
+    cx_bytes line = cx_secret_line(cx_buffer_bytes(&text));
+
+    if (line.size == 0)
+        return "is empty";
+    if (strcmp(key, "url_file") == 0 && strncasecmp((const char *)line.data, "http://", 7) != 0 &&
+        strncasecmp((const char *)line.data, "https://", 8) != 0)
+        return "does not begin with http:// or https://";
+    return NULL;
+}
+
 void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, json_t *out)
 {
     const cx_conf_node *node = NULL;
@@ -496,10 +519,13 @@ void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, js
 
     if (takes_reference && cx_settings_is_reference(text)) {
         CX_AUTO(cx_free) char *path = resolve(map->rules, node, where, text, false);
+        const char *fault = map->rules->tree != NULL ? secret_fault(key, path) : NULL;
 
         if (text[0] == 'f')
             cx_rule_blame(map->rules, node, where, "move it to secrets/",
                           "every user can read %.64s", text);
+        else if (fault != NULL)
+            cx_rule_blame(map->rules, node, where, NULL, "%.64s %s", text, fault);
         json_object_set_new(out, key, cx_json_text(path));
         return;
     }

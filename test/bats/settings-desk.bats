@@ -133,7 +133,7 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     local team=$BATS_TEST_TMPDIR/team
     on 1 cx-ca issue --operator eve --role owner --output "$own" >/dev/null
     mkdir -p "$team"/{policies,secrets}
-    echo hunter2 >"$team/secrets/hook"
+    echo https://hooks.example/hunter2 >"$team/secrets/hook"
     echo 'alerts: {actions: {page_oncall: {type: webhook, url_file: secrets/hook}}}' >"$team/policies/alerts.yaml"
     echo 'health_checks: {node_health: {checks: [memory_usage < 0.001%]}}' >"$team/policies/health.yaml"
     sed 's/batch_size: 1/batch_size: 2/' "$BATS_TEST_DIRNAME/../../share/policies/upgrade.yaml" >"$team/policies/upgrade.yaml"

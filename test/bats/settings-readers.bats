@@ -161,6 +161,14 @@ team/services/db.yaml:3:drain
 team/services/db.yaml:4:resume"
     run -1 cx-config check team/policies
     rm team/policies/* team/services/*
+    echo 'alerts: {actions: {a: {type: ntfy, url_file: secrets/hook, token_file: secrets/token}}}' >team/policies/alerts.yaml
+    echo hooks.example/x >team/secrets/hook
+    printf ' \r\n' >team/secrets/token
+    run -1 cx-config check team
+    assert_output --partial "secrets/hook does not begin with http://"
+    assert_output --partial "secrets/token is empty"
+    refute_output --partial hooks.example
+    rm team/policies/*
     ln -s text team/files/link
     run -1 cx-config check team
     assert_json '.errors[0].message' 'team: files/link is a link'

@@ -149,7 +149,8 @@ static void check_policies(const struct census *census, json_t *checks)
         return;
     }
     cx_buffer_add_text(
-        &message, ": keep one copy for all hosts, and no local ones, with `cx-config apply DIR`");
+        &message, ": keep one copy for all hosts with `cx-config apply DIR`, and remove the local "
+                  "files that `cx-config status` names");
     add_check("policy_consistency", weight, (const char *)message.data, checks);
 }
 
