@@ -180,11 +180,11 @@ has_failed() {
     assert_equal "$(<"$MACHINES/node-4/var/lib/caxton-settings/current/secrets/word")" "before the new CA"
 }
 
-@test "operators: remove-node stops a living host without ssh" {
-    as_user node-1 'sudo caxton remove-node node-4 --yes'
+@test "operators: an owner's remove-node stops a living host without ssh" {
+    as_user node-1 'mv certificate .config/caxton; sudo caxton remove-node node-4 --yes'
 
     wait_until 30 counts node-1 2
-    run ! on node-4 systemctl is-active cx-node
+    wait_until 60 eval '! on node-4 systemctl is-active cx-node'
     power_off node-4
 }
 
