@@ -108,8 +108,8 @@ is_over() {
 
 none_fires() {
     local number
-    for number in 1 2 3; do || return
-        on "$number" cx-health alerts --active | jq -e '.count == 0'
+    for number in 1 2 3; do
+        on "$number" cx-health alerts --active | jq -e '.count == 0' || return
     done
 }
 

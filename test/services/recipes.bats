@@ -44,7 +44,7 @@ was_paged() {
 @test "doc/recipes.md works as it stands" {
     local node
     move_host_folders
-    moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                     # members-recipe.bats runs these
+    moved+="; /install -d.*cluster-hosts/,/restart haproxy/s/.*//"                      # members-recipe.bats runs these
     moved+="; /cat .*services.nginx.yaml/,/rolling-restart --service postgresql/s/.*//" # and test/journeys/rolling.bats these
     cp -r "$CX_ROOT/share/services" "$PGHOST/services"
     moved+="; s,/usr/share/cx/services/load,$PGHOST/services/load,"

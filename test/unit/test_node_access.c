@@ -93,11 +93,13 @@ static void a_service_may_nothing_and_hears_what_is_needed(void **state)
         }
 }
 
-/* Leases write their own lines: only a new holder is news, a renewal is not, and no message's start. */
+/* Leases write their own lines: only a new holder is news, a renewal is not, and no message's start.
+ * A step has one line, for its order, and none for each piece of its input and output. */
 static bool audits_itself(const node_route *route)
 {
     return route->handle == node_post_lease || route->handle == node_delete_lease ||
-           route->handle == node_post_claims || route->handle == node_post_starts;
+           route->handle == node_post_claims || route->handle == node_post_starts ||
+           route->handle == node_post_step_message;
 }
 
 static void a_change_has_a_word_for_the_audit_log(void **state)
