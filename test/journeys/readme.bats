@@ -140,6 +140,7 @@ ends_within_days() {
 @test "readme: with the receiver in the settings, they do too, also for the first host, and so does a disk that fills up" {
     follow node-1 README.md "A mail when" >&2
     on node-1 rm /etc/caxton/policies/alerts.yaml
+    copy_certificate node-1 node-{2,3} # for the next test, in which node-1 is off
     on node-2 fallocate --length 540M /var/lib/caxton/ballast
 
     break_three_things blog forum node-1
@@ -149,7 +150,6 @@ ends_within_days() {
 
 @test "recipes: a cron job that fails sends a mail" {
     local name
-    copy_certificate node-1 node-{2,3}
     for name in node-{2,3}; do
         install /dev/stdin "$MACHINES/$name/usr/local/bin/import" <<<$'#!/bin/sh\nexit 3'
         follow "$name" doc/recipes.md "A cron job" 1 's/0 3 \* /* * * /' >&2
