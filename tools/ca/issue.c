@@ -158,7 +158,7 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
 
 /* A person's directory also says how a workstation reaches the cluster: by this host. A file that is there stays. */
 static bool write_config(const cx_run *run, const cx_identity *identity, const char *folder,
-                         bool *changed, cx_err *err)
+                         cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_free) char *path = cx_path_join(folder, "config.yaml");
@@ -167,13 +167,13 @@ static bool write_config(const cx_run *run, const cx_identity *identity, const c
 
     if (identity->kind != CX_IDENTITY_OPERATOR || cx_exists(path) ||
         !cx_config_load(run->config_path, false, &config, &unused) ||
-        strcmp(config->cluster, identity->cluster) != 0)
+        strcmp(config->cluster, identity->cluster) != 0 ||
+        cx_path_is_within(folder, config->cert_dir))
         return true;
     values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id", config->node_id,
                        "api_addr", config->api_advertise_addr);
     if (config->ca_url[0] != '\0')
         json_object_set_new(values, "ca_url", json_string(config->ca_url));
-    *changed = true;
     return run->dry_run || cx_config_write(path, values, err);
 }
 
@@ -240,7 +240,7 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         cx_remark(
             run,
             "the certificate is valid for less than --validity, because the CA's ends earlier");
-    if (!write_config(run, &leaf_request.identity, option->output, &changed, err))
+    if (changed && !write_config(run, &leaf_request.identity, option->output, err))
         return false;
     if (files.dropped_crl)
         cx_remark(run, "%s belonged to another CA and was removed", files.crl);
