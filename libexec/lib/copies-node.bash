@@ -66,7 +66,18 @@ drain_copy() { drain "$1"; }
 checkpoint_copy() { checkpoint "$1"; }
 restart_copy() { run_command "$1" restart "${option[restart_command]}"; }
 restore_copy() { restore "$1"; }
-check_restart() { :; } # every node can be restarted
+
+# check_reach: refuses a run before it begins, if the default command would not get to one of the hosts. A user's own way to
+# the hosts may take only the commands that it expects.
+check_reach() {
+    local name
+    [[ -z ${CX_REMOTE-} ]] && ((${#dry[@]} == 0)) || return 0
+    for name in $(jq -r '.[]' <<<"$order_json"); do
+        run_dir="" on_node "$name" true 2>/dev/null || give_up unavailable "$(<"$scratch/reason")" "nothing was changed"
+    done
+}
+
+check_restart() { [[ -n ${given[restart_command]-} ]] || check_reach; }
 
 try_restore_copy() {
     cx-drain exit "$1" --json >/dev/null 2>&1 || (($? == 1))

@@ -154,6 +154,12 @@ END
 @test "rolling-restart restarts a node that carries its orders" {
     local before
     before=$(cx-node status --all --json | jq -c '[.nodes[].started_at]')
+    # Nothing begins while one of the hosts can't be reached.
+    CX_SSH=ssh run -69 rolling-restart --yes --nodes node-1,node-2
+    assert_output --regexp "node-2.*nothing was changed"
+    CX_SSH=ssh run -69 rolling-upgrade --yes --to "$(cx-node status --json | jq -r '.. | .version? | strings' | head -n 1)"
+    assert_output --partial "nothing was changed"
+    CX_SSH=ssh rolling-restart --dry-run --nodes node-2
     rolling-restart --yes --nodes node-2
     run cx-node status --all --json
     assert_json "[.nodes[].started_at] - $before | length" 1
