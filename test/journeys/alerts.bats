@@ -42,7 +42,7 @@ status_has() {
 @test "alerts: the status names a host whose local file has no receiver" {
     as_user node-1 'echo "alerts: {disabled: []}" | sudo tee /etc/caxton/policies/alerts.yaml' >&2
 
-    wait_until 60 status_has receivers warning "only to the log on node-1:"
+    wait_until 60 status_has receivers warning "only to the log on node-1: set page_oncall in the local file"
     wait_until 30 status_has policy_consistency warning "(node-1) and (node-2)"
 }
 

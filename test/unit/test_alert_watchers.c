@@ -113,6 +113,8 @@ static void the_status_names_the_hosts_that_differ(void **state)
         {"1,a,b,c,d,", "1,a,b,c,d,", CX_HEALTH_OK, "the same policies"},
         {"1,a,b,c,d,L", "1,a,b,c,d,L", CX_HEALTH_OK, "only to the log on one, two"},
         {"1,a,b,c,d,W", "1,a,b,c,d,W", CX_HEALTH_OK, "only to the log on one, two: set send_alert"},
+        {"1,a,b,c,d,L", "1,a,b,c,d,LO", CX_HEALTH_OK,
+         "on two: set page_oncall in the local file /etc/caxton/policies/alerts.yaml"},
         {"1,a,b,c,d,", "2,f,b,c,f,L", CX_HEALTH_WARNING, "only to the log on two"},
         {"1,a,b,c,d,", "1,f,b,c,f,", CX_HEALTH_WARNING, "differs between (one) and (two)"},
         {"1,a,b,c,d,", "1,a,f,c,d,", CX_HEALTH_WARNING, "health.yaml differs"},

@@ -5,10 +5,10 @@
 
 char *cx_watcher_tag(const cx_watcher_facts *facts)
 {
-    return cx_format("%x,%x,%x,%x,%x,%s%s%s%s", facts->abilities, facts->alerts, facts->health,
+    return cx_format("%x,%x,%x,%x,%x,%s%s%s%s%s", facts->abilities, facts->alerts, facts->health,
                      facts->backup, facts->actions, facts->only_logs ? "L" : "",
                      facts->fails ? "F" : "", facts->is_stale ? "S" : "",
-                     facts->logs_warnings ? "W" : "");
+                     facts->logs_warnings ? "W" : "", facts->is_local ? "O" : "");
 }
 
 bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
@@ -27,6 +27,7 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
     }
     facts->only_logs = strchr(tag, 'L') != NULL;
     facts->logs_warnings = strchr(tag, 'W') != NULL;
+    facts->is_local = strchr(tag, 'O') != NULL;
     facts->fails = strchr(tag, 'F') != NULL;
     facts->is_stale = strchr(tag, 'S') != NULL;
     return true;
@@ -38,7 +39,7 @@ bool cx_watcher_facts_of(const json_t *member, cx_watcher_facts *facts)
 struct census {
     size_t count, log_count;
     json_t *alerts, *health, *backup, *actions; /* by fingerprint */
-    json_t *flags;                              /* by "logs", "warnings", "fails", "stale" */
+    json_t *flags; /* by "logs", "warnings", each also after "local ", and "fails", "stale" */
 };
 
 static void census_free(struct census *census)
@@ -91,9 +92,9 @@ static struct census count_watchers(const json_t *cluster)
         add_version(census.backup, facts.backup, member);
         add_version(census.actions, facts.actions, member);
         if (facts.only_logs)
-            add_host(census.flags, "logs", member);
+            add_host(census.flags, facts.is_local ? "local logs" : "logs", member);
         else if (facts.logs_warnings)
-            add_host(census.flags, "warnings", member);
+            add_host(census.flags, facts.is_local ? "local warnings" : "warnings", member);
         if (facts.fails)
             add_host(census.flags, "fails", member);
         if (facts.is_stale)
@@ -156,23 +157,29 @@ static void check_policies(const struct census *census, json_t *checks)
 
 static void check_receivers(const struct census *census, json_t *checks)
 {
+    static const char critical[] = "critical alerts",
+                      warnings[] = "warnings, such as a failed backup,";
+    static const char shared[] = "policies/alerts.yaml, then `cx-config apply DIR`";
+    static const char local[] = "the local file /etc/caxton/policies/alerts.yaml";
+    static const struct {
+        const char *flag, *alerts, *action, *place;
+    } gaps[] = {{"logs", critical, "page_oncall", shared},
+                {"local logs", critical, "page_oncall", local},
+                {"warnings", warnings, "send_alert", shared},
+                {"local warnings", warnings, "send_alert", local}};
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
-    const char *logs = cx_json_text_or_empty(census->flags, "logs");
     const char *fails = cx_json_text_or_empty(census->flags, "fails");
-    const char *warnings = cx_json_text_or_empty(census->flags, "warnings");
     bool may_be_meant =
         (census->log_count == 0 || census->log_count == census->count) && fails[0] == '\0';
 
-    if (logs[0] != '\0')
-        cx_buffer_addf(&message,
-                       "critical alerts go only to the log on %s: set page_oncall in "
-                       "policies/alerts.yaml, then `cx-config apply DIR`",
-                       logs);
-    if (warnings[0] != '\0')
-        cx_buffer_addf(&message,
-                       "%swarnings, such as a failed backup, go only to the log on %s: set "
-                       "send_alert in policies/alerts.yaml, then `cx-config apply DIR`",
-                       message.size > 0 ? "; " : "", warnings);
+    for (size_t i = 0; i < CX_COUNT(gaps); i++) {
+        const char *hosts = cx_json_text_or_empty(census->flags, gaps[i].flag);
+
+        if (hosts[0] != '\0')
+            cx_buffer_addf(&message, "%s%s go only to the log on %s: set %s in %s",
+                           message.size > 0 ? "; " : "", gaps[i].alerts, hosts, gaps[i].action,
+                           gaps[i].place);
+    }
     if (fails[0] != '\0')
         cx_buffer_addf(&message,
                        "%sa receiver does not work on %s: run cx-health test-action there",

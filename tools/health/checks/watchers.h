@@ -17,6 +17,7 @@ typedef struct cx_watcher_facts {
     uint32_t actions;   /* how they are reached: mail servers, time-outs */
     bool only_logs;     /* a critical alert has no receiver */
     bool logs_warnings; /* a warning has none */
+    bool is_local;      /* with one of these two: the host has an alerts.yaml of its own */
     bool fails;         /* a receiver does not work */
     bool is_stale;      /* config.yaml or the token file has changed since its start */
 } cx_watcher_facts;

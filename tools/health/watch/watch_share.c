@@ -4,6 +4,7 @@
  * fingerprint is not known here. */
 #include <string.h>
 
+#include "base/io.h"
 #include "base/secret.h"
 #include "base/time.h"
 #include "health/checks/watchers.h"
@@ -80,6 +81,7 @@ void watch_announce(watch_self *watch)
         .backup = fingerprint_backup(watch->config),
         .actions = (uint32_t)cx_fingerprint_json(watch_policies_actions(policies)),
         .is_stale = is_stale(watch)};
+    CX_AUTO(cx_free) char *local = cx_path_join(watch->config->policy_dir, "alerts.yaml");
     json_t *abilities;
 
     watch_outbox_add_failing(watch->outbox, &failing);
@@ -92,6 +94,7 @@ void watch_announce(watch_self *watch)
         facts.logs_warnings |= ability == CX_ALERT_LOGS && strcmp(rule->severity, "warning") == 0;
         facts.fails |= ability == CX_ALERT_FAILS;
     }
+    facts.is_local = (facts.only_logs || facts.logs_warnings) && cx_exists(local);
     facts.abilities = (uint32_t)cx_fingerprint_json(abilities);
     if (watch->alerts->abilities == NULL)
         watch->alerts->abilities = json_object();
