@@ -158,6 +158,16 @@ refused() {
     assert_equal "$(newest)" "$before"
 }
 
+@test "apply remarks on a name or a tag that fits no node" {
+    echo 'hosts: [node-1, node-9]' >team/services/blog.yaml
+    echo 'hosts: {tag: role=wbe}' >team/services/web.yaml
+    echo 'hosts: {tag: role=db}' >team/services/db.yaml
+    cx-gossip tags set role=db
+    run -0 --separate-stderr cx-config apply team --dry-run
+    assert_equal "$(jq -r '.remark | values | select(contains("hosts:"))' <<<"$stderr")" "services/blog.yaml:1: hosts: node-9 is not a member of the cluster
+services/web.yaml:1: hosts: no node has the tag role=wbe"
+}
+
 @test "an admin can neither change the settings nor read a secret" {
     apply_team
     run --separate-stderr as adam cx-config apply team
@@ -171,6 +181,9 @@ refused() {
     run --separate-stderr as adam cx-config pull copy
     assert_json '[.version, .left_out]' "[$version,[\"secrets/token\"]]"
     [[ -e copy/services/shop.yaml && ! -e copy/secrets && $stderr == *secrets* ]]
+    echo 'primary: [cat, secrets/token]' >>copy/services/shop.yaml
+    run --separate-stderr as adam cx-config apply copy
+    assert_error permission
 }
 
 @test "of two applies at once one wins, and the other is told the difference" {
@@ -229,6 +242,7 @@ refused() {
 
     VISUAL="sed -i s/hosts/hots/" run --separate-stderr caxton edit services/shop
     assert_failure 78
+    assert_regex "$(jq -r '.error.message // empty' <<<"$stderr")" '^services/shop.yaml:1:1: '
     kept=$(jq -r '.kept // empty' <<<"$stderr")
     assert_equal "$(find tmp -type f -printf "$PWD/%p")" "$kept"
     assert_equal "$(stat -c %a "${kept%/*}")" 700

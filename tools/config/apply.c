@@ -21,12 +21,22 @@ static const cx_option options[] = {
     {0},
 };
 
-/* The first finding is the error, and the others are remarks. */
+/* The first finding is the error, and the others are remarks. They name a file as the settings do: the directory may be a
+ * temporary one of `caxton edit`. */
 static bool check_directory(const cx_run *run, const char *directory, cx_err *err)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
 
     cx_settings_check_tree(directory, &errors);
+    for (size_t i = 0; i < errors.count; i++) {
+        char *file = errors.items[i].file;
+
+        if (strncmp(file, directory, strlen(directory)) == 0) {
+            const char *name = file + strlen(directory) + strspn(file + strlen(directory), "/");
+
+            memmove(file, name, strlen(name) + 1);
+        }
+    }
     for (size_t i = 1; i < errors.count; i++) {
         cx_conf_fail(&(cx_conf_errors){&errors.items[i], 1}, err);
         cx_remark(run, "%s", err->message);
@@ -46,7 +56,16 @@ static void remark_unknown_hosts(const settings_survey *survey, const settings_f
         return;
 
     const cx_conf_node *names = cx_conf_at(cx_conf_root(conf), "hosts");
+    const cx_conf_node *tag = names != NULL ? cx_conf_at(names, "tag") : NULL;
+    CX_AUTO(cx_json_free) json_t *by_tag = json_pack("{s:s}", "tag", tag != NULL ? tag->text : "");
+    bool has_tag = false;
 
+    for (size_t at = 0; at < survey->count; at++)
+        has_tag |= !survey->hosts[at].has_left &&
+                   cx_settings_hosts_match(by_tag, "", survey->hosts[at].tags);
+    if (tag != NULL && !has_tag)
+        cx_remark(survey->run, "%s:%zu: hosts: no node has the tag %s", file->path, tag->line,
+                  tag->text);
     for (size_t i = 0; names != NULL && names->kind == CX_CONF_LIST && i < names->count; i++) {
         bool is_member = false;
 
@@ -70,13 +89,14 @@ static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--parent: %s is not the number or id of a version", parent);
     if (option->message != NULL && strlen(option->message) > SETTINGS_MESSAGE_MAX)
         return cx_fail(err, CX_USAGE, "--message: at most %d bytes", SETTINGS_MESSAGE_MAX);
+    /* The role comes first: what anybody but an owner has pulled lacks the secrets. */
     if (!settings_directory_read(directory, (settings_reading){0}, &files, err) ||
-        !check_directory(run, directory, err))
+        !settings_survey_open(run, true, &survey, err) || !check_directory(run, directory, err))
         return false;
     if (files.count == 0 && !option->allow_empty)
         return cx_fail(err, CX_INVALID, "%s has no settings", directory) ||
                cx_hint(err, "--allow-empty removes all settings from the cluster");
-    if (!settings_survey_open(run, true, &survey, err) || !settings_survey_ask(&survey, false, err))
+    if (!settings_survey_ask(&survey, false, err))
         return false;
     for (size_t i = 0; i < files.count; i++)
         remark_unknown_hosts(&survey, &files.items[i]);

@@ -36,6 +36,7 @@ static void free_hosts(settings_survey *survey)
 {
     for (size_t i = 0; i < survey->count; i++) {
         cx_api_nodes_free(&survey->hosts[i].node);
+        cx_json_free(&survey->hosts[i].tags);
         cx_json_free(&survey->hosts[i].answer);
     }
     cx_free(&survey->hosts);
@@ -72,7 +73,8 @@ static bool list_hosts(settings_survey *survey, cx_err *err)
         survey->count++;
         host->has_left = strcmp(status, "left") == 0;
         host->is_alive = !host->has_left && strcmp(status, "failed") != 0;
-        host->has_opted_in = json_object_get(json_object_get(member, "tags"), "settings") != NULL;
+        host->tags = json_incref(json_object_get(member, "tags"));
+        host->has_opted_in = json_object_get(host->tags, "settings") != NULL;
         /* Without an address, nobody waits for a host that is known to be down. */
         cx_api_nodes_add(&host->node, node_id, host->is_alive ? cx_api_member_address(member) : "",
                          status);

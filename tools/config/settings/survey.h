@@ -16,6 +16,7 @@ typedef struct settings_host {
     bool is_alive;     /* by gossip */
     bool has_left;
     bool has_opted_in; /* by its answer, else by its gossip tag */
+    json_t *tags;      /* by gossip; may be NULL */
     json_t *answer;    /* of GET /api/v1/settings; NULL: there was none, and `error` says why */
     cx_err error;
 } settings_host;
