@@ -74,10 +74,11 @@ void cx_settings_check_tree(const char *directory, cx_conf_errors *errors)
     json_decref(read_all(directory, "services", errors));
 }
 
-json_t *cx_settings_secret_users(const char *directory)
+json_t *cx_settings_secret_users(const cx_config *config, const char *directory)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors ignored = {0};
     CX_AUTO(cx_json_free) json_t *services = read_all(directory, "services", &ignored);
+    CX_AUTO(cx_json_free) json_t *tags = cx_settings_tags(config);
     json_t *users = json_object(), *service, *path;
     const char *reference;
     size_t i;
@@ -90,7 +91,8 @@ json_t *cx_settings_secret_users(const char *directory)
                 continue;
             if (json_object_get(users, name) == NULL)
                 json_object_set_new(users, name, json_array());
-            json_array_append(json_object_get(users, name), json_object_get(service, "user"));
+            if (cx_settings_hosts_match(json_object_get(service, "hosts"), config->node_id, tags))
+                json_array_append(json_object_get(users, name), json_object_get(service, "user"));
         }
     return users;
 }

@@ -310,4 +310,16 @@ team/services/db.yaml:4:resume"
     rm out/config/cluster-settings/version.json
     run -0 cx-config apply --quiet out/config/cluster-settings
     assert_json .changed false
+
+    # Only on a host that has the service: also not in the previous tree, and a tag counts without a new version.
+    reads_secret() { setpriv --reuid nobody --regid nogroup --clear-groups grep -rqs sesame-of-the-shop "$CX_CLUSTER_DIR"/node-1/data-settings/trees; }
+    lacks_secret() { ! reads_secret; }
+    reads_secret
+    sed -i 's/^{/{hosts: {tag: role=web}, /' team/services/shop.yaml
+    cx-config apply --quiet team
+    lacks_secret
+    cx-gossip tags set role=web
+    wait_until 15 reads_secret
+    cx-gossip tags set role=db
+    wait_until 15 lacks_secret
 }

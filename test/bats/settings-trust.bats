@@ -22,6 +22,8 @@ teardown() {
 on() { local-cluster exec "$1" -- "${@:2}"; }
 fingerprints() { cx-ca show "$1" | jq -r '[.items[].fingerprint_sha256] | join(" ")'; }
 is_revoked() { [[ $(cx-ca verify --ca-cert "$pinned/ca.crt" --cert "$1/operator.crt" | jq -r .code) == revoked ]]; }
+node_has_list() { cmp -s "$ca/crl.pem" c/node-2/certs/crl.pem; }
+is_asking_ca() { [[ -n $(ss -Htn state established dst "${url#https://}") ]]; }
 uses_version() { [[ $(on "$1" cx-config sync | jq .version) == "$2" ]]; }
 
 # serve NUMBER [OPTION…]: the CA answers at the address of that node.
@@ -50,8 +52,11 @@ apply_as() {
     for name in alice bob; do cx-ca issue --operator $name --role owner --output $name; done
     cx-ca revoke --operator alice
     cp "$ca/crl.pem" older.pem
-    on 2 cx-config sync
+    CX_CERT_DIR=$PWD/alice cx-node status --node node-2
+    CX_CERT_DIR=$PWD/alice run ! cx-config step node-2 -- true
     is_revoked alice
+    node_has_list
+    CX_CERT_DIR=$PWD/alice run ! cx-node status --node node-2
 
     stop_daemon ca
     cx-ca revoke --operator bob
@@ -143,4 +148,41 @@ apply_as() {
     assert_json '[.version, .countersigned_by]' "[2,$(cx-ca authority status | jq '.authorities[0].key_sha256')]"
     cmp "$ca/ca.crt" "$pinned/ca.crt"
     assert_equal "$(on 2 cx-config get ca_url --raw)" ""
+}
+
+# bats test_tags=long
+@test "a node gets revocations at a sync, and soon after a start at which the CA came later" {
+    local name started
+    set_ca_url
+    for name in alice bob; do cx-ca issue --operator $name --role owner --output $name; done
+    kill "$(local-cluster status | jq '.nodes[1].settings.pid')"
+    wait_until 10 flock -n "$pinned/../follow.lock" true
+    cx-ca revoke --operator alice
+    rm "$pinned/../state.json"
+    started=$SECONDS
+    start_daemon follower cx-config follow --config c/node-2/etc/config.yaml
+    wait_until 20 jq -e '.synced_at and .ca_error' "$pinned/../state.json"
+    serve 2 # not at ca_url, where a poke of the node would find it, too
+    wait_until 15 node_has_list
+    ((SECONDS - started < 55)) # it was not the sync of every minute
+
+    cx-ca revoke --operator bob
+    on 2 cx-config sync
+    node_has_list
+}
+
+# bats test_tags=long
+@test "an answer of the CA is dropped when root has pinned another CA meanwhile" {
+    local sync
+    set_ca_url
+    serve 1
+    cx-ca init --ca-dir other
+    kill -STOP "$(pid_of ca)"
+    on 2 cx-config sync 3>&- &
+    sync=$!
+    wait_until 10 is_asking_ca
+    cp other/ca.crt "$pinned/ca.crt"
+    kill -CONT "$(pid_of ca)"
+    wait "$sync"
+    cmp other/ca.crt "$pinned/ca.crt"
 }

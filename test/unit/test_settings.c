@@ -93,7 +93,11 @@ static void a_tree_says_which_hosts_and_users_it_needs(void **state)
     write_file("data-settings/trees/a/services/web.yaml", "hosts: {tag: role=web}");
     assert_json(cx_settings_hosts(*state),
                 "{\"db\":[\"db-1\"],\"ntp\":null,\"web\":{\"tag\":\"role=web\"}}");
-    assert_json(cx_settings_secret_users("data-settings/current"), "{\"pass\":[\"postgres\"]}");
+    assert_json(cx_settings_secret_users(*state, "data-settings/current"), "{\"pass\":[]}");
+    write_file("data-settings/trees/a/services/db.yaml",
+               "{user: postgres, primary: [env, F=secrets/pass]}");
+    assert_json(cx_settings_secret_users(*state, "data-settings/current"),
+                "{\"pass\":[\"postgres\"]}");
     assert_json(cx_settings_current(*state), "{\"version\":1,\"id\":\"a\"}");
     assert_int_equal(unlink("data-settings/trust/ca.crt"), 0);
     assert_json(cx_settings_hosts(*state), "{}");

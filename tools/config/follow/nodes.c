@@ -121,7 +121,7 @@ json_t *follow_ask(const cx_config *config, const cx_api_node *nodes, size_t cou
     return documents;
 }
 
-void follow_give_revocations(const cx_config *config)
+bool follow_give_revocations(const cx_config *config)
 {
     CX_AUTO(cx_free) char *path = cx_settings_path(config, SETTINGS_TRUST_CRL);
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
@@ -131,10 +131,11 @@ void follow_give_revocations(const cx_config *config)
 
     if (!cx_read_file(path, CX_CERTS_BYTES_MAX, &pem, &ignored) ||
         !is_news_for_node(config, (const char *)pem.data))
-        return;
+        return true;
     body = json_pack("{s:o}", "crl_pem", cx_json_text((const char *)pem.data));
     cx_api_nodes_add(&own, config->node_id, config->api_advertise_addr, "");
     json_decref(
         follow_ask(config, own.items, 1,
                    &(follow_question){"/api/v1/cluster/crl", body, SMALL_ANSWER_MAX, LOCAL_MS}));
+    return !is_news_for_node(config, (const char *)pem.data);
 }

@@ -23,5 +23,5 @@ typedef struct follow_question {
  * {"error"}, or null if the node did not answer. New reference. */
 json_t *follow_ask(const cx_config *config, const cx_api_node *nodes, size_t count,
                    const follow_question *question);
-/* Gives root's revocation list to this host's node, if the node's list is older. */
-void follow_give_revocations(const cx_config *config);
+/* Gives root's revocation list to this host's node, if the node's list is older. False: it is still older. */
+bool follow_give_revocations(const cx_config *config);

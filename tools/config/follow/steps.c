@@ -7,6 +7,7 @@
 #include "config/settings/trust.h"
 #include "config/steps/records.h"
 #include "config/steps/runner.h"
+#include "nodes.h"
 
 static bool judge_step(const cx_config *config, const char *text, bool is_owner, config_step *step,
                        cx_err *err)
@@ -29,6 +30,7 @@ static bool verify_signer(const follow_request *request, const json_t *order, cx
     if (!settings_trust_refresh(request->config, NULL, &unreached) &&
         request->config->ca_url[0] != '\0')
         cx_log_error(request->log, CX_WARN, "step_without_ca", &unreached);
+    follow_give_revocations(request->config);
     if (!settings_trust_open(request->config, &trust, err) ||
         !cx_order_check(order, trust, cx_wall_ms(), false, who, err))
         return cx_wrap(err, "the order is refused");

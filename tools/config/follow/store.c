@@ -59,8 +59,8 @@ static bool grant_reading(const cx_config *config, int fd, const char *path, con
         if (user != NULL && user->pw_uid != node && user->pw_uid != geteuid())
             add_entry(&list, ACL_USER, ACL_READ, user->pw_uid);
     }
-    if (list.size == without_users)
-        return true;
+    if (list.size == without_users) /* the mode also ends the rights of an earlier list */
+        return fchmod(fd, 0600) == 0 || cx_fail_errno(err, "set who may read %s", path);
     add_entry(&list, ACL_GROUP_OBJ, 0, no_id);
     add_entry(&list, ACL_MASK, ACL_READ, no_id);
     add_entry(&list, ACL_OTHER, 0, no_id);
@@ -69,9 +69,10 @@ static bool grant_reading(const cx_config *config, int fd, const char *path, con
            cx_fail_errno(err, "set who may read %s", path);
 }
 
-static bool grant_secrets(const cx_config *config, const char *tree, cx_err *err)
+/* In a tree that has been replaced, no description's user reads a secret. */
+static bool grant_secrets(const cx_config *config, const char *tree, bool is_replaced, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *secrets = cx_settings_secret_users(tree);
+    CX_AUTO(cx_json_free) json_t *secrets = cx_settings_secret_users(config, tree);
     const char *name;
     json_t *users;
 
@@ -81,7 +82,7 @@ static bool grant_secrets(const cx_config *config, const char *tree, cx_err *err
 
         if (fd < 0)
             return cx_fail_errno(err, "open %s", path);
-        if (!grant_reading(config, fd, path, users, err))
+        if (!grant_reading(config, fd, path, is_replaced ? NULL : users, err))
             return false;
     }
     return true;
@@ -142,7 +143,7 @@ static bool write_tree(const cx_config *config, const char *tree, const settings
     }
     for (size_t i = 0; ok && i < version->files.count; i++)
         ok = write_file(config, tree, &version->files.items[i], err);
-    ok = ok && check_tree(tree, err) && grant_secrets(config, tree, err) &&
+    ok = ok && check_tree(tree, err) && grant_secrets(config, tree, false, err) &&
          cx_replace(manifest, 0644, cx_bytes_of(text), err);
     for (size_t i = 0; ok && i < directories.count; i++)
         ok = cx_sync_folder(directories.items[i], err);
@@ -205,7 +206,9 @@ static void prune_directory(const cx_config *config, const char *directory,
             continue;
         if (is_tree && strcmp(id, previous_id) != 0)
             (void)!cx_remove_tree(path, &ignored);
-        else if (!is_tree && !is_recent(config, id, current))
+        else if (is_tree)
+            (void)!grant_secrets(config, path, true, &ignored);
+        else if (!is_recent(config, id, current))
             unlink(path);
     }
     if (entries != NULL)
@@ -295,9 +298,14 @@ bool follow_store_install(const cx_config *config, const settings_version *versi
 
 bool follow_store_grant(const cx_config *config, cx_err *err)
 {
-    CX_AUTO(cx_free) char *tree = cx_settings_path(config, "current");
+    CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
+    CX_AUTO(cx_free) char *tree = id != NULL ? path_of(config, "trees", id, "") : NULL;
+    bool ok = tree == NULL || grant_secrets(config, tree, false, err);
+    CX_AUTO(cx_free) char *id_after = cx_settings_current_id(config);
 
-    return grant_secrets(config, tree, err);
+    if (id != NULL && id_after != NULL && strcmp(id, id_after) != 0)
+        return grant_secrets(config, tree, true, err);
+    return ok;
 }
 
 bool follow_store_set_aside(const cx_config *config, const char *directory, cx_err *err)

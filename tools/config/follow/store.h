@@ -37,7 +37,8 @@ CX_MUST_CHECK bool follow_store_keep(const cx_config *config, const settings_ver
 /* Writes the tree of a whole version, checks it with this host's parsers, and makes it `current` by one rename. */
 CX_MUST_CHECK bool follow_store_install(const cx_config *config, const settings_version *version,
                                         cx_err *err);
-/* Renews the access lists of the secrets in force: a description's user may have been created since. */
+/* Renews the access lists of the secrets in force: a description's user may have been created since, or the host's tags may
+ * have changed. It needs no lock. */
 CX_MUST_CHECK bool follow_store_grant(const cx_config *config, cx_err *err);
 /* Moves all versions to a new directory that only root reads. The host then has no settings. */
 CX_MUST_CHECK bool follow_store_set_aside(const cx_config *config, const char *directory,

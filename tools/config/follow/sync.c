@@ -18,6 +18,7 @@
 enum {
     FIRST_SYNC_MS = 20000,
     RETRY_MS = 250,
+    TRUST_RETRY_MS = 2000,
     STATUS_MS = 3000,
     PACKAGE_MS = 20000,
     HISTORY_MS = 30000, /* for all of it; the next sync goes on */
@@ -37,7 +38,7 @@ typedef struct sync_run {
     json_t *statuses;   /* their answers to GET /api/v1/settings */
     json_t *refused;
     size_t member_count, heard_count; /* with this host */
-    bool changed;
+    bool changed, has_fresh_trust;
 } sync_run;
 
 static void sync_run_free(sync_run *run)
@@ -108,9 +109,11 @@ static void report_lost_ca(const follow_request *request, const cx_err *err)
     follow_state_update(request, json_pack("{s:o}", "ca_error", cx_json_text(err->message)));
 }
 
-static void refresh_trust(const sync_run *run)
+/* False: the CA has not answered, or the node still lacks a revocation. */
+static bool refresh_trust(const sync_run *run)
 {
     CX_AUTO(cx_list_free) cx_list addresses = {0};
+    bool is_ca_lost = false;
     cx_err err;
 
     for (size_t i = 0; i < json_array_size(run->members) && i < FOLLOW_MEMBERS_MAX; i++)
@@ -123,8 +126,10 @@ static void refresh_trust(const sync_run *run)
     else if (run->request->config->ca_url[0] == '\0' && run->ca_url == NULL)
         follow_state_update(run->request, json_pack("{s:n}", "ca_error")); /* no CA serves here */
     else
+        is_ca_lost = true;
+    if (is_ca_lost)
         report_lost_ca(run->request, &err);
-    follow_give_revocations(run->request->config);
+    return follow_give_revocations(run->request->config) && !is_ca_lost;
 }
 
 static bool save_tags(const sync_run *run, cx_err *err)
@@ -302,11 +307,12 @@ static bool sync_host(sync_run *run, bool is_last, cx_err *err)
     bool ok;
 
     run->refused = json_array();
-    refresh_trust(run);
+    run->has_fresh_trust = refresh_trust(run);
     ok = save_tags(run, err);
     ok = take_newest(run, err) && ok;
     /* Not for a node: it could have a hook that fails run again and again, with the lock. */
     ok = (!run->is_own || follow_finish(request, ok ? err : &later)) && ok;
+    ok = follow_store_grant(request->config, ok ? err : &later) && ok;
     if (is_last || has_majority(run, run->heard_count))
         follow_state_update(request, json_pack("{s:o}", "synced_at", cx_json_time(cx_wall_ms())));
     if (follow_store_current(request->config, &current, &later) && current.manifest != NULL) {
@@ -325,6 +331,24 @@ static bool is_start_over(const cx_config *config)
 
     return cx_time_parse(cx_json_text_or_empty(state, "started_at"), &started_ms, &ignored) &&
            cx_wall_ms() - started_ms > FIRST_SYNC_MS;
+}
+
+/* At a boot, the first sync often ends before the CA or the own node listens. A revoked certificate must not work until
+ * the next one. */
+static void retry_trust(const follow_request *request)
+{
+    int64_t deadline_ms = cx_now_ms() + FIRST_SYNC_MS;
+
+    while (cx_now_ms() < deadline_ms) {
+        poll(NULL, 0, TRUST_RETRY_MS);
+
+        CX_AUTO(sync_run_free)
+        sync_run run = {
+            .request = request, .is_own = true, .members = follow_members(request->config)};
+
+        if (!cx_settings_opted_in(request->config) || refresh_trust(&run))
+            return;
+    }
 }
 
 /* ---- public */
@@ -382,6 +406,8 @@ void follow_sync_by_timer(const char *config_path, const cx_log *log, bool is_fi
                 cx_log_error(log, CX_WARN, "settings_sync_failed", &err);
             if (is_done && json_array_size(run.refused) > 0)
                 cx_log_write(log, CX_WARN, "settings_refused", "{s:O}", "refused", run.refused);
+            if (is_done && is_first && !run.has_fresh_trust)
+                retry_trust(&request);
             pause_ms += RETRY_MS;
         }
         if (!is_done)

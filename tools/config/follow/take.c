@@ -9,6 +9,7 @@
 #include "config/settings.h"
 #include "config/settings/trust.h"
 #include "config/share.h"
+#include "nodes.h"
 #include "state.h"
 #include "store.h"
 
@@ -162,6 +163,7 @@ bool follow_take(const follow_request *request, json_t **answer, cx_err *err)
     if (!settings_version_parse(json_object_get(request->body, "package"), &version, err))
         return false;
     (void)!settings_trust_refresh(request->config, NULL, &unreached);
+    follow_give_revocations(request->config);
     if (!follow_apply(request, &version, &changed, err))
         return false;
     if (!changed)
@@ -224,10 +226,9 @@ bool follow_finish(const follow_request *request, cx_err *err)
     if (!follow_store_lock(request->config, &lock, err) ||
         !follow_store_current(request->config, &current, err))
         return false;
-    if (current.manifest == NULL)
-        return true;
-    finish_version(request, &current);
-    return follow_store_grant(request->config, err);
+    if (current.manifest != NULL)
+        finish_version(request, &current);
+    return true;
 }
 
 void follow_adopt_countersignature(const follow_request *request, json_t *countersignature)

@@ -74,10 +74,11 @@ static bool check_authorities(const cx_config *config, STACK_OF(X509) * authorit
 }
 
 /* authorities_pem empty: the pinned ones stay. Only a pin opts in, so a refresh can't undo an opt-out.
+ * verifier: what was pinned when the CA's answer was verified; NULL for anything but such an answer.
  * While ca.crt is replaced, crl.pem has the lists of the
  * old and the new authorities, so that no reader and no crash sees an authority without its list. */
 static bool update_pinned(const cx_config *config, cx_bytes authorities_pem, cx_bytes lists_pem,
-                          bool is_pin, cx_err *err)
+                          bool is_pin, const cx_buffer *verifier, cx_err *err)
 {
     CX_AUTO(cx_free) char *lock_path = cx_settings_path(config, LOCK);
     CX_AUTO(cx_free) char *ca = cx_settings_path(config, SETTINGS_TRUST_CA);
@@ -92,6 +93,9 @@ static bool update_pinned(const cx_config *config, cx_bytes authorities_pem, cx_
         return false;
     if (!is_pin && pinned.size == 0)
         return cx_fail(err, CX_NOT_FOUND, "%s is missing or empty", ca);
+    if (verifier != NULL && !cx_bytes_equal(cx_buffer_bytes(verifier), cx_buffer_bytes(&pinned)) &&
+        !cx_bytes_equal(authorities_pem, cx_buffer_bytes(&pinned)))
+        return cx_fail(err, CX_BUSY, "%s has changed while the CA was asked", ca);
     if (authorities_pem.size == 0)
         authorities_pem = cx_buffer_bytes(&pinned);
     if (!cx_certs_from_pem(authorities_pem, "ca.crt", &authorities, err) ||
@@ -130,7 +134,8 @@ static void take_node_list(const cx_config *config)
         choose_lists(authorities, cx_buffer_bytes(&pem), cx_buffer_bytes(&present), &chosen,
                      &has_diverged, &ignored) &&
         !cx_bytes_equal(cx_buffer_bytes(&chosen), cx_buffer_bytes(&present)))
-        (void)!update_pinned(config, (cx_bytes){0}, cx_buffer_bytes(&chosen), false, &ignored);
+        (void)!update_pinned(config, (cx_bytes){0}, cx_buffer_bytes(&chosen), false, NULL,
+                             &ignored);
 }
 
 /* ---- the CA */
@@ -204,9 +209,10 @@ static bool fetch_from_first(const cx_config *config, const cx_list *urls, size_
     CX_AUTO(cx_free) cx_http_answer *answers = cx_alloc(count, sizeof *answers);
     CX_AUTO(cx_list_free) cx_list targets = {0};
     CX_AUTO(cx_http_close) cx_http *http = cx_http_open();
+    CX_AUTO(cx_buffer_free) cx_buffer verifier = {0};
     bool is_done;
 
-    if (!open_tls(config, ca, &tls, err))
+    if (!read_pinned(ca, &verifier, err) || !open_tls(config, ca, &tls, err))
         return false;
     for (size_t i = 0; i < count; i++) {
         CX_AUTO(cx_free) char *target = cx_format("%s/%s", urls->items[i / 2], files[i % 2]);
@@ -228,8 +234,9 @@ static bool fetch_from_first(const cx_config *config, const cx_list *urls, size_
             break;
     }
     if (is_done && *found < urls->count) {
-        is_done = update_pinned(config, cx_buffer_bytes(&answers[*found * 2].body),
-                                cx_buffer_bytes(&answers[*found * 2 + 1].body), false, err);
+        is_done =
+            update_pinned(config, cx_buffer_bytes(&answers[*found * 2].body),
+                          cx_buffer_bytes(&answers[*found * 2 + 1].body), false, &verifier, err);
     } else if (is_done) {
         size_t failed = answers[0].status == 200 ? 1 : 0;
 
@@ -360,7 +367,7 @@ bool settings_trust_pin(const cx_config *config, cx_bytes authorities, cx_err *e
     bool is_made = cx_make_folders(directory, 0755, NULL, err);
 
     umask(mask);
-    return is_made && update_pinned(config, authorities, (cx_bytes){0}, true, err);
+    return is_made && update_pinned(config, authorities, (cx_bytes){0}, true, NULL, err);
 }
 
 bool settings_trust_unpin(const cx_config *config, cx_err *err)
