@@ -1,10 +1,9 @@
 #!/usr/bin/env bats
 # Root's pinned trust in a living cluster: it follows the CA, and not the node's files.
 
-bats_require_minimum_version 1.5.0
+load common
 
 setup() {
-    load common
     cd "$BATS_TEST_TMPDIR" || return
     export CX_CLUSTER_DIR=$PWD/c CX_CLUSTER_BASE=$CX_NETWORK CX_CLUSTER_WATCH=no
     url=https://$CX_NETWORK.11:8443
