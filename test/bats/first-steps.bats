@@ -82,7 +82,8 @@ caxton_ends() {
 @test "remove-node: a node says farewell, a dead one is forgotten; both are trusted no more" {
     need_hosts
     cluster_of alpha beta gamma
-    # What a person needs: gamma can't be reached by ssh, and is not stopped behind anybody's back.
+    # What a person needs: gamma takes no orders and can't be reached by ssh, and is not stopped behind anybody's back.
+    on gamma cx-config opt-out
     run --separate-stderr on alpha caxton remove-node gamma --dry-run
     assert_success
     assert_equal "$(members alpha)" "alpha alive, beta alive, gamma alive"
@@ -112,6 +113,18 @@ caxton_ends() {
     assert_success
     assert_equal "$(members alpha)" "alpha alive"
     on alpha cx-lock run try -- true
+}
+
+# bats test_tags=long
+@test "remove-node: a host without systemd is stopped by an owner's order" {
+    need_hosts
+    cluster_of alpha beta gamma
+
+    run --separate-stderr on alpha caxton remove-node gamma --yes
+
+    assert_success
+    assert_equal "$(members alpha)" "alpha alive, beta alive"
+    caxton_ends gamma
 }
 
 # tick HOST: the timer that renews certificates there, as cron runs it.

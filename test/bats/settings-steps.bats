@@ -46,7 +46,7 @@ text() {
 
 # ask_root ORDER: hands it to the follower of node-2, as a node that was broken into could.
 ask_root() {
-    jq -c '{op: "step", order: .}' <<<"$1" | (cd "$CLUSTER/node-2/data-settings" && python3 -c '
+    jq -c '{op: "step", order: .}' <<<"$1" | (cd "$CLUSTER/node-2/data-settings" && /usr/bin/python3 -c '
 import socket, sys
 connection = socket.socket(socket.AF_UNIX)
 connection.connect("socket")
