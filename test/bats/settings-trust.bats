@@ -3,8 +3,6 @@
 
 load common
 
-load common
-
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
     export CX_CLUSTER_DIR=$PWD/c CX_CLUSTER_BASE=$CX_NETWORK CX_CLUSTER_WATCH=no

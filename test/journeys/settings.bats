@@ -200,6 +200,20 @@ status_of_request() {
     [[ -e $MACHINES/node-2/etc/caxton/backup/identity.txt ]]
 }
 
+node_processes() {
+    for name in node-{1,2,3,4}; do on "$name" systemctl show --property MainPID --value cx-node; done
+}
+
+# bats test_tags=long
+@test "settings: an owner restarts all nodes without sudo and ssh, though each node carries the answer of its own restart" {
+    local before
+    before=$(node_processes)
+
+    as_user node-1 'caxton rolling-restart --yes' >&2
+
+    paste <(echo "$before") <(node_processes) | awk '$1 != $2 && $2 > 0 {restarted++} END {exit restarted != 4}'
+}
+
 # write_round NUMBER: fifty files that all have this number.
 write_round() {
     as_user node-1 "mkdir -p rounds/files; for file in {1..50}; do echo $1 >rounds/files/part-\$file; done"
