@@ -171,10 +171,11 @@ status_of_request() {
         assert_equal "$(status_of_request PUT "https://10.0.0.$number:8080/api/v1/settings" <"$MACHINES/node-2$kept/versions/$(
             basename "$(readlink "$MACHINES/node-2$kept/current")"
         ).json")" 403
-        assert_equal "$(status_of_request POST "https://10.0.0.$number:8080/api/v1/steps" <<<'{}')" 403
         [[ ! -e $MACHINES/node-$number/root/ordered ]]
         assert_equal "$(version_of "node-$number")" "$before"
     done
+    # Another node does not even carry its orders. Its own node does, and root has refused them above.
+    assert_equal "$(status_of_request POST https://10.0.0.1:8080/api/v1/steps <<<'{}')" 403
 
     # find names each file and directory that this user may write, or owns and so may make writable.
     run as_node find "$kept" /etc/caxton/{config.yaml,policies,services} /etc/systemd/system ! -type l ! -type s \( -writable -o -user caxton \)
