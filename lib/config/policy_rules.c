@@ -472,7 +472,7 @@ json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, co
     size_t size = strcspn(word, "= /");
     const char *reference = word[size] == '=' && !is_program ? word + size + 1 : word;
     CX_AUTO(cx_free) char *path = NULL;
-    CX_AUTO(cx_free) char *whole = NULL;
+    CX_AUTO(cx_free) char *resolved_word = NULL;
 
     if (!cx_settings_is_reference(reference))
         return cx_json_text(word);
@@ -482,8 +482,8 @@ json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, co
         cx_rule_blame(rules, node, where,
                       "a program belongs in files/, and begins with #! or has chmod +x",
                       "%.128s is not executable", reference);
-    whole = cx_format("%.*s%s", (int)(reference - word), word, path);
-    return cx_json_text(whole);
+    resolved_word = cx_format("%.*s%s", (int)(reference - word), word, path);
+    return cx_json_text(resolved_word);
 }
 
 /* What a secret lacks for this key, or NULL. An apply would take the mistake to all hosts at once, and no receiver would be

@@ -234,7 +234,7 @@ bool follow_finish(const follow_request *request, cx_err *err)
 void follow_adopt_countersignature(const follow_request *request, json_t *countersignature)
 {
     const cx_config *config = request->config;
-    CX_AUTO(settings_version_free) settings_version current = {0}, whole = {0};
+    CX_AUTO(settings_version_free) settings_version current = {0}, with_files = {0};
     CX_AUTO(cx_fd_close) int lock = -1;
     char signing_id[CX_KEY_ID_SIZE];
     const char *offered, *own;
@@ -248,15 +248,15 @@ void follow_adopt_countersignature(const follow_request *request, json_t *counte
     if (own != NULL && (strcmp(own, signing_id) == 0 || strcmp(offered, signing_id) != 0))
         return;
     if (!follow_store_lock(config, &lock, &err) ||
-        !follow_store_read(config, current.id, true, &whole, &err) ||
-        json_object_set(whole.package, "countersignature", countersignature) < 0 ||
-        !follow_store_keep(config, &whole, &err)) {
+        !follow_store_read(config, current.id, true, &with_files, &err) ||
+        json_object_set(with_files.package, "countersignature", countersignature) < 0 ||
+        !follow_store_keep(config, &with_files, &err)) {
         cx_log_error(request->log, CX_ERROR, "countersignature_not_saved", &err);
         return;
     }
 
     CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
 
-    if (id != NULL && strcmp(id, whole.id) == 0)
+    if (id != NULL && strcmp(id, with_files.id) == 0)
         follow_state_update(request, json_pack("{s:s}", "countersigned_by", offered));
 }
