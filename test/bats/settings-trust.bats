@@ -49,10 +49,12 @@ apply_as() {
     set_ca_url
     serve 1
     for name in alice bob; do cx-ca issue --operator $name --role owner --output $name; done
+    CX_CERT_DIR=$PWD/alice cx-node status --node node-2
     cx-ca revoke --operator alice
     cp "$ca/crl.pem" older.pem
-    CX_CERT_DIR=$PWD/alice cx-node status --node node-2
     CX_CERT_DIR=$PWD/alice run ! cx-config step node-2 -- true
+    # A sync of node-1 may have told alice's own tool first. Then only bob's order reaches root on node-2.
+    CX_CERT_DIR=$PWD/bob cx-config step node-2 -- true
     is_revoked alice
     node_has_list
     CX_CERT_DIR=$PWD/alice run ! cx-node status --node node-2
