@@ -13,6 +13,7 @@
 
 #include "base/io.h"
 #include "base/time.h"
+#include "config/policy.h"
 #include "config/workstation.h"
 
 enum { READ_SIZE = 64 * 1024 };
@@ -221,6 +222,42 @@ bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const jso
         if (json_is_string(name) && strcmp(json_string_value(name), node_id) == 0)
             return true;
     return hosts == NULL || json_is_null(hosts);
+}
+
+json_t *cx_settings_recovery(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config);
+    json_t *recovery = json_object_get(manifest, "recovery");
+
+    return json_is_array(recovery) ? json_incref(recovery) : json_array();
+}
+
+char *cx_settings_destination(const char *dest)
+{
+    const char *option = strstr(dest, "&credentials_file=");
+
+    return cx_strndup(dest, option != NULL ? (size_t)(option - dest) : strlen(dest));
+}
+
+json_t *cx_settings_destinations(const cx_config *config)
+{
+    CX_AUTO(cx_free) char *own = cx_policy_own_file("backup", config);
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    json_t *texts, *destination;
+    cx_err ignored;
+    size_t at;
+
+    if (own != NULL && !cx_policy_load("backup", NULL, config, &policy, &ignored))
+        return NULL;
+    texts = json_array();
+    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
+                        destination) {
+        CX_AUTO(cx_free)
+        char *text = cx_settings_destination(cx_json_text_or_empty(destination, "dest"));
+
+        json_array_append_new(texts, cx_json_text(text));
+    }
+    return texts;
 }
 
 cx_settings_rank cx_settings_rank_of(const json_t *manifest)

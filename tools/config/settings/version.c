@@ -297,6 +297,11 @@ bool settings_version_make(const settings_draft *draft, settings_version *versio
         cx_json_text_or_null(parent->id), "by", draft->by, "at", cx_json_time(draft->at_ms),
         "message", draft->message != NULL ? cx_json_text(draft->message) : NULL, "files", entries,
         "changes", settings_files_changes(&parent->files, draft->files));
+    json_t *recovery = draft->recovery ?: json_object_get(parent->manifest, "recovery");
+
+    if (recovery != NULL)
+        json_object_set(manifest, "recovery", recovery);
+
     CX_AUTO(cx_free) char *text = cx_json_line(manifest);
     CX_AUTO(cx_free_secret) char *salt_text = cx_hex((cx_bytes){salt, sizeof salt});
     CX_AUTO(cx_json_free)

@@ -2,8 +2,9 @@
  *
  * Package, format 1: {"order", "countersignature"?, "salt", "files": {PATH: base64}}. The text of the order (pki/order.h)
  * is the manifest: {"kind":"settings","format":1,"cluster","epoch","version","fence","parent","by","at","message"?,
- * "files":[{"path","size","sha256","executable"}],"changes":[{"path","change"}]}. The id of a version is the SHA-256 of
- * that text. The digest of a secret is keyed with the salt, so that whoever reads the manifest can't test guesses.
+ * "files":[{"path","size","sha256","executable"}],"changes":[{"path","change"}],"recovery"?}; config/settings.h explains
+ * "recovery". The id of a version is the SHA-256 of that text.
+ * The digest of a secret is keyed with the salt, so that whoever reads the manifest can't test guesses.
  * A package for somebody who is no owner lacks the salt and the secrets. */
 #pragma once
 
@@ -78,6 +79,7 @@ typedef struct settings_draft {
     const char *by;
     const char *message; /* NULL: none */
     int64_t at_ms;
+    json_t *recovery;       /* NULL: the parent's, so that no directory can drop a kit */
     const char *cert, *key; /* PEM files of the signer */
 } settings_draft;
 
