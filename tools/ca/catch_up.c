@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "config/address.h"
+#include "config/settings.h"
 #include "revocation.h"
 #include "tokens.h"
 
@@ -136,8 +137,11 @@ static bool look_around(const cx_run *run, ca_store *store, struct missing *miss
 
     CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
     CX_AUTO(cx_free) char *crl = cx_config_cert(config, "crl.pem");
+    /* Root's own copy: the node's user can't take a revocation out of it. */
+    CX_AUTO(cx_free) char *pinned = cx_settings_path(config, "trust/crl.pem");
 
     return take_list_file(store, crl, missing, err) &&
+           take_list_file(store, pinned, missing, err) &&
            (config->path[0] == '\0' || !cx_certs_hold(ca, store->cert) ||
             ask_cluster(config, store, missing, err));
 }

@@ -1,0 +1,213 @@
+# ca-move.bash: puts the certificate authority (CA) on this host, from an opened recovery kit or from another host; sourced
+# after procedure.bash by recover, take-over and move-ca.
+#
+# KIT_DIR is a directory of `cx-backup kit open`, on tmpfs: the functions work in directories below it, so that no key reaches
+# a disk on its way. If the CA's key has a passphrase, option[ca_passphrase_file] names its file. A failure ends the step.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=backups.bash
+source "${BASH_SOURCE[0]%/*}/backups.bash"
+
+# kit_owner KIT_DIR OUT: makes OUT a directory for $CX_CERT_DIR, with the certificate of the owner `recovery`, valid for an hour.
+# It uses no network and changes nothing but OUT, which belongs on tmpfs, too. It also works in a dry run. Nodes and steps accept
+# the certificate. The CA has no record of it, and so countersigns nothing for it: for that, issue one after install_ca.
+kit_owner() {
+    local copy=$1/.owner-ca
+    copy_kit_ca "$1" "$copy"
+    rm -rf "$2"
+    on_copy "$copy" issue --operator recovery --role owner --validity 1h --output "$2" >/dev/null
+    rm -rf "$copy" "$2/config.yaml"
+}
+
+# fetch_node_lists OWNER_DIR OUT API_ADDRESS…: saves the revocation lists of the nodes that answer as OUT/*.pem, for install_ca.
+# OWNER_DIR is that of kit_owner. A list proves itself by the CA's signature, so it does not matter who answers.
+fetch_node_lists() {
+    local address count=0 pids=()
+    mkdir -p "$2"
+    for address in "${@:3}"; do
+        count=$((count + 1))
+        curl --silent --insecure --globoff --noproxy '*' --max-time 3 --max-filesize 8M --cert "$1/operator.crt" --key "$1/operator.key" \
+            "https://$address/api/v1/cluster/crl" | jq -r '.crl_pem // empty' >"$2/node-$count.pem" 2>/dev/null &
+        pids+=($!)
+    done
+    ((count == 0)) || wait "${pids[@]}" || true
+}
+
+# install_ca KIT_DIR BACKUP_CA_DIR [CRL…]: makes this the host of the CA, and sets detail to {changed, ca_dir, records}. It starts
+# no server. It may run again: a CA that is here already only takes in the lists.
+#
+# Key and certificate are the kit's. BACKUP_CA_DIR is certs/ca of a restored backup, or "". `records` is "backup" if its audit log
+# continues the kit's, else "kit". Before the key is in place, the CA has taken in the lists of the kit, the backup and this
+# host, and each CRL file; it ignores files that it has not signed. Open tokens are revoked.
+# $CX_CONFIG may be a draft, or missing: then the default directories count.
+install_ca() {
+    local stage=$1/.new-ca target records=kit lists=("${@:3}" "$1/ca/crl.pem")
+    target=$(new_ca_directory)
+    [[ -z $2 ]] || lists+=("$2/crl.pem")
+    lists+=("$(host_value data_dir)-settings/trust/crl.pem" "$(host_value cert_dir)/crl.pem")
+    detail=$(jq -nc --arg path "$target" '{changed: true, ca_dir: $path}')
+    if [[ -e $target/ca.key ]]; then
+        [[ $(ca_fingerprint "$target") == "$(ca_fingerprint "$1/ca")" ]] ||
+            give_up_step exists "$target has another CA than the kit" "move that directory elsewhere, or use the kit of this cluster"
+        ((${#dry[@]})) || take_in_lists "$1" "$target" "${lists[@]}"
+        detail=$(jq -c '.changed = false' <<<"$detail")
+        return
+    fi
+    copy_kit_ca "$1" "$stage"
+    if [[ -n $2 ]] && continue_records "$stage" "$2/audit.log"; then
+        records=backup
+    else
+        [[ -z $2 ]] || say "the CA's records in the backup do not continue those of the kit: the kit's are used"
+        copy_kit_ca "$1" "$stage"
+    fi
+    take_in_lists "$1" "$stage" "${lists[@]}"
+    revoke_open_tokens "$stage"
+    if ((${#dry[@]} == 0)); then
+        place_ca "$stage" "$target"
+        activate_ca "$target"
+    fi
+    rm -rf "$stage"
+    detail=$(jq -c --arg records "$records" '.records = $records' <<<"$detail")
+}
+
+# ---- copies of the CA
+
+copy_kit_ca() {
+    [[ -f $1/ca/ca.key && -f $1/ca/ca.crt ]] || give_up_step invalid "the kit has no CA" "use a kit that was made on the host of the CA"
+    rm -rf "$2"
+    (umask 077 && cp -r "$1/ca" "$2")
+}
+
+# on_copy DIR WORD…: runs cx-ca for the CA in DIR, with a configuration that leads to no file of this host and to no node.
+on_copy() {
+    local more=()
+    [[ -z ${option[ca_passphrase_file]-} ]] || more=(--passphrase-file "${option[ca_passphrase_file]}")
+    jq -n --arg path "$scratch/no-host" '{cert_dir: $path, data_dir: $path}' >"$scratch/no-host.yaml"
+    tool cx-ca "${@:2}" --ca-dir "$1" "${more[@]}" --config "$scratch/no-host.yaml" --json
+}
+
+ca_fingerprint() {
+    openssl x509 -in "$1/ca.crt" -noout -fingerprint -sha256
+}
+
+# continue_records DIR AUDIT_LOG: adds the later lines of this log to the records in DIR. After a failure, DIR is of no use.
+#
+# The node's user signs the backups, and could have forged the records. So the backup's database is never opened: it could
+# hold tokens, or triggers that undo revocations. The log holds neither, and a role comes only from a signed certificate.
+continue_records() {
+    [[ -f $2 && -f $1/audit.log ]] && cmp -s -n "$(stat -c %s "$1/audit.log")" "$1/audit.log" "$2" || return 1
+    # After a list with the highest possible number, the CA could sign no other.
+    jq -nRe 'all(inputs | fromjson?; (.number // 0) < 1e12)' "$2" >/dev/null 2>&1 || return 1
+    head -n "$(wc -l <"$2")" "$2" >"$1/audit.log" && on_copy "$1" crl >/dev/null 2>&1
+}
+
+# take_in_lists KIT_DIR DIR FILE…: the CA in DIR records the revocations of these files. They may be the node's user's.
+take_in_lists() {
+    local file list=$1/.list.pem
+    for file in "${@:3}"; do
+        [[ -f $file ]] || continue
+        as_owner "$file" timeout 10 head -c 8M "$file" >"$list" 2>/dev/null </dev/null || continue
+        on_copy "$2" crl --merge "$list" >/dev/null 2>&1 || [[ $(<"$scratch/reason") == --merge:* ]] || fail_step "$(<"$scratch/reason")"
+    done
+    : >"$scratch/reason"
+    on_copy "$2" crl >/dev/null
+}
+
+# revoke_open_tokens DIR: they may have been used or revoked since the copy was made.
+revoke_open_tokens() {
+    local ids id
+    ids=$(tool cx-ca token list --ca-dir "$1" --json | jq -r '.tokens[].id')
+    for id in $ids; do
+        on_copy "$1" token revoke "$id" >/dev/null
+    done
+}
+
+# ---- this host
+
+# host_value KEY [OPTION…]: of the configuration, or the default where there is none yet.
+host_value() {
+    local config=${CX_CONFIG:-/etc/caxton/config.yaml}
+    [[ -e $config ]] || config=/dev/null
+    cx-config get "$1" "${2:---raw}" --config "$config"
+}
+
+# new_ca_directory: prints ca_dir if the configuration sets it, else the directory beside cert_dir. The tools would also accept
+# one within cert_dir, but the node's user can make that.
+new_ca_directory() {
+    if [[ $(host_value ca_dir --json | jq -r .origin) == *:* ]]; then
+        host_value ca_dir
+    else
+        echo "$(dirname "$(host_value cert_dir)")/ca"
+    fi
+}
+
+# place_ca FROM TARGET: copies a CA to its directory, as the owner of that. Its key is ca.key.arriving, so it signs nothing yet.
+place_ca() {
+    local names=() name
+    for name in ca.crt ca.db audit.log crl.pem ca.key; do
+        [[ ! -f $1/$name ]] || names+=("$name")
+    done
+    renew_backup_identity
+    # shellcheck disable=SC2016 # expanded there
+    tar -c -C "$1" "${names[@]}" | tool as_owner "$2" bash -c 'set -euo pipefail
+        umask 022
+        mkdir -p "$1"
+        cd "$1"
+        rm -rf .arriving
+        mkdir -m 0700 .arriving
+        tar -x --no-same-owner -C .arriving
+        chmod 0600 .arriving/*
+        find .arriving -name ca.crt -exec chmod 0644 {} + -o -name crl.pem -exec chmod 0644 {} +
+        sync .arriving/*
+        rm -rf ca.db ca.db-wal ca.db-shm audit.log crl.pem serve
+        mv -T .arriving/ca.key ca.key.arriving
+        mv -t . .arriving/*
+        rmdir .arriving
+        sync . ..' place_ca "$2"
+}
+
+# activate_ca TARGET: from here on, the CA that place_ca has copied signs.
+activate_ca() {
+    tool mv -T "$1/ca.key.arriving" "$1/ca.key"
+    rm -f "$1/ca.key.leaving" "$1/move.json"
+    sync "$1"
+}
+
+# keep_backup_identity: tells `cx-backup keygen` that backups of this host may hold the CA's key, so the identity stays root's.
+keep_backup_identity() {
+    local keys
+    keys=$(backup_key_directory)
+    [[ -d $keys && ! -e $keys/had-ca ]] || return 0
+    echo "Backups of this host may hold the CA's key: only root may read identity.txt." >"$keys/had-ca"
+    sync "$keys"
+}
+
+# renew_backup_identity: the node's user knows the identity of this host, and must not open a backup with the CA's key. So new
+# backups are for a new identity, which is root's. The file keeps the old one, for the older backups.
+renew_backup_identity() {
+    local keys work old new
+    keys=$(backup_key_directory)
+    work=$keys/.renewal
+    [[ $EUID == 0 && -O $keys && -f $keys/identity.txt ]] || return 0
+    keep_backup_identity
+    if [[ ! -O $keys/identity.txt && ! -e $work/ready ]]; then
+        rm -rf "$work"
+        mkdir -m 0700 "$work" "$work/old"
+        install -m 0600 "$keys"/{identity,recipients}.txt "$work/old"
+        old=$(tool cx-backup keygen --output "$work/old" --json 2>/dev/null | jq -r .recipient)
+        new=$(tool cx-backup keygen --output "$work" --json 2>/dev/null | jq -r .recipient)
+        cat "$work/old/identity.txt" >>"$work/identity.txt"
+        { echo "$new" && sed "/$old/d" "$keys/recipients.txt"; } >"$work/recipients.txt"
+        chmod 0644 "$work/recipients.txt"
+        sync "$work"/*.txt
+        touch "$work/ready"
+        sync "$work"
+    fi
+    if [[ -e $work/ready ]]; then
+        [[ ! -e $work/recipients.txt ]] || mv -T "$work/recipients.txt" "$keys/recipients.txt"
+        [[ ! -e $work/identity.txt ]] || mv -T "$work/identity.txt" "$keys/identity.txt"
+        sync "$keys"
+    fi
+    rm -rf "$work"
+}
