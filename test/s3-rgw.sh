@@ -3,7 +3,7 @@
 # that keeps its data in memory. Returns when it answers. DIR is emptied first.
 #
 # It uses PORT (S3), PORT+1 and PORT+2 (monitor) and PORT+10 to PORT+40 (OSD) of 127.0.0.1. $S3_KEY and
-# $S3_SECRET are the key pair (default testkey, testsecret).
+# $S3_SECRET are the key pair (default testkey, testsecret). $S3_ADDRESS is one more address for S3.
 set -euo pipefail
 shopt -s inherit_errexit
 
@@ -56,7 +56,7 @@ paxos min wait = 0.01
 osd data = $dir/osd
 osd class dir = $(dirname "$(dpkg-query -S rados-classes/libcls_rgw.so | awk 'END {print $NF}')")
 osd objectstore = memstore
-memstore device bytes = 4294967296
+memstore device bytes = 17179869184
 osd crush chooseleaf type = 0
 osd crush update on start = false
 osd class update on start = false
@@ -66,7 +66,7 @@ osd pool default pg num = 1
 osd pool default pgp num = 1
 osd pool default pg autoscale mode = off
 rgw data = $dir/rgw
-rgw frontends = beast endpoint=127.0.0.1:$port
+rgw frontends = beast endpoint=127.0.0.1:$port${S3_ADDRESS:+ endpoint=$S3_ADDRESS:$port}
 rgw dns name = s3.localhost
 rgw thread pool size = 32
 CONF

@@ -97,11 +97,11 @@ need_installed() {
 }
 
 # bats test_tags=long
-@test "doc/disaster-recovery.md works as it stands" {
+@test "doc/backups.md works as it stands" {
     need_installed
     # These hosts make no keys and directories by themselves. test/journeys/backups.bats has one that does.
     moved="s,caxton edit backup --from -,cx-backup keygen; mkdir /srv/backups; tee /etc/caxton/policies/backup.yaml,"
-    run_page doc/disaster-recovery.md --nodes 1 --no-watch
+    run_page doc/backups.md --nodes 1 --no-watch
 }
 
 # bats test_tags=long

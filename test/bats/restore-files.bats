@@ -155,7 +155,7 @@ state() {
     content_at() {
         TZ=EET-2 bring --quiet --at "$@" --target out >.restored && cat "out$W/src/a"
     }
-    at=$(grep -o -m 1 -- "--at '[^']*'" "$CX_ROOT/doc/disaster-recovery.md" | cut -d "'" -f 2)
+    at=$(grep -o -m 1 -- "--at '[^']*'" "$CX_ROOT/doc/backups.md" | cut -d "'" -f 2)
     assert_equal "$(content_at "${at/2026/2025}")" '2025-12-01 09:30'
     assert_equal "$(content_at 2025-12-01T12:00:00Z)" '2025-12-01 10:30'
     assert_equal "$(content_at 2025-12-01)" '2025-12-01 10:30'

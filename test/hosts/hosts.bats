@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What a new user does on three empty Debian machines: the blocks of doc/install.md and disaster-recovery.md, as they stand. Runs only by name
+# What a new user does on three empty Debian machines: the blocks of doc/install.md and backups.md, as they stand. Runs only by name
 # (scripts/test package hosts), as root, and needs a Debian mirror. $CX_DEBIAN: bookworm, or trixie (the default).
 
 load ../bats/common
@@ -96,11 +96,11 @@ END
 
 @test "hosts: backups have their timer, and the first one has everything, also the CA" {
     local number
-    page=disaster-recovery follow node-1 "A nightly backup" 1
+    page=backups follow node-1 "A nightly backup" 1
     for number in 1 2 3; do
         run on "node-$number" systemctl is-active cx-backup.timer
         assert_output active
-        page=disaster-recovery follow "node-$number" "A nightly backup" 2
+        page=backups follow "node-$number" "A nightly backup" 2
         output=$(tail -n 1 <<<"$output") # of the list
         assert_json '[.count, .backups[0].state, (.backups[0].missing_count // 0)]' '[1,"complete",0]'
     done

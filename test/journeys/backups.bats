@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# doc/disaster-recovery.md, the shipped descriptions and the recipe for PostgreSQL: data is written, saved by the timers' own units,
+# doc/backups.md, the shipped descriptions and the recipe for PostgreSQL: data is written, saved by the timers' own units,
 # destroyed and restored, and read again without cx.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
 
-page=doc/disaster-recovery.md
+page=doc/backups.md
 recipe="A nightly dump of PostgreSQL to S3"
 
 setup_file() {
@@ -59,7 +59,7 @@ AGENT
 @test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {
     follow node-1 "$page" "A nightly backup" 2
     follow node-1 "$page" "Does it work?"
-    follow node-1 "$page" "Keep the keys elsewhere"
+    follow node-1 doc/disaster-recovery.md "What to keep" 2
     # age reads a passphrase only from a terminal.
     on node-1 bash -ec 'cd /home/ops && mkdir /root/kit && script -qec "age -d -o /root/kit.tar recovery-kit.age" /dev/null <passphrase
         tar -xf /root/kit.tar -C /root/kit && cmp "$(find /root/kit -name identity.txt)" /etc/caxton/backup/identity.txt'
