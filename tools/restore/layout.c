@@ -259,7 +259,8 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     if (job->target != NULL)
         return lay_out_target(job, err);
     if (job->service != NULL)
-        return lay_out_service(job, err) && check_places(job, err);
+        return (names->count > 0 && !cx_list_has(names, cx_manifest_files)) ||
+               (lay_out_service(job, err) && check_places(job, err));
     if (cx_list_has(&job->components, "configuration")) {
         add_place(job, config->path[0] != '\0' ? config->path : "/etc/caxton/config.yaml",
                   find_config(job), true);

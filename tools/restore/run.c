@@ -314,8 +314,10 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
                              json_t *loaded, bool *started, size_t *discarded, cx_err *err)
 {
     CX_AUTO(restore_remove_scratch) char *streams = NULL;
+    bool wants_streams =
+        option->components.count == 0 || cx_list_has(&option->components, cx_manifest_streams);
 
-    return (job->service == NULL || job->glob != NULL ||
+    return (job->service == NULL || job->glob != NULL || !wants_streams ||
             restore_fetch_streams(job, &streams, err)) &&
            (job->place_count == 0 || restore_folders(run, option, job, started, err)) &&
            (streams == NULL ||

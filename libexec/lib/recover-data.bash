@@ -1,0 +1,113 @@
+# recover-data.bash: puts the files, the data and the services of a lost host back; sourced by recover after procedure.bash.
+#
+#   restore_host_files   once config.yaml is written: local policies and secrets, and the programs of agents
+#   restore_node_data    before the node first starts: agents, their state and their messages
+#   restore_services     once the host uses the cluster's settings: local descriptions, and each service with its certificate
+#
+# Each adds JSON lines to $scratch/restored, {what, id, from}, and to $scratch/missing, {what, reason, command}. They change
+# nothing in a dry run, and can run again: what they finish leaves `pending` in the file $recovering, and is never restored
+# twice. They add "files" and "certificate NAME" to `pending` while those are missing, and keep their progress in `done`.
+# Only restore_node_data ends the script when it fails.
+#
+# The user caxton of the lost host could sign any backup. So what root would run or obey comes back only after a person
+# has confirmed it, or with --yes. A service's files go only where its description on this host says.
+#
+# The caller sets the variables below, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+export -n recovering      # CONFIG.recovering, whose `repo` and `trusted_key` work in this run; in a dry run, a draft of it
+export -n old_host        # the component `configuration` of the node's backup, restored: it has config/. May be missing
+export -n kit_dir         # the opened kit
+export -n backup_identity # the file that opens the backups
+export -n backup_cluster  # the cluster's name
+export -n recover_line    # the command that runs this recovery again
+declare -a known_packages # files with versions of the cluster's settings, verified or not
+declare -a backup_options # see choose_backup
+export -n backup_id="" backup_repo=""
+
+# shellcheck source=recover-files.bash
+source "${BASH_SOURCE[0]%/*}/recover-files.bash"
+# shellcheck source=recover-services.bash
+source "${BASH_SOURCE[0]%/*}/recover-services.bash"
+
+# ---- progress and results
+
+# is_listed pending|done NAME
+is_listed() {
+    jq -e --arg list "$1" --arg name "$2" 'any(.[$list][]?; . == $name)' "$recovering" >/dev/null
+}
+
+# note_progress FILTER NAME: changes $recovering by a jq filter, in which NAME is $name.
+note_progress() {
+    ((${#dry[@]} == 0)) || return 0
+    jq -c --arg name "$2" "$1" "$recovering" >"$recovering.new"
+    chmod 0644 "$recovering.new"
+    sync "$recovering.new"
+    mv -T "$recovering.new" "$recovering"
+    sync "$(dirname "$recovering")"
+}
+
+# shellcheck disable=SC2016 # variables of jq
+note_pending() {
+    note_progress '.pending = (.pending - [$name] + [$name])' "$1"
+}
+
+# shellcheck disable=SC2016 # variables of jq
+note_done() {
+    note_progress '.pending -= [$name] | .done = ((.done // []) - [$name] + [$name])' "$1"
+}
+
+# add_restored WHAT: it came from the backup that choose_backup has chosen.
+add_restored() {
+    jq -nc --arg what "$1" --arg id "$backup_id" --arg from "${backup_repo%%\?*}" '{what: $what, id: $id, from: $from}' >>"$scratch/restored"
+}
+
+# add_missing WHAT REASON COMMAND
+add_missing() {
+    jq -nc --arg what "$1" --arg reason "$2" --arg command "$3" '{what: $what, reason: $reason, command: $command}' >>"$scratch/missing"
+}
+
+# ---- backups
+
+# choose_backup NAME: sets backup_id, backup_repo and backup_options to the pinned backup of that name; "" is the node's own.
+# False if there is none.
+choose_backup() {
+    local node_id key
+    { read -r backup_id && read -r backup_repo && read -r key && read -r node_id; } < <(jq -r --arg name "$1" \
+        '.node_id as $node | first(.backups[] | select((.name // "") == $name)) | .id, .repo, .trusted_key, $node' "$recovering") || return 1
+    backup_options=("$backup_id" --repo "$backup_repo" --cluster "$backup_cluster" --node-id "$node_id"
+        --identity "$backup_identity" --trusted-key "$key" --json)
+}
+
+# restore_chosen OPTION…: runs cx-restore on the chosen backup. Its result is in $scratch/restore.json.
+restore_chosen() {
+    answer cx-restore run "${backup_options[@]}" --quiet "$@" >"$scratch/restore.json" 2>/dev/null
+}
+
+# report_losses WHAT: names what the last restore could not bring back as it was.
+report_losses() {
+    local loss
+    while IFS= read -r loss; do
+        add_missing "$1" "$loss" "compare the files with what the host needs: backup $backup_id has no more"
+    done < <(jq -r '(select(.missing_count > 0) | "\(.missing_count) files could not be read when the backup was made"),
+        (select(.verified | not) | "a database was damaged before the backup was made")' "$scratch/restore.json")
+    jq -r --arg what "$1" 'select(.withheld_count > 0) | "\($what): \(.withheld_count) files have fewer rights than in the backup, such as "
+        + (.withheld[0] | "\(.path | tojson): \(.reason)")' "$scratch/restore.json" | while IFS= read -r loss; do say "$loss"; done
+}
+
+restore_node_data() {
+    touch "$scratch"/{restored,missing}
+    is_listed pending node || return 0
+    if ! choose_backup ""; then
+        add_missing node "the storage has no backup of this node" "deploy its agents again: cx-agents deploy FILE"
+    elif ((${#dry[@]})); then
+        add_restored node
+    else
+        restore_chosen --no-services || fail_step "the node's data can't be restored: $(<"$scratch/reason")"
+        report_losses node
+        add_restored node
+    fi
+    note_done node
+}

@@ -1,0 +1,194 @@
+# recover-files.bash: the files of a lost host that are neither the node's data nor a service's; sourced by recover-data.bash.
+#
+# Each file comes back without a question, waits for the descriptions, or needs a confirmation. A file that the new host has
+# stays as it is.
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # recover-data.bash declares the variables
+
+doubtful=() # names in the backup, below config/, that need a confirmation
+declare -A demands_of=()
+
+config_home() {
+    dirname "${CX_CONFIG:-/etc/caxton/config.yaml}"
+}
+
+# place_of NAME: prints where the file config/NAME of the backup belongs.
+place_of() {
+    case $1 in
+        elsewhere/*) echo "${1#elsewhere}" ;;
+        policies/*) echo "$(cx-config get policy_dir --raw 2>/dev/null || echo "$(config_home)/policies")/${1#*/}" ;;
+        *) echo "$(config_home)/$1" ;;
+    esac
+}
+
+# list_old_files: prints the names of the regular files that this host lacks. What a recovery makes anew is left out, however
+# the backup spells its path.
+list_old_files() {
+    local name path closed data key closed_paths=()
+    [[ -d $old_host/config && ! -L $old_host/config ]] || return 0
+    for key in cert_dir ca_dir log_dir run_dir data_dir; do
+        data=$(cx-config get "$key" --raw 2>/dev/null) || continue
+        [[ $(config_home)/ == "$data"/* ]] || closed_paths+=("$data")
+    done
+    [[ -z $data ]] || closed_paths+=("$data"-{settings,services})
+    closed_paths+=("$(config_home)"/{backup,ca,certs})
+    while IFS= read -r name; do
+        path=$(place_of "$name")
+        [[ $name != cluster-settings/* && $path != "${CX_CONFIG:-/etc/caxton/config.yaml}"* ]] || continue
+        [[ $name != elsewhere/* || $path != "$(config_home)"/* ]] || continue
+        for closed in "${closed_paths[@]}"; do
+            [[ $path != "$closed"/* ]] || continue 2
+        done
+        if [[ ! -e $path && ! -L $path ]] || { [[ $path == /etc/default/cx ]] && ! cmp -s "$old_host/config/$name" "$path"; }; then
+            echo "$name"
+        fi
+    done < <(LC_ALL=C find "$old_host/config" -type f ! -path '*[[:cntrl:]]*' -printf '%P\n' | sort)
+}
+
+# put_file NAME: a secret keeps its owner and its ACL. A file in the directory of another user is written by that user. Any
+# other file that cx obeys becomes root's, so that the backup can't leave it open to later changes.
+put_file() {
+    local from=$old_host/config/$1 path temp owner
+    path=$(place_of "$1")
+    temp=${path%/*}/.${path##*/}.cx-recover
+    if ((${#dry[@]})); then
+        :
+    elif belongs_to_others "${path%/*}" && [[ $owner != 0:* ]]; then
+        # shellcheck disable=SC2016 # expanded there
+        as_owner "${path%/*}" sh -c 'mkdir -p "${1%/*}" && umask 077 && cat >"$2" && chmod "$3" "$2" && sync "$2" && mv -T "$2" "$1"' \
+            put_file "$path" "$temp" "$(stat -c %a "$from")" <"$from" || return
+    else
+        (umask 022 && mkdir -p "${path%/*}") &&
+            cp --remove-destination --preserve=mode,ownership,timestamps -T "$from" "$temp" && chmod ug-s,go-w "$temp" || return
+        if [[ $1 == @(policies|services|files)/* || $1 == release.pub || -x $temp ]] || is_plain_program "$path"; then
+            chown "$EUID" "$temp" || return
+        fi
+        sync "$temp" && mv -T "$temp" "$path" && sync "${path%/*}" || return
+    fi
+    add_restored "file $path"
+}
+
+put_files() {
+    local name
+    for name; do
+        put_file "$name" 2>"$scratch/stderr" ||
+            lack_file "$name" "it can't be written: $(tail -n 1 "$scratch/stderr")" "$recover_line"
+    done
+}
+
+# lack_file NAME REASON COMMAND
+lack_file() {
+    add_missing "file $(place_of "$1")" "$2" "$3"
+    touch "$scratch/lacks-files"
+}
+
+# is_plain_program PATH: true where root runs nothing by itself. /usr/local/bin is first in root's PATH, /opt/caxton in that
+# of the units, and a name with a dot may be the settings of a home directory.
+is_plain_program() {
+    [[ $1 == /@(opt|srv|usr/local/libexec)/* && $1 != /opt/caxton/* && $1 != */.* && $(realpath -m "$1") == "$1" ]]
+}
+
+# list_policy_demands NAME: prints the commands of a policy, and its paths other than those of secrets and of the storage.
+list_policy_demands() {
+    local name=${1#policies/}
+    cx-config policy "${name%.yaml}" --file "$old_host/config/$1" --json --config /dev/null 2>/dev/null |
+        jq -er --arg home "$(config_home)/" --slurpfile state "$recovering" 'del(.source, .overrides)
+        | [(.. | .command? | arrays | tojson),
+           (del(.. | .command?) | .. | strings | select(startswith("/"))
+            | select(ltrimstr($home) | test("^(secrets/)?[^/]+$") | not)
+            | select(test("^/var/lib/caxton-settings/current/secrets/[^/]+$|^/dev/secrets/[^/]+$") | not)
+            | select(IN($state[0].backups[].repo) | not) | tojson)] | unique | join(", ")' || echo "cx can't read it"
+}
+
+# is_harmless NAME: true for a secret, a policy without demands, and the program of an agent at a plain path.
+is_harmless() {
+    case $1 in
+        elsewhere/*) is_plain_program "${1#elsewhere}" && ! belongs_to_others "$(dirname "${1#elsewhere}")" ;;
+        policies/*)
+            demands_of[$1]=$(list_policy_demands "$1")
+            [[ -z ${demands_of[$1]} ]]
+            ;;
+        release.pub | secrets/*/*) false ;;
+        secrets/*) [[ ! -x $old_host/config/$1 ]] ;;
+        */*) false ;;
+        *) [[ ! -x $old_host/config/$1 ]] ;;
+    esac
+}
+
+# confirm_files: lists the doubtful files, and restores them if a person agrees.
+confirm_files() {
+    local name reply=n is_asked=false
+    ((${#doubtful[@]})) || return 0
+    ${option[yes]} || ((${#dry[@]})) || [[ ! -t 0 || ! -t 2 ]] || is_asked=true
+    say "root would run or obey these files of backup $backup_id. Whoever had broken into the lost host could have forged them:"
+    for name in "${doubtful[@]}"; do
+        echo "  $(place_of "$name")${demands_of[$name]:+: ${demands_of[$name]}}" >&2
+        [[ $name != @(services/*|elsewhere/etc/default/cx) ]] ||
+            LC_ALL=C sed '/^ *#/d; /^$/d; s/[^[:print:]]/?/g; s/^/      /' "$old_host/config/$name" >&2
+    done
+    ! $is_asked || read -rp "Restore them? To read them first, look into $old_host/config. [y/N] " reply || echo >&2
+    if ${option[yes]} || [[ $reply == [yY]* ]]; then
+        put_files "${doubtful[@]}"
+    else
+        for name in "${doubtful[@]}"; do
+            lack_file "$name" "root would run or obey it, and nobody has confirmed it${demands_of[$name]:+: ${demands_of[$name]}}" "$recover_line --yes"
+        done
+    fi
+    doubtful=()
+}
+
+# is_for_services NAME: true for a description, and for a file that some description may name. It is judged when the
+# cluster's settings are verified.
+is_for_services() {
+    local package
+    [[ $1 != @(services|files)/* ]] || return 0
+    [[ $1 != @(policies|secrets)/* ]] || return 1
+    if [[ ! -e $scratch/described ]]; then
+        for package in "${known_packages[@]}"; do
+            jq -r '.files | to_entries[] | select(.key | test("^(services|files)/")).value | @base64d' "$package" 2>/dev/null || true
+        done >"$scratch/described"
+        find "$old_host/config" -type f -regex '.*/config/\(cluster-settings/\)?services/[^/]*' -exec cat {} + >>"$scratch/described"
+    fi
+    grep -qaF -- "$(place_of "$1")" "$scratch/described"
+}
+
+restore_host_files() {
+    local name names=()
+    touch "$scratch"/{restored,missing}
+    ! is_listed "done" files && choose_backup "" || return 0
+    note_pending files
+    mapfile -t names < <(list_old_files)
+    for name in "${names[@]}"; do
+        if is_for_services "$name"; then
+            continue
+        elif is_harmless "$name"; then
+            put_files "$name"
+        else
+            doubtful+=("$name")
+        fi
+    done
+    confirm_files
+}
+
+# restore_described_files: the files that restore_host_files has left. A description that this host has already decides
+# about its certificate's files, and about the files that come with the service's backup.
+restore_described_files() {
+    local name names=() path
+    ! is_listed "done" files && choose_backup "" || return 0
+    read_descriptions
+    mapfile -t names < <(list_old_files)
+    for name in "${names[@]}"; do
+        is_for_services "$name" || continue
+        path=$(place_of "$name")
+        if jq -e --arg path "$path" --slurpfile state "$recovering" 'any(.services[] | select(.name | IN($state[0].backups[].name))
+            | .backup.paths[]? | rtrimstr("/"); . as $top | $path + "/" | startswith($top + "/"))' "$scratch/services.json" >/dev/null; then
+            continue
+        elif jq -e --arg path "$path" 'any(.services[].certificate // {} | .certificate, .key, .ca, .crl; . == $path)' "$scratch/services.json" >/dev/null; then
+            put_files "$name"
+        else
+            doubtful+=("$name")
+        fi
+    done
+    confirm_files
+    [[ -e $scratch/lacks-files ]] || note_done files
+}
