@@ -1,0 +1,86 @@
+# recover-kit.bash: opens a recovery kit, and reads the backup storage with it; sourced after procedure.bash. It changes nothing
+# on the host. It reads the options kit, passphrase_file, repo, credentials_file, identity, trusted_key, node_id and at.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+export -n kit_dir="" # the opened kit
+
+# keep_scratch_in_memory: moves $scratch to a tmpfs, so that no secret in it reaches a disk, and removes what a killed run
+# has left there.
+keep_scratch_in_memory() {
+    local directory lock
+    for directory in /dev/shm /run ${XDG_RUNTIME_DIR:+"$XDG_RUNTIME_DIR"} ""; do
+        [[ -w $directory && $(stat -f -c %T "$directory") == @(tmpfs|ramfs) ]] && break
+    done
+    [[ -n $directory ]] || give_up unavailable "there is no tmpfs, and the kit's keys must not reach a disk" "mount -t tmpfs tmpfs /dev/shm"
+    rm -rf "$scratch"
+    scratch=$(mktemp -d "$directory/cx-procedure-XXXXXX")
+    write_pid "$scratch/pid.new"
+    exec {lock}<"$scratch/pid.new"
+    flock "$lock"
+    mv "$scratch/pid.new" "$scratch/pid"
+    TMPDIR=$directory remove_dead_scratch
+}
+
+# open_kit: sets kit_dir, and writes the kit's inventory to $scratch/kit.json. A tool that fails ends the script with its error.
+open_kit() {
+    local passphrase
+    [[ -n ${option[kit]} ]] || give_up usage "--kit is missing" "the file that cx-backup kit has made"
+    [[ -r ${option[kit]} ]] || give_up not_found "--kit: ${option[kit]} can't be read"
+    keep_scratch_in_memory
+    kit_dir=$scratch/kit
+    if [[ -z ${option[passphrase_file]} ]]; then
+        [[ -t 0 ]] || give_up usage "the kit's passphrase is missing" "--passphrase-file FILE, or run this on a terminal"
+        IFS= read -rsp "passphrase of the kit: " passphrase || true
+        echo >&2
+        option[passphrase_file]=$scratch/passphrase
+        (umask 077 && printf '%s\n' "$passphrase" >"$scratch/passphrase")
+    fi
+    cx-backup kit open --passphrase-file "${option[passphrase_file]}" --output "$kit_dir" --json -- "${option[kit]}" >"$scratch/kit.json"
+}
+
+kit_value() {
+    jq -r --arg key "$1" '.[$key] // ""' "$scratch/kit.json"
+}
+
+# list_repos: prints the destinations, with the credentials to use.
+list_repos() {
+    local file=""
+    if [[ -n ${option[credentials_file]} ]]; then
+        file=$scratch/credentials # a plain path, which can stand in a URL
+        install -m 0600 "${option[credentials_file]}" "$file"
+    fi
+    jq -r --arg repo "${option[repo]}" --arg file "$file" '
+        def credentials: capture("[?&]credentials_file=(?<path>[^&]*)").path;
+        def with($path): sub("&credentials_file=[^&]*"; "") | sub("\\?credentials_file=[^&]*&?"; "?") | rtrimstr("?")
+            | . + (if contains("?") then "&" else "?" end) + "credentials_file=" + $path;
+        ([.repos[] | credentials] | first) as $of_kit
+        | if $repo == "" then .repos[] else $repo end
+        | if startswith("s3://") | not then .
+          elif $file != "" then with($file)
+          elif $repo != "" and $of_kit and ([credentials] == []) then with($of_kit)
+          else . end' "$scratch/kit.json"
+}
+
+# survey_storage: writes what `cx-backup survey` finds to $scratch/survey.json. The files that it names are in $scratch/survey.
+survey_storage() {
+    local name repo repos words=()
+    for name in credentials_file identity trusted_key; do
+        [[ -z ${option[$name]} || -r ${option[$name]} ]] || give_up not_found "--${name//_/-}: ${option[$name]} can't be read"
+    done
+    repos=$(list_repos)
+    [[ -n $repos ]] || give_up not_found "the kit does not say where the backups are" "name the place with --repo DEST"
+    while IFS= read -r repo; do words+=(--repo "$repo"); done <<<"$repos"
+    [[ -z ${option[at]} ]] || words+=(--at "${option[at]}")
+    [[ -z ${option[identity]} ]] || { echo && cat "${option[identity]}"; } >>"$kit_dir/identity.txt"
+    if [[ -n ${option[trusted_key]} ]]; then
+        [[ -n ${option[node_id]} ]] || give_up usage "--trusted-key needs --node-id" "the key is that of one host"
+        words+=(--trusted-key "${option[trusted_key]}" --node-id "${option[node_id]}")
+    fi
+    mkdir -p "$scratch/survey"
+    cx-backup survey --kit-dir "$kit_dir" --output "$scratch/survey" "${words[@]}" --json >"$scratch/survey.json"
+    while IFS= read -r repo; do
+        say "a destination is unavailable, and may have newer backups: $repo"
+    done < <(jq -r '.unreachable[].reason' "$scratch/survey.json")
+}
