@@ -20,6 +20,8 @@ extern const cx_command config_opt_in;
 extern const cx_command config_opt_out;
 extern const cx_command config_follow;
 extern const cx_command config_sync;
+extern const cx_command config_adopt;
+extern const cx_command config_start_epoch;
 
 /* The node's configuration; the default file may be missing, one that was named may not. */
 CX_MUST_CHECK bool config_load(const cx_run *run, cx_config **config, cx_err *err);

@@ -51,6 +51,7 @@ bool lock_open(const cx_run *run, const lock_place *place, lock_scope *scope, cx
 void lock_close(lock_scope *scope)
 {
     cx_api_nodes_free(&scope->nodes);
+    cx_list_free(&scope->unlisted);
     cx_api_close(&scope->api);
     cx_config_free(&scope->config);
 }
@@ -228,6 +229,23 @@ static void add_answer(const json_t *answer, const char *node_id, json_t *leases
     }
 }
 
+/* Gossip forgets a member that is down, but the nodes count it until it is removed. */
+static void note_unlisted(lock_scope *scope, const json_t *answer)
+{
+    size_t at;
+    json_t *name;
+
+    json_array_foreach (json_object_get(answer, "counted_nodes"), at, name) {
+        const char *node_id = json_string_value(name);
+        bool is_known = node_id == NULL || cx_list_has(&scope->unlisted, node_id);
+
+        for (size_t i = 0; i < scope->nodes.count && !is_known; i++)
+            is_known = strcmp(cx_api_node_name(&scope->nodes.items[i]), node_id) == 0;
+        if (!is_known)
+            cx_list_add(&scope->unlisted, node_id);
+    }
+}
+
 static int by_name(const void *a, const void *b)
 {
     const json_t *const *left = a, *const *right = b;
@@ -273,6 +291,7 @@ bool lock_gather(lock_scope *scope, int64_t timeout_ms, json_t **leases, json_t 
         votes[i] =
             (cx_lease_vote){.kind = CX_VOTE_GRANTED, .expected = cx_api_count(answer, "expected")};
         add_answer(answer, text_of(answer, "node_id"), found);
+        note_unlisted(scope, answer);
     }
     scope->expected = cx_claim_expected(scope->expected, votes, scope->nodes.count);
     json_array_foreach (found, at, lease) {

@@ -27,6 +27,7 @@ typedef struct lock_scope {
     cx_api *api;
     cx_api_nodes nodes;
     int64_t expected; /* nodes of the cluster */
+    cx_list unlisted; /* of these, those that are not among `nodes`; lock_gather finds them */
 } lock_scope;
 
 CX_MUST_CHECK bool lock_open(const cx_run *run, const lock_place *place, lock_scope *scope,

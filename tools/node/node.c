@@ -291,6 +291,7 @@ static bool open_storage(node_self *node, cx_err *err)
                                       .tls = node->tls,
                                       .audit = node->audit,
                                       .data_dir = node->data_dir,
+                                      .config_path = node->config->path,
                                       .node_id = node->config->node_id,
                                       .bootstrap_expect = node->config->bootstrap_expect,
                                       .has_seeds = has_other_seeds(node->config),

@@ -178,9 +178,17 @@ bool follow_take(const follow_request *request, json_t **answer, cx_err *err)
 bool follow_verify(const cx_config *config, const settings_version *version, cx_err *err)
 {
     CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    CX_AUTO(cx_json_free) json_t *current = cx_settings_current(config);
 
-    return settings_trust_open(config, &trust, err) &&
-           settings_version_verify(version, trust, config->cluster, cx_wall_ms(), err);
+    if (!settings_trust_open(config, &trust, err) ||
+        !settings_version_verify(version, trust, config->cluster, cx_wall_ms(), err))
+        return false;
+    /* An epoch begins without a majority, so an owner's word alone is not enough. */
+    return version->epoch <= cx_settings_rank_of(current).epoch ||
+           own_countersigner(config, version) != NULL ||
+           cx_fail(err, CX_PERMISSION,
+                   "version %" PRId64 " is of a new epoch, and the CA has not countersigned it",
+                   version->number);
 }
 
 bool follow_apply(const follow_request *request, settings_version *version, bool *changed,

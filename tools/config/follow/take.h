@@ -8,7 +8,7 @@
  * before. EXISTS: the version in force is newer. */
 follow_handler follow_take;
 
-/* Whether this host may take the version, by the trust that root has pinned. */
+/* Whether this host may take the version, by the trust that root has pinned. A higher epoch needs the CA's countersignature. */
 CX_MUST_CHECK bool follow_verify(const cx_config *config, const settings_version *version,
                                  cx_err *err);
 /* Verifies a whole version and puts it in force. *changed is set if it was not in force before. A version that is valid, but

@@ -106,7 +106,7 @@ static bool compare_with_newest(struct publication *publication, const char *par
     CX_AUTO(cx_free) char *number = cx_format("%lld", (long long)base->number);
 
     publication->target = base;
-    publication->needs_version = json_array_size(changes) > 0 || !survey->is_newest_valid;
+    publication->needs_version = json_array_size(changes) > 0 || !survey->is_newest_valid || publication->change->starts_epoch;
     return !publication->needs_version || strcmp(parent, base->id) == 0 ||
            strcmp(parent, number) == 0 || fail_conflict(publication, parent, err);
 }
@@ -123,7 +123,7 @@ static size_t count_majority(const settings_survey *survey, size_t expected)
 }
 
 /* Without the CA, hosts still take the version from a valid owner, and get the countersignature later. */
-static bool countersign(const settings_survey *survey, settings_version *version, cx_err *err)
+static bool countersign(const settings_survey *survey, settings_version *version, bool is_needed, cx_err *err)
 {
     json_t *countersignature = NULL;
 
@@ -131,7 +131,7 @@ static bool countersign(const settings_survey *survey, settings_version *version
                                    json_object_get(version->package, "order"), NULL,
                                    &countersignature, err))
         return json_object_set_new(version->package, "countersignature", countersignature) == 0;
-    if (err->code == CX_REVOKED || err->code == CX_PERMISSION || err->code == CX_INTERRUPTED)
+    if (is_needed || err->code == CX_REVOKED || err->code == CX_PERMISSION || err->code == CX_INTERRUPTED)
         return cx_wrap(err, "the CA does not countersign the version");
     cx_remark(survey->run, "the CA has not countersigned the version; hosts ask it later: %s",
               err->message);
@@ -145,6 +145,7 @@ static bool sign_next(struct publication *publication, int64_t fence, cx_err *er
                                   .parent = &publication->base,
                                   .files = publication->change->files,
                                   .lease_fence = fence,
+.starts_epoch = publication->change->starts_epoch,
                                   .by = survey->person.name,
                                   .message = publication->change->message,
                                   .at_ms = cx_wall_ms(),
@@ -153,7 +154,7 @@ static bool sign_next(struct publication *publication, int64_t fence, cx_err *er
 
     publication->target = &publication->next;
     return settings_version_make(&draft, &publication->next, err) &&
-           countersign(survey, &publication->next, err);
+           countersign(survey, &publication->next, draft.starts_epoch, err);
 }
 
 static void on_sent(json_t **answer, const cx_err *error, void *arg)
@@ -166,12 +167,12 @@ static void on_sent(json_t **answer, const cx_err *error, void *arg)
         delivery->error = *error;
 }
 
-/* On the lease's loop, so that the lease is renewed however long a host takes. Returns how many have saved the version. */
-static size_t send_version(struct publication *publication, cx_lease_client *lease)
+/* Returns how many have saved the version. On a lease's loop, the lease is renewed however long a host takes. */
+static size_t send_version(struct publication *publication, struct event_base *loop)
 {
     const settings_survey *survey = publication->survey;
     CX_AUTO(cx_http_loop_close)
-    cx_http_loop *http = cx_http_loop_open(cx_lease_loop(lease), PARALLEL_MAX);
+    cx_http_loop *http = cx_http_loop_open(loop, PARALLEL_MAX);
     size_t saved = 0;
 
     for (size_t i = 0; i < survey->count; i++) {
@@ -187,7 +188,7 @@ static size_t send_version(struct publication *publication, cx_lease_client *lea
     }
     for (size_t i = 0; i < survey->count; i++) {
         while (publication->deliveries[i].is_sending && !cx_interrupted())
-            event_base_loop(cx_lease_loop(lease), EVLOOP_ONCE);
+            event_base_loop(loop, EVLOOP_ONCE);
         saved += publication->deliveries[i].is_saved;
     }
     return saved;
@@ -223,7 +224,7 @@ static bool publish_under_lease(struct publication *publication, cx_lease_client
         !cx_lease_tend(lease, err))
         return false;
 
-    size_t saved = send_version(publication, lease);
+    size_t saved = send_version(publication, cx_lease_loop(lease));
 
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED,
@@ -264,6 +265,20 @@ static bool publish_in_turn(struct publication *publication, const char *parent,
 
     (void)!cx_lease_release(lease, &ignored); /* else it runs out by itself */
     return is_done;
+}
+
+static bool publish_epoch(struct publication *publication, const char *parent, cx_err *err)
+{
+    struct event_base *loop;
+
+    publication->deliveries = cx_alloc(publication->survey->count, sizeof *publication->deliveries);
+    if (!compare_with_newest(publication, parent, err) || !sign_next(publication, 0, err))
+        return false;
+    if ((loop = event_base_new()) == NULL)
+        return cx_fail(err, CX_INTERNAL, "can't create an event loop");
+    send_version(publication, loop);
+    event_base_free(loop);
+    return !cx_interrupted() || cx_fail(err, CX_INTERRUPTED, "interrupted: run this again");
 }
 
 /* Whether the host uses the version, or one that was applied after it. */
@@ -365,6 +380,6 @@ bool settings_publish(cx_run *run, settings_survey *survey, const settings_chang
 
     if (run->dry_run || settings_survey_voters(survey) == 0)
         return compare_with_newest(&publication, parent, err) && print_result(&publication, err);
-    return publish_in_turn(&publication, parent, err) && wait_for_use(&publication, err) &&
+    return (change->starts_epoch ? publish_epoch : publish_in_turn)(&publication, parent, err) && wait_for_use(&publication, err) &&
            print_result(&publication, err);
 }

@@ -1,7 +1,10 @@
 /* Publishing: makes files the next version of the settings, for `apply` and `rollback`.
  *
  * Under the lease `settings`, the newest version is read from a majority of the nodes that have opted in, and the next
- * one is written to a majority. Two majorities share a node, so no apply overlooks one that has succeeded. */
+ * one is written to a majority. Two majorities share a node, so no apply overlooks one that has succeeded.
+ *
+ * A cluster that has lost its majority starts an epoch instead: without the lease, the hosts that are there get a version
+ * that outranks whatever the lost hosts may have. */
 #pragma once
 
 #include "survey.h"
@@ -11,6 +14,7 @@ typedef struct settings_change {
     const char
         *parent; /* number or id of the version that was changed; NULL: the survey's newest */
     const char *message; /* NULL: none */
+    bool starts_epoch;
 } settings_change;
 
 /* The survey is an owner's, and has asked once. Waits until every living host uses the version, and prints the command's

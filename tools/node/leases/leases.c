@@ -266,6 +266,7 @@ bool node_leases_open(const node_leases_options *options, node_leases **result, 
                                                      .bootstrap_expect = options->bootstrap_expect,
                                                      .has_seeds = options->has_seeds,
                                                      .data_dir = options->data_dir,
+ .config_path = options->config_path,
                                                      .known = on_known,
                                                      .counted = on_counted,
                                                      .arg = leases},
@@ -312,6 +313,7 @@ bool node_leases_counts(const node_leases *leases, const char *node_id)
 void node_leases_input(node_leases *leases, const cx_lease_event *event, node_leases_done *done,
                        void *arg)
 {
+    int64_t least_fence = node_recovery_least_fence(leases->recovery);
     cx_lease_answer answer;
     lease_job *job;
     cx_err err;
@@ -332,6 +334,8 @@ void node_leases_input(node_leases *leases, const cx_lease_event *event, node_le
 
     job->result = (node_lease_result){
         .outcome = answer.outcome, .last_fence = answer.last_fence, .confirmed = answer.confirmed};
+    if (event->kind == CX_LEASE_CLAIM && answer.last_fence < least_fence)
+        job->result.last_fence = least_fence;
     if (answer.lease != NULL)
         job->result.lease = cx_lease_copy(answer.lease);
     job->forgotten = answer.forgotten;

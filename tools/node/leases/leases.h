@@ -17,7 +17,7 @@ typedef struct node_leases_options {
     node_storage *storage;
     cx_tls *tls;
     node_audit *audit; /* told of leases that expire */
-    const char *data_dir, *node_id;
+    const char *data_dir, *config_path, *node_id;
     int64_t bootstrap_expect;   /* the least number of nodes that the cluster counts as */
     bool has_seeds;             /* other nodes are named in the configuration */
     void (*counted)(void *arg); /* see node_recovery_nodes; told from the loop */

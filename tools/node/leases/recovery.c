@@ -18,6 +18,7 @@
 enum {
     LOOK_MS = 1000,
     MS_PER_MINUTE = 60000,
+    FENCE_FILE_MAX = 1024,
     ASK_AGAIN_MS = 60000, /* whether others know a farewell that is missing here */
     LEAVING_MS = 30000, /* gossip may still tell of a node that said farewell as if it were there */
 };
@@ -27,6 +28,7 @@ struct node_recovery {
     cx_recovery *core;
     int64_t file;    /* tells leases.db from a copy of it */
     int64_t counted; /* of a version that kept a number only; 0: the nodes are known */
+    int64_t least_fence;
     bool changed;    /* the others told what this node did not know */
     bool saving, warned;
     node_hearsay *hearsay;
@@ -76,7 +78,9 @@ static bool set_number(cx_db *db, const char *name, int64_t value, cx_err *err)
 
 typedef struct member_job {
     node_job job;
-    char *node_id; /* NULL: the number of 0.1.0 is done with */
+    char *node_id; /* NULL: it saves `number` under `name` */
+    const char *name;
+    int64_t number;
     int64_t birth;
     bool gone;
     json_t *answer;
@@ -90,7 +94,7 @@ static bool save_work(node_storage *storage, node_job *base, cx_err *err)
     cx_db *db = node_storage_db(storage, NODE_LEASES_DB);
 
     if (job->node_id == NULL)
-        return set_number(db, "members", 0, err);
+        return set_number(db, job->name, job->number, err);
     return cx_db_run(db, "INSERT OR REPLACE INTO member (node_id, birth, gone) VALUES (?, ?, ?)",
                      CX_ARGS(cx_text(job->node_id), cx_integer(job->birth), cx_integer(job->gone)),
                      err);
@@ -201,6 +205,24 @@ static void count_unseen(node_recovery *recovery)
                                node_hearsay_open_questions(recovery->hearsay, is_counted, &by));
 }
 
+static bool load_least_fence(node_recovery *recovery, cx_db *db, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_format("%s" NODE_LEAST_FENCE, recovery->options.config_path);
+    CX_AUTO(cx_json_free) json_t *file = NULL;
+    int64_t fence = 0;
+
+    if (!node_recovery_get(db, "least_fence", &recovery->least_fence, err))
+        return false;
+    if (cx_exists(path) &&
+        (!cx_json_read_file(path, FENCE_FILE_MAX, &file, err) ||
+         !cx_json_need_int(file, path, "fence", 0, cx_lease_fence_limit(0), &fence, err)))
+        return false;
+    if (fence <= recovery->least_fence)
+        return true;
+    recovery->least_fence = fence;
+    return set_number(db, "least_fence", fence, err);
+}
+
 static bool load_state(node_recovery *recovery, cx_err *err)
 {
     const node_recovery_options *options = &recovery->options;
@@ -232,7 +254,7 @@ static bool load_state(node_recovery *recovery, cx_err *err)
     recovery->hearsay = node_hearsay_open();
     recovery->unseen_seeds = options->has_seeds; /* until the gossip agent tells */
     count_unseen(recovery);
-    return load_members(recovery, db, err) &&
+    return load_members(recovery, db, err) && load_least_fence(recovery, db, err) &&
            node_farewells_open(options->storage, options->tls, &recovery->farewells, err) &&
            (remembers == 0 || is_copy ||
             node_recovery_mark(db, node_recovery_name_of(recovery), err)) &&
@@ -294,6 +316,17 @@ static void learn_leases(node_recovery *recovery, const json_t *answer)
     }
 }
 
+/* A node that was broken into must not use up the fences: half of them remain. */
+static void learn_least_fence(node_recovery *recovery, const json_t *answer)
+{
+    int64_t fence = cx_json_int_or_zero(answer, "least_fence");
+
+    if (fence <= recovery->least_fence || fence > cx_lease_fence_limit(0) / 2)
+        return;
+    recovery->least_fence = fence;
+    save_members(recovery, (member_job){.name = "least_fence", .number = fence});
+}
+
 /* A node that said farewell may have come back. */
 static bool is_gone(const char *node_id, void *arg)
 {
@@ -321,6 +354,8 @@ static json_t *answer_json(const node_recovery *recovery, const char *node_id)
                                         (json_int_t)cx_recovery_birth(recovery->core, member)));
     json_object_set_new(answer, "farewells",
                         node_farewells_latest(recovery->farewells, is_gone, (void *)recovery));
+    if (recovery->least_fence > 0)
+        json_object_set_new(answer, "least_fence", json_integer(recovery->least_fence));
     json_object_set_new(answer, "leases", leases);
     json_object_set_new(answer, "members", members);
     return answer;
@@ -465,7 +500,7 @@ void node_recovery_members(node_recovery *recovery, const json_t *answer)
     count_unseen(recovery);
     if (recovery->counted > 0 && cx_recovery_expected(recovery->core) + left >= recovery->counted) {
         recovery->counted = 0;
-        save_members(recovery, (member_job){0});
+        save_members(recovery, (member_job){.name = "members"});
     }
     review(recovery);
 }
@@ -475,6 +510,11 @@ int64_t node_recovery_expected(const node_recovery *recovery)
     int64_t expected = cx_recovery_expected(recovery->core);
 
     return expected < recovery->counted ? recovery->counted : expected;
+}
+
+int64_t node_recovery_least_fence(const node_recovery *recovery)
+{
+    return recovery->least_fence;
 }
 
 json_t *node_recovery_nodes(const node_recovery *recovery)
@@ -571,6 +611,7 @@ void node_recovery_learn(node_recovery *recovery, const char *node_id, const jso
         review(recovery);
         return;
     }
+    learn_least_fence(recovery, answer);
     if (cx_recovery_hear_answer(recovery->core, node_id, &word, asked_ms, cx_now_ms()))
         save_member(recovery, node_id, false);
     if (!cx_recovery_grants(recovery->core)) {

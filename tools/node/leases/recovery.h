@@ -9,7 +9,10 @@
  *
  * A copy of leases.db counts as a lost memory: nobody knows how old it is. Only cx-restore, which carries
  * the file over from the old data folder, says that it is the last one, by an empty file:
- * NODE_LEASES_CARRIED. */
+ * NODE_LEASES_CARRIED.
+ *
+ * When most hosts are lost, no node knows the last fences. Recovery then writes a number above all of them into a file
+ * beside config.yaml (libexec/lib/majority.bash). That is the least fence: leases.db keeps it, and nodes tell it to each other. */
 #pragma once
 
 #include "base/log.h"
@@ -18,6 +21,7 @@
 #include "node/store/storage.h"
 
 #define NODE_LEASES_CARRIED "leases.carried"
+#define NODE_LEAST_FENCE    ".fence" /* added to the path of config.yaml */
 
 typedef struct node_recovery node_recovery;
 
@@ -31,6 +35,7 @@ typedef struct node_recovery_options {
     int64_t bootstrap_expect; /* the least number of nodes that the cluster counts as */
     bool has_seeds;           /* there are other nodes, though none may be known yet */
     const char *data_dir;     /* where leases.db is */
+    const char *config_path;
     /* All is known that must be: the owner saves the granter's leases, then calls node_recovery_saved.
      * over: nobody told the last fences. changed: the others told what this node did not know. */
     void (*known)(bool over, bool changed, void *arg);
@@ -45,6 +50,8 @@ void node_recovery_close(node_recovery **owner);
 /* The members (members.h). */
 void node_recovery_members(node_recovery *recovery, const json_t *members);
 int64_t node_recovery_expected(const node_recovery *recovery);
+/* Each new holder of a lease gets a fence above this one. 0 unless the cluster was recovered. */
+int64_t node_recovery_least_fence(const node_recovery *recovery);
 /* Another node has shown its certificate to this one. */
 void node_recovery_prove(node_recovery *recovery, const char *node_id);
 /* {"expected","nodes":["node-2",…]}: the other nodes; NULL as long as this node may not know all. New reference. */
