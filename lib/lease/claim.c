@@ -248,6 +248,7 @@ cx_claim_verdict cx_claim_judge(cx_claim *claim, const cx_lease_vote *votes, siz
         (too_late || tally.granted < cx_claim_majority(claim)))
         return lose_claim(claim, votes, count);
     if (tally.granted >= cx_claim_majority(claim) && !too_late) {
+        claim->held_of = claim->expected;
         if (claim->majority_ms < 0)
             claim->majority_ms = now_ms;
         if (tally.pending > 0 && now_ms < claim->majority_ms + CX_CLAIM_STRAGGLERS_MS)

@@ -49,6 +49,7 @@ typedef struct cx_claim {
     int64_t ttl_ms;
     int64_t known;    /* nodes of the cluster as the caller knows it; granters may know of more */
     int64_t expected; /* by what the granters of this round say */
+    int64_t held_of;  /* `expected` of the last round that had a majority */
     int64_t fence;    /* to send; 0: ask */
     int64_t fence_floor; /* the caller may set it: the fence is chosen above it */
     bool had_term;    /* some granter had it for the owner: an earlier claim of the same owner may

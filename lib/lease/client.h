@@ -59,6 +59,8 @@ CX_MUST_CHECK bool cx_lease_tend(cx_lease_client *client, cx_err *err);
 typedef void cx_lease_lost(const cx_err *why, int64_t stop_within_ms, void *arg);
 void cx_lease_on_lost(cx_lease_client *client, cx_lease_lost *lost, void *arg);
 
+/* Adds to a NO_MAJORITY error what a cluster of that size can do. Returns false. */
+bool cx_lease_hint_majority(int64_t expected, cx_err *err);
 /* Gives it back; blocks for CX_LEASE_CALL_MS at most. NO_MAJORITY: too few nodes know of it, the rest
  * waits for the lease to expire. */
 CX_MUST_CHECK bool cx_lease_release(cx_lease_client *client, cx_err *err);

@@ -43,7 +43,7 @@ static bool fail_silent(const cx_lease_client *client, cx_err *err)
             "lease %s: %zu of %" PRId64 " nodes answer, %" PRId64 " are needed%s", client->name,
             answered, client->claim.expected, cx_claim_majority(&client->claim),
             who.data != NULL ? (const char *)who.data : "");
-    return cx_hint(err, "cx-gossip members shows who is alive");
+    return cx_lease_hint_majority(client->claim.expected, err);
 }
 
 static bool fail_busy(const cx_lease_client *client, cx_err *err)
@@ -89,7 +89,18 @@ bool cx_lease_fail_lost(const cx_lease_client *client, cx_err *err)
     for (size_t i = 0; i < client->nodes.count; i++)
         if (client->votes[i].kind == CX_VOTE_REFUSED)
             return cx_fail(err, CX_BUSY, "lease %s is lost: it was cleared", client->name);
-    return cx_fail(err, CX_NO_MAJORITY,
-                   "lease %s is lost: too few of %" PRId64 " nodes renewed it in time",
-                   client->name, client->claim.expected);
+    cx_fail(err, CX_NO_MAJORITY,
+            "lease %s is lost: too few of %" PRId64 " nodes renewed it in time", client->name,
+            client->claim.held_of);
+    return cx_lease_hint_majority(client->claim.held_of, err);
+}
+
+/* ---- public */
+
+bool cx_lease_hint_majority(int64_t expected, cx_err *err)
+{
+    if (expected != 2)
+        return cx_hint(err, "cx-gossip members shows who is alive");
+    return cx_hint(err, "a cluster of two needs both hosts. If the other one is lost for good: "
+                        "sudo caxton recover --take-over");
 }

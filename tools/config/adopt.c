@@ -83,11 +83,13 @@ static bool run_adopt(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free)
     json_t *request = json_pack("{s:s, s:O}", "op", "take", "package", newest.package);
     CX_AUTO(cx_json_free)
-    json_t *document = json_pack("{s:b, s:I, s:s, s:O}", "changed", is_newer, "version",
-                                 (json_int_t)in_force->number, "id", in_force->id, "refused", refused);
+    json_t *document =
+        json_pack("{s:b, s:I, s:s, s:O}", "changed", is_newer, "version",
+                  (json_int_t)in_force->number, "id", in_force->id, "refused", refused);
 
     if (!run->dry_run &&
-        ((is_newer && !cx_settings_ask(config, request, cx_timeout_or(run, TAKE_MS), &answer, err)) ||
+        ((is_newer &&
+          !cx_settings_ask(config, request, cx_timeout_or(run, TAKE_MS), &answer, err)) ||
          !keep_history(run, config, in_force, paths, err)))
         return false;
     return cx_emit(run, document, err);

@@ -100,7 +100,9 @@ static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
         return false;
     for (size_t i = 0; i < files.count; i++)
         remark_unknown_hosts(&survey, &files.items[i]);
-    return settings_publish(run, &survey, &(settings_change){.files = &files, .parent = parent, .message = option->message}, err);
+    return settings_publish(
+        run, &survey,
+        &(settings_change){.files = &files, .parent = parent, .message = option->message}, err);
 }
 
 const cx_command config_apply = {

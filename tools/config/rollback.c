@@ -25,7 +25,8 @@ static bool run_rollback(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_free)
     char *message = cx_format("rollback to version %lld", (long long)earlier.number);
 
-    return settings_publish(run, &survey, &(settings_change){.files = &earlier.files, .message = message}, err);
+    return settings_publish(run, &survey,
+                            &(settings_change){.files = &earlier.files, .message = message}, err);
 }
 
 const cx_command config_rollback = {

@@ -25,10 +25,11 @@ static bool run_start_epoch(cx_run *run, const void *parsed, cx_err *err)
 const cx_command config_start_epoch = {
     .name = "start-epoch",
     .summary = "make the settings of the living hosts outrank those of lost hosts",
-    .description = "`caxton recover` runs this when the cluster has lost its majority. The newest "
-                   "files that a living host has become a new version, which outranks every version "
-                   "that a lost host may have. It needs an owner and the CA, but no majority. "
-                   "Output and exit status are those of `apply`.",
+    .description =
+        "`caxton recover` runs this when the cluster has lost its majority. The newest "
+        "files that a living host has become a new version, which outranks every version "
+        "that a lost host may have. It needs an owner and the CA, but no majority. "
+        "Output and exit status are those of `apply`.",
     .changes = true,
     .run = run_start_epoch,
 };

@@ -327,7 +327,8 @@ bool lock_peek(cx_run *run, lock_scope *scope, const char *name, const char *own
     if ((int64_t)(scope->nodes.count - silent) < lock_majority(scope))
         return cx_fail(err, CX_NO_MAJORITY, "lease %s: %zu of %lld nodes answer, %lld are needed",
                        name, scope->nodes.count - silent, (long long)scope->expected,
-                       (long long)lock_majority(scope));
+                       (long long)lock_majority(scope)) ||
+               cx_lease_hint_majority(scope->expected, err);
     document =
         json_pack("{s:b, s:b, s:s, s:s}", "changed", 1, "dry_run", 1, "name", name, "owner", owner);
     return cx_emit(run, document, err);

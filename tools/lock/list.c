@@ -93,7 +93,7 @@ static bool list_locks(cx_run *run, const void *parsed, cx_err *err)
         if (marks != NULL)
             json_object_set(document, "marks", marks);
         if (scope.unlisted.count > 0 && option->place.nodes.count == 0)
-            json_object_set_new(document, "unlisted_nodes", cx_json_list(&scope.unlisted));
+            json_object_set_new(document, "unlisted_nodes", cx_json_texts(&scope.unlisted));
     }
     if (json_array_size(errors) > 0) {
         json_object_set(document, "errors", errors);

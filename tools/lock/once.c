@@ -100,7 +100,8 @@ static bool gather_leases(const lock_once *once, json_t **leases, cx_err *err)
            cx_fail(err, CX_NO_MAJORITY,
                    "lease %s: %zu of %lld nodes say whether it has run, %lld are needed",
                    once->request->name, answers, (long long)scope->expected,
-                   (long long)lock_majority(scope));
+                   (long long)lock_majority(scope)) ||
+           cx_lease_hint_majority(scope->expected, err);
 }
 
 static bool skips_for(const lock_once *once, const json_t *record)

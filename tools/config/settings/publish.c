@@ -106,7 +106,8 @@ static bool compare_with_newest(struct publication *publication, const char *par
     CX_AUTO(cx_free) char *number = cx_format("%lld", (long long)base->number);
 
     publication->target = base;
-    publication->needs_version = json_array_size(changes) > 0 || !survey->is_newest_valid || publication->change->starts_epoch;
+    publication->needs_version = json_array_size(changes) > 0 || !survey->is_newest_valid ||
+                                 publication->change->starts_epoch;
     return !publication->needs_version || strcmp(parent, base->id) == 0 ||
            strcmp(parent, number) == 0 || fail_conflict(publication, parent, err);
 }
@@ -123,7 +124,8 @@ static size_t count_majority(const settings_survey *survey, size_t expected)
 }
 
 /* Without the CA, hosts still take the version from a valid owner, and get the countersignature later. */
-static bool countersign(const settings_survey *survey, settings_version *version, bool is_needed, cx_err *err)
+static bool countersign(const settings_survey *survey, settings_version *version, bool is_needed,
+                        cx_err *err)
 {
     json_t *countersignature = NULL;
 
@@ -131,7 +133,8 @@ static bool countersign(const settings_survey *survey, settings_version *version
                                    json_object_get(version->package, "order"), NULL,
                                    &countersignature, err))
         return json_object_set_new(version->package, "countersignature", countersignature) == 0;
-    if (is_needed || err->code == CX_REVOKED || err->code == CX_PERMISSION || err->code == CX_INTERRUPTED)
+    if (is_needed || err->code == CX_REVOKED || err->code == CX_PERMISSION ||
+        err->code == CX_INTERRUPTED)
         return cx_wrap(err, "the CA does not countersign the version");
     cx_remark(survey->run, "the CA has not countersigned the version; hosts ask it later: %s",
               err->message);
@@ -145,7 +148,7 @@ static bool sign_next(struct publication *publication, int64_t fence, cx_err *er
                                   .parent = &publication->base,
                                   .files = publication->change->files,
                                   .lease_fence = fence,
-.starts_epoch = publication->change->starts_epoch,
+                                  .starts_epoch = publication->change->starts_epoch,
                                   .by = survey->person.name,
                                   .message = publication->change->message,
                                   .at_ms = cx_wall_ms(),
@@ -380,6 +383,6 @@ bool settings_publish(cx_run *run, settings_survey *survey, const settings_chang
 
     if (run->dry_run || settings_survey_voters(survey) == 0)
         return compare_with_newest(&publication, parent, err) && print_result(&publication, err);
-    return (change->starts_epoch ? publish_epoch : publish_in_turn)(&publication, parent, err) && wait_for_use(&publication, err) &&
-           print_result(&publication, err);
+    return (change->starts_epoch ? publish_epoch : publish_in_turn)(&publication, parent, err) &&
+           wait_for_use(&publication, err) && print_result(&publication, err);
 }

@@ -292,11 +292,12 @@ bool settings_version_make(const settings_draft *draft, settings_version *versio
     CX_AUTO(cx_json_free)
     json_t *manifest = json_pack(
         "{s:s, s:i, s:s, s:I, s:I, s:I, s:o, s:s, s:o, s:o*, s:o, s:o}", "kind", "settings",
-        "format", FORMAT, "cluster", draft->cluster, "epoch", (json_int_t)parent->epoch + draft->starts_epoch, "version",
-        (json_int_t)parent->number + 1, "fence", (json_int_t)fence, "parent",
-        cx_json_text_or_null(parent->id), "by", draft->by, "at", cx_json_time(draft->at_ms),
-        "message", draft->message != NULL ? cx_json_text(draft->message) : NULL, "files", entries,
-        "changes", settings_files_changes(&parent->files, draft->files));
+        "format", FORMAT, "cluster", draft->cluster, "epoch",
+        (json_int_t)parent->epoch + draft->starts_epoch, "version", (json_int_t)parent->number + 1,
+        "fence", (json_int_t)fence, "parent", cx_json_text_or_null(parent->id), "by", draft->by,
+        "at", cx_json_time(draft->at_ms), "message",
+        draft->message != NULL ? cx_json_text(draft->message) : NULL, "files", entries, "changes",
+        settings_files_changes(&parent->files, draft->files));
     json_t *recovery = draft->recovery ?: json_object_get(parent->manifest, "recovery");
 
     if (recovery != NULL)

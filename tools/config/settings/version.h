@@ -76,7 +76,7 @@ typedef struct settings_draft {
     const settings_version *parent; /* {0} for the first version */
     const settings_files *files;
     int64_t lease_fence; /* the version's fence is this, or the parent's + 1 if that is more */
-    bool starts_epoch; /* it outranks all versions of the parent's epoch */
+    bool starts_epoch;   /* it outranks all versions of the parent's epoch */
     const char *by;
     const char *message; /* NULL: none */
     int64_t at_ms;

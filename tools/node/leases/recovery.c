@@ -29,7 +29,7 @@ struct node_recovery {
     int64_t file;    /* tells leases.db from a copy of it */
     int64_t counted; /* of a version that kept a number only; 0: the nodes are known */
     int64_t least_fence;
-    bool changed;    /* the others told what this node did not know */
+    bool changed; /* the others told what this node did not know */
     bool saving, warned;
     node_hearsay *hearsay;
     node_farewells *farewells;

@@ -1,0 +1,135 @@
+#!/usr/bin/env bats
+# A cluster that has lost hosts: the survivor takes over, and new hosts take the places of lost ones.
+
+load common
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    export CX_CLUSTER_DIR=$PWD/c CX_CLUSTER_BASE=$CX_NETWORK CX_CLUSTER_WATCH=no
+}
+
+teardown() {
+    end_daemons
+    local-cluster down --timeout 5
+}
+
+on() { local-cluster exec "$1" -- "${@:2}"; }
+epoch_of() { jq .epoch "c/node-$1/data-settings/current/version.json"; }
+# shellcheck disable=SC2016 # expanded under the lock
+fence_on() { on "$1" cx-lock run job --wait 20s -- sh -c 'echo $CX_LOCK_FENCE'; }
+locks_on() { fence_on "$1" >/dev/null; }
+
+# serve NUMBER [OPTION…]: the CA answers at the address of that node.
+serve() {
+    rm -f ca.log
+    start_daemon ca cx-ca serve --config "$PWD/c/node-$1/etc/config.yaml" --listen "$CX_NETWORK.1$1:8443"
+    wait_until 10 grep -qs '"event":"ready"' ca.log
+}
+
+# start_cluster COUNT: with the CA on node-1, and a first version of the settings.
+start_cluster() {
+    local-cluster up --nodes "$1" >/dev/null
+    echo "ca_url: https://$CX_NETWORK.11:8443" | tee -a c/node-*/etc/config.yaml >/dev/null
+    serve 1
+    mkdir -p settings/files
+    echo first >settings/files/note
+    wait_until 20 locks_on 1
+    on 1 cx-config apply settings >/dev/null
+}
+
+# with_majority NUMBER CODE: runs shell code on that node's host, with the functions of majority.bash.
+with_majority() {
+    printf '%s\n' 'set -euo pipefail' "source '$CX_ROOT/libexec/lib/procedure.bash'" 'source "$lib/majority.bash"' "$2" >procedure
+    on "$1" bash ./procedure
+}
+
+# replace NUMBER EXPECT [SEED NUMBER…]: an empty host with that node's name, at another address. node-1 has the CA.
+replace() {
+    local home=$PWD/c/node-$1 seeds=() seed
+    for seed in "${@:3}"; do seeds+=(--seed "$(on "$seed" cx-config get bind_addr --raw):7946"); done
+    seeds=("${seeds[@]/:7946:7946/:7946}")
+    rm -rf "$home"
+    mkdir -p "$home"/{etc,certs,data-settings/trust}
+    cp -p gossip.keys "$home/certs"
+    cx-ca issue --ca-dir ca --node-id "node-$1" --san "IP:$CX_NETWORK.2$1" --output "$home/certs" >/dev/null
+    cp ca/ca.crt "$home/data-settings/trust"
+    cx-join init --config "$home/etc/config.yaml" --cluster local --node-id "node-$1" --bind-addr "$CX_NETWORK.2$1:7946" \
+        --api-addr "$CX_NETWORK.2$1:8080" --data-dir "$home/data" --cert-dir "$home/certs" --log-dir "$home/log" \
+        --run-dir "$home/run" --bootstrap-expect "$2" --gossip-profile local --no-ca "${seeds[@]}" >/dev/null
+    echo "ca_url: https://$CX_NETWORK.11:8443" >>"$home/etc/config.yaml"
+}
+
+# is_full_member NUMBER COUNT: that node has granted a lock, and all count that many nodes.
+is_full_member() {
+    on "$1" cx-lock run full -- cx-lock list | jq -e --argjson count "$2" \
+        '.expected == $count and (.errors | not) and (.leases[] | select(.name == "full").granted_by | length == $count)'
+}
+
+# come_back NUMBER COUNT SEED…: the node is replaced, and is a full member of so many within seconds.
+come_back() {
+    replace "$@"
+    local-cluster start "$1" >/dev/null
+    wait_until 20 is_full_member "$1" "$2"
+}
+
+# lose NUMBER…: their disks are gone. What a kit has is kept.
+lose() {
+    local number
+    cp -p c/node-1/certs/gossip.keys .
+    cp -r c/node-1/certs/ca .
+    for number; do local-cluster kill "$number" >/dev/null; done
+}
+
+# bats test_tags=long
+@test "one of three is replaced without a restart or an epoch" {
+    start_cluster 3
+    lose 3
+    with_majority 1 'look_at_majority; $has_majority; [[ ${lost_nodes[*]} == node-3 ]]; forget_lost node-3'
+    come_back 3 3 1 2
+    [[ ! -e c/node-1/etc/config.yaml.fence ]]
+    (($(fence_on 3) < 100))
+}
+
+# bats test_tags=long
+@test "two of three are replaced one after the other" {
+    start_cluster 3
+    lose 2 3
+    with_majority 1 'look_at_majority; [[ $has_majority == false ]]; forget_lost "${lost_nodes[@]}"; start_epoch'
+    come_back 2 2 1
+    come_back 3 3 1 2
+    wait_until 20 test -e c/node-3/data-settings/current
+    [[ $(epoch_of 1) == 1 && $(epoch_of 3) == 1 ]]
+}
+
+# bats test_tags=long
+@test "after all hosts were lost, the saved settings come back, and no host grants a lower fence" {
+    local before
+    start_cluster 3
+    echo second >settings/files/note
+    on 1 cx-config apply settings
+    before=$(fence_on 1)
+    cp -r c/node-1/data-settings/versions saved
+    echo '{"order":1}' >saved/junk.json
+    lose 1 2 3
+    end_daemons
+    replace 1 1
+    cp -r ca c/node-1/certs/
+    with_majority 1 raise_fences
+    local-cluster start 1
+    run -65 on 1 cx-config adopt saved/junk.json
+    on 1 cx-config adopt saved/*.json | jq -e '.changed and .version == 2 and [.refused[].file] == ["saved/junk.json"]'
+    on 1 cx-config adopt saved/*.json | jq -e '.changed == false'
+
+    run ! on 1 cx-config start-epoch
+    [[ $output == *"does not countersign"* && $(epoch_of 1) == 0 ]]
+    serve 1
+    with_majority 1 start_epoch
+    [[ $(epoch_of 1) == 1 && $(<c/node-1/data-settings/current/files/note) == second ]]
+    on 1 cx-config history | jq -e '[.versions[].version] == [3, 2, 1]'
+
+    come_back 2 2 1
+    come_back 3 3 1 2
+    # The lock was not used since, so only the least fence tells the two others of it.
+    local-cluster kill 1
+    (($(fence_on 2) > before))
+}
