@@ -20,6 +20,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 living_nodes=()    # those that answer
 lost_nodes=()      # those that count for the majority, or that gossip lists, and that do not answer
 has_majority=false # the living nodes are one. forget_lost makes it true, so a caller that can be interrupted notes it first
+export -n lost_nodes
 
 # look_at_majority: sets the variables above.
 look_at_majority() {
@@ -58,7 +59,7 @@ forget_lost() {
         await_silence "$name"
         result=$(cx-gossip remove "$name" --prune --json 2>"$scratch/stderr") || status=$?
         ((status != 66)) || continue # nobody knows it
-        ((status == 0)) && [[ $(jq .counted <<<"$result") != true ]] ||
+        [[ $status == 0 && $(jq .counted <<<"$result") != true ]] ||
             fail_step "$name still counts for the majority: $(head -n 1 "$scratch/stderr")"
     done
     await 30 "the living nodes to grant locks" grants_locks
