@@ -267,7 +267,7 @@ static json_t *read_stream(const cx_rules *rules, const cx_conf_node *node, cons
 
 static json_t *read_backup(const cx_rule_map *service)
 {
-    static const char *const known[] = {"paths", "exclude", "streams", "before", NULL};
+    static const char *const known[] = {"paths", "exclude", "streams", "before", "verify", NULL};
     cx_rule_map map =
         cx_rule_enter(service->rules, cx_rule_at(service, "backup", false), "backup", known);
     json_t *backup = json_object();
@@ -276,6 +276,7 @@ static json_t *read_backup(const cx_rule_map *service)
     check_each(&map, "paths", json_object_get(backup, "paths"), is_absolute, "absolute path");
     put_texts(&map, "exclude", backup);
     put_command(&map, "before", false, backup);
+    put_command(&map, "verify", false, backup);
     json_object_set_new(backup, "streams",
                         read_named(&map, "streams", ITEMS_MAX,
                                    "letters, digits, . _ and -, first a letter or digit", is_id,

@@ -24,7 +24,7 @@ END
     run --separate-stderr schedule --systemd --output "$units"
     assert_success
     validate_schema schedule
-    assert_json '[.changed, .enabled, (.timers | map(.name) | join(" "))]' '[true,false,"cx-backup cx-maintenance-daily cx-maintenance-weekly cx-maintenance-monthly cx-maintenance-quarterly cx-maintenance-sample cx-renew"]'
+    assert_json '[.changed, .enabled, (.timers | map(.name) | join(" "))]' '[true,false,"cx-backup cx-backup-drill cx-maintenance-daily cx-maintenance-weekly cx-maintenance-monthly cx-maintenance-quarterly cx-maintenance-sample cx-renew"]'
     assert_json '[.timers[] | select(.name == "cx-backup") | .when[]]' '["*-*-* 02:00","hourly"]'
     run systemd-analyze verify --man=no "$units"/*.timer "$units"/*.service
     assert_success

@@ -28,6 +28,7 @@ static const char *const not_agent_state[] = {
     ".cx-restore.*",
     "..cx-restore.*",
     "backup.json",
+    "drill.json",
     "node.lock",
     "lost+found",
     ".backup.json.cxtmp-*",

@@ -1,12 +1,18 @@
-/* drill: the whole way from a backup to a node that answers, in a scratch folder. */
+/* drill: the whole way from a backup to a node that answers, or to a verified service, in a scratch folder. */
+#include "drill.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <netinet/in.h>
+#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,11 +24,12 @@
 #include "base/time.h"
 #include "config/named_files.h"
 #include "config/service.h"
-#include "restore.h"
 
 enum {
     START_TIMEOUT_MS = 60000,
     STOP_TIMEOUT_MS = 20000,
+    VERIFY_TIMEOUT_MS = 30 * 60 * 1000,
+    RESERVE_MAX = 1024 * 1024 * 1024, /* bytes that stay free for the host */
     POLL_MS = 50,
     STATS_MS = 10000,
     LOG_TAIL = 300
@@ -53,6 +60,8 @@ struct drill {
     char *scratch; /* made by mkdtemp */
     int lock_fd;   /* of drill.lock in it: whoever clears up sees that we live */
     char *data;
+    drill_user user; /* of the scratch node */
+    char *home;      /* its data directory: `data`, unless it runs as another user */
     json_t *steps;
     int64_t step_started_ms;
     pid_t pid; /* of the node; 0: none */
@@ -73,6 +82,7 @@ static void close_drill(struct drill *drill)
     cx_fd_close(&drill->lock_fd);
     cx_free(&drill->scratch);
     cx_free(&drill->data);
+    cx_free(&drill->home);
     cx_json_free(&drill->steps);
 }
 
@@ -115,7 +125,7 @@ static bool suspend_agents(const struct drill *drill, cx_err *err)
         {"agent", "UPDATE agent SET suspended = 1"},
         {"placed", "UPDATE placed SET suspended = 1"}, /* not in the oldest backups */
     };
-    CX_AUTO(cx_free) char *path = cx_path_join(drill->data, "registry.db");
+    CX_AUTO(cx_free) char *path = cx_path_join(drill->home, "registry.db");
     CX_AUTO(cx_db_disconnect) sqlite3 *database = NULL;
     bool done = true;
 
@@ -148,8 +158,9 @@ static bool free_port(uint16_t *port, cx_err *err)
 static bool write_config(const struct drill *drill, const cx_config *config,
                          const cx_manifest *manifest, char **path, cx_err *err)
 {
-    CX_AUTO(cx_free) char *restored_certs = cx_path_join(drill->data, "certs");
-    CX_AUTO(cx_free) char *run_dir = cx_path_join(drill->scratch, "run");
+    CX_AUTO(cx_free) char *restored_certs = cx_path_join(drill->home, "certs");
+    const char *writable = drill->user.is_other ? drill->home : drill->scratch;
+    CX_AUTO(cx_free) char *run_dir = cx_path_join(writable, "run");
     CX_AUTO(cx_json_free) json_t *values = NULL;
     uint16_t api_port = 0, gossip_port = 0;
 
@@ -162,28 +173,40 @@ static bool write_config(const struct drill *drill, const cx_config *config,
 
     values = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:i}", "cluster",
                        manifest->cluster, "node_id", manifest->node_id, "bind_addr", bind_addr,
-                       "api_addr", api_addr, "data_dir", cx_json_text(drill->data), "cert_dir",
+                       "api_addr", api_addr, "data_dir", cx_json_text(drill->home), "cert_dir",
                        cx_json_text(cx_exists(restored_certs) ? restored_certs : config->cert_dir),
-                       "log_dir", cx_json_text(drill->scratch), "run_dir", cx_json_text(run_dir),
+                       "log_dir", cx_json_text(writable), "run_dir", cx_json_text(run_dir),
                        "bootstrap_expect", 1);
     *path = cx_path_join(drill->scratch, "drill.yaml");
-    return cx_config_write(*path, values, err);
+    return cx_config_write(*path, values, err) &&
+           (chmod(*path, 0644) == 0 || cx_fail_errno(err, "chmod %s", *path));
 }
 
 /* In the child: it dies with us, so that a drill that is killed leaves no node behind. Ends with 127 as a
- * shell does. */
-static void become_node(const char *program, char **argv, const char *log, pid_t parent)
+ * shell does. A database can have triggers, so the agents are suspended here, with the node's rights. */
+static void become_node(const struct drill *drill, char **argv, const char *log, pid_t parent)
 {
+    const drill_user *user = &drill->user;
+    char *plain_env[] = {"PATH=/usr/local/bin:/usr/bin:/bin", NULL}; /* root's may have secrets */
+    cx_err err;
     int null = open("/dev/null", O_RDWR);
     int errors = open(log, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW, 0600);
 
-    if (!cx_proc_end_with_parent(parent, SIGKILL) || null < 0 || errors < 0 ||
-        dup2(null, STDIN_FILENO) < 0 || dup2(null, STDOUT_FILENO) < 0 ||
+    if (null < 0 || errors < 0 || dup2(null, STDIN_FILENO) < 0 || dup2(null, STDOUT_FILENO) < 0 ||
         dup2(errors, STDERR_FILENO) < 0)
         _exit(127);
     signal(SIGPIPE, SIG_DFL);
-    execvp(program, argv);
-    dprintf(STDERR_FILENO, "%s: %s\n", program, strerror(errno));
+    closefrom(STDERR_FILENO + 1);
+    if (user->is_other && (setgroups(0, NULL) < 0 || setgid(user->gid) < 0 ||
+                           setuid(user->uid) < 0 || chdir(drill->home) < 0)) {
+        cx_fail_errno(&err, "become the user %u", user->uid);
+    } else if (!cx_proc_end_with_parent(parent, SIGKILL)) {
+        _exit(127);
+    } else if (suspend_agents(drill, &err)) {
+        execvpe(argv[0], argv, user->is_other ? plain_env : environ);
+        cx_fail_errno(&err, "%s", argv[0]);
+    }
+    dprintf(STDERR_FILENO, "%s\n", err.message);
     _exit(127);
 }
 
@@ -198,7 +221,7 @@ static bool spawn_node(struct drill *drill, const char *config_path, cx_err *err
     if (pid < 0)
         return cx_fail_errno(err, "start %s", program);
     if (pid == 0)
-        become_node(program, argv, log, parent);
+        become_node(drill, argv, log, parent);
     drill->pid = pid;
     return true;
 }
@@ -282,6 +305,27 @@ static void stop_node(struct drill *drill)
 
 /* ---- the steps */
 
+/* A drill must not fill a disk that the node or a service needs. */
+static bool check_room(const struct drill *drill, const cx_content_index *index, cx_err *err)
+{
+    struct statvfs disk;
+    double needed = 0, reserve, available;
+
+    if (statvfs(drill->scratch, &disk) < 0 || disk.f_blocks == 0)
+        return true;
+    for (size_t i = 0; i < index->count; i++)
+        needed += (double)disk.f_frsize +
+                  (index->entries[i].is_sparse ? 0 : (double)index->entries[i].size);
+    reserve = (double)disk.f_blocks * (double)disk.f_frsize / 20;
+    needed += reserve < RESERVE_MAX ? reserve : RESERVE_MAX;
+    available = (double)disk.f_bavail * (double)disk.f_frsize;
+    return needed <= available ||
+           cx_fail(err, CX_TOO_LARGE,
+                   "too little scratch space in %s: the drill needs %.0f MB, and %.0f MB are free; "
+                   "choose another place with --scratch, or with TMPDIR in /etc/default/cx",
+                   drill->scratch, needed / 1e6, available / 1e6);
+}
+
 static bool restore_data(struct drill *drill, const cx_config *config, restore_backup *backup,
                          cx_err *err)
 {
@@ -293,7 +337,7 @@ static bool restore_data(struct drill *drill, const cx_config *config, restore_b
                        .node_lock_fd = -1};
     cx_list all = {0};
 
-    if (!restore_lay_out(&job, &all, err))
+    if (!check_room(drill, &backup->index, err) || !restore_lay_out(&job, &all, err))
         return false;
     job.progress = cx_progress_start(drill->option->progress, "restoring", 0, cx_now_ms());
     if (!restore_make_stages(&job, err) || !restore_fill_stages(&job, err) ||
@@ -303,12 +347,22 @@ static bool restore_data(struct drill *drill, const cx_config *config, restore_b
     return true;
 }
 
+/* This host's description of the service that the backup is of. *service stays NULL for the node's own backup, for one of
+ * directories, and for one of another host. */
+static bool find_service(const cx_config *config, const cx_manifest *manifest, json_t **service,
+                         cx_err *err)
+{
+    CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
+
+    return name == NULL || strcmp(manifest->node_id, config->node_id) != 0 ||
+           cx_service_find(config, name, service, err) || err->code == CX_NOT_FOUND;
+}
+
 /* A new host needs every file that the settings name. The settings of this host say nothing about the backup of another. */
 static bool check_named_files(const struct drill *drill, const cx_config *config,
-                              const cx_manifest *manifest, cx_err *err)
+                              const cx_manifest *manifest, const json_t *service, cx_err *err)
 {
     CX_AUTO(cx_named_files_free) cx_named_files files = {0};
-    CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(cx_free) char *name = cx_backup_name(manifest->id, manifest->node_id);
     const cx_named_file *first = NULL;
     size_t lacking = 0;
@@ -317,10 +371,8 @@ static bool check_named_files(const struct drill *drill, const cx_config *config
         return true;
     if (name == NULL)
         cx_named_files_of_node(config, &files);
-    else if (cx_service_find(config, name, &service, err))
+    else if (service != NULL)
         cx_named_files_of_service(config, service, &files);
-    else if (err->code != CX_NOT_FOUND) /* else it is a backup of directories */
-        return false;
     for (size_t i = 0; i < files.count; i++) {
         CX_AUTO(cx_free) char *restored = cx_path_join(drill->data, files.items[i].name);
 
@@ -334,6 +386,15 @@ static bool check_named_files(const struct drill *drill, const cx_config *config
                    first->path, first->named_by, lacking);
 }
 
+/* Only root can run the command as the service's user. As another user it would fail for no fault of the backup. */
+static bool can_verify(const json_t *service)
+{
+    const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
+
+    return json_object_get(json_object_get(service, "backup"), "verify") != NULL &&
+           (geteuid() == 0 || (user != NULL && user->pw_uid == geteuid()));
+}
+
 static void run_node(struct drill *drill, const cx_run *run, const cx_config *config,
                      const cx_manifest *manifest, json_t **answer, int64_t *answered_ms)
 {
@@ -341,7 +402,9 @@ static void run_node(struct drill *drill, const cx_run *run, const cx_config *co
     CX_AUTO(cx_config_free) cx_config *scratch_config = NULL;
     cx_err err = {0};
     bool started =
-        suspend_agents(drill, &err) && write_config(drill, config, manifest, &path, &err) &&
+        (!drill->user.is_other ||
+         drill_make_home(drill->scratch, drill->data, drill->home, &drill->user, &err)) &&
+        write_config(drill, config, manifest, &path, &err) &&
         cx_config_load(path, false, &scratch_config, &err) && spawn_node(drill, path, &err);
 
     if (!note_step(drill, "start", started, &err) ||
@@ -354,20 +417,26 @@ static void run_node(struct drill *drill, const cx_run *run, const cx_config *co
     note_step(drill, "messages", check_messages(scratch_config, &err), &err);
 }
 
-static bool make_scratch(struct drill *drill, cx_err *err)
+static bool make_scratch(struct drill *drill, bool is_shared, cx_err *err)
 {
     const char *place = drill->option->scratch;
     CX_AUTO(cx_free) char *pattern = NULL;
 
-    if (place == NULL)
+    if (place == NULL) {
         place = getenv("TMPDIR");
+        if (place != NULL && is_shared && !drill_is_reachable(place))
+            place = NULL;
+    }
     if (place == NULL || place[0] == '\0')
         place = "/var/tmp";
     pattern = cx_format("%s/cx-drill-XXXXXX", place);
     if (mkdtemp(pattern) == NULL)
         return cx_fail_errno(err, "make a directory in %s", place);
-    drill->scratch = CX_TAKE(pattern);
+    drill->scratch = realpath(pattern, NULL);
+    if (drill->scratch == NULL)
+        return cx_fail_errno(err, "%s", pattern);
     drill->data = cx_path_join(drill->scratch, "data");
+    drill->home = cx_path_join(drill->scratch, drill->user.is_other ? "node" : "data");
 
     CX_AUTO(cx_free) char *lock = cx_path_join(drill->scratch, "drill.lock");
 
@@ -399,20 +468,33 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         .option = option, .steps = json_array(), .ok = true, .keep = option->keep, .lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *answer = NULL;
+    CX_AUTO(cx_json_free) json_t *service = NULL;
     int64_t rpo_ms, answered_ms = 0;
     cx_err failure = {0};
 
     if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &option->source, true, &backup, err) ||
-        !make_scratch(&drill, err))
+        !restore_open(run, config, &option->source, true, &backup, err))
+        return false;
+    if (!option->no_start)
+        drill.user = drill_node_user(config, &backup);
+
+    bool is_described = find_service(config, backup.manifest, &service, &failure);
+    bool verifies = can_verify(service);
+
+    if (!make_scratch(&drill, drill.user.is_other || (verifies && geteuid() == 0), err))
         return false;
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
     if (note_step(&drill, "restore",
-                  restore_data(&drill, config, &backup, &failure) &&
-                      check_named_files(&drill, config, backup.manifest, &failure),
+                  is_described && restore_data(&drill, config, &backup, &failure) &&
+                      check_named_files(&drill, config, backup.manifest, service, &failure),
                   &failure) &&
-        !option->no_start)
+        verifies)
+        note_step(&drill, "verify",
+                  drill_verify(config, &backup, service, drill.scratch, drill.data,
+                               run->timeout_ms > 0 ? run->timeout_ms : VERIFY_TIMEOUT_MS, &failure),
+                  &failure);
+    else if (drill.ok && !option->no_start)
         run_node(&drill, run, config, backup.manifest, &answer, &answered_ms);
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
@@ -437,11 +519,15 @@ const cx_command restore_drill = {
     .arguments = "[ID]",
     .arguments_max = 1,
     .summary = "restore into a scratch directory and start a node on it, to see that it works",
-    .description = "The node's own data is not touched. The scratch node listens on the loopback "
-                   "interface alone, has no gossip, and its agents stay suspended, so that no "
-                   "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "
-                   "time until the node answered. Exit status 1 when it did not work, or when the "
-                   "backup lacks a file that the host's settings name; see `steps`.",
+    .description =
+        "The node's own data is not touched. The scratch node listens on the loopback "
+        "interface alone, has no gossip, and its agents stay suspended, so that no "
+        "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "
+        "time until the node answered. If root drills, the node runs as the node's user. "
+        "For a service whose description has backup.verify, that command runs instead "
+        "of a node, for at most 30 minutes or --timeout; it needs root or the "
+        "service's user. Exit status 1 when it did not work, or when the "
+        "backup lacks a file that the host's settings name; see `steps`.",
     .options = options,
     .options_size = sizeof(struct drill_options),
     .run = drill_run,

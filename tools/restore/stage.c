@@ -340,9 +340,9 @@ bool restore_covers_data(const restore_job *job, const char *path)
         if (strcmp(path, databases[i].file) == 0 ||
             cx_snapshot_is_companion(path, databases[i].file))
             return is_selected(job, databases[i].component);
-    /* backup.json tells when the last backup was made. */
+    /* backup.json tells when the last backup was made, drill.json how the last drill went. */
     return is_selected(job, "agent_state") && strcmp(path, "backup.json") != 0 &&
-           !is_never_restored(path);
+           strcmp(path, "drill.json") != 0 && !is_never_restored(path);
 }
 
 /* Holes stay holes: a file of a few bytes may say that it has terabytes. */

@@ -181,6 +181,7 @@ service:
     backup.paths: {type: absolute path or list, is: The directories and files that are saved.}
     backup.exclude: {type: text or list, is: Patterns of files that are left out.}
     backup.before: {type: command, is: "Runs before the files are read; if it fails, they are still saved and the backup counts as failed."}
+    backup.verify: {type: command, is: "Checks a restored copy in a drill, in the directory `$CX_RESTORED`; if it fails, the drill fails."}
     backup.streams: Output of commands that is saved, by file name; only on the primary.
     backup.streams.FILE.save: {type: command, is: Prints the data.}
     backup.streams.FILE.load: {type: command, is: Reads the data from stdin at a restore.}

@@ -1,0 +1,144 @@
+#!/usr/bin/env bats
+# The drill of a host: the node and its services, `verify`, the note, when the timer drills, and what root keeps to itself.
+# shellcheck disable=SC2016,SC2030,SC2031 # scripts for inner shells; each test is a subshell of its own
+
+load common
+load backup
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true
+    export dir=$BATS_FILE_TMPDIR/cluster
+    local-cluster up --no-watch --nodes 1 --dir "$dir" --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    export etc=$dir/node-1/etc data=$dir/node-1/data
+    mkdir -p "$etc"/{policies,services} "$dir/shop"
+    printf '%s\n' 'backup:' '  schedule: {full_backup: {frequency: daily, time: 02:00}}' \
+        "  destinations: [{type: local, path: $dir/backups}]" >"$etc/policies/backup.yaml"
+    cx-backup keygen --quiet --output "$etc/backup" >"$BATS_FILE_TMPDIR/out"
+    (umask 077 && echo saved >"$dir/shop/orders")
+}
+
+teardown_file() {
+    local-cluster down --dir "$dir" --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    assert_equal "$(cx-config policy backup --json | jq -r '.backup.destinations[].dest')" "$dir/backups"
+    user=$(id -un)
+    ((EUID != 0)) || user=daemon
+    rm -f "$data/drill.json"
+}
+
+teardown() {
+    chown "$EUID" "$data" "$etc/backup/sign.key"
+    [[ -z ${kept-} ]] || rm -rf "$kept"
+}
+
+# describe SCRIPT: the service shop, whose `verify` is this script.
+describe() {
+    jq -n --arg user "$user" --arg path "$dir/shop" --arg script "$1" '{unit: "shop.service", user: $user, backup: {paths: [$path],
+        streams: {dump: {save: ["echo", "rows"]}}, verify: ["sh", "-ec", $script]}}' >"$etc/services/shop.yaml"
+}
+
+back_up() {
+    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    cx-backup create --quiet --service shop >"$BATS_TEST_TMPDIR/out"
+}
+
+assert_note() {
+    output=$(<"$data/drill.json")
+    assert_json "$@"
+}
+
+@test "the timer drills node and service after the first backup, verifies as the service's user, and notes the result" {
+    describe "[ \$(id -un) = $user ]; [ \$(pwd) = \$CX_RESTORED ]; grep -x rows dump; grep -x saved .$dir/shop/orders"
+    rm -f "$data/backup.json"
+    run -0 --separate-stderr dr-drill --if-due
+    [[ ! -e $data/drill.json ]]
+    back_up
+    echo live >"$dir/shop/orders"
+    run -0 --separate-stderr dr-drill --if-due
+    validate_schema maintenance-task
+    assert_equal "$(<"$dir/shop/orders")" live
+    assert_note '[.format, .ok, .reason, (.backups[] | [.name, .ok, .verified])]' '[1,true,null,[null,true,true],["shop",true,true]]'
+    run -0 --separate-stderr dr-drill --if-due
+    assert_json .facts '{}'
+
+    # The command is this host's, not the one in the backup. Viewers read the note, so it lacks the command's output.
+    describe 'echo password >&2; exit 3'
+    run -1 --separate-stderr dr-drill --if-due
+    assert_output --partial password
+    assert_note '[.ok, .reason, .backups[1].verified]' '[false,"shop: verify: exit status 3",false]'
+}
+
+# bats test_tags=long
+@test "the timer drills again after a failure and after a week; a goal that is not met does not fail it" {
+    describe true
+    back_up
+    mv "$dir/backups" "$dir/away"
+    run -1 --separate-stderr dr-drill --if-due
+    mv -T "$dir/away" "$dir/backups"
+    assert_note '[.backups[].ok]' '[false,false]'
+    change_note '.seconds = 600'
+    run -1 --separate-stderr dr-drill --if-due
+    assert_json .facts '{}'
+    change_note '.seconds = 1'
+    run -0 --separate-stderr dr-drill --if-due --rpo 1ms
+    assert_note .ok true
+    change_note '.at = (now - 8 * 86400 | todate)'
+    run -0 --separate-stderr dr-drill --if-due
+    assert_json '.facts.services | length' 1
+    echo '{' >"$data/drill.json"
+    dr-drill --if-due
+    assert_note .ok true
+
+    # Without the identity the timer has nothing to do.
+    rm "$data/drill.json"
+    mv "$etc/backup/identity.txt" "$BATS_TEST_TMPDIR"
+    run --separate-stderr dr-drill --if-due
+    mv "$BATS_TEST_TMPDIR/identity.txt" "$etc/backup"
+    assert_success
+    [[ ! -e $data/drill.json ]]
+}
+
+change_note() {
+    local text
+    text=$(jq "$1" "$data/drill.json")
+    echo "$text" >"$data/drill.json"
+}
+
+@test "root starts the scratch node as the node's user, who gets nothing else of the backup" {
+    ((EUID == 0)) || skip "needs root"
+    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    chown daemon "$data"
+    run --separate-stderr cx-restore drill --keep
+    kept=$(jq -r .scratch <<<"$output")
+    assert_json '[.ok, .steps[-1].name]' '[true,"messages"]'
+    assert_equal "$(stat -c %U "$kept/node/node.lock")" daemon
+    [[ -n $(find "$kept" -name ca.key) ]]
+    run setpriv --reuid daemon --regid daemon --clear-groups find "$kept/node" "$kept/data" -name ca.key
+    refute_output --partial ca.key
+}
+
+# bats test_tags=long
+@test "verify gets only what the description names, and is not run as root if another user can sign backups" {
+    ((EUID == 0)) || skip "needs root"
+    describe true
+    back_up
+    chown daemon "$etc/backup/sign.key"
+    user=root describe "[ \$(id -un) = nobody ]; [ ! -e cx-service ]; cat dump .$dir/shop/orders"
+    run -0 --separate-stderr cx-restore drill --name shop
+    validate_schema cx-restore-drill
+    assert_json '[.steps[].name]' '["restore","verify"]'
+}
+
+# bats test_tags=long
+@test "a verify that hangs is ended; too little scratch space is named before anything is written" {
+    describe 'sleep 100'
+    back_up
+    run -1 --separate-stderr cx-restore drill --name shop --timeout 2s
+    assert_json '.steps[-1] | [.name, .detail]' '["verify","timed out after 2 s"]'
+    run -1 --separate-stderr with_mounts sh -c 'mount -t tmpfs -o size=32k small "$1" && cx-restore drill --scratch "$1"' - "$BATS_TEST_TMPDIR"
+    assert_output --partial "too little scratch space"
+}
