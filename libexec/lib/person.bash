@@ -1,5 +1,5 @@
 # person.bash: makes the person who called the script, directly or by sudo, the owner of a new cluster; sourced by
-# bootstrap. Both functions are steps (journal.bash).
+# bootstrap and recover. give_certificate and join_group are steps (journal.bash).
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
@@ -12,14 +12,21 @@ joined_group=false                     # the person has joined the group caxton 
 service_config=/etc/caxton/config.yaml # the configuration that the systemd units use
 export -n own_folder own_role joined_group
 
-# give_certificate: issues a certificate with the role $new_role, into ~/.config/caxton, beside a config.yaml for
-# workstations. If that folder has a certificate of another CA, the folder is renamed.
-give_certificate() {
-    local home name ca old
+# find_person: sets person, own_folder, and home and name, which are the caller's variables.
+find_person() {
     person=${SUDO_USER:-$(id -un)}
     home=${HOME-}
     [[ -z ${SUDO_USER-} && -n $home ]] || home=$(getent passwd "$person" | cut -d: -f6)
     own_folder=$home/.config/caxton
+    name=$person
+    is_id "$name" || name="admin"
+}
+
+# give_certificate: issues a certificate with the role $new_role, into ~/.config/caxton, beside a config.yaml for
+# workstations. If that folder has a certificate of another CA, the folder is renamed.
+give_certificate() {
+    local home name ca old
+    find_person
     if is_planned; then
         detail=$own_folder
         return
@@ -38,10 +45,14 @@ give_certificate() {
         as_owner "$home" mv -T "$own_folder" "$old"
         say "$own_folder had the certificate of another cluster: it is now $old; to use that cluster, set CX_CERT_DIR=$old"
     fi
-    name=$person
-    is_id "$name" || name="admin"
     tool cx-ca issue --ca-dir "$ca" --operator "$name" --role "$new_role" --output "$scratch/person" --json >"$scratch/issued"
     own_role=$new_role
+    place_certificate
+    detail=$(jq -c --arg folder "$own_folder" '{changed: true, folder: $folder, uri, not_after}' "$scratch/issued")
+}
+
+# place_certificate: moves the files of $scratch/person to own_folder, as the owner of $home.
+place_certificate() {
     # The certificate is moved last. If we are interrupted before, the tools and the next run take the folder for empty.
     # shellcheck disable=SC2016 # expanded there
     (cd "$scratch/person" && tar -c -- *) | as_owner "$home" bash -c 'set -euo pipefail
@@ -57,7 +68,6 @@ give_certificate() {
         rm -rf "$temp"
         sync "$1"' - "$own_folder"
     rm -rf "$scratch/person"
-    detail=$(jq -c --arg folder "$own_folder" '{changed: true, folder: $folder, uri, not_after}' "$scratch/issued")
 }
 
 # join_group: adds the person to the group caxton. From the next login on, the person can use the tools without sudo.

@@ -1,0 +1,104 @@
+# recover-config.bash: plans config.yaml for the host that replaces a lost one; sourced by recover, after recover-look.bash. It
+# writes only to $scratch.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+declare kit_dir
+directory_keys=(data_dir cert_dir log_dir run_dir ca_dir policy_dir)
+
+# read_old_config: writes the configuration to start from to $scratch/old-config.json, with the origins of its values. That is
+# the backup's, else the kit's; keys of this host's own file go first.
+read_old_config() {
+    local file files=("$scratch"/old/config/*.y*ml "$scratch"/old/config/*.json) filter=.
+    file=$scratch/old/config/config.yaml
+    [[ -f $file ]] || file=${files[0]-$kit_dir/config.yaml}
+    [[ -f $file ]] || file=/dev/null
+    # The kit has the configuration of another host: only what all hosts share is taken from it.
+    # shellcheck disable=SC2016 # variables of jq
+    if [[ $file == "$kit_dir"/* && $(kit_value node_id) != "${option[node_id]}" ]]; then
+        filter='with_entries(select(.key | IN("gossip_profile", "gossip_keys_by", "encrypt", "store", "max_agents") | not).value.origin = "default")
+            | .advertise_addr.value = ($host[0].advertise_addr // ":7946")
+            | .api_addr = {origin: "proof:", value: ($host[0].api_addr // "0.0.0.0:8080" | sub("^.*:"; "0.0.0.0:"))}
+            | .tags = {origin: "proof:", value: ($host[0].tags // {} | to_entries | map("\(.key)=\(.value)"))}'
+    fi
+    cx-config show --origin --json --config "$file" | jq --slurpfile host "$scratch/host.json" "$filter" >"$scratch/of-backup.json"
+    echo '{}' >"$scratch/of-host.json"
+    [[ ! -e $CX_CONFIG ]] || cx-config show --origin --json | jq 'with_entries(select(.value.origin | contains(":")))' >"$scratch/of-host.json"
+    jq -s add "$scratch"/of-{backup,host}.json >"$scratch/old-config.json"
+}
+
+is_own_address() {
+    local address
+    address=$(getent ahosts "$(host_of_address "$1")" | awk '{print $1; exit}') || return 1
+    ip -j route get "$address" 2>/dev/null | jq -e '.[0].type == "local"' >/dev/null
+}
+
+# choose_address: prints the address that an option names, else the old one if this host has it, else the one by which this
+# host reaches the cluster.
+choose_address() {
+    local address=${option[advertise_addr]} peers=()
+    [[ -n $address || ${option[bind_addr]} == @(|0.0.0.0*|"[::]"*) ]] || address=${option[bind_addr]}
+    if [[ -z $address ]]; then
+        # An address that the old file did not set would be derived from this host.
+        address=$(jq -r --slurpfile host "$scratch/host.json" 'if .advertise_addr.origin | contains(":") then .advertise_addr.value
+            else $host[0].advertise_addr // .advertise_addr.value end' "$scratch/old-config.json")
+        if ! is_own_address "$address"; then
+            mapfile -t peers < <(
+                plan_value '.living[].addr | strings'
+                echo "$address"
+            )
+            address=$(source_address "${peers[@]}")
+        fi
+    fi
+    [[ -n $address ]] || give_up usage "this host has no address that others could reach" "name one with --advertise-addr"
+    [[ $address != [!\[]*:*:* && $address != ::* ]] || address="[$address]"
+    echo "$address"
+}
+
+# confirm_directories: root will write there and give them to the node's user, who has signed the backup that names them.
+confirm_directories() {
+    local key path unusual=() reply
+    for key in "${directory_keys[@]}"; do
+        path=$(jq -r --arg key "$key" '.[$key] | select(.origin | contains(":")).value' "$scratch/of-backup.json")
+        [[ -n $path && -z ${option[$key]-} && $path != "$(own_value "$key")" ]] || continue
+        jq -e --arg key "$key" 'has($key)' "$scratch/of-host.json" >/dev/null || unusual+=("$key ${path@Q}")
+    done
+    ((${#unusual[@]})) && ! ${option[yes]} || return 0
+    printf -v path '%s, ' "${unusual[@]}"
+    path="the lost host's configuration names unusual directories: ${path%, }"
+    if ((${#dry[@]})); then
+        say "$path; you will be asked to confirm them"
+        return
+    fi
+    [[ -t 0 && -t 2 ]] || give_up permission "$path" "confirm them with --yes, or choose others with --data-dir and the like"
+    read -rp "$path. Use them? [y/N] " reply || echo >&2
+    [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done" "choose others with --data-dir and the like"
+}
+
+# plan_config: writes $scratch/config.yaml. Its seeds and its bootstrap_expect count only living nodes: see majority.bash.
+plan_config() {
+    local address key words=() set
+    if ! is_pending node && [[ -e $CX_CONFIG ]]; then
+        cp "$CX_CONFIG" "$scratch/config.yaml"
+        return
+    fi
+    read_old_config
+    confirm_directories
+    address=$(choose_address)
+    for key in bind_addr api_addr data_dir cert_dir log_dir run_dir; do
+        [[ -n ${option[$key]} ]] || continue
+        [[ $key != *_dir ]] || option[$key]=$(realpath -ms "${option[$key]}")
+        words+=("$key" "${option[$key]}")
+    done
+    set=$(jq -c --slurpfile old "$scratch/old-config.json" --arg cluster "$(kit_value cluster)" --arg address "$address" '
+        $old[0] as $old | ($address | if test("^(\\[.*\\]|[^:]*):[0-9]+$") then sub(":[0-9]+$"; "") else . end) as $host
+        | {cluster: $cluster, node_id, seeds: [.living[].addr | strings][:5],
+           bootstrap_expect: ([$old.bootstrap_expect.value, (.living | length) + 1] | min),
+           ca_url: (if .lost != "host" then "https://\($host):\($old.ca_url.value | capture(":(?<port>[0-9]+)$").port // 8443)"
+                    elif .ca_url != "" then .ca_url else $old.ca_url.value | select(. != "") // null end)}
+        + ([$ARGS.positional | range(0; length; 2) as $at | {key: .[$at], value: .[$at + 1]}] | from_entries)' \
+        "$scratch/recovery.json" --args "${words[@]}")
+    jq -r --arg address "$address" --argjson set "$set" -f "$lib/jq/recovery_config.jq" "$scratch/old-config.json" >"$scratch/config.yaml"
+    cx-config show --config "$scratch/config.yaml" >/dev/null
+}

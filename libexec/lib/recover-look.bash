@@ -1,0 +1,196 @@
+# recover-look.bash: the half of `caxton recover` that looks and decides. It writes only to $scratch:
+#
+#   owner/         a short-lived owner's certificate, with the configuration of a workstation that asks a living node
+#   recovery.json  what is lost, see jq/recovery_plan.jq
+#   backups.json   the backups to restore
+#   old/           config/ and certs/ of the lost node's backup
+#   config.yaml    the planned configuration
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+declare kit_dir
+lost="" ca_node="" # of the plan
+export -n lost ca_node
+
+plan_value() {
+    jq -r "$1" "$scratch/recovery.json"
+}
+
+# ---- this host
+
+# own_value KEY: of this host's configuration, or the default where there is none.
+own_value() {
+    cx-config get "$1" --raw --config "$([[ -e $CX_CONFIG ]] && echo "$CX_CONFIG" || echo /dev/null)"
+}
+
+# is_kit_ca FILE: FILE has an authority that the kit has, too.
+is_kit_ca() {
+    cx-ca show "$1" "$kit_dir/ca/ca.crt" --json 2>/dev/null |
+        jq -e --arg file "$1" '[.items[] | select(.file == $file).fingerprint_sha256] as $own
+            | any(.items[] | select(.file != $file); .fingerprint_sha256 | IN($own[]))' >/dev/null
+}
+
+# check_this_host: refuses a host that belongs to another cluster or node. A recovery that has begun keeps its node.
+check_this_host() {
+    local file name=""
+    [[ -f $kit_dir/ca/ca.key ]] || give_up invalid "this kit has no CA: it only opens the backups of $(kit_value node_id)" \
+        "use the kit of the CA's host, and add this kit's keys with --identity and --trusted-key (cx-backup kit open unpacks them)"
+    for file in "$(own_value cert_dir)/ca.crt" "$(own_value ca_dir)/ca.crt" "$(own_value data_dir)-settings/trust/ca.crt"; do
+        [[ ! -e $file ]] || is_kit_ca "$file" ||
+            give_up exists "this host belongs to another cluster: $file is not the CA of the kit" "use an empty host, or the kit of that cluster"
+    done
+    if [[ -e $CX_CONFIG.recovering ]]; then
+        name=$(jq -r 'select(.format == 1).node_id' "$CX_CONFIG.recovering")
+        [[ -n $name ]] || give_up invalid "$CX_CONFIG.recovering was written by another release" "finish the recovery with that release"
+    elif [[ -e $(own_value cert_dir)/node.crt ]]; then
+        name=$(own_value node_id)
+        [[ -e $CX_CONFIG.recovered ]] || give_up exists "this host is the node $name already" \
+            "run this on an empty host. For damaged data: cx-restore run --latest; for the survivor of two hosts: --take-over"
+    fi
+    [[ -z $name || ${option[node_id]:-$name} == "$name" ]] ||
+        give_up exists "this host is the node $name, and can't become ${option[node_id]}" "run this on an empty host"
+    option[node_id]=${option[node_id]:-$name}
+}
+
+# ---- who is alive
+
+# as_workstation COMMAND…: runs a tool or function as an owner who asks a living node. This host need not be a node.
+as_workstation() {
+    CX_CONFIG=$scratch/owner/config.yaml CX_CERT_DIR=$scratch/owner "$@"
+}
+
+# ask_through API_ADDRESS: the node that as_workstation asks.
+ask_through() {
+    jq -n --arg cluster "$(kit_value cluster)" --arg address "$1" '{cluster: $cluster, api_addr: $address}' >"$scratch/owner/config.yaml"
+    rm -f "$scratch/owner/members.json"
+}
+
+# known_addresses: prints the addresses of the node APIs that the kit, the storage and --seed know, as JSON.
+known_addresses() {
+    cx-config show --json --config "$kit_dir/config.yaml" >"$scratch/kit-config.json" 2>/dev/null || echo '{}' >"$scratch/kit-config.json"
+    jq -c --slurpfile kit "$scratch/kit-config.json" --arg seeds "${option[seed]}" '
+        def host_of: if test("^(\\[.*\\]|[^:]*):[0-9]+$") then sub(":[0-9]+$"; "") else . end;
+        [(.hosts[].api_addr, $kit[0].api_advertise_addr) | strings] as $known
+        | ([($known[] | sub("^.*:"; ""))] | unique | if . == [] then ["8080"] else . end) as $ports
+        | $known + [($kit[0].seeds[]?, ($seeds | split(",")[])) | "\(host_of):\($ports[])"] | unique' "$scratch/survey.json"
+}
+
+# ask_nodes ADDRESSES: adds the answers and errors of these node APIs to $scratch/answers.
+ask_nodes() {
+    [[ $1 != '[]' ]] || return 0
+    { as_workstation cx-node status - --timeout 3s --json <<<"$1" || (($? == 1)); } | jq -c '.nodes[]' >>"$scratch/answers"
+}
+
+# read_members: writes the members to $scratch/members.json. False while gossip calls a member alive that matters here and whose
+# node does not answer: it takes some seconds to notice a loss.
+read_members() {
+    as_workstation list_members >"$scratch/members.json" || exit
+    blocker=$(jq -r --slurpfile answers "$scratch/answers" --slurpfile survey "$scratch/survey.json" --arg wanted "${option[node_id]}" '
+        [.members[] | select(.status | IN("alive", "suspect", "leaving")).node_id
+         | select($wanted == "" or IN($wanted, ($survey[0].hosts[] | select(.has_ca).node_id)))]
+        - [$answers[].node_id] | join(", ")' "$scratch/members.json")
+    [[ -z $blocker ]]
+}
+
+find_living() {
+    local known address deadline=$((SECONDS + 30))
+    kit_owner "$kit_dir" "$scratch/owner"
+    ask_through 127.0.0.1:8080 # ask_nodes names its own addresses
+    known=$(known_addresses)
+    : >"$scratch/answers"
+    echo '{"members":[]}' >"$scratch/members.json"
+    ask_nodes "$known"
+    address=$(jq -rs --arg own "${option[node_id]}" 'map(select(.error | not)) | sort_by(.node_id == $own) | .[0].api_addr // ""' "$scratch/answers")
+    if [[ -z $address ]]; then
+        refuse_other_ca
+        return
+    fi
+    ask_through "$address"
+    read_members || true
+    ask_nodes "$(jq -c --argjson known "$known" '[.members[] | select(.status == "alive").api_addr | strings] - $known' "$scratch/members.json")"
+    read_members && return
+    say "waiting until the cluster notices the loss of $blocker"
+    until read_members || ((SECONDS >= deadline)); do nap 0.5; done
+}
+
+# refuse_other_ca: if the CA was replaced after the kit was made, the living nodes look lost. A second cluster must not come of that.
+refuse_other_ca() {
+    local reason
+    reason=$(jq -rs 'map(.error | select(.code | IN("unavailable", "timeout", "protocol") | not).message) | first // ""' "$scratch/answers")
+    [[ -z $reason ]] || ${option[force]} || give_up cert_invalid "a host of the cluster answers, but not with the kit's CA: $reason" \
+        "use the newest kit, and check the clock. If that address belongs to a stranger by now, add --force"
+}
+
+# find_ca: prints the address at which the kit's CA answers, if it does.
+find_ca() {
+    local url count=0 pids=() found=()
+    while IFS= read -r url; do
+        count=$((count + 1))
+        { cx-ca crl --url "$url" --ca-cert "$kit_dir/ca/ca.crt" --output "$scratch/survey/served-$count.pem" --timeout 3s \
+            --config /dev/null && echo "$url" >"$scratch/ca-at-$count"; } </dev/null >/dev/null 2>&1 &
+        pids+=($!)
+    done < <(jq -rs '[.[] | (.hosts[]?.ca_url, .settings?.ca_url?, .ca_url) | strings | select(. != "")] | unique[]' \
+        "$scratch"/{survey.json,answers,kit-config.json})
+    ((count == 0)) || wait "${pids[@]}" || true
+    found=("$scratch"/ca-at-*)
+    ((${#found[@]} == 0)) || cat "${found[0]}"
+}
+
+# ---- the plan
+
+# decide: writes the plan, and sets lost, ca_node and option[node_id]; or ends the script with the reason why nothing can be done.
+decide() {
+    local own='{}' url refusal=()
+    if [[ -e $CX_CONFIG.recovering ]]; then
+        own=$(jq -c --arg node "$(find "$(own_value cert_dir)/node.crt" 2>/dev/null)" --arg ca "$(find "$(own_value ca_dir)/ca.key" 2>/dev/null)" \
+            '{lost, is_node: ($node != ""), has_ca: ($ca != "" and .lost != "host")}' "$CX_CONFIG.recovering")
+    fi
+    url=$(find_ca)
+    jq -n --slurpfile kit "$scratch/kit.json" --slurpfile survey "$scratch/survey.json" --slurpfile members "$scratch/members.json" \
+        --slurpfile answers "$scratch/answers" --arg url "$url" --arg wanted "${option[node_id]}" --argjson own "$own" \
+        --arg host_name "$(uname -n | cut -d. -f1)" '{kit: $kit[0], hosts: $survey[0].hosts, members: $members[0].members,
+            answering: [$answers[] | select(.error | not)], ca_url: $url, wanted: $wanted, host_name: $host_name, own: $own}' |
+        jq -f "$lib/jq/recovery_plan.jq" >"$scratch/recovery.json"
+    mapfile -t refusal < <(plan_value '.error // empty | .code, .message, .hint')
+    ((${#refusal[@]} == 0)) || give_up "${refusal[@]}"
+    lost=$(plan_value .lost) ca_node=$(plan_value .ca_node) option[node_id]=$(plan_value .node_id)
+    is_id "${option[node_id]}" || give_up invalid "the storage names a node with an invalid name" "choose one with --node-id"
+    jq --arg node "${option[node_id]}" '[.hosts[] | select(.node_id == $node)] | first // {backups: [], trusted_keys: []}' \
+        "$scratch/survey.json" >"$scratch/host.json"
+}
+
+# choose_backups: the newest of each name. A second run keeps those of the first, which were checked with the same keys: it finds
+# their destinations and keys again, because the paths of the first run's $scratch are gone.
+choose_backups() {
+    local reason
+    if [[ -e $CX_CONFIG.recovering ]]; then
+        jq --slurpfile host "$scratch/host.json" --arg scratch "$scratch" '
+            .scratch as $old | [.backups[] | select(.opens) | (.repo, .trusted_key) |= (split($old) | join($scratch))] as $pinned
+            | $pinned + [$host[0].backups[] | select(.name | IN($pinned[].name) | not)]
+            | map(. as $backup | ([$host[0].backups[] | select(.id == $backup.id and .opens)] | first) // $backup)' \
+            "$CX_CONFIG.recovering" >"$scratch/backups.json"
+        return
+    fi
+    jq .backups "$scratch/host.json" >"$scratch/backups.json"
+    reason=$(jq -r '.[] | select(.name == null and (.opens | not)) | .reason // "no reason is known"' "$scratch/backups.json")
+    [[ -z $reason ]] || ${option[force]} || give_up permission "the kit does not open the backups of ${option[node_id]}: $reason" \
+        "give that host's keys with --identity and --trusted-key; or --force makes the node without its data"
+}
+
+is_pending() {
+    [[ ! -e $CX_CONFIG.recovering ]] || jq -e --arg name "$1" 'any(.pending[]; . == $name)' "$CX_CONFIG.recovering" >/dev/null
+}
+
+# read_old_host: restores the configuration and the certificates into $scratch/old. The node's user signs the backups, so only
+# plain files stay.
+read_old_host() {
+    local backup=()
+    mkdir -p "$scratch/old"
+    mapfile -t backup < <(jq -r '.[] | select(.name == null and .opens) | .id, .repo, .trusted_key' "$scratch/backups.json")
+    ((${#backup[@]})) || return 0
+    cx-restore run "${backup[0]}" --repo "${backup[1]}" --trusted-key "${backup[2]}" --identity "$kit_dir/identity.txt" \
+        --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" --component configuration --component certificates \
+        --target "$scratch/old" --config /dev/null --progress none --quiet --json >/dev/null
+    find "$scratch/old" ! -type f ! -type d -delete
+}

@@ -1,0 +1,293 @@
+# recover-node.bash: the steps of `caxton recover`, which act on what recover-look.bash has decided. Each can run again: it
+# looks at the host, or at `done` in the file $recovering (recover-data.bash).
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+declare kit_dir lost ca_node recovering recover_line timeout own_folder has_majority
+declare -a lost_nodes known_packages
+
+# was_done NAME: true if an earlier run has done this, or if this is a dry run. The step's record says which.
+was_done() {
+    if is_listed 'done' "$1"; then outcome=skipped; else is_planned; fi
+}
+
+# write_public FILE: writes stdin to a file of the caller that everybody may read.
+write_public() {
+    (umask 022 && mkdir -p "${1%/*}" && cat >"$1.new")
+    sync "$1.new"
+    mv -T "$1.new" "$1"
+    sync "${1%/*}"
+}
+
+# at_ca COMMAND…: runs a command as root on the CA's host. Its output may have keys, so it stays out of the run's directory.
+at_ca() {
+    if [[ $lost == host ]]; then
+        run_dir="" as_workstation on_node "$ca_node" "$@"
+    else
+        with_remote_stdin tool "$@"
+    fi
+}
+
+# with_ca_key COMMAND…: the same for a command that takes --passphrase-file. Another host has the file for its cx-ca serve.
+with_ca_key() {
+    if [[ $lost != host ]]; then
+        at_ca "$@" ${option[ca_passphrase_file]:+--passphrase-file "${option[ca_passphrase_file]}"}
+        return
+    fi
+    # shellcheck disable=SC2016 # expanded there
+    at_ca bash -c 'file=$(sed -n "s/^CX_CA_SERVE=.*--passphrase-file[= ]\([^ \"'\'']*\).*/\1/p" /etc/default/cx 2>/dev/null)
+        exec "$@" ${file:+--passphrase-file "$file"}' "$1" "$@"
+}
+
+living_names() {
+    plan_value '.living[] | select(.api_addr).node_id'
+}
+
+# ---- before the node starts
+
+pin_backups() {
+    local key keys
+    recovering=$CX_CONFIG.recovering
+    { cat "$recovering" 2>/dev/null || echo '{}'; } | jq -c --slurpfile plan "$scratch/recovery.json" --slurpfile backups "$scratch/backups.json" \
+        --arg scratch "$scratch" '[$backups[0][] | select(.opens)] as $good
+        | {format: 1, pending: ["node", "service \($good[].name | strings)"], done: []} + .
+          + ($plan[0] | {node_id, lost}) + {scratch: $scratch, backups: $good}' >"$scratch/recovering"
+    detail=$(jq -c '{lost, pending}' "$scratch/recovering")
+    while IFS= read -r key; do
+        add_missing "backup ${key%%$'\t'*}" "${key#*$'\t'}" "give the lost host's keys: $recover_line --identity FILE --trusted-key FILE"
+    done < <(jq -r '.[] | select(.name and (.opens | not)) | [.name, .reason // "it does not open"] | @tsv' "$scratch/backups.json")
+    if is_planned; then
+        recovering=$scratch/recovering
+        export CX_CONFIG=$scratch/config.yaml
+        return
+    fi
+    write_public "$recovering" <"$scratch/recovering"
+    # Such a key counts only for backups that are older than its file, so a second run must not write it again.
+    ! is_listed 'done' keys || return 0
+    keys=$(backup_key_directory)
+    while IFS= read -r key; do
+        write_public "$keys/earlier-keys/${key##*/}" <"$key"
+    done < <(jq -r '.trusted_keys[]' "$scratch/host.json")
+    note_done keys
+}
+
+write_config() {
+    detail=$(jq -nc --arg address "$(planned_value advertise_addr)" '{advertise_addr: $address}')
+    ! is_planned || return 0
+    cmp -s "$scratch/config.yaml" "$CX_CONFIG" || write_public "$CX_CONFIG" <"$scratch/config.yaml"
+}
+
+restore_ca() {
+    local records="" directory lists=() addresses=()
+    for directory in "$scratch"/old/certs/{ca,authority}; do
+        [[ ! -f $directory/audit.log ]] || records=$directory
+    done
+    mapfile -t lists < <(jq -r '.crls[]' "$scratch/survey.json")
+    mapfile -t addresses < <(plan_value '.living[].api_addr | strings')
+    fetch_node_lists "$scratch/owner" "$scratch/lists" "${addresses[@]}"
+    install_ca "$kit_dir" "$records" "${lists[@]}" "$scratch"/lists/*.pem "$scratch"/old/certs/crl.pe[m]
+    is_planned || true
+}
+
+# revoke_lost_node: by name, and by serial number, because a CA from an old copy may not know the newest certificate.
+revoke_lost_node() {
+    local serial status=0 file=$scratch/old/certs/node.crt serials=()
+    ! was_done revocation || return 0
+    mapfile -t serials < <(jq -r '.serials[]?' "$scratch/host.json")
+    if cx-ca verify --ca-cert "$kit_dir/ca/ca.crt" --cert "$file" --node-id "${option[node_id]}" --config /dev/null >/dev/null 2>&1; then
+        serials+=("$(cx-ca show "$file" --json | jq -r '.items[0].serial')")
+    fi
+    with_ca_key cx-ca revoke --node-id "${option[node_id]}" --reason cessation_of_operation --json >/dev/null 2>&1 || status=$?
+    ((status == 0 || status == 66)) || fail_step "$(<"$scratch/reason")"
+    for serial in $(printf '%s\n' "${serials[@]}" | sort -u); do
+        with_ca_key cx-ca revoke --serial "$serial" --force --reason cessation_of_operation --json >/dev/null 2>&1 || fail_step "$(<"$scratch/reason")"
+    done
+    note_done revocation
+}
+
+# certify_node: the key is new, and never leaves this host.
+certify_node() {
+    local host directory more=()
+    ! was_done certificate || return 0
+    directory=$(planned_value cert_dir) host=$(host_of_address "$(planned_value advertise_addr)")
+    if [[ $host == *:* || $host != *[!0-9.]* ]]; then more=(--san "IP:$host"); else more=(--san "DNS:$host"); fi
+    [[ $lost == host ]] || more+=(--no-gossip)
+    tool cx-join csr >"$scratch/csr.pem"
+    remote_stdin=$scratch/csr.pem with_ca_key cx-ca sign --node-id "${option[node_id]}" "${more[@]}" --json >"$scratch/signed.json"
+    [[ $lost != cluster ]] || add_old_gossip_keys
+    tool cx-join install --json "$scratch/signed.json" >/dev/null
+    [[ -e $directory/gossip.keys || $lost != ca ]] || tool cx-join enroll --timeout "${timeout}s" --json >/dev/null
+    [[ -e $directory/gossip.keys ]] || tool cx-join init --no-ca --json >/dev/null
+    note_done certificate
+}
+
+# add_old_gossip_keys: with them, a host that was only switched off can come back.
+add_old_gossip_keys() {
+    local file
+    for file in "$scratch/old/certs/gossip.keys" "$kit_dir/gossip.keys"; do
+        jq --slurpfile keys "$file" '.gossip_keyring = $keys[0]' "$scratch/signed.json" >"$scratch/keyed.json" 2>/dev/null || continue
+        mv "$scratch/keyed.json" "$scratch/signed.json"
+        return
+    done
+}
+
+# make_owner: a certificate that the caller has here stays beside the new one: the CA's records may not know it.
+make_owner() {
+    local home name old new=$scratch/person
+    find_person
+    ! was_done owner || return 0
+    [[ -d $home ]] || fail_step "$name has no home directory for a certificate: $home"
+    mkdir -m 0700 "$new"
+    (umask 077 && tool openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$new/operator.key")
+    tool openssl req -new -config /dev/null -key "$new/operator.key" -subj "/CN=${name:0:64}" -out "$scratch/csr.pem"
+    remote_stdin=$scratch/csr.pem with_ca_key cx-ca sign --operator "$name" --role owner --json >"$scratch/signed.json"
+    jq -j .certificate_pem "$scratch/signed.json" >"$new/operator.crt"
+    jq -j .ca_certificate_pem "$scratch/signed.json" >"$new/ca.crt"
+    cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url} | to_entries[]
+        | select(.value != "") | "\(.key): \(.value | tojson)"' >"$new/config.yaml"
+    if as_owner "$home" test -e "$own_folder/operator.crt"; then
+        old=$own_folder.old-$(date +%Y%m%dT%H%M%S)-$$
+        as_owner "$home" mv -T "$own_folder" "$old"
+        say "$own_folder had a certificate: it is now in $old"
+    fi
+    place_certificate
+    detail=$own_folder
+    note_done owner
+}
+
+# trust_ca: root pins the kit's CA, whatever a backup or a node says.
+trust_ca() {
+    ! was_done trust || return 0
+    if ${option[no_settings]}; then
+        note_trust out
+    else
+        note_trust "$(cx-ca show "$kit_dir/ca/ca.crt" --json | jq -r '.items[0].fingerprint_sha256')"
+    fi
+    opt_in_by false ""
+    if [[ $outcome == skipped ]] && ! ${option[no_settings]}; then
+        add_missing settings "$detail" "fix that, then: $recover_line"
+    else
+        note_done trust
+    fi
+}
+
+restore_files() {
+    restore_host_files
+    is_planned || true
+}
+
+restore_data() {
+    restore_node_data
+    is_planned || true
+}
+
+serve_ca() {
+    local words=${CX_CA_SERVE-}
+    [[ -z ${option[ca_passphrase_file]} ]] || words+=" --passphrase-file $(realpath "${option[ca_passphrase_file]}")"
+    if [[ -n ${option[ca_passphrase_file]} ]] && ((${#dry[@]} == 0)) && has_unit cx-ca-serve.service; then
+        grep -qs '^CX_CA_SERVE=.*--passphrase-file' /etc/default/cx || give_up_step invalid "cx-ca-serve needs the passphrase of the CA's key" \
+            "write CX_CA_SERVE=\"--passphrase-file FILE\" to /etc/default/cx, with a file that caxton-ca can read, and run this again"
+    fi
+    CX_CA_SERVE=$words start_ca
+}
+
+# forget_lost_nodes: majority.bash says why this comes before the first start.
+forget_lost_nodes() {
+    ! was_done majority || return 0
+    if [[ $lost == cluster ]]; then
+        note_pending epoch
+        raise_fences
+    else
+        as_workstation look_at_majority
+        $has_majority || note_pending epoch
+        is_listed pending epoch || lost_nodes=()
+        mapfile -t lost_nodes < <(printf '%s\n' "${option[node_id]}" "${lost_nodes[@]}" | sort -u)
+        as_workstation forget_lost "${lost_nodes[@]}"
+        detail="forgot ${lost_nodes[*]}"
+    fi
+    note_done majority
+}
+
+# ---- with a running node
+
+join_members() {
+    ! is_planned || return 0
+    [[ $lost == cluster ]] || tool cx-join wait --expect 2 --timeout "${timeout}s" --json >/dev/null
+}
+
+# adopt_settings: where no majority was left, the storage may have a newer version than any living host.
+adopt_settings() {
+    ! is_planned || return 0
+    if ! is_listed pending epoch || ! follows_settings || ((${#known_packages[@]} == 0)); then
+        outcome=skipped
+        return
+    fi
+    await "$timeout" "the follower of the settings" test -S "$(planned_value data_dir)-settings/socket"
+    detail=$(tool cx-config adopt "${known_packages[@]}" --json | jq -c .)
+}
+
+# notify_hosts: the living hosts refuse the lost node's certificates at once, and learn where the CA is.
+notify_hosts() {
+    local result name status=0
+    ! was_done revocations || return 0
+    if [[ $lost == cluster ]]; then
+        outcome=skipped
+        return
+    fi
+    result=$(with_ca_key caxton security distribute-crl --nodes "$(living_names | paste -sd,)") || status=$?
+    [[ $status == [01] && -n $result ]] || fail_step "$(<"$scratch/reason")"
+    while IFS=$'\t' read -r name result; do
+        add_missing "revocations on $name" "$result" "$recover_line"
+    done < <(jq -r '.nodes[] | select(.ok | not) | [.node_id, .reason] | @tsv' <<<"$result")
+    for name in $([[ $lost == host ]] || living_names); do
+        as_workstation on_node "$name" cx-config sync --url "$(planned_value ca_url)" --json >/dev/null 2>&1 ||
+            say "$name may not know where the CA is: $(<"$scratch/reason"). Set ca_url: $(planned_value ca_url) in its config.yaml"
+    done
+    ((status == 1)) || note_done revocations
+}
+
+renew_majority() {
+    ! is_planned || return 0
+    if is_listed pending epoch && follows_settings; then
+        CX_CERT_DIR=$own_folder start_epoch
+    else
+        outcome=skipped
+    fi
+    note_done epoch
+}
+
+restore_all_services() {
+    restore_services
+    is_planned || true
+}
+
+# make_backup_keys: for a local backup.yaml. For that of the settings, the follower has made them.
+make_backup_keys() {
+    ! is_planned || return 0
+    if has_backups && [[ ! -e $(backup_key_directory)/sign.key ]]; then
+        tool cx-backup keygen --json >/dev/null
+        say "this host has new keys for its backups: make a new kit (cx-backup kit)"
+    else
+        outcome=skipped
+    fi
+}
+
+# start_backups: the next lost host finds this one by its records in the storage, so those are written before the end.
+start_backups() {
+    local data unit
+    ! is_planned || return 0
+    data=$(planned_value data_dir)
+    if ! has_backups; then
+        outcome=skipped detail="backups are not set up"
+    elif ! tool as_owner "$data" cx-backup records --json >/dev/null 2>&1; then
+        add_missing backups "$(<"$scratch/reason")" "fix the destination (caxton edit backup), then: $recover_line"
+    elif has_unit cx-backup.service; then
+        for unit in cx-backup{,-services}.service; do
+            ! has_unit "$unit" || tool systemctl start --no-block "$unit"
+        done
+    else
+        start_in_background "$(planned_value log_dir)" first-backup cx-backup run --config "$CX_CONFIG" --json
+    fi
+    note_done backups
+}
