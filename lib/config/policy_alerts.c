@@ -271,6 +271,7 @@ static const struct {
     {"ca_expiry", "caxton security rotate-ca"},
     {"backup_age", "caxton runbook backup-failure"},
     {"backup", "caxton runbook backup-failure"},
+    {"recoverable", "caxton runbook backup-failure"},
     {"renewal", "caxton runbook certificate-expiry {subject}"},
     {"settings", "cx-config status"},
     {"service_critical", "caxton runbook service-down {subject}"},
@@ -438,6 +439,9 @@ static const struct built_in {
      "a host does not use the cluster's newest settings, or they name a host that does not exist"},
     {"ca_unreachable", "warning", "ca_reachable", 600000,
      "a host can't reach the certificate authority: it can't renew its certificate"},
+    /* The first day is for setting up the storage, the kit and the first drill. */
+    {"not_recoverable", "warning", "recoverable", 26 * 3600000,
+     "the cluster has a recovery kit, but this host could not be recovered with it"},
 };
 
 static bool has_name(const json_t *names, const char *name)

@@ -159,13 +159,13 @@ static void read_s3(const cx_rule_map *map, json_t *out)
 
 static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node, const char *where)
 {
-    static const char *const local_keys[] = {"type", "path", NULL};
-    static const char *const s3_keys[] = {"type",          "bucket",           "region",
-                                          "prefix",        "endpoint",         "path_style",
-                                          "storage_class", "credentials_file", NULL};
+    static const char *const local_keys[] = {"type", "path", "off_host", NULL};
+    static const char *const s3_keys[] = {
+        "type",       "bucket",        "region",           "prefix",   "endpoint",
+        "path_style", "storage_class", "credentials_file", "off_host", NULL};
     static const char *const all_keys[] = {
-        "type",     "path",       "bucket",        "region",           "prefix",
-        "endpoint", "path_style", "storage_class", "credentials_file", NULL};
+        "type",       "path",          "bucket",           "region",   "prefix", "endpoint",
+        "path_style", "storage_class", "credentials_file", "off_host", NULL};
     static const char *const types[] = {"local", "s3", NULL};
     const cx_conf_node *type_node = cx_conf_at(node, "type");
     bool is_s3 = type_node != NULL && strcmp(type_node->text, "s3") == 0;
@@ -177,6 +177,7 @@ static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node,
     json_t *destination = json_object();
 
     cx_rule_put_word(&map, "type", true, NULL, types, destination);
+    cx_rule_put_flag(&map, "off_host", false, destination);
     if (is_s3)
         read_s3(&map, destination);
     if (is_local) {

@@ -51,6 +51,7 @@ static const struct subject {
     {"backup", CX_SUBJECT_NODE, "", true},
     {"settings", CX_SUBJECT_NODE, "", true},
     {"ca_reachable", CX_SUBJECT_NODE, "", true},
+    {"recoverable", CX_SUBJECT_NODE, "reasons", true},
     {"watcher", CX_SUBJECT_NODE, "", true},
     {"alert_delivery", CX_SUBJECT_NODE, "alerts", true},
     {"agent_responsiveness", CX_SUBJECT_AGENT, "seconds", false},

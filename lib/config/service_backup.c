@@ -8,7 +8,7 @@
 #include "config/service_command.h"
 
 enum {
-    NOTE_MAX = 4096,
+    NOTE_MAX = 64 * 1024,
     FAILURE_MAX = 300,
     OUTPUT_MAX = 16 * 1024,
     BEFORE_TIMEOUT_MINUTES = 60, /* a command that hangs must not stop all later backups */
@@ -43,6 +43,17 @@ static json_t *first_line(const char *text)
     return cx_json_text_n(text, size);
 }
 
+static bool write_note(const cx_config *config, const char *service, const json_t *note,
+                       cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = notes_folder(config);
+    CX_AUTO(cx_free) char *path = note_path(config, service);
+    CX_AUTO(cx_free) char *text = cx_json_line(note);
+
+    return cx_make_folders(folder, 0750, NULL, err) &&
+           cx_replace(path, 0640, cx_bytes_of(text), err);
+}
+
 json_t *cx_service_backup_read(const cx_config *config, const char *service)
 {
     CX_AUTO(cx_free) char *path = note_path(config, service);
@@ -57,10 +68,7 @@ json_t *cx_service_backup_read(const cx_config *config, const char *service)
 bool cx_service_backup_write(const cx_config *config, const char *service, int64_t wall_ms,
                              const char *failure, bool with_streams, cx_err *err)
 {
-    CX_AUTO(cx_free) char *folder = notes_folder(config);
-    CX_AUTO(cx_free) char *path = note_path(config, service);
     CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(config, service);
-    CX_AUTO(cx_free) char *text = NULL;
 
     if (failure != NULL) {
         json_object_set_new(note, "failure", first_line(failure));
@@ -70,9 +78,16 @@ bool cx_service_backup_write(const cx_config *config, const char *service, int64
         if (with_streams)
             json_object_set_new(note, "streams_saved_at", cx_json_time(wall_ms));
     }
-    text = cx_json_line(note);
-    return cx_make_folders(folder, 0750, NULL, err) &&
-           cx_replace(path, 0640, cx_bytes_of(text), err);
+    return write_note(config, service, note, err);
+}
+
+bool cx_service_backup_set_copies(const cx_config *config, const char *service, json_t *copies,
+                                  cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(config, service);
+
+    json_object_set_new(note, "copies", copies);
+    return write_note(config, service, note, err);
 }
 
 bool cx_service_backup_prepare(const cx_config *config, const json_t *service, cx_err *err)

@@ -12,6 +12,9 @@ json_t *cx_service_backup_read(const cx_config *config, const char *service);
 CX_MUST_CHECK bool cx_service_backup_write(const cx_config *config, const char *service,
                                            int64_t wall_ms, const char *failure, bool with_streams,
                                            cx_err *err);
+/* Replaces the note's "copies", which the check `recoverable` reads. Takes copies. */
+CX_MUST_CHECK bool cx_service_backup_set_copies(const cx_config *config, const char *service,
+                                                json_t *copies, cx_err *err);
 /* Runs the description's command `backup.before`, if it has one, as the service's user. It makes the service write to disk what
  * the backup is about to read. UNAVAILABLE or TIMEOUT: the command has failed. */
 CX_MUST_CHECK bool cx_service_backup_prepare(const cx_config *config, const json_t *service,

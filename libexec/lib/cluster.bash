@@ -94,7 +94,7 @@ find_problems() {
         def is_in($list): . as $item | any($list[]; . == $item);
         def bad($name; $what): {check: "node", node_id: $name, status: "critical", message: $what};
         ([$nodes[0].nodes[]? | {key: (.node_id // ""), value: .}] | from_entries) as $seen
-        | [.checks[] | select(.name | is_in(["version_consistency", "cert_expiry", "ca_expiry", "backup_age"]) | not)
+        | [.checks[] | select(.name | is_in(["version_consistency", "cert_expiry", "ca_expiry", "backup_age", "recoverable"]) | not)
            | select(.status == "critical" or .status == "unknown"
                     or (.status == "warning" and (.scope // "cluster") == "cluster" and (.advisory | not)))
            | select("\(.name)/\(.node_id // "")" | is_in($known) | not)] as $bad

@@ -207,7 +207,7 @@ has_no_serious_problem() {
         | select(.scope != "service")
         | select(.status == "critical" or .status == "unknown")
         | select(.name | . != "cpu_usage" and . != "message_processing_time" and . != "cluster_membership"
-            and . != "backup_age" and . != "disk_usage" and . != "memory_usage")
+            and . != "backup_age" and . != "recoverable" and . != "disk_usage" and . != "memory_usage")
         | "\(.name): \(.message)"] | join("; ")' "$scratch/health")
     [[ -z $blocker ]]
 }

@@ -170,6 +170,14 @@ groups:
         annotations:
           summary: "ca_unreachable on {{ $labels.node_id }}"
           description: "a host can't reach the certificate authority: it can't renew its certificate"
+      - alert: not_recoverable
+        expr: "max by (job, node_id) (cx_check_value{name=\"recoverable\"} > 0) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 26h
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "not_recoverable on {{ $labels.node_id }}"
+          description: "the cluster has a recovery kit, but this host could not be recovered with it"
+          runbook: "caxton runbook backup-failure"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

@@ -170,7 +170,7 @@ function nodeRows() {
   const figures = new Map(listOf(state.nodes).map((node) => [textOf(node.node_id), node]));
   const checks = new Map();
   for (const check of listOf(state.checks)) {
-    if (check.status === 'ok' || check.scope === 'service' || textOf(check.node_id) === '') continue;
+    if (check.status === 'ok' || check.scope === 'service' || check.name === 'recoverable' || textOf(check.node_id) === '') continue;
     checks.set(check.node_id, [...(checks.get(check.node_id) || []), check]);
   }
   return listOf(state.members).map((member) => {
@@ -382,6 +382,18 @@ function drawTimes(body, rows, checkName, timeOf, wordsOf) {
   });
 }
 
+// The last result of a host that is down says nothing of now.
+function drawRecoverable(rows) {
+  const checks = new Map(listOf(state.checks).filter((check) => check.name === 'recoverable').map((check) => [check.node_id, check]));
+  draw(byId('recoverable'), rows.filter((row) => row.tone[0] !== 'left'), (row) => row.id, () => cells(3), (element, row) => {
+    const check = row.tone[0] === 'failed' ? { message: 'the host is down' } : checks.get(row.id) || { message: 'not checked yet' };
+    setText(element.children[0], row.id);
+    setText(element.children[1], { ok: 'yes', warning: 'no' }[check.status] || 'unknown');
+    setTone(element.children[1], CHECK_TONES[check.status] || 'unknown');
+    setText(element.children[2], textOf(check.message).replaceAll('; ', '\n'));
+  });
+}
+
 // ---- all of it
 
 function verdict(rows) {
@@ -415,6 +427,7 @@ function render() {
   drawAgents();
   drawTimes('certificates', rows, 'cert_expiry', (node) => (node.certificate || {}).not_after, (ms) => `${span(ms - nowMs())} left`);
   drawTimes('backups', rows, 'backup_age', (node) => (node.backup || {}).last_success_at, (ms) => `${span(nowMs() - ms)} old`);
+  drawRecoverable(rows);
   setText(byId('watcher'), textOf(state.watcher));
   const others = listOf(state.watchers).length;
   setText(byId('watchers'), others > 1 ? `and ${many(others - 1, 'other')}` : '');

@@ -326,8 +326,8 @@ END
     run --separate-stderr cx-health all
 
     assert_failure 1
-    assert_json '.checks | map(.name) | unique | length' 14
-    assert_json '[.checks[] | select(.status != "ok") | .name]' '["backup_age"]'
+    assert_json '.checks | map(.name) | unique | length' 15
+    assert_json '[.checks[] | select(.status != "ok" and (.informational | not)) | .name]' '["backup_age"]'
     validate_schema cx-health-all
 }
 
@@ -342,7 +342,8 @@ END
 
     assert_failure 1
     assert_json '[.checks[] | select(.name == "node_reachable") | .node_id] | unique' '["node-2","node-3"]'
-    assert_json '[.checks[] | select(.node_id == "node-1") | .status] | unique' '["ok"]'
+    assert_json '[.checks[] | select(.node_id == "node-1" and (.informational | not)) | .status] | unique' '["ok"]'
+    assert_json '[.checks[] | select(.name == "recoverable") | .status, .parts]' '["warning",["earlier_release"],"unknown",null,"unknown",null]'
     assert_equal "$(status_of agent_responsiveness | head -1)" ok
     grep -q 'members=false' "$FAKE/requests"
 }

@@ -7,6 +7,7 @@
 #include "agents/selection.h"
 #include "health/checks/check.h"
 #include "health/checks/print.h"
+#include "health/checks/recoverable.h"
 #include "queue/batch.h"
 
 static void judge(cx_bytes text)
@@ -32,6 +33,7 @@ static void judge(cx_bytes text)
     cx_health_check_agents(&policy, &node, checks);
     cx_health_check_certs(&policy, &node, 0, checks);
     cx_health_check_backups(&policy, &node, 0, checks);
+    cx_health_check_recoverable(&policy, &node, 0, checks);
     cx_health_check_cluster(&policy, document, NULL, &node, 1, 0, checks);
     cx_health_nagios(checks, &printed);
     cx_health_prometheus(checks, &printed);

@@ -208,5 +208,11 @@ typedef struct backup_job {
 CX_MUST_CHECK bool backup_make(const cx_run *run, const cx_config *config,
                                const backup_repos *repos, const backup_keys *keys,
                                const backup_job *job, json_t **document, cx_err *err);
+/* The "copies" of a note, with this backup at each destination that got it: {DEST:{"at","on_this_host","recipients","lacks"}}.
+ * left_out is as in config/named_files.h. New reference. */
+json_t *backup_add_copies(const json_t *note, const cx_create_spec *spec, const cx_created *created,
+                          const json_t *left_out);
+/* What a file in the node's folder says, or null. New reference. */
+json_t *backup_read_note(const char *path);
 /* Folder of what the node remembers of its backups; caller owns. */
 char *backup_cache_dir(const cx_config *config);

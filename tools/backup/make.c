@@ -365,14 +365,17 @@ static json_t *created_to_json(const cx_run *run, const char *type, bool recipie
 }
 
 /* Notes the last complete backup, for the node's API and the check backup_age. */
-static void write_note(const cx_run *run, const cx_config *config, const char *type,
-                       const cx_created *created)
+static void write_note(const cx_run *run, const cx_config *config, const cx_create_spec *spec,
+                       const cx_created *created, const json_t *left_out)
 {
     cx_err err;
     CX_AUTO(cx_free) char *path = cx_config_data(config, "backup.json");
+    CX_AUTO(cx_json_free) json_t *earlier = backup_read_note(path);
     CX_AUTO(cx_json_free)
-    json_t *note = json_pack("{s:o, s:s, s:s}", "last_success_at",
-                             cx_json_time(created->created_ms), "id", created->id, "type", type);
+    json_t *note =
+        json_pack("{s:o, s:s, s:s, s:o}", "last_success_at", cx_json_time(created->created_ms),
+                  "id", created->id, "type", spec->type, "copies",
+                  backup_add_copies(earlier, spec, created, left_out));
     CX_AUTO(cx_free) char *line = cx_json_line(note);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
 
@@ -380,6 +383,18 @@ static void write_note(const cx_run *run, const cx_config *config, const char *t
         cx_remark(run,
                   "the backup is complete, but could not be noted for the check backup_age: %s",
                   err.message);
+}
+
+/* The caller notes how the backup went, and reports a note that can't be written. */
+static void note_service_copies(const cx_config *config, const char *service,
+                                const cx_create_spec *spec, const cx_created *created,
+                                const json_t *left_out)
+{
+    CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(config, service);
+    cx_err ignored;
+
+    (void)!cx_service_backup_set_copies(config, service,
+                                        backup_add_copies(note, spec, created, left_out), &ignored);
 }
 
 /* list: where the result has all of them. */
@@ -596,11 +611,15 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
                   config->ca_dir);
     remark_results(run, &created);
     backup_remark_left_out(run, layout.named.left_out);
-    if (!run->dry_run && name == NULL && created.targets_failed < created.target_count &&
-        created.missing.total == 0)
-        write_note(run, config, spec.type, &created);
     *document = created_to_json(run, spec.type, recipients_changed, &created);
     json_object_set_new(*document, "name", cx_json_text(name));
     json_object_set_new(*document, "left_out", left_out_to_json(config, &layout));
+    if (run->dry_run || created.targets_failed == created.target_count || created.missing.total > 0)
+        return true;
+    if (name == NULL)
+        write_note(run, config, &spec, &created, json_object_get(*document, "left_out"));
+    else if (job->content != NULL && job->content->service != NULL)
+        note_service_copies(config, cx_json_text_or_empty(job->content->service, "service"), &spec,
+                            &created, json_object_get(*document, "left_out"));
     return true;
 }

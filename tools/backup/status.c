@@ -5,6 +5,7 @@
 #include "backup.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "config/settings.h"
 #include "repo/files/beneath.h"
 #include "repo/lock.h"
 
@@ -156,9 +157,8 @@ static void remark_useless_identity(const cx_run *run, const cx_age_recipients *
                   backup_recipients_file);
 }
 
-/* What a file in the node's folder says, or null. */
 /* The folder belongs to the node's user: no link in it may lead root to another file. */
-static json_t *read_note(const char *path)
+json_t *backup_read_note(const char *path)
 {
     const char *name;
     int nofollow;
@@ -172,9 +172,12 @@ static json_t *read_note(const char *path)
     return fd >= 0 && cx_json_read_file(held, NOTE_MAX, &note, &ignored) ? note : json_null();
 }
 
-/* The last kit, and whether the identity in it opens what is backed up today; null: not known. */
-static json_t *read_kit(const char *folder, const cx_age_recipients *today)
+/* The last kit, and whether the identity in it opens what is backed up today; null: not known. Every backup is encrypted
+ * for the cluster's kit, so a host that knows one needs no kit of its own. */
+static json_t *read_kit(const cx_config *config, const char *folder, const cx_age_recipients *today)
 {
+    CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
+    const json_t *newest = json_array_get(kits, json_array_size(kits) - 1);
     CX_AUTO(cx_free) char *held = NULL;
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_fd_close) int fd = -1;
@@ -183,10 +186,17 @@ static json_t *read_kit(const char *folder, const cx_age_recipients *today)
     bool opens = false;
     cx_err ignored;
 
-    if (!cx_hold_folder(folder, &fd, &held, &ignored))
-        return json_null();
-    path = cx_path_join(held, "kit.json");
-    kit = read_note(path);
+    if (cx_hold_folder(folder, &fd, &held, &ignored))
+        path = cx_path_join(held, "kit.json");
+    kit = path != NULL ? backup_read_note(path) : json_null();
+    if (newest != NULL) {
+        CX_AUTO(cx_json_free) json_t *own = kit;
+
+        return json_pack(
+            "{s:s, s:s, s:[s], s:b, s:b}", "made_at", cx_json_text_or_empty(newest, "made_at"),
+            "output", cx_json_text_or_empty(own, "output"), "recipients",
+            cx_json_text_or_empty(newest, "recipient"), "opens", true, "of_cluster", true);
+    }
     if (!json_is_object(kit))
         return kit;
     if (today->count == 0 || !cx_recipients_parse(kit, &recipients, &ignored) ||
@@ -229,8 +239,8 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     note = cx_config_data(config, "backup.json");
     cache_dir = backup_cache_dir(config);
     json_object_set_new(document, "ok", json_boolean(all_good));
-    json_object_set_new(document, "node", read_note(note));
-    json_object_set_new(document, "kit", read_kit(cache_dir, &judging.recipients));
+    json_object_set_new(document, "node", backup_read_note(note));
+    json_object_set_new(document, "kit", read_kit(config, cache_dir, &judging.recipients));
     run->answer_no = !all_good;
     return cx_emit(run, document, err);
 }

@@ -105,6 +105,7 @@ backup:
     destinations[].path_style: Whether the bucket stands in the URL's path and not in its host name; with `endpoint` the default is `true`.
     destinations[].storage_class: The storage class of new objects.
     destinations[].credentials_file: {default: "the `AWS_` variables, or `~/.aws/credentials`", is: "A file with the lines `aws_access_key_id = KEY` and `aws_secret_access_key = SECRET`."}
+    destinations[].off_host: Says that the destination survives the loss of this host, although it looks local, such as a FUSE mount or a tunnel. Only the check `recoverable` reads it.
     components: What a backup of the node contains.
 
 upgrade:
@@ -247,6 +248,7 @@ checks:
   renewal: Whether the timer that renews the node's certificate runs, and its last run has worked.
   timers: The same for the other timers of cx.
   settings: "Warns when a host has another version of the cluster's settings than the newest ({{time SETTINGS_GRACE_MS}} after an apply or a start), could not apply it, has not opted in, does not run `cx-config follow`, or lacks a service that they give it; and when a name or tag in `hosts:` fits no node. It names the local files that override the settings, which are no fault. Only in clusters with settings."
+  recoverable: Warns, with each reason, unless this host could be recovered from its backups with the recovery kit.
   ca_reachable: Warns when a host that has opted in has not reached the CA for {{time CA_GRACE_MS}}.
   configuration: Whether the certificates, keys, configuration and policies on disk can be loaded.
   watcher: Whether the host runs its watcher.

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "recoverable.h"
 #include "timer_checks.h"
 
 enum { SETTLE_LOOK_MS = 200 };
@@ -136,6 +137,7 @@ void health_check_one(const health_session *session, const cx_health_node *node,
     if (parts.backups) {
         cx_health_check_backups(session->policy, node, wall_ms, checks);
         cx_health_check_timers(session->policy, node, wall_ms, checks);
+        cx_health_check_recoverable(session->policy, node, wall_ms, checks);
     }
 }
 

@@ -48,7 +48,7 @@ struct watch_rounds {
 static const struct group {
     const char *name;
     health_parts parts;
-    cx_check_kind kinds[16];
+    cx_check_kind kinds[17];
     size_t count;
 } groups[] = {
     [WATCH_CLUSTER] = {"cluster_health",
@@ -62,8 +62,8 @@ static const struct group {
                       CX_CHECK_QUEUE_DEPTH, CX_CHECK_DISK_FAILURES, CX_CHECK_CERT_EXPIRY,
                       CX_CHECK_CA_EXPIRY, CX_CHECK_BACKUP_AGE, CX_CHECK_STORE_REACHABLE,
                       CX_CHECK_STORE_STANDBY, CX_CHECK_TIMERS, CX_CHECK_RENEWAL, CX_CHECK_BACKUP,
-                      CX_CHECK_SETTINGS, CX_CHECK_CA_REACHABLE},
-                     16},
+                      CX_CHECK_SETTINGS, CX_CHECK_CA_REACHABLE, CX_CHECK_RECOVERABLE},
+                     17},
     [WATCH_AGENTS] = {"agent_health",
                       {.agents = true},
                       {CX_CHECK_RESPONSIVENESS, CX_CHECK_PROCESSING_TIME, CX_CHECK_ERROR_RATE,

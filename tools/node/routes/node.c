@@ -8,6 +8,7 @@
 #include "base/time.h"
 #include "cli/cli.h"
 #include "node/cluster/hosting.h"
+#include "node/host/recoverable.h"
 #include "node/host/timers.h"
 #include "routes.h"
 
@@ -97,7 +98,7 @@ static double error_rate_percent(const node_self *node)
 
 /* The time of the last backup, from the note that cx-backup leaves in the data folder. Without a
  * backup, the check backup_age counts from `wanted_since`, the node's first start. */
-static json_t *backup_figures(const node_self *node)
+static void add_backups(const node_self *node, json_t *json)
 {
     CX_AUTO(cx_free) char *path = cx_path_join(node->data_dir, "backup.json");
     CX_AUTO(cx_json_free) json_t *note = NULL;
@@ -106,8 +107,11 @@ static json_t *backup_figures(const node_self *node)
 
     if (cx_json_read_file(path, 64 * 1024, &note, &err))
         at = cx_json_text_or_empty(note, "last_success_at");
-    return json_pack("{s:o, s:o}", "last_success_at", cx_json_text_or_null(at), "wanted_since",
-                     cx_json_time(node_recovery_name_of(node_leases_recovery(node->leases)).birth));
+    json_object_set_new(
+        json, "backup",
+        json_pack("{s:o, s:o}", "last_success_at", cx_json_text_or_null(at), "wanted_since",
+                  cx_json_time(node_recovery_name_of(node_leases_recovery(node->leases)).birth)));
+    json_object_set_new(json, "recovery", node_recoverable_facts(node->config, note));
 }
 
 static void add_host_work(const node_self *node, json_t *json)
@@ -152,15 +156,14 @@ static json_t *node_figures(const node_self *node)
                         (json_int_t)sample.process_open_files));
     json_object_set_new(json, "disks", node_disks_to_json(node->disks));
     json_object_update_new(
-        json,
-        json_pack("{s:o, s:o, s:{s:o, s:o}, s:{s:o, s:s}, s:o, s:O, s:{s:b}}", "latency_ms",
-                  latency_figures(node), "error_rate_percent",
-                  cx_json_figure(error_rate_percent(node)), "loop_lag_ms", "p50",
-                  cx_json_figure(sample.loop_lag_p50_ms), "max",
-                  cx_json_figure(sample.loop_lag_max_ms), "certificate", "not_after",
-                  cx_json_time(cx_tls_not_after_ms(node->tls)), "serial", cx_tls_serial(node->tls),
-                  "backup", backup_figures(node), "bad_files", node_files_bad(node->files),
-                  "gossip", "connected", node_gossip_is_connected(node->gossip)));
+        json, json_pack("{s:o, s:o, s:{s:o, s:o}, s:{s:o, s:s}, s:O, s:{s:b}}", "latency_ms",
+                        latency_figures(node), "error_rate_percent",
+                        cx_json_figure(error_rate_percent(node)), "loop_lag_ms", "p50",
+                        cx_json_figure(sample.loop_lag_p50_ms), "max",
+                        cx_json_figure(sample.loop_lag_max_ms), "certificate", "not_after",
+                        cx_json_time(cx_tls_not_after_ms(node->tls)), "serial",
+                        cx_tls_serial(node->tls), "bad_files", node_files_bad(node->files),
+                        "gossip", "connected", node_gossip_is_connected(node->gossip)));
     json_object_set_new(json_object_get(json, "certificate"), "ca_not_after",
                         cx_json_time(cx_trust_end_ms(cx_tls_trust(node->tls))));
     json_object_set_new(json_object_get(json, "certificate"), "authorities",
@@ -171,6 +174,7 @@ static json_t *node_figures(const node_self *node)
     json_object_set_new(json, "beats", node_services_beats(node->services));
     json_object_set(json, "file_warnings", node_files_warnings(node->files));
     json_object_set_new(json, "settings", node_settings_summary(node->settings));
+    add_backups(node, json);
     add_host_work(node, json);
     return json;
 }

@@ -1,0 +1,158 @@
+/* The check `recoverable`: each row changes the answer of a node that could be recovered. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/time.h"
+#include "health/checks/recoverable.h"
+
+#define NOW         "2027-06-20T12:00:00Z"
+#define RECENT      "'2027-06-20T11:00:00Z'"
+#define DAYS_AGO_2  "'2027-06-18T11:00:00Z'"
+#define DAYS_AGO_10 "'2027-06-10T11:00:00Z'"
+#define GOOD_COPY   "{'at':" RECENT ",'on_this_host':false,'recipients':['own','kit'],'lacks':[]}"
+
+#define FACTS(text) "{'recovery':{" text "}}"
+#define COPY(text)  FACTS("'copies':{'far':{" text "}}")
+#define SERVICE(content, note)                                                 \
+    "{'services':{'services':[{'service':'shop','outline':{'backup':{" content \
+    "}},'backup':{" note "}}]}}"
+#define PATHS   "'paths':['/srv']"
+#define STREAMS "'streams':{'dump':{}}"
+
+static const char healthy[] =
+    "{'version':'0.2.0','backup':{'expected_since':" DAYS_AGO_10
+    ",'period_seconds':86400},'recovery':{"
+    "'destinations':[{'repo':'near','in_kit':true},{'repo':'far','in_kit':true}],'copies':{'far'"
+    ":" GOOD_COPY "},"
+    "'kit':{'of_cluster':true,'recipients':['kit'],'has_ca':true},'has_identity':true,"
+    "'drill':{'at':" RECENT ",'ok':true,'services':['shop']}}}";
+
+static json_t *parse(const char *quoted)
+{
+    CX_AUTO(cx_free) char *text = cx_strdup(quoted);
+    json_t *json;
+
+    for (char *quote = text; (quote = strchr(quote, '\'')) != NULL;)
+        *quote = '"';
+    json = json_loads(text, 0, NULL);
+    assert_non_null(json);
+    return json;
+}
+
+/* document NULL: the node does not answer. */
+static json_t *judge(const json_t *document)
+{
+    CX_AUTO(cx_json_free) json_t *checks = json_array();
+    cx_health_policy policy;
+    int64_t now_ms;
+    cx_err err;
+
+    assert_true(cx_time_parse(NOW, &now_ms, &err));
+    assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
+    cx_health_check_recoverable(&policy, &(cx_health_node){.node_id = "one", .node = document},
+                                now_ms, checks);
+    assert_int_equal(json_array_size(checks), 1);
+    return json_incref(json_array_get(checks, 0));
+}
+
+static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state)
+{
+    static const struct {
+        const char *change, *second_change, *parts;
+        const char *flag; /* NULL: a warning raises the alert */
+    } rows[] = {
+        {"{}", "{}", "[]", NULL},
+        {"{'recovery':null}", "{}", "['earlier_release']", "informational"},
+        {"{'backup':null}", "{}", "['not_set_up']", NULL},
+        {"{'backup':null}", FACTS("'kit':null"), "['not_set_up']", "informational"},
+        {FACTS("'copies':null,'drill':null"), "{}", "['no_backup']", "excused"},
+        {FACTS("'destinations':[{'repo':'near'}]"), "{}", "['no_backup']", "excused"},
+        {COPY("'on_this_host':true"), "{}", "['own_disk']", NULL},
+        {COPY("'on_this_host':null"), "{}", "['own_disk']", NULL},
+        {COPY("'on_this_host':true"), FACTS("'destinations':[{'repo':'far','off_host':true}]"),
+         "[]", NULL},
+        {COPY("'at':" DAYS_AGO_2), "{}", "['too_old']", "excused"},
+        {COPY("'at':" DAYS_AGO_2), "{'backup':{'period_seconds':604800}}", "[]", NULL},
+        {COPY("'at':'2027-06-21T12:00:00Z'"), "{}", "['too_old']", "excused"},
+        {COPY("'at':7"), "{}", "['too_old']", "excused"},
+        /* A fresh copy on the own disk does not make up for an old one elsewhere, but one elsewhere does. */
+        {COPY("'at':" DAYS_AGO_2), FACTS("'copies':{'near':{'at':" RECENT ",'on_this_host':true}}"),
+         "['too_old']", "excused"},
+        {COPY("'at':" DAYS_AGO_2), FACTS("'copies':{'near':" GOOD_COPY "}"), "[]", NULL},
+        {COPY("'recipients':['own']"), "{}", "['not_for_kit']", NULL},
+        {COPY("'lacks':['/etc/hook']"), "{}", "['incomplete']", NULL},
+        {COPY("'at':" DAYS_AGO_2 ",'on_this_host':true,'recipients':[]"),
+         FACTS("'drill':{'ok':false}"), "['own_disk','too_old','not_for_kit','drill_failed']",
+         NULL},
+        {FACTS("'kit':null"), "{}", "['no_kit']", "informational"},
+        {FACTS("'kit':{'of_cluster':false,'recipients':['own']}"), "{}", "[]", NULL},
+        {FACTS("'kit':{'of_cluster':false,'recipients':['old']}"), "{}", "['not_for_kit']",
+         "informational"},
+        {FACTS("'kit':{'has_ca':false}"), "{}", "['old_kit']", NULL},
+        {FACTS("'destinations':[{'repo':'far','in_kit':false}]"), "{}", "['old_kit']", NULL},
+        {FACTS("'unstored':'the newest settings'"), "{}", "['records']", NULL},
+        {FACTS("'pending':['service shop']"), "{}", "['recovering']", NULL},
+        {FACTS("'pending':[]"), "{}", "[]", NULL},
+        {FACTS("'drill':null"), "{}", "['no_drill']", NULL},
+        {FACTS("'drill':{'at':" DAYS_AGO_10 "}"), "{}", "['old_drill']", NULL},
+        {FACTS("'drill':{'at':" DAYS_AGO_10 "},'has_identity':false"), "{}", "[]", NULL},
+        {SERVICE(PATHS, "'copies':{'far':" GOOD_COPY "}"), "{}", "[]", NULL},
+        {SERVICE(PATHS, "'copies':{'far':" GOOD_COPY "}"), FACTS("'drill':{'services':[]}"),
+         "['no_drill']", NULL},
+        {SERVICE(PATHS, "'copies':{'far':{'at':" DAYS_AGO_2 "}}"), "{}",
+         "['own_disk','too_old','not_for_kit']", NULL},
+        {SERVICE(PATHS, ""), "{}", "['no_backup']", "excused"},
+        {SERVICE("", ""), "{}", "[]", NULL},
+        {SERVICE(STREAMS, ""), "{}", "['no_backup']", "excused"},
+        {SERVICE(STREAMS, "'last_success_at':" RECENT ",'streams_saved_at':" RECENT), "{}",
+         "['no_backup']", "excused"},
+        {SERVICE(STREAMS, "'last_success_at':" RECENT), "{}", "[]", NULL}, /* a standby */
+        {"{'services':{'error':{}}}", "{}", "['services_unknown']", NULL},
+        {"{'services':{'services':[{'service':'shop','error':{}}]}}", "{}", "['services_unknown']",
+         NULL},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_json_free) json_t *document = parse(healthy), *parts = parse(rows[i].parts);
+        CX_AUTO(cx_json_free)
+        json_t *change = parse(rows[i].change),
+               *second_change = parse(rows[i].second_change);
+        CX_AUTO(cx_json_free) json_t *check = NULL;
+        bool is_ok = json_array_size(parts) == 0;
+        const char *flag;
+
+        json_object_update_recursive(document, change);
+        json_object_update_recursive(document, second_change);
+        check = judge(document);
+        flag = json_object_get(check, "excused") != NULL         ? "excused"
+               : json_object_get(check, "informational") != NULL ? "informational"
+                                                                 : "";
+        if (strcmp(cx_json_text_or_empty(check, "status"), is_ok ? "ok" : "warning") != 0 ||
+            (!is_ok && !json_equal(json_object_get(check, "parts"), parts)) ||
+            strcmp(flag, rows[i].flag != NULL ? rows[i].flag : "") != 0 ||
+            (cx_json_int_or_zero(check, "value") > 0) != (!is_ok && rows[i].flag == NULL))
+            fail_msg("row %zu: %s", i, cx_json_line(check));
+    }
+}
+
+static void a_node_that_does_not_answer_is_unknown(void **state)
+{
+    CX_AUTO(cx_json_free) json_t *check = judge(NULL);
+
+    (void)state;
+    assert_string_equal(cx_json_text_or_empty(check, "status"), "unknown");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_reason_is_named_and_only_a_host_without_one_is_ok),
+        cmocka_unit_test(a_node_that_does_not_answer_is_unknown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

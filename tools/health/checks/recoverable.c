@@ -1,0 +1,294 @@
+#include "recoverable.h"
+
+#include <string.h>
+
+#include "base/time.h"
+#include "judge.h"
+
+enum {
+    DAY_SECONDS = 86400,
+    AHEAD_MAX_SECONDS = 3600, /* a note from further ahead would stay fresh for too long */
+    TIMED_DRILL_OLD_DAYS = 9, /* the timer drills weekly */
+    DRILL_BY_HAND_OLD_DAYS = 92,
+};
+
+#define MAKE_KIT "run `sudo cx-backup kit` on the CA's host"
+
+struct inquiry {
+    const cx_health_policy *policy;
+    const json_t *backup, *facts; /* of the node's answer */
+    int64_t wall_ms;
+    json_t *reasons;   /* {PART: TEXT}, in the order in which they were found */
+    json_t *backed_up; /* the services that have a backup */
+};
+
+/* Takes text. A reason that applies to several backups is given once, for the first. */
+static void add_reason(struct inquiry *inquiry, const char *part, char *text)
+{
+    if (json_object_get(inquiry->reasons, part) == NULL)
+        json_object_set_new(inquiry->reasons, part, cx_json_text(text));
+    cx_free(&text);
+}
+
+static bool has_item(const json_t *list, const json_t *wanted)
+{
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (json_equal(json_array_get(list, i), wanted))
+            return true;
+    return false;
+}
+
+/* The age of a note's "at"; endless if there is no usable time. */
+static double age_seconds(const struct inquiry *inquiry, const json_t *note)
+{
+    int64_t at_ms = 0;
+    cx_err ignored;
+    bool has_time = cx_time_parse(cx_json_text_or_empty(note, "at"), &at_ms, &ignored);
+    double age = ((double)inquiry->wall_ms - (double)at_ms) / 1000;
+
+    return has_time && age > -AHEAD_MAX_SECONDS ? age : 1e18;
+}
+
+/* ---- the backups */
+
+/* The newest copy at a destination of the policy; one off the host goes before any other. *destination gets where it is. */
+static const json_t *choose_copy(const struct inquiry *inquiry, const json_t *copies,
+                                 const json_t **destination, bool *is_off_host)
+{
+    const json_t *best = NULL, *each;
+    size_t at;
+
+    json_array_foreach (json_object_get(inquiry->facts, "destinations"), at, each) {
+        const json_t *copy = json_object_get(copies, cx_json_text_or_empty(each, "repo"));
+        bool is_off = json_is_true(json_object_get(each, "off_host")) ||
+                      json_is_false(json_object_get(copy, "on_this_host"));
+
+        if (copy == NULL || (*is_off_host && !is_off))
+            continue;
+        if (best == NULL || is_off != *is_off_host ||
+            age_seconds(inquiry, copy) < age_seconds(inquiry, best)) {
+            best = copy;
+            *destination = each;
+            *is_off_host = is_off;
+        }
+    }
+    return best;
+}
+
+static bool is_for_kit(const json_t *copy, const json_t *kit)
+{
+    const json_t *recipients = json_object_get(kit, "recipients");
+
+    for (size_t i = 0; i < json_array_size(recipients); i++)
+        if (has_item(json_object_get(copy, "recipients"), json_array_get(recipients, i)))
+            return true;
+    return false;
+}
+
+/* service NULL: the node. Returns whether there is a backup at all. */
+static bool judge_copies(struct inquiry *inquiry, const char *service, const json_t *copies)
+{
+    CX_AUTO(cx_free)
+    char *what = service != NULL ? cx_format("service %s", service) : cx_strdup("the node");
+    const json_t *kit = json_object_get(inquiry->facts, "kit"), *destination = NULL;
+    bool is_off_host = false;
+    const json_t *copy = choose_copy(inquiry, copies, &destination, &is_off_host);
+    const char *lacked = json_string_value(json_array_get(json_object_get(copy, "lacks"), 0));
+    int64_t period = cx_json_int_or_zero(inquiry->backup, "period_seconds");
+
+    if (copy == NULL) {
+        add_reason(inquiry, "no_backup",
+                   cx_format("no backup of %s is known at a destination of the policy: "
+                             "`sudo cx-backup run`",
+                             what));
+        return false;
+    }
+    if (!is_off_host)
+        add_reason(
+            inquiry, "own_disk",
+            cx_format("the backups of %s are only on this host's own disk (%s): add a "
+                      "destination elsewhere to backup.yaml, or `off_host: true` if this is one",
+                      what, cx_json_text_or_empty(destination, "repo")));
+    /* The threshold is for daily backups: a longer schedule adds its further days. */
+    if (!cx_condition_holds(&inquiry->policy->rules[CX_CHECK_BACKUP_AGE].healthy,
+                            age_seconds(inquiry, copy) -
+                                (period > DAY_SECONDS ? (double)(period - DAY_SECONDS) : 0),
+                            0))
+        add_reason(inquiry, "too_old",
+                   cx_format("the newest backup of %s%s is too old (%s): `sudo cx-backup run`",
+                             what, is_off_host ? " off this host" : "",
+                             cx_json_text_or_empty(copy, "at")));
+    if (json_is_object(kit) && !is_for_kit(copy, kit))
+        add_reason(
+            inquiry, "not_for_kit",
+            cx_format("the newest backup of %s is not encrypted for the recovery kit of %s: %s",
+                      what, cx_json_text_or_empty(kit, "made_at"),
+                      json_is_true(json_object_get(kit, "of_cluster"))
+                          ? "`sudo cx-backup run`"
+                          : "`sudo cx-backup kit` makes a new kit"));
+    if (lacked != NULL)
+        add_reason(
+            inquiry, "incomplete",
+            cx_format(
+                "the newest backup of %s lacks %s: fix that, then run `sudo cx-backup create%s%s`",
+                what, lacked, service != NULL ? " --service " : "",
+                service != NULL ? service : ""));
+    return true;
+}
+
+/* Of a service that has only streams, the host of the primary makes the backups. */
+static bool needs_backup_here(const json_t *service)
+{
+    const json_t *content = json_object_get(json_object_get(service, "outline"), "backup");
+    const json_t *note = json_object_get(service, "backup");
+    const json_t *last = json_object_get(note, "last_success_at");
+
+    return json_array_size(json_object_get(content, "paths")) > 0 ||
+           (json_object_size(json_object_get(content, "streams")) > 0 &&
+            (last == NULL || json_equal(last, json_object_get(note, "streams_saved_at"))));
+}
+
+static void judge_services(struct inquiry *inquiry, const json_t *results)
+{
+    json_t *service;
+    bool is_known = json_object_get(results, "error") == NULL;
+    size_t at;
+
+    json_array_foreach (json_object_get(results, "services"), at, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+
+        is_known = is_known && json_object_get(service, "error") == NULL;
+        if (needs_backup_here(service) &&
+            judge_copies(inquiry, name,
+                         json_object_get(json_object_get(service, "backup"), "copies")))
+            json_array_append(inquiry->backed_up, json_object_get(service, "service"));
+    }
+    if (!is_known)
+        add_reason(
+            inquiry, "services_unknown",
+            cx_strdup("it is not known whether the services have backups: `cx-health services`"));
+}
+
+/* ---- the kit and the drill */
+
+static void judge_kit(struct inquiry *inquiry)
+{
+    const json_t *kit = json_object_get(inquiry->facts, "kit"), *destination;
+    const char *unstored = json_string_value(json_object_get(inquiry->facts, "unstored"));
+    size_t at;
+
+    if (!json_is_object(kit))
+        add_reason(inquiry, "no_kit",
+                   cx_strdup("there is no recovery kit for this host: " MAKE_KIT));
+    if (json_is_false(json_object_get(kit, "has_ca")))
+        add_reason(inquiry, "old_kit", cx_strdup("the recovery kit has an earlier CA: " MAKE_KIT));
+    json_array_foreach (json_object_get(inquiry->facts, "destinations"), at, destination)
+        if (json_is_false(json_object_get(destination, "in_kit")))
+            add_reason(inquiry, "old_kit",
+                       cx_format("the recovery kit does not know the destination %s: " MAKE_KIT,
+                                 cx_json_text_or_empty(destination, "repo")));
+    if (unstored != NULL)
+        add_reason(inquiry, "records",
+                   cx_format("the storage lacks %s: `sudo cx-backup records`", unstored));
+}
+
+static void judge_drill(struct inquiry *inquiry)
+{
+    const json_t *drill = json_object_get(inquiry->facts, "drill"), *each;
+    bool is_timed = json_is_true(json_object_get(inquiry->facts, "has_identity"));
+    const char *command = is_timed ? "`sudo caxton backup drill`"
+                                   : "the identity is kept elsewhere, so run `sudo caxton backup "
+                                     "drill --identity FILE`";
+    size_t at;
+
+    if (!json_is_object(drill))
+        add_reason(inquiry, "no_drill", cx_format("no drill has restored a backup: %s", command));
+    else if (!json_is_true(json_object_get(drill, "ok")))
+        add_reason(inquiry, "drill_failed",
+                   cx_format("the last drill failed (%s): %s",
+                             cx_json_text_or_empty(drill, "reason"), command));
+    else if (age_seconds(inquiry, drill) >
+             DAY_SECONDS * (is_timed ? TIMED_DRILL_OLD_DAYS : DRILL_BY_HAND_OLD_DAYS))
+        add_reason(inquiry, "old_drill",
+                   cx_format("the last drill is too old (%s): %s",
+                             cx_json_text_or_empty(drill, "at"), command));
+    else
+        json_array_foreach (inquiry->backed_up, at, each)
+            if (!has_item(json_object_get(drill, "services"), each) && json_is_string(each))
+                add_reason(inquiry, "no_drill",
+                           cx_format("no drill has restored service %s: %s",
+                                     json_string_value(each), command));
+}
+
+static void find_reasons(struct inquiry *inquiry, const json_t *node)
+{
+    const json_t *pending = json_array_get(json_object_get(inquiry->facts, "pending"), 0);
+    bool has_backup;
+
+    if (!json_is_object(inquiry->facts)) {
+        add_reason(inquiry, "earlier_release",
+                   cx_format("this host runs cx %s, which can't tell: upgrade it",
+                             cx_json_text_or_empty(node, "version")));
+        return;
+    }
+    if (json_is_string(pending))
+        add_reason(inquiry, "recovering",
+                   cx_format("the recovery of this host has not restored \"%s\" yet: run `sudo "
+                             "caxton recover` again",
+                             json_string_value(pending)));
+    if (json_object_get(inquiry->backup, "expected_since") == NULL) {
+        add_reason(inquiry, "not_set_up",
+                   cx_strdup("backups are not set up: `caxton edit backup` names a destination"));
+        return;
+    }
+    has_backup = judge_copies(inquiry, NULL, json_object_get(inquiry->facts, "copies"));
+    judge_services(inquiry, json_object_get(node, "services"));
+    judge_kit(inquiry);
+    if (has_backup)
+        judge_drill(inquiry);
+}
+
+/* ---- public */
+
+void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health_node *node,
+                                 int64_t wall_ms, json_t *checks)
+{
+    cx_judged subject = {"node", node->node_id, CX_CHECK_RECOVERABLE};
+    CX_AUTO(cx_json_free)
+    json_t *reasons = json_object(),
+           *backed_up = json_array(), *parts = json_array();
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    struct inquiry inquiry = {policy,
+                              json_object_get(node->node, "backup"),
+                              json_object_get(node->node, "recovery"),
+                              wall_ms,
+                              reasons,
+                              backed_up};
+    bool counts =
+        json_is_true(json_object_get(json_object_get(inquiry.facts, "kit"), "of_cluster"));
+    size_t at = json_array_size(checks);
+    json_int_t alerting = 0;
+    const char *part;
+    json_t *text;
+
+    if (node->node == NULL) {
+        cx_judge_unknown(policy, subject, "the node does not answer", checks);
+        return;
+    }
+    find_reasons(&inquiry, node->node);
+    json_object_foreach (reasons, part, text) {
+        cx_buffer_addf(&message, "%s%s", message.size > 0 ? "; " : "", json_string_value(text));
+        json_array_append_new(parts, json_string(part));
+        alerting += counts && strcmp(part, "too_old") != 0 && strcmp(part, "no_backup") != 0;
+    }
+    cx_judge_parts(policy, subject, json_integer(alerting), "",
+                   message.size > 0 ? CX_HEALTH_WARNING : CX_HEALTH_OK,
+                   message.size > 0
+                       ? (const char *)message.data
+                       : "the backups are recent and off this host, the kit opens them, "
+                         "and a drill has restored them",
+                   parts, checks);
+    if (at < json_array_size(checks) && message.size > 0 && alerting == 0)
+        json_object_set_new(json_array_get(checks, at), counts ? "excused" : "informational",
+                            json_true());
+}

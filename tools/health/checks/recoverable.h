@@ -1,0 +1,15 @@
+/* The check `recoverable`: could this host be lost tonight? It judges `recovery` and `services` of the node's answer
+ * (node/host/recoverable.h).
+ *
+ * It is ok only if everything holds. Otherwise it is a warning whose message has each reason with its command, and whose
+ * `parts` name the reasons; it is unknown for a node that does not answer. Until the cluster has a recovery kit, the warning is
+ * `informational`, so that set-ups of earlier releases keep their exit status and get no new alert. `value` counts the reasons
+ * that raise the alert: a backup that is missing or late has an alert of its own.
+ *
+ * Pure: no clock, no I/O. */
+#pragma once
+
+#include "check.h"
+
+void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health_node *node,
+                                 int64_t wall_ms, json_t *checks);

@@ -1,0 +1,138 @@
+#include "recoverable.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "config/policy.h"
+#include "config/settings.h"
+#include "pki/cert.h"
+
+enum { NOTE_MAX = 1024 * 1024 };
+
+/* Takes path. NULL unless the file has an object. */
+static json_t *read_note(char *path)
+{
+    CX_AUTO(cx_free) char *owned = path;
+    CX_AUTO(cx_json_free) json_t *note = NULL;
+    cx_err ignored;
+
+    return cx_json_read_file(owned, NOTE_MAX, &note, &ignored) && json_is_object(note)
+               ? CX_TAKE(note)
+               : NULL;
+}
+
+/* The first certificate of ca.crt is the authority that signs. */
+static bool is_signing_ca(const cx_config *config, const char *fingerprint)
+{
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_cert_free) X509 *ca = NULL;
+    char own[CX_FINGERPRINT_SIZE];
+    cx_err ignored;
+
+    if (!cx_cert_read(path, &ca, &ignored))
+        return false;
+    cx_cert_fingerprint(ca, own);
+    return strcmp(own, fingerprint) == 0;
+}
+
+/* A host that does not follow the settings can only have a kit of its own. newest: the cluster's kit, or NULL. */
+static json_t *describe_kit(const cx_config *config, const json_t *newest)
+{
+    CX_AUTO(cx_json_free) json_t *own = NULL;
+
+    if (newest != NULL)
+        return json_pack("{s:b, s:s, s:[s], s:b}", "of_cluster", true, "made_at",
+                         cx_json_text_or_empty(newest, "made_at"), "recipients",
+                         cx_json_text_or_empty(newest, "recipient"), "has_ca",
+                         is_signing_ca(config, cx_json_text_or_empty(newest, "ca")));
+    if (!cx_settings_opted_in(config))
+        own = read_note(cx_config_data(config, ".cx-backup/kit.json"));
+    return own == NULL ? NULL
+                       : json_pack("{s:b, s:s, s:O*}", "of_cluster", false, "made_at",
+                                   cx_json_text_or_empty(own, "made_at"), "recipients",
+                                   json_object_get(own, "recipients"));
+}
+
+static json_t *list_destinations(const cx_config *config, const json_t *kit)
+{
+    const json_t *known = json_object_get(kit, "destinations"), *each;
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    json_t *list = json_array();
+    size_t at;
+    cx_err ignored;
+
+    if (!cx_policy_load("backup", NULL, config, &policy, &ignored))
+        return list;
+    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
+                        each) {
+        CX_AUTO(cx_free) char *text = cx_settings_destination(cx_json_text_or_empty(each, "dest"));
+        json_t *repo = cx_json_text(text);
+        bool is_in_kit = false;
+
+        for (size_t i = 0; i < json_array_size(known); i++)
+            is_in_kit = is_in_kit || json_equal(json_array_get(known, i), repo);
+        json_array_append_new(list,
+                              json_pack("{s:o, s:b, s:o}", "repo", repo, "off_host",
+                                        json_is_true(json_object_get(each, "off_host")), "in_kit",
+                                        kit != NULL ? json_boolean(is_in_kit) : json_null()));
+    }
+    return list;
+}
+
+/* What `cx-backup records` has not stored yet; NULL: nothing. */
+static json_t *find_unstored(const cx_config *config)
+{
+    static const char *const kinds[][2] = {{"proof", "the proof of this host's backup key"},
+                                           {"crl", "the newest revocation list"},
+                                           {"settings", "the newest settings"}};
+    CX_AUTO(cx_json_free)
+    json_t *note = read_note(cx_config_data(config, ".cx-backup/records.json"));
+    CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
+    const json_t *each;
+    size_t at;
+
+    json_array_foreach (json_object_get(note, "destinations"), at, each)
+        for (size_t i = 0; i < CX_COUNT(kinds); i++)
+            if (!json_is_true(json_object_get(each, kinds[i][0])))
+                return json_sprintf("%s at %s", kinds[i][1], cx_json_text_or_empty(each, "repo"));
+    if (id == NULL || strcmp(id, cx_json_text_or_empty(note, "settings_id")) != 0 ||
+        !json_is_true(json_object_get(note, "ok")))
+        return json_string("the newest settings");
+    return NULL;
+}
+
+static json_t *describe_drill(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *note = read_note(cx_config_data(config, "drill.json"));
+    const json_t *backup;
+    json_t *names;
+    size_t at;
+
+    if (note == NULL)
+        return NULL;
+    names = json_array();
+    json_array_foreach (json_object_get(note, "backups"), at, backup)
+        if (json_is_string(json_object_get(backup, "name")))
+            json_array_append(names, json_object_get(backup, "name"));
+    return json_pack("{s:s, s:b, s:s, s:o}", "at", cx_json_text_or_empty(note, "at"), "ok",
+                     json_is_true(json_object_get(note, "ok")), "reason",
+                     cx_json_text_or_empty(note, "reason"), "services", names);
+}
+
+/* ---- public */
+
+json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_note)
+{
+    CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
+    CX_AUTO(cx_json_free) json_t *recovering = read_note(cx_format("%s.recovering", config->path));
+    CX_AUTO(cx_free) char *identity = cx_config_beside(config, "backup/identity.txt");
+    const json_t *kit = json_array_get(kits, json_array_size(kits) - 1);
+
+    return json_pack(
+        "{s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*}", "destinations", list_destinations(config, kit),
+        "copies", json_object_get(backup_note, "copies"), "kit", describe_kit(config, kit),
+        "unstored", kit != NULL ? find_unstored(config) : NULL, "drill", describe_drill(config),
+        "has_identity", access(identity, F_OK) == 0 || errno != ENOENT, "pending",
+        json_object_get(recovering, "pending"));
+}
