@@ -9,4 +9,6 @@ backup:
   paths: [/etc/postgresql]
   streams:                                                 # all databases, with their roles
     all.sql: {save: [pg_dumpall, --clean, --if-exists], load: [/usr/share/cx/services/load-postgresql]}
+  # In a drill: the dump is whole, up to its last line. It is not loaded. A standby has no dump.
+  verify: [sh, -c, "test ! -e all.sql || tail -n 9 all.sql | grep -q 'cluster dump complete'"]
 logs: [/var/log/postgresql/*.log]

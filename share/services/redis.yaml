@@ -9,4 +9,5 @@ checks:
 backup:
   before: [/usr/share/cx/services/save-redis]   # Redis writes its data to disk first
   paths: [/etc/redis, /var/lib/redis]
+  verify: [redis-check-rdb, var/lib/redis/dump.rdb]   # in a drill: reads every key of the restored file
 logs: [/var/log/redis/*.log]

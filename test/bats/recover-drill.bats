@@ -142,3 +142,33 @@ change_note() {
     run -1 --separate-stderr with_mounts sh -c 'mount -t tmpfs -o size=32k small "$1" && cx-restore drill --scratch "$1"' - "$BATS_TEST_TMPDIR"
     assert_output --partial "too little scratch space"
 }
+
+# bats test_tags=long
+@test "a service without a backup is a warning while it is new or its primary is elsewhere, and else a failure" {
+    local note=$data-services/cache.backup.json
+    describe true
+    echo '{unit: cache.service, backup: {streams: {dump: {save: [echo]}}}}' >"$etc/services/cache.yaml"
+    back_up
+    run -0 --separate-stderr dr-drill
+    assert_json '[.findings[] | [.severity, .subject]]' '[["warning","cache"]]'
+    assert_note '[.backups[].name]' '[null,"shop"]'
+    mkdir -p "$data-services"
+    echo '{"last_success_at":"2026-01-01T00:00:00Z"}' >"$note"
+    dr-drill --if-due
+    assert_note '.backups[-1] | [.name, .id, .ok]' '["cache",null,true]'
+    echo '{"last_success_at":"2026-01-01T00:00:00Z","streams_saved_at":"2026-01-01T00:00:00Z"}' >"$note"
+    run -1 --separate-stderr dr-drill --if-due
+    rm "$note" "$etc/services/cache.yaml"
+    assert_note '[.backups[] | select(.ok | not).name]' '["cache"]'
+}
+
+# bats test_tags=long
+@test "the backup of another node starts as nobody, also on a terminal" {
+    ((EUID == 0)) || skip "needs root"
+    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    printf 'node_id: other\ndata_dir: %s\ncluster: %s\n' "$data" "$(cx-config get cluster --raw)" >"$BATS_TEST_TMPDIR/config.yaml"
+    script -qec "cx-restore drill --config $BATS_TEST_TMPDIR/config.yaml --repo $dir/backups --node-id node-1 --keep --json \
+        --identity $etc/backup/identity.txt --trusted-key $etc/backup/sign.pub >$BATS_TEST_TMPDIR/out" /dev/null </dev/null
+    kept=$(jq -r .scratch "$BATS_TEST_TMPDIR/out")
+    assert_equal "$(stat -c %U "$kept/node/node.lock")" nobody
+}

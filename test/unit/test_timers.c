@@ -156,6 +156,8 @@ static void a_sample_that_found_no_node_is_no_failed_timer(void **state)
 {
     static const char *const rows[][3] = {{"cx-maintenance-sample", "exit status 69", "ok"},
                                           {"cx-maintenance-sample", "exit status 74", "warning"},
+                                          {"cx-backup-drill", "exit status 1", "ok"},
+                                          {"cx-backup-drill", "exit status 78", "warning"},
                                           {"cx-maintenance-daily", "exit status 69", "warning"}};
 
     (void)state;

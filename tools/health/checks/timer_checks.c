@@ -78,7 +78,7 @@ static void describe_fault(const json_t *item, struct findings *findings)
 }
 
 /* A service whose backup has failed has an alert of its own. So has a node that does not run, and a sample may fall into a
- * routine restart. */
+ * routine restart. The check `recoverable` reports a drill that has found a fault. */
 static bool has_own_alert(const json_t *item, const json_t *node)
 {
     const json_t *service;
@@ -86,6 +86,8 @@ static bool has_own_alert(const json_t *item, const json_t *node)
 
     if (has_text(item, "name", "cx-maintenance-sample"))
         return has_text(item, "detail", "exit status 69"); /* EX_UNAVAILABLE */
+    if (has_text(item, "name", "cx-backup-drill"))
+        return has_text(item, "detail", "exit status 1");
     if (!has_text(item, "name", "cx-backup-services") || !has_text(item, "state", "failed"))
         return false;
     json_array_foreach (json_object_get(json_object_get(node, "services"), "services"), i, service)
