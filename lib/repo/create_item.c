@@ -41,7 +41,7 @@ void cx_create_free_names(struct owner_names *names)
 
 cx_tar_entry cx_create_tar_entry(struct create *create, const struct item *item)
 {
-    const cx_identity *identity = &item->entry->identity;
+    const cx_file_identity *identity = &item->entry->identity;
     cx_tar_entry entry = {
         .kind = item->entry->kind,
         .path = item->entry->path,

@@ -90,7 +90,7 @@ static bool open_item(struct create *create, const struct part *part, struct ite
 /* Looks whether the file is as it was when it was opened. */
 static bool look_again(struct item *item, int fd, cx_err *err)
 {
-    cx_identity after;
+    cx_file_identity after;
 
     if (item->snapshot != NULL)
         return true;

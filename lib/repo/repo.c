@@ -51,6 +51,7 @@ bool cx_repo_open(const char *dest, const cx_repo_owner *owner, cx_repo **repo, 
     if (!find_folder(new_repo->dest, prefix, "node", owner->node_id, owner->own_node_id,
                      &new_repo->node_id, err))
         return false;
+    new_repo->dest_text = cx_strdup(dest);
     *repo = CX_TAKE(new_repo);
     return true;
 }
@@ -62,6 +63,7 @@ void cx_repo_close(cx_repo **owner)
     if (repo == NULL)
         return;
     cx_dest_close(&repo->dest);
+    cx_free(&repo->dest_text);
     cx_free(&repo->cluster);
     cx_free(&repo->node_id);
     cx_free(&repo->name);
@@ -116,8 +118,7 @@ static bool check_format(cx_repo *repo, cx_err *err)
     return true;
 }
 
-/* The key line of a public key's file, which minisign takes as it is (-P). */
-static char *sign_key_text(const cx_minisign_public *sign_key)
+char *cx_repo_key_line(const cx_minisign_public *sign_key)
 {
     uint8_t bytes[2 + CX_MINISIGN_ID_SIZE + sizeof sign_key->key] = {'E', 'd'};
 
@@ -131,7 +132,7 @@ bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key, int64_t 
 {
     CX_AUTO(cx_json_free) json_t *json = NULL;
     CX_AUTO(cx_free) char *key = cx_repo_key(repo, "repo.json");
-    CX_AUTO(cx_free) char *sign_text = sign_key_text(sign_key);
+    CX_AUTO(cx_free) char *sign_text = cx_repo_key_line(sign_key);
     CX_AUTO(cx_free) char *line = NULL;
     CX_AUTO(cx_free) char *text = NULL;
 

@@ -19,6 +19,7 @@ enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
 
 typedef struct cx_repo {
     cx_dest *dest;
+    char *dest_text; /* as it was given: with credentials_file, which cx_dest_name leaves out */
     char *cluster, *node_id;
     /* Which backups are meant: those of this service, or of these folders; NULL: the node's own. */
     char *name;
@@ -59,6 +60,8 @@ void cx_repo_close(cx_repo **owner);
 /* The key of an object: cx_repo_key(repo, "backups/%s/%s", id, name). Caller owns. */
 char *cx_repo_key(const cx_repo *repo, const char *format, ...) CX_PRINTF(2, 3);
 
+/* The key line of a public key's file, which minisign takes as it is (-P). Caller owns. */
+char *cx_repo_key_line(const cx_minisign_public *sign_key);
 /* Makes destination and repo.json unless they are there; refuses a newer format (CONFIG). */
 CX_MUST_CHECK bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key,
                                    int64_t wall_ms, cx_err *err);

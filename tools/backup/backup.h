@@ -12,7 +12,7 @@
 
 extern const cx_command backup_keygen, backup_kit, backup_kit_check, backup_create, backup_list,
     backup_show, backup_ls, backup_diff, backup_dump, backup_verify, backup_copy, backup_prune,
-    backup_run, backup_status;
+    backup_run, backup_records, backup_survey, backup_status;
 
 /* ---- where the repository is */
 
@@ -87,7 +87,7 @@ typedef struct backup_key_options {
 #define BACKUP_KEY_OPTIONS(type, field)                                                            \
     {"recipients-file", CX_TEXT(type, field.recipients_file), "FILE", NULL,                        \
      "who can open the backup: age recipients; default: recipients.txt of the node's "             \
-     "keys"},                                                                                      \
+     "keys, and the cluster's recovery kit"},                                                      \
         {"sign-key", CX_TEXT(type, field.sign_key), "FILE", NULL,                                  \
          "minisign secret key; default: sign.key of the node's keys"},                             \
     {                                                                                              \
@@ -141,7 +141,10 @@ CX_MUST_CHECK bool backup_read_newest(cx_repo *repo, const cx_stored_backups *st
                                       const cx_minisign_public *key, backup_newest *newest,
                                       cx_err *err);
 void backup_free_newest(backup_newest *newest);
-/* Today's recipients of the node's backups; none where the host has no such file. */
+/* Adds those of the settings' `recovery` that are not among the recipients yet. */
+CX_MUST_CHECK bool backup_add_recovery_recipients(const cx_config *config,
+                                                  cx_age_recipients *recipients, cx_err *err);
+/* Today's recipients of the node's backups: recipients.txt and the settings' `recovery`. None where the host has no such file. */
 CX_MUST_CHECK bool backup_read_recipients(const cx_run *run, cx_age_recipients *recipients,
                                           cx_err *err);
 /* Whether each of today's recipients can open a backup for these recipients: true, false, or

@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/secret.h"
 #include "base/text.h"
+#include "config/settings.h"
 #include "config/workstation.h"
 #include "repo/home.h"
 
@@ -204,18 +205,47 @@ static bool open_naming_key(const char *file, const char *sign_path, backup_keys
     return read_naming_key(path, &keys->naming, err);
 }
 
+bool backup_add_recovery_recipients(const cx_config *config, cx_age_recipients *recipients,
+                                    cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *recovery = cx_settings_recovery(config);
+
+    for (size_t i = 0; i < json_array_size(recovery); i++) {
+        const char *text = cx_json_text_or_empty(json_array_get(recovery, i), "recipient");
+        cx_age_recipients one = {0};
+
+        if (!cx_age_add_recipient(&one, text, err) ||
+            (!cx_age_recipients_include(recipients, &one) &&
+             !cx_age_add_recipient(recipients, text, err)))
+            return cx_wrap(err, "the recovery recipients of the settings");
+    }
+    return true;
+}
+
+/* A user's own keys are not the node's: the cluster's kit does not open that user's backups. */
+static bool read_own_recipients(const cx_run *run, cx_age_recipients *recipients, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = backup_key_path(run, backup_recipients_file);
+    CX_AUTO(cx_free) char *folder = backup_key_folder(run);
+    CX_AUTO(cx_free) char *of_node = cx_backup_key_folder(run->config_path, false);
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+
+    return cx_age_read_recipients(path, recipients, err) &&
+           (strcmp(folder, of_node) != 0 ||
+            (backup_config(run, &config, err) &&
+             backup_add_recovery_recipients(config, recipients, err)));
+}
+
 bool backup_open_keys(const cx_run *run, const backup_key_options *options, backup_keys *keys,
                       cx_err *err)
 {
     CX_AUTO(cx_free)
-    char *recipients = options->recipients_file != NULL
-                           ? cx_strdup(options->recipients_file)
-                           : backup_key_path(run, backup_recipients_file);
-    CX_AUTO(cx_free)
     char *sign = options->sign_key != NULL ? cx_strdup(options->sign_key)
                                            : backup_key_path(run, backup_sign_file);
 
-    if (!cx_age_read_recipients(recipients, &keys->recipients, err) ||
+    if (!(options->recipients_file != NULL
+              ? cx_age_read_recipients(options->recipients_file, &keys->recipients, err)
+              : read_own_recipients(run, &keys->recipients, err)) ||
         !cx_minisign_read_secret(sign, &keys->sign_key, err)) {
         if (err->code == CX_NOT_FOUND)
             return cx_hint(err, "cx-backup keygen makes the keys");
@@ -247,7 +277,7 @@ bool backup_read_recipients(const cx_run *run, cx_age_recipients *recipients, cx
 {
     CX_AUTO(cx_free) char *path = backup_key_path(run, backup_recipients_file);
 
-    return !cx_exists(path) || cx_age_read_recipients(path, recipients, err);
+    return !cx_exists(path) || read_own_recipients(run, recipients, err);
 }
 
 json_t *backup_opens_for_all(const cx_age_recipients *recipients, const cx_age_recipients *today)

@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "config/service.h"
+#include "records.h"
 
 struct create_options {
     backup_place place;
@@ -136,10 +137,12 @@ static bool store_content(const cx_run *run, const cx_config *config,
     place.is_written = true;
     if (option->service != NULL)
         place.name = option->service;
-    return backup_open_repos(config, &place, &repos, err) &&
-           make_missing_keys(run, config, option, &repos, err) &&
-           backup_open_keys(run, &option->keys, &keys, err) &&
-           backup_make(run, config, &repos, &keys, &job, document, err);
+    if (!backup_open_repos(config, &place, &repos, err) ||
+        !make_missing_keys(run, config, option, &repos, err) ||
+        !backup_open_keys(run, &option->keys, &keys, err))
+        return false;
+    backup_store_records(run, config, &place.repos);
+    return backup_make(run, config, &repos, &keys, &job, document, err);
 }
 
 static const char *find_failure(const json_t *document)

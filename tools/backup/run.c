@@ -10,6 +10,7 @@
 #include "config/service.h"
 #include "config/settings.h"
 #include "config/workstation.h"
+#include "records.h"
 #include "repo/schedule.h"
 
 enum { DESTINATIONS_MAX = 16, WAIT_MS = 10 * 60 * 1000 };
@@ -450,6 +451,16 @@ static bool await_settings(const cx_run *run, const cx_config *config, cx_err *e
     return true;
 }
 
+static void store_records(const struct session *session)
+{
+    const json_t *destinations = json_object_get(session->backup, "destinations");
+    CX_AUTO(cx_list_free) cx_list dests = {0};
+
+    for (size_t i = 0; session->option->policy != NULL && i < json_array_size(destinations); i++)
+        cx_list_add(&dests, cx_json_text_or_empty(json_array_get(destinations, i), "dest"));
+    backup_store_records(session->run, session->config, &dests);
+}
+
 static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct run_options *option = parsed;
@@ -469,6 +480,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
         return false;
     session.config = config;
     session.backup = json_object_get(policy, "backup");
+    store_records(&session);
     if ((!option->services && !run_session(&session, &outcome, err)) ||
         !run_services(&session, &outcome, err))
         return false;

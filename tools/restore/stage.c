@@ -378,7 +378,7 @@ static bool copy_content(int fd, const char *path, cx_extract *extract, int64_t 
 
 /* Opens what the walk saw. Others may put something else there: what is not of the same kind is not copied. */
 static bool open_entry(const cx_walk *walk, const cx_walk_entry *entry, int *fd,
-                       cx_identity *identity, cx_err *err)
+                       cx_file_identity *identity, cx_err *err)
 {
     CX_AUTO(cx_fd_close)
     int opened = cx_walk_open(
@@ -404,7 +404,7 @@ static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entr
 {
     CX_AUTO(cx_fd_close) int fd = -1;
     CX_AUTO(cx_attributes_free) cx_attributes attributes = {0};
-    cx_identity identity;
+    cx_file_identity identity;
 
     if (!open_entry(walk, entry, &fd, &identity, err)) {
         cx_faults_add(&job->left, NULL, entry->path, err);

@@ -34,9 +34,9 @@ static int64_t to_ns(struct timespec time)
     return ns;
 }
 
-cx_identity cx_identity_from(const struct stat *info)
+cx_file_identity cx_identity_from(const struct stat *info)
 {
-    return (cx_identity){
+    return (cx_file_identity){
         .device = info->st_dev,
         .inode = info->st_ino,
         .size = info->st_size,
@@ -73,7 +73,7 @@ static bool kind_of(const struct stat *info, bool every_kind, cx_tar_kind *kind)
     return false;
 }
 
-bool cx_identity_of(int fd, const char *path, cx_identity *identity, cx_err *err)
+bool cx_identity_of(int fd, const char *path, cx_file_identity *identity, cx_err *err)
 {
     struct stat info;
 
@@ -83,7 +83,7 @@ bool cx_identity_of(int fd, const char *path, cx_identity *identity, cx_err *err
     return true;
 }
 
-bool cx_identity_equal(const cx_identity *a, const cx_identity *b)
+bool cx_identity_equal(const cx_file_identity *a, const cx_file_identity *b)
 {
     return a->device == b->device && a->inode == b->inode && a->size == b->size &&
            a->mtime.tv_sec == b->mtime.tv_sec && a->mtime.tv_nsec == b->mtime.tv_nsec &&

@@ -25,7 +25,7 @@ enum {
 };
 
 /* What tells a file that did not change from one that did. */
-typedef struct cx_identity {
+typedef struct cx_file_identity {
     uint64_t device, inode;
     int64_t size;
     struct timespec mtime;
@@ -33,14 +33,14 @@ typedef struct cx_identity {
     int64_t wal_size, wal_mtime_ns; /* of a database's -wal, else the time of its -journal */
     uint32_t mode, uid, gid;
     bool is_sparse; /* it takes less room than it has bytes */
-} cx_identity;
+} cx_file_identity;
 
 typedef struct cx_walk_entry {
     cx_tar_kind kind;
     bool is_database; /* it has a -wal or -journal beside it; others are known by their content */
     char *path;       /* in the tar stream */
     char *target;     /* of a link */
-    cx_identity identity;
+    cx_file_identity identity;
     uint32_t root;   /* which of the walk's roots it is below */
     uint32_t file;   /* of a hard link: the entry of the file */
     uint64_t device; /* that a device is */
@@ -107,6 +107,7 @@ char *cx_walk_path(const cx_walk_root *roots, const cx_walk_entry *entry);
 /* The type in a file's mode that such an entry has (S_IFREG, …). */
 mode_t cx_walk_type(cx_tar_kind kind);
 /* Identity of a file, and of an open file; the -wal's part is 0. */
-cx_identity cx_identity_from(const struct stat *info);
-CX_MUST_CHECK bool cx_identity_of(int fd, const char *path, cx_identity *identity, cx_err *err);
-bool cx_identity_equal(const cx_identity *a, const cx_identity *b);
+cx_file_identity cx_identity_from(const struct stat *info);
+CX_MUST_CHECK bool cx_identity_of(int fd, const char *path, cx_file_identity *identity,
+                                  cx_err *err);
+bool cx_identity_equal(const cx_file_identity *a, const cx_file_identity *b);

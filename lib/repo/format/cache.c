@@ -191,7 +191,7 @@ static void scan_path(cx_scan *scan, char path[CX_TAR_PATH_MAX + 1])
 /* What follows the path. */
 static void scan_entry(cx_scan *scan, size_t segment_count, cx_cache_entry *entry)
 {
-    cx_identity *identity = &entry->identity;
+    cx_file_identity *identity = &entry->identity;
     uint64_t kind = cx_scan_number(scan, ",");
 
     identity->device = cx_scan_number(scan, ",");
@@ -321,7 +321,7 @@ static void add_path(const char *path, cx_buffer *text)
 
 void cx_cache_add(cx_cache_writer *writer, size_t component, const cx_cache_entry *entry)
 {
-    const cx_identity *identity = &entry->identity;
+    const cx_file_identity *identity = &entry->identity;
     cx_buffer *text = &writer->text;
 
     cx_line_add_uint(text, "[", component);

@@ -19,7 +19,7 @@ typedef struct cx_cache_segment {
 typedef struct cx_cache_entry {
     const char *path;
     cx_tar_kind kind;
-    cx_identity identity;
+    cx_file_identity identity;
     bool is_database;
     int64_t content_bytes; /* of a database: of its snapshot */
     uint8_t sha256[32];

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "repo/store/dest_private.h"
+#include "repo/store/s3.h"
 
 struct cx_dest {
     const cx_dest_kind *kind;
@@ -81,6 +82,12 @@ static bool end_listing(const cx_dest *dest, bool succeeded, cx_err *err)
 void cx_dest_allow_new(cx_dest *dest)
 {
     dest->may_be_new = true;
+}
+
+void cx_dest_set_patience(cx_dest *dest, int64_t request_ms)
+{
+    if (dest->kind == &cx_dest_s3_kind)
+        cx_s3_set_patience(dest->self, request_ms);
 }
 
 bool cx_dest_prepare(cx_dest *dest, cx_err *err)

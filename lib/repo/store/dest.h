@@ -43,6 +43,8 @@ const char *cx_dest_name(const cx_dest *dest);
 const char *cx_dest_folder(const cx_dest *dest);
 /* For a caller that is going to make it: until cx_dest_prepare, a folder or bucket that does not exist is empty. */
 void cx_dest_allow_new(cx_dest *dest);
+/* For a caller that can't wait out an outage: a request to a server takes request_ms at most, and is hardly retried. */
+void cx_dest_set_patience(cx_dest *dest, int64_t request_ms);
 /* Makes the folder or the bucket unless it is there. */
 CX_MUST_CHECK bool cx_dest_prepare(cx_dest *dest, cx_err *err);
 CX_MUST_CHECK bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how,

@@ -34,6 +34,7 @@ enum {
 
 struct cx_s3 {
     cx_s3_place place;
+    int64_t patience_ms; /* 0: the usual */
     pthread_mutex_t mutex;
     cx_http *idle[IDLE_MAX];
     size_t idle_count;
@@ -65,6 +66,11 @@ void cx_s3_close(cx_s3 **owner)
     pthread_mutex_destroy(&s3->mutex);
     cx_s3_place_free(&s3->place);
     cx_free(&s3);
+}
+
+void cx_s3_set_patience(cx_s3 *s3, int64_t request_ms)
+{
+    s3->patience_ms = request_ms;
 }
 
 const cx_s3_place *cx_s3_get_place(const cx_s3 *s3)
@@ -244,21 +250,22 @@ static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, const char *u
     if (place->session_token != NULL)
         headers[count++] = token = cx_format("x-amz-security-token: %s", place->session_token);
     pthread_mutex_unlock(&s3->mutex);
-    answered = cx_http_do(http,
-                          &(cx_http_request){
-                              .method = request->method,
-                              .url = url,
-                              .headers = headers,
-                              .body = request->body,
-                              .answer_max = request->answer_max,
-                              .timeout_ms = REQUEST_TIMEOUT_MS,
-                              .connect_timeout_ms = CONNECT_TIMEOUT_MS,
-                              .stall_seconds = STALL_SECONDS,
-                              .verify_by_name = true,
-                              .ca_file = place->ca_file,
-                              .aws = &(cx_http_aws){place->region, access_key, secret_key},
-                          },
-                          &got, err);
+    answered =
+        cx_http_do(http,
+                   &(cx_http_request){
+                       .method = request->method,
+                       .url = url,
+                       .headers = headers,
+                       .body = request->body,
+                       .answer_max = request->answer_max,
+                       .timeout_ms = s3->patience_ms > 0 ? s3->patience_ms : REQUEST_TIMEOUT_MS,
+                       .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+                       .stall_seconds = STALL_SECONDS,
+                       .verify_by_name = true,
+                       .ca_file = place->ca_file,
+                       .aws = &(cx_http_aws){place->region, access_key, secret_key},
+                   },
+                   &got, err);
     give_client(s3, http, answered);
     *answer = (cx_s3_answer){.length = -1};
     if (answered)
@@ -366,7 +373,9 @@ static int64_t choose_pause(cx_s3 *s3, int64_t ms, bool answered, int64_t *limit
     pthread_mutex_lock(&s3->mutex);
     s3->was_reached = s3->was_reached || answered;
     chosen = ms / 2 + (int64_t)cx_rng_below(&s3->rng, (uint64_t)ms);
-    *limit_ms = s3->was_reached ? RETRY_FOR_MS : RETRY_UNSEEN_MS;
+    *limit_ms = s3->patience_ms > 0 ? s3->patience_ms / 8
+                : s3->was_reached   ? RETRY_FOR_MS
+                                    : RETRY_UNSEEN_MS;
     pthread_mutex_unlock(&s3->mutex);
     return chosen;
 }
@@ -394,7 +403,7 @@ bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer, c
         /* RequestTimeout comes after a long time, and still deserves its tries. */
         if (how == RETRY_LONG && cx_now_ms() + pause >= started_ms + limit_ms)
             return answered;
-        if (pause < answer->retry_after_ms)
+        if (pause < answer->retry_after_ms && s3->patience_ms == 0)
             pause = answer->retry_after_ms;
         if (answer->status == 307 && answer->location != NULL &&
             may_follow(url, answer->location)) {

@@ -118,6 +118,7 @@ static void start_sync(follower *self, bool is_first)
 
     if (pid == 0) {
         follow_sync_by_timer(self->config->path, &self->log, is_first);
+        follow_store_records(self->config->path);
         _exit(EX_OK);
     }
     if (pid > 0)

@@ -1,9 +1,13 @@
 #include "requests.h"
 
+#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/proc.h"
+#include "config/policy.h"
+#include "config/settings.h"
 #include "config/settings/trust.h"
 #include "steps.h"
 #include "sync.h"
@@ -13,6 +17,7 @@ enum {
     REQUEST_MAX = 8 * 1024 * 1024 + 4096, /* the node's largest body, and what the node adds */
     READ_BYTES = 64 * 1024,
     TAKE_SECONDS = 5 * 60,
+    RECORDS_SECONDS = 45,
     TRANSFER_SECONDS = 10, /* for the whole request, and for the whole answer */
 };
 
@@ -71,6 +76,21 @@ static bool dispatch(const char *config_path, follow_request request, json_t **a
     return operation->handle(&request, answer, err);
 }
 
+void follow_store_records(const char *config_path)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_free) char *policy = NULL, *program = cx_proc_sibling("cx-backup");
+    CX_AUTO(cx_fd_close) int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    cx_err ignored;
+
+    if (!cx_config_load(config_path, false, &config, &ignored) || !cx_settings_opted_in(config) ||
+        (policy = cx_policy_own_file("backup", config)) == NULL || dup2(null, STDOUT_FILENO) < 0)
+        return;
+    alarm(RECORDS_SECONDS);
+    execlp(program, program, "records", "--if-due", "--quiet", "--config", config_path,
+           (char *)NULL);
+}
+
 void follow_serve(const char *config_path, const cx_log *log, int fd, bool is_trusted)
 {
     CX_AUTO(cx_json_free) json_t *body = NULL, *answer = NULL;
@@ -85,9 +105,13 @@ void follow_serve(const char *config_path, const cx_log *log, int fd, bool is_tr
         answer = cx_err_to_json(&err);
     }
 
+    const char *op = cx_json_text_or_empty(body, "op");
     CX_AUTO(cx_free) char *text = cx_json_line(answer);
     CX_AUTO(cx_free) char *line = cx_format("%s\n", text);
 
     alarm(TRANSFER_SECONDS);
     (void)!cx_write_all(fd, cx_bytes_of(line), "the answer", &err);
+    close(fd);
+    if (strcmp(op, "take") == 0 || strcmp(op, "sync") == 0)
+        follow_store_records(config_path);
 }

@@ -77,6 +77,10 @@ static bool needs_hook(const cx_config *config, const settings_version *current,
         (finished_id[0] != '\0' &&
          !follow_store_read(config, finished_id, false, &finished, &ignored)))
         return true;
+    if (json_object_get(current->manifest, "recovery") != NULL &&
+        !json_equal(json_object_get(current->manifest, "recovery"),
+                    json_object_get(finished.manifest, "recovery")))
+        return true;
     for (size_t i = 0; i < CX_COUNT(policies); i++)
         if (strcmp(digest_of(current, policies[i]), digest_of(&finished, policies[i])) != 0)
             return true;

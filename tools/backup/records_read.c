@@ -1,0 +1,140 @@
+/* Reads records from the storage: a part of records.h. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "base/time.h"
+#include "pki/order.h"
+#include "records.h"
+
+enum { RECORDS_MAX = 100000, DIGEST_BYTES = 8 };
+
+char *record_digest(cx_bytes bytes)
+{
+    uint8_t digest[CX_SHA256_SIZE];
+
+    cx_sha256(bytes, digest);
+    return cx_hex((cx_bytes){digest, DIGEST_BYTES});
+}
+
+static bool add_record(const cx_object *object, void *arg, cx_err *err)
+{
+    record_list *records = arg;
+    const char *slash = strrchr(object->key, '/');
+
+    if (records->count == RECORDS_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "more than %d records", RECORDS_MAX);
+    records->items = cx_realloc(records->items, records->count + 1, sizeof *records->items);
+    records->items[records->count++] =
+        (record_entry){cx_strdup(slash != NULL ? slash + 1 : object->key), object->arrived_ms};
+    return true;
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const record_entry *left = a, *right = b;
+
+    return (left->arrived_ms < right->arrived_ms) - (left->arrived_ms > right->arrived_ms);
+}
+
+bool record_list_read(cx_repo *repo, record_list *records, cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "recovery/");
+    bool is_listed = cx_dest_list(repo->dest, prefix, add_record, records, err);
+
+    if (records->count > 1)
+        qsort(records->items, records->count, sizeof *records->items, newest_first);
+    return is_listed;
+}
+
+void record_list_free(record_list *records)
+{
+    for (size_t i = 0; i < records->count; i++)
+        cx_free(&records->items[i].name);
+    cx_free(&records->items);
+    records->count = 0;
+}
+
+bool record_has_prefix(const record_entry *record, const char *prefix)
+{
+    return strncmp(record->name, prefix, strlen(prefix)) == 0;
+}
+
+bool record_read(cx_repo *repo, const char *name, size_t size_max, cx_buffer *bytes, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "recovery/%s", name);
+    CX_AUTO(cx_free) char *digest = NULL;
+    const char *dash = strrchr(name, '-');
+
+    if (dash == NULL || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-.")] != '\0')
+        return cx_fail(err, CX_INVALID, "this is not the name of a record");
+    if (!cx_dest_get(repo->dest, key, size_max, bytes, err))
+        return false;
+    digest = record_digest(cx_buffer_bytes(bytes));
+    return strncmp(dash + 1, digest, strlen(digest)) == 0 ||
+           cx_fail(err, CX_CORRUPT, "%s is damaged", key);
+}
+
+static bool check_address(const char *text, uint16_t default_port, cx_err *err)
+{
+    CX_AUTO(cx_free) char *host = NULL;
+    uint16_t port;
+
+    return cx_parse_host_port(text, default_port, &host, &port, err);
+}
+
+bool record_proof_check_host(const json_t *fields, cx_err *err)
+{
+    static const char scheme[] = "https://";
+    const char *ca_url = "", *key;
+    json_t *tags = json_object_get(fields, "tags"), *value;
+    bool has_ca;
+
+    if (!check_address(cx_json_text_or_empty(fields, "advertise_addr"), 0, err) ||
+        !check_address(cx_json_text_or_empty(fields, "api_addr"), 0, err) ||
+        !cx_json_get_bool(fields, "proof", "has_ca", &has_ca, err) ||
+        !cx_json_get_text(fields, "proof", "ca_url", &ca_url, err))
+        return false;
+    if (ca_url[0] != '\0' && (strncmp(ca_url, scheme, strlen(scheme)) != 0 ||
+                              !check_address(ca_url + strlen(scheme), CX_CA_PORT, err)))
+        return cx_fail(err, CX_INVALID, "proof: ca_url is not https://HOST:PORT");
+    if (!json_is_object(tags))
+        return cx_fail(err, CX_INVALID, "proof: tags is not an object");
+    json_object_foreach (tags, key, value)
+        if (!cx_check_id("tag", key, err) ||
+            !cx_check_id("value of a tag", cx_json_text_or_empty(tags, key), err))
+            return false;
+    return true;
+}
+
+bool record_proof_parse(cx_bytes bytes, const cx_trust *trust, const char *cluster,
+                        const char *node_id, record_proof *proof, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *order = NULL, *fields = NULL;
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    const char *text = NULL;
+    cx_identity signer;
+
+    if (!cx_json_parse(bytes, RECORD_PROOF_MAX, "proof", &order, err) ||
+        !cx_order_text(order, &text, err) || !cx_order_certificate(order, &cert, err))
+        return false;
+    proof->issued_ms = cx_cert_not_before_ms(cert) + CX_CERT_BACKDATE_MS;
+    cx_cert_serial(cert, proof->serial);
+    if (!cx_order_signer(order, trust, proof->issued_ms, true, &signer, err) ||
+        !cx_json_parse(cx_bytes_of(text), RECORD_PROOF_MAX, "proof", &fields, err))
+        return false;
+    if (strcmp(cx_json_text_or_empty(fields, "kind"), "backup_key") != 0 ||
+        cx_json_int_or_zero(fields, "format") != 1)
+        return cx_fail(err, CX_INVALID, "it is not a proof of format 1");
+    if (signer.kind != CX_IDENTITY_NODE || strcmp(signer.name, node_id) != 0 ||
+        strcmp(cx_json_text_or_empty(fields, "node_id"), node_id) != 0 ||
+        strcmp(cx_json_text_or_empty(fields, "cluster"), cluster) != 0)
+        return cx_fail(err, CX_PERMISSION, "it is not a proof of node %s", node_id);
+    if (!cx_minisign_parse_public(cx_bytes_of(cx_json_text_or_empty(fields, "sign_key")),
+                                  "proof: sign_key", &proof->sign_key, err) ||
+        !cx_time_parse(cx_json_text_or_empty(fields, "at"), &proof->at_ms, err) ||
+        !record_proof_check_host(fields, err))
+        return false;
+    proof->fields = CX_TAKE(fields);
+    return true;
+}

@@ -1,0 +1,576 @@
+#include "survey.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/x509.h>
+
+#include "base/io.h"
+#include "base/text.h"
+#include "config/settings.h"
+#include "pki/crl.h"
+#include "records.h"
+#include "repo/content.h"
+
+enum {
+    PATIENCE_MS = 30 * 1000, /* for the first answer of a destination */
+    NODES_MAX = 10000,
+    PACKAGES_MAX = 16, /* of a host at one destination; it keeps fewer */
+    SKIPPED_MAX = 10,
+    SECOND_MS = 1000, /* a revocation list has whole seconds */
+};
+
+struct proof {
+    record_proof record; /* without fields: a key that the caller knows */
+    int64_t arrived_ms;
+    int64_t until_ms; /* when it was revoked; INT64_MAX: never */
+};
+
+struct host {
+    char *node_id;
+    struct proof *proofs;
+    size_t proof_count;
+};
+
+struct survey {
+    const backup_survey_spec *spec;
+    STACK_OF(X509) * authorities; /* NULL: the kit has no CA */
+    cx_trust *trust;
+    struct host *hosts;
+    size_t host_count;
+    backup_repos repos; /* each node at each destination */
+    json_t *revoked;    /* {SERIAL: ms} */
+    json_t *crls, *settings, *unreachable;
+    cx_list clusters; /* that the storage has */
+    bool has_trace;   /* something is signed by this CA or by a known key */
+};
+
+static void free_survey(struct survey *survey)
+{
+    for (size_t i = 0; i < survey->host_count; i++) {
+        for (size_t j = 0; j < survey->hosts[i].proof_count; j++)
+            cx_json_free(&survey->hosts[i].proofs[j].record.fields);
+        cx_free(&survey->hosts[i].proofs);
+        cx_free(&survey->hosts[i].node_id);
+    }
+    cx_free(&survey->hosts);
+    cx_certs_free(&survey->authorities);
+    cx_trust_close(&survey->trust);
+    backup_close_repos(&survey->repos);
+    cx_json_free(&survey->revoked);
+    cx_list_free(&survey->clusters);
+}
+
+static void note_unreachable(struct survey *survey, const char *name, const cx_err *err)
+{
+    size_t count = json_array_size(survey->unreachable);
+
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(cx_json_text_or_empty(json_array_get(survey->unreachable, i), "repo"), name) ==
+            0)
+            return;
+    json_array_append_new(survey->unreachable, json_pack("{s:o, s:o}", "repo", cx_json_text(name),
+                                                         "reason", cx_json_text(err->message)));
+}
+
+/* Returns the text in the list, borrowed. */
+static json_t *add_once(json_t *list, const char *text)
+{
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (strcmp(json_string_value(json_array_get(list, i)), text) == 0)
+            return json_array_get(list, i);
+    json_array_append_new(list, cx_json_text(text));
+    return json_array_get(list, json_array_size(list) - 1);
+}
+
+/* Writes a file that is named by its content, and adds its path to the list. *path (may be NULL) is borrowed from that. */
+static bool save_file(const struct survey *survey, const char *kind, const char *suffix,
+                      cx_bytes bytes, json_t *list, json_t **path, cx_err *err)
+{
+    const char *output = survey->spec->output;
+    size_t count = json_array_size(list);
+    uint8_t digest[CX_SHA256_SIZE];
+
+    cx_sha256(bytes, digest);
+
+    CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){digest, sizeof digest});
+    CX_AUTO(cx_free)
+    char *file = cx_format("%s/%s-%.32s.%s", output != NULL ? output : ".", kind, hex, suffix);
+    json_t *listed = add_once(list, file);
+
+    if (path != NULL)
+        *path = listed;
+    return output == NULL || json_array_size(list) == count || cx_replace(file, 0600, bytes, err);
+}
+
+/* ---- revocation lists and proofs */
+
+/* Only what the CA has signed is passed on, without any text around it. */
+static bool take_crl(struct survey *survey, cx_bytes pem, json_t *list, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer verified = {0};
+
+    for (int i = 0; i < sk_X509_num(survey->authorities); i++) {
+        CX_AUTO(cx_crl_free)
+        X509_CRL *crl = cx_crl_find(pem, sk_X509_value(survey->authorities, i));
+        CX_AUTO(cx_free) cx_crl_entry *entries = NULL;
+        size_t count = 0;
+
+        if (crl == NULL)
+            continue;
+        if (!cx_crl_to_pem(crl, &verified, err))
+            return false;
+        cx_crl_entries(crl, &entries, &count);
+        for (size_t j = 0; j < count; j++) {
+            int64_t known_ms = cx_json_int_or_zero(survey->revoked, entries[j].serial);
+
+            if (known_ms == 0 || entries[j].revoked_at_ms < known_ms)
+                json_object_set_new(survey->revoked, entries[j].serial,
+                                    json_integer(entries[j].revoked_at_ms));
+        }
+    }
+    return verified.size == 0 || list == NULL ||
+           save_file(survey, "crl", "pem", cx_buffer_bytes(&verified), list, NULL, err);
+}
+
+static struct host *find_host(struct survey *survey, const char *node_id)
+{
+    for (size_t i = 0; i < survey->host_count; i++)
+        if (strcmp(survey->hosts[i].node_id, node_id) == 0)
+            return &survey->hosts[i];
+    survey->hosts = cx_realloc(survey->hosts, survey->host_count + 1, sizeof *survey->hosts);
+    survey->hosts[survey->host_count] = (struct host){.node_id = cx_strdup(node_id)};
+    return &survey->hosts[survey->host_count++];
+}
+
+static void add_proof(struct host *host, struct proof proof)
+{
+    host->proofs = cx_realloc(host->proofs, host->proof_count + 1, sizeof *host->proofs);
+    host->proofs[host->proof_count++] = proof;
+}
+
+/* False: the destination has stopped answering. A record that is damaged or forged only stays empty. */
+static bool fetch_record(struct survey *survey, cx_repo *repo, const record_entry *record,
+                         size_t size_max, cx_buffer *bytes)
+{
+    cx_err err;
+
+    if (record_read(repo, record->name, size_max, bytes, &err))
+        return true;
+    cx_buffer_clear(bytes);
+    if (cx_content_is_damage(&err))
+        return true;
+    note_unreachable(survey, cx_dest_name(repo->dest), &err);
+    return err.code == CX_IO;
+}
+
+static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
+{
+    CX_AUTO(record_list_free) record_list records = {0};
+    struct host *host = find_host(survey, repo->node_id);
+    size_t package_count = 0;
+    cx_err refusal;
+
+    if (!record_list_read(repo, &records, &refusal))
+        note_unreachable(survey, cx_dest_name(repo->dest), &refusal);
+    for (size_t i = 0; i < records.count && survey->trust != NULL; i++) {
+        const record_entry *record = &records.items[i];
+        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+        struct proof proof = {.arrived_ms = record->arrived_ms, .until_ms = INT64_MAX};
+        bool is_crl = record_has_prefix(record, "crl-");
+
+        if (!is_crl && !record_has_prefix(record, "proof-"))
+            continue;
+        if (!fetch_record(survey, repo, record, is_crl ? CX_CERTS_BYTES_MAX : RECORD_PROOF_MAX,
+                          &bytes))
+            return true;
+        if (is_crl && bytes.size > 0 &&
+            !take_crl(survey, cx_buffer_bytes(&bytes), survey->crls, err))
+            return false;
+        if (!is_crl && record_proof_parse(cx_buffer_bytes(&bytes), survey->trust, repo->cluster,
+                                          repo->node_id, &proof.record, &refusal))
+            add_proof(host, proof);
+    }
+    survey->has_trace |= host->proof_count > 0 || json_array_size(survey->crls) > 0;
+    /* Anybody can encrypt for the kit, so only the directories of real hosts may fill the output. */
+    for (size_t i = 0; i < records.count && host->proof_count > 0 && package_count < PACKAGES_MAX;
+         i++) {
+        CX_AUTO(cx_buffer_free) cx_buffer sealed = {0}, text = {0};
+        CX_AUTO(cx_json_free) json_t *package = NULL;
+
+        if (!record_has_prefix(&records.items[i], "settings-"))
+            continue;
+        if (!fetch_record(survey, repo, &records.items[i], RECORD_SETTINGS_MAX, &sealed))
+            return true;
+        if (!cx_age_open(survey->spec->identities, cx_buffer_bytes(&sealed), RECORD_SETTINGS_MAX,
+                         &text, &refusal) ||
+            !cx_json_parse(cx_buffer_bytes(&text), RECORD_SETTINGS_MAX, "package", &package,
+                           &refusal) ||
+            !json_is_object(json_object_get(package, "order")))
+            continue;
+        package_count++;
+        if (!save_file(survey, "settings", "json", cx_buffer_bytes(&text), survey->settings, NULL,
+                       err))
+            return false;
+    }
+    return true;
+}
+
+/* A list names no certificate that had expired, and a stolen disk has the key of those, too. So a revocation also ends the
+ * node's earlier certificates. */
+static void apply_revocations(const struct survey *survey, struct host *host)
+{
+    for (size_t i = 0; i < host->proof_count; i++) {
+        const record_proof *revoked = &host->proofs[i].record;
+        int64_t at_ms = cx_json_int_or_zero(survey->revoked, revoked->serial);
+
+        for (size_t j = 0; at_ms != 0 && j < host->proof_count; j++) {
+            struct proof *proof = &host->proofs[j];
+
+            if (at_ms + SECOND_MS < proof->until_ms &&
+                (proof->record.issued_ms < revoked->issued_ms ||
+                 strcmp(proof->record.serial, revoked->serial) == 0))
+                proof->until_ms = at_ms + SECOND_MS;
+        }
+    }
+}
+
+/* Until when the key's backups may have arrived; 0: the host has no such key. */
+static int64_t key_valid_until(const struct host *host, const cx_minisign_public *key)
+{
+    int64_t until_ms = 0;
+
+    for (size_t i = 0; i < host->proof_count; i++)
+        if (memcmp(&host->proofs[i].record.sign_key, key, sizeof *key) == 0 &&
+            host->proofs[i].until_ms > until_ms)
+            until_ms = host->proofs[i].until_ms;
+    return until_ms;
+}
+
+static bool add_known_keys(const struct survey *survey, struct host *host, cx_err *err)
+{
+    const cx_list *known = survey->spec->known_keys;
+
+    for (size_t i = 0; known != NULL && i + 1 < known->count; i += 2) {
+        struct proof proof = {.until_ms = INT64_MAX};
+
+        if (strcmp(known->items[i], host->node_id) != 0)
+            continue;
+        if (!cx_minisign_read_public(known->items[i + 1], &proof.record.sign_key, err))
+            return false;
+        if (key_valid_until(host, &proof.record.sign_key) == 0) /* else its revocation counts */
+            add_proof(host, proof);
+    }
+    return true;
+}
+
+/* ---- backups */
+
+static bool read_signed_manifest(const struct host *host, cx_repo *repo,
+                                 const cx_stored_backup *backup, cx_manifest **manifest,
+                                 const cx_minisign_public **key, cx_err *err)
+{
+    cx_fail(err, CX_PERMISSION, "the storage has no proof of this host's signing key");
+    for (size_t i = host->proof_count; i-- > 0;) {
+        const cx_minisign_public *candidate = &host->proofs[i].record.sign_key;
+        bool is_tried = false;
+
+        for (size_t j = i + 1; j < host->proof_count; j++)
+            is_tried |= memcmp(&host->proofs[j].record.sign_key, candidate, sizeof *candidate) == 0;
+        if (is_tried)
+            continue;
+        if (!cx_repo_manifest(repo, backup->id, candidate, manifest, NULL, err)) {
+            if (!cx_minisign_is_other_key(err))
+                return false;
+            cx_fail(err, CX_PERMISSION, "the storage has no proof of the key that signed it");
+        } else if (backup->arrived_ms < key_valid_until(host, candidate)) {
+            *key = candidate;
+            return true;
+        } else {
+            return cx_fail(err, CX_PERMISSION,
+                           "it arrived after the host's certificate was revoked");
+        }
+    }
+    return false;
+}
+
+static bool try_to_open(const struct survey *survey, cx_repo *repo, const cx_manifest *manifest,
+                        cx_err *err)
+{
+    const cx_age_identities *identities = survey->spec->identities;
+    CX_AUTO(cx_buffer_free) cx_buffer index = {0}, content = {0};
+
+    if (manifest->recipients.count > 0 && !backup_identity_fits(identities, &manifest->recipients))
+        return cx_fail(err, CX_PERMISSION, "it is not encrypted for this kit");
+    if (!cx_content_read_index(repo, manifest, identities, &index, err))
+        return false;
+    for (size_t i = 0; i < manifest->component_count; i++)
+        if (manifest->components[i].segment_count > 0)
+            return cx_content_segment(repo, manifest->components[i].segments, identities, &content,
+                                      err);
+    return true;
+}
+
+static bool save_key(const struct survey *survey, const cx_minisign_public *key, json_t *keys,
+                     json_t **path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *line = cx_repo_key_line(key);
+    CX_AUTO(cx_free) char *text = cx_format("untrusted comment: minisign public key\n%s\n", line);
+
+    return save_file(survey, "key", "pub", cx_bytes_of(text), keys, path, err);
+}
+
+/* created_ms is never after the arrival, so a backup with a time in the future does not win for long. */
+static bool is_better(const json_t *best, int64_t created_ms, bool opens)
+{
+    if (best == NULL || opens != json_is_true(json_object_get(best, "opens")))
+        return best == NULL || opens;
+    return created_ms > cx_json_int_or_zero(best, "created_ms");
+}
+
+/* found: {NAME: the best backup so far}. skipped: {NAME: the backups that did not open}. */
+static bool read_backups(struct survey *survey, const struct host *host, cx_repo *repo,
+                         json_t *keys, json_t *found, json_t *skipped, cx_err *err)
+{
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
+    const char *dest = cx_dest_name(repo->dest);
+    cx_err why;
+
+    if (!cx_repo_all_backups(repo, &stored, &why)) {
+        note_unreachable(survey, dest, &why);
+        return true;
+    }
+    for (size_t i = stored.count; i-- > 0;) {
+        const cx_stored_backup *backup = &stored.items[i];
+        const char *name = backup->name != NULL ? backup->name : "";
+        CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+        const cx_minisign_public *key = NULL;
+        json_t *key_file = NULL;
+
+        if (!backup->is_complete || backup->is_removed ||
+            (survey->spec->at_ms != 0 && backup->created_ms > survey->spec->at_ms) ||
+            (name[0] != '\0' && !cx_check_id("name", name, &why)) ||
+            !is_better(json_object_get(found, name), backup->created_ms, true))
+            continue;
+
+        bool opens = read_signed_manifest(host, repo, backup, &manifest, &key, &why) &&
+                     try_to_open(survey, repo, manifest, &why);
+
+        if (!opens && (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT || cx_interrupted())) {
+            note_unreachable(survey, dest, &why);
+            return true;
+        }
+        survey->has_trace |= key != NULL;
+        if (key != NULL && !save_key(survey, key, keys, &key_file, err))
+            return false;
+
+        CX_AUTO(cx_json_free)
+        json_t *entry = json_pack(
+            "{s:s?, s:s, s:o, s:o, s:O?, s:b, s:o*, s:I}", "name", backup->name, "id", backup->id,
+            "created_at", cx_json_time(backup->created_ms), "repo", cx_json_text(repo->dest_text),
+            "trusted_key", key_file, "opens", opens, "reason",
+            opens ? NULL : cx_json_text(why.message), "created_ms", (json_int_t)backup->created_ms);
+
+        if (!opens && json_object_get(skipped, name) == NULL)
+            json_object_set_new(skipped, name, json_array());
+        if (!opens && json_array_size(json_object_get(skipped, name)) < SKIPPED_MAX)
+            json_array_append_new(json_object_get(skipped, name), json_copy(entry));
+        if (is_better(json_object_get(found, name), backup->created_ms, opens))
+            json_object_set(found, name, entry);
+    }
+    return true;
+}
+
+static json_t *backups_to_json(json_t *found, const json_t *skipped)
+{
+    json_t *backups = json_array(), *best, *other;
+    const char *name;
+    size_t i;
+
+    json_object_foreach (found, name, best) {
+        json_t *newer = json_array();
+
+        json_array_foreach (json_object_get(skipped, name), i, other)
+            if (json_is_true(json_object_get(best, "opens")) &&
+                cx_json_int_or_zero(other, "created_ms") >= cx_json_int_or_zero(best, "created_ms"))
+                json_array_append_new(newer,
+                                      json_pack("{s:O, s:O}", "id", json_object_get(other, "id"),
+                                                "reason", json_object_get(other, "reason")));
+        json_object_del(best, "created_ms");
+        json_object_set_new(best, "skipped", newer);
+        json_array_insert(backups, name[0] == '\0' ? 0 : json_array_size(backups), best);
+    }
+    return backups;
+}
+
+/* ---- hosts */
+
+/* Among proofs of one certificate the time decides, which the signer has chosen. */
+static bool is_newer_proof(const struct proof *proof, const struct proof *other)
+{
+    if (other == NULL || (proof->until_ms == INT64_MAX) != (other->until_ms == INT64_MAX))
+        return other == NULL || proof->until_ms == INT64_MAX;
+    return proof->record.issued_ms != other->record.issued_ms
+               ? proof->record.issued_ms > other->record.issued_ms
+               : proof->record.at_ms > other->record.at_ms;
+}
+
+static bool describe_host(struct survey *survey, struct host *host, json_t *hosts, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *keys = json_array(), *found = json_object(), *skipped = json_object(),
+           *serials = json_array();
+    const struct proof *newest = NULL;
+    bool is_revoked = false;
+
+    apply_revocations(survey, host);
+    if (!add_known_keys(survey, host, err))
+        return false;
+    for (size_t i = 0; i < host->proof_count; i++) {
+        const struct proof *proof = &host->proofs[i];
+
+        is_revoked |= proof->until_ms != INT64_MAX;
+        if (proof->record.fields != NULL)
+            add_once(serials, proof->record.serial);
+        if (proof->arrived_ms >= proof->until_ms)
+            continue;
+        if (!save_key(survey, &proof->record.sign_key, keys, NULL, err))
+            return false;
+        if (proof->record.fields != NULL && is_newer_proof(proof, newest))
+            newest = proof;
+    }
+    for (size_t i = 0; i < survey->repos.count; i++)
+        if (strcmp(survey->repos.items[i]->node_id, host->node_id) == 0 &&
+            !read_backups(survey, host, survey->repos.items[i], keys, found, skipped, err))
+            return false;
+    if (newest == NULL && json_object_size(found) == 0)
+        return true;
+
+    const json_t *fields = newest != NULL ? newest->record.fields : NULL;
+
+    json_array_append_new(
+        hosts,
+        json_pack("{s:s, s:O?, s:O?, s:O?, s:b, s:o, s:O?, s:b, s:O, s:O, s:o}", "node_id",
+                  host->node_id, "advertise_addr", json_object_get(fields, "advertise_addr"),
+                  "api_addr", json_object_get(fields, "api_addr"), "ca_url",
+                  json_object_get(fields, "ca_url"), "has_ca",
+                  json_is_true(json_object_get(fields, "has_ca")), "tags",
+                  fields != NULL ? json_copy(json_object_get(fields, "tags")) : json_object(),
+                  "seen_at", json_object_get(fields, "at"), "revoked",
+                  newest != NULL ? newest->until_ms != INT64_MAX : is_revoked, "serials", serials,
+                  "trusted_keys", keys, "backups", backups_to_json(found, skipped)));
+    return true;
+}
+
+/* ---- the whole */
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static bool find_nodes(struct survey *survey, const char *text, cx_err *err)
+{
+    const char *cluster = survey->spec->cluster;
+    CX_AUTO(cx_dest_close) cx_dest *dest = NULL;
+    CX_AUTO(cx_list_free) cx_list nodes = {0};
+    CX_AUTO(cx_free) char *prefix = cx_format("%s/", cluster);
+    backup_repos *repos = &survey->repos;
+    cx_err ignored;
+
+    if (!cx_dest_open(text, &dest, err))
+        return false;
+    cx_dest_set_patience(dest, PATIENCE_MS);
+    if (!cx_dest_folders(dest, prefix, &nodes, err))
+        return false;
+    if (nodes.count > 1)
+        qsort(nodes.items, nodes.count, sizeof *nodes.items, compare_names);
+    if (nodes.count == 0)
+        (void)!cx_dest_folders(dest, "", &survey->clusters, &ignored);
+    if (nodes.count > NODES_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "%s has more than %d nodes", cx_dest_name(dest),
+                       NODES_MAX);
+    repos->items = cx_realloc(repos->items, repos->count + nodes.count + 1, sizeof(cx_repo *));
+    for (size_t i = 0; i < nodes.count; i++)
+        repos->count +=
+            cx_repo_open(text, &(cx_repo_owner){.cluster = cluster, .node_id = nodes.items[i]},
+                         &repos->items[repos->count], &ignored);
+    return true;
+}
+
+static bool open_authorities(struct survey *survey, cx_err *err)
+{
+    const backup_survey_spec *spec = survey->spec;
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+
+    if (spec->ca_file == NULL || !cx_exists(spec->ca_file))
+        return true;
+    return cx_certs_read(spec->ca_file, &survey->authorities, err) &&
+           cx_trust_open(spec->ca_file, NULL, spec->cluster, &survey->trust, err) &&
+           (spec->crl_file == NULL || !cx_exists(spec->crl_file) ||
+            (cx_read_file(spec->crl_file, CX_CERTS_BYTES_MAX, &pem, err) &&
+             take_crl(survey, cx_buffer_bytes(&pem), NULL, err)));
+}
+
+static bool fail_without_trace(const struct survey *survey, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    const json_t *failed = json_array_get(survey->unreachable, 0);
+    const char *cluster = survey->spec->cluster;
+
+    if (failed != NULL)
+        return cx_fail(err, CX_UNAVAILABLE, "the storage can't be read: %s",
+                       cx_json_text_or_empty(failed, "reason"));
+    for (size_t i = 0; i < survey->host_count; i++)
+        cx_buffer_addf(&names, "%s%s", i > 0 ? ", " : "", survey->hosts[i].node_id);
+    if (names.size > 0)
+        return cx_fail(err, CX_NOT_FOUND,
+                       "the storage has a cluster %s (%.200s), but nothing there is signed by the "
+                       "kit's CA or keys",
+                       cluster, (const char *)names.data) ||
+               cx_hint(err,
+                       "use the kit of that cluster, or one that was made after its CA changed");
+    for (size_t i = 0; i < survey->clusters.count; i++)
+        if (cx_check_id("cluster", survey->clusters.items[i], err))
+            cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "", survey->clusters.items[i]);
+    return cx_fail(err, CX_NOT_FOUND, "the storage has nothing of cluster %s; it has %.200s",
+                   cluster, names.size > 0 ? (const char *)names.data : "no cluster at all") ||
+           cx_hint(err, "--repo names another storage");
+}
+
+bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx_err *err)
+{
+    CX_AUTO(free_survey)
+    struct survey survey = {.spec = spec,
+                            .revoked = json_object(),
+                            .crls = json_array(),
+                            .settings = json_array(),
+                            .unreachable = json_array()};
+    json_t *hosts = json_array();
+    CX_AUTO(cx_json_free)
+    json_t *result = json_pack("{s:o, s:o, s:o, s:o, s:o}", "cluster", cx_json_text(spec->cluster),
+                               "hosts", hosts, "settings", survey.settings, "crls", survey.crls,
+                               "unreachable", survey.unreachable);
+
+    if (!cx_check_id("cluster", spec->cluster, err) || !open_authorities(&survey, err))
+        return false;
+    for (size_t i = 0; i < spec->repos->count; i++) {
+        CX_AUTO(cx_free) char *name = cx_settings_destination(spec->repos->items[i]);
+
+        if (!find_nodes(&survey, spec->repos->items[i], err))
+            note_unreachable(&survey, name, err);
+    }
+    /* All lists must be known before any key is judged. */
+    for (size_t i = 0; i < survey.repos.count && !cx_interrupted(); i++)
+        if (!read_records(&survey, survey.repos.items[i], err))
+            return false;
+    for (size_t i = 0; i < survey.host_count && !cx_interrupted(); i++)
+        if (!describe_host(&survey, &survey.hosts[i], hosts, err))
+            return false;
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    if (!survey.has_trace)
+        return fail_without_trace(&survey, err);
+    *document = CX_TAKE(result);
+    return true;
+}
