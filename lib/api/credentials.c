@@ -8,6 +8,7 @@
 
 #include <openssl/x509.h>
 
+#include "api/entry.h"
 #include "base/io.h"
 #include "base/time.h"
 #include "config/workstation.h"
@@ -133,16 +134,28 @@ static bool renew_certificate(const cx_config *config, const api_credentials *cr
 {
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *new_cert = NULL;
+    CX_AUTO(cx_list_free) cx_list urls = {0};
+    cx_renewal renewal = {.cert = credentials->cert,
+                          .key = credentials->key,
+                          .ca = credentials->ca,
+                          .timeout_ms = RENEW_MS};
     bool changed;
 
-    return cx_key_read(credentials->key, NULL, &key, err) &&
-           cx_renew(&(cx_renewal){.url = config->ca_url,
-                                  .cert = credentials->cert,
-                                  .key = credentials->key,
-                                  .ca = credentials->ca,
-                                  .timeout_ms = RENEW_MS},
-                    old, key, &new_cert, err) &&
-           cx_cert_write(credentials->cert, new_cert, &changed, err);
+    if (!cx_key_read(credentials->key, NULL, &key, err))
+        return false;
+    api_ca_urls(config, &urls);
+    for (size_t i = 0; i < urls.count; i++) {
+        cx_err failure = {0};
+
+        renewal.url = urls.items[i];
+        if (cx_renew(&renewal, old, key, &new_cert, &failure))
+            return cx_cert_write(credentials->cert, new_cert, &changed, err);
+        if (i == 0 || api_is_answer_of_ca(&failure))
+            *err = failure;
+        if (api_is_answer_of_ca(&failure))
+            break;
+    }
+    return false;
 }
 
 static bool fail_expired(const cx_identity *identity, const char *path, const cx_err *reason,

@@ -119,3 +119,27 @@ int64_t cx_api_least_nodes(const cx_api *api)
 
     return cx_config_is_workstation(config) ? 1 : config->bootstrap_expect;
 }
+
+void api_ca_urls(const cx_config *config, cx_list *urls)
+{
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
+    CX_AUTO(cx_free) char *configured = NULL;
+    cx_err ignored;
+
+    if (config->ca_url[0] == '\0')
+        return;
+    cx_list_add(urls, config->ca_url);
+    if (!cx_config_is_workstation(config) ||
+        !cx_address_normal(config->ca_url + strlen("https://"), 443, &configured, &ignored))
+        return;
+    cx_api_nodes_add(&nodes, "", config->api_addr, "");
+    if (!add_remembered(config, &nodes))
+        add_seeds(config, &nodes);
+    for (size_t i = 0; i < nodes.count; i++) {
+        CX_AUTO(cx_free) char *address = cx_address_combine(nodes.items[i].api_addr, configured);
+        CX_AUTO(cx_free) char *url = cx_format("https://%s", address);
+
+        if (!cx_list_has(urls, url))
+            cx_list_add(urls, url);
+    }
+}

@@ -13,3 +13,13 @@ CX_MUST_CHECK bool cx_api_call_entry(const cx_config *config, const char *node, 
                                      json_t **answer, cx_err *err);
 /* bootstrap_expect of a host. 1 on a workstation, which learns the size of the cluster from the nodes. */
 int64_t cx_api_least_nodes(const cx_api *api);
+
+/* Where the CA may answer: ca_url, if there is one. A workstation has no follower that finds a CA that has moved, so for it the
+ * same port of the members that it knows comes next. These are guesses: the server must prove that it is the CA. */
+void api_ca_urls(const cx_config *config, cx_list *urls);
+/* Whether a failure ends the search among these addresses. */
+static inline bool api_is_answer_of_ca(const cx_err *err)
+{
+    return err->code == CX_REVOKED || err->code == CX_PERMISSION || err->code == CX_CERT_EXPIRED ||
+           err->code == CX_INTERRUPTED;
+}

@@ -160,7 +160,7 @@ place_ca() {
         chmod 0600 .arriving/*
         find .arriving -name ca.crt -exec chmod 0644 {} + -o -name crl.pem -exec chmod 0644 {} +
         sync .arriving/*
-        rm -rf ca.db ca.db-wal ca.db-shm audit.log crl.pem serve
+        rm -rf arrival.json ca.db ca.db-wal ca.db-shm audit.log crl.pem serve
         mv -T .arriving/ca.key ca.key.arriving
         mv -t . .arriving/*
         rmdir .arriving
@@ -170,7 +170,7 @@ place_ca() {
 # activate_ca TARGET: from here on, the CA that place_ca has copied signs.
 activate_ca() {
     tool mv -T "$1/ca.key.arriving" "$1/ca.key"
-    rm -f "$1/ca.key.leaving" "$1/move.json"
+    rm -f "$1"/{ca.key.leaving,move.json,arrival.json}
     sync "$1"
 }
 
@@ -210,4 +210,89 @@ renew_backup_identity() {
         sync "$keys"
     fi
     rm -rf "$work"
+}
+
+# ---- the new address
+
+# own_ca_url: prints the CA's address on this host. The port stays the same, because hosts that were off look for the CA there.
+own_ca_url() {
+    local address port=8443
+    [[ ! $(host_value ca_url) =~ :([0-9]+)/?$ ]] || port=${BASH_REMATCH[1]}
+    address=$(host_value advertise_addr)
+    echo "https://${address%:*}:$port"
+}
+
+# serve_ca_here: a step for a host whose node is set up. Makes ca_url name this host, and starts cx-ca serve.
+serve_ca_here() {
+    local url directory address more=() run_as owner
+    url=$(own_ca_url)
+    detail=$url
+    ! is_planned || return 0
+    set_ca_url "$url"
+    ! ca_answers "$url" || return 0
+    if has_ca_unit; then
+        tool systemctl enable --quiet cx-ca-serve
+        tool systemctl restart cx-ca-serve
+    else
+        read -ra more <<<"${CX_CA_SERVE-}" # more options, as in the unit
+        directory=$(host_value ca_dir) address=$(host_value bind_addr)
+        set_run_as_owner "$directory"
+        (
+            trap '' HUP
+            close_inherited
+            # shellcheck disable=SC2016 # expanded there
+            exec setsid "${run_as[@]}" env --default-signal=PIPE,INT,QUIT --unset=SUDO_USER --unset=CX_CERT_DIR \
+                bash -c 'exec "$@" >>"$0/ca-serve.log" 2>&1' "$directory" cx-ca serve --listen "${address%:*}:${url##*:}" "${more[@]}"
+        ) </dev/null >/dev/null 2>&1 &
+    fi
+    await 30 "cx-ca serve at $url" ca_answers "$url"
+}
+
+ca_answers() {
+    cx-ca crl --url "$1" --output "$scratch/served.pem" --ca-cert "$(host_value ca_dir)/ca.crt" --timeout 3s --dry-run >/dev/null 2>&1
+}
+
+has_ca_unit() {
+    [[ -d /run/systemd/system && ${CX_CONFIG:-/etc/caxton/config.yaml} -ef /etc/caxton/config.yaml ]] &&
+        systemctl cat cx-ca-serve.service >/dev/null 2>&1
+}
+
+# set_ca_url URL: in config.yaml; the rest of the file stays as it is.
+set_ca_url() {
+    local config temp
+    config=$(readlink -f "${CX_CONFIG:-/etc/caxton/config.yaml}")
+    temp=$config.new
+    ! grep -qxF "ca_url: $1" "$config" || return 0
+    cp --preserve --remove-destination "$config" "$temp"
+    printf '%s\n' "$(sed -E '/^"?ca_url"? *:/d' "$config")" "ca_url: $1" >"$temp"
+    if ! cx-config get ca_url --config "$temp" >/dev/null 2>&1; then
+        rm -f "$temp"
+        fail_step "$config can't be changed by a script: set ca_url there to $1"
+    fi
+    sync "$temp"
+    mv -T "$temp" "$config"
+    sync "${config%/*}"
+}
+
+# announce_ca: a step after serve_ca_here, for an owner. Every living host takes the CA's new address. Sets detail to {url,
+# nodes: [{node_id, ok, reason?, command?}]}; a host that is down or can't be told is no failure of the step.
+announce_ca() {
+    local url name living all results=() reason words
+    url=$(own_ca_url)
+    words=(caxton security move-ca --use "$url")
+    all=$(cluster_nodes)
+    living=$(cluster_nodes alive)
+    for name in $all; do
+        reason=""
+        if ! grep -qxF "$name" <<<"$living"; then
+            reason="it is down; if it follows the settings, it finds the CA when it is back"
+        elif ! is_planned && ! on_node "$name" "${words[@]}" >/dev/null 2>&1; then
+            reason=$(<"$scratch/reason")
+            reason=${reason:-it has not answered}
+        fi
+        results+=("$(jq -nc --arg node "$name" --arg reason "$reason" --arg command "sudo ${words[*]}" \
+            '{node_id: $node, ok: ($reason == "")} + if $reason == "" then {} else {$reason, $command} end')")
+    done
+    : >"$scratch/reason"
+    detail=$(printf '%s\n' "${results[@]}" | jq -sc --arg url "$url" '{$url, nodes: .}')
 }

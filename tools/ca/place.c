@@ -81,6 +81,13 @@ bool ca_place_advise(const ca_place *place, cx_err *err)
                    owner != NULL ? owner->pw_name : "another user");
 }
 
+bool ca_place_has_moved(const ca_place *place)
+{
+    CX_AUTO(cx_free) char *mark = cx_path_join(place->folder, "move.json");
+
+    return cx_exists(mark) && !cx_exists(place->key);
+}
+
 char *ca_folder_of(const char *path)
 {
     size_t size = strlen(path);

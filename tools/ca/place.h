@@ -39,3 +39,6 @@ void ca_place_free(ca_place *place);
 bool ca_place_advise(const ca_place *place, cx_err *err);
 /* The folder of a path: "." for a bare name; caller owns. */
 char *ca_folder_of(const char *path);
+
+/* Whether `caxton security move-ca` has stopped the CA in this place, for a move to another host. */
+bool ca_place_has_moved(const ca_place *place);

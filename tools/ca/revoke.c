@@ -5,12 +5,16 @@
 #include <string.h>
 
 #include "base/io.h"
+#include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "catch_up.h"
 #include "commands.h"
+#include "config/config.h"
 #include "revocation.h"
 #include "withdraw.h"
+
+enum { STORE_MS = 60000, ANSWER_MAX = 1024 * 1024 };
 
 struct revoke_options {
     ca_key_options ca;
@@ -132,6 +136,35 @@ static bool add_same_key(const cx_run *run, ca_store *store, cx_crl_reason reaso
     return true;
 }
 
+/* If every host is lost, only the list beside the backups keeps the revocation. Returns the field `stored`: null for a CA
+ * that is not that of a host with backups. */
+static json_t *store_list(const cx_run *run, const char *ca_folder)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_json_free) json_t *answer = NULL;
+    CX_AUTO(cx_free) char *keys = NULL, *program = cx_proc_sibling("cx-backup");
+    cx_err err = {0};
+
+    if (run->dry_run || !cx_config_load(run->config_path, false, &config, &err))
+        return json_null();
+    keys = cx_config_beside(config, "backup/sign.pub");
+    if (!cx_path_is_within(ca_folder, config->ca_dir) || !cx_exists(keys))
+        return json_null();
+
+    const char *const argv[] = {program, "records", "--config", config->path, "--json", NULL};
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = STORE_MS, .output_max = ANSWER_MAX};
+
+    if (cx_proc_run(&spec, &result, &err) && result.status == 0) {
+        answer = json_loadb((const char *)result.output.data, result.output.size, 0, NULL);
+        return json_array_size(json_object_get(answer, "destinations")) > 0 ? json_true()
+                                                                            : json_null();
+    }
+    cx_remark(run, "the list is not in every storage of the backups yet: if all hosts were lost "
+                   "now, so would be this revocation. cx-backup records says why, and tries again");
+    return json_false();
+}
+
 static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct revoke_options *option = parsed;
@@ -165,6 +198,8 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
         json_pack("{s:b, s:O, s:I, s:s, s:o, s:I}", "changed", changed || list.changed, "revoked",
                   revoked, "count", (json_int_t)serials.count, "reason", option->reason, "crl",
                   cx_json_text(store->place.crl), "crl_number", (json_int_t)list.number);
+    cx_fd_close(&store->lock); /* a slow storage must not hold up the CA */
+    json_object_set_new(document, "stored", store_list(run, store->place.folder));
     if (changed && !run->dry_run && option->service != NULL)
         cx_remark(run,
                   "services with a `crl` get the new list within an hour, or by cx-ca refresh");
@@ -179,7 +214,8 @@ const cx_command ca_revoke = {
     .summary = "revoke certificates",
     .description =
         "Records the revocation and signs a new list. Nodes read it from crl.pem in their "
-        "cert_dir; `caxton security distribute-crl` copies it there. With a name, every "
+        "cert_dir; `caxton security distribute-crl` copies it there. The list is also put beside "
+        "the backups: `stored` says whether that has worked. With a name, every "
         "certificate of that name is revoked that is valid or could be renewed. A key that was "
         "revoked as compromised never gets a certificate again, under any name.",
     .options = options,

@@ -64,6 +64,20 @@ static void on_refused(void *ssl, const char *from, const char *reason, void *ar
                  cx_json_text(why[0] != '\0' ? why : reason));
 }
 
+/* Hosts would keep a server that still answers for their CA. Without systemd, nobody else stops it. */
+static void on_request(cx_exchange *exchange, void *arg)
+{
+    serve_self *self = arg;
+
+    if (!ca_place_has_moved(&self->place)) {
+        serve_on_request(exchange, self);
+        return;
+    }
+    cx_exchange_answer(exchange, 503, "text/plain", cx_bytes_of("the CA has moved\n"));
+    if (self->ending == NULL)
+        on_signal(SIGTERM, 0, self);
+}
+
 /* ---- upkeep, in the worker */
 
 struct upkeep {
@@ -151,7 +165,7 @@ static bool open_server(serve_self *self, cx_err *err)
                                              .tls_arg = self->tls,
                                              .body_max = SERVE_ORDER_BODY_MAX,
                                              .connections_max = CONNECTIONS_MAX,
-                                             .handler = serve_on_request,
+                                             .handler = on_request,
                                              .handler_arg = self,
                                              .refused = on_refused,
                                              .refused_arg = self},

@@ -11,6 +11,12 @@ static bool explain_missing(const ca_store *store, const char *path, cx_err *err
 {
     if (err->code != CX_NOT_FOUND)
         return ca_place_advise(&store->place, err);
+    if (ca_place_has_moved(&store->place)) {
+        cx_fail(err, CX_NOT_FOUND, "%s: the CA has moved to another host", store->place.folder);
+        return cx_hint(err,
+                       "cx-config get ca_url says where; if a move was interrupted, run caxton "
+                       "security move-ca on the host that is to have the CA");
+    }
     if (strcmp(path, store->place.key) == 0 && cx_exists(store->place.cert)) {
         cx_fail(err, CX_NOT_FOUND, "%s: no CA key here, only its certificate", path);
         return cx_hint(err, "run this on the CA's host, or name the key with --ca-key");

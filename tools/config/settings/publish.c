@@ -6,6 +6,7 @@
 
 #include <event2/event.h>
 
+#include "api/entry.h"
 #include "base/time.h"
 #include "config/settings.h"
 #include "difference.h"
@@ -127,11 +128,25 @@ static size_t count_majority(const settings_survey *survey, size_t expected)
 static bool countersign(const settings_survey *survey, settings_version *version, bool is_needed,
                         cx_err *err)
 {
+    CX_AUTO(cx_list_free) cx_list urls = {0};
+    const json_t *order = json_object_get(version->package, "order");
     json_t *countersignature = NULL;
+    bool is_signed = settings_trust_countersign(survey->config, NULL, survey->ca, order, NULL,
+                                                &countersignature, err);
 
-    if (settings_trust_countersign(survey->config, NULL, survey->ca,
-                                   json_object_get(version->package, "order"), NULL,
-                                   &countersignature, err))
+    api_ca_urls(survey->config, &urls);
+    for (size_t i = 1; i < urls.count && !is_signed && !api_is_answer_of_ca(err); i++) {
+        cx_err failure = {0};
+
+        is_signed = settings_trust_countersign(survey->config, urls.items[i], survey->ca, order,
+                                               NULL, &countersignature, &failure);
+        if (is_signed)
+            cx_remark(survey->run, "the CA has moved: set ca_url in %s to %s", survey->config->path,
+                      urls.items[i]);
+        else if (api_is_answer_of_ca(&failure))
+            *err = failure;
+    }
+    if (is_signed)
         return json_object_set_new(version->package, "countersignature", countersignature) == 0;
     if (is_needed || err->code == CX_REVOKED || err->code == CX_PERMISSION ||
         err->code == CX_INTERRUPTED)

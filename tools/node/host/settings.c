@@ -137,6 +137,7 @@ static json_t *read_status(const cx_config *config, bool pings)
     bool is_following = pings && ping_follower(config), opted_in = cx_settings_opted_in(config);
     CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config), *stored = NULL;
     CX_AUTO(cx_json_free) json_t *state = opted_in ? cx_settings_state(config) : NULL;
+    CX_AUTO(cx_config_free) cx_config *present = NULL;
     const char *id = cx_json_text_or_empty(manifest, "id");
     json_t *waiting = manifest != NULL ? list_waiting(config, id, state) : json_array(), *status;
     char rank[CX_SETTINGS_RANK_SIZE];
@@ -153,7 +154,10 @@ static json_t *read_status(const cx_config *config, bool pings)
                        json_object_get(stored, "countersignature"), "in_use",
                        manifest != NULL && json_array_size(waiting) == 0, "waiting_for", waiting,
                        "overrides", cx_settings_overrides(config));
-    json_object_set_new(status, "ca_url", cx_json_text_or_null(config->ca_url));
+    /* The CA may have moved since the node has started. */
+    (void)!cx_config_load(config->path, false, &present, &ignored);
+    json_object_set_new(status, "ca_url",
+                        cx_json_text_or_null((present != NULL ? present : config)->ca_url));
     for (size_t i = 0; i < CX_COUNT(of_state); i++)
         json_object_set_new(status, of_state[i],
                             json_pack("O?", json_object_get(state, of_state[i])));
