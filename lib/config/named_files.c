@@ -280,6 +280,23 @@ static void add_policies(struct search *search, const cx_config *config)
     }
 }
 
+/* The units that an administrator has written or changed. No package brings them back. */
+static void add_units(struct search *search, const json_t *service)
+{
+    const json_t *unit;
+    size_t at;
+
+    json_array_foreach (json_object_get(service, "unit"), at, unit) {
+        CX_AUTO(cx_free) char *path = cx_path_join("/etc/systemd/system", json_string_value(unit));
+        CX_AUTO(cx_free) char *changes = cx_format("%s.d", path);
+        struct stat about;
+
+        if (lstat(path, &about) == 0 && S_ISREG(about.st_mode))
+            add_file(search, path);
+        add_tree(search, changes, "", DEPTH_MAX);
+    }
+}
+
 static void add_services(struct search *search, const cx_config *config)
 {
     CX_AUTO(cx_free) char *folder = cx_path_join(search->home, "services");
@@ -299,7 +316,21 @@ static void add_services(struct search *search, const cx_config *config)
         if (error != NULL)
             note_unknown(search, search->named_by, cx_json_text_or_empty(error, "message"));
         add_settings(search, "", service);
+        add_units(search, service);
     }
+}
+
+/* What an agent reads or writes outside its own directory may be large, and its spec is not root's word. */
+static void leave_out_paths(struct search *search, const json_t *paths)
+{
+    CX_AUTO(cx_free)
+    char *reason = cx_format("%s uses it; `backup.paths` of a service saves it", search->named_by);
+    const json_t *path;
+    size_t at;
+
+    json_array_foreach (paths, at, path)
+        if (json_is_string(path) && json_array_size(search->files->left_out) < FILES_MAX)
+            cx_named_files_leave_out(search->files, json_string_value(path), true, reason);
 }
 
 /* Returns SQLite's result. */
@@ -315,6 +346,8 @@ static int add_specs(struct search *search, sqlite3 *db, const char *sql)
 
         search->named_by = agent;
         add_command(search, json_object_get(spec, "command"));
+        leave_out_paths(search, json_object_get(spec, "read"));
+        leave_out_paths(search, json_object_get(spec, "write"));
     }
     sqlite3_finalize(statement);
     return result == SQLITE_DONE || result == SQLITE_ERROR /* no such table */ ? SQLITE_OK : result;

@@ -12,7 +12,8 @@
 # The user caxton of the lost host could sign any backup. So what root would run or obey comes back only after a person
 # has confirmed it, or with --yes. A service's files go only where its description on this host says.
 #
-# The caller sets the variables below, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host.
+# The caller sets the variables below, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host, and
+# `with_ca_key COMMAND…`, which does the same for a command that needs the CA's key.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"

@@ -45,26 +45,33 @@ list_old_files() {
     done < <(LC_ALL=C find "$old_host/config" -type f ! -path '*[[:cntrl:]]*' -printf '%P\n' | sort)
 }
 
+# load_unit PATH: a unit that an administrator has written starts at boot, as a package's does.
+load_unit() {
+    systemctl daemon-reload && { [[ $1 == *.d/* ]] || systemctl enable --quiet -- "${1##*/}"; }
+}
+
 # put_file NAME: a secret keeps its owner and its ACL. A file in the directory of another user is written by that user. Any
 # other file that cx obeys becomes root's, so that the backup can't leave it open to later changes.
 put_file() {
-    local from=$old_host/config/$1 path temp owner
+    local from=$old_host/config/$1 path temp owner mode
     path=$(place_of "$1")
     temp=${path%/*}/.${path##*/}.cx-recover
     if ((${#dry[@]})); then
         :
     elif belongs_to_others "${path%/*}" && [[ $owner != 0:* ]]; then
+        mode=$(stat -c %a "$from")
         # shellcheck disable=SC2016 # expanded there
         as_owner "${path%/*}" sh -c 'mkdir -p "${1%/*}" && umask 077 && cat >"$2" && chmod "$3" "$2" && sync "$2" && mv -T "$2" "$1"' \
-            put_file "$path" "$temp" "$(stat -c %a "$from")" <"$from" || return
+            put_file "$path" "$temp" "$mode" <"$from" || return
     else
         (umask 022 && mkdir -p "${path%/*}") &&
             cp --remove-destination --preserve=mode,ownership,timestamps -T "$from" "$temp" && chmod ug-s,go-w "$temp" || return
-        if [[ $1 == @(policies|services|files)/* || $1 == release.pub || -x $temp ]] || is_plain_program "$path"; then
+        if [[ $1 == @(policies|services|files|elsewhere/etc/systemd)/* || $1 == @(release.pub|elsewhere/etc/default/cx) || -x $temp ]] || is_plain_program "$path"; then
             chown "$EUID" "$temp" || return
         fi
         sync "$temp" && mv -T "$temp" "$path" && sync "${path%/*}" || return
     fi
+    ((${#dry[@]})) || [[ $path != /etc/systemd/system/* || ! -d /run/systemd/system ]] || load_unit "$path" || return
     add_restored "file $path"
 }
 
@@ -92,12 +99,13 @@ is_plain_program() {
 list_policy_demands() {
     local name=${1#policies/}
     cx-config policy "${name%.yaml}" --file "$old_host/config/$1" --json --config /dev/null 2>/dev/null |
-        jq -er --arg home "$(config_home)/" --slurpfile state "$recovering" 'del(.source, .overrides)
-        | [(.. | .command? | arrays | tojson),
-           (del(.. | .command?) | .. | strings | select(startswith("/"))
-            | select(ltrimstr($home) | test("^(secrets/)?[^/]+$") | not)
-            | select(test("^/var/lib/caxton-settings/current/secrets/[^/]+$|^/dev/secrets/[^/]+$") | not)
-            | select(IN($state[0].backups[].repo) | not) | tojson)] | unique | join(", ")' || echo "cx can't read it"
+        jq -er --arg home "$(config_home)/" --arg old "$old_host/config/" --slurpfile state "$recovering" '
+        def is_secret: (.key | endswith("_file"))
+            and (.value | tostring | ltrimstr("/etc/caxton/") | ltrimstr($home) | ltrimstr($old) | test("^(secrets/)?[^/]+$"));
+        del(.source, .overrides) | [.. | objects | to_entries[] | select(is_secret | not)
+            | if .key == "command" then .value
+              else .value | (., arrays[]) | strings | select(startswith("/") and (IN($state[0].backups[].repo) | not)) end
+            | tojson] | unique | join(", ")' || echo "cx can't read it"
 }
 
 # is_harmless NAME: true for a secret, a policy without demands, and the program of an agent at a plain path.
@@ -108,7 +116,7 @@ is_harmless() {
             demands_of[$1]=$(list_policy_demands "$1")
             [[ -z ${demands_of[$1]} ]]
             ;;
-        release.pub | secrets/*/*) false ;;
+        release.pub | operator.* | ca.crt | secrets/*/*) false ;;
         secrets/*) [[ ! -x $old_host/config/$1 ]] ;;
         */*) false ;;
         *) [[ ! -x $old_host/config/$1 ]] ;;
@@ -123,7 +131,7 @@ confirm_files() {
     say "root would run or obey these files of backup $backup_id. Whoever had broken into the lost host could have forged them:"
     for name in "${doubtful[@]}"; do
         echo "  $(place_of "$name")${demands_of[$name]:+: ${demands_of[$name]}}" >&2
-        [[ $name != @(services/*|elsewhere/etc/default/cx) ]] ||
+        [[ $name != @(services/*|elsewhere/etc/default/cx|elsewhere/etc/systemd/*) ]] ||
             LC_ALL=C sed '/^ *#/d; /^$/d; s/[^[:print:]]/?/g; s/^/      /' "$old_host/config/$name" >&2
     done
     ! $is_asked || read -rp "Restore them? To read them first, look into $old_host/config. [y/N] " reply || echo >&2

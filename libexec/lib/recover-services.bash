@@ -55,17 +55,32 @@ ask_for_certificate() {
     tool cx-ca certify "$1" --token-file "$scratch/token" --force --json >/dev/null 2>&1
 }
 
+# revoke_lost_key NAME CERTIFICATE KEY: whoever has the lost disk could renew the old certificate for ever. The backup chose
+# both files, so they must prove that this is the key of this service: otherwise a forgery could revoke anybody.
+revoke_lost_key() {
+    local serial
+    serial=$(cx-ca verify --cert "$2" --ca-cert "$(cx-config get cert_dir --raw)/ca.crt" --json 2>/dev/null |
+        jq -er --arg name "$1" 'select(.valid and (.uri | endswith("/service/" + $name))).serial') || return 0
+    cmp -s <(openssl x509 -in "$2" -noout -pubkey 2>/dev/null) <(openssl pkey -in "$3" -passin pass: -pubout 2>/dev/null) || return 0
+    with_ca_key cx-ca revoke --serial "$serial" --reason key_compromise --force --json >/dev/null 2>&1 ||
+        add_missing "revocation of the old certificate of $1" "the CA has not confirmed it" \
+            "on the CA's host: sudo cx-ca revoke --serial $serial --reason key_compromise --force"
+}
+
 # replace_certificate NAME: the lost disk has the old key, and a CA from an old copy may not know the old certificate. So
 # the service gets a new key. If the CA gives no certificate, the old files stay.
 replace_certificate() {
-    local file files=()
-    mapfile -t files < <(described "$1" '[.certificate | .certificate, .key] | unique[]')
+    local file files=() certificate key
+    certificate=$(described "$1" .certificate.certificate)
+    key=$(described "$1" .certificate.key)
+    mapfile -t files < <(described "$1" '[.certificate | .certificate, .key, .ca, .crl | strings] | unique[]')
     for file in "${files[@]}"; do
         (umask 022 && as_owner "${file%/*}" mkdir -p "${file%/*}")
         [[ ! -e $file || -e $file.lost ]] || as_owner "${file%/*}" mv -T "$file" "$file.lost"
     done
     # A `reload` may fail while the service is stopped. The files are written before it.
-    if ask_for_certificate "$1" || grep -qs "BEGIN CERTIFICATE" "$(described "$1" .certificate.certificate)"; then
+    if ask_for_certificate "$1" || grep -qs "BEGIN CERTIFICATE" "$certificate"; then
+        revoke_lost_key "$1" "$certificate.lost" "$key.lost"
         for file in "${files[@]}"; do as_owner "${file%/*}" rm -f "$file.lost"; done
         note_done "certificate $1"
         jq -nc --arg what "certificate $1" '{what: $what, id: null, from: "the CA"}' >>"$scratch/restored"

@@ -216,6 +216,57 @@ YAML
     cmp shop.yaml etc/services/shop.yaml
 }
 
+@test "--service: who else can sign backups can't make root write outside the paths of the host's description" {
+    ((EUID == 0)) || skip "needs root"
+    chown nobody etc/backup/sign.key
+    echo saved >src/a
+    echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
+    cx-backup create --quiet --repo repo --service shop
+    rm -r src etc/services/shop.yaml
+    run --separate-stderr bring --service shop
+    assert_error permission
+    run --separate-stderr bring --service shop --target /.
+    assert_error permission
+    [[ ! -e src && ! -e etc/services/shop.yaml ]]
+
+    # A link in the place of a described path: the next restore would follow it.
+    mkdir src outside
+    ln -s "$W/outside" src/inner
+    save --name shop --allow-missing
+    rm src/inner
+    echo "backup: {paths: [$W/src/inner]}" >etc/services/shop.yaml
+    run --separate-stderr bring --service shop
+    assert_error invalid
+    [[ ! -L src/inner ]]
+
+    # The same link, put there by the restore of another service.
+    mkdir src/inner
+    echo saved >src/inner/a
+    cx-backup create --quiet --repo repo --service shop
+    rm -r src/inner
+    ln -s "$W/outside" src/inner
+    echo "backup: {paths: [$W/src]}" >etc/services/site.yaml
+    run --separate-stderr bring --service shop
+    assert_error permission
+    [[ ! -e outside/a ]]
+}
+
+@test "--service: the certificate's files come back if the host's description names them, and no other named file" {
+    mkdir tls
+    echo saved | tee src/a tls/crt tls/key >other
+    printf '%s\n' "backup: {paths: [$W/src]}" "certificate: {certificate: $W/tls/crt, key: $W/tls/key}" \
+        "checks: {up: {exec: [/bin/sh, $W/other]}}" >etc/services/shop.yaml
+    chmod 600 tls/key
+    cx-backup create --quiet --repo repo --service shop
+    rm -r tls other
+    bring --service shop --dry-run
+    [[ ! -e tls ]]
+    run -0 --separate-stderr bring --service shop
+    assert_json '[.left_out[].name]' "[\"$W/other\"]"
+    assert_equal "$(stat -c %a tls/key) $(cat tls/crt) $(ls -A tls | xargs)" "600 saved crt key"
+    [[ ! -e other ]]
+}
+
 @test "the node's restore keeps hard links and pipes, and names what it leaves out" {
     mkdir -p data/agents/echo
     echo state >data/agents/echo/file

@@ -1,6 +1,5 @@
 /* A host that lacks the description of a service gets it from the service's backup. A description names commands, so it is
  * taken only from a backup whose signature was checked, and the commands are shown. */
-#include <pwd.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -15,16 +14,6 @@ enum { DESCRIPTION_MAX = 1024 * 1024 };
 
 static const char files_prefix[] = "cx-service/files";
 
-static bool has_root_commands(const json_t *service)
-{
-    const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
-
-    return (user != NULL && user->pw_uid == 0) || json_object_get(service, "upgrade") != NULL ||
-           json_object_get(service, "drain") != NULL ||
-           json_object_get(service, "resume") != NULL ||
-           json_object_get(service, "certificate") != NULL;
-}
-
 void restore_list_lacking_files(const restore_backup *backup, cx_list *paths)
 {
     for (size_t i = 0; i < backup->index.count; i++) {
@@ -37,31 +26,29 @@ void restore_list_lacking_files(const restore_backup *backup, cx_list *paths)
     }
 }
 
-/* Another user of this host can sign backups with the node's key. That user must not get root's rights by it. */
-static bool check_trust(const cx_config *config, const restore_backup *backup, const char *name,
-                        const char *path, const cx_list *lacking, cx_err *err)
+/* Another user of this host can sign backups with the node's key. Even a description without commands would give that user
+ * root's rights: root writes to its paths. */
+static bool check_trust(const restore_backup *backup, const char *name, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *service = NULL;
-
-    if (geteuid() != 0 || !backup->is_key_shared ||
-        (lacking->count == 0 && cx_service_load(config, path, &service, err) &&
-         !has_root_commands(service)))
+    if (geteuid() != 0 || !backup->is_key_shared)
         return true;
     cx_fail(err, CX_PERMISSION,
-            "the description of %s in backup %s brings programs or commands for root, and other "
+            "the description of %s in backup %s tells root what to write and run, and other "
             "users than root can sign backups on this host",
             name, backup->manifest->id);
     return cx_hint(err, "read it first: --target DIR puts it into DIR/cx-service; then confirm by "
                         "naming the key: --trusted-key FILE");
 }
 
+/* only: the path in the backup of the one file that is wanted; NULL: all below the prefix. */
 static bool install_files(const cx_config *config, restore_backup *backup, const char *prefix,
-                          const char *folder, cx_err *err)
+                          const char *only, const char *folder, cx_err *err)
 {
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config,
                        .backup = backup,
                        .target = "/",
+                       .glob = only,
                        .keeps_existing = true,
                        .lock_fd = -1,
                        .node_lock_fd = -1};
@@ -101,7 +88,7 @@ static bool install_references(const cx_config *config, restore_backup *backup, 
 
     for (size_t i = 0; i < backup->index.count; i++)
         if (restore_below(backup->index.entries[i].path, prefix) != NULL)
-            return install_files(config, backup, prefix, folder, err);
+            return install_files(config, backup, prefix, NULL, folder, err);
     return true;
 }
 
@@ -171,8 +158,9 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);
-    if (!check_trust(config, backup, name, path, &lacking, err) ||
-        (!run->dry_run && lacks_files && !install_files(config, backup, files_prefix, "/", err)) ||
+    if (!check_trust(backup, name, err) ||
+        (!run->dry_run && lacks_files &&
+         !install_files(config, backup, files_prefix, NULL, "/", err)) ||
         (!run->dry_run && (!install_references(config, backup, "files", err) ||
                            !install_references(config, backup, "secrets", err))))
         return false;
@@ -192,5 +180,40 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
             "its user needs a way to files/ and secrets/: setfacl -m u:%s:x on the directory of %s",
             cx_json_text_or_empty(*service, "user"), config->path);
     remark_commands(run, *service);
+    return true;
+}
+
+static bool is_in_saved_paths(const json_t *service, const char *file)
+{
+    const json_t *path;
+    size_t at;
+
+    json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), at, path)
+        if (restore_is_below_path(file, json_string_value(path)))
+            return true;
+    return false;
+}
+
+bool restore_take_certificate(const cx_run *run, const restore_job *job, cx_err *err)
+{
+    static const char *const keys[] = {"certificate", "key", "ca", "crl"};
+
+    for (size_t i = 0; i < CX_COUNT(keys); i++) {
+        const char *path =
+            cx_json_text_or_empty(json_object_get(job->service, "certificate"), keys[i]);
+        CX_AUTO(cx_free) char *saved = cx_format("%s%s", files_prefix, path);
+        CX_AUTO(cx_free) char *prefix = restore_parent(saved);
+        CX_AUTO(cx_free) char *folder = restore_parent(path);
+        const cx_content_entry *entry = restore_find_entry(job, cx_manifest_description, saved);
+
+        if (path[0] == '\0' || entry == NULL || entry->kind != CX_TAR_FILE || cx_exists(path) ||
+            is_in_saved_paths(job->service, path))
+            continue;
+        if (!restore_check_way(job, path, err) ||
+            (!run->dry_run && !install_files(job->config, job->backup, prefix, saved, folder, err)))
+            return false;
+        cx_remark(run, "%s %s restored: the description names it", path,
+                  run->dry_run ? "would be" : "is");
+    }
     return true;
 }

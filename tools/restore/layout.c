@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/io.h"
+#include "config/service.h"
 #include "repo/files/snapshot.h"
 #include "restore.h"
 
@@ -112,13 +113,14 @@ static bool check_places(const restore_job *job, cx_err *err)
     return true;
 }
 
-static const cx_content_entry *find_file(const restore_job *job, const char *path)
+const cx_content_entry *restore_find_entry(const restore_job *job, const char *component,
+                                           const char *path)
 {
     const cx_content_index *index = &job->backup->index;
 
     for (size_t i = 0; i < index->count; i++)
         if (strcmp(index->entries[i].path, path) == 0 &&
-            strcmp(index->entries[i].component, cx_manifest_files) == 0)
+            strcmp(index->entries[i].component, component) == 0)
             return &index->entries[i];
     return NULL;
 }
@@ -158,6 +160,49 @@ static bool is_folder(const char *path)
     return stat(path, &info) == 0 && S_ISDIR(info.st_mode);
 }
 
+bool restore_is_below_path(const char *path, const char *described)
+{
+    CX_AUTO(cx_free) char *folder = without_last_slashes(described);
+
+    return restore_below(path, folder) != NULL;
+}
+
+bool restore_check_way(const restore_job *job, const char *path, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    const json_t *service, *outer;
+    size_t i, j;
+
+    if (job->backup->is_roots)
+        return true;
+    if (!cx_services_load(job->config, &services, err))
+        return false;
+    json_array_foreach (services, i, service)
+        json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), j,
+                            outer) {
+            const char *folder = json_string_value(outer);
+
+            if (!restore_is_below_path(path, folder) || !is_folder(folder) ||
+                cx_path_is_within(path, folder))
+                continue;
+            cx_fail(err, CX_PERMISSION,
+                    "%s leads out of %s through a link, which a restore of %s can have made", path,
+                    folder, cx_json_text_or_empty(service, "service"));
+            return cx_hint(err, "remove the link, or restore with --target DIR");
+        }
+    return true;
+}
+
+/* No backup has a link in the place of a described path. The next restore would follow it. */
+static bool check_kind(const restore_job *job, const cx_content_entry *entry, cx_err *err)
+{
+    if (entry->kind != CX_TAR_LINK || job->backup->is_roots)
+        return true;
+    cx_fail(err, CX_INVALID, "in backup %s, /%s is a link; nothing was restored",
+            job->backup->manifest->id, entry->path);
+    return cx_hint(err, "look at the backup with --target DIR, or choose an older one");
+}
+
 /* The directories that the description names, as far as the backup has them. One that is in another of them comes back with
  * that one. A directory that exists is merged into: an exchange would take along what is mounted in it, and what no backup
  * has on purpose. */
@@ -168,7 +213,7 @@ static bool lay_out_service(restore_job *job, cx_err *err)
     list_service_paths(job->service, &paths);
     for (size_t at = 0; at < paths.count; at++) {
         const char *path = paths.items[at];
-        const cx_content_entry *entry = find_file(job, path + 1);
+        const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, path + 1);
         bool is_within = false;
 
         for (size_t i = 0; i < at && !is_within; i++)
@@ -180,6 +225,8 @@ static bool lay_out_service(restore_job *job, cx_err *err)
             return cx_fail(err, CX_TOO_LARGE, "more than %d directories", RESTORE_PLACES_MAX);
         if (entry == NULL) {
             cx_list_add(&job->absent, path);
+        } else if (!check_kind(job, entry, err) || !restore_check_way(job, path, err)) {
+            return false;
         } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
             if (!restore_plan_merge(job, path, path + 1, err))
                 return false;

@@ -23,6 +23,7 @@ static void add_unplaced(restore_job *job, json_t *list)
         const cx_content_entry *entry = &index->entries[i];
 
         if (!cx_list_has(&job->components, entry->component) ||
+            (job->service != NULL && strcmp(entry->component, cx_manifest_streams) == 0) ||
             (last != NULL && restore_below(entry->path, last) != NULL) ||
             restore_has_place(job, entry))
             continue;

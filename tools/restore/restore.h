@@ -154,6 +154,14 @@ typedef struct restore_job {
 /* Components (empty: the default ones) and places; fails on one that the backup has not, on a target that
  * has no name (USAGE), and on a place that holds what the next restore needs, or is in it (INVALID). */
 CX_MUST_CHECK bool restore_lay_out(restore_job *job, const cx_list *wanted, cx_err *err);
+/* NULL: the backup has no such entry. */
+const cx_content_entry *restore_find_entry(const restore_job *job, const char *component,
+                                           const char *path);
+/* Whether an absolute path is spelled as one at or below a path of a description. */
+bool restore_is_below_path(const char *path, const char *described);
+/* A backup chooses the links in its service's directories, and they belong to root afterwards. PERMISSION: the way to this
+ * path leaves such a directory, of any service of the host, through a link. */
+CX_MUST_CHECK bool restore_check_way(const restore_job *job, const char *path, cx_err *err);
 void restore_job_close(restore_job *job);
 /* For root: makes the folder above the place, and holds it open if another user can change the way there. PERMISSION: the
  * way leads through a link that such a user can change. */
@@ -242,11 +250,13 @@ bool restore_is_settings(const restore_job *job, const char *folder, const char 
 char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
 /* Adds the files that the description in the backup names, that the backup has, and that this host lacks. */
 void restore_list_lacking_files(const restore_backup *backup, cx_list *paths);
-/* Installs the description that the backup has, and the files that it names and the host lacks. PERMISSION: it has commands
- * for root, and the backup's key is shared. */
+/* Installs the description that the backup has, and the files that it names and the host lacks. PERMISSION: the backup's
+ * key is shared. */
 CX_MUST_CHECK bool restore_take_description(const cx_run *run, const cx_config *config,
                                             restore_backup *backup, const char *name,
                                             json_t **service, cx_err *err);
+/* Installs the files of the `certificate` of the job's description that the host lacks, unless they come with its paths. */
+CX_MUST_CHECK bool restore_take_certificate(const cx_run *run, const restore_job *job, cx_err *err);
 /* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. *scratch stays
  * NULL when there are none. */
 CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, char **scratch, cx_err *err);

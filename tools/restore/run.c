@@ -281,6 +281,20 @@ static bool open_backup(const cx_run *run, const struct run_options *option, res
            restore_take_description(run, job->config, job->backup, option->service, service, err);
 }
 
+/* With the root directory as the target, the backup alone would say where root writes. */
+static bool check_service_target(const struct run_options *option, const restore_backup *backup,
+                                 cx_err *err)
+{
+    if (option->service == NULL || option->target == NULL || geteuid() != 0 ||
+        !backup->is_key_shared || !cx_path_is_within("/", option->target))
+        return true;
+    cx_fail(err, CX_PERMISSION,
+            "--target / would write wherever backup %s says, and other users than root can sign "
+            "backups on this host",
+            backup->manifest->id);
+    return cx_hint(err, "leave out --target, or confirm by naming the key: --trusted-key FILE");
+}
+
 static bool plan_job(const cx_run *run, const struct run_options *option, restore_job *job,
                      json_t **service, cx_err *err)
 {
@@ -292,7 +306,8 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     if (option->path != NULL && job->glob == NULL && option->target == NULL)
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
                        option->path);
-    if (!open_backup(run, option, job, service, err))
+    if (!open_backup(run, option, job, service, err) ||
+        !check_service_target(option, job->backup, err))
         return false;
     has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
     job->service = *service;
@@ -301,7 +316,8 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         job->target = "/";
     job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
     job->discards_old = option->discard_old;
-    if (!restore_lay_out(job, &option->components, err))
+    if (!restore_lay_out(job, &option->components, err) ||
+        (job->service != NULL && job->glob == NULL && !restore_take_certificate(run, job, err)))
         return false;
     return job->place_count > 0 || (job->service != NULL && job->glob == NULL) ||
            cx_fail(err, CX_NOT_FOUND,
