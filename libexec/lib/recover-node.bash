@@ -262,15 +262,18 @@ restore_all_services() {
     is_planned || true
 }
 
-# make_backup_keys: for a local backup.yaml. For that of the settings, the follower has made them.
+# make_backup_keys: the follower makes them only for the settings' backup.yaml, and only with the units' configuration.
 make_backup_keys() {
     ! is_planned || return 0
-    if has_backups && [[ ! -e $(backup_key_directory)/sign.key ]]; then
-        tool cx-backup keygen --json >/dev/null
-        say "this host has new keys for its backups: make a new kit (cx-backup kit)"
-    else
+    if ! has_backups || [[ -e $(backup_key_directory)/sign.pub ]]; then
         outcome=skipped
+    elif settings_have_backups; then
+        tool follow-settings >/dev/null
+    else
+        tool cx-backup keygen --json >/dev/null
     fi
+    ! has_backups || [[ -n $(kit_value recovery_recipient) ]] ||
+        say "this host has new keys, and the kit does not open its next backups: make a new kit on the CA's host (cx-backup kit)"
 }
 
 # start_backups: the next lost host finds this one by its records in the storage, so those are written before the end.
