@@ -46,8 +46,8 @@ are_silent() {
 }
 
 # forget_lost NODE…: the living nodes count their majority without these. Revoke their certificates first, if they are lost
-# for good. If there is no majority, each living node is first restarted, with higher fences and with a bootstrap_expect that
-# the living ones can reach.
+# for good. If there is no majority, each living node first gets higher fences, and a bootstrap_expect that the living ones
+# can reach.
 forget_lost() {
     local name result status
     ((${#dry[@]} == 0)) || return 0
@@ -56,7 +56,6 @@ forget_lost() {
     $has_majority || prepare_survivors
     for name; do
         status=0
-        await_silence "$name"
         result=$(cx-gossip remove "$name" --prune --json 2>"$scratch/stderr") || status=$?
         ((status != 66)) || continue # nobody knows it
         [[ $status == 0 && $(jq .counted <<<"$result") != true ]] ||
@@ -66,13 +65,10 @@ forget_lost() {
 }
 
 prepare_survivors() {
-    local name started
+    local name
     for name in "${living_nodes[@]}"; do
-        started=$(node_document "$name" | jq -r .started_at)
-        CX_REMOTE_TIMEOUT=180 on_node "$name" bash -c "set -euo pipefail
-            $(declare -f raise_fences lower_expected)
-            raise_fences && lower_expected ${#living_nodes[@]} && \${CX_RESTART:-systemctl restart caxton}" >/dev/null
-        await 60 "$name to answer after its restart" restarted_since "$name" "$started"
+        on_node "$name" bash -c "$(declare -f raise_fences lower_expected)
+            lower_expected ${#living_nodes[@]} && raise_fences ${#living_nodes[@]}" >/dev/null
     done
 }
 
@@ -80,11 +76,12 @@ grants_locks() {
     blocker=$(cx-lock run "majority-$$" --ttl 5s -- true 2>&1 </dev/null)
 }
 
-# raise_fences: from the next start of this host's node, fences are above all that the lost nodes can have granted: they
-# count holders, and no lock has had one in each second since 1970. Other nodes learn it from this one. Not for a dry run.
+# raise_fences [COUNT]: this host's node grants fences above all that the lost nodes can have granted: fences count holders, and
+# no lock has had one in each second since 1970. Other nodes learn it from this one. A node that runs takes COUNT for its
+# bootstrap_expect. Not for a dry run.
 raise_fences() {
     local file=${CX_CONFIG:-/etc/caxton/config.yaml}.fence
-    echo "{\"format\":1,\"fence\":$EPOCHSECONDS}" >"$file.new" &&
+    echo "{\"format\":1,\"fence\":$EPOCHSECONDS${1:+,\"nodes\":$1}}" >"$file.new" &&
         chmod 0644 "$file.new" && sync "$file.new" && mv -T "$file.new" "$file" && sync "$(dirname "$file")"
 }
 
@@ -93,6 +90,7 @@ lower_expected() {
     local file=${CX_CONFIG:-/etc/caxton/config.yaml} expected
     expected=$(cx-config get bootstrap_expect --raw) || return
     ((expected > $1)) || return 0
+    file=$(readlink -f "$file")
     cp -p "$file" "$file.new" &&
         awk -v line="bootstrap_expect: $1" 'sub(/bootstrap_expect[ \t]*:[^#,}\r]*[^ #,}\r]/, line) && !/^[ \t]*#/ {done = 1}
             {print} END {if (!done) print line}' "$file" >"$file.new" &&

@@ -81,7 +81,7 @@ lose() {
 }
 
 # bats test_tags=long
-@test "one of three is replaced without a restart or an epoch" {
+@test "one of three is replaced without an epoch" {
     start_cluster 3
     lose 3
     with_majority 1 'look_at_majority; $has_majority; [[ ${lost_nodes[*]} == node-3 ]]; forget_lost node-3'
@@ -132,4 +132,80 @@ lose() {
     # The lock was not used since, so only the least fence tells the two others of it.
     local-cluster kill 1
     (($(fence_on 2) > before))
+}
+
+# keep_ledger NUMBER: that host tries a lock for ever. Each holder writes its fence when it begins and when it ends.
+keep_ledger() {
+    # shellcheck disable=SC2016 # expanded there
+    start_daemon "ledger-$1" local-cluster exec "$1" -- env -u CX_CERT_DIR bash -c 'while :; do
+        cx-lock run ledger --ttl 5s --wait 1s -- sh -c "echo in \$CX_LOCK_FENCE $0 >>ledger; sleep 0.1; echo out \$CX_LOCK_FENCE $0 >>ledger"
+        echo >>"tries-$0"
+        sleep 0.3
+    done' "$1"
+}
+
+has_lines() { (($(grep -c "$2" "$1" 2>/dev/null) >= $3)); }
+
+# A holder may be ended before it writes "out", but never writes it after another one has begun.
+ledger_has_one_holder() {
+    awk '$1 == "in" {if ($2 <= fence) exit 1; fence = $2} $1 == "out" && $2 != fence {exit 1}' ledger
+}
+
+# take_over SURVIVOR LOST [OPTION…]: the second host is lost, and switched on again after the takeover.
+take_over() {
+    local survivor=$1 lost=$2 count
+    keep_ledger "$survivor"
+    keep_ledger "$lost"
+    wait_until 20 has_lines ledger "out .* $lost\$" 1
+    stop_daemon "ledger-$lost" KILL
+    local-cluster kill "$lost"
+    ((lost != 1)) || stop_daemon ca KILL
+    run -75 on "$survivor" cx-lock run other -- true
+    [[ $output == *"1 of 2 nodes answer"*"caxton recover --take-over"* ]]
+
+    if ((lost == 1)); then
+        run -64 on "$survivor" take-over
+        [[ $output == *"the recovery kit is needed"* ]]
+    fi
+    on "$survivor" take-over "${@:3}" --dry-run
+    [[ -z $(find "c/node-$survivor/etc" -name 'config.yaml.*') ]]
+    on "$survivor" take-over "${@:3}" >records
+    tail -n 1 records | jq -e --arg lost "node-$lost" '.status == "done" and .detail.changed and .detail.lost == [$lost]'
+    on "$survivor" take-over | tail -n 1 | jq -e '.detail.changed == false'
+    on "$survivor" cx-gossip status | jq -e '.partition == "majority" and .expected == 1'
+    [[ $(epoch_of "$survivor") == 1 ]]
+    echo second >settings/files/note
+    on "$survivor" cx-config apply settings
+
+    count=$(grep -c "in .* $lost\$" ledger)
+    local-cluster start "$lost"
+    ((lost != 1)) || serve 1
+    rm "tries-$lost"
+    keep_ledger "$lost"
+    wait_until 30 has_lines "tries-$lost" '' 3
+    wait_until 20 has_lines ledger "out .* $survivor\$" $(($(grep -c "out .* $survivor\$" ledger) + 2))
+    (($(grep -c "in .* $lost\$" ledger) == count))
+    ledger_has_one_holder
+    on "$survivor" cx-lock list | jq -e '.expected == 1'
+    [[ $(<"c/node-$survivor/data-settings/current/files/note") == second ]]
+    on "$lost" env -u CX_CERT_DIR cx-health all --table || true
+    on "$lost" env -u CX_CERT_DIR cx-lock run x -- true || true
+    on "$survivor" cx-health all --all --table || true
+    on "$lost" cx-config sync || true
+    false
+}
+
+@test "the survivor of two takes over, and the lost host gets no lock when it is switched on again" {
+    start_cluster 2
+    take_over 1 2
+}
+
+# bats test_tags=long
+@test "the survivor takes over the CA too, and shuts out a certificate that is newer than the kit" {
+    start_cluster 2
+    echo correct-horse-battery-staple >passphrase
+    chmod 600 passphrase
+    on 1 cx-backup keygen
+    on 1 cx-backup kit --output kit --passphrase-file passphrase
+    take_over 2 1 --kit kit --passphrase-file passphrase
 }

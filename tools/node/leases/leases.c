@@ -313,12 +313,14 @@ bool node_leases_counts(const node_leases *leases, const char *node_id)
 void node_leases_input(node_leases *leases, const cx_lease_event *event, node_leases_done *done,
                        void *arg)
 {
-    int64_t least_fence = node_recovery_least_fence(leases->recovery);
+    int64_t least_fence = 0;
     cx_lease_answer answer;
     lease_job *job;
     cx_err err;
 
-    if (event->kind == CX_LEASE_CLAIM && !node_recovery_grants(leases->recovery, &err)) {
+    if (event->kind == CX_LEASE_CLAIM &&
+        ((event->fence == 0 && !node_recovery_least_fence(leases->recovery, &least_fence, &err)) ||
+         !node_recovery_grants(leases->recovery, &err))) {
         done(&(node_lease_result){.outcome = CX_LEASE_UNCHANGED}, &err, arg);
         return;
     }
@@ -334,7 +336,7 @@ void node_leases_input(node_leases *leases, const cx_lease_event *event, node_le
 
     job->result = (node_lease_result){
         .outcome = answer.outcome, .last_fence = answer.last_fence, .confirmed = answer.confirmed};
-    if (event->kind == CX_LEASE_CLAIM && answer.last_fence < least_fence)
+    if (answer.last_fence < least_fence)
         job->result.last_fence = least_fence;
     if (answer.lease != NULL)
         job->result.lease = cx_lease_copy(answer.lease);

@@ -26,10 +26,11 @@ enum {
 struct node_recovery {
     node_recovery_options options;
     cx_recovery *core;
-    int64_t file;    /* tells leases.db from a copy of it */
-    int64_t counted; /* of a version that kept a number only; 0: the nodes are known */
-    int64_t least_fence;
-    bool changed; /* the others told what this node did not know */
+    int64_t file;        /* tells leases.db from a copy of it */
+    int64_t counted;     /* of a version that kept a number only; 0: the nodes are known */
+    int64_t least_fence; /* as leases.db has it */
+    int64_t file_fence;  /* of the file beside config.yaml, when it was last read */
+    bool changed;        /* the others told what this node did not know */
     bool saving, warned;
     node_hearsay *hearsay;
     node_farewells *farewells;
@@ -205,22 +206,25 @@ static void count_unseen(node_recovery *recovery)
                                node_hearsay_open_questions(recovery->hearsay, is_counted, &by));
 }
 
-static bool load_least_fence(node_recovery *recovery, cx_db *db, cx_err *err)
+static void raise_least_fence(node_recovery *recovery, int64_t fence)
+{
+    if (fence <= recovery->least_fence)
+        return;
+    recovery->least_fence = fence;
+    save_members(recovery, (member_job){.name = "least_fence", .number = fence});
+}
+
+/* Both numbers stay as they are if the file does not have them. */
+static bool read_fence_file(const node_recovery *recovery, int64_t *fence, int64_t *nodes,
+                            cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_format("%s" NODE_LEAST_FENCE, recovery->options.config_path);
     CX_AUTO(cx_json_free) json_t *file = NULL;
-    int64_t fence = 0;
 
-    if (!node_recovery_get(db, "least_fence", &recovery->least_fence, err))
-        return false;
-    if (cx_exists(path) &&
-        (!cx_json_read_file(path, FENCE_FILE_MAX, &file, err) ||
-         !cx_json_need_int(file, path, "fence", 0, cx_lease_fence_limit(0), &fence, err)))
-        return false;
-    if (fence <= recovery->least_fence)
-        return true;
-    recovery->least_fence = fence;
-    return set_number(db, "least_fence", fence, err);
+    return !cx_exists(path) ||
+           (cx_json_read_file(path, FENCE_FILE_MAX, &file, err) &&
+            cx_json_need_int(file, path, "fence", 0, cx_lease_fence_limit(0), fence, err) &&
+            cx_json_get_int(file, path, "nodes", 1, INT32_MAX, nodes, err));
 }
 
 static bool load_state(node_recovery *recovery, cx_err *err)
@@ -230,7 +234,7 @@ static bool load_state(node_recovery *recovery, cx_err *err)
     CX_AUTO(cx_free) char *path = cx_path_join(options->data_dir, "leases.db");
     CX_AUTO(cx_free) char *carried = cx_path_join(options->data_dir, NODE_LEASES_CARRIED);
     bool is_last = cx_exists(carried), is_copy;
-    int64_t remembers = 0, file = 0, birth = 0;
+    int64_t remembers = 0, file = 0, birth = 0, nodes = 0;
 
     if (!cx_db_exec(db, member_table, err) ||
         !node_recovery_get(db, "members", &recovery->counted, err) ||
@@ -254,7 +258,9 @@ static bool load_state(node_recovery *recovery, cx_err *err)
     recovery->hearsay = node_hearsay_open();
     recovery->unseen_seeds = options->has_seeds; /* until the gossip agent tells */
     count_unseen(recovery);
-    return load_members(recovery, db, err) && load_least_fence(recovery, db, err) &&
+    return load_members(recovery, db, err) &&
+           node_recovery_get(db, "least_fence", &recovery->least_fence, err) &&
+           read_fence_file(recovery, &recovery->file_fence, &nodes, err) &&
            node_farewells_open(options->storage, options->tls, &recovery->farewells, err) &&
            (remembers == 0 || is_copy ||
             node_recovery_mark(db, node_recovery_name_of(recovery), err)) &&
@@ -266,6 +272,7 @@ static bool load_state(node_recovery *recovery, cx_err *err)
 static void review(node_recovery *recovery)
 {
     count_unseen(recovery);
+    raise_least_fence(recovery, recovery->file_fence);
 
     cx_recovery_verdict verdict = cx_recovery_judge(recovery->core, cx_now_ms());
     const cx_recovery_state state = cx_recovery_look(recovery->core, cx_now_ms());
@@ -321,10 +328,8 @@ static void learn_least_fence(node_recovery *recovery, const json_t *answer)
 {
     int64_t fence = cx_json_int_or_zero(answer, "least_fence");
 
-    if (fence <= recovery->least_fence || fence > cx_lease_fence_limit(0) / 2)
-        return;
-    recovery->least_fence = fence;
-    save_members(recovery, (member_job){.name = "least_fence", .number = fence});
+    if (fence <= cx_lease_fence_limit(0) / 2)
+        raise_least_fence(recovery, fence);
 }
 
 /* A node that said farewell may have come back. */
@@ -512,9 +517,20 @@ int64_t node_recovery_expected(const node_recovery *recovery)
     return expected < recovery->counted ? recovery->counted : expected;
 }
 
-int64_t node_recovery_least_fence(const node_recovery *recovery)
+bool node_recovery_least_fence(node_recovery *recovery, int64_t *least_fence, cx_err *err)
 {
-    return recovery->least_fence;
+    int64_t fence = recovery->file_fence, nodes = INT32_MAX;
+
+    if (!read_fence_file(recovery, &fence, &nodes, err))
+        return false;
+    if (fence != recovery->file_fence) {
+        recovery->file_fence = fence;
+        cx_recovery_lower_least(recovery->core, nodes);
+        recovery->options.counted(recovery->options.arg);
+    }
+    raise_least_fence(recovery, fence);
+    *least_fence = recovery->least_fence;
+    return true;
 }
 
 json_t *node_recovery_nodes(const node_recovery *recovery)

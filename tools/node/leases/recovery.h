@@ -12,7 +12,9 @@
  * NODE_LEASES_CARRIED.
  *
  * When most hosts are lost, no node knows the last fences. Recovery then writes a number above all of them into a file
- * beside config.yaml (libexec/lib/majority.bash). That is the least fence: leases.db keeps it, and nodes tell it to each other. */
+ * beside config.yaml (libexec/lib/majority.bash). That is the least fence: leases.db keeps it, and nodes tell it to each other.
+ * The file is {"format":1,"fence","nodes"?}. If it changes while the node runs, "nodes" is the lowered bootstrap_expect: so
+ * the survivors need no restart. */
 #pragma once
 
 #include "base/log.h"
@@ -50,8 +52,9 @@ void node_recovery_close(node_recovery **owner);
 /* The members (members.h). */
 void node_recovery_members(node_recovery *recovery, const json_t *members);
 int64_t node_recovery_expected(const node_recovery *recovery);
-/* Each new holder of a lease gets a fence above this one. 0 unless the cluster was recovered. */
-int64_t node_recovery_least_fence(const node_recovery *recovery);
+/* Each new holder of a lease gets a fence above this one; 0 unless the cluster was recovered. Reads the file anew. */
+CX_MUST_CHECK bool node_recovery_least_fence(node_recovery *recovery, int64_t *least_fence,
+                                             cx_err *err);
 /* Another node has shown its certificate to this one. */
 void node_recovery_prove(node_recovery *recovery, const char *node_id);
 /* {"expected","nodes":["node-2",…]}: the other nodes; NULL as long as this node may not know all. New reference. */

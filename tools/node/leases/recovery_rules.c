@@ -193,6 +193,12 @@ void cx_recovery_set_unseen(cx_recovery *recovery, int64_t unseen)
     recovery->unseen = unseen;
 }
 
+void cx_recovery_lower_least(cx_recovery *recovery, int64_t least)
+{
+    if (least < recovery->least)
+        recovery->least = least;
+}
+
 bool cx_recovery_has(const cx_recovery *recovery, const char *node_id)
 {
     const peer *known = cx_map_get(recovery->peers, node_id);

@@ -67,6 +67,8 @@ bool cx_recovery_add(cx_recovery *recovery, const char *node_id, int64_t birth);
 bool cx_recovery_remove(cx_recovery *recovery, const char *node_id, int64_t now_ms);
 /* How many seeds are not members yet. Each of them counts as a node until this node remembers. */
 void cx_recovery_set_unseen(cx_recovery *recovery, int64_t unseen);
+/* Lowers `least`; a higher number changes nothing. Nodes that are known count all the same. */
+void cx_recovery_lower_least(cx_recovery *recovery, int64_t least);
 bool cx_recovery_has(const cx_recovery *recovery,
                      const char *node_id); /* it belongs to the cluster */
 /* Walks the others: start with *cursor 0; NULL after the last. */
