@@ -146,9 +146,15 @@ await_health() {
 
 # drain NODE: moves the work of a node to the others, and waits until none is left.
 drain() {
-    local result
+    local result status
     result=$(answer cx-drain enter "$1" --deadline "${option[drain_deadline]:-60s}" --reason "$run_id" --json \
-        "${dry[@]}")
+        "${dry[@]}") || {
+        status=$?
+        # The procedures have no --force: their own lock needs the majority.
+        sed -i "s/(--force drains the node anyway)/(this procedure needs a majority without that node; by hand: cx-drain enter $1 --force, your change, cx-drain exit $1)/" \
+            "$scratch/reason"
+        return "$status"
+    }
     detail=$(jq -c . <<<"$result")
     ((${#dry[@]} == 0)) || return 0
     [[ $(jq -r '.remaining // 0' <<<"$result") == 0 ]] ||
