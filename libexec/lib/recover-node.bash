@@ -146,7 +146,7 @@ make_owner() {
     jq -j .ca_certificate_pem "$scratch/signed.json" >"$new/ca.crt"
     cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url} | to_entries[]
         | select(.value != "") | "\(.key): \(.value | tojson)"' >"$new/config.yaml"
-    if as_owner "$home" test -e "$own_folder/operator.crt"; then
+    if as_owner "$home" [ -e "$own_folder/operator.crt" ]; then
         old=$own_folder.old-$(date +%Y%m%dT%H%M%S)-$$
         as_owner "$home" mv -T "$own_folder" "$old"
         say "$own_folder had a certificate: it is now in $old"
