@@ -47,9 +47,11 @@ install_ca() {
     [[ -z $2 ]] || lists+=("$2/crl.pem")
     lists+=("$(host_value data_dir)-settings/trust/crl.pem" "$(host_value cert_dir)/crl.pem")
     detail=$(jq -nc --arg path "$target" '{changed: true, ca_dir: $path}')
-    if [[ -e $target/ca.key ]]; then
+    if [[ -e $target/ca.key || -e $target/ca.key.leaving ]]; then
         [[ $(ca_fingerprint "$target") == "$(ca_fingerprint "$1/ca")" ]] ||
             give_up_step exists "$target has another CA than the kit" "move that directory elsewhere, or use the kit of this cluster"
+        # A move that was interrupted has left newer records than any copy has.
+        ((${#dry[@]})) || [[ -e $target/ca.key ]] || activate_ca "$target" leaving
         ((${#dry[@]})) || take_in_lists "$1" "$target" "${lists[@]}"
         detail=$(jq -c '.changed = false' <<<"$detail")
         return
@@ -167,9 +169,9 @@ place_ca() {
         sync . ..' place_ca "$2"
 }
 
-# activate_ca TARGET: from here on, the CA that place_ca has copied signs.
+# activate_ca TARGET [leaving]: from here on, the CA that place_ca has copied signs; or the one that move-ca has stopped.
 activate_ca() {
-    tool mv -T "$1/ca.key.arriving" "$1/ca.key"
+    tool mv -T "$1/ca.key.${2:-arriving}" "$1/ca.key"
     rm -f "$1"/{ca.key.leaving,move.json,arrival.json}
     sync "$1"
 }

@@ -131,3 +131,39 @@ END
     last_detail
     assert_json .changed false
 }
+
+# bats test_tags=long
+@test "a revocation is in the storage when revoke returns, and holds after the CA's directory is put back from an old copy" {
+    mkdir -p settings/policies
+    echo "backup: {destinations: [{type: local, path: $PWD/storage}]}" >settings/policies/backup.yaml
+    on 1 cx-backup keygen
+    on 1 cx-config apply settings
+    cp -r "$first" copy
+    on 1 cx-ca issue --operator eve --role owner --output "$PWD/eve"
+    on 1 cx-ca issue --operator bob --role viewer --output "$PWD/bob"
+    local-cluster stop node-1 settings # the follower stores lists, too
+
+    run --separate-stderr on 1 cx-ca revoke --operator eve
+    validate_schema cx-ca-revoke
+    assert_json .stored true
+    grep -rqF "$(sed -n 4p "$first/crl.pem")" storage
+    mv storage away
+    touch storage
+    run --separate-stderr on 1 cx-ca revoke --operator bob
+    assert_json .stored false
+    [[ $status == 0 && $stderr == *"not in every storage"* ]]
+    rm storage
+    mv away storage
+    local-cluster start node-1 settings
+    run --separate-stderr on 1 caxton security distribute-crl
+    validate_schema distribute-crl
+    assert_json '[.ok, .stored]' '[true,true]'
+
+    rm "$first"/{ca.db,audit.log,crl.pem}
+    cp copy/{ca.db,audit.log} "$first"
+    run --separate-stderr cx-ca renew --cert eve/operator.crt --key eve/operator.key --before-expiry 100d --url "$(url_of 1)"
+    assert_error revoked
+    on 2 cx-config sync
+    run ! on 2 env CX_CERT_DIR="$PWD/eve" cx-config step node-2 -- true
+    run ! on 2 env CX_CERT_DIR="$PWD/eve" cx-node status
+}

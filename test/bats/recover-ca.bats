@@ -44,8 +44,10 @@ forge() {
     eve_is_refused
     [[ $(cx-ca token list | jq .count) == 0 && $(cx-ca list --all) == *operator/eve* ]]
     cx-ca audit verify
+    mv host/ca/ca.key{,.leaving} # as after an interrupted move-ca
     run --separate-stderr library install_ca "$PWD/kit" ""
     assert_json .changed false
+    [[ -e host/ca/ca.key && $(cx-ca list --all) == *operator/eve* ]]
 
     # Only root's pinned list knows of eve, and the records don't know her certificate.
     mkdir -p host/data-settings/trust

@@ -188,7 +188,7 @@ static bool give_to_service(const cx_run *run, struct keygen *keygen, cx_err *er
     CX_AUTO(cx_free) char *ca_key = cx_path_join(config->ca_dir, "ca.key");
     CX_AUTO(cx_free) char *had_ca = cx_path_join(keygen->folder, "had-ca"); /* of move-ca */
     bool root_keeps_identity =
-        cx_settings_opted_in(config) && (cx_exists(ca_key) || cx_exists(had_ca));
+        (cx_settings_opted_in(config) && cx_exists(ca_key)) || cx_exists(had_ca);
 
     for (size_t i = root_keeps_identity ? 1 : 0; i < CX_COUNT(names); i++) {
         CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, names[i]);
