@@ -87,9 +87,7 @@ plan_config() {
     confirm_directories
     address=$(choose_address)
     for key in bind_addr api_addr data_dir cert_dir log_dir run_dir; do
-        [[ -n ${option[$key]} ]] || continue
-        [[ $key != *_dir ]] || option[$key]=$(realpath -ms "${option[$key]}")
-        words+=("$key" "${option[$key]}")
+        [[ -z ${option[$key]} ]] || words+=("$key" "${option[$key]}")
     done
     set=$(jq -c --slurpfile old "$scratch/old-config.json" --arg cluster "$(kit_value cluster)" --arg address "$address" '
         $old[0] as $old | ($address | if test("^(\\[.*\\]|[^:]*):[0-9]+$") then sub(":[0-9]+$"; "") else . end) as $host

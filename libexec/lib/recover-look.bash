@@ -19,9 +19,16 @@ plan_value() {
 
 # ---- this host
 
-# own_value KEY: of this host's configuration, or the default where there is none.
+# own_value KEY: of this host's configuration. Where there is none, the options and the defaults count.
 own_value() {
-    cx-config get "$1" --raw --config "$([[ -e $CX_CONFIG ]] && echo "$CX_CONFIG" || echo /dev/null)"
+    local file=$CX_CONFIG key
+    if [[ ! -e $file ]]; then
+        file=$scratch/options.yaml
+        for key in data_dir cert_dir; do
+            [[ -z ${option[$key]} ]] || jq -nr --arg key "$key" --arg path "${option[$key]}" '"\($key): \($path | tojson)"'
+        done >"$file"
+    fi
+    cx-config get "$1" --raw --config "$file"
 }
 
 # is_kit_ca FILE: FILE has an authority that the kit has, too.
@@ -57,6 +64,10 @@ check_this_host() {
 
 # as_workstation COMMAND…: runs a tool or function as an owner who asks a living node. This host need not be a node.
 as_workstation() {
+    if [[ -n $(find "$scratch/owner/operator.crt" -mmin +30) ]]; then # it lasts an hour, and a restore may take longer
+        kit_owner "$kit_dir" "$scratch/newer-owner"
+        mv "$scratch"/newer-owner/operator.{key,crt} "$scratch/owner"
+    fi
     CX_CONFIG=$scratch/owner/config.yaml CX_CERT_DIR=$scratch/owner "$@"
 }
 
@@ -96,8 +107,8 @@ read_members() {
 find_living() {
     local known address deadline=$((SECONDS + 30))
     kit_owner "$kit_dir" "$scratch/owner"
-    ask_through 127.0.0.1:8080 # ask_nodes names its own addresses
     known=$(known_addresses)
+    ask_through "$(jq -r '.[0] // ""' <<<"$known")"
     : >"$scratch/answers"
     echo '{"members":[]}' >"$scratch/members.json"
     ask_nodes "$known"

@@ -221,6 +221,8 @@ adopt_settings() {
     ! is_planned || return 0
     if ! is_listed pending epoch || ! follows_settings || ((${#known_packages[@]} == 0)); then
         outcome=skipped
+        [[ $lost != cluster || ! -d $kit_dir/cluster-settings || -e $(planned_value data_dir)-settings/current ]] || ${option[no_settings]} ||
+            add_missing settings "the storage has no version of them that the kit opens" "sudo cx-config apply DIRECTORY && $recover_line"
         return
     fi
     await "$timeout" "the follower of the settings" test -S "$(planned_value data_dir)-settings/socket"
@@ -240,10 +242,11 @@ notify_hosts() {
     while IFS=$'\t' read -r name result; do
         add_missing "revocations on $name" "$result" "$recover_line"
     done < <(jq -r '.nodes[] | select(.ok | not) | [.node_id, .reason] | @tsv' <<<"$result")
-    for name in $([[ $lost == host ]] || living_names); do
-        as_workstation on_node "$name" cx-config sync --url "$(planned_value ca_url)" --json >/dev/null 2>&1 ||
-            say "$name may not know where the CA is: $(<"$scratch/reason"). Set ca_url: $(planned_value ca_url) in its config.yaml"
-    done
+    if [[ $lost == ca ]]; then
+        CX_CERT_DIR=$own_folder announce_ca
+        jq -c '.nodes[] | select(.ok | not) | {what: "the address of the CA on \(.node_id)", reason, command: "on \(.node_id): \(.command)"}' \
+            <<<"$detail" >>"$scratch/missing"
+    fi
     ((status == 1)) || note_done revocations
 }
 

@@ -33,12 +33,12 @@ def line($name): "sudo caxton recover --kit FILE --node-id \($name)";
     (.hosts[] | select($ca_address and .has_ca and (.ca_url // "" | host_of) == $ca_address).node_id),
     ($ca_hosts[] | select($ca_address))] | first) as $ca_node
 | (if .wanted != "" then .wanted
-   elif .host_name | among($lost) then .host_name
+   elif .host_name | among($known - $alive) then .host_name
    elif $lost | length == 1 then $lost[0]
    elif $ca_node == null then $ca_hosts[0]
    else null end) as $name
 | if $name == null and $lost == [] then
-      refuse("exists"; "no node is lost: \($alive | join(", ")) are alive"; "a further host joins by caxton bootstrap")
+      refuse("exists"; "no node is lost: \($alive | join(", ")) are alive"; "--node-id NAME brings back a node that was removed")
   elif $name == null then
       refuse("usage"; "several nodes are lost: \($lost | join(", "))"; "name one with --node-id")
   elif $name | among($known) | not then
