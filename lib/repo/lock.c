@@ -143,6 +143,20 @@ static bool process_is_gone(const json_t *mark)
     return cx_process_started((pid_t)pid) != (uint64_t)started;
 }
 
+/* Whether the host that this one has replaced left the mark. */
+static bool is_of_lost_host(const cx_repo *repo, const json_t *mark, int64_t arrived_ms)
+{
+    char namespace[64], host[HOST_MAX + 1];
+    bool is_older = false;
+
+    pid_namespace(namespace);
+    host_name(host);
+    for (size_t i = 0; i < repo->earlier_count; i++)
+        is_older |= arrived_ms <= repo->earlier_keys[i].replaced_ms;
+    return is_older && (strcmp(cx_json_text_or_empty(mark, "host"), host) != 0 ||
+                        strcmp(cx_json_text_or_empty(mark, "pid_namespace"), namespace) != 0);
+}
+
 static bool is_dead(cx_repo *repo, const char *key, const json_t *mark, bool *dead, cx_err *err)
 {
     int64_t lease_seconds = CX_REPO_LEASE_MS / 1000;
@@ -159,7 +173,8 @@ static bool is_dead(cx_repo *repo, const char *key, const json_t *mark, bool *de
         return err->code == CX_NOT_FOUND; /* given back meanwhile: the next try shows it */
     if (!cx_dest_now(repo->dest, &now_ms, err))
         return false;
-    *dead = now_ms - object.arrived_ms > lease_seconds * 1000;
+    *dead = now_ms - object.arrived_ms > lease_seconds * 1000 ||
+            is_of_lost_host(repo, mark, object.arrived_ms);
     return true;
 }
 

@@ -5,6 +5,7 @@
  * "acquired_at","lease_seconds","token"}. Its age is that of the object, by the storage's clock. A
  * mark is dead when its lease is over, or when it is of this host and its process is gone (boot id,
  * process id and start time together name a process). Another writer takes over a dead mark.
+ * So does a recovered host with the marks of the lost one (cx_repo_read_earlier_keys).
  *
  * The first writer holds lock.json, the only mark that releases up to 0.2 know. A backup adds its "name" there, and
  * "shared": true once others may join. These guests each hold locks/NAME.json. A guest checks after writing its mark

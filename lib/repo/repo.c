@@ -1,10 +1,12 @@
 #include "repo/repo.h"
 
+#include <glob.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/text.h"
 #include "base/time.h"
@@ -67,7 +69,30 @@ void cx_repo_close(cx_repo **owner)
     cx_free(&repo->cluster);
     cx_free(&repo->node_id);
     cx_free(&repo->name);
+    cx_free(&repo->earlier_keys);
     cx_free(&repo);
+}
+
+void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id)
+{
+    CX_AUTO(cx_free) char *pattern = cx_format("%s/earlier-keys/*.pub", key_folder);
+    CX_AUTO(globfree) glob_t files = {0};
+
+    if (repo->earlier_keys != NULL || strcmp(repo->node_id, own_node_id) != 0 ||
+        glob(pattern, 0, NULL, &files) != 0)
+        return;
+    repo->earlier_keys = cx_alloc(files.gl_pathc, sizeof *repo->earlier_keys);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        cx_earlier_key *earlier = &repo->earlier_keys[repo->earlier_count];
+        struct stat about;
+        cx_err ignored;
+
+        if (stat(files.gl_pathv[i], &about) < 0 ||
+            !cx_minisign_read_public(files.gl_pathv[i], &earlier->key, &ignored))
+            continue;
+        earlier->replaced_ms = about.st_mtim.tv_sec * 1000 + about.st_mtim.tv_nsec / 1000000;
+        repo->earlier_count++;
+    }
 }
 
 char *cx_repo_key(const cx_repo *repo, const char *format, ...)
@@ -353,16 +378,40 @@ void cx_stored_backups_free(cx_stored_backups *backups)
 
 /* ---- manifests */
 
-static bool check_signature(cx_repo *repo, const char *key, const cx_minisign_public *sign_key,
-                            cx_bytes text, cx_err *err)
+/* The time in the id survives a copy of the storage. The arrival helps where the lost host's clock was ahead. */
+static bool is_from_before(cx_repo *repo, const char *id, const char *key, int64_t wall_ms)
+{
+    int64_t created_ms;
+    cx_object object;
+    cx_err ignored;
+
+    return (cx_backup_id_time(id, &created_ms) && created_ms <= wall_ms) ||
+           (cx_dest_stat(repo->dest, key, &object, &ignored) && object.arrived_ms <= wall_ms);
+}
+
+static bool check_signature(cx_repo *repo, const char *id, const char *key,
+                            const cx_minisign_public *sign_key, cx_bytes text, cx_err *err)
 {
     CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
     CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
 
     if (!cx_dest_get(repo->dest, signature_key, CX_MINISIGN_FILE_MAX, &signature, err))
         return false;
-    return cx_minisign_verify(sign_key, text, cx_buffer_bytes(&signature), NULL, err) ||
-           cx_wrap(err, "%s", signature_key);
+    repo->has_used_earlier_key = false;
+    if (cx_minisign_verify(sign_key, text, cx_buffer_bytes(&signature), NULL, err))
+        return true;
+    for (size_t i = 0; repo->accepts_earlier_keys && i < repo->earlier_count; i++) {
+        const cx_earlier_key *earlier = &repo->earlier_keys[i];
+        cx_err why;
+
+        if (cx_minisign_verify(&earlier->key, text, cx_buffer_bytes(&signature), NULL, &why)) {
+            if (is_from_before(repo, id, signature_key, earlier->replaced_ms))
+                return repo->has_used_earlier_key = true;
+        } else if (!cx_minisign_is_other_key(&why)) {
+            *err = why;
+        }
+    }
+    return cx_wrap(err, "%s", signature_key);
 }
 
 bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *sign_key,
@@ -382,7 +431,8 @@ bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *s
         return false;
     }
     /* The signature is checked before anything of the document is parsed. */
-    if ((sign_key != NULL && !check_signature(repo, key, sign_key, cx_buffer_bytes(&read), err)) ||
+    if ((sign_key != NULL &&
+         !check_signature(repo, id, key, sign_key, cx_buffer_bytes(&read), err)) ||
         !cx_manifest_parse(cx_buffer_bytes(&read), key, &parsed, err))
         return false;
     if (strcmp(parsed->id, id) != 0 || strcmp(parsed->node_id, repo->node_id) != 0 ||

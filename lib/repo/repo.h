@@ -17,6 +17,12 @@
 
 enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
 
+/* A signing key that the node had before it was recovered. */
+typedef struct cx_earlier_key {
+    cx_minisign_public key;
+    int64_t replaced_ms; /* the time of its file */
+} cx_earlier_key;
+
 typedef struct cx_repo {
     cx_dest *dest;
     char *dest_text; /* as it was given: with credentials_file, which cx_dest_name leaves out */
@@ -27,6 +33,11 @@ typedef struct cx_repo {
      * same. */
     bool finds_name;
     bool is_known; /* its format was looked at */
+    cx_earlier_key *earlier_keys;
+    size_t earlier_count;
+    /* Set by a reader: a manifest may be signed by an earlier key instead of the given one. A writer builds only on its own. */
+    bool accepts_earlier_keys;
+    bool has_used_earlier_key; /* for the manifest that was checked last */
 } cx_repo;
 
 /* Whose repository it is. What is NULL is looked for at the destination: this host's own if it is there, else the
@@ -57,6 +68,10 @@ typedef struct cx_stored_backups {
 CX_MUST_CHECK bool cx_repo_open(const char *dest, const cx_repo_owner *owner, cx_repo **repo,
                                 cx_err *err);
 void cx_repo_close(cx_repo **owner);
+/* Reads KEY_FOLDER/earlier-keys/NAME.pub, if the repository is this node's. A stranger may have the lost disk, so such a key
+ * counts only for backups from before the time of its file. A lock of another host from before that time is dead. A file that
+ * is no key is left out: its backups then show as signed by another key. */
+void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id);
 /* The key of an object: cx_repo_key(repo, "backups/%s/%s", id, name). Caller owns. */
 char *cx_repo_key(const cx_repo *repo, const char *format, ...) CX_PRINTF(2, 3);
 

@@ -49,6 +49,12 @@ typedef struct backup_repos {
 } backup_repos;
 
 CX_MUST_CHECK bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err);
+/* backup_open_repos does this by itself; backup_trusted_key accepts them, unless a key is given. */
+void backup_read_earlier_keys(const cx_config *config, cx_repo *repo);
+/* BUSY while a recovery has yet to restore the backups of this name (NULL: the node's own; all_names: any). An empty service must not become the
+ * newest backup, and the backup that the recovery needs must stay. */
+CX_MUST_CHECK bool backup_check_recovered(const cx_run *run, const char *node_id, const char *name,
+                                          bool all_names, cx_err *err);
 /* Every --repo, else every destination of the policy backup. */
 CX_MUST_CHECK bool backup_open_repos(const cx_config *config, const backup_place *place,
                                      backup_repos *repos, cx_err *err);

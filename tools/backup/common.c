@@ -11,7 +11,7 @@
 #include "config/workstation.h"
 #include "repo/home.h"
 
-enum { NAMING_FILE_MAX = 256 };
+enum { NAMING_FILE_MAX = 256, RECOVERING_MAX = 4 * 1024 * 1024 };
 
 const char backup_identity_file[] = "identity.txt";
 const char backup_recipients_file[] = "recipients.txt";
@@ -48,6 +48,38 @@ bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err 
     return true;
 }
 
+void backup_read_earlier_keys(const cx_config *config, cx_repo *repo)
+{
+    CX_AUTO(cx_free) char *folder = cx_backup_key_folder(config->path, false);
+
+    if (config->path[0] != '\0')
+        cx_repo_read_earlier_keys(repo, folder, config->node_id);
+}
+
+bool backup_check_recovered(const cx_run *run, const char *node_id, const char *name,
+                            bool all_names, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_format("%s.recovering", run->config_path);
+    CX_AUTO(cx_free) char *own = name != NULL ? cx_format("service %s", name) : cx_strdup("node");
+    CX_AUTO(cx_json_free) json_t *recovery = NULL;
+    const json_t *pending;
+    size_t i;
+
+    if (!cx_exists(path))
+        return true;
+    if (!cx_json_read_file(path, RECOVERING_MAX, &recovery, err))
+        return cx_wrap(err, "it is not known what the recovery of this host has restored");
+    if (strcmp(cx_json_text_or_empty(recovery, "node_id"), node_id) != 0)
+        return true;
+    json_array_foreach (json_object_get(recovery, "pending"), i, pending)
+        if (json_is_string(pending) && (all_names || strcmp(json_string_value(pending), own) == 0))
+            return cx_fail(err, CX_BUSY, "%s is not restored yet: its backups stay as they are",
+                           json_string_value(pending)) ||
+                   cx_hint(err, "run caxton recover again; to give up the old data, remove %s",
+                           path);
+    return true;
+}
+
 /* A host without a configuration has no node of its own; what it writes has the host's name. */
 static bool open_repo(const cx_config *config, const backup_place *place, const char *dest,
                       cx_repo **repo, cx_err *err)
@@ -62,6 +94,7 @@ static bool open_repo(const cx_config *config, const backup_place *place, const 
 
     if (!cx_repo_open(dest, &owner, repo, err))
         return false;
+    backup_read_earlier_keys(config, *repo);
     (*repo)->name = cx_strdup(place->name);
     if (place->is_written)
         cx_dest_allow_new((*repo)->dest);
@@ -300,5 +333,6 @@ bool backup_trusted_key(const cx_run *run, const char *file, cx_repo *repo, cx_m
     char *path = file != NULL ? cx_strdup(file) : backup_key_path(run, backup_trusted_file);
 
     *is_trusted = file != NULL || cx_exists(path);
+    repo->accepts_earlier_keys = file == NULL;
     return *is_trusted ? cx_minisign_read_public(path, key, err) : cx_repo_sign_key(repo, key, err);
 }

@@ -138,6 +138,8 @@ static bool store_content(const cx_run *run, const cx_config *config,
     if (option->service != NULL)
         place.name = option->service;
     if (!backup_open_repos(config, &place, &repos, err) ||
+        ((job.content == NULL || place.name != NULL) &&
+         !backup_check_recovered(run, repos.items[0]->node_id, place.name, false, err)) ||
         !make_missing_keys(run, config, option, &repos, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;

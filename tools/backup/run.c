@@ -185,6 +185,7 @@ static bool open_destinations(struct session *session, cx_err *err)
         }
         destination->repo->name = cx_strdup(session->name);
         cx_dest_allow_new(destination->repo->dest);
+        backup_read_earlier_keys(session->config, destination->repo);
         if (!find_due(session, destination, &failure))
             fail_destination(destination, &failure);
     }
@@ -302,6 +303,7 @@ static void prune_destination(const struct session *session, struct destination 
     if (destination->failed)
         return;
     cx_minisign_public_of(session->keys->sign_key, &key);
+    destination->repo->accepts_earlier_keys = true;
     if (!backup_prune_repo(session->run, &spec, &pruned, &failure)) {
         if (!spec.dry_run || failure.code != CX_NOT_FOUND) /* a dry run before the first backup */
             fail_destination(destination, &failure);
@@ -318,6 +320,18 @@ struct outcome { /* of all sessions */
     bool ok, changed;
     const char *type;
 };
+
+/* That is no failed backup: the check `recoverable` reports the recovery. */
+static bool awaits_recovery(const struct session *session, struct outcome *outcome)
+{
+    cx_err why;
+
+    if (backup_check_recovered(session->run, session->config->node_id, session->name, false, &why))
+        return false;
+    cx_remark(session->run, "%s", why.message);
+    outcome->ok = outcome->ok && why.code == CX_BUSY;
+    return true;
+}
 
 static bool run_session(struct session *session, struct outcome *outcome, cx_err *err)
 {
@@ -384,6 +398,8 @@ static bool run_service(const struct session *like, const json_t *service, struc
                               .content = &content};
     cx_err failure;
 
+    if (awaits_recovery(&session, outcome))
+        return true;
     if (error == NULL && !backup_describe(like->config, service, &content, &failure)) {
         CX_AUTO(cx_json_free) json_t *described = cx_err_to_json(&failure);
 
@@ -481,7 +497,8 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     session.config = config;
     session.backup = json_object_get(policy, "backup");
     store_records(&session);
-    if ((!option->services && !run_session(&session, &outcome, err)) ||
+    if ((!option->services && !awaits_recovery(&session, &outcome) &&
+         !run_session(&session, &outcome, err)) ||
         !run_services(&session, &outcome, err))
         return false;
     json_object_set_new(document, "ok", json_boolean(outcome.ok));

@@ -29,6 +29,7 @@ static bool open_repo(const cx_config *config, const restore_source *source, cx_
                       cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list from_policy = {0};
+    CX_AUTO(cx_free) char *keys = cx_backup_key_folder(config->path, false);
     bool is_node = config->path[0] != '\0';
     const cx_repo_owner owner = {
         .cluster = source->cluster == NULL && is_node ? config->cluster : source->cluster,
@@ -41,6 +42,8 @@ static bool open_repo(const cx_config *config, const restore_source *source, cx_
         !cx_repo_open(source->repo != NULL ? source->repo : from_policy.items[0], &owner, repo,
                       err))
         return false;
+    if (is_node)
+        cx_repo_read_earlier_keys(*repo, keys, config->node_id);
     (*repo)->name = cx_strdup(source->name);
     (*repo)->finds_name = source->repo != NULL || !is_node;
     return true;
@@ -93,6 +96,7 @@ static bool trusted_key(const cx_run *run, const restore_source *source, bool re
     backup->is_trusted = source->trusted_key != NULL || cx_exists(path);
     backup->is_roots = source->trusted_key == NULL && is_only_roots(sign_key);
     backup->is_key_shared = source->trusted_key == NULL && cx_exists(sign_key) && !backup->is_roots;
+    backup->repo->accepts_earlier_keys = source->trusted_key == NULL;
     if (backup->is_trusted)
         return cx_minisign_read_public(path, key, err);
     if (!restores)
@@ -139,6 +143,10 @@ bool restore_open(const cx_run *run, const cx_config *config, const restore_sour
         (!restores && !trusted_key(run, source, restores, backup, &key, err)) ||
         !cx_repo_manifest(backup->repo, id, &key, &backup->manifest, NULL, err))
         return false;
+    if (backup->repo->has_used_earlier_key) { /* nobody knows who could sign on the lost host */
+        backup->is_roots = false;
+        backup->is_key_shared = true;
+    }
     list_needed(run, config, source, backup);
     if (backup->identities == NULL)
         return true;
