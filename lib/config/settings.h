@@ -67,6 +67,8 @@ bool cx_settings_hosts_match(const json_t *hosts, const char *node_id, const jso
 
 /* ---- recovery kits */
 
+enum { CX_SETTINGS_RECOVERY_MAX = 10 }; /* half of the recipients that a backup can have */
+
 /* "recovery" of the version in force, one entry for each recovery identity, the newest last:
  * [{"recipient":"age1…","made_at","ca","destinations"}]. The other fields describe the newest kit with that identity: "ca"
  * is the SHA-256 of the signing CA's certificate (DER) in lower-case hex, and "destinations" is as below. Empty if there is

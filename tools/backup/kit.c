@@ -1,14 +1,13 @@
-/* kit, kit check: what recovery needs, in one sealed file that is kept elsewhere. */
+/* kit: what recovery needs, in one sealed file that is kept elsewhere. */
+#include "kit.h"
+
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <sodium.h>
-
 #include "backup.h"
 #include "base/io.h"
-#include "base/secret.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
@@ -18,14 +17,7 @@
 #include "repo/files/walk.h"
 #include "seal/sha256.h"
 
-enum {
-    KIT_MAX = 64 * 1024 * 1024,
-    PASSPHRASE_MIN = 8,
-    ROOTS_MAX = 16,
-    FORMAT = 1,
-};
-
-static const char inventory_name[] = "kit.json";
+enum { PASSPHRASE_MIN = 8, ROOTS_MAX = 16, WAIT_MS = 60000 };
 
 struct kit_options {
     const char *output;
@@ -35,10 +27,10 @@ struct kit_options {
     const char *ca_dir;
     const char *recipients_file;
     cx_list repos;
-};
-
-struct check_options {
-    const char *passphrase_file;
+    const char *from;
+    const char *from_passphrase_file;
+    const char *ca_passphrase_file;
+    bool retire_old;
 };
 
 static const cx_option kit_options[] = {
@@ -53,47 +45,20 @@ static const cx_option kit_options[] = {
      "whom the backups are for; default: recipients.txt of the node's keys, else beside the "
      "identity"},
     {"repo", CX_LIST(struct kit_options, repos), "DEST", NULL,
-     "try the keys on the newest backup there; default: the destinations of the host's policy"},
+     "try the keys on the newest backup there; default: the destinations of the host's policy. A "
+     "kit for the cluster takes it as one more destination"},
     {"ca-dir", CX_TEXT(struct kit_options, ca_dir), "DIR", NULL,
      "the CA's directory (default: ca_dir of the configuration)"},
+    {"ca-passphrase-file", CX_TEXT(struct kit_options, ca_passphrase_file), "FILE", NULL,
+     "passphrase of the CA's key; only needed without an owner's certificate"},
+    {"from", CX_TEXT(struct kit_options, from), "FILE", NULL,
+     "an earlier kit, whose identities the new one keeps; default: --output, if it opens"},
+    {"from-passphrase-file", CX_TEXT(struct kit_options, from_passphrase_file), "FILE", NULL,
+     "passphrase of the earlier kit, if it is another one"},
+    {"retire-old", CX_FLAG(struct kit_options, retire_old), NULL, NULL,
+     "make a new recovery identity, and encrypt no further backup for earlier kits of the cluster"},
     {0},
 };
-
-static const cx_option check_options[] = {
-    {"passphrase-file", CX_TEXT(struct check_options, passphrase_file), "FILE", NULL,
-     "file with the kit's passphrase in its first line"},
-    {0},
-};
-
-/* ---- the passphrase */
-
-/* untrimmed (may be NULL) gets the first line as it stands, which 0.2.0 and older sealed with. */
-static bool read_passphrase(const char *path, char **passphrase, char **untrimmed, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    cx_bytes line;
-
-    if (path == NULL)
-        return cx_fail(err, CX_USAGE, "--passphrase-file is missing");
-    if (strcmp(path, "-") == 0 ? !cx_read_file(path, CX_AGE_PASSPHRASE_MAX, &text, err)
-                               : !cx_read_secret_file(path, CX_AGE_PASSPHRASE_MAX, &text, err))
-        return false;
-    line = cx_secret_line(cx_buffer_bytes(&text));
-    *passphrase = cx_strndup(line.size > 0 ? (const char *)line.data : "", line.size);
-    if (untrimmed != NULL)
-        *untrimmed = cx_strndup((const char *)text.data, strcspn((const char *)text.data, "\r\n"));
-    sodium_memzero(text.data, text.capacity);
-    return true;
-}
-
-static void wipe_buffer(cx_buffer *buffer)
-{
-    if (buffer->data != NULL)
-        sodium_memzero(buffer->data, buffer->capacity);
-    cx_buffer_free(buffer);
-}
-
-/* ---- making */
 
 struct kit {
     cx_walk_root roots[ROOTS_MAX];
@@ -102,6 +67,9 @@ struct kit {
     json_t *files;          /* the inventory */
     json_t *missing;
     cx_buffer stream;
+    const char *ca_dir;
+    bool is_for_cluster;
+    kit_cluster cluster;
 };
 
 static void free_kit(struct kit *kit)
@@ -110,7 +78,8 @@ static void free_kit(struct kit *kit)
         cx_free(&kit->paths[i]);
     cx_json_free(&kit->files);
     cx_json_free(&kit->missing);
-    wipe_buffer(&kit->stream);
+    kit_wipe(&kit->stream);
+    kit_cluster_free(&kit->cluster);
 }
 
 /* Takes the path. What is not on this host is told as missing. */
@@ -132,6 +101,12 @@ static void add_ca(struct kit *kit, const char *folder)
     add_root(kit, cx_path_join(folder, "crl.pem"), "ca/crl.pem", NULL);
 }
 
+static char *find_identity(const cx_run *run, const struct kit_options *option)
+{
+    return option->identity != NULL ? cx_strdup(option->identity)
+                                    : backup_key_path(run, backup_identity_file);
+}
+
 static char *find_recipients(const cx_run *run, const struct kit_options *option)
 {
     CX_AUTO(cx_free) char *own = backup_key_path(run, backup_recipients_file);
@@ -149,15 +124,13 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     CX_AUTO(cx_free) char *version = cx_settings_current_id(config);
     CX_AUTO(cx_free) char *tree = version != NULL ? cx_path_join("trees", version) : NULL;
 
-    add_root(kit,
-             option->identity != NULL ? cx_strdup(option->identity)
-                                      : backup_key_path(run, backup_identity_file),
-             "identity.txt", "identity");
+    if (!kit->is_for_cluster)
+        add_root(kit, find_identity(run, option), "identity.txt", "identity");
     add_root(kit,
              option->trusted_key != NULL ? cx_strdup(option->trusted_key)
                                          : backup_key_path(run, backup_trusted_file),
-             "sign.pub", "trusted_key");
-    add_ca(kit, option->ca_dir != NULL ? option->ca_dir : config->ca_dir);
+             "sign.pub", kit->is_for_cluster ? NULL : "trusted_key");
+    add_ca(kit, kit->ca_dir);
     add_root(kit, cx_config_cert(config, "gossip.keys"), "gossip.keys", "gossip_keys");
     add_root(kit, cx_strdup(config->path[0] != '\0' ? config->path : run->config_path),
              "config.yaml", "config");
@@ -198,7 +171,7 @@ static bool add_file(struct kit *kit, const cx_walk *walk, const cx_walk_entry *
     int fd = walked->is_database ? cx_walk_open_folder(walk, walked, &name)
                                  : cx_walk_open(walk, walked, O_RDONLY | O_NONBLOCK | O_NOCTTY);
     CX_AUTO(cx_free) char *path = cx_beneath_path(fd, name);
-    CX_AUTO(wipe_buffer) cx_buffer content = {0};
+    CX_AUTO(kit_wipe) cx_buffer content = {0};
     bool read;
 
     if (fd < 0)
@@ -244,161 +217,38 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
     return true;
 }
 
+static bool add_made(struct kit *kit, const char *path, cx_bytes content, cx_err *err)
+{
+    cx_tar_entry entry = {
+        .kind = CX_TAR_FILE, .path = path, .mode = 0600, .mtime_seconds = cx_wall_ms() / 1000};
+
+    return add_content(kit, &entry, content, err);
+}
+
+static void put_cluster(const struct kit *kit, json_t *document)
+{
+    if (!kit->is_for_cluster)
+        return;
+    json_object_set_new(document, "recovery_recipient", json_string(kit->cluster.recipient));
+    json_object_set_new(document, "destinations", cx_json_texts(&kit->cluster.destinations));
+}
+
 static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
 {
     CX_AUTO(cx_json_free)
-    json_t *inventory = json_pack("{s:i, s:o, s:s, s:s, s:O, s:O}", "format", FORMAT, "created_at",
-                                  cx_json_time(cx_wall_ms()), "cluster", config->cluster, "node_id",
-                                  config->node_id, "missing", kit->missing, "files", kit->files);
+    json_t *inventory = json_pack(
+        "{s:i, s:o, s:s, s:s, s:O, s:O, s:o*}", "format", kit->is_for_cluster ? KIT_FORMAT : 1,
+        "created_at", cx_json_time(cx_wall_ms()), "cluster", config->cluster, "node_id",
+        config->node_id, "missing", kit->missing, "files", kit->files, "repos",
+        kit->is_for_cluster ? cx_json_texts(&kit->cluster.repos) : NULL);
+
+    put_cluster(kit, inventory);
+
     CX_AUTO(cx_free) char *line = cx_json_line(inventory);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
-    cx_tar_entry entry = {.kind = CX_TAR_FILE,
-                          .path = inventory_name,
-                          .mode = 0600,
-                          .mtime_seconds = cx_wall_ms() / 1000};
 
-    return add_content(kit, &entry, cx_bytes_of(text), err);
+    return add_made(kit, KIT_INVENTORY, cx_bytes_of(text), err);
 }
-
-/* ---- opening */
-
-struct opened_file {
-    char *path;
-    int64_t size;
-    uint8_t digest[CX_SHA256_SIZE];
-};
-
-struct opened_kit {
-    struct opened_file *files;
-    size_t count;
-    json_t *inventory;
-    cx_age_identities *identities; /* NULL: the kit has none that can be read */
-    char *recipients;              /* the text of their file; NULL: none */
-};
-
-static void free_opened(struct opened_kit *opened)
-{
-    for (size_t i = 0; i < opened->count; i++)
-        cx_free(&opened->files[i].path);
-    cx_free(&opened->files);
-    cx_json_free(&opened->inventory);
-    cx_age_identities_free(&opened->identities);
-    cx_free(&opened->recipients);
-}
-
-static bool give_once(void *arg, cx_bytes *piece, cx_err *err)
-{
-    cx_bytes *rest = arg;
-
-    (void)err;
-    *piece = *rest;
-    *rest = (cx_bytes){0};
-    return true;
-}
-
-static bool read_file_entry(cx_tar_reader *tar, const cx_tar_entry *entry,
-                            struct opened_kit *opened, cx_err *err)
-{
-    CX_AUTO(wipe_buffer) cx_buffer content = {0};
-    struct opened_file *file;
-
-    for (cx_bytes piece;;) {
-        if (!cx_tar_content(tar, &piece, err))
-            return false;
-        if (piece.size == 0)
-            break;
-        cx_buffer_add(&content, piece.data, piece.size);
-    }
-    if (strcmp(entry->path, inventory_name) == 0)
-        return cx_json_parse(cx_buffer_bytes(&content), KIT_MAX, inventory_name, &opened->inventory,
-                             err);
-    if (strcmp(entry->path, backup_identity_file) == 0 && opened->identities == NULL &&
-        !cx_age_parse_identities(cx_buffer_bytes(&content), entry->path, &opened->identities, err))
-        return false;
-    if (strcmp(entry->path, "backup/recipients.txt") == 0 && opened->recipients == NULL)
-        opened->recipients = cx_strndup((const char *)content.data, content.size);
-    opened->files = cx_realloc(opened->files, opened->count + 1, sizeof *opened->files);
-    file = &opened->files[opened->count++];
-    *file = (struct opened_file){.path = cx_strdup(entry->path), .size = entry->size};
-    cx_sha256_bulk(cx_buffer_bytes(&content), file->digest);
-    return true;
-}
-
-static const struct opened_file *find_file(const struct opened_kit *opened, const char *path)
-{
-    for (size_t i = 0; i < opened->count; i++)
-        if (strcmp(opened->files[i].path, path) == 0)
-            return &opened->files[i];
-    return NULL;
-}
-
-/* Checks that every file of the inventory is there and unchanged. */
-static bool compare_inventory(const struct opened_kit *opened, cx_err *err)
-{
-    size_t at;
-    const json_t *listed;
-
-    if (opened->inventory == NULL)
-        return cx_fail(err, CX_CORRUPT, "the kit has no %s", inventory_name);
-    json_array_foreach (json_object_get(opened->inventory, "files"), at, listed) {
-        const char *path = cx_json_text_or_empty(listed, "path");
-        const struct opened_file *file = find_file(opened, path);
-        uint8_t digest[CX_SHA256_SIZE];
-
-        if (!cx_from_hex(cx_json_text_or_empty(listed, "sha256"), digest, sizeof digest, err))
-            return false;
-        if (file == NULL || memcmp(file->digest, digest, sizeof digest) != 0)
-            return cx_fail(err, CX_CORRUPT, "the kit's %s is %s", path,
-                           file == NULL ? "missing" : "not the file that was put in");
-    }
-    return true;
-}
-
-/* 0.2.0 and older sealed any identity, without a try. */
-static bool check_identity(const struct opened_kit *opened, cx_err *err)
-{
-    cx_age_recipients own = {0};
-
-    if (opened->identities == NULL)
-        return cx_fail(err, CX_CORRUPT, "the kit has no %s", backup_identity_file);
-    cx_age_recipients_of(opened->identities, &own);
-    for (size_t i = 0; i < own.count; i++) {
-        CX_AUTO(cx_free) char *recipient = cx_age_recipient_text(own.keys[i]);
-
-        if (opened->recipients == NULL || strstr(opened->recipients, recipient) != NULL)
-            return true;
-    }
-    cx_fail(err, CX_INVALID, "the kit's identity does not open the backups of its node");
-    return cx_hint(err, "make a new kit: cx-backup kit --identity FILE");
-}
-
-static bool open_kit(const char *path, const char *passphrase, struct opened_kit *opened,
-                     cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
-    CX_AUTO(wipe_buffer) cx_buffer stream = {0};
-    cx_bytes rest;
-    CX_AUTO(cx_tar_close) cx_tar_reader *tar = cx_tar_open(give_once, &rest);
-
-    if (!cx_read_file(path, 2 * KIT_MAX, &sealed, err) ||
-        !cx_age_open_passphrase(passphrase, cx_buffer_bytes(&sealed), 2 * KIT_MAX, &stream, err))
-        return cx_wrap(err, "%s", path);
-    rest = cx_buffer_bytes(&stream);
-    for (;;) {
-        cx_tar_entry entry;
-        bool found = false;
-
-        if (!cx_tar_next(tar, &entry, &found, err))
-            return cx_wrap(err, "%s", path);
-        if (!found)
-            break;
-        if (entry.kind == CX_TAR_FILE && !read_file_entry(tar, &entry, opened, err))
-            return cx_wrap(err, "%s", path);
-    }
-    return compare_inventory(opened, err) && check_identity(opened, err);
-}
-
-/* ---- the commands */
 
 /* Notes the kit for the check backup_age, which warns until a kit can open the backups. */
 static bool write_note(const cx_config *config, const char *identity, const char *output,
@@ -426,39 +276,139 @@ static bool write_note(const cx_config *config, const char *identity, const char
     text = cx_format("%s\n", line);
     if (!cx_make_folders(folder, 0700, NULL, err) || !cx_hold_folder(folder, &fd, &held, err))
         return false;
-    path = cx_path_join(held, inventory_name);
+    path = cx_path_join(held, KIT_INVENTORY);
     if (cx_replace(path, 0600, cx_bytes_of(text), err))
         return true;
     cx_beneath_explain(held, folder, err);
     return false;
 }
 
-static bool make_kit(const cx_run *run, const cx_config *config, const struct kit_options *option,
-                     struct kit *kit, const char *passphrase, cx_err *err)
+/* An earlier kit at the output may have the only identity that opens some backups, so it gets a second name. */
+static bool keep_earlier(const cx_run *run, const char *output, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
-    CX_AUTO(free_opened) struct opened_kit opened = {0};
-    CX_AUTO(cx_free) char *recipients = find_recipients(run, option);
+    CX_AUTO(cx_free) char *path = NULL;
 
-    lay_out(run, config, option, kit);
+    if (run->dry_run || !cx_exists(output))
+        return true;
+    if (!cx_read_file(output, 2 * KIT_MAX, &sealed, err))
+        return false;
+    if (sealed.size == 0)
+        return true;
+    for (int number = 1; path == NULL || cx_exists(path); number++) {
+        cx_free(&path);
+        path = cx_format("%s.old-%d", output, number);
+    }
+    cx_remark(run, "the new kit lacks the identities of the earlier %s, which is kept as %s",
+              output, path);
+    return cx_create(path, 0600, cx_buffer_bytes(&sealed), err);
+}
+
+static bool read_earlier(const cx_config *config, const struct kit_options *option,
+                         const char *passphrase, kit_content *old, cx_err *err)
+{
+    const char *path = option->from ?: option->output;
+    CX_AUTO(cx_free_secret) char *other = NULL;
+    CX_AUTO(cx_free_secret) char *untrimmed = NULL;
+
+    if ((option->from_passphrase_file != NULL &&
+         !kit_read_passphrase(option->from_passphrase_file, &other, &untrimmed, err)) ||
+        !kit_read(path, other ?: passphrase, untrimmed, old, err))
+        return false;
+
+    const char *cluster = cx_json_text_or_empty(old->inventory, "cluster");
+
+    return strcmp(cluster, config->cluster) == 0 ||
+           cx_fail(err, CX_INVALID, "%s is a kit of the cluster %s, not %s", path, cluster,
+                   config->cluster);
+}
+
+static bool prepare_for_cluster(const cx_run *run, const cx_config *config,
+                                const struct kit_options *option, const char *passphrase,
+                                struct kit *kit, cx_err *err)
+{
+    CX_AUTO(kit_content_free) kit_content old = {0};
+    CX_AUTO(cx_free) char *identity = find_identity(run, option);
+    bool has_old = read_earlier(config, option, passphrase, &old, err);
+
+    if (!has_old && (option->from != NULL || option->from_passphrase_file != NULL))
+        return false;
+    if (!has_old)
+        kit_content_free(&old);
+    kit->cluster.retires_old = option->retire_old;
+    if (!kit_choose_identities(config, &old,
+                               option->identity != NULL || cx_exists(identity) ? identity : NULL,
+                               &kit->cluster, err) ||
+        !kit_describe_cluster(run, config, kit->ca_dir, &option->repos, &kit->cluster, err))
+        return false;
+    if (kit->cluster.lacks_credentials)
+        json_array_append_new(kit->missing, json_string("storage_credentials"));
+    return (has_old && strcmp(option->from ?: option->output, option->output) == 0) ||
+           keep_earlier(run, option->output, err);
+}
+
+static bool prepare_for_host(const cx_run *run, const cx_config *config,
+                             const struct kit_options *option, const struct kit *kit, cx_err *err)
+{
+    CX_AUTO(cx_free) char *recipients = find_recipients(run, option);
+    CX_AUTO(cx_json_free) json_t *recovery = cx_settings_recovery(config);
+
+    if (option->from != NULL || option->from_passphrase_file != NULL || option->retire_old)
+        return cx_fail(err, CX_USAGE, "--from and --retire-old are for the cluster's kit") ||
+               cx_hint(err, "make that as root on the CA's host, after cx-config opt-in");
     if (!cx_exists(kit->paths[0])) {
         cx_fail(err, CX_NOT_FOUND, "%s: without an identity the kit could not open any backup",
                 kit->paths[0]);
         return cx_hint(err, "--identity FILE: identity.txt of cx-backup keygen");
     }
-    if (!backup_check_kit_keys(
-            run, config,
-            &(backup_kit_keys){kit->paths[0], kit->paths[1], recipients, &option->repos}, err))
-        return false;
-    if (run->dry_run)
-        return true;
+    cx_remark(run,
+              "this kit is for the backups of %s alone; one for all hosts is made as root on the "
+              "CA's host, after cx-config opt-in",
+              config->node_id);
+    return backup_check_kit_keys(
+               run, config,
+               &(backup_kit_keys){kit->paths[0], kit->paths[1], recipients, &option->repos}, err) &&
+           (json_array_size(recovery) == 0 || keep_earlier(run, option->output, err));
+}
+
+/* The recipient is published last: no backup is ever encrypted for an identity that is not in a kit on the disk. */
+static bool make_kit(const cx_run *run, const cx_config *config, const struct kit_options *option,
+                     struct kit *kit, const char *passphrase, json_t *document, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
+    CX_AUTO(kit_content_free) kit_content opened = {0};
+    const kit_content *secrets = &kit->cluster.secrets;
+
+    for (size_t i = 0; i < secrets->count; i++)
+        if (!add_made(kit, secrets->files[i].path, cx_buffer_bytes(&secrets->files[i].content),
+                      err))
+            return false;
     if (!add_files(kit, option->output, err) || !add_inventory(kit, config, err))
         return false;
     cx_tar_add_end(&kit->stream);
-    return cx_age_seal_passphrase(passphrase, cx_buffer_bytes(&kit->stream), &sealed, err) &&
-           cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) &&
-           open_kit(option->output, passphrase, &opened, err) &&
-           write_note(config, kit->paths[0], option->output, err);
+    if (!cx_age_seal_passphrase(passphrase, cx_buffer_bytes(&kit->stream), &sealed, err) ||
+        !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
+        !kit_read(option->output, passphrase, NULL, &opened, err))
+        return false;
+    if (!kit->is_for_cluster)
+        return kit_check_identity(&opened, err) &&
+               write_note(config, kit->paths[0], option->output, err);
+    if (!kit_publish(run, &kit->cluster, kit->ca_dir, option->ca_passphrase_file, err))
+        return cx_wrap(err, "%s is written, but the settings lack it, so run this again",
+                       option->output);
+    put_cluster(kit, document);
+    if (!kit_verify(run, &opened, NULL, cx_timeout_for(run, WAIT_MS), document, err))
+        return false;
+    if (!json_is_true(json_object_get(document, "verified")) && kit->cluster.repos.count > 0)
+        cx_remark(
+            run,
+            "the kit is not verified yet. After the next backups, run: cx-backup kit check %s "
+            "--passphrase-file FILE",
+            option->output);
+    else if (kit->cluster.repos.count == 0)
+        cx_remark(run,
+                  "the kit knows no storage: make it again when backup.yaml has a destination");
+    return true;
 }
 
 static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
@@ -467,40 +417,34 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(free_kit) struct kit kit = {.files = json_array(), .missing = json_array()};
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
+    CX_AUTO(cx_free) char *ca_key = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "kit: --output is missing");
-    if (!read_passphrase(option->passphrase_file, &passphrase, NULL, err))
+    if (!kit_read_passphrase(option->passphrase_file, &passphrase, NULL, err))
         return false;
     if (strlen(passphrase) < PASSPHRASE_MIN)
         return cx_fail(err, CX_INVALID, "the passphrase has fewer than %d bytes", PASSPHRASE_MIN);
-    if (!backup_config(run, &config, err) || !make_kit(run, config, option, &kit, passphrase, err))
+    if (!backup_config(run, &config, err))
         return false;
-    document = json_pack("{s:b, s:o, s:b, s:O, s:O}", "changed", !run->dry_run, "output",
-                         cx_json_text(option->output), "verified", !run->dry_run, "missing",
-                         kit.missing, "files", kit.files);
+    kit.ca_dir = option->ca_dir ?: config->ca_dir;
+    ca_key = cx_path_join(kit.ca_dir, "ca.key");
+    kit.is_for_cluster = cx_exists(ca_key) && cx_settings_opted_in(config);
+    lay_out(run, config, option, &kit);
+    if (kit.is_for_cluster ? !prepare_for_cluster(run, config, option, passphrase, &kit, err)
+                           : !prepare_for_host(run, config, option, &kit, err))
+        return false;
+    document =
+        json_pack("{s:b, s:o, s:s, s:b, s:O}", "changed", !run->dry_run, "output",
+                  cx_json_text(option->output), "scope", kit.is_for_cluster ? "cluster" : "host",
+                  "verified", !run->dry_run, "missing", kit.missing);
+    if (!run->dry_run && !make_kit(run, config, option, &kit, passphrase, document, err))
+        return false;
+    if (!run->table || !kit.is_for_cluster)
+        json_object_set(document, "files", kit.files);
     if (json_array_size(kit.missing) > 0)
         cx_remark(run, "some files are not on this host, and so not in the kit: see `missing`");
-    return cx_emit(run, document, err);
-}
-
-static bool check_run(cx_run *run, const void *parsed, cx_err *err)
-{
-    const struct check_options *option = parsed;
-    CX_AUTO(free_opened) struct opened_kit opened = {0};
-    CX_AUTO(cx_free_secret) char *passphrase = NULL;
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    CX_AUTO(cx_free_secret) char *untrimmed = NULL;
-
-    if (!read_passphrase(option->passphrase_file, &passphrase, &untrimmed, err))
-        return false;
-    if (!open_kit(run->args[0], passphrase, &opened, err) &&
-        (err->code != CX_PERMISSION || strcmp(passphrase, untrimmed) == 0 ||
-         !open_kit(run->args[0], untrimmed, &opened, err)))
-        return false;
-    document = json_pack("{s:b, s:o}", "ok", true, "kit", cx_json_text(run->args[0]));
-    json_object_update_missing(document, opened.inventory);
     return cx_emit(run, document, err);
 }
 
@@ -508,23 +452,18 @@ const cx_command backup_kit = {
     .name = "kit",
     .summary = "seal what recovery needs into one file, and open it as a test",
     .description =
-        "The age identity, the CA's directory, the gossip key ring, configuration, policies, the "
+        "The age identities, the CA's directory, the gossip key ring, configuration, policies, the "
         "keys of the backups, and the page for restoring by hand, as a tar stream that age has "
-        "sealed with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. A kit "
-        "is refused unless its identity is among the recipients and opens the newest backup.",
+        "sealed with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. On the "
+        "CA's host, if that follows the settings, the kit is for the whole cluster: it also has "
+        "the "
+        "keys of the storage, and every host encrypts its backups for it, also hosts that join "
+        "later. The command then waits up to --timeout (default 1m) until the kit has opened a "
+        "backup of each host that has one: see `verified`. Elsewhere the kit is for this host "
+        "alone, "
+        "and is refused unless its identity is among the recipients and opens the newest backup.",
     .options = kit_options,
     .options_size = sizeof(struct kit_options),
     .changes = true,
     .run = kit_run,
-};
-
-const cx_command backup_kit_check = {
-    .name = "kit check",
-    .arguments = "FILE",
-    .arguments_min = 1,
-    .arguments_max = 1,
-    .summary = "open a recovery kit and compare it with its inventory",
-    .options = check_options,
-    .options_size = sizeof(struct check_options),
-    .run = check_run,
 };

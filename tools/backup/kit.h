@@ -1,18 +1,22 @@
 /* The recovery kit: a tar stream that age has sealed with a passphrase. Its kit.json lists every other file with its digest.
  *
  * Format 1 has identity.txt, sign.pub, ca/, gossip.keys, config.yaml, policies/, cluster-settings/, backup/ and
- * restore-by-hand.md. Format 2 adds to identity.txt the cluster's recovery identities, and the keys of each bucket as
- * storage/credentials-N. Its kit.json adds "recovery_recipient" (null in a kit for one host), "destinations" (as in
- * cx_settings_destinations) and "repos" (the same, with a credentials_file that is relative to the kit). */
+ * restore-by-hand.md; a kit for one host has this format. Format 2 is for the cluster. It adds the recovery identity to
+ * identity.txt, and has the keys of each bucket as storage/credentials-N. Its kit.json adds "recovery_recipient",
+ * "destinations" (see cx_settings_destination) and "repos" (the same, with a credentials_file relative to the kit). */
 #pragma once
 
-#include "backup.h"
+#include <sys/types.h>
+
+#include "cli/cli.h"
+#include "config/config.h"
 
 enum { KIT_MAX = 64 * 1024 * 1024, KIT_FORMAT = 2 };
 
 extern const cx_command backup_kit_open;
 
 #define KIT_INVENTORY   "kit.json"
+#define KIT_IDENTITY    "identity.txt"
 #define KIT_CREDENTIALS "&credentials_file="
 
 typedef struct kit_file {
@@ -38,9 +42,53 @@ CX_MUST_CHECK bool kit_read_passphrase(const char *path, char **passphrase, char
  * the passphrase is wrong. */
 CX_MUST_CHECK bool kit_read(const char *path, const char *passphrase, const char *untrimmed,
                             kit_content *kit, cx_err *err);
+/* Adds an empty file; the pointer is valid until the next call. */
+kit_file *kit_add(kit_content *kit, const char *path);
 const kit_file *kit_find(const kit_content *kit, const char *path); /* NULL: none */
 /* Writes the files into a directory that is new or empty, for this user alone. */
 CX_MUST_CHECK bool kit_unpack(const kit_content *kit, const char *directory, cx_err *err);
 /* Adds the DEST texts of an unpacked kit, which work on an empty host: credentials_file points into the directory.
  * Those of format 1 come from its policies. There may be none. */
 CX_MUST_CHECK bool kit_repos(const char *directory, cx_list *repos, cx_err *err);
+
+/* ---- the kit for the cluster */
+
+typedef struct kit_cluster {
+    bool retires_old; /* set by the caller */
+    char *recipient;
+    char *ca; /* fingerprint */
+    cx_list destinations, repos;
+    bool lacks_credentials;
+    kit_content secrets; /* files of the kit that the host does not have */
+} kit_cluster;
+
+void kit_cluster_free(kit_cluster *cluster);
+/* Makes identity.txt: the recovery identity, all identities of the old kit (may be empty), and those of own_file (may be
+ * NULL). The recovery identity is the old kit's if the settings have its recipient and it is not to be retired; else new. */
+CX_MUST_CHECK bool kit_choose_identities(const cx_config *config, const kit_content *old,
+                                         const char *own_file, kit_cluster *cluster, cx_err *err);
+/* Finds the CA's fingerprint, the destinations of the policies and of `more`, and their keys. */
+CX_MUST_CHECK bool kit_describe_cluster(const cx_run *run, const cx_config *config,
+                                        const char *ca_dir, const cx_list *more,
+                                        kit_cluster *cluster, cx_err *err);
+/* Puts the recipient into the settings: as the caller if that is an owner, else with a short-lived certificate of the CA. */
+CX_MUST_CHECK bool kit_publish(const cx_run *run, const kit_cluster *cluster, const char *ca_dir,
+                               const char *ca_passphrase_file, cx_err *err);
+
+/* ---- trying a kit */
+
+/* A private directory on tmpfs. Opening one removes those that killed runs have left. {0} is none. */
+typedef struct kit_scratch {
+    char *path;
+    int lock;
+} kit_scratch;
+
+CX_MUST_CHECK bool kit_scratch_open(kit_scratch *scratch, cx_err *err);
+void kit_scratch_close(kit_scratch *scratch);
+/* Refuses a kit for one host whose identity is not among that host's recipients. */
+CX_MUST_CHECK bool kit_check_identity(const kit_content *kit, cx_err *err);
+/* Tries the kit on the newest backups of each host, and sets "verified", "hosts" and "reason" (null if verified) in the
+ * document. While a host has only backups that the kit does not open, it tries again for up to wait_ms. Storage that can't
+ * be read is a reason, not a failure. repos: NULL or empty for those that the kit knows. */
+CX_MUST_CHECK bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
+                              int64_t wait_ms, json_t *document, cx_err *err);

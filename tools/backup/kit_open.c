@@ -6,6 +6,7 @@
 
 #include <sodium.h>
 
+#include "backup.h"
 #include "base/io.h"
 #include "base/secret.h"
 #include "base/text.h"
@@ -47,12 +48,11 @@ static bool read_files(cx_bytes stream, kit_content *kit, cx_err *err)
             return true;
         if (entry.kind != CX_TAR_FILE)
             continue;
-        kit->files = cx_realloc(kit->files, kit->count + 1, sizeof *kit->files);
 
-        kit_file *file = &kit->files[kit->count++];
+        kit_file *file = kit_add(kit, entry.path);
         cx_bytes piece;
 
-        *file = (kit_file){.path = cx_strdup(entry.path), .mode = 0600 | (entry.mode & 0100)};
+        file->mode |= entry.mode & 0100;
         do {
             if (!cx_tar_content(tar, &piece, err))
                 return false;
@@ -208,6 +208,13 @@ bool kit_read(const char *path, const char *passphrase, const char *untrimmed, k
         return cx_wrap(err, "%s", path);
     return (read_files(cx_buffer_bytes(&stream), kit, err) && read_inventory(kit, err)) ||
            cx_wrap(err, "%s", path);
+}
+
+kit_file *kit_add(kit_content *kit, const char *path)
+{
+    kit->files = cx_realloc(kit->files, kit->count + 1, sizeof *kit->files);
+    kit->files[kit->count] = (kit_file){.path = cx_strdup(path), .mode = 0600};
+    return &kit->files[kit->count++];
 }
 
 const kit_file *kit_find(const kit_content *kit, const char *path)

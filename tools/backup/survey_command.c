@@ -1,4 +1,5 @@
 /* survey: reads the storage with an opened kit. */
+#include "backup.h"
 #include "base/io.h"
 #include "base/time.h"
 #include "kit.h"

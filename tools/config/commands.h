@@ -16,6 +16,7 @@ extern const cx_command config_pull;
 extern const cx_command config_status;
 extern const cx_command config_history;
 extern const cx_command config_rollback;
+extern const cx_command config_add_recipient;
 extern const cx_command config_opt_in;
 extern const cx_command config_opt_out;
 extern const cx_command config_follow;

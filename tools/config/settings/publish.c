@@ -108,7 +108,8 @@ static bool compare_with_newest(struct publication *publication, const char *par
 
     publication->target = base;
     publication->needs_version = json_array_size(changes) > 0 || !survey->is_newest_valid ||
-                                 publication->change->starts_epoch;
+                                 publication->change->starts_epoch ||
+                                 publication->change->recovery != NULL;
     return !publication->needs_version || strcmp(parent, base->id) == 0 ||
            strcmp(parent, number) == 0 || fail_conflict(publication, parent, err);
 }
@@ -167,6 +168,7 @@ static bool sign_next(struct publication *publication, int64_t fence, cx_err *er
                                   .by = survey->person.name,
                                   .message = publication->change->message,
                                   .at_ms = cx_wall_ms(),
+                                  .recovery = publication->change->recovery,
                                   .cert = survey->credentials.cert,
                                   .key = survey->credentials.key};
 

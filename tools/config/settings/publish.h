@@ -15,6 +15,7 @@ typedef struct settings_change {
         *parent; /* number or id of the version that was changed; NULL: the survey's newest */
     const char *message; /* NULL: none */
     bool starts_epoch;
+    json_t *recovery; /* NULL: that of the newest version */
 } settings_change;
 
 /* The survey is an owner's, and has asked once. Waits until every living host uses the version, and prints the command's

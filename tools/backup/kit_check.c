@@ -1,0 +1,265 @@
+/* kit check: whether a recovery kit is intact, and opens the real backups of each host. */
+#include <glob.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "backup.h"
+#include "base/io.h"
+#include "base/time.h"
+#include "kit.h"
+#include "survey.h"
+
+enum { POLL_MS = 1000 };
+
+#define SCRATCH "/dev/shm/cx-kit."
+
+struct check_options {
+    const char *passphrase_file;
+    cx_list repos;
+};
+
+static const cx_option options[] = {
+    {"passphrase-file", CX_TEXT(struct check_options, passphrase_file), "FILE", NULL,
+     "file with the kit's passphrase in its first line"},
+    {"repo", CX_LIST(struct check_options, repos), "DEST", NULL,
+     "try the kit on the backups there; default: the destinations that the kit knows"},
+    {0},
+};
+
+/* Only what the survey reads from files: the CA's key and the identities stay in memory. */
+static bool unpack_for_survey(const kit_content *kit, const char *directory, cx_err *err)
+{
+    static const char *const needed[] = {KIT_INVENTORY,      "sign.pub", "ca/ca.crt",
+                                         "ca/crl.pem",       "storage/", "policies/",
+                                         "cluster-settings/"};
+    CX_AUTO(cx_free) kit_file *files = cx_alloc(kit->count, sizeof *files);
+    kit_content part = {.files = files};
+
+    for (size_t i = 0; i < kit->count; i++)
+        for (size_t j = 0; j < CX_COUNT(needed); j++)
+            if (strncmp(kit->files[i].path, needed[j], strlen(needed[j])) == 0)
+                files[part.count++] = kit->files[i];
+    return kit_unpack(&part, directory, err);
+}
+
+static bool read_identities(const kit_content *kit, cx_age_identities **identities, cx_err *err)
+{
+    const kit_file *file = kit_find(kit, KIT_IDENTITY);
+
+    return file != NULL ? cx_age_parse_identities(cx_buffer_bytes(&file->content), file->path,
+                                                  identities, err)
+                        : cx_fail(err, CX_CORRUPT, "the kit has no %s", KIT_IDENTITY);
+}
+
+/* Why the newest backup of this name does not open; NULL: it opens. */
+static const char *failure_of(const json_t *backup)
+{
+    const json_t *newer = json_array_get(json_object_get(backup, "skipped"), 0);
+
+    return newer == NULL && json_is_true(json_object_get(backup, "opens"))
+               ? NULL
+               : cx_json_text_or_empty(newer ?: backup, "reason");
+}
+
+/* The node's own backup decides. The last backup of a service that was removed may be older than every kit, so the
+ * other names are only listed. */
+static json_t *judge_host(const json_t *host)
+{
+    const json_t *backups = json_object_get(host, "backups"), *backup;
+    const json_t *deciding = json_array_get(backups, 0);
+    json_t *unopened = json_array();
+    size_t at;
+
+    json_array_foreach (backups, at, backup) {
+        if (!json_is_string(json_object_get(backup, "name")))
+            deciding = backup;
+        else if (failure_of(backup) != NULL)
+            json_array_append(unopened, json_object_get(backup, "name"));
+    }
+
+    const char *reason = deciding != NULL ? failure_of(deciding) : "it has no backup yet";
+
+    return json_pack("{s:O, s:b, s:b, s:o, s:o}", "node_id", json_object_get(host, "node_id"),
+                     "verified", reason == NULL, "has_backup", deciding != NULL, "unopened",
+                     unopened, "reason", cx_json_text(reason));
+}
+
+/* Returns whether the next backup of some host could change the answer. */
+static bool try_backups(const backup_survey_spec *spec, json_t *document)
+{
+    CX_AUTO(cx_json_free) json_t *survey = NULL;
+    CX_AUTO(cx_free) char *reason = NULL;
+    json_t *hosts = json_array(), *host;
+    size_t at, opened = 0, failed = 0;
+    cx_err err;
+
+    if (spec->repos->count == 0)
+        reason = cx_strdup("the kit knows no storage");
+    else if (!backup_survey_storage(spec, &survey, &err))
+        reason = cx_strdup(err.message);
+    json_array_foreach (json_object_get(survey, "hosts"), at, host) {
+        json_t *judged = judge_host(host);
+
+        if (json_is_true(json_object_get(judged, "verified")))
+            opened++;
+        else if (json_is_true(json_object_get(judged, "has_backup")) &&
+                 !json_is_true(json_object_get(host, "revoked"))) /* it makes no more backups */
+            failed++;
+        json_array_append_new(hosts, judged);
+    }
+
+    const json_t *unreachable = json_array_get(json_object_get(survey, "unreachable"), 0);
+
+    if (failed > 0)
+        reason = cx_format("the kit does not open the newest backup of %zu of %zu hosts", failed,
+                           opened + failed);
+    else if (unreachable != NULL)
+        reason = cx_format("%s: %s", cx_json_text_or_empty(unreachable, "repo"),
+                           cx_json_text_or_empty(unreachable, "reason"));
+    else if (survey != NULL && opened == 0)
+        reason = cx_strdup("no host has a backup yet");
+    json_object_set_new(document, "verified", json_boolean(reason == NULL));
+    json_object_set_new(document, "reason", cx_json_text(reason));
+    json_object_set_new(document, "hosts", hosts);
+    return failed > 0;
+}
+
+static bool check_run(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct check_options *option = parsed;
+    CX_AUTO(kit_content_free) kit_content kit = {0};
+    CX_AUTO(cx_free_secret) char *passphrase = NULL;
+    CX_AUTO(cx_free_secret) char *untrimmed = NULL;
+    CX_AUTO(cx_json_free)
+    json_t *document = json_pack("{s:b, s:o}", "ok", true, "kit", cx_json_text(run->args[0]));
+
+    if (!kit_read_passphrase(option->passphrase_file, &passphrase, &untrimmed, err) ||
+        !kit_read(run->args[0], passphrase, untrimmed, &kit, err) ||
+        !kit_check_identity(&kit, err) || !kit_verify(run, &kit, &option->repos, 0, document, err))
+        return false;
+    json_object_update_missing(document, kit.inventory);
+    json_object_del(document, "repos");
+    if (run->table)
+        json_object_del(document, "files");
+    return cx_emit(run, document, err);
+}
+
+bool kit_scratch_open(kit_scratch *scratch, cx_err *err)
+{
+    char path[] = SCRATCH "XXXXXX";
+    glob_t found = {0};
+
+    glob(SCRATCH "??????", 0, NULL, &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        CX_AUTO(kit_scratch_close) kit_scratch left = {0};
+        CX_AUTO(cx_free) char *lock = cx_path_join(found.gl_pathv[i], "lock");
+        struct stat about;
+
+        if (lstat(found.gl_pathv[i], &about) == 0 && S_ISDIR(about.st_mode) &&
+            about.st_uid == geteuid() && cx_exists(lock) && cx_lock(lock, &left.lock, err))
+            left.path = cx_strdup(found.gl_pathv[i]);
+    }
+    globfree(&found);
+    if (mkdtemp(path) == NULL)
+        return cx_fail_errno(err, "make %s", path);
+
+    /* The lock gets its name when it is held, or another run could take this directory for a leftover. */
+    CX_AUTO(cx_free) char *new_lock = cx_path_join(path, "new-lock");
+    CX_AUTO(cx_free) char *lock = cx_path_join(path, "lock");
+
+    *scratch = (kit_scratch){.path = cx_strdup(path), .lock = -1};
+    return cx_lock(new_lock, &scratch->lock, err) &&
+           (rename(new_lock, lock) == 0 || cx_fail_errno(err, "rename %s", new_lock));
+}
+
+void kit_scratch_close(kit_scratch *scratch)
+{
+    cx_err ignored;
+
+    if (scratch->path == NULL)
+        return;
+    (void)!cx_remove_tree(scratch->path, &ignored); /* else the next run removes it */
+    cx_fd_close(&scratch->lock);
+    cx_free(&scratch->path);
+}
+
+/* 0.2.0 and older sealed any identity, without a try. */
+bool kit_check_identity(const kit_content *kit, cx_err *err)
+{
+    CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
+    const kit_file *recipients = kit_find(kit, "backup/recipients.txt");
+    cx_age_recipients own = {0};
+
+    if (!read_identities(kit, &identities, err))
+        return false;
+    if (recipients == NULL || json_object_get(kit->inventory, "recovery_recipient") != NULL)
+        return true;
+    cx_age_recipients_of(identities, &own);
+    for (size_t i = 0; i < own.count && recipients->content.size > 0; i++) {
+        CX_AUTO(cx_free) char *recipient = cx_age_recipient_text(own.keys[i]);
+
+        if (strstr((char *)recipients->content.data, recipient) != NULL)
+            return true;
+    }
+    cx_fail(err, CX_INVALID, "the kit's identity does not open the backups of its node");
+    return cx_hint(err, "make a new kit: cx-backup kit --identity FILE");
+}
+
+bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos, int64_t wait_ms,
+                json_t *document, cx_err *err)
+{
+    CX_AUTO(kit_scratch_close) kit_scratch scratch = {0};
+    CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
+    CX_AUTO(cx_list_free) cx_list known_repos = {0};
+    CX_AUTO(cx_list_free) cx_list known_keys = {0};
+    int64_t deadline_ms = cx_now_ms() + wait_ms;
+
+    if (!read_identities(kit, &identities, err) || !kit_scratch_open(&scratch, err))
+        return false;
+
+    CX_AUTO(cx_free) char *directory = cx_path_join(scratch.path, "kit");
+    CX_AUTO(cx_free) char *ca_file = cx_path_join(directory, "ca/ca.crt");
+    CX_AUTO(cx_free) char *crl_file = cx_path_join(directory, "ca/crl.pem");
+    const backup_survey_spec spec = {
+        .cluster = cx_json_text_or_empty(kit->inventory, "cluster"),
+        .repos = repos != NULL && repos->count > 0 ? repos : &known_repos,
+        .identities = identities,
+        .ca_file = ca_file,
+        .crl_file = crl_file,
+        .known_keys = &known_keys,
+    };
+
+    if (!unpack_for_survey(kit, directory, err) || !kit_repos(directory, &known_repos, err))
+        return false;
+    if (kit_find(kit, backup_trusted_file) != NULL) {
+        cx_list_add(&known_keys, cx_json_text_or_empty(kit->inventory, "node_id"));
+        cx_list_take(&known_keys, cx_path_join(directory, backup_trusted_file));
+    }
+    for (int tries = 0; try_backups(&spec, document) && cx_now_ms() + POLL_MS < deadline_ms;
+         tries++) {
+        if (tries == 0)
+            cx_remark(run,
+                      "the kit is written; waiting for the hosts to make backups that it opens");
+        if (cx_interrupted() || poll(NULL, 0, POLL_MS) < 0)
+            break;
+    }
+    return !cx_interrupted() || cx_fail(err, CX_INTERRUPTED, "interrupted");
+}
+
+const cx_command backup_kit_check = {
+    .name = "kit check",
+    .arguments = "FILE",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .summary = "open a recovery kit, compare it with its inventory, and try it on the backups",
+    .description =
+        "It works on any machine that reaches the storage. Exit status 0 means that the kit "
+        "is intact. `verified` is true if the kit has opened the newest backup of each host "
+        "that has one; else `reason` and `hosts` say why not.",
+    .options = options,
+    .options_size = sizeof(struct check_options),
+    .run = check_run,
+};

@@ -1,0 +1,81 @@
+/* add-recipient: the next version of the settings has the same files, and the recipient of a recovery kit. */
+#include <string.h>
+
+#include "base/text.h"
+#include "base/time.h"
+#include "commands.h"
+#include "config/settings.h"
+#include "seal/age.h"
+#include "settings/publish.h"
+
+struct recipient_options {
+    const char *ca;
+    cx_list destinations;
+    bool retire_old;
+};
+
+static const cx_option options[] = {
+    {"ca", CX_TEXT(struct recipient_options, ca), "SHA256", NULL,
+     "fingerprint of the CA's certificate in the kit"},
+    {"destination", CX_LIST(struct recipient_options, destinations), "DEST", NULL,
+     "a destination that the kit knows"},
+    {"retire-old", CX_FLAG(struct recipient_options, retire_old), NULL, NULL,
+     "drop the other recipients"},
+    {0},
+};
+
+static bool run_add(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct recipient_options *option = parsed;
+    CX_AUTO(settings_survey_close) settings_survey survey = {0};
+    CX_AUTO(settings_version_free) settings_version newest = {0};
+    CX_AUTO(cx_json_free) json_t *recovery = json_array();
+    cx_age_recipients added = {0};
+    uint8_t digest[CX_SHA256_SIZE];
+    json_t *entry;
+    size_t at;
+
+    if (!cx_age_add_recipient(&added, run->args[0], err))
+        return false;
+    if (option->ca == NULL || !cx_from_hex(option->ca, digest, sizeof digest, err))
+        return cx_fail(err, CX_USAGE, "--ca needs a SHA-256 fingerprint: 64 hex digits");
+    if (!settings_survey_open(run, true, &survey, err) ||
+        !settings_survey_ask(&survey, false, err) ||
+        !settings_survey_fetch(&survey, survey.newest.id, &newest, err))
+        return false;
+
+    CX_AUTO(cx_free) char *recipient = cx_age_recipient_text(added.keys[0]);
+    CX_AUTO(cx_free) char *ca = cx_hex((cx_bytes){digest, sizeof digest});
+
+    json_array_foreach (json_object_get(newest.manifest, "recovery"), at, entry)
+        if (!option->retire_old &&
+            strcmp(cx_json_text_or_empty(entry, "recipient"), recipient) != 0)
+            json_array_append(recovery, entry);
+    if (json_array_size(recovery) >= CX_SETTINGS_RECOVERY_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "the settings have %d recovery recipients already",
+                       CX_SETTINGS_RECOVERY_MAX);
+    json_array_append_new(recovery,
+                          json_pack("{s:s, s:o, s:s, s:o}", "recipient", recipient, "made_at",
+                                    cx_json_time(cx_wall_ms()), "ca", ca, "destinations",
+                                    cx_json_texts(&option->destinations)));
+    return settings_publish(run, &survey,
+                            &(settings_change){.files = &newest.files,
+                                               .message = "a new recovery kit",
+                                               .recovery = recovery},
+                            err);
+}
+
+const cx_command config_add_recipient = {
+    .name = "add-recipient",
+    .arguments = "RECIPIENT",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .summary = "let every host encrypt its backups for a recovery kit; cx-backup kit runs this",
+    .description = "RECIPIENT is the age recipient of the kit. It goes into a new version of the "
+                   "settings, and stays in all later versions. Output and exit status are those "
+                   "of `apply`.",
+    .options = options,
+    .options_size = sizeof(struct recipient_options),
+    .changes = true,
+    .run = run_add,
+};
