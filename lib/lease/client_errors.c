@@ -25,7 +25,7 @@ static bool fail_silent(const cx_lease_client *client, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer who = {0};
     const cx_err *permanent = permanent_error(client);
-    size_t answered = 0;
+    size_t answered = 0, pending = 0;
 
     if (permanent != NULL) {
         *err = *permanent;
@@ -34,14 +34,23 @@ static bool fail_silent(const cx_lease_client *client, cx_err *err)
     cx_buffer_add_text(&who, "");
     for (size_t i = 0; i < client->nodes.count; i++) {
         answered += client->granters[i].answer != NULL;
+        pending += client->granters[i].answer == NULL && client->granters[i].error.code == CX_OK;
+    }
+
+    /* The round ends as soon as it can't succeed: then healthy nodes have had no time to answer. */
+    bool is_early =
+        pending > 0 && (int64_t)(answered + pending) < cx_claim_majority(&client->claim);
+
+    for (size_t i = 0; i < client->nodes.count; i++) {
         if (client->granters[i].error.code != CX_OK)
             cx_buffer_addf(&who, "; %s", client->granters[i].error.message);
-        else if (client->granters[i].answer == NULL)
+        else if (client->granters[i].answer == NULL && !is_early)
             cx_buffer_addf(&who, "; %s: no answer yet", cx_api_node_name(&client->nodes.items[i]));
     }
     cx_fail(err, CX_NO_MAJORITY,
-            "lease %s: %zu of %" PRId64 " nodes answer, %" PRId64 " are needed%s", client->name,
-            answered, client->claim.expected, cx_claim_majority(&client->claim),
+            "lease %s: %s%zu of %" PRId64 " nodes answer, %" PRId64 " are needed%s", client->name,
+            is_early ? "at most " : "", is_early ? answered + pending : answered,
+            client->claim.expected, cx_claim_majority(&client->claim),
             who.data != NULL ? (const char *)who.data : "");
     return cx_lease_hint_majority(client->claim.expected, err);
 }
