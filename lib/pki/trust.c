@@ -143,9 +143,15 @@ static bool fail_for_time(X509 *cert, cx_code code, const char *what, int64_t at
 static bool fail_for_revocation(X509 *cert, cx_err *err)
 {
     char serial[CX_SERIAL_SIZE];
+    cx_identity identity;
+    bool is_node = cx_cert_identity(cert, &identity, err) && identity.kind == CX_IDENTITY_NODE;
 
     cx_cert_serial(cert, serial);
-    return cx_fail(err, CX_REVOKED, "certificate is revoked: serial %s", serial);
+    cx_fail(err, CX_REVOKED, "certificate is revoked: serial %s", serial);
+    return is_node && cx_hint(err,
+                              "%s was removed or replaced, or the other hosts have taken over: see "
+                              "caxton recover --help",
+                              identity.name);
 }
 
 /* OpenSSL's verdict in our words. */

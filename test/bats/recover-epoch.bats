@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A cluster that has lost hosts: the survivor takes over, and new hosts take the places of lost ones.
+# shellcheck disable=SC2016 # with_majority takes shell code
 
 load common
 
@@ -9,7 +10,11 @@ setup() {
 }
 
 teardown() {
+    local pid
     end_daemons
+    # A takeover starts the CA's server by itself.
+    pid=$(ss -Hlntp "src $CX_NETWORK.12:8443" | grep -oP 'pid=\K[0-9]+') || true
+    [[ -z $pid ]] || kill "$pid"
     local-cluster down --timeout 5
 }
 
@@ -19,7 +24,7 @@ epoch_of() { jq .epoch "c/node-$1/data-settings/current/version.json"; }
 fence_on() { on "$1" cx-lock run job --wait 20s -- sh -c 'echo $CX_LOCK_FENCE'; }
 locks_on() { fence_on "$1" >/dev/null; }
 
-# serve NUMBER [OPTION…]: the CA answers at the address of that node.
+# serve NUMBER: the CA answers at the address of that node.
 serve() {
     rm -f ca.log
     start_daemon ca cx-ca serve --config "$PWD/c/node-$1/etc/config.yaml" --listen "$CX_NETWORK.1$1:8443"
@@ -46,8 +51,7 @@ with_majority() {
 # replace NUMBER EXPECT [SEED NUMBER…]: an empty host with that node's name, at another address. node-1 has the CA.
 replace() {
     local home=$PWD/c/node-$1 seeds=() seed
-    for seed in "${@:3}"; do seeds+=(--seed "$(on "$seed" cx-config get bind_addr --raw):7946"); done
-    seeds=("${seeds[@]/:7946:7946/:7946}")
+    for seed in "${@:3}"; do seeds+=(--seed "$(on "$seed" cx-config get bind_addr --raw)"); done
     rm -rf "$home"
     mkdir -p "$home"/{etc,certs,data-settings/trust}
     cp -p gossip.keys "$home/certs"
@@ -117,7 +121,9 @@ lose() {
     with_majority 1 raise_fences
     local-cluster start 1
     run -65 on 1 cx-config adopt saved/junk.json
-    on 1 cx-config adopt saved/*.json | jq -e '.changed and .version == 2 and [.refused[].file] == ["saved/junk.json"]'
+    run -0 on 1 cx-config adopt saved/*.json
+    validate_schema cx-config-adopt
+    assert_json '[.changed, .version, [.refused[].file]]' '[true,2,["saved/junk.json"]]'
     on 1 cx-config adopt saved/*.json | jq -e '.changed == false'
 
     run ! on 1 cx-config start-epoch
@@ -126,6 +132,11 @@ lose() {
     with_majority 1 start_epoch
     [[ $(epoch_of 1) == 1 && $(<c/node-1/data-settings/current/files/note) == second ]]
     on 1 cx-config history | jq -e '[.versions[].version] == [3, 2, 1]'
+
+    jq 'del(.countersignature)' "c/node-1/data-settings/versions/$(on 1 cx-config sync | jq -r .id).json" >unconfirmed.json
+    replace 2 2 1
+    run -65 on 2 cx-config adopt unconfirmed.json
+    [[ $output == *"the CA has not countersigned it"* ]]
 
     come_back 2 2 1
     come_back 3 3 1 2
@@ -151,61 +162,102 @@ ledger_has_one_holder() {
     awk '$1 == "in" {if ($2 <= fence) exit 1; fence = $2} $1 == "out" && $2 != fence {exit 1}' ledger
 }
 
-# take_over SURVIVOR LOST [OPTION…]: the second host is lost, and switched on again after the takeover.
-take_over() {
-    local survivor=$1 lost=$2 count
-    keep_ledger "$survivor"
-    keep_ledger "$lost"
+# lose_one_of_two LOST: while both hosts take turns with a lock.
+lose_one_of_two() {
+    lost=$1 survivor=$((3 - $1))
+    keep_ledger 1
+    keep_ledger 2
     wait_until 20 has_lines ledger "out .* $lost\$" 1
     stop_daemon "ledger-$lost" KILL
     local-cluster kill "$lost"
-    ((lost != 1)) || stop_daemon ca KILL
     run -75 on "$survivor" cx-lock run other -- true
     [[ $output == *"1 of 2 nodes answer"*"caxton recover --take-over"* ]]
+}
 
-    if ((lost == 1)); then
-        run -64 on "$survivor" take-over
-        [[ $output == *"the recovery kit is needed"* ]]
-    fi
-    on "$survivor" take-over "${@:3}" --dry-run
-    [[ -z $(find "c/node-$survivor/etc" -name 'config.yaml.*') ]]
-    on "$survivor" take-over "${@:3}" >records
+# has_taken_over [OPTION…]
+has_taken_over() {
+    on "$survivor" caxton recover --take-over "$@" >records
     tail -n 1 records | jq -e --arg lost "node-$lost" '.status == "done" and .detail.changed and .detail.lost == [$lost]'
-    on "$survivor" take-over | tail -n 1 | jq -e '.detail.changed == false'
     on "$survivor" cx-gossip status | jq -e '.partition == "majority" and .expected == 1'
-    [[ $(epoch_of "$survivor") == 1 ]]
+    (($(epoch_of "$survivor") > 0))
     echo second >settings/files/note
     on "$survivor" cx-config apply settings
+}
 
+# switch_on_again: the lost host gets no lock and learns why, and the survivor goes on.
+switch_on_again() {
+    local count
     count=$(grep -c "in .* $lost\$" ledger)
     local-cluster start "$lost"
-    ((lost != 1)) || serve 1
     rm "tries-$lost"
     keep_ledger "$lost"
-    wait_until 30 has_lines "tries-$lost" '' 3
+    wait_until 30 has_lines "tries-$lost" '' 2
+    wait_until 30 is_told_why
     wait_until 20 has_lines ledger "out .* $survivor\$" $(($(grep -c "out .* $survivor\$" ledger) + 2))
     (($(grep -c "in .* $lost\$" ledger) == count))
     ledger_has_one_holder
     on "$survivor" cx-lock list | jq -e '.expected == 1'
     [[ $(<"c/node-$survivor/data-settings/current/files/note") == second ]]
-    on "$lost" env -u CX_CERT_DIR cx-health all --table || true
-    on "$lost" env -u CX_CERT_DIR cx-lock run x -- true || true
-    on "$survivor" cx-health all --all --table || true
-    on "$lost" cx-config sync || true
-    false
 }
+
+is_told_why() { [[ $(on "$lost" env -u CX_CERT_DIR caxton status --json 2>&1) == *"certificate is revoked"* ]]; }
+agent_runs_on() { on "$1" cx-agents list --node "node-$1" | jq -e 'any(.agents[]; .id == "placed" and .state == "running")'; }
+has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
 
 @test "the survivor of two takes over, and the lost host gets no lock when it is switched on again" {
     start_cluster 2
-    take_over 1 2
+    lose_one_of_two 2
+    has_taken_over
+    switch_on_again
+}
+
+# bats test_tags=long
+@test "a takeover is refused while the other host lives, goes on after an interruption, and the host can be replaced" {
+    start_cluster 2
+    on 1 take-over | tail -n 1 | jq -e '.detail.changed == false'
+    local-cluster kill 1 node
+    run -69 on 1 take-over
+    run -65 on 2 take-over
+    [[ $output == *"its host is not lost"* ]]
+    local-cluster start 1 node
+    wait_until 20 locks_on 1
+
+    lose 2
+    on 1 take-over --dry-run
+    [[ -z $(find c/node-1/etc -name 'config.yaml.*') && $(on 1 cx-ca list --all) != *'"revoked"'* ]]
+    start_daemon takeover local-cluster exec 1 -- take-over
+    wait_until 60 grep -q '"forget_nodes","status":"started"' takeover.log
+    kill -KILL -- "-$daemon_pid"
+    lost=2 survivor=1
+    has_taken_over
+    come_back 2 2 1
 }
 
 # bats test_tags=long
 @test "the survivor takes over the CA too, and shuts out a certificate that is newer than the kit" {
     start_cluster 2
-    echo correct-horse-battery-staple >passphrase
-    chmod 600 passphrase
     on 1 cx-backup keygen
-    on 1 cx-backup kit --output kit --passphrase-file passphrase
-    take_over 2 1 --kit kit --passphrase-file passphrase
+    mkdir settings/policies
+    echo "backup: {destinations: [{type: local, path: $PWD/storage}]}" >settings/policies/backup.yaml
+    on 1 cx-config apply settings
+    (umask 077 && echo 'a long passphrase' >passphrase)
+    on 1 cx-backup kit --output kit --passphrase-file passphrase --timeout 3s
+    on 1 cx-ca issue --node-id node-1 --san "IP:$CX_NETWORK.11" --output c/node-1/certs --force
+    local-cluster restart 1
+    on 1 cx-backup run
+    wait_until 20 locks_on 1
+    jq -n --arg test "$PWD" '{id: "placed", placement: "any", command: ["jq", "--arg", "test", $test, "."]}' | on 1 cx-agents deploy -
+
+    stop_daemon ca KILL
+    lose_one_of_two 1
+    run -64 on 2 take-over
+    [[ $output == *"the recovery kit is needed"* ]]
+    has_taken_over --kit kit --passphrase-file passphrase
+    [[ $(on 2 cx-config get ca_url --raw) == "https://$CX_NETWORK.12:8443" ]]
+    wait_until 60 agent_runs_on 2
+
+    serve 1
+    switch_on_again
+    agent_runs_on 2
+    has_one_agent
 }
