@@ -30,6 +30,7 @@ END
     assert_success
     assert_output ""
     grep -q '^RandomizedDelaySec=' "$units/cx-backup.timer"
+    grep -qx OnSuccess=cx-backup-drill.service "$units/cx-backup.service"
     grep -q '^Persistent=true' "$units/cx-maintenance-weekly.timer"
 
     run --separate-stderr schedule --systemd --output "$units"
@@ -69,6 +70,7 @@ END
     grep -qE '^[0-9]+ 4 1 1,4,7,10 \* nobody /.*/maintenance quarterly ' "$units/cx-timers"
     grep -qE '^[0-9]+ \* \* \* \* nobody /.*/cx-backup run ' "$units/cx-timers"
     grep -qE '^[0-9]+ \* \* \* \* root /.*/cx-backup run --services ' "$units/cx-timers"
+    grep -qE ' root /.*/cx-backup run --services .* && \{ /.*/dr-drill --if-due ' "$units/cx-timers"
     run ! grep -q flock "$units/cx-timers"
     run --separate-stderr schedule --cron --output "$units" --user nobody
     assert_json .changed false
