@@ -19,6 +19,7 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 export -n recovering      # CONFIG.recovering, whose `repo` and `trusted_key` work in this run; in a dry run, a draft of it
+export -n host_config     # the path of config.yaml. In a dry run, CX_CONFIG may be a draft elsewhere
 export -n old_host        # the component `configuration` of the node's backup, restored: it has config/. May be missing
 export -n kit_dir         # the opened kit
 export -n backup_identity # the file that opens the backups

@@ -9,14 +9,22 @@ doubtful=() # names in the backup, below config/, that need a confirmation
 declare -A demands_of=()
 
 config_home() {
-    dirname "${CX_CONFIG:-/etc/caxton/config.yaml}"
+    echo "${host_config%/*}"
+}
+
+has_settings() {
+    [[ -e $(cx-config get data_dir --raw)-settings/current ]]
 }
 
 # place_of NAME: prints where the file config/NAME of the backup belongs.
 place_of() {
+    local directory
     case $1 in
         elsewhere/*) echo "${1#elsewhere}" ;;
-        policies/*) echo "$(cx-config get policy_dir --raw 2>/dev/null || echo "$(config_home)/policies")/${1#*/}" ;;
+        policies/*)
+            directory=$(cx-config get policy_dir --raw)
+            echo "${directory/#"${CX_CONFIG%/*}"/"$(config_home)"}/${1#*/}"
+            ;;
         *) echo "$(config_home)/$1" ;;
     esac
 }
@@ -34,7 +42,7 @@ list_old_files() {
     closed_paths+=("$(config_home)"/{backup,ca,certs})
     while IFS= read -r name; do
         path=$(place_of "$name")
-        [[ $name != cluster-settings/* && $path != "${CX_CONFIG:-/etc/caxton/config.yaml}"* ]] || continue
+        [[ $name != cluster-settings/* && $path != "$host_config"* ]] || continue
         [[ $name != elsewhere/* || $path != "$(config_home)"/* ]] || continue
         for closed in "${closed_paths[@]}"; do
             [[ $path != "$closed"/* ]] || continue 2
@@ -193,6 +201,8 @@ restore_described_files() {
             continue
         elif jq -e --arg path "$path" 'any(.services[].certificate // {} | .certificate, .key, .ca, .crl; . == $path)' "$scratch/services.json" >/dev/null; then
             put_files "$name"
+        elif ! has_settings && grep -rqsF -- "$path" "$old_host/config/cluster-settings/services"; then
+            ((${#dry[@]})) || lack_file "$name" "this host does not have the cluster's settings, which name it" "sudo cx-config sync && $recover_line"
         else
             doubtful+=("$name")
         fi

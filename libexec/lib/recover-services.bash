@@ -145,6 +145,10 @@ restore_service() {
 # recover_described NAME: a service that this host describes. Without a backup it may still need its certificate.
 recover_described() {
     local lack package
+    if [[ -n $(described "$1" '.backup // {} | .paths[]?, .streams[]?.save') ]] && ! choose_backup "$1" && ! is_listed "done" "data of $1"; then
+        add_missing "data of $1" "the storage has no backup of this service that the kit opens" "fill the service from another source"
+        note_done "data of $1"
+    fi
     ! needs_certificate "$1" || note_pending "certificate $1"
     is_listed pending "service $1" || needs_certificate "$1" || return 0
     lack=$(described "$1" '.error.message // empty')
@@ -174,7 +178,7 @@ report_undescribed() {
     if [[ -f $old_host/config/services/$1.yaml ]]; then
         add_missing "service $1" "its local description is not restored" "$recover_line --yes"
         return
-    elif [[ -f $old_host/config/cluster-settings/services/$1.yaml && ! -e $(cx-config get data_dir --raw)-settings/current ]]; then
+    elif [[ -f $old_host/config/cluster-settings/services/$1.yaml ]] && ! has_settings; then
         add_missing "service $1" "this host does not have the cluster's settings, which describe it" "sudo cx-config sync && $recover_line"
         return
     fi

@@ -18,7 +18,7 @@ with_ca_key() {
 
 parse_options "$@"
 export recovering=$LOST/recovering old_host=$LOST/old kit_dir=$LOST backup_identity=$LOST/identity.txt
-export backup_cluster=local recover_line="sudo caxton recover"
+export host_config=$CX_CONFIG backup_cluster=local recover_line="sudo caxton recover"
 for name in "${arguments[@]}"; do "$name"; done
 jq -c --slurpfile restored "$scratch/restored" --slurpfile missing "$scratch/missing" \
     '{restored: $restored, missing: $missing, pending}' "$recovering"

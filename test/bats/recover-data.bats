@@ -123,6 +123,16 @@ END
     cmp photos/one "out$W/photos/one"
 }
 
+# bats test_tags=long
+@test "a described service without a backup is named, once" {
+    pin_backups
+    echo "backup: {paths: [$W/shop]}" >"$ETC/services/shop.yaml"
+    run -0 --separate-stderr recover_data restore_services
+    assert_json '[.missing[].what]' '["data of shop"]'
+    run -0 --separate-stderr recover_data restore_services
+    assert_json .missing '[]'
+}
+
 @test "of other files, only a program at a plain path comes back without a confirmation" {
     ((EUID == 0)) || skip "needs root"
     local name old=lost/old/config

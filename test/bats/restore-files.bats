@@ -263,7 +263,7 @@ YAML
     [[ ! -e tls ]]
     run -0 --separate-stderr bring --service shop
     assert_json '[.left_out[].name]' "[\"$W/other\"]"
-    assert_equal "$(stat -c %a tls/key) $(cat tls/crt) $(ls -A tls | xargs)" "600 saved crt key"
+    assert_equal "$(stat -c %a tls/key) $(cat tls/crt) $(find tls -mindepth 1 | wc -l)" "600 saved 2"
     [[ ! -e other ]]
 }
 
