@@ -35,6 +35,7 @@ serve() {
 start_cluster() {
     local-cluster up --nodes "$1" >/dev/null
     echo "ca_url: https://$CX_NETWORK.11:8443" | tee -a c/node-*/etc/config.yaml >/dev/null
+    rm c/node-1/certs/operator.* # as after bootstrap: jobs use the node's certificate
     serve 1
     mkdir -p settings/files
     echo first >settings/files/note
