@@ -189,7 +189,8 @@ has_taken_over() {
 switch_on_again() {
     local count
     count=$(grep -c "in .* $lost\$" ledger)
-    local-cluster start "$lost"
+    # `start` waits in vain if the node learns of its revocation before it has answered.
+    local-cluster start "$lost" --timeout 3 || local-cluster status | jq -e ".nodes[$lost - 1].node.state == \"running\""
     rm "tries-$lost"
     keep_ledger "$lost"
     wait_until 30 has_lines "tries-$lost" '' 2
