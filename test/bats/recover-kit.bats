@@ -155,7 +155,7 @@ by_hand() {
     assert_equal "$(recovery 2 'map(.recipient)')" "$(jq -c '[.recovery_recipient]' <<<"$output")"
     assert_equal "$(on 1 cx-config history | jq -r '.versions[0].by')" recovery-kit
     run -0 --separate-stderr on 2 cx-backup kit --output own.age --passphrase-file passphrase
-    assert_json .scope '"host"'
+    assert_json .scope host
     [[ $stderr == *"node-2 alone"* ]]
 }
 

@@ -217,8 +217,12 @@ bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
     CX_AUTO(cx_list_free) cx_list known_keys = {0};
     int64_t deadline_ms = cx_now_ms() + wait_ms;
 
-    if (!read_identities(kit, &identities, err) || !kit_scratch_open(&scratch, err))
+    if (!read_identities(kit, &identities, err))
         return false;
+    if (!kit_scratch_open(&scratch, err)) /* the kit is intact all the same */
+        return json_object_update_new(document,
+                                      json_pack("{s:b, s:o, s:[]}", "verified", false, "reason",
+                                                cx_json_text(err->message), "hosts")) == 0;
 
     CX_AUTO(cx_free) char *directory = cx_path_join(scratch.path, "kit");
     CX_AUTO(cx_free) char *ca_file = cx_path_join(directory, "ca/ca.crt");
