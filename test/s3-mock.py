@@ -38,13 +38,17 @@ def find_fault(method: str, target: str) -> Answer | None:
     return None
 
 
-def listing(objects: dict[str, tuple[bytes, float]], prefix: str) -> Answer:
+def listing(objects: dict[str, tuple[bytes, float]], query: dict[str, list[str]]) -> Answer:
+    prefix = query.get("prefix", [""])[0]
+    nested = {key for key in objects if "delimiter" in query and key.startswith(prefix) and "/" in key[len(prefix) :]}
+    directories = sorted({key[: key.index("/", len(prefix)) + 1] for key in nested})
     entries = "".join(
         f"<Contents><Key>{key}</Key><Size>{len(data)}</Size>"
         f"<LastModified>{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(at))}</LastModified></Contents>"
         for key, (data, at) in sorted(objects.items())
-        if key.startswith(prefix)
+        if key.startswith(prefix) and key not in nested
     )
+    entries += "".join(f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>" for name in directories)
     return 200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{entries}</ListBucketResult>".encode(), {}
 
 
@@ -64,7 +68,7 @@ class Handler(BaseHTTPRequestHandler):
             return error(404, "NoSuchBucket")
         objects = buckets[bucket]
         if not key:
-            return listing(objects, parse_qs(url.query).get("prefix", [""])[0]) if url.query else (200, b"", {})
+            return listing(objects, parse_qs(url.query)) if url.query else (200, b"", {})
         if self.command == "PUT":
             if self.headers["If-None-Match"] and key in objects:
                 return error(412, "PreconditionFailed")
