@@ -39,8 +39,116 @@ survey() {
     validate_schema cx-backup-survey
     assert_json '.hosts | map([.node_id, .api_addr, .has_ca, (.trusted_keys | length)])' \
         "[[\"node-1\",\"$NETWORK.11:8080\",true,1],[\"node-2\",\"$NETWORK.12:8080\",false,1]]"
-    assert_json '.hosts[0].backups | map(.opens)' '[true]'
+    assert_json '[.hosts[].backups[].opens]' '[true,true]'
     run -0 on 2 cx-backup records
     validate_schema cx-backup-records
     assert_json '[.ok, .changed]' '[true,false]'
+}
+
+# copy_storage: a storage of this test's own in $copy, with the same times of arrival.
+copy_storage() {
+    copy=$BATS_TEST_TMPDIR/storage
+    cp -a "$STORAGE" "$copy"
+}
+
+# plant NODE KIND SUFFIX FILE: stores FILE in $copy as a record whose name fits its bytes.
+plant() {
+    cp "$4" "$copy/local/$1/recovery/$2-0-$(sha256sum <"$4" | cut -c 1-16).$3"
+}
+
+is_intact() {
+    cx-backup verify "$1" --repo "$copy" --quiet | jq -e '.backups[0].ok'
+}
+
+has_version() {
+    survey >"$BATS_TEST_TMPDIR/survey" && jq -r '.settings[]' "$BATS_TEST_TMPDIR/survey" | xargs cat | grep -q "$1"
+}
+
+@test "the follower stores each version, encrypted for the kit; a storage that is down fails no apply" {
+    mkdir -p "$SETTINGS/files"
+    echo one >"$SETTINGS/files/first"
+    on 1 cx-config apply "$SETTINGS" --quiet
+    wait_until 10 has_version files/first
+    run -1 grep -rq files/first "$STORAGE"/local/*/recovery
+
+    mv "$STORAGE" "$STORAGE.away" && touch "$STORAGE"
+    echo two >"$SETTINGS/files/second"
+    on 1 cx-config apply "$SETTINGS" --quiet
+    run -1 --separate-stderr on 1 cx-backup records
+    assert_json '.destinations[0] | [.settings, has("reason")]' '[false,true]'
+    run --separate-stderr survey
+    assert_error unavailable
+    rm "$STORAGE" && mv "$STORAGE.away" "$STORAGE"
+    on 1 cx-config sync
+    wait_until 10 has_version files/second
+}
+
+@test "damaged and misplaced objects hide nothing, and prove nothing" {
+    copy_storage
+    local junk=$BATS_TEST_TMPDIR/junk newer
+    echo '{"text":"{}"}' >"$junk"
+    plant node-2 proof json "$junk"
+    plant node-2 crl pem "$junk"
+    plant node-2 settings age "$junk"
+    mkfifo "$copy/local/node-2/recovery/crl-0-0.pem"
+    cp -a "$copy/local/node-2" "$copy/local/node-9"
+    newer=$(date -u +%Y%m%dT%H%M%SZ)-node-2-full-ffff
+    cp -r "$copy"/local/node-1/backups/*-full-* "$copy/local/node-2/backups/$newer"
+    run -0 survey --repo "$BATS_TEST_TMPDIR/missing" --repo "$copy"
+    assert_json '.hosts | map([.node_id, (.trusted_keys | length), .backups[0].opens])' \
+        '[["node-1",1,true],["node-2",1,true],["node-9",0,false]]'
+    assert_json '.hosts[1].backups[0].skipped | map(.id)' "[\"$newer\"]"
+    assert_json '[(.unreachable | length), .crls]' '[1,[]]'
+
+    mv "$copy/local" "$copy/staging"
+    run --separate-stderr survey --repo "$copy"
+    assert_error not_found
+    [[ $stderr == *"it has staging"* ]]
+}
+
+@test "a recovered host accepts its earlier key and ignores the lost host's lock, and a pending name is left alone" {
+    copy_storage
+    local home=$BATS_TEST_TMPDIR/host first
+    mkdir -p "$home/backup/earlier-keys" "$home/data"
+    printf '%s\n' 'cluster: local' 'node_id: node-2' "data_dir: $home/data" "cert_dir: $home/certs" >"$home/config.yaml"
+    export CX_CONFIG=$home/config.yaml
+    cx-backup keygen --quiet
+    first=$(ls "$copy/local/node-2/backups")
+    run -1 is_intact "$first"
+    echo '{"host":"lost","token":"x","lease_seconds":600}' >"$copy/local/node-2/lock.json"
+    run --separate-stderr cx-backup create --repo "$copy" --quiet
+    assert_error busy
+    cp "$(survey | jq -r '.hosts[1].trusted_keys[0]')" "$home/backup/earlier-keys/"
+    is_intact "$first"
+    cx-restore run --latest --repo "$copy" --identity "$KIT/identity.txt" --target "$home/restored" --quiet
+
+    echo '{"format":1,"node_id":"node-2","pending":["node"]}' >"$CX_CONFIG.recovering"
+    echo "backup: {destinations: [{type: local, path: $copy}]}" >"$home/policy.yaml"
+    for command in create prune; do
+        run --separate-stderr cx-backup "$command" --repo "$copy"
+        assert_error busy
+        [[ $stderr == *"node is not restored yet"* ]]
+    done
+    run -0 cx-backup run --policy "$home/policy.yaml" --quiet
+    assert_json .changed false
+
+    rm "$CX_CONFIG.recovering"
+    run -0 cx-backup run --policy "$home/policy.yaml" --quiet
+    assert_json '[.changed, .destinations[0].doubtful]' '[true,[]]'
+    # The same backup, had it been made after the recovery, would be a stranger's.
+    touch -d '1 hour ago' "$home"/backup/earlier-keys/*
+    run -1 is_intact "$first"
+}
+
+@test "a revoked host's key counts only for the backups that arrived before" {
+    local before
+    before=$(ls "$STORAGE/local/node-2/backups")
+    on 1 cx-ca revoke --node-id node-2 --reason key_compromise --quiet
+    on 1 cx-backup records
+    run -0 on 2 cx-backup create --quiet
+    touch -d '2 seconds' "$STORAGE/local/node-2/backups/$(jq -r .id <<<"$output")"/*
+    run -0 survey
+    assert_json '.hosts[1] | [.revoked, .backups[0].id, .backups[0].skipped[0].reason]' \
+        "[true,\"$before\",\"it arrived after the host's certificate was revoked\"]"
+    openssl crl -in "$(jq -r '.crls[0]' <<<"$output")" -noout -text | grep -qi "$(jq -r '.hosts[1].serials[0]' <<<"$output")"
 }
