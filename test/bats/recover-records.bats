@@ -140,6 +140,57 @@ has_version() {
     run -1 is_intact "$first"
 }
 
+# copy_host: node-2's certificate and keys as a host in $home, with a storage of its own.
+copy_host() {
+    home=$BATS_TEST_TMPDIR/host
+    mkdir -p "$home"/{data,policies,storage}
+    cp -a "$CX_CLUSTER_DIR/node-2/certs" "$(dirname "$(on 2 cx-backup keygen --quiet | jq -r .sign_key)")" "$home"
+    echo "backup: {destinations: [{type: local, path: $home/storage}]}" >"$home/policies/backup.yaml"
+    export CX_CONFIG=$home/config.yaml
+    move_to 1
+}
+
+move_to() {
+    printf '%s\n' 'cluster: local' 'node_id: node-2' "data_dir: $home/data" "cert_dir: $home/certs" \
+        "bind_addr: $NETWORK.$1:7946" >"$CX_CONFIG"
+}
+
+# bats test_tags=long
+@test "proofs follow the address, also back to an earlier one; their number is bounded, and a damaged one is replaced" {
+    copy_host
+    for address in {1..13} 12; do
+        move_to "$address"
+        run -0 cx-backup records
+        assert_json .changed true
+    done
+    [[ $(find "$home/storage" -name 'proof-*' | wc -l) -le 11 ]]
+    run -0 survey --repo "$home/storage"
+    assert_json '.hosts[0].advertise_addr' "$NETWORK.12:7946"
+    truncate -s 100 "$home"/storage/local/node-2/recovery/proof-*
+    run -0 cx-backup records --if-due
+    assert_json .changed false
+    run -0 cx-backup records
+    assert_json .changed true
+}
+
+# bats test_tags=long
+@test "root stores the records with the rights of the node's user, and soon gives up on a bucket that is down" {
+    ((EUID == 0)) || skip "needs root"
+    copy_host
+    chmod o+x "$BATS_RUN_TMPDIR" "$BATS_RUN_TMPDIR/test" "$BATS_TEST_TMPDIR"
+    chown -R nobody: "$home"/{data,certs,storage,backup}
+    cx-backup records
+    [[ -z $(find "$home/storage" "$home/data" ! -user nobody) ]]
+    chown root: "$home/certs/node.key"
+    run -1 cx-backup records --quiet
+    assert_json '.destinations[0].proof' false
+    SECONDS=0
+    AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret run -1 cx-backup records --quiet \
+        --repo "s3://bucket/cx?endpoint=http://$NETWORK.200:9000&path_style=1"
+    assert_json '.destinations[0].crl' false
+    ((SECONDS < 8))
+}
+
 @test "a revoked host's key counts only for the backups that arrived before" {
     local before
     before=$(ls "$STORAGE/local/node-2/backups")
