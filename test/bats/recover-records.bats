@@ -191,6 +191,33 @@ move_to() {
     ((SECONDS < 8))
 }
 
+# bats test_tags=long
+@test "the hook starts a backup when the settings get a new recovery recipient" {
+    need_right mount
+    copy_host
+    local settings=$home/data-settings
+    has_backup() { compgen -G "$home/storage/local/node-2/backups/*/*.minisig"; }
+    run_hook() {
+        # shellcheck disable=SC2016 # expanded there
+        unshare --mount sh -c 'mount --bind "$0/etc" /etc && mount -t tmpfs lib /var/lib && mount -t tmpfs run /run &&
+            CX_CONFIG=/etc/caxton/config.yaml exec "$1"' "$home" "$CX_ROOT/libexec/follow-settings" 3>&- 4>&-
+    }
+    mkdir -p "$home"/etc/{caxton,cron.d} "$settings"/{trust,trees/1}
+    cp -a /etc/{passwd,group,pam.d,security,alternatives} "$home/etc"
+    cp -a "$home"/{config.yaml,backup,policies} "$home/etc/caxton"
+    cp "$home/certs/ca.crt" "$settings/trust"
+    ln -s trees/1 "$settings/current"
+    echo '{}' >"$settings/current/version.json"
+    run_hook
+    grep -q 'cx-backup run' "$home/etc/cron.d/cx-timers"
+    run ! has_backup
+    jq '{recovery: [{recipient: .recovery_recipient}]}' "$KIT/kit.json" >"$settings/current/version.json"
+    run_hook
+    wait_until 20 has_backup
+    run -0 survey --repo "$home/storage"
+    assert_json '.hosts[0].backups[0].opens' true
+}
+
 @test "a revoked host's key counts only for the backups that arrived before" {
     local before
     before=$(ls "$STORAGE/local/node-2/backups")
