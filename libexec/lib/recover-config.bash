@@ -64,6 +64,8 @@ confirm_directories() {
         [[ -n $path && -z ${option[$key]-} && $path != "$(own_value "$key")" ]] || continue
         jq -e --arg key "$key" 'has($key)' "$scratch/of-host.json" >/dev/null || unusual+=("$key ${path@Q}")
     done
+    path=$(jq -r '.store.value | capture("[?&]passfile=(?<path>[^&]*)").path' "$scratch/of-backup.json")
+    [[ -z $path || -e $CX_CONFIG || $(realpath -ms "$path") == "${CX_CONFIG%/*}"/* ]] || unusual+=("passfile ${path@Q}")
     ((${#unusual[@]})) && ! ${option[yes]} || return 0
     printf -v path '%s, ' "${unusual[@]}"
     path="the lost host's configuration names unusual directories: ${path%, }"

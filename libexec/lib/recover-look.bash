@@ -38,6 +38,12 @@ is_kit_ca() {
             | any(.items[] | select(.file != $file); .fingerprint_sha256 | IN($own[]))' >/dev/null
 }
 
+# is_recovered: a recovery has made this host the node that it is, and has ended.
+is_recovered() {
+    [[ ! -e $CX_CONFIG.recovering && -e $CX_CONFIG.recovered && -e $(own_value cert_dir)/node.crt ]] &&
+        [[ $(jq -r .node_id "$CX_CONFIG.recovered") == "$(own_value node_id)" ]]
+}
+
 # check_this_host: refuses a host that belongs to another cluster or node. A recovery that has begun keeps its node.
 check_this_host() {
     local file name=""
@@ -52,7 +58,7 @@ check_this_host() {
         [[ -n $name ]] || give_up invalid "$CX_CONFIG.recovering was written by another release" "finish the recovery with that release"
     elif [[ -e $(own_value cert_dir)/node.crt ]]; then
         name=$(own_value node_id)
-        [[ -e $CX_CONFIG.recovered ]] || give_up exists "this host is the node $name already" \
+        is_recovered || give_up exists "this host is the node $name already" \
             "run this on an empty host. For damaged data: cx-restore run --latest; for the survivor of two hosts: --take-over"
     fi
     [[ -z $name || ${option[node_id]:-$name} == "$name" ]] ||
@@ -152,10 +158,11 @@ find_ca() {
 
 # decide: writes the plan, and sets lost, ca_node and option[node_id]; or ends the script with the reason why nothing can be done.
 decide() {
-    local own='{}' url refusal=()
-    if [[ -e $CX_CONFIG.recovering ]]; then
+    local own='{}' url refusal=() file=$CX_CONFIG.recovering
+    ! is_recovered || file=$CX_CONFIG.recovered
+    if [[ -e $file ]]; then
         own=$(jq -c --arg node "$(find "$(own_value cert_dir)/node.crt" 2>/dev/null)" --arg ca "$(find "$(own_value ca_dir)/ca.key" 2>/dev/null)" \
-            '{lost, is_node: ($node != ""), has_ca: ($ca != "" and .lost != "host")}' "$CX_CONFIG.recovering")
+            '{lost, is_node: ($node != ""), has_ca: ($ca != "")}' "$file")
     fi
     url=$(find_ca)
     jq -n --slurpfile kit "$scratch/kit.json" --slurpfile survey "$scratch/survey.json" --slurpfile members "$scratch/members.json" \
