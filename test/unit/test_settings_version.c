@@ -18,8 +18,14 @@ static void make_version(const char *signer, const settings_version *parent, int
     add_file(&files, "files/same", "guess");
     add_file(&files, "files/empty", "");
 
-    const settings_draft draft = {"prod", parent,       &files, fence, signer,
-                                  NULL,   cx_wall_ms(), cert,   key};
+    const settings_draft draft = {.cluster = "prod",
+                                  .parent = parent,
+                                  .files = &files,
+                                  .lease_fence = fence,
+                                  .by = signer,
+                                  .at_ms = cx_wall_ms(),
+                                  .cert = cert,
+                                  .key = key};
 
     must(settings_version_make(&draft, version, err));
 }
