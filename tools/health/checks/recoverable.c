@@ -226,9 +226,10 @@ static void find_reasons(struct inquiry *inquiry, const json_t *node)
     bool has_backup;
 
     if (!json_is_object(inquiry->facts)) {
-        add_reason(inquiry, "earlier_release",
-                   cx_format("this host runs cx %s, which can't tell: upgrade it",
-                             cx_json_text_or_empty(node, "version")));
+        add_reason(
+            inquiry, "earlier_release",
+            cx_format("this host runs cx %s, which does not report on its backups: upgrade it",
+                      cx_json_text_or_empty(node, "version")));
         return;
     }
     if (json_is_string(pending))
@@ -255,8 +256,7 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
 {
     cx_judged subject = {"node", node->node_id, CX_CHECK_RECOVERABLE};
     CX_AUTO(cx_json_free)
-    json_t *reasons = json_object(),
-           *backed_up = json_array(), *parts = json_array();
+    json_t *reasons = json_object(), *backed_up = json_array(), *parts = json_array();
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
     struct inquiry inquiry = {policy,
                               json_object_get(node->node, "backup"),

@@ -154,6 +154,31 @@ static bool keep_service(json_t *checks, const char *service, cx_err *err)
 
 /* ---- printing */
 
+/* The table cuts long messages, and those of `recoverable` end with the commands to run. */
+static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const json_t *check;
+    size_t at;
+
+    json_array_foreach (checks, at, check) {
+        size_t start = text.size + 1;
+
+        if (strcmp(cx_json_text_or_empty(check, "name"), cx_check_name(CX_CHECK_RECOVERABLE)) !=
+                0 ||
+            json_object_get(check, "parts") == NULL)
+            continue;
+        cx_buffer_addf(&text, "\n%s is not recoverable: %s\n",
+                       cx_json_text_or_empty(check, "node_id"),
+                       cx_json_text_or_empty(check, "message"));
+        /* The text comes from another host, which must not control this terminal. */
+        for (size_t i = start; i + 1 < text.size; i++)
+            if (text.data[i] < ' ' || text.data[i] > '~')
+                text.data[i] = '?';
+    }
+    return text.size == 0 || cx_emit_text(run, (const char *)text.data, err);
+}
+
 static bool print_checks(cx_run *run, const struct check_options *option, json_t *checks,
                          cx_err *err)
 {
@@ -174,7 +199,7 @@ static bool print_checks(cx_run *run, const struct check_options *option, json_t
     }
     document = json_pack("{s:s, s:O, s:I}", "status", cx_health_word(health), "checks", checks,
                          "count", (json_int_t)json_array_size(checks));
-    return cx_emit(run, document, err);
+    return cx_emit(run, document, err) && (!run->table || print_reasons(run, checks, err));
 }
 
 /* With a bad revocation list this command can't ask any node, and the next start of the host's node will fail in the same way.

@@ -1,0 +1,187 @@
+#!/usr/bin/env bats
+# The check `recoverable`, on two real nodes with a directory as the storage. Each reason is caused, seen, and fixed.
+
+load common
+load browser
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true
+    export CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster CX_CLUSTER_WATCH=yes
+    export STORAGE=$BATS_FILE_TMPDIR/storage
+    local-cluster up --nodes 2 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    for number in 1 2; do
+        on "$number" cx-backup keygen --quiet >"$BATS_FILE_TMPDIR/keys"
+    done
+}
+
+teardown_file() {
+    local-cluster down --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    export CX_CONFIG=$CX_CLUSTER_DIR/node-1/etc/config.yaml CX_CERT_DIR=$CX_CLUSTER_DIR/operator
+    cd "$BATS_FILE_TMPDIR" || return
+    mkdir -p team/{policies,services}
+    echo 'health_checks: {node_health: {interval: 1s, timeout: 1s}}' >team/policies/health.yaml
+    echo 'a long passphrase for the kit' >passphrase
+    chmod 600 passphrase
+}
+
+teardown() {
+    end_daemons
+}
+
+on() {
+    local-cluster exec "node-$1" -- "${@:2}"
+}
+
+# back_up_to DESTINATION…: each is the inside of a YAML map.
+back_up_to() {
+    printf 'backup:\n  destinations:\n' >team/policies/backup.yaml
+    printf '    - {%s}\n' "$@" >>team/policies/backup.yaml
+    cx-config apply team >applied
+    # The installed policy names a bucket at Amazon.
+    for number in 1 2; do
+        assert_equal "$(on "$number" cx-config policy backup --json | jq -r .origin)" settings
+    done
+}
+
+# look NUMBER [COMMAND…]: sets $row to the check of that node. COMMAND runs cx-health.
+look() {
+    { "${@:2}" cx-health all --all || true; } >health
+    row=$(jq -ce --arg node "node-$1" '[.checks[] | select(.name == "recoverable" and .node_id == $node)] | select(length == 1)[0]' health)
+}
+
+# reasons_are NUMBER REASONS [COMMAND…]: without reasons, the check must be ok.
+reasons_are() {
+    look "$1" "${@:3}" || return
+    echo "$row"
+    jq -e --arg reasons "$2" '(.parts // [] | join(" ")) == $reasons and .status == (if $reasons == "" then "ok" else "warning" end)' <<<"$row"
+}
+
+alerts_are() {
+    { cx-health alerts || true; } | jq -e ".alerts | $1"
+}
+
+# page_says TEXT: the hosts and their verdicts.
+page_says() {
+    # shellcheck disable=SC2016 # jq's variable
+    browse --arg text "$1" '{do: "wait", seconds: 60, is: $text,
+        script: "return [...document.querySelectorAll(\"#recoverable td:not(:last-child)\")].map((cell) => cell.textContent).join(\" \")"}'
+}
+
+make_kit() {
+    on 1 cx-backup kit --output "$PWD/kit.age" --passphrase-file "$PWD/passphrase" --timeout 1s >kit.json
+}
+
+make_recoverable() {
+    back_up_to "type: local, path: $STORAGE, off_host: true"
+    [[ -e kit.age ]] || make_kit
+    for number in 1 2; do
+        on "$number" cx-backup create >created
+        on "$number" dr-drill --no-start >drilled
+        wait_until 20 reasons_are "$number" ''
+    done
+}
+
+@test "recoverable fails with the reason: own disk, not for the kit, too old, a failed drill; and passes once it is fixed" {
+    need faketime
+    reasons_are 2 not_set_up
+    back_up_to "type: local, path: $STORAGE"
+    on 2 cx-backup run
+    reasons_are 2 'own_disk no_kit no_drill'
+    [[ $row == *"own disk ($STORAGE)"* ]]
+    run cx-health all --all --table
+    assert_line --regexp '^node-2 is not recoverable: .*own disk.*caxton backup drill.$'
+    # Without a kit of the cluster, the check changes no exit status.
+    assert_equal "$(jq .informational <<<"$row")" true
+
+    back_up_to "type: local, path: $STORAGE, off_host: true"
+    on 2 dr-drill --no-start
+    reasons_are 2 no_kit
+    make_kit
+    wait_until 20 reasons_are 2 not_for_kit
+    look 2
+    assert_equal "$(jq -c '[.informational, .value]' <<<"$row")" '[null,1]'
+    validate_schema cx-health-all "$(<health)"
+    on 2 cx-backup run
+    reasons_are 2 ''
+    # node-2 has made no kit, and needs none.
+    run on 2 cx-backup status
+    assert_json '.kit | [.opens, .of_cluster]' '[true,true]'
+    validate_schema cx-backup-status "$output"
+
+    reasons_are 2 too_old faketime -f +27h
+    on 2 faketime -f +27h cx-backup run
+    reasons_are 2 '' faketime -f +27h
+    on 2 cx-backup create
+
+    mv "$STORAGE" "$STORAGE.away"
+    run on 2 dr-drill --no-start
+    mv "$STORAGE.away" "$STORAGE"
+    assert_failure
+    wait_until 20 reasons_are 2 drill_failed
+    on 2 dr-drill
+    wait_until 20 reasons_are 2 ''
+}
+
+# bats test_tags=long
+@test "a new destination needs a new kit, S3 at an own address is not off the host, and the alert names the reasons" {
+    local address port
+    make_recoverable
+    address=$(free_loopback) port=$(free_port)
+    mkdir -p s3 team/secrets
+    start_daemon s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" "$address" "$port" "$PWD/s3"
+    wait_until 10 test -e s3/requests
+    printf '%s\n' 'aws_access_key_id = test' 'aws_secret_access_key = test' | tee team/secrets/s3 >s3/credentials
+    echo 'alerts: {warning: [{name: not_recoverable, condition: recoverable, action: send_alert}]}' >team/policies/alerts.yaml
+    back_up_to "type: s3, bucket: backups, endpoint: 'http://$address:$port', credentials_file: secrets/s3"
+    wait_until 20 reasons_are 2 'no_backup old_kit'
+    on 2 cx-backup run
+    wait_until 20 reasons_are 2 'own_disk old_kit'
+    wait_until 30 alerts_are 'any(.name == "not_recoverable" and .subject == "node-2" and .state == "firing" and (.message | contains("own disk")))'
+
+    back_up_to "type: local, path: $STORAGE, off_host: true"
+    wait_until 20 reasons_are 2 ''
+    wait_until 20 alerts_are 'all(.name != "not_recoverable" or .state != "firing")'
+}
+
+# bats test_tags=long
+@test "a service counts: it needs a backup and a drill of its own; so does a recovery that is pending" {
+    local etc=$CX_CLUSTER_DIR/node-2/etc
+    make_recoverable
+    mkdir -p shop "$etc/services"
+    echo rows >shop/orders
+    echo "{backup: {paths: [$PWD/shop], verify: [grep, -q, rows, .$PWD/shop/orders]}}" >"$etc/services/shop.yaml"
+    wait_until 30 reasons_are 2 services_unknown
+    start_daemon checks cx-health run-checks --config "$etc/config.yaml"
+    wait_until 30 reasons_are 2 no_backup
+    look 2
+    [[ $row == *"service shop"* ]]
+    on 2 cx-backup run --services
+    on 2 cx-backup create # with the new description
+    wait_until 20 reasons_are 2 no_drill
+    on 2 dr-drill --no-start
+    reasons_are 2 ''
+
+    echo '{"format":1,"pending":["service shop"]}' >"$etc/config.yaml.recovering"
+    reasons_are 2 recovering
+    rm "$etc/config.yaml.recovering"
+    reasons_are 2 ''
+    rm "$etc/services/shop.yaml"
+    wait_until 20 reasons_are 2 ''
+}
+
+# bats test_tags=long
+@test "the dashboard has a row for each host, and a host that is down is not recoverable there or in the status" {
+    make_recoverable
+    open_page
+    page_says 'node-1 yes node-2 yes'
+    on 1 cx-backup create --component agent_state
+    page_says 'node-1 no node-2 yes'
+    reasons_are 1 incomplete
+    local-cluster kill node-2
+    page_says 'node-1 no node-2 unknown'
+    look 2
+    assert_equal "$(jq -r .status <<<"$row")" unknown
+}
