@@ -92,7 +92,7 @@ revoke_eve() {
     [[ $stderr == *"belongs to another cluster"* ]]
     on other cx-backup keygen >/dev/null 2>&1
     on other cx-backup kit --output other.age --passphrase-file passphrase >/dev/null 2>&1
-    assert_refusal 66 "" --kit other.age --repo "$PWD/storage"
+    assert_refusal 66 "nothing there is signed by the kit.s CA" --kit other.age --repo "$PWD/storage"
 
     lose old/node-{2,3}
     assert_refusal 64 "several nodes are lost: node-2, node-3"
