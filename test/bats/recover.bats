@@ -4,6 +4,10 @@
 load common
 load recover
 
+# Killing a recovery at each step takes more than twenty runs.
+# shellcheck disable=SC2034 # bats reads it
+BATS_TEST_TIMEOUT=1500
+
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
 }
@@ -56,6 +60,11 @@ revoke_eve() {
 
     run -0 --separate-stderr recover_on new/node-2 22 --dry-run
     assert_result '[.lost, .node_id, .changed, .dry_run, [.restored[].what]]' '["host","node-2",false,true,["node","service shop-2"]]'
+    local words
+    recover_words new/node-2 22
+    run -0 script -qec "$(printf '%q ' "${words[@]}" --passphrase-file '' --dry-run)" /dev/null <passphrase
+    assert_output --partial "passphrase of the kit:"
+    assert_output --partial "This host would become node-2."
     assert_equal "$(find new/node-2 -mindepth 1)" new/node-2/home
 
     run -0 --separate-stderr recover_on new/node-2 22
@@ -204,6 +213,7 @@ kill_at() {
     steps=$(recover_on new/node-1 21 --dry-run 2>/dev/null | jq -r 'select(.status == "started" and .phase != "run").step')
     [[ $steps == *restore_ca* ]]
     for step in $steps; do
+        [[ ! -e new/node-1/etc/config.yaml.recovered ]] || break # the last steps may be quicker than the signal
         kill_at "$step"
         if [[ $step == certify_node ]]; then
             run -75 on new/node-1 caxton bootstrap
