@@ -9,7 +9,6 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "config/settings.h"
-#include "repo/store/s3.h"
 
 enum { COPIES_MAX = 20, LACKS_MAX = 3 }; /* a policy has up to 16 destinations */
 
@@ -54,20 +53,17 @@ static bool is_own_address(const struct addrinfo *address)
 /* An S3 server whose address can't be found counts as this host: doubt must not look safe. */
 static bool is_on_this_host(const cx_dest *dest)
 {
-    CX_AUTO(cx_s3_place_free) cx_s3_place place = {0};
+    const char *endpoint = cx_dest_endpoint(dest);
+    CX_AUTO(cx_free) char *server = NULL;
     CX_AUTO(cx_free) char *host = NULL;
     struct addrinfo *found = NULL;
     bool is_own = false;
     uint16_t port;
-    char *server;
     cx_err ignored;
 
-    if (cx_dest_folder(dest) != NULL)
+    if (endpoint == NULL)
         return !is_network_directory(cx_dest_folder(dest));
-    if (!cx_s3_place_parse(cx_dest_name(dest), &place, &ignored) ||
-        (server = strstr(place.endpoint, "://")) == NULL)
-        return true;
-    server += strlen("://");
+    server = cx_strdup(strstr(endpoint, "://") + strlen("://"));
     server[strcspn(server, "/")] = '\0';
     if (!cx_parse_host_port(server, 443, &host, &port, &ignored) ||
         getaddrinfo(host, "443", &(struct addrinfo){.ai_socktype = SOCK_DGRAM}, &found) != 0)

@@ -68,6 +68,11 @@ const char *cx_dest_folder(const cx_dest *dest)
     return dest->kind == &cx_dest_dir_kind ? dest->name : NULL;
 }
 
+const char *cx_dest_endpoint(const cx_dest *dest)
+{
+    return dest->kind == &cx_dest_dir_kind ? NULL : cx_s3_get_place(dest->self)->endpoint;
+}
+
 /* Puts the destination's name before an error, so that people know which one failed. */
 static bool name_failure(const cx_dest *dest, bool succeeded, cx_err *err)
 {

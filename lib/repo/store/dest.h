@@ -41,6 +41,8 @@ void cx_dest_close(cx_dest **owner);
 const char *cx_dest_name(const cx_dest *dest);
 /* The folder that it is; NULL for storage elsewhere. */
 const char *cx_dest_folder(const cx_dest *dest);
+/* The server of a bucket, as http(s)://host[:port]; NULL for a folder. */
+const char *cx_dest_endpoint(const cx_dest *dest);
 /* For a caller that is going to make it: until cx_dest_prepare, a folder or bucket that does not exist is empty. */
 void cx_dest_allow_new(cx_dest *dest);
 /* For a caller that can't wait out an outage: a request to a server takes request_ms at most, and is hardly retried. */
