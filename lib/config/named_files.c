@@ -130,7 +130,18 @@ static void add_file(struct search *search, const char *path)
     }
 }
 
-/* except: a file that the backup has already. */
+/* The file `config` itself, or a note that a procedure keeps beside it. Notes come and go while a backup runs, and no
+ * restore wants them. */
+static bool is_config_or_note(const char *name, const char *config)
+{
+    static const char *const notes[] = {"",        ".new",          ".recovering*", ".recovered",
+                                        ".fence*", ".taking-over*", ".unfinished",  NULL};
+    size_t size = strlen(config);
+
+    return size > 0 && strncmp(name, config, size) == 0 && matches(name + size, notes);
+}
+
+/* except: the configuration, which the backup has already; or "". */
 static void add_tree(struct search *search, const char *folder, const char *except, int depth)
 {
     struct dirent **entries = NULL;
@@ -144,7 +155,7 @@ static void add_tree(struct search *search, const char *folder, const char *exce
         struct stat about;
 
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
-            strcmp(entry->d_name, except) == 0 || is_covered(search, path))
+            is_config_or_note(entry->d_name, except) || is_covered(search, path))
             continue;
         if (depth < DEPTH_MAX && lstat(path, &about) == 0 && S_ISDIR(about.st_mode))
             add_tree(search, path, "", depth + 1);

@@ -203,8 +203,8 @@ forget_lost_nodes() {
         $has_majority || note_pending epoch
         is_listed pending epoch || lost_nodes=()
         mapfile -t lost_nodes < <(printf '%s\n' "${option[node_id]}" "${lost_nodes[@]}" | sort -u)
+        detail=${lost_nodes[*]}
         as_workstation forget_lost "${lost_nodes[@]}"
-        detail="forgot ${lost_nodes[*]}"
     fi
     note_done majority
 }

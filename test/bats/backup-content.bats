@@ -133,11 +133,11 @@ END
     [[ $stderr == *"$PWD/opt/tls.key"* ]]
 }
 
-@test "create: all of a directory called caxton is saved, but not the keys of the backups" {
+@test "create: all of a directory called caxton is saved, but not the keys of the backups or the notes of a recovery" {
     mv etc caxton
     export CX_CONFIG=$PWD/caxton/config.yaml
     mkdir caxton/wiki
-    echo text | tee caxton/release.pub >caxton/wiki/notes
+    echo text | tee caxton/{release.pub,config.yaml.recovered} >caxton/wiki/notes
     cx-backup create --quiet --repo "$repo"
     cx-restore run --quiet --repo "$repo" --target out
     assert_equal "$(cd out/config && find . -type f | sort | xargs)" './config.yaml ./release.pub ./wiki/notes'
