@@ -168,8 +168,8 @@ make_recoverable() {
     reasons_are 2 recovering
     rm "$etc/config.yaml.recovering"
     reasons_are 2 ''
-    rm "$etc/services/shop.yaml"
-    wait_until 20 reasons_are 2 ''
+    stop_daemon checks
+    rm -f "$etc/services/shop.yaml" "$CX_CLUSTER_DIR/node-2/run-services/results.json"
 }
 
 # bats test_tags=long

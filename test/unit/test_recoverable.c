@@ -110,6 +110,9 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
         {SERVICE(STREAMS, "'last_success_at':" RECENT ",'streams_saved_at':" RECENT), "{}",
          "['no_backup']", "excused"},
         {SERVICE(STREAMS, "'last_success_at':" RECENT), "{}", "[]", NULL}, /* a standby */
+        {"{'time':'" NOW "','services':{'written_at':'" NOW "'}}", "{}", "[]", NULL},
+        {"{'time':'" NOW "','services':{'written_at':" RECENT "}}", "{}", "['services_unknown']",
+         NULL},
         {"{'services':{'error':{}}}", "{}", "['services_unknown']", NULL},
         {"{'services':{'services':[{'service':'shop','error':{}}]}}", "{}", "['services_unknown']",
          NULL},
@@ -119,8 +122,7 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
         CX_AUTO(cx_json_free) json_t *document = parse(healthy), *parts = parse(rows[i].parts);
         CX_AUTO(cx_json_free)
-        json_t *change = parse(rows[i].change),
-               *second_change = parse(rows[i].second_change);
+        json_t *change = parse(rows[i].change), *second_change = parse(rows[i].second_change);
         CX_AUTO(cx_json_free) json_t *check = NULL;
         bool is_ok = json_array_size(parts) == 0;
         const char *flag;
