@@ -1,4 +1,4 @@
-# backups.bash: whether backups are set up on this host; sourced by schedule, maintenance and follow-settings.
+# backups.bash: whether backups are set up on this host, and how to start them now.
 # shellcheck shell=bash
 
 # backup_key_directory: prints the directory of the backups' keys.
@@ -19,4 +19,31 @@ has_backups() {
     keys=$(backup_key_directory)
     [[ -e $keys/recipients.txt && ! -e $keys/for-settings ]] || [[ -e $(cx-config get policy_dir --raw)/backup.yaml ]] ||
         settings_have_backups
+}
+
+# start_job NAME [OPTION]: starts the timers' job for `cx-backup run OPTION`, if the host has it, and does not wait.
+start_job() {
+    local user command
+    if [[ -e /etc/cron.d/cx-timers ]]; then
+        read -r _ _ _ _ _ user command < <(grep -F "cx-backup run${2:+ $2} --json" /etc/cron.d/cx-timers) || return 0
+        setsid -f runuser -u "$user" -- sh -c "$command" &>/dev/null </dev/null
+    elif [[ ! -e /etc/systemd/system/$1.service ]]; then
+        return 0
+    elif [[ $(systemctl show --property ActiveState --value "$1.service") == activating ]]; then
+        # The backup that runs now has the old recipients, and a start only waits for it.
+        setsid -f sh -c "systemctl start $1.service; systemctl start $1.service" &>/dev/null </dev/null
+    else
+        systemctl start --no-block "$1.service"
+    fi
+}
+
+# has_backup_jobs: true when the timers of this host, by systemd or cron, make backups with this configuration.
+has_backup_jobs() {
+    [[ ${CX_CONFIG:-/etc/caxton/config.yaml} -ef /etc/caxton/config.yaml ]] &&
+        { [[ -e /etc/systemd/system/cx-backup.service ]] || grep -qsF "cx-backup run --json" /etc/cron.d/cx-timers; }
+}
+
+start_backup_jobs() {
+    start_job cx-backup
+    start_job cx-backup-services --services
 }

@@ -44,6 +44,7 @@ fetch_node_lists() {
 install_ca() {
     local stage=$1/.new-ca target records=kit lists=("${@:3}" "$1/ca/crl.pem")
     target=$(new_ca_directory)
+    lists+=("$target/crl.pem") # of a move that was interrupted
     [[ -z $2 ]] || lists+=("$2/crl.pem")
     lists+=("$(host_value data_dir)-settings/trust/crl.pem" "$(host_value cert_dir)/crl.pem")
     detail=$(jq -nc --arg path "$target" '{changed: true, ca_dir: $path}')
@@ -71,6 +72,17 @@ install_ca() {
     fi
     rm -rf "$stage"
     detail=$(jq -c --arg records "$records" '.records = $records' <<<"$detail")
+}
+
+# find_ca_records DIR: prints the BACKUP_CA_DIR of a backup that was restored to DIR, or nothing. A backup calls it `authority`
+# if cert_dir had a directory `ca` of its own.
+find_ca_records() {
+    local directory
+    for directory in "$1"/certs/{authority,ca}; do
+        [[ -f $directory/audit.log ]] || continue
+        echo "$directory"
+        return
+    done
 }
 
 # ---- copies of the CA
@@ -133,6 +145,27 @@ host_value() {
     [[ -e $config ]] || config=/dev/null
     cx-config get "$1" "${2:---raw}" --config "$config"
 }
+
+# is_our_ca DIR: this host trusts the CA in DIR; by root's own copy, where there is one.
+is_our_ca() {
+    local trusted
+    trusted=$(host_value cert_dir)/ca.crt
+    ! follows_settings || trusted=$(host_value data_dir)-settings/trust/ca.crt
+    cx-ca show "$trusted" --json | jq -e --argjson new "$(cx-ca show "$1/ca.crt" --json)" \
+        'any(.items[]; .fingerprint_sha256 == $new.items[0].fingerprint_sha256)' >/dev/null
+}
+
+# need_own_kit KIT_DIR: ends the script unless the kit has the CA that this host trusts.
+need_own_kit() {
+    [[ -f $1/ca/ca.key ]] || give_up invalid "this kit has no CA" "use a kit that was made on the host of the CA"
+    is_our_ca "$1/ca" || give_up invalid "the kit has another CA than this cluster" "use the newest kit of this cluster"
+}
+
+# can_serve_encrypted_key: true when cx-ca serve will get a passphrase on this host. $serve_hint says how it gets one.
+can_serve_encrypted_key() {
+    [[ ${CX_CA_SERVE-} == *--passphrase-file* ]] || grep -qs '^CX_CA_SERVE=.*--passphrase-file' /etc/default/cx
+}
+export -n serve_hint='write CX_CA_SERVE="--passphrase-file FILE" to /etc/default/cx, with a file that caxton-ca can read'
 
 # new_ca_directory: prints ca_dir if the configuration sets it, else the directory beside cert_dir. The tools would also accept
 # one within cert_dir, but the node's user can make that.
@@ -297,4 +330,13 @@ announce_ca() {
     done
     : >"$scratch/reason"
     detail=$(printf '%s\n' "${results[@]}" | jq -sc --arg url "$url" '{$url, nodes: .}')
+}
+
+# back_up_ca: a step. The backups of this host don't have the CA yet.
+back_up_ca() {
+    if ! has_backup_jobs; then
+        outcome=skipped
+    elif ! is_planned; then
+        start_job cx-backup
+    fi
 }

@@ -20,7 +20,7 @@ set_ca_options() {
 need_ca_key() {
     [[ -e ${ca[1]}/ca.key ]] || need_host "security ${0##*/}" "the CA"
     [[ -e ${ca[1]}/ca.key ]] || give_up not_found "the CA's key is not on this host: there is no ${ca[1]}/ca.key" \
-        "run this on the host of the CA, or name its directory: --ca-dir. If that host is lost, move the CA first: see disaster-recovery.md"
+        "run this on the host of the CA, or name its directory: --ca-dir. If that host is lost: caxton recover --help"
 }
 
 # start_ca_server: runs `cx-ca serve` at --listen, by default port 8443 of this host's node, until stop_ca_server.

@@ -102,6 +102,9 @@ END
 
     on 2 env CX_CERT_DIR="$PWD/bob" caxton security move-ca --kit "$PWD/kit.age" --passphrase-file "$PWD/passphrase"
     assert_equal "$(keys)" c/node-2/ca/ca.key
+    # A tool such as Ansible runs the first host's bootstrap again.
+    on 1 caxton bootstrap --seeds "$CX_NETWORK.11:7946,$CX_NETWORK.12:7946" --advertise-addr "$CX_NETWORK.11:7946"
+    assert_equal "$(keys)" c/node-2/ca/ca.key
     wait_until 10 eval '! openssl x509 -in carol/operator.crt -checkend 0'
     CX_CONFIG=$PWD/carol/config.yaml cx-node status --all
 }

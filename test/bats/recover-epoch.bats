@@ -209,7 +209,9 @@ has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
 @test "the survivor of two takes over, and the lost host gets no lock when it is switched on again" {
     start_cluster 2
     lose_one_of_two 2
+    sed -i 's/^ca_url: \(.*\)/ca_url: "\1" # ours/' c/node-1/etc/config.yaml
     has_taken_over
+    grep -q '# ours' c/node-1/etc/config.yaml
     switch_on_again
 }
 
@@ -236,7 +238,7 @@ has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
 }
 
 # bats test_tags=long
-@test "the survivor takes over the CA too, and shuts out a certificate that is newer than the kit" {
+@test "the survivor takes over the CA too, and shuts out a certificate that is newer than the kit and the backup" {
     start_cluster 2
     on 1 cx-backup keygen
     mkdir settings/policies
@@ -244,9 +246,10 @@ has_one_agent() { (($(pgrep -fc "^jq --arg test $PWD ") == 1)); }
     on 1 cx-config apply settings
     (umask 077 && echo 'a long passphrase' >passphrase)
     on 1 cx-backup kit --output kit --passphrase-file passphrase --timeout 3s
+    on 1 cx-backup run
     on 1 cx-ca issue --node-id node-1 --san "IP:$CX_NETWORK.11" --output c/node-1/certs --force
     local-cluster restart 1
-    on 1 cx-backup run
+    on 1 cx-backup records
     wait_until 20 locks_on 1
     jq -n --arg test "$PWD" '{id: "placed", placement: "any", command: ["jq", "--arg", "test", $test, "."]}' | on 1 cx-agents deploy -
 
