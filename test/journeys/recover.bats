@@ -248,23 +248,31 @@ was_paged_for() {
     jq -se --arg node "$1" 'any(.[]; .body | tostring | contains("nginx") and contains($node) and (test("resolved"; "i") | not))' "$HOOKED/received"
 }
 
+no_service_is_down() {
+    at "$1" 'sudo cx-health alerts --json' | jq -e 'all(.alerts[]; .name != "service_down")'
+}
+
+# An alert that still fires from the time of the loss would not be sent again.
+assert_pages() {
+    wait_until 120 no_service_is_down "$1"
+    : >"$HOOKED/received"
+    at "$1" 'sudo systemctl stop nginx'
+    wait_until 60 was_paged_for "$1"
+    at "$1" 'sudo systemctl start nginx'
+}
+
 # assert_works NODE…: the recovered hosts have their data, page, back up and renew, and the cluster lets a new host in.
 assert_works() {
     local node
     for node; do
         assert_data_is_back "$node"
-    done
-    : >"$HOOKED/received"
-    at "$1" 'sudo systemctl stop nginx'
-    for node; do
         assert_backs_up "$node"
     done
     for node in node-{1,2,3}; do
         assert_renews "$node"
     done
     assert_host_joins
-    wait_until 120 was_paged_for "$1"
-    at "$1" 'sudo systemctl start nginx'
+    assert_pages "$1"
 }
 
 # ---- the journey
@@ -316,6 +324,7 @@ before_loss() {
     assert_works node-1
 }
 
+# bats test_tags=long
 @test "recover: one command replaces an ordinary host" {
     before_loss node-2
     lose node-2
