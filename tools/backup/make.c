@@ -20,22 +20,10 @@ enum { AUTO_FULL_MS = 24 * 60 * 60 * 1000, ROOTS_MAX = 6, REMARKS_MAX = 10, REMA
  * that only make sense while a process runs, and files that must never go back in time (which
  * messages are done, which leases the node granted, who belongs to the cluster). */
 static const char *const not_agent_state[] = {
-    "registry.db",
-    "registry.db-*",
-    "queues.db",
-    "queues.db-*",
-    ".cx-backup",
-    ".cx-restore.*",
-    "..cx-restore.*",
-    "backup.json",
-    "drill.json",
-    "node.lock",
-    "lost+found",
-    ".backup.json.cxtmp-*",
-    ".*.cxtmp-*",
-    "starts.*",
-    "leases.*",
-    "gossip.state",
+    "registry.db", "registry.db-*", "queues.db",      "queues.db-*",
+    ".cx-backup",  ".cx-restore.*", "..cx-restore.*", "backup.json",
+    "drill.json",  "node.lock",     "lost+found",     ".backup.json.cxtmp-*",
+    ".*.cxtmp-*",  "starts.*",      "leases.*",       "gossip.state",
     NULL,
 };
 
