@@ -19,7 +19,8 @@ static void entries_free(struct entries *entries)
 }
 
 /* A certificate stays on the list for CX_CRL_KEEP_MS after its end, since renewal of expired ones asks the list, and as long
- * after its revocation. An operator's stays for good: nodes check what it signed (pki/order.h), which outlives it.
+ * after its revocation. An operator's stays for good: nodes check what it signed (pki/order.h), which outlives it. So does
+ * a node's, unless it was only replaced: the proof that it signed for its backups (backup/records.h) never expires.
  * So does one that only the audit log describes: that may come from a backup, and lie about its kind and its end. */
 static bool read_entries(ca_store *store, struct entries *entries, cx_err *err)
 {
@@ -32,6 +33,7 @@ static bool read_entries(ca_store *store, struct entries *entries, cx_err *err)
                        "LEFT JOIN issued i ON i.serial = r.serial "
                        "WHERE i.certificate_pem IS NULL "
                        "OR max(i.not_after_ms, r.revoked_at_ms + 1000) >= ? "
+                       "OR (i.uri LIKE 'spiffe://%/node/%' AND r.reason != 'superseded') "
                        "OR i.uri LIKE 'spiffe://%/operator/%' ORDER BY r.serial",
                        &statement, err))
         return false;
