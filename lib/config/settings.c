@@ -13,7 +13,6 @@
 
 #include "base/io.h"
 #include "base/time.h"
-#include "config/policy.h"
 #include "config/workstation.h"
 
 enum { READ_SIZE = 64 * 1024 };
@@ -234,30 +233,12 @@ json_t *cx_settings_recovery(const cx_config *config)
 
 char *cx_settings_destination(const char *dest)
 {
-    const char *option = strstr(dest, "&credentials_file=");
+    const char *option =
+        strstr(dest, "&credentials_file=") ?: strstr(dest, "?credentials_file=") ?: strchr(dest, 0);
+    const char *rest = option[0] != '\0' ? strchr(option + 1, '&') : NULL;
 
-    return cx_strndup(dest, option != NULL ? (size_t)(option - dest) : strlen(dest));
-}
-
-json_t *cx_settings_destinations(const cx_config *config)
-{
-    CX_AUTO(cx_free) char *own = cx_policy_own_file("backup", config);
-    CX_AUTO(cx_json_free) json_t *policy = NULL;
-    json_t *texts, *destination;
-    cx_err ignored;
-    size_t at;
-
-    if (own != NULL && !cx_policy_load("backup", NULL, config, &policy, &ignored))
-        return NULL;
-    texts = json_array();
-    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
-                        destination) {
-        CX_AUTO(cx_free)
-        char *text = cx_settings_destination(cx_json_text_or_empty(destination, "dest"));
-
-        json_array_append_new(texts, cx_json_text(text));
-    }
-    return texts;
+    return rest == NULL ? cx_strndup(dest, (size_t)(option - dest))
+                        : cx_format("%.*s%s", (int)(option - dest) + 1, dest, rest + 1);
 }
 
 cx_settings_rank cx_settings_rank_of(const json_t *manifest)

@@ -181,6 +181,18 @@ by_hand() {
     run -0 cx-backup kit open kit.age --passphrase-file passphrase --output 'a b&c'
     run -0 cx-backup list --repo "$(jq -r '.repos[0]' <<<"$output")" --node-id node-2
     assert_json '.backups | length' 1
+
+    # The check `recoverable` learns that the bucket has another key.
+    kit_has_keys() { on 2 cx-node status | jq -e "[.. | .has_storage_keys? | booleans] == [$1]"; }
+    wait_until 20 kit_has_keys true
+    printf '%s\n' '[default]' 'aws_access_key_id = newer' 'aws_secret_access_key = newer' | tee s3/credentials >team/secrets/s3
+    on 1 cx-config apply team >/dev/null
+    wait_until 20 kit_has_keys false
+
+    # credentials_file may stand anywhere in a destination.
+    run -0 --separate-stderr kit kit.age --repo "s3://backups/a?credentials_file=$PWD/s3/credentials&endpoint=http://$address"
+    assert_json '.destinations[1]' "s3://backups/a?endpoint=http://$address"
+    wait_until 20 kit_has_keys true
 }
 
 # bats test_tags=long

@@ -140,6 +140,24 @@ has_version() {
     run -1 is_intact "$first"
 }
 
+# bats test_tags=long
+@test "a copy of the backups is enough for a recovery" {
+    on 2 cx-backup copy --to "$BATS_TEST_TMPDIR/copy" --quiet
+    run -0 survey --repo "$BATS_TEST_TMPDIR/copy"
+    assert_json '[.hosts[].backups[].opens, (.settings | length > 0)]' '[true,true]'
+}
+
+# bats test_tags=long
+@test "a backup of one component does not displace the node's whole backup" {
+    need faketime
+    copy_storage
+    local whole
+    whole=$(ls "$copy/local/node-2/backups")
+    on 2 faketime -f +1m cx-backup create --repo "$copy" --component agent_state --cache-dir "$BATS_TEST_TMPDIR/cache" --quiet
+    run -0 survey --repo "$copy"
+    assert_json '.hosts[1].backups[0].id' "$whole"
+}
+
 # copy_host: node-2's certificate and keys as a host in $home, with a storage of its own.
 copy_host() {
     home=$BATS_TEST_TMPDIR/host
@@ -226,7 +244,27 @@ move_to() {
     run -0 on 2 cx-backup create --quiet
     touch -d '2 seconds' "$STORAGE/local/node-2/backups/$(jq -r .id <<<"$output")"/*
     run -0 survey
-    assert_json '.hosts[1] | [.revoked, .backups[0].id, .backups[0].skipped[0].reason]' \
-        "[true,\"$before\",\"it arrived after the host's certificate was revoked\"]"
+    assert_json '.hosts[1] | [.revoked, .backups[0].id, (.backups[0].skipped[0].reason | contains("was revoked"))]' \
+        "[true,\"$before\",true]"
     openssl crl -in "$(jq -r '.crls[0]' <<<"$output")" -noout -text | grep -qi "$(jq -r '.hosts[1].serials[0]' <<<"$output")"
+
+    # In a copy of the storage, all has arrived too late. The reason has the key that helps.
+    copy_storage
+    find "$copy" -exec touch -d '5 seconds' {} +
+    run -0 survey --repo "$copy"
+    assert_json '.hosts[1].backups[0].opens' false
+    jq -r '.hosts[1].backups[0].reason | split(" ")[-1]' <<<"$output" >"$copy.pub"
+    run -0 survey --repo "$copy" --node-id node-2 --trusted-key "$copy.pub"
+    assert_json '.hosts[1].backups[0].opens' true
+}
+
+# bats test_tags=long
+@test "the CA's list keeps a lost host for good, since its proofs never expire" {
+    need faketime
+    local ca=$BATS_TEST_TMPDIR/ca
+    cx-ca init --ca-dir "$ca" --cluster local
+    cx-ca issue --ca-dir "$ca" --node-id lost --output "$ca-lost"
+    cx-ca revoke --ca-dir "$ca" --node-id lost --reason cessation_of_operation
+    faketime -f +800d cx-ca crl --ca-dir "$ca"
+    openssl crl -in "$ca/crl.pem" -noout -text | grep -q 'Cessation'
 }

@@ -92,6 +92,7 @@ static void every_reason_is_named_and_only_a_host_without_one_is_ok(void **state
         {FACTS("'kit':{'of_cluster':false,'recipients':['old']}"), "{}", "['not_for_kit']",
          "informational"},
         {FACTS("'kit':{'has_ca':false}"), "{}", "['old_kit']", NULL},
+        {FACTS("'kit':{'has_storage_keys':false}"), "{}", "['old_kit']", NULL},
         {FACTS("'destinations':[{'repo':'far','in_kit':false}]"), "{}", "['old_kit']", NULL},
         {FACTS("'unstored':'the newest settings'"), "{}", "['records']", NULL},
         {FACTS("'pending':['service shop']"), "{}", "['recovering']", NULL},

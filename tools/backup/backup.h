@@ -217,6 +217,8 @@ typedef struct backup_job {
 CX_MUST_CHECK bool backup_make(const cx_run *run, const cx_config *config,
                                const backup_repos *repos, const backup_keys *keys,
                                const backup_job *job, json_t **document, cx_err *err);
+/* The components without which a backup can't bring the node back; NULL ends the list. */
+extern const char *const backup_needed_components[];
 /* The "copies" of a note, with this backup at each destination that got it: {DEST:{"at","on_this_host","recipients","lacks"}}.
  * left_out is as in config/named_files.h. New reference. */
 json_t *backup_add_copies(const json_t *note, const cx_create_spec *spec, const cx_created *created,

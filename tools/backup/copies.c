@@ -75,17 +75,18 @@ static bool is_on_this_host(const cx_dest *dest)
 }
 
 /* A recovery makes new certificates, and a policy may do without the waiting messages. */
+const char *const backup_needed_components[] = {"configuration", "agent_registry", "agent_state",
+                                                NULL};
+
 static void add_lacking_components(const cx_created *created, json_t *lacks)
 {
-    static const char *const needed[] = {"configuration", "agent_registry", "agent_state"};
-
-    for (size_t i = 0; i < CX_COUNT(needed); i++) {
+    for (const char *const *needed = backup_needed_components; *needed != NULL; needed++) {
         bool is_there = false;
 
         for (size_t j = 0; j < created->component_count; j++)
-            is_there = is_there || strcmp(created->components[j].name, needed[i]) == 0;
+            is_there = is_there || strcmp(created->components[j].name, *needed) == 0;
         if (!is_there)
-            json_array_append_new(lacks, json_sprintf("the component %s", needed[i]));
+            json_array_append_new(lacks, json_sprintf("the component %s", *needed));
     }
 }
 

@@ -5,6 +5,7 @@
 #include "base/interrupt.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "records.h"
 #include "repo/lock.h"
 
 struct copy_options {
@@ -207,6 +208,8 @@ static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)
         json_array_append_new(copied, json_string(ids.items[i]));
     }
     cx_progress_end(&copying.progress, cx_now_ms());
+    if (!run->dry_run && !record_copy_all(copying.from, copying.to, err))
+        return cx_wrap(err, "copy the records for a recovery");
     json_object_set_new(document, "changed",
                         json_boolean(json_array_size(copied) > 0 && !run->dry_run));
     json_object_set_new(document, "stored_bytes", json_integer(copying.stored_bytes));
@@ -221,7 +224,8 @@ const cx_command backup_copy = {
     .summary = "copy backups unchanged to another destination",
     .description =
         "Nothing is decrypted or encrypted again, so no identity is needed. Signatures and digests "
-        "are checked while copying. What the destination has already is not copied again.",
+        "are checked while copying. What the destination has already is not copied again. "
+        "The records that caxton recover needs are copied, too.",
     .options = options,
     .options_size = sizeof(struct copy_options),
     .changes = true,

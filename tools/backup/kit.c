@@ -208,11 +208,10 @@ static bool add_files(struct kit *kit, const char *output, cx_err *err)
             .mtime_seconds = walked->identity.mtime.tv_sec,
         };
 
-        if (walked->kind == CX_TAR_FILE ? !add_file(kit, &walk, walked, scratch, &entry, err)
-                                        : false)
-            return false;
         if (walked->kind != CX_TAR_FILE)
             cx_tar_add_header(&entry, &kit->stream);
+        else if (!add_file(kit, &walk, walked, scratch, &entry, err))
+            return false;
     }
     return true;
 }

@@ -58,6 +58,7 @@ typedef struct kit_cluster {
     char *recipient;
     char *ca; /* fingerprint */
     cx_list destinations, repos;
+    cx_list storage_keys; /* record_digest of each access key id */
     bool lacks_credentials;
     kit_content secrets; /* files of the kit that the host does not have */
 } kit_cluster;

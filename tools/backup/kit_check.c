@@ -1,10 +1,6 @@
 /* kit check: whether a recovery kit is intact, and opens the real backups of each host. */
-#include <glob.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "backup.h"
 #include "base/io.h"
@@ -13,8 +9,6 @@
 #include "survey.h"
 
 enum { POLL_MS = 1000 };
-
-#define SCRATCH "/dev/shm/cx-kit."
 
 struct check_options {
     const char *passphrase_file;
@@ -147,45 +141,6 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
     return cx_emit(run, document, err);
 }
 
-bool kit_scratch_open(kit_scratch *scratch, cx_err *err)
-{
-    char path[] = SCRATCH "XXXXXX";
-    glob_t found = {0};
-
-    glob(SCRATCH "??????", 0, NULL, &found);
-    for (size_t i = 0; i < found.gl_pathc; i++) {
-        CX_AUTO(kit_scratch_close) kit_scratch left = {0};
-        CX_AUTO(cx_free) char *lock = cx_path_join(found.gl_pathv[i], "lock");
-        struct stat about;
-
-        if (lstat(found.gl_pathv[i], &about) == 0 && S_ISDIR(about.st_mode) &&
-            about.st_uid == geteuid() && cx_exists(lock) && cx_lock(lock, &left.lock, err))
-            left.path = cx_strdup(found.gl_pathv[i]);
-    }
-    globfree(&found);
-    if (mkdtemp(path) == NULL)
-        return cx_fail_errno(err, "make %s", path);
-
-    /* The lock gets its name when it is held, or another run could take this directory for a leftover. */
-    CX_AUTO(cx_free) char *new_lock = cx_path_join(path, "new-lock");
-    CX_AUTO(cx_free) char *lock = cx_path_join(path, "lock");
-
-    *scratch = (kit_scratch){.path = cx_strdup(path), .lock = -1};
-    return cx_lock(new_lock, &scratch->lock, err) &&
-           (rename(new_lock, lock) == 0 || cx_fail_errno(err, "rename %s", new_lock));
-}
-
-void kit_scratch_close(kit_scratch *scratch)
-{
-    cx_err ignored;
-
-    if (scratch->path == NULL)
-        return;
-    (void)!cx_remove_tree(scratch->path, &ignored); /* else the next run removes it */
-    cx_fd_close(&scratch->lock);
-    cx_free(&scratch->path);
-}
-
 /* 0.2.0 and older sealed any identity, without a try. */
 bool kit_check_identity(const kit_content *kit, cx_err *err)
 {
@@ -214,7 +169,6 @@ bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
     CX_AUTO(kit_scratch_close) kit_scratch scratch = {0};
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
     CX_AUTO(cx_list_free) cx_list known_repos = {0};
-    CX_AUTO(cx_list_free) cx_list known_keys = {0};
     int64_t deadline_ms = cx_now_ms() + wait_ms;
 
     if (!read_identities(kit, &identities, err))
@@ -225,23 +179,14 @@ bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
                                                 cx_json_text(err->message), "hosts")) == 0;
 
     CX_AUTO(cx_free) char *directory = cx_path_join(scratch.path, "kit");
-    CX_AUTO(cx_free) char *ca_file = cx_path_join(directory, "ca/ca.crt");
-    CX_AUTO(cx_free) char *crl_file = cx_path_join(directory, "ca/crl.pem");
     const backup_survey_spec spec = {
-        .cluster = cx_json_text_or_empty(kit->inventory, "cluster"),
+        .kit_dir = directory,
         .repos = repos != NULL && repos->count > 0 ? repos : &known_repos,
         .identities = identities,
-        .ca_file = ca_file,
-        .crl_file = crl_file,
-        .known_keys = &known_keys,
     };
 
     if (!unpack_for_survey(kit, directory, err) || !kit_repos(directory, &known_repos, err))
         return false;
-    if (kit_find(kit, backup_trusted_file) != NULL) {
-        cx_list_add(&known_keys, cx_json_text_or_empty(kit->inventory, "node_id"));
-        cx_list_take(&known_keys, cx_path_join(directory, backup_trusted_file));
-    }
     for (int tries = 0; try_backups(&spec, document) && cx_now_ms() + POLL_MS < deadline_ms;
          tries++) {
         if (tries == 0)

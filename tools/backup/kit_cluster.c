@@ -11,6 +11,7 @@
 #include "config/settings.h"
 #include "kit.h"
 #include "pki/cert.h"
+#include "records.h"
 #include "repo/store/s3.h"
 #include "seal/age.h"
 
@@ -51,7 +52,7 @@ static bool find_place(const cx_config *config, const char *dest, cx_s3_place *p
 
     if (cx_s3_place_parse(dest, place, err))
         return true;
-    for (size_t i = 0; i < CX_COUNT(files) && strstr(dest, KIT_CREDENTIALS) == NULL; i++) {
+    for (size_t i = 0; i < CX_COUNT(files) && place->credentials_file == NULL; i++) {
         CX_AUTO(kit_wipe) cx_buffer text = {0};
 
         if (place->endpoint != NULL && cx_read_file(files[i], OUTPUT_MAX, &text, &ignored) &&
@@ -95,6 +96,7 @@ static void add_destination(const cx_run *run, const cx_config *config, const ch
                 cx_remark(run, "the keys of %s expire: keep lasting ones with the kit", canonical);
             }
             cx_buffer_addf(&repo, KIT_CREDENTIALS "%s", name);
+            cx_list_take(&cluster->storage_keys, record_digest(cx_bytes_of(place.access_key)));
         } else {
             cluster->lacks_credentials = true;
             cx_remark(run, "the kit lacks the keys of %s: %s", canonical, reason.message);
@@ -142,6 +144,8 @@ static bool add_recipient(const cx_run *run, const kit_cluster *cluster, const c
     cx_list_take(&argv, cx_format("--ca=%s", cluster->ca));
     for (size_t i = 0; i < cluster->destinations.count; i++)
         cx_list_take(&argv, cx_format("--destination=%s", cluster->destinations.items[i]));
+    for (size_t i = 0; i < cluster->storage_keys.count; i++)
+        cx_list_take(&argv, cx_format("--storage-key=%s", cluster->storage_keys.items[i]));
     if (cluster->retires_old)
         cx_list_add(&argv, "--retire-old");
     return run_tool(run, &argv, certificate, err);
@@ -153,6 +157,7 @@ void kit_cluster_free(kit_cluster *cluster)
     cx_free(&cluster->ca);
     cx_list_free(&cluster->destinations);
     cx_list_free(&cluster->repos);
+    cx_list_free(&cluster->storage_keys);
     kit_content_free(&cluster->secrets);
 }
 

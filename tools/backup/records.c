@@ -18,6 +18,7 @@
 #include "config/settings.h"
 #include "pki/crl.h"
 #include "pki/order.h"
+#include "repo/store/s3.h"
 
 enum { PATIENCE_MS = 8000, CHILD_MS = 60 * 1000, RECHECK_MS = 60 * 60 * 1000 };
 enum { WANTED_MAX = 6, KEPT = 10, NOTE_MAX = 256 * 1024 };
@@ -51,7 +52,6 @@ struct records {
     json_t *earlier;  /* the note of the last run; NULL: none */
     json_t *problems; /* {KIND: why its record can't be made} */
     char *settings_id;
-    int64_t crl_number;
     bool has_ca, dry_run, changed;
 };
 
@@ -112,8 +112,6 @@ static bool add_crl(struct records *records, const char *path, cx_err *err)
     if (!cx_read_file(path, CX_CERTS_BYTES_MAX, &pem, err) ||
         !cx_crl_from_pem(cx_buffer_bytes(&pem), path, &crl, err))
         return false;
-    if (cx_crl_number(crl) > records->crl_number)
-        records->crl_number = cx_crl_number(crl);
     add_wanted(records, "crl", "", cx_buffer_bytes(&pem), "pem", cx_buffer_bytes(&pem));
     return true;
 }
@@ -328,21 +326,46 @@ static bool is_noted(const json_t *note, const char *digest)
            llabs(cx_wall_ms() - at_ms) < RECHECK_MS;
 }
 
+/* Whether the newest kit has the key with which this host reaches a bucket. Only the files that a kit is made from count: another
+ * host may have a key of its own. */
+static bool kit_has_key(const cx_config *config, const char *dest, bool has_ca)
+{
+    CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
+    CX_AUTO(cx_free) char *settings = cx_settings_path(config, ".");
+    CX_AUTO(cx_s3_place_free) cx_s3_place place = {0};
+    const json_t *keys =
+        json_object_get(json_array_get(kits, json_array_size(kits) - 1), "storage_keys");
+    cx_err ignored;
+
+    if (keys == NULL || strncmp(dest, "s3://", strlen("s3://")) != 0 ||
+        !cx_s3_place_parse(dest, &place, &ignored) || place.credentials_file == NULL ||
+        !(has_ca || cx_path_is_within(place.credentials_file, settings)))
+        return true;
+
+    CX_AUTO(cx_free) char *digest = record_digest(cx_bytes_of(place.access_key));
+
+    for (size_t i = 0; i < json_array_size(keys); i++)
+        if (strcmp(json_string_value(json_array_get(keys, i)) ?: "", digest) == 0)
+            return true;
+    return false;
+}
+
 static json_t *store_everywhere(const cx_config *config, const cx_list *dests, const char *digest,
                                 struct records *records)
 {
     json_t *results = json_array(), *reason = NULL;
+    bool kit_has_keys = true;
 
     for (size_t i = 0; i < dests->count; i++) {
         json_array_append_new(results, store_at(config, dests->items[i], records));
         if (reason == NULL)
             reason = json_object_get(json_array_get(results, i), "reason");
+        kit_has_keys &= kit_has_key(config, dests->items[i], records->has_ca);
     }
-    return json_pack("{s:i, s:o, s:b, s:O*, s:s?, s:o, s:b, s:s, s:o}", "format", 1, "at",
+    return json_pack("{s:i, s:o, s:b, s:O*, s:s?, s:b, s:b, s:s, s:o}", "format", 1, "at",
                      cx_json_time(cx_wall_ms()), "ok", reason == NULL, "reason", reason,
-                     "settings_id", records->settings_id, "crl_number",
-                     records->crl_number < 0 ? json_null() : json_integer(records->crl_number),
-                     "has_ca", records->has_ca, "digest", digest, "destinations", results);
+                     "settings_id", records->settings_id, "kit_has_keys", kit_has_keys, "has_ca",
+                     records->has_ca, "digest", digest, "destinations", results);
 }
 
 static bool records_run(cx_run *run, const void *parsed, cx_err *err)
@@ -350,7 +373,7 @@ static bool records_run(cx_run *run, const void *parsed, cx_err *err)
     const struct records_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(free_records)
-    struct records records = {.problems = json_object(), .crl_number = -1, .dry_run = run->dry_run};
+    struct records records = {.problems = json_object(), .dry_run = run->dry_run};
     CX_AUTO(cx_list_free) cx_list own = {0};
     const cx_list *dests = option->repos.count > 0 ? &option->repos : &own;
     cx_err ignored;

@@ -1,4 +1,4 @@
-/* Reads records from the storage: a part of records.h. */
+/* Reads and copies the records in a storage: a part of records.h. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -6,15 +6,16 @@
 #include "base/time.h"
 #include "pki/order.h"
 #include "records.h"
+#include "repo/content.h"
 
-enum { RECORDS_MAX = 100000, DIGEST_BYTES = 8 };
+enum { RECORDS_MAX = 100000 };
 
 char *record_digest(cx_bytes bytes)
 {
     uint8_t digest[CX_SHA256_SIZE];
 
     cx_sha256(bytes, digest);
-    return cx_hex((cx_bytes){digest, DIGEST_BYTES});
+    return cx_hex((cx_bytes){digest, RECORD_DIGEST_LENGTH / 2});
 }
 
 static bool add_record(const cx_object *object, void *arg, cx_err *err)
@@ -73,6 +74,30 @@ bool record_read(cx_repo *repo, const char *name, size_t size_max, cx_buffer *by
     digest = record_digest(cx_buffer_bytes(bytes));
     return strncmp(dash + 1, digest, strlen(digest)) == 0 ||
            cx_fail(err, CX_CORRUPT, "%s is damaged", key);
+}
+
+bool record_copy_all(cx_repo *from, cx_repo *to, cx_err *err)
+{
+    CX_AUTO(record_list_free) record_list records = {0}, copied = {0};
+
+    if (!record_list_read(from, &records, err) || !record_list_read(to, &copied, err))
+        return false;
+    for (size_t i = records.count; i-- > 0;) {
+        const char *name = records.items[i].name;
+        CX_AUTO(cx_free) char *key = cx_repo_key(to, "recovery/%s", name);
+        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+        bool is_there = false;
+
+        for (size_t j = 0; j < copied.count && !is_there; j++)
+            is_there = strcmp(copied.items[j].name, name) == 0;
+        if (is_there)
+            continue;
+        if (record_read(from, name, RECORD_SETTINGS_MAX, &bytes, err)
+                ? !cx_dest_put(to->dest, key, cx_buffer_bytes(&bytes), CX_PUT_REPLACE, err)
+                : !cx_content_is_damage(err))
+            return false;
+    }
+    return true;
 }
 
 static bool check_address(const char *text, uint16_t default_port, cx_err *err)

@@ -8,6 +8,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "config/settings.h"
+#include "kit.h"
 #include "pki/crl.h"
 #include "records.h"
 #include "repo/content.h"
@@ -18,6 +19,7 @@ enum {
     PACKAGES_MAX = 16, /* of a host at one destination; it keeps fewer */
     SKIPPED_MAX = 10,
     SECOND_MS = 1000, /* a revocation list has whole seconds */
+    PARTIAL_BEHIND_MS = 7 * 86400 * 1000,
 };
 
 struct proof {
@@ -34,12 +36,15 @@ struct host {
 
 struct survey {
     const backup_survey_spec *spec;
+    json_t *inventory; /* the kit's */
+    const char *cluster;
     STACK_OF(X509) * authorities; /* NULL: the kit has no CA */
     cx_trust *trust;
     struct host *hosts;
     size_t host_count;
     backup_repos repos; /* each node at each destination */
     json_t *revoked;    /* {SERIAL: ms} */
+    json_t *taken;      /* {NAME: true}: all hosts store the same lists and packages */
     json_t *crls, *settings, *unreachable;
     cx_list clusters; /* that the storage has */
     bool has_trace;   /* something is signed by this CA or by a known key */
@@ -58,16 +63,18 @@ static void free_survey(struct survey *survey)
     cx_trust_close(&survey->trust);
     backup_close_repos(&survey->repos);
     cx_json_free(&survey->revoked);
+    cx_json_free(&survey->taken);
+    cx_json_free(&survey->inventory);
     cx_list_free(&survey->clusters);
 }
 
 static void note_unreachable(struct survey *survey, const char *name, const cx_err *err)
 {
-    size_t count = json_array_size(survey->unreachable);
+    const json_t *known;
+    size_t at;
 
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(cx_json_text_or_empty(json_array_get(survey->unreachable, i), "repo"), name) ==
-            0)
+    json_array_foreach (survey->unreachable, at, known)
+        if (strcmp(cx_json_text_or_empty(known, "repo"), name) == 0)
             return;
     json_array_append_new(survey->unreachable, json_pack("{s:o, s:o}", "repo", cx_json_text(name),
                                                          "reason", cx_json_text(err->message)));
@@ -164,11 +171,46 @@ static bool fetch_record(struct survey *survey, cx_repo *repo, const record_entr
     return err.code == CX_IO;
 }
 
+/* Anybody can encrypt for the kit, so only the directories of real hosts may fill the output. */
+static bool read_packages(struct survey *survey, cx_repo *repo, const record_list *records,
+                          cx_err *err)
+{
+    for (size_t i = 0, count = 0; i < records->count && count < PACKAGES_MAX; i++) {
+        const record_entry *record = &records->items[i];
+        CX_AUTO(cx_free)
+        char *name = cx_strndup(record->name, strlen("settings-") + RECORD_DIGEST_LENGTH);
+        CX_AUTO(cx_buffer_free) cx_buffer sealed = {0}, text = {0};
+        CX_AUTO(cx_json_free) json_t *package = NULL;
+        cx_err refusal;
+
+        if (!record_has_prefix(record, "settings-") || json_object_get(survey->taken, name) != NULL)
+            continue;
+        if (!fetch_record(survey, repo, record, RECORD_SETTINGS_MAX, &sealed))
+            return true;
+        if (!cx_age_open(survey->spec->identities, cx_buffer_bytes(&sealed), RECORD_SETTINGS_MAX,
+                         &text, &refusal) ||
+            !cx_json_parse(cx_buffer_bytes(&text), RECORD_SETTINGS_MAX, "package", &package,
+                           &refusal) ||
+            !json_is_object(json_object_get(package, "order")))
+            continue;
+
+        /* By its content: under a false name, a package could hide another one. */
+        CX_AUTO(cx_free) char *subject = record_digest(cx_buffer_bytes(&text));
+        CX_AUTO(cx_free) char *true_name = cx_format("settings-%s", subject);
+
+        json_object_set_new(survey->taken, true_name, json_true());
+        count++;
+        if (!save_file(survey, "settings", "json", cx_buffer_bytes(&text), survey->settings, NULL,
+                       err))
+            return false;
+    }
+    return true;
+}
+
 static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
 {
     CX_AUTO(record_list_free) record_list records = {0};
     struct host *host = find_host(survey, repo->node_id);
-    size_t package_count = 0;
     cx_err refusal;
 
     if (!record_list_read(repo, &records, &refusal))
@@ -179,41 +221,24 @@ static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
         struct proof proof = {.arrived_ms = record->arrived_ms, .until_ms = INT64_MAX};
         bool is_crl = record_has_prefix(record, "crl-");
 
-        if (!is_crl && !record_has_prefix(record, "proof-"))
+        if ((!is_crl && !record_has_prefix(record, "proof-")) ||
+            json_object_get(survey->taken, record->name) != NULL)
             continue;
         if (!fetch_record(survey, repo, record, is_crl ? CX_CERTS_BYTES_MAX : RECORD_PROOF_MAX,
                           &bytes))
             return true;
-        if (is_crl && bytes.size > 0 &&
-            !take_crl(survey, cx_buffer_bytes(&bytes), survey->crls, err))
-            return false;
+        if (is_crl && bytes.size > 0) {
+            json_object_set_new(survey->taken, record->name, json_true());
+            if (!take_crl(survey, cx_buffer_bytes(&bytes), survey->crls, err))
+                return false;
+        }
         if (!is_crl && record_proof_parse(cx_buffer_bytes(&bytes), survey->trust, repo->cluster,
                                           repo->node_id, &proof.record, &refusal))
             add_proof(host, proof);
     }
     survey->has_trace |= host->proof_count > 0 || json_array_size(survey->crls) > 0;
-    /* Anybody can encrypt for the kit, so only the directories of real hosts may fill the output. */
-    for (size_t i = 0; i < records.count && host->proof_count > 0 && package_count < PACKAGES_MAX;
-         i++) {
-        CX_AUTO(cx_buffer_free) cx_buffer sealed = {0}, text = {0};
-        CX_AUTO(cx_json_free) json_t *package = NULL;
-
-        if (!record_has_prefix(&records.items[i], "settings-"))
-            continue;
-        if (!fetch_record(survey, repo, &records.items[i], RECORD_SETTINGS_MAX, &sealed))
-            return true;
-        if (!cx_age_open(survey->spec->identities, cx_buffer_bytes(&sealed), RECORD_SETTINGS_MAX,
-                         &text, &refusal) ||
-            !cx_json_parse(cx_buffer_bytes(&text), RECORD_SETTINGS_MAX, "package", &package,
-                           &refusal) ||
-            !json_is_object(json_object_get(package, "order")))
-            continue;
-        package_count++;
-        if (!save_file(survey, "settings", "json", cx_buffer_bytes(&text), survey->settings, NULL,
-                       err))
-            return false;
-    }
-    return true;
+    return host->proof_count == 0 || survey->spec->output == NULL ||
+           read_packages(survey, repo, &records, err);
 }
 
 /* A list names no certificate that had expired, and a stolen disk has the key of those, too. So a revocation also ends the
@@ -249,18 +274,23 @@ static int64_t key_valid_until(const struct host *host, const cx_minisign_public
 
 static bool add_known_keys(const struct survey *survey, struct host *host, cx_err *err)
 {
-    const cx_list *known = survey->spec->known_keys;
+    const backup_survey_spec *spec = survey->spec;
+    const char *kit_node_id = cx_json_text_or_empty(survey->inventory, "node_id");
+    CX_AUTO(cx_free) char *kit_key = cx_path_join(spec->kit_dir, backup_trusted_file);
+    struct proof proof = {.until_ms = INT64_MAX};
 
-    for (size_t i = 0; known != NULL && i + 1 < known->count; i += 2) {
-        struct proof proof = {.until_ms = INT64_MAX};
-
-        if (strcmp(known->items[i], host->node_id) != 0)
-            continue;
-        if (!cx_minisign_read_public(known->items[i + 1], &proof.record.sign_key, err))
+    if (strcmp(kit_node_id, host->node_id) == 0 && cx_exists(kit_key)) {
+        if (!cx_minisign_read_public(kit_key, &proof.record.sign_key, err))
             return false;
         if (key_valid_until(host, &proof.record.sign_key) == 0) /* else its revocation counts */
             add_proof(host, proof);
     }
+    if (spec->trusted_key == NULL ||
+        strcmp(spec->trusted_node_id ?: kit_node_id, host->node_id) != 0)
+        return true;
+    if (!cx_minisign_read_public(spec->trusted_key, &proof.record.sign_key, err))
+        return false;
+    add_proof(host, proof);
     return true;
 }
 
@@ -287,8 +317,13 @@ static bool read_signed_manifest(const struct host *host, cx_repo *repo,
             *key = candidate;
             return true;
         } else {
-            return cx_fail(err, CX_PERMISSION,
-                           "it arrived after the host's certificate was revoked");
+            CX_AUTO(cx_free) char *line = cx_repo_key_line(candidate);
+
+            return cx_fail(
+                err, CX_PERMISSION,
+                "it arrived after the host's certificate was revoked. If that is because the "
+                "storage is a later copy, give --trusted-key a file with the line %s",
+                line);
         }
     }
     return false;
@@ -320,12 +355,25 @@ static bool save_key(const struct survey *survey, const cx_minisign_public *key,
     return save_file(survey, "key", "pub", cx_bytes_of(text), keys, path, err);
 }
 
-/* created_ms is never after the arrival, so a backup with a time in the future does not win for long. */
-static bool is_better(const json_t *best, int64_t created_ms, bool opens)
+/* The later backup wins. created_ms is never after the arrival, so a time in the future does not win for long. A backup of only
+ * some of the node's components counts as a week older: it was made by hand, unless there is no whole one in that week. */
+static int64_t rank_backup(const cx_stored_backup *backup, const cx_manifest *manifest)
 {
-    if (best == NULL || opens != json_is_true(json_object_get(best, "opens")))
-        return best == NULL || opens;
-    return created_ms > cx_json_int_or_zero(best, "created_ms");
+    for (size_t i = 0;
+         manifest != NULL && backup->name == NULL && backup_needed_components[i] != NULL; i++)
+        if (cx_manifest_find(manifest, backup_needed_components[i]) == NULL)
+            return backup->created_ms - PARTIAL_BEHIND_MS;
+    return backup->created_ms;
+}
+
+/* A recovery wants a backup that opens; the try of a kit wants the newest. */
+static bool is_better(const struct survey *survey, const json_t *best, int64_t rank, bool opens)
+{
+    if (best == NULL)
+        return true;
+    if (survey->spec->output != NULL && opens != json_is_true(json_object_get(best, "opens")))
+        return opens;
+    return rank > cx_json_int_or_zero(best, "rank");
 }
 
 /* found: {NAME: the best backup so far}. skipped: {NAME: the backups that did not open}. */
@@ -350,11 +398,12 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
         if (!backup->is_complete || backup->is_removed ||
             (survey->spec->at_ms != 0 && backup->created_ms > survey->spec->at_ms) ||
             (name[0] != '\0' && !cx_check_id("name", name, &why)) ||
-            !is_better(json_object_get(found, name), backup->created_ms, true))
+            !is_better(survey, json_object_get(found, name), backup->created_ms, true))
             continue;
 
         bool opens = read_signed_manifest(host, repo, backup, &manifest, &key, &why) &&
                      try_to_open(survey, repo, manifest, &why);
+        int64_t rank = rank_backup(backup, manifest);
 
         if (!opens && (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT || cx_interrupted())) {
             note_unreachable(survey, dest, &why);
@@ -365,17 +414,17 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
             return false;
 
         CX_AUTO(cx_json_free)
-        json_t *entry = json_pack(
-            "{s:s?, s:s, s:o, s:o, s:O?, s:b, s:o*, s:I}", "name", backup->name, "id", backup->id,
-            "created_at", cx_json_time(backup->created_ms), "repo", cx_json_text(repo->dest_text),
-            "trusted_key", key_file, "opens", opens, "reason",
-            opens ? NULL : cx_json_text(why.message), "created_ms", (json_int_t)backup->created_ms);
+        json_t *entry =
+            json_pack("{s:s?, s:s, s:o, s:o, s:O?, s:b, s:o*, s:I}", "name", backup->name, "id",
+                      backup->id, "created_at", cx_json_time(backup->created_ms), "repo",
+                      cx_json_text(repo->dest_text), "trusted_key", key_file, "opens", opens,
+                      "reason", opens ? NULL : cx_json_text(why.message), "rank", (json_int_t)rank);
 
         if (!opens && json_object_get(skipped, name) == NULL)
             json_object_set_new(skipped, name, json_array());
         if (!opens && json_array_size(json_object_get(skipped, name)) < SKIPPED_MAX)
             json_array_append_new(json_object_get(skipped, name), json_copy(entry));
-        if (is_better(json_object_get(found, name), backup->created_ms, opens))
+        if (is_better(survey, json_object_get(found, name), rank, opens))
             json_object_set(found, name, entry);
     }
     return true;
@@ -392,11 +441,11 @@ static json_t *backups_to_json(json_t *found, const json_t *skipped)
 
         json_array_foreach (json_object_get(skipped, name), i, other)
             if (json_is_true(json_object_get(best, "opens")) &&
-                cx_json_int_or_zero(other, "created_ms") >= cx_json_int_or_zero(best, "created_ms"))
+                cx_json_int_or_zero(other, "rank") >= cx_json_int_or_zero(best, "rank"))
                 json_array_append_new(newer,
                                       json_pack("{s:O, s:O}", "id", json_object_get(other, "id"),
                                                 "reason", json_object_get(other, "reason")));
-        json_object_del(best, "created_ms");
+        json_object_del(best, "rank");
         json_object_set_new(best, "skipped", newer);
         json_array_insert(backups, name[0] == '\0' ? 0 : json_array_size(backups), best);
     }
@@ -471,7 +520,7 @@ static int compare_names(const void *a, const void *b)
 
 static bool find_nodes(struct survey *survey, const char *text, cx_err *err)
 {
-    const char *cluster = survey->spec->cluster;
+    const char *cluster = survey->cluster;
     CX_AUTO(cx_dest_close) cx_dest *dest = NULL;
     CX_AUTO(cx_list_free) cx_list nodes = {0};
     CX_AUTO(cx_free) char *prefix = cx_format("%s/", cluster);
@@ -498,25 +547,31 @@ static bool find_nodes(struct survey *survey, const char *text, cx_err *err)
     return true;
 }
 
-static bool open_authorities(struct survey *survey, cx_err *err)
+static bool read_kit(struct survey *survey, cx_err *err)
 {
-    const backup_survey_spec *spec = survey->spec;
+    CX_AUTO(cx_free) char *inventory = cx_path_join(survey->spec->kit_dir, KIT_INVENTORY);
+    CX_AUTO(cx_free) char *ca_file = cx_path_join(survey->spec->kit_dir, "ca/ca.crt");
+    CX_AUTO(cx_free) char *crl_file = cx_path_join(survey->spec->kit_dir, "ca/crl.pem");
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
 
-    if (spec->ca_file == NULL || !cx_exists(spec->ca_file))
+    if (!cx_json_read_file(inventory, KIT_MAX, &survey->inventory, err))
+        return false;
+    survey->cluster = cx_json_text_or_empty(survey->inventory, "cluster");
+    if (!cx_check_id("cluster", survey->cluster, err))
+        return false;
+    if (!cx_exists(ca_file))
         return true;
-    return cx_certs_read(spec->ca_file, &survey->authorities, err) &&
-           cx_trust_open(spec->ca_file, NULL, spec->cluster, &survey->trust, err) &&
-           (spec->crl_file == NULL || !cx_exists(spec->crl_file) ||
-            (cx_read_file(spec->crl_file, CX_CERTS_BYTES_MAX, &pem, err) &&
-             take_crl(survey, cx_buffer_bytes(&pem), NULL, err)));
+    return cx_certs_read(ca_file, &survey->authorities, err) &&
+           cx_trust_open(ca_file, NULL, survey->cluster, &survey->trust, err) &&
+           (!cx_exists(crl_file) || (cx_read_file(crl_file, CX_CERTS_BYTES_MAX, &pem, err) &&
+                                     take_crl(survey, cx_buffer_bytes(&pem), NULL, err)));
 }
 
 static bool fail_without_trace(const struct survey *survey, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer names = {0};
     const json_t *failed = json_array_get(survey->unreachable, 0);
-    const char *cluster = survey->spec->cluster;
+    const char *cluster = survey->cluster;
 
     if (failed != NULL)
         return cx_fail(err, CX_UNAVAILABLE, "the storage can't be read: %s",
@@ -543,17 +598,19 @@ bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx
     CX_AUTO(free_survey)
     struct survey survey = {.spec = spec,
                             .revoked = json_object(),
+                            .taken = json_object(),
                             .crls = json_array(),
                             .settings = json_array(),
                             .unreachable = json_array()};
     json_t *hosts = json_array();
     CX_AUTO(cx_json_free)
-    json_t *result = json_pack("{s:o, s:o, s:o, s:o, s:o}", "cluster", cx_json_text(spec->cluster),
-                               "hosts", hosts, "settings", survey.settings, "crls", survey.crls,
-                               "unreachable", survey.unreachable);
+    json_t *result =
+        json_pack("{s:o, s:o, s:o, s:o, s:o}", "cluster", json_null(), "hosts", hosts, "settings",
+                  survey.settings, "crls", survey.crls, "unreachable", survey.unreachable);
 
-    if (!cx_check_id("cluster", spec->cluster, err) || !open_authorities(&survey, err))
+    if (!read_kit(&survey, err))
         return false;
+    json_object_set_new(result, "cluster", cx_json_text(survey.cluster));
     for (size_t i = 0; i < spec->repos->count; i++) {
         CX_AUTO(cx_free) char *name = cx_settings_destination(spec->repos->items[i]);
 

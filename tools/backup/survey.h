@@ -8,15 +8,15 @@
 #include "seal/age.h"
 
 typedef struct backup_survey_spec {
-    const char *cluster;
+    const char *kit_dir; /* of it, only kit.json, sign.pub, ca/ca.crt and ca/crl.pem are read */
     const cx_list *repos;
     const cx_age_identities *identities;
-    const char *ca_file, *crl_file; /* of the kit; each may be NULL or missing */
-    /* Keys that need no proof, as pairs of a node id and a file, such as the kit's node and its sign.pub. May be NULL. */
-    const cx_list *known_keys;
+    /* The file of a key that counts whatever proofs and lists say, and its node (NULL: the kit's). NULL: none. */
+    const char *trusted_key, *trusted_node_id;
     int64_t at_ms; /* later backups are left out; 0: none is */
-    const char
-        *output; /* an existing directory for keys, lists and packages; NULL: no file is written */
+    /* An existing directory for keys, lists and packages. NULL is for trying a kit: no file is written, and only the newest
+     * backup of each name is read. */
+    const char *output;
 } backup_survey_spec;
 
 /* The document of `cx-backup survey` (share/schemas); new reference. UNAVAILABLE: no destination answers. NOT_FOUND: those that

@@ -23,7 +23,8 @@ static const cx_option options[] = {
     {"identity", CX_TEXT(struct survey_options, identity), "FILE", NULL,
      "age identity that opens the backups; default: the kit's"},
     {"trusted-key", CX_TEXT(struct survey_options, trusted_key), "FILE", NULL,
-     "a signing key that counts without a proof, for backups of earlier releases"},
+     "a signing key that counts without a proof, and in spite of a revocation: for backups of "
+     "earlier releases, or a storage that was copied after the revocation"},
     {"node-id", CX_TEXT(struct survey_options, node_id), "ID", NULL,
      "the node of --trusted-key; default: the node that made the kit"},
     {0},
@@ -37,22 +38,17 @@ static bool survey_run(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "survey: --%s is missing",
                        option->kit_dir == NULL ? "kit-dir" : "output");
 
-    CX_AUTO(cx_free) char *inventory_file = cx_path_join(option->kit_dir, KIT_INVENTORY);
-    CX_AUTO(cx_free) char *identity = cx_path_join(option->kit_dir, backup_identity_file);
-    CX_AUTO(cx_free) char *kit_key = cx_path_join(option->kit_dir, backup_trusted_file);
-    CX_AUTO(cx_free) char *ca_file = cx_path_join(option->kit_dir, "ca/ca.crt");
-    CX_AUTO(cx_free) char *crl_file = cx_path_join(option->kit_dir, "ca/crl.pem");
-    CX_AUTO(cx_json_free) json_t *inventory = NULL, *document = NULL;
+    CX_AUTO(cx_free) char *identity = cx_path_join(option->kit_dir, KIT_IDENTITY);
+    CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
-    CX_AUTO(cx_list_free) cx_list own = {0}, known_keys = {0};
-    backup_survey_spec spec = {.repos = option->repos.count > 0 ? &option->repos : &own,
-                               .ca_file = ca_file,
-                               .crl_file = crl_file,
-                               .known_keys = &known_keys,
+    CX_AUTO(cx_list_free) cx_list own = {0};
+    backup_survey_spec spec = {.kit_dir = option->kit_dir,
+                               .repos = option->repos.count > 0 ? &option->repos : &own,
+                               .trusted_key = option->trusted_key,
+                               .trusted_node_id = option->node_id,
                                .output = option->output};
 
     if ((option->at != NULL && !cx_time_parse(option->at, &spec.at_ms, err)) ||
-        !cx_json_read_file(inventory_file, KIT_MAX, &inventory, err) ||
         !cx_age_read_identities(option->identity != NULL ? option->identity : identity, &identities,
                                 err) ||
         (spec.repos == &own && !kit_repos(option->kit_dir, &own, err)))
@@ -60,17 +56,6 @@ static bool survey_run(cx_run *run, const void *parsed, cx_err *err)
     if (spec.repos->count == 0)
         return cx_fail(err, CX_USAGE, "the kit knows no storage") ||
                cx_hint(err, "say where the backups are with --repo");
-    if (cx_exists(kit_key)) {
-        cx_list_add(&known_keys, cx_json_text_or_empty(inventory, "node_id"));
-        cx_list_add(&known_keys, kit_key);
-    }
-    if (option->trusted_key != NULL) {
-        cx_list_add(&known_keys, option->node_id != NULL
-                                     ? option->node_id
-                                     : cx_json_text_or_empty(inventory, "node_id"));
-        cx_list_add(&known_keys, option->trusted_key);
-    }
-    spec.cluster = cx_json_text_or_empty(inventory, "cluster");
     spec.identities = identities;
     return cx_make_folders(option->output, 0700, NULL, err) &&
            backup_survey_storage(&spec, &document, err) && cx_emit(run, document, err);

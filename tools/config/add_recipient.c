@@ -10,7 +10,7 @@
 
 struct recipient_options {
     const char *ca;
-    cx_list destinations;
+    cx_list destinations, storage_keys;
     bool retire_old;
 };
 
@@ -19,6 +19,8 @@ static const cx_option options[] = {
      "fingerprint of the CA's certificate in the kit"},
     {"destination", CX_LIST(struct recipient_options, destinations), "DEST", NULL,
      "a destination that the kit knows"},
+    {"storage-key", CX_LIST(struct recipient_options, storage_keys), "DIGEST", NULL,
+     "digest of an access key id in the kit"},
     {"retire-old", CX_FLAG(struct recipient_options, retire_old), NULL, NULL,
      "drop the other recipients"},
     {0},
@@ -55,9 +57,10 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_TOO_LARGE, "the settings have %d recovery recipients already",
                        CX_SETTINGS_RECOVERY_MAX);
     json_array_append_new(recovery,
-                          json_pack("{s:s, s:o, s:s, s:o}", "recipient", recipient, "made_at",
+                          json_pack("{s:s, s:o, s:s, s:o, s:o}", "recipient", recipient, "made_at",
                                     cx_json_time(cx_wall_ms()), "ca", ca, "destinations",
-                                    cx_json_texts(&option->destinations)));
+                                    cx_json_texts(&option->destinations), "storage_keys",
+                                    cx_json_texts(&option->storage_keys)));
     return settings_publish(run, &survey,
                             &(settings_change){.files = &newest.files,
                                                .message = "a new recovery kit",

@@ -200,6 +200,9 @@ static void judge_kit(struct inquiry *inquiry)
             add_reason(inquiry, "old_kit",
                        cx_format("the recovery kit does not know the destination %s: " MAKE_KIT,
                                  cx_json_text_or_empty(destination, "repo")));
+    if (json_is_false(json_object_get(kit, "has_storage_keys")))
+        add_reason(inquiry, "old_kit",
+                   cx_strdup("the recovery kit has earlier keys of the storage: " MAKE_KIT));
     if (unstored != NULL)
         add_reason(inquiry, "records",
                    cx_format("the storage lacks %s: `sudo cx-backup records`", unstored));

@@ -37,15 +37,16 @@ static bool is_signing_ca(const cx_config *config, const char *fingerprint)
 }
 
 /* A host that does not follow the settings can only have a kit of its own. newest: the cluster's kit, or NULL. */
-static json_t *describe_kit(const cx_config *config, const json_t *newest)
+static json_t *describe_kit(const cx_config *config, const json_t *newest, const json_t *records)
 {
     CX_AUTO(cx_json_free) json_t *own = NULL;
 
     if (newest != NULL)
-        return json_pack("{s:b, s:s, s:[s], s:b}", "of_cluster", true, "made_at",
+        return json_pack("{s:b, s:s, s:[s], s:b, s:O*}", "of_cluster", true, "made_at",
                          cx_json_text_or_empty(newest, "made_at"), "recipients",
                          cx_json_text_or_empty(newest, "recipient"), "has_ca",
-                         is_signing_ca(config, cx_json_text_or_empty(newest, "ca")));
+                         is_signing_ca(config, cx_json_text_or_empty(newest, "ca")),
+                         "has_storage_keys", json_object_get(records, "kit_has_keys"));
     if (!cx_settings_opted_in(config))
         own = read_note(cx_config_data(config, ".cx-backup/kit.json"));
     return own == NULL ? NULL
@@ -81,13 +82,11 @@ static json_t *list_destinations(const cx_config *config, const json_t *kit)
 }
 
 /* What `cx-backup records` has not stored yet; NULL: nothing. */
-static json_t *find_unstored(const cx_config *config)
+static json_t *find_unstored(const cx_config *config, const json_t *note)
 {
     static const char *const kinds[][2] = {{"proof", "the proof of this host's backup key"},
                                            {"crl", "the newest revocation list"},
                                            {"settings", "the newest settings"}};
-    CX_AUTO(cx_json_free)
-    json_t *note = read_note(cx_config_data(config, ".cx-backup/records.json"));
     CX_AUTO(cx_free) char *id = cx_settings_current_id(config);
     const json_t *each;
     size_t at;
@@ -126,13 +125,15 @@ json_t *node_recoverable_facts(const cx_config *config, const json_t *backup_not
 {
     CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
     CX_AUTO(cx_json_free) json_t *recovering = read_note(cx_format("%s.recovering", config->path));
+    CX_AUTO(cx_json_free)
+    json_t *records = read_note(cx_config_data(config, ".cx-backup/records.json"));
     CX_AUTO(cx_free) char *identity = cx_config_beside(config, "backup/identity.txt");
     const json_t *kit = json_array_get(kits, json_array_size(kits) - 1);
 
     return json_pack(
         "{s:o, s:O*, s:o?, s:o?, s:o?, s:b, s:O*}", "destinations", list_destinations(config, kit),
-        "copies", json_object_get(backup_note, "copies"), "kit", describe_kit(config, kit),
-        "unstored", kit != NULL ? find_unstored(config) : NULL, "drill", describe_drill(config),
-        "has_identity", access(identity, F_OK) == 0 || errno != ENOENT, "pending",
-        json_object_get(recovering, "pending"));
+        "copies", json_object_get(backup_note, "copies"), "kit", describe_kit(config, kit, records),
+        "unstored", kit != NULL ? find_unstored(config, records) : NULL, "drill",
+        describe_drill(config), "has_identity", access(identity, F_OK) == 0 || errno != ENOENT,
+        "pending", json_object_get(recovering, "pending"));
 }
