@@ -56,8 +56,9 @@ choose_address() {
     echo "$address"
 }
 
-# confirm_directories: root will write there and give them to the node's user, who has signed the backup that names them.
-confirm_directories() {
+# confirm_unusual_values: the node's user has signed the backup that has them. Root will write to the directories and give them
+# to that user, and a command would let an intruder keep that user on the new host.
+confirm_unusual_values() {
     local key path unusual=() reply
     for key in "${directory_keys[@]}"; do
         path=$(jq -r --arg key "$key" '.[$key] | select(.origin | contains(":")).value' "$scratch/of-backup.json")
@@ -66,16 +67,18 @@ confirm_directories() {
     done
     path=$(jq -r '.store.value | capture("[?&]passfile=(?<path>[^&]*)").path' "$scratch/of-backup.json")
     [[ -z $path || -e $CX_CONFIG || $(realpath -ms "$path") == "${CX_CONFIG%/*}"/* ]] || unusual+=("passfile ${path@Q}")
+    path=$(jq -c '.on_members_change.value | select(length > 0)' "$scratch/of-backup.json")
+    [[ -z $path ]] || jq -e 'has("on_members_change")' "$scratch/of-host.json" >/dev/null || unusual+=("on_members_change $path")
     ((${#unusual[@]})) && ! ${option[yes]} || return 0
     printf -v path '%s, ' "${unusual[@]}"
-    path="the lost host's configuration names unusual directories: ${path%, }"
+    path="the lost host's configuration has unusual values: ${path%, }"
     if ((${#dry[@]})); then
         say "$path; you will be asked to confirm them"
         return
     fi
-    [[ -t 0 && -t 2 ]] || give_up permission "$path" "confirm them with --yes, or choose others with --data-dir and the like"
+    [[ -t 0 && -t 2 ]] || give_up permission "$path" "confirm them with --yes, or set others with --data-dir and the like, or in $CX_CONFIG"
     read -rp "$path. Use them? [y/N] " reply || echo >&2
-    [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done" "choose others with --data-dir and the like"
+    [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done" "set others with --data-dir and the like, or in $CX_CONFIG"
 }
 
 # plan_config: writes $scratch/config.yaml. Its seeds and its bootstrap_expect count only living nodes: see majority.bash.
@@ -86,7 +89,7 @@ plan_config() {
         return
     fi
     read_old_config
-    confirm_directories
+    confirm_unusual_values
     address=$(choose_address)
     for key in bind_addr api_addr data_dir cert_dir log_dir run_dir; do
         [[ -z ${option[$key]} ]] || words+=("$key" "${option[$key]}")

@@ -18,15 +18,16 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-export -n recovering      # CONFIG.recovering, whose `repo` and `trusted_key` work in this run; in a dry run, a draft of it
-export -n host_config     # the path of config.yaml. In a dry run, CX_CONFIG may be a draft elsewhere
-export -n old_host        # the component `configuration` of the node's backup, restored: it has config/. May be missing
-export -n kit_dir         # the opened kit
-export -n backup_identity # the file that opens the backups
-export -n backup_cluster  # the cluster's name
-export -n recover_line    # the command that runs this recovery again
-declare -a known_packages # files with versions of the cluster's settings, verified or not
-declare -a backup_options # see choose_backup
+export -n recovering              # CONFIG.recovering, whose `repo` and `trusted_key` work in this run; in a dry run, a draft of it
+export -n host_config             # the path of config.yaml. In a dry run, CX_CONFIG may be a draft elsewhere
+export -n old_host                # the component `configuration` of the node's backup, restored: it has config/. May be missing
+export -n kit_dir                 # the opened kit
+export -n backup_identity         # the file that opens the backups
+export -n backup_cluster          # the cluster's name
+export -n recover_line            # the command that runs this recovery again
+declare -a known_packages         # files with versions of the cluster's settings, verified or not
+declare -a backup_options         # see choose_backup
+export -n knows_descriptions=true # false: the cluster may have settings that neither known_packages nor $scratch/living-settings has
 export -n backup_id="" backup_repo=""
 
 # shellcheck source=recover-files.bash
@@ -100,6 +101,7 @@ report_losses() {
 }
 
 restore_node_data() {
+    local had_data=false
     touch "$scratch"/{restored,missing}
     is_listed pending node || return 0
     if ! choose_backup ""; then
@@ -107,7 +109,9 @@ restore_node_data() {
     elif ((${#dry[@]})); then
         add_restored node
     else
+        [[ ! -e $(cx-config get data_dir --raw)/registry.db ]] || had_data=true
         restore_chosen --no-services || fail_step "the node's data can't be restored: $(<"$scratch/reason")"
+        ! $had_data || say "data_dir was not empty, and may have been newer than the backup: its files are in $(jq -r .previous "$scratch/restore.json")"
         report_losses node
         add_restored node
     fi

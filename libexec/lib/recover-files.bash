@@ -47,10 +47,15 @@ list_old_files() {
         for closed in "${closed_paths[@]}"; do
             [[ $path != "$closed"/* ]] || continue 2
         done
-        if [[ ! -e $path && ! -L $path ]] || { [[ $path == /etc/default/cx ]] && ! cmp -s "$old_host/config/$name" "$path"; }; then
+        if [[ ! -e $path && ! -L $path ]] || is_package_default "$name"; then
             echo "$name"
         fi
     done < <(LC_ALL=C find "$old_host/config" -type f ! -path '*[[:cntrl:]]*' -printf '%P\n' | sort)
+}
+
+# is_package_default NAME: the package brings /etc/default/cx, so that file is replaced. Only once: later edits are the operator's.
+is_package_default() {
+    [[ $1 == elsewhere/etc/default/cx ]] && ! is_listed "done" "$1" && ! cmp -s "$old_host/config/$1" /etc/default/cx
 }
 
 # load_unit PATH: a unit that an administrator has written starts at boot, as a package's does.
@@ -80,6 +85,7 @@ put_file() {
         sync "$temp" && mv -T "$temp" "$path" && sync "${path%/*}" || return
     fi
     ((${#dry[@]})) || [[ $path != /etc/systemd/system/* || ! -d /run/systemd/system ]] || load_unit "$path" || return
+    [[ $1 != elsewhere/etc/default/cx ]] || note_done "$1"
     add_restored "file $path"
 }
 
@@ -159,11 +165,13 @@ is_for_services() {
     local package
     [[ $1 != @(services|files)/* ]] || return 0
     [[ $1 != @(policies|secrets)/* ]] || return 1
+    [[ $1 != elsewhere/* ]] || $knows_descriptions || return 0
     if [[ ! -e $scratch/described ]]; then
         for package in "${known_packages[@]}"; do
             jq -r '.files | to_entries[] | select(.key | test("^(services|files)/")).value | @base64d' "$package" 2>/dev/null || true
         done >"$scratch/described"
         find "$old_host/config" -type f -regex '.*/config/\(cluster-settings/\)?services/[^/]*' -exec cat {} + >>"$scratch/described"
+        find "$scratch"/living-settings/{services,files} -type f -exec cat {} + >>"$scratch/described" 2>/dev/null || true
     fi
     grep -qaF -- "$(place_of "$1")" "$scratch/described"
 }

@@ -1,17 +1,18 @@
 # recover-look.bash: the half of `caxton recover` that looks and decides. It writes only to $scratch:
 #
-#   owner/         a short-lived owner's certificate, with the configuration of a workstation that asks a living node
-#   recovery.json  what is lost, see jq/recovery_plan.jq
-#   backups.json   the backups to restore
-#   old/           config/ and certs/ of the lost node's backup
-#   config.yaml    the planned configuration
+#   owner/            a short-lived owner's certificate, with the configuration of a workstation that asks a living node
+#   recovery.json     what is lost, see jq/recovery_plan.jq
+#   backups.json      the backups to restore
+#   old/              config/ and certs/ of the lost node's backup
+#   living-settings/  the settings that the living nodes have
+#   config.yaml       the planned configuration
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 declare kit_dir
 lost="" ca_node="" # of the plan
-export -n lost ca_node
+export -n lost ca_node knows_descriptions
 
 plan_value() {
     jq -r "$1" "$scratch/recovery.json"
@@ -135,7 +136,7 @@ find_living() {
 refuse_other_ca() {
     local reason
     reason=$(jq -rs 'map(.error | select(.code | IN("unavailable", "timeout", "protocol") | not).message) | first // ""' "$scratch/answers")
-    [[ -z $reason ]] || ${option[force]} || give_up cert_invalid "a host of the cluster answers, but not with the kit's CA: $reason" \
+    unless_forced cert_invalid "a host of the cluster answers, but not with the kit's CA" \
         "use the newest kit, and check the clock. If that address belongs to a stranger by now, add --force"
 }
 
@@ -181,8 +182,9 @@ decide() {
 # choose_backups: the newest of each name. A second run keeps those of the first, which were checked with the same keys: it finds
 # their destinations and keys again, because the paths of the first run's $scratch are gone.
 choose_backups() {
-    local reason
     if [[ -e $CX_CONFIG.recovering ]]; then
+        [[ -z ${option[at]} || ${option[at]} == "$(jq -r .at "$CX_CONFIG.recovering")" ]] ||
+            give_up exists "--at: the recovery of this host has begun with other backups" "finish it without --at; cx-restore run --at goes back afterwards"
         jq --slurpfile host "$scratch/host.json" --arg scratch "$scratch" '
             .scratch as $old | [.backups[] | select(.opens) | (.repo, .trusted_key) |= (split($old) | join($scratch))] as $pinned
             | $pinned + [$host[0].backups[] | select(.name | IN($pinned[].name) | not)]
@@ -191,9 +193,32 @@ choose_backups() {
         return
     fi
     jq .backups "$scratch/host.json" >"$scratch/backups.json"
+    check_backups
+}
+
+# check_backups: refuses to begin with less than the storage may have. The host would go on from there, and its backups would
+# soon replace the better ones.
+check_backups() {
+    local reason
+    reason=$(jq -r --slurpfile chosen "$scratch/backups.json" '[$chosen[0][] | select(.opens)] as $good
+        | first(.unreachable[] | select(all($good[]; .name) or (.repo | split("?")[0] | IN($good[].repo | split("?")[0])))).reason' "$scratch/survey.json")
+    unless_forced unavailable "the storage may have more backups of ${option[node_id]}, but can't be read" "run this again when it answers; or --force"
     reason=$(jq -r '.[] | select(.name == null and (.opens | not)) | .reason // "no reason is known"' "$scratch/backups.json")
-    [[ -z $reason ]] || ${option[force]} || give_up permission "the kit does not open the backups of ${option[node_id]}: $reason" \
+    unless_forced permission "the kit does not open the backups of ${option[node_id]}" \
         "give that host's keys with --identity and --trusted-key; or --force makes the node without its data"
+    # A host that was shut out, or a thief, may have gone on making backups.
+    reason=$(jq -r '[.[] | .id as $id | first(.skipped[]? | select(.reason | contains("was revoked") | not))
+        | "\(.id): \(.reason); \($id) is the newest that opens"] | join(". ")' "$scratch/backups.json")
+    unless_forced permission "the kit does not open the newest backups of ${option[node_id]}" "use the newest kit; or --force takes the older backups"
+    reason=$(jq -r '[.[].skipped[]? | select(.reason | contains("was revoked")).id] | join(", ")' "$scratch/backups.json")
+    [[ -z $reason ]] || say "these backups arrived after the node was revoked, and are not used: $reason"
+}
+
+# unless_forced CODE MESSAGE HINT: ends the script if there is a $reason. With --force it is only said.
+unless_forced() {
+    [[ -n $reason ]] || return 0
+    ${option[force]} || give_up "$1" "$2: $reason" "$3"
+    say "$2: $reason"
 }
 
 is_pending() {
@@ -211,4 +236,13 @@ read_old_host() {
         --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" --component configuration --component certificates \
         --target "$scratch/old" --config /dev/null --progress none --quiet --json >/dev/null
     find "$scratch/old" ! -type f ! -type d -delete
+}
+
+# read_living_settings: whoever has forged a backup can also remove the settings from the storage. The living nodes still say
+# which programs root runs. 66: they have no settings.
+read_living_settings() {
+    local status=0
+    [[ $lost != cluster ]] || return 0
+    as_workstation cx-config pull "$scratch/living-settings" --json >/dev/null 2>&1 || status=$?
+    ((status == 0 || status == 66)) || knows_descriptions=false
 }

@@ -4,7 +4,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-declare kit_dir lost ca_node recovering recover_line timeout own_folder has_majority
+declare kit_dir lost ca_node recovering recover_line timeout own_folder has_majority serve_hint
 declare -a lost_nodes known_packages
 
 # was_done NAME: true if an earlier run has done this, or if this is a dry run. The step's record says which.
@@ -50,13 +50,16 @@ pin_backups() {
     local key keys
     recovering=$CX_CONFIG.recovering
     { cat "$recovering" 2>/dev/null || echo '{}'; } | jq -c --slurpfile plan "$scratch/recovery.json" --slurpfile backups "$scratch/backups.json" \
-        --arg scratch "$scratch" '[$backups[0][] | select(.opens)] as $good
-        | {format: 1, pending: ["node", "service \($good[].name | strings)"], done: []} + .
-          + ($plan[0] | {node_id, lost}) + {scratch: $scratch, backups: $good}' >"$scratch/recovering"
+        --arg scratch "$scratch" --arg at "${option[at]}" --argjson force "${option[force]}" '
+        {format: 1, $at, pending: ["node", "service \($backups[0][].name | strings)"], done: []} + .
+        + ($plan[0] | {node_id, lost}) + {scratch: $scratch, backups: [$backups[0][] | select(.opens)]}
+        | .pending -= [$backups[0][] | select($force and .name and (.opens | not)) | "service \(.name)"]' >"$scratch/recovering"
     detail=$(jq -c '{lost, pending}' "$scratch/recovering")
     while IFS= read -r key; do
-        add_missing "backup ${key%%$'\t'*}" "${key#*$'\t'}" "give the lost host's keys: $recover_line --identity FILE --trusted-key FILE"
-    done < <(jq -r '.[] | select(.name and (.opens | not)) | [.name, .reason // "it does not open"] | @tsv' "$scratch/backups.json")
+        add_missing "backup ${key%%$'\t'*}" "${key#*$'\t'}" \
+            "with the lost host's keys: $recover_line --identity FILE --trusted-key FILE; --force does without that backup"
+    done < <(jq -r --slurpfile state "$scratch/recovering" '.[] | select((.opens | not) and ("service \(.name)" | IN($state[0].pending[])))
+        | [.name, .reason // "it does not open"] | @tsv' "$scratch/backups.json")
     if is_planned; then
         recovering=$scratch/recovering
         export CX_CONFIG=$scratch/config.yaml
@@ -79,14 +82,11 @@ write_config() {
 }
 
 restore_ca() {
-    local records="" directory lists=() addresses=()
-    for directory in "$scratch"/old/certs/{ca,authority}; do
-        [[ ! -f $directory/audit.log ]] || records=$directory
-    done
+    local lists=() addresses=()
     mapfile -t lists < <(jq -r '.crls[]' "$scratch/survey.json")
     mapfile -t addresses < <(plan_value '.living[].api_addr | strings')
     fetch_node_lists "$scratch/owner" "$scratch/lists" "${addresses[@]}"
-    install_ca "$kit_dir" "$records" "${lists[@]}" "$scratch"/lists/*.pem "$scratch"/old/certs/crl.pe[m]
+    install_ca "$kit_dir" "$(find_ca_records "$scratch/old")" "${lists[@]}" "$scratch"/lists/*.pem "$scratch"/old/certs/crl.pe[m]
     is_planned || true
 }
 
@@ -186,10 +186,12 @@ serve_ca() {
     local words=${CX_CA_SERVE-}
     [[ -z ${option[ca_passphrase_file]} ]] || words+=" --passphrase-file $(realpath "${option[ca_passphrase_file]}")"
     if [[ -n ${option[ca_passphrase_file]} ]] && ((${#dry[@]} == 0)) && has_unit cx-ca-serve.service; then
-        grep -qs '^CX_CA_SERVE=.*--passphrase-file' /etc/default/cx || give_up_step invalid "cx-ca-serve needs the passphrase of the CA's key" \
-            "write CX_CA_SERVE=\"--passphrase-file FILE\" to /etc/default/cx, with a file that caxton-ca can read, and run this again"
+        CX_CA_SERVE="" can_serve_encrypted_key ||
+            give_up_step invalid "cx-ca-serve needs the passphrase of the CA's key" "$serve_hint, and run this again"
     fi
     CX_CA_SERVE=$words start_ca
+    # start_ca is content with any program at that port.
+    [[ $outcome != ok ]] || await 30 "the CA, and no other program, at $(host_value ca_url)" ca_answers "$(host_value ca_url)"
 }
 
 # forget_lost_nodes: majority.bash says why this comes before the first start.
@@ -244,8 +246,11 @@ notify_hosts() {
     done < <(jq -r '.nodes[] | select(.ok | not) | [.node_id, .reason] | @tsv' <<<"$result")
     if [[ $lost == ca ]]; then
         CX_CERT_DIR=$own_folder announce_ca
-        jq -c '.nodes[] | select(.ok | not) | {what: "the address of the CA on \(.node_id)", reason, command: "on \(.node_id): \(.command)"}' \
-            <<<"$detail" >>"$scratch/missing"
+        # A host that is down finds the CA by itself, or is among the lost ones.
+        jq -c '.nodes[] | select((.ok or (.reason | startswith("it is down"))) | not)
+            | {what: "the address of the CA on \(.node_id)", reason, command: "on \(.node_id): \(.command)"}' <<<"$detail" >"$scratch/untold"
+        cat "$scratch/untold" >>"$scratch/missing"
+        [[ ! -s $scratch/untold ]] || status=1
     fi
     ((status == 1)) || note_done revocations
 }
@@ -281,17 +286,15 @@ make_backup_keys() {
 
 # start_backups: the next lost host finds this one by its records in the storage, so those are written before the end.
 start_backups() {
-    local data unit
+    local data
     ! is_planned || return 0
     data=$(planned_value data_dir)
     if ! has_backups; then
         outcome=skipped detail="backups are not set up"
     elif ! tool as_owner "$data" cx-backup records --json >/dev/null 2>&1; then
         add_missing backups "$(<"$scratch/reason")" "fix the destination (caxton edit backup), then: $recover_line"
-    elif has_unit cx-backup.service; then
-        for unit in cx-backup{,-services}.service; do
-            ! has_unit "$unit" || tool systemctl start --no-block "$unit"
-        done
+    elif has_backup_jobs; then
+        start_backup_jobs
     else
         start_in_background "$(planned_value log_dir)" first-backup cx-backup run --config "$CX_CONFIG" --json
     fi

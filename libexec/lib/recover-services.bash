@@ -138,6 +138,7 @@ restore_service() {
         return
     fi
     report_absent_streams "$1"
+    [[ -d /run/systemd/system || -z $(described "$1" '.units[]') ]] || say "this host has no systemd: restart $1 yourself"
     add_restored "service $1"
     note_done "service $1"
 }
@@ -145,6 +146,7 @@ restore_service() {
 # recover_described NAME: a service that this host describes. Without a backup it may still need its certificate.
 recover_described() {
     local lack package
+    ! is_listed pending "service $1" || choose_backup "$1" || return 0 # it waits for the keys that open its backup
     if [[ -n $(described "$1" '.backup // {} | .paths[]?, .streams[]?.save') ]] && ! choose_backup "$1" && ! is_listed "done" "data of $1"; then
         add_missing "data of $1" "the storage has no backup of this service that the kit opens" "fill the service from another source"
         note_done "data of $1"
@@ -162,7 +164,7 @@ recover_described() {
         add_missing "service $1" "this host lacks ${lack//$'\n'/, }: install the service first" "${package:+sudo apt install $package && }$recover_line"
     elif ((${#dry[@]})); then
         ! choose_backup "$1" || add_restored "service $1"
-    elif is_listed pending "service $1" && choose_backup "$1"; then
+    elif is_listed pending "service $1"; then
         restore_service "$1"
     else
         ! needs_certificate "$1" || replace_certificate "$1"
@@ -185,6 +187,7 @@ report_undescribed() {
     paths=$(cx-backup ls "${backup_options[@]}" --component files 2>/dev/null | jq -rn 'reduce inputs.path as $path ([];
         if length > 0 and (last as $top | $path | startswith($top + "/")) then . else . + [$path] end) | .[:10] | map("/" + . | tojson) | join(", ")') || true
     keys=$(config_home)/backup/earlier-keys/$(basename "$(jq -r --arg name "$1" 'first(.backups[] | select(.name == $name)).trusted_key' "$recovering")")
+    backup_repo=${backup_repo//"$scratch/credentials"/"${option[credentials_file]-}"}
     printf -v command '%q ' cx-restore run "$backup_id" --repo "${backup_repo//"$kit_dir"/$opened}" \
         --identity "${backup_identity/#"$kit_dir"/$opened}" --trusted-key "$keys" --target /srv/restored
     add_missing "backup $1" "no service of this host describes it${paths:+: $paths}" \

@@ -154,6 +154,20 @@ END
 }
 
 # bats test_tags=long
+@test "/etc/default/cx is replaced once, and a later run keeps the operator's change" {
+    ((EUID == 0)) || skip "needs root"
+    pin_backups
+    install -D /dev/stdin lost/old/config/elsewhere/etc/default/cx <<<OLD=1
+    with_mounts bash -ec 'mount -t tmpfs -o mode=755 none /etc/default
+        echo "# of the package" >/etc/default/cx
+        "$0" --yes restore_host_files
+        echo MINE=1 >>/etc/default/cx
+        "$0" --yes restore_host_files
+        cp /etc/default/cx found' "$BATS_TEST_DIRNAME/recover-data.bash"
+    assert_equal "$(<found)" $'OLD=1\nMINE=1'
+}
+
+# bats test_tags=long
 @test "the node's data brings back an agent with its state and its waiting message" {
     local data
     data=$(cx-config get data_dir --raw)

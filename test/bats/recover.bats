@@ -2,6 +2,7 @@
 # caxton recover: the three disasters on a local cluster, with a directory as the storage.
 
 load common
+load backup
 load recover
 
 # Killing a recovery at each step takes more than twenty runs.
@@ -110,7 +111,7 @@ revoke_eve() {
 
     # Without the options for its directories, the backup would choose where root writes.
     run -77 --separate-stderr on new/refused caxton recover --kit kit.age --passphrase-file passphrase
-    [[ $stderr == *"unusual directories: data_dir"* && ! -e old/node-1 ]]
+    [[ $stderr == *"unusual values: data_dir"* && ! -e old/node-1 ]]
 }
 
 # bats test_tags=long
@@ -152,7 +153,8 @@ revoke_eve() {
     before=$(on old/node-1 cx-lock run job -- sh -c 'echo $CX_LOCK_FENCE')
     lose old/node-{1,2,3}
 
-    run -0 --separate-stderr recover_on new/node-1 21
+    run -0 --separate-stderr recover_on new/node-1 21 --repo "$PWD/storage"
+    assert_result '.next[0] | contains(" --repo ")' true
     assert_result '[.lost, .node_id, .missing, [.next[] | split(" ")[-1]]]' '["cluster","node-1",[],["node-2","node-3"]]'
     assert_whole new/node-1 1
     assert_equal "$(<new/node-1/data-settings/current/files/note)" newest
@@ -186,6 +188,99 @@ revoke_eve() {
     run -0 --separate-stderr recover_on new/node-1 21
     assert_result .lost '"ca"'
     assert_whole new/node-1 2
+}
+
+# bats test_tags=long
+@test "newer backups that do not open stop a recovery, and a service waits for the keys of its backup" {
+    local id words
+    make_cluster 1
+    make_kit
+    on old/node-1 cx-backup keygen --output "$PWD/other" >/dev/null 2>&1
+    wait_until 20 on old/node-1 cx-backup create --quiet
+    id=$(on old/node-1 cx-backup create --quiet --wait 20s --recipients-file other/recipients.txt | jq -er .id)
+    wait_until 20 on old/node-1 cx-backup create --quiet --recipients-file other/recipients.txt --service shop-1
+    lose old/node-1
+    recover_words new/refused 29
+    run -75 script -qec "$(printf '%q ' "${words[@]}" --force)" /dev/null <<<n
+    assert_output --regexp "no answer from $CX_NETWORK.11:8080.*sign of life in the storage: node-1, at .*really lost"
+    assert_refusal 77 "does not open the newest backups of node-1: .* not encrypted for this kit"
+
+    rm -r storage/*/node-1/backups/"$id"
+    run -1 --separate-stderr recover_on new/node-1 21
+    assert_result '[.missing[].what]' '["backup shop-1"]'
+    run -73 recover_on new/node-1 21 --at 2001-01-01
+    run -0 --separate-stderr recover_on new/node-1 21 --identity other/identity.txt
+    assert_whole new/node-1 1
+}
+
+# bats test_tags=long
+@test "a node does not come back empty while the destination that has its backups is unavailable" {
+    make_cluster 1
+    mkdir second
+    echo "backup: {destinations: [{type: local, path: $PWD/storage}, {type: local, path: $PWD/second}]}" >settings/policies/backup.yaml
+    on old/node-1 cx-config apply settings >/dev/null
+    make_kit
+    wait_until 20 on old/node-1 cx-backup records
+    wait_until 20 on old/node-1 cx-backup create --quiet --repo "$PWD/second"
+    lose old/node-1
+    mv second away
+    assert_refusal 69 "may have more backups of node-1"
+}
+
+# bats test_tags=long
+@test "a program that the living nodes' settings name needs a confirmation, also when the storage has lost those settings" {
+    ((EUID == 0)) || skip "needs root"
+    local words
+    make_cluster 2
+    make_kit
+    recover_words new/node-2 22
+    # shellcheck disable=SC2016 # expanded there
+    with_srv 'for name in mailer check; do
+        install /bin/true /srv/$name
+        echo "{\"id\": \"$name\", \"command\": [\"/srv/$name\"]}" | cx-agents deploy - || true # the node has another /srv
+    done
+    cx-backup create --quiet' >/dev/null
+    echo 'checks: {up: {exec: [/srv/check]}}' >settings/services/later.yaml
+    on old/node-1 cx-config apply settings >/dev/null
+    lose old/node-2
+    local-cluster stop node-1 settings >/dev/null
+    rm storage/*/*/recovery/settings-*
+    run -0 --separate-stderr with_srv '"$@" --dry-run' "${words[@]}"
+    assert_result '[[.restored[].what | select(startswith("file"))], [.missing[].what]]' '[["file /srv/mailer"],["file /srv/check"]]'
+}
+
+# with_srv SCRIPT ARGUMENT…: runs it on node-2, with an empty /srv.
+with_srv() {
+    on old/node-2 with_mounts bash -ec "mount -t tmpfs -o mode=755 none /srv; $1" - "${@:2}"
+}
+
+# bats test_tags=long
+@test "a CA whose key has a passphrase comes back, and --at chooses the backups" {
+    local key at
+    make_cluster 2
+    key=$(on old/node-1 cx-config get ca_dir --raw)/ca.key
+    (umask 077 && echo "that of the CA" >ca-passphrase && openssl pkey -in "$key" -aes256 -passout file:ca-passphrase -out encrypted)
+    stop_daemon ca
+    mv encrypted "$key"
+    start_daemon ca cx-ca serve --config "$PWD/old/node-1/etc/config.yaml" --listen "$CX_NETWORK.11:8443" --passphrase-file ca-passphrase
+    wait_until 20 on old/node-1 cx-ca crl --url "https://$CX_NETWORK.11:8443" --output served.pem
+    make_kit
+    back_up old/node-1
+    at=$(date -u -d '1 second' +%FT%TZ)
+    wait_until 5 has_passed "$at"
+    echo damaged >srv/shop-1/rows
+    back_up old/node-1
+    lose old/node-1
+    run ! recover_on new/node-1 21
+    assert_equal "$(find new/node-1 -mindepth 1)" new/node-1/home
+    assert_output --partial --ca-passphrase-file
+    run -0 --separate-stderr recover_on new/node-1 21 --ca-passphrase-file ca-passphrase --at "$at" --seed "$CX_NETWORK.12"
+    assert_result '[.lost, .missing]' '["ca",[]]'
+    assert_whole new/node-1 2
+}
+
+has_passed() {
+    ((EPOCHSECONDS > $(date -d "$1" +%s)))
 }
 
 # kill_at STEP: runs the recovery of node-1 until that step has begun, and kills it with all that it has started but daemons.
