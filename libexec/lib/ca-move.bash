@@ -14,6 +14,8 @@ source "${BASH_SOURCE[0]%/*}/backups.bash"
 # the certificate. The CA has no record of it, and so countersigns nothing for it: for that, issue one after install_ca.
 kit_owner() {
     local copy=$1/.owner-ca
+    [[ -n ${option[ca_passphrase_file]-} ]] || ! grep -qs ENCRYPTED "$1/ca/ca.key" ||
+        give_up usage "the CA's key in the kit has a passphrase of its own" "--ca-passphrase-file FILE"
     copy_kit_ca "$1" "$copy"
     rm -rf "$2"
     on_copy "$copy" issue --operator recovery --role owner --validity 1h --output "$2" >/dev/null
