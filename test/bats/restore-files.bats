@@ -226,8 +226,19 @@ YAML
     run --separate-stderr bring --service shop
     assert_error permission
     run --separate-stderr bring --service shop --target /.
-    assert_error permission
+    assert_error not_found
     [[ ! -e src && ! -e etc/services/shop.yaml ]]
+
+    # --target / writes what the host's description names, and nothing else.
+    mkdir src other
+    echo saved | tee src/a >other/a
+    echo "backup: {paths: [$W/src, $W/other]}" >etc/services/shop.yaml
+    cx-backup create --quiet --repo repo --service shop
+    rm -r src other
+    echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
+    bring --service shop --target /
+    [[ -e src/a && ! -e other ]]
+    rm -r src
 
     # A link in the place of a described path: the next restore would follow it.
     mkdir src outside
@@ -249,6 +260,25 @@ YAML
     run --separate-stderr bring --service shop
     assert_error permission
     [[ ! -e outside/a ]]
+}
+
+# bats test_tags=long
+@test "--service: a description of plain data comes back without --trusted-key, unless a link leads out" {
+    need_right mount
+    chown nobody etc/backup/sign.key
+    echo "backup: {paths: [/mnt/files]}" >etc/services/shop.yaml
+    export -f bring
+    # shellcheck disable=SC2016 # expanded there
+    unshare --mount bash -ec 'mount -t tmpfs mnt /mnt
+        mkdir /mnt/files outside && echo saved >/mnt/files/a
+        cx-backup create --quiet --repo repo --service shop
+        rm -r /mnt/files etc/services/shop.yaml
+        ln -s "$PWD/outside" /mnt/files
+        bring --service shop && exit 1
+        rm /mnt/files
+        bring --service shop
+        test -e /mnt/files/a'
+    [[ -e etc/services/shop.yaml && ! -e outside/a ]]
 }
 
 @test "--service: the certificate's files come back if the host's description names them, and no other named file" {

@@ -1,5 +1,6 @@
 /* A host that lacks the description of a service gets it from the service's backup. A description names commands, so it is
  * taken only from a backup whose signature was checked, and the commands are shown. */
+#include <pwd.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,11 +27,42 @@ void restore_list_lacking_files(const restore_backup *backup, cx_list *paths)
     }
 }
 
-/* Another user of this host can sign backups with the node's key. Even a description without commands would give that user
- * root's rights: root writes to its paths. */
-static bool check_trust(const restore_backup *backup, const char *name, cx_err *err)
+static bool is_plain_data(const char *path)
 {
-    if (geteuid() != 0 || !backup->is_key_shared)
+    static const char *const places[] = {"/srv", "/var/www", "/mnt", "/data"};
+
+    for (size_t i = 0; i < CX_COUNT(places) && strstr(path, "/..") == NULL; i++)
+        if (restore_is_below_path(path, places[i]))
+            return !cx_exists(places[i]) || cx_path_is_within(path, places[i]); /* no link out */
+    return false;
+}
+
+/* Whether root runs nothing of the description, and writes only plain data for it. */
+static bool is_harmless(const json_t *service)
+{
+    static const char *const of_root[] = {"upgrade", "drain", "resume", "certificate"};
+    const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
+    const json_t *path;
+    size_t at;
+
+    for (size_t i = 0; i < CX_COUNT(of_root); i++)
+        if (json_object_get(service, of_root[i]) != NULL)
+            return false;
+    json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), at, path)
+        if (!is_plain_data(json_string_value(path)))
+            return false;
+    return user == NULL || user->pw_uid != 0;
+}
+
+/* Another user of this host can sign backups with the node's key. That user must not get root's rights by it. */
+static bool check_trust(const cx_config *config, const restore_backup *backup, const char *name,
+                        const char *path, const cx_list *lacking, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *service = NULL;
+
+    if (geteuid() != 0 || !backup->is_key_shared ||
+        (lacking->count == 0 && cx_service_load(config, path, &service, err) &&
+         is_harmless(service)))
         return true;
     cx_fail(err, CX_PERMISSION,
             "the description of %s in backup %s tells root what to write and run, and other "
@@ -158,7 +190,7 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);
-    if (!check_trust(backup, name, err) ||
+    if (!check_trust(config, backup, name, path, &lacking, err) ||
         (!run->dry_run && lacks_files &&
          !install_files(config, backup, files_prefix, NULL, "/", err)) ||
         (!run->dry_run && (!install_references(config, backup, "files", err) ||

@@ -281,18 +281,20 @@ static bool open_backup(const cx_run *run, const struct run_options *option, res
            restore_take_description(run, job->config, job->backup, option->service, service, err);
 }
 
-/* With the root directory as the target, the backup alone would say where root writes. */
-static bool check_service_target(const struct run_options *option, const restore_backup *backup,
-                                 cx_err *err)
+/* With the root directory as the target, the backup alone would say where root writes. So the host's description says it. */
+static bool confine_to_service(const cx_run *run, const struct run_options *option,
+                               restore_job *job, json_t **service, cx_err *err)
 {
+    job->target = option->target;
     if (option->service == NULL || option->target == NULL || geteuid() != 0 ||
-        !backup->is_key_shared || !cx_path_is_within("/", option->target))
+        !job->backup->is_key_shared || !cx_path_is_within("/", option->target))
         return true;
-    cx_fail(err, CX_PERMISSION,
-            "--target / would write wherever backup %s says, and other users than root can sign "
-            "backups on this host",
-            backup->manifest->id);
-    return cx_hint(err, "leave out --target, or confirm by naming the key: --trusted-key FILE");
+    if (!cx_service_find(job->config, option->service, service, err))
+        return cx_hint(err, "other users than root can sign backups on this host: let the backup "
+                            "say where to write by naming the key, --trusted-key FILE");
+    job->target = NULL;
+    cx_remark(run, "only the files that the description of %s names are restored", option->service);
+    return true;
 }
 
 static bool plan_job(const cx_run *run, const struct run_options *option, restore_job *job,
@@ -307,11 +309,10 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
                        option->path);
     if (!open_backup(run, option, job, service, err) ||
-        !check_service_target(option, job->backup, err))
+        !confine_to_service(run, option, job, service, err))
         return false;
     has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
     job->service = *service;
-    job->target = option->target;
     if (job->target == NULL && job->service == NULL && job->glob != NULL && has_files)
         job->target = "/";
     job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
@@ -331,7 +332,8 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
 {
     CX_AUTO(restore_remove_scratch) char *streams = NULL;
     bool wants_streams =
-        option->components.count == 0 || cx_list_has(&option->components, cx_manifest_streams);
+        option->target == NULL &&
+        (option->components.count == 0 || cx_list_has(&option->components, cx_manifest_streams));
 
     return (job->service == NULL || job->glob != NULL || !wants_streams ||
             restore_fetch_streams(job, &streams, err)) &&
