@@ -407,6 +407,10 @@ static bool check_signature(cx_repo *repo, const char *id, const char *key,
         if (cx_minisign_verify(&earlier->key, text, cx_buffer_bytes(&signature), NULL, &why)) {
             if (is_from_before(repo, id, signature_key, earlier->replaced_ms))
                 return repo->has_used_earlier_key = true;
+            return cx_wrap(err,
+                           "the lost host has made this backup after it was replaced: switch that "
+                           "host off, then run `cx-backup prune --discard %s`",
+                           id);
         } else if (!cx_minisign_is_other_key(&why)) {
             *err = why;
         }

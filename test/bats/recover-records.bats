@@ -138,6 +138,8 @@ has_version() {
     # The same backup, had it been made after the recovery, would be a stranger's.
     touch -d '1 hour ago' "$home"/backup/earlier-keys/*
     run -1 is_intact "$first"
+    run --separate-stderr cx-restore run "$first" --repo "$copy" --identity "$KIT/identity.txt" --target "$home/again"
+    [[ $stderr == *"after it was replaced"*"--discard $first"* ]]
 }
 
 # bats test_tags=long
@@ -241,7 +243,12 @@ move_to() {
     before=$(ls "$STORAGE/local/node-2/backups")
     on 1 cx-ca revoke --node-id node-2 --reason key_compromise --quiet
     on 1 cx-backup records
-    run -0 on 2 cx-backup create --quiet
+    cp "$CX_CLUSTER_DIR"/node-{1/certs/ca,2/certs}/crl.pem
+    for command in create run; do
+        run --separate-stderr on 2 cx-backup "$command"
+        assert_error revoked
+    done
+    run -0 on 2 cx-backup create --repo "$STORAGE" --quiet
     touch -d '2 seconds' "$STORAGE/local/node-2/backups/$(jq -r .id <<<"$output")"/*
     run -0 survey
     assert_json '.hosts[1] | [.revoked, .backups[0].id, (.backups[0].skipped[0].reason | contains("was revoked"))]' \

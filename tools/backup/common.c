@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "config/settings.h"
 #include "config/workstation.h"
+#include "pki/trust.h"
 #include "repo/home.h"
 
 enum { NAMING_FILE_MAX = 256, RECOVERING_MAX = 4 * 1024 * 1024 };
@@ -78,6 +79,29 @@ bool backup_check_recovered(const cx_run *run, const char *node_id, const char *
                    cx_hint(err, "run caxton recover again; to give up the old data, remove %s",
                            path);
     return true;
+}
+
+bool backup_check_not_replaced(const cx_config *config, cx_err *err)
+{
+    CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_free) char *crl = cx_config_cert(config, "crl.pem");
+    CX_AUTO(cx_free) char *own = cx_config_cert(config, "node.crt");
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err why = {0};
+
+    /* No other fault of these files may stop a backup. The certificate is judged as of its issue: it may have expired since. */
+    if (!cx_settings_opted_in(config) || !cx_trust_open(ca, crl, NULL, &trust, &why) ||
+        !cx_cert_read(own, &cert, &why) ||
+        cx_trust_verify_signer(trust, cert, cx_cert_not_before_ms(cert) + CX_CERT_BACKDATE_MS,
+                               false, &why) ||
+        why.code != CX_REVOKED)
+        return true;
+    cx_fail(err, CX_REVOKED,
+            "%s was removed or replaced: its certificate is revoked, so this host "
+            "does not write to the cluster's storage",
+            config->node_id);
+    return cx_hint(err, "cx-backup create --repo DIR saves its data elsewhere");
 }
 
 /* A host without a configuration has no node of its own; what it writes has the host's name. */

@@ -137,7 +137,8 @@ static bool store_content(const cx_run *run, const cx_config *config,
     place.is_written = true;
     if (option->service != NULL)
         place.name = option->service;
-    if (!backup_open_repos(config, &place, &repos, err) ||
+    if ((place.repos.count == 0 && !backup_check_not_replaced(config, err)) ||
+        !backup_open_repos(config, &place, &repos, err) ||
         ((job.content == NULL || place.name != NULL) &&
          !backup_check_recovered(run, repos.items[0]->node_id, place.name, false, err)) ||
         !make_missing_keys(run, config, option, &repos, err) ||

@@ -142,7 +142,7 @@ static bool add_proof(const cx_run *run, const cx_config *config, struct records
     CX_AUTO(cx_json_free) json_t *order = NULL;
     cx_minisign_public key;
 
-    if (!cx_minisign_read_public(key_path, &key, err))
+    if (!backup_check_not_replaced(config, err) || !cx_minisign_read_public(key_path, &key, err))
         return false;
 
     CX_AUTO(cx_free) char *key_text = cx_repo_key_line(&key);

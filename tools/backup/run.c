@@ -491,6 +491,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
 
     if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
         !backup_config(run, &config, err) || !await_settings(run, config, err) ||
+        !backup_check_not_replaced(config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;
