@@ -218,17 +218,20 @@ join_members() {
     [[ $lost == cluster ]] || tool cx-join wait --expect 2 --timeout "${timeout}s" --json >/dev/null
 }
 
-# adopt_settings: where no majority was left, the storage may have a newer version than any living host.
+# adopt_settings: where no majority was left, the storage may have a newer version than any living host. 65: none is valid,
+# which must not keep the services from coming back.
 adopt_settings() {
+    local status=65
     ! is_planned || return 0
-    if ! is_listed pending epoch || ! follows_settings || ((${#known_packages[@]} == 0)); then
-        outcome=skipped
-        [[ $lost != cluster || ! -d $kit_dir/cluster-settings || -e $(planned_value data_dir)-settings/current ]] || ${option[no_settings]} ||
-            add_missing settings "the storage has no version of them that the kit opens" "sudo cx-config apply DIRECTORY && $recover_line"
-        return
+    if is_listed pending epoch && follows_settings && ((${#known_packages[@]})); then
+        await "$timeout" "the follower of the settings" test -S "$(planned_value data_dir)-settings/socket"
+        status=0
+        detail=$(tool cx-config adopt "${known_packages[@]}" --json | jq -c .) || status=$?
     fi
-    await "$timeout" "the follower of the settings" test -S "$(planned_value data_dir)-settings/socket"
-    detail=$(tool cx-config adopt "${known_packages[@]}" --json | jq -c .)
+    ((status == 65)) || return "$status"
+    outcome=skipped
+    [[ $lost != cluster || ! -d $kit_dir/cluster-settings || -e $(planned_value data_dir)-settings/current ]] || ${option[no_settings]} ||
+        add_missing settings "the storage has no valid version of them that the kit opens" "sudo cx-config apply DIRECTORY && $recover_line"
 }
 
 # notify_hosts: the living hosts refuse the lost node's certificates at once, and learn where the CA is.

@@ -88,9 +88,7 @@ revoke_eve() {
     assert_refusal 73 "no node is lost"
     assert_refusal 73 "node-2 is alive" --node-id node-2
     assert_refusal 66 "has no node node-9" --node-id node-9
-    mv storage away
-    assert_refusal 69 "storage"
-    mv away storage
+    assert_refusal 69 "storage" --repo "$PWD/unmounted" # living hosts would make a missing directory of theirs again
 
     run -73 --separate-stderr on old/node-3 caxton recover --kit kit.age --passphrase-file passphrase --node-id node-2
     [[ $stderr == *"this host is the node node-3 already"* ]]
@@ -319,6 +317,13 @@ kill_at() {
     assert_whole new/node-1 1
     assert_equal "$(on new/node-1 cx-queue messages list --agent counter | jq .count)" 1
     assert_no_secret_stays
+}
+
+@test "an interrupted recovery of the CA does not go on after another host has taken the CA" {
+    local seen='{kit: {node_id: "a"}, hosts: [], answering: [{node_id: "b"}], members: [{node_id: "b", status: "alive", addr: "192.0.2.2:7946"}],
+        wanted: "a", host_name: "new", own: {has_ca: true, lost: "ca"}, ca_url: ("https://192.0.2.1:8443", "https://192.0.2.2:8443")}'
+    run -0 jq -c -f "$CX_ROOT/libexec/lib/jq/recovery_plan.jq" <(jq -n "$seen")
+    assert_equal "$(jq -r '.lost // .error.code' <<<"$output" | xargs)" "ca exists"
 }
 
 @test "bootstrap makes no new CA over the data of an old cluster" {

@@ -45,6 +45,8 @@ def line($name): "sudo caxton recover --kit FILE --node-id \($name)";
       refuse("not_found"; "the cluster \(.kit.cluster) has no node \($name)"; "its nodes are \($known | join(", "))")
   elif $name | among($alive) then
       refuse("exists"; "\($name) is alive"; "only a lost host can be replaced: switch it off first, or name another node")
+  elif .own.has_ca and any($living[]; .node_id != $name and (.addr // "" | host_of) == $ca_address) then
+      refuse("exists"; "another host has taken the CA since this recovery began: it answers at \(.ca_url)"; "empty this host, and begin again")
   elif (.own.has_ca | not) and $ca_node == $name then
       refuse("exists"; "the host of \($name) is alive: its CA answers at \(.ca_url)"; "start its node there, or switch that host off first")
   elif (.own.has_ca | not) and $ca_node and $alive == [] then
