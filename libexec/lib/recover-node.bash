@@ -294,8 +294,10 @@ start_backups() {
     data=$(planned_value data_dir)
     if ! has_backups; then
         outcome=skipped detail="backups are not set up"
-    elif ! tool as_owner "$data" cx-backup records --json >/dev/null 2>&1; then
-        add_missing backups "$(<"$scratch/reason")" "fix the destination (caxton edit backup), then: $recover_line"
+    elif ! tool as_owner "$data" cx-backup records --json >"$scratch/records.json" 2>/dev/null; then
+        add_missing backups "$(jq -er 'first(.destinations[].reason | strings)' "$scratch/records.json" 2>/dev/null || cat "$scratch/reason")" \
+            "fix the destination (caxton edit backup) or its keys (caxton edit secrets/NAME), then: $recover_line"
+        return
     elif has_backup_jobs; then
         start_backup_jobs
     else

@@ -205,7 +205,9 @@ bool kit_read(const char *path, const char *passphrase, const char *untrimmed, k
     if (!cx_age_open_passphrase(passphrase, cx_buffer_bytes(&sealed), 2 * KIT_MAX, &stream, err) &&
         (err->code != CX_PERMISSION || untrimmed == NULL || strcmp(passphrase, untrimmed) == 0 ||
          !cx_age_open_passphrase(untrimmed, cx_buffer_bytes(&sealed), 2 * KIT_MAX, &stream, err)))
-        return cx_wrap(err, "%s", path);
+        return err->code == CX_PERMISSION
+                   ? cx_fail(err, CX_PERMISSION, "%s: the passphrase does not open it", path)
+                   : cx_wrap(err, "%s", path);
     return (read_files(cx_buffer_bytes(&stream), kit, err) && read_inventory(kit, err)) ||
            cx_wrap(err, "%s", path);
 }

@@ -573,9 +573,12 @@ static bool fail_without_trace(const struct survey *survey, cx_err *err)
     const json_t *failed = json_array_get(survey->unreachable, 0);
     const char *cluster = survey->cluster;
 
-    if (failed != NULL)
-        return cx_fail(err, CX_UNAVAILABLE, "the storage can't be read: %s",
-                       cx_json_text_or_empty(failed, "reason"));
+    if (failed != NULL) {
+        cx_fail(err, CX_UNAVAILABLE, "the storage can't be read: %s",
+                cx_json_text_or_empty(failed, "reason"));
+        return cx_hint(err, "if its keys or its place have changed since the kit was made, "
+                            "give caxton recover --credentials-file or --repo");
+    }
     for (size_t i = 0; i < survey->host_count; i++)
         cx_buffer_addf(&names, "%s%s", i > 0 ? ", " : "", survey->hosts[i].node_id);
     if (names.size > 0)
