@@ -38,7 +38,8 @@ def line($name): "sudo caxton recover --kit FILE --node-id \($name)";
    elif $ca_node == null then $ca_hosts[0]
    else null end) as $name
 | if $name == null and $lost == [] then
-      refuse("exists"; "no node is lost: \($alive | join(", ")) are alive"; "--node-id NAME brings back a node that was removed")
+      refuse("exists"; "no node is lost; alive: \($alive | join(", "))";
+          "--node-id NAME brings back a node that was removed\($known - $alive | if . == [] then "" else ": " + join(", ") end)")
   elif $name == null then
       refuse("usage"; "several nodes are lost: \($lost | join(", "))"; "name one with --node-id")
   elif $name | among($known) | not then
