@@ -9,6 +9,7 @@ load pages
 declare -gA run_elsewhere=(
     ["README.md"]=test/bats/pages.bats
     ["doc/certificates.md"]=test/services/rotate-ca.bats
+    ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats

@@ -191,7 +191,7 @@ switch_on_again() {
     count=$(grep -c "in .* $lost\$" ledger)
     # `start` waits in vain if the node learns of its revocation before it has answered.
     local-cluster start "$lost" --timeout 3 || local-cluster status | jq -e ".nodes[$lost - 1].node.state == \"running\""
-    rm "tries-$lost"
+    rm -f "tries-$lost"
     keep_ledger "$lost"
     wait_until 30 has_lines "tries-$lost" '' 2
     wait_until 30 is_told_why
