@@ -37,8 +37,22 @@ static bool is_plain_data(const char *path)
     return false;
 }
 
-/* Whether root runs nothing of the description, and writes only plain data for it. */
-static bool is_harmless(const json_t *service)
+/* The caller has named the service, so a backup can't choose these. */
+static bool is_directory_of(const char *name, const char *path)
+{
+    static const char *const parents[] = {"/etc", "/var/lib", "/opt"};
+
+    for (size_t i = 0; i < CX_COUNT(parents) && strstr(path, "/..") == NULL; i++) {
+        CX_AUTO(cx_free) char *own = cx_path_join(parents[i], name);
+
+        if (restore_is_below_path(path, own))
+            return !cx_exists(own) || cx_path_is_within(path, own);
+    }
+    return false;
+}
+
+/* Whether root runs nothing of the description, and writes only plain data or the service's own directories for it. */
+static bool is_harmless(const char *name, const json_t *service)
 {
     static const char *const of_root[] = {"upgrade", "drain", "resume", "certificate"};
     const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
@@ -49,7 +63,8 @@ static bool is_harmless(const json_t *service)
         if (json_object_get(service, of_root[i]) != NULL)
             return false;
     json_array_foreach (json_object_get(json_object_get(service, "backup"), "paths"), at, path)
-        if (!is_plain_data(json_string_value(path)))
+        if (!is_plain_data(json_string_value(path)) &&
+            !is_directory_of(name, json_string_value(path)))
             return false;
     return user == NULL || user->pw_uid != 0;
 }
@@ -62,7 +77,7 @@ static bool check_trust(const cx_config *config, const restore_backup *backup, c
 
     if (geteuid() != 0 || !backup->is_key_shared ||
         (lacking->count == 0 && cx_service_load(config, path, &service, err) &&
-         is_harmless(service)))
+         is_harmless(name, service)))
         return true;
     cx_fail(err, CX_PERMISSION,
             "the description of %s in backup %s tells root what to write and run, and other "
