@@ -269,10 +269,10 @@ bool backup_add_recovery_recipients(const cx_config *config, cx_age_recipients *
 
     for (size_t i = 0; i < json_array_size(recovery); i++) {
         const char *text = cx_json_text_or_empty(json_array_get(recovery, i), "recipient");
-        cx_age_recipients one = {0};
+        cx_age_recipients added = {0};
 
-        if (!cx_age_add_recipient(&one, text, err) ||
-            (!cx_age_recipients_include(recipients, &one) &&
+        if (!cx_age_add_recipient(&added, text, err) ||
+            (!cx_age_recipients_include(recipients, &added) &&
              !cx_age_add_recipient(recipients, text, err)))
             return cx_wrap(err, "the recovery recipients of the settings");
     }
