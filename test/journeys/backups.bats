@@ -54,6 +54,7 @@ AGENT
     follow node-1 "$page" "The host runs, but its data is damaged"
 
     assert_equal "$(count)" 2
+    on node-1 bash -c 'nsenter --mount --target "$(systemctl show -P MainPID cx-health-watch)" test -w /var/lib/caxton'
 }
 
 @test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {
@@ -62,7 +63,7 @@ AGENT
     follow node-1 doc/disaster-recovery.md "What to keep" 2
     # age reads a passphrase only from a terminal.
     on node-1 bash -ec 'cd /home/ops && mkdir /root/kit && script -qec "age -d -o /root/kit.tar recovery-kit.age" /dev/null <passphrase
-        tar -xf /root/kit.tar -C /root/kit && cmp "$(find /root/kit -name identity.txt)" /etc/caxton/backup/identity.txt'
+        tar -xf /root/kit.tar -C /root/kit && grep -qxF "$(grep ^AGE-SECRET /etc/caxton/backup/identity.txt)" /root/kit/identity.txt'
 }
 
 @test "backups: any directory comes back elsewhere, and a file in its place" {
