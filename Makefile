@@ -271,6 +271,9 @@ install: all manual
 	install -d $(DESTDIR)$(SHARE)
 	cp -R $(FOLDERS:%=share/%) $(wildcard runbooks) $(DESTDIR)$(SHARE)
 	cp -R libexec $(DESTDIR)$(SHARE)/scripts
+	@# Where a copy of a script looks for caxton when PATH has none, as under cron.
+	find $(DESTDIR)$(SHARE)/scripts $(DESTDIR)$(SHARE)/runbooks -type f \
+	  -exec sed -i 's,PATH=$$PATH:/usr/local/bin ,PATH=$$PATH:$(PREFIX)/bin ,' {} +
 	chmod -R u+rwX,go+rX,go-w $(DESTDIR)$(SHARE)
 	ln -sfn ../share/cx/scripts/caxton $(DESTDIR)$(PREFIX)/bin/caxton
 	install -m 0644 $(filter %.1,$(PAGES)) $(DESTDIR)$(PREFIX)/share/man/man1

@@ -16,7 +16,8 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # One readlink for both: the folder of this library, and the script.
-{ IFS= read -r lib && IFS= read -r script; } < <(readlink -f "${BASH_SOURCE[0]%/*}" "$0")
+{ IFS= read -r lib && IFS= read -r script; } < <(readlink -m "${BASH_SOURCE[0]%/*}" "$0")
+scripts=${lib%/*}
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
 for file in owner files journal remote lock cluster; do

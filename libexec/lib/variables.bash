@@ -14,7 +14,8 @@ variables_declared=yes
 # ---- the script (procedure.bash)
 
 export -n lib=""        # the folder of this library
-export -n script=""     # path of the running script
+export -n scripts=""    # the folder of cx's own scripts, which has this library
+export -n script=""     # path of the running script; it may be a copy, anywhere and under any name
 script_arguments=()     # as the script got them, for starting it again under a lock or as another user
 declare -A option=()    # value of each option, by its name with underscores: a script adds its own with their defaults
 declare -A given=()     # option names that stand on the command line
