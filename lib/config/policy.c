@@ -121,6 +121,18 @@ json_t *cx_policy_read(const char *name, const cx_rules *rules)
     return read_document(find_policy(name), *rules);
 }
 
+/* Nobody has named the installed policy's directory, so cx does not make it. Doubt keeps it: its backups then fail aloud. */
+static void drop_unmade_destinations(json_t *document)
+{
+    json_t *list = json_object_get(json_object_get(document, "backup"), "destinations");
+    struct stat about;
+
+    for (size_t i = json_array_size(list); i-- > 0;)
+        if (lstat(cx_json_text_or_empty(json_array_get(list, i), "path"), &about) < 0 &&
+            (errno == ENOENT || errno == ENOTDIR))
+            json_array_remove(list, i);
+}
+
 bool cx_policy_load(const char *name, const char *file, const cx_config *config, json_t **policy,
                     cx_err *err)
 {
@@ -139,9 +151,9 @@ bool cx_policy_load(const char *name, const char *file, const cx_config *config,
         path = cx_workstation_file(config, in_settings);
     }
 
-    bool is_of_host = file == NULL && path != NULL;
+    bool is_of_host = file == NULL && path != NULL, is_installed = path == NULL;
 
-    if (path == NULL)
+    if (is_installed)
         path = installed_file(name);
     if (!cx_conf_read(path, &conf, &errors, err))
         return false;
@@ -150,8 +162,27 @@ bool cx_policy_load(const char *name, const char *file, const cx_config *config,
         (cx_rules){.conf = conf, .errors = &errors, .is_of_host = is_of_host, .config = config});
     if (errors.count > 0)
         return cx_conf_fail(&errors, err);
+    if (is_installed)
+        drop_unmade_destinations(document);
     *policy = CX_TAKE(document);
     return true;
+}
+
+bool cx_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    const json_t *destination;
+    size_t at;
+
+    if (!cx_policy_load("backup", NULL, config, &policy, err))
+        return false;
+    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
+                        destination)
+        cx_list_add(dests, cx_json_text_or_empty(destination, "dest"));
+    return dests->count > 0 ||
+           cx_fail(err, CX_NOT_FOUND, "no destination of backups is named for this host") ||
+           cx_hint(err, "name one by `sudo caxton edit backup`, or in %s/backup.yaml",
+                   config->policy_dir);
 }
 
 bool cx_policy_check(const char *name, const char *file, cx_conf_errors *errors, cx_err *err)

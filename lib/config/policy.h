@@ -13,7 +13,7 @@ extern const char *const cx_policy_names[];
  * have their defaults, lists that are left out are empty. Beside that stand
  * - upgrade: at the top level canary_duration (of that key, else of the step monitor_canary_24h),
  *   batch_size and batch_delay; 0 or 1 when the policy has no such step;
- * - backup: for each destination `dest`, as cx-backup --repo takes it;
+ * - backup: for each destination `dest`, as cx-backup --repo takes it; of the installed file, only directories that exist;
  * - health: for each group `conditions`, its checks as cx_condition_to_json prints them, with
  *   `critical` (such an object or null), `interval` and `timeout`;
  * - alerts: for each alert `parsed_condition`, `duration` (also where the file says `for`), and
@@ -25,6 +25,8 @@ extern const char *const cx_policy_names[];
  * Findings are CONFIG with file, line, column. */
 CX_MUST_CHECK bool cx_policy_load(const char *name, const char *file, const cx_config *config,
                                   json_t **policy, cx_err *err);
+/* Adds each `dest` of the backup policy. NOT_FOUND, with a hint, if it has none. */
+CX_MUST_CHECK bool cx_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err);
 /* The path of NAME.yaml in policy_dir, else in the cluster's settings; NULL only if it is certain that there is no such file. Caller owns. */
 char *cx_policy_own_file(const char *name, const cx_config *config);
 /* `warnings` of the policy in this file; NULL: none, or it is no policy. New reference. */

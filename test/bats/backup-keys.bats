@@ -73,3 +73,30 @@ kit() {
     assert_error not_found
     [[ $stderr == *missing.key* ]]
 }
+
+@test "without a backup.yaml, backups go only to a directory that the user has made, and nothing pretends to have worked" {
+    local share=$BATS_TEST_TMPDIR/share place=$BATS_TEST_TMPDIR/backup/caxton command
+    cp -R "$CX_ROOT/share" "$share"
+    sed -i "s,/backup/caxton,$place," "$share/policies/backup.yaml"
+    export CX_SHARE=$share
+    rm -f etc/policies/backup.yaml
+    cx-backup keygen --quiet
+    run -0 --separate-stderr cx-config policy backup
+    assert_json .backup.destinations '[]'
+
+    for command in "cx-backup "{run,create,list,verify,prune} "cx-restore plan --latest" "caxton backup drill" "caxton runbook backup-failure --yes"; do
+        # shellcheck disable=SC2086 # words
+        run -66 $command
+        assert_output --partial "caxton edit backup"
+    done
+    run -1 --separate-stderr cx-backup status
+    assert_json '[.ok, .destinations]' '[false,[]]'
+    run -1 "$CX_ROOT/libexec/tasks/verify_backups"
+    assert_output --partial "caxton edit backup"
+    [[ ! -e ${place%/*} ]]
+
+    mkdir -p "$place"
+    run -0 --separate-stderr cx-backup run
+    assert_json '[.destinations[] | [.repo, .verified]]' "[[\"$place\",true]]"
+    cx-restore plan --latest
+}

@@ -44,11 +44,11 @@ assert_finding() {
     done
 }
 
-@test "policy: the installed files are the operators' blocks, word for word" {
+@test "policy: the installed files are the operators' blocks, word for word, but for their example bucket" {
     local name
     for name in upgrade backup health alerts maintenance; do
         diff <(sed '/^#/d' "$CX_ROOT/share/policies/$name.yaml") \
-            <(operators_block "$(root_of "$name")")
+            <(operators_block "$(root_of "$name")" | sed '/type: s3/,/region/d')
     done
 }
 
@@ -56,8 +56,9 @@ assert_finding() {
     local name
     for name in upgrade backup health alerts maintenance; do
         # Every scalar of theirs, with its path, is in our document too.
-        run --separate-stderr cx-config policy "$name"
-        /usr/bin/python3 - "$CX_ROOT/share/policies/$name.yaml" "$output" <<'PYTHON'
+        operators_block "$(root_of "$name")" >"$BATS_TEST_TMPDIR/$name.yaml"
+        run --separate-stderr cx-config policy "$name" --file "$BATS_TEST_TMPDIR/$name.yaml"
+        /usr/bin/python3 - "$BATS_TEST_TMPDIR/$name.yaml" "$output" <<'PYTHON'
 import json, sys, yaml
 
 def check(theirs, ours, where):

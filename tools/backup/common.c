@@ -34,19 +34,11 @@ char *backup_cache_dir(const cx_config *config)
 
 bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *policy = NULL;
-    size_t at;
-    const json_t *destination;
     CX_AUTO(cx_free) char *own = cx_policy_own_file("backup", config);
 
     if (own == NULL && !cx_need_host(config->path, err))
         return cx_wrap(err, "without --repo");
-    if (!cx_policy_load("backup", NULL, config, &policy, err))
-        return false;
-    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
-                        destination)
-        cx_list_add(dests, cx_json_text_or_empty(destination, "dest"));
-    return true;
+    return cx_policy_destinations(config, dests, err);
 }
 
 void backup_read_earlier_keys(const cx_config *config, cx_repo *repo)

@@ -482,6 +482,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     const struct run_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *policy = NULL;
+    CX_AUTO(cx_list_free) cx_list dests = {0};
     CX_AUTO(backup_close_keys) backup_keys keys = {0};
     CX_AUTO(close_session) struct session session = {.run = run, .option = option, .keys = &keys};
     struct outcome outcome = {.destinations = json_array(), .ok = true};
@@ -493,6 +494,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
         !backup_config(run, &config, err) || !await_settings(run, config, err) ||
         !backup_check_not_replaced(config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
+        (option->policy == NULL && !cx_policy_destinations(config, &dests, err)) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;
     session.config = config;

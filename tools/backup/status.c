@@ -224,15 +224,19 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_free) char *cache_dir = NULL;
     struct judging judging = {.run = run, .max_age_ms = option->max_age_ms};
     json_t *destinations = json_array();
-    bool all_good = true;
+    bool all_good;
 
     document = json_pack("{s:b, s:o}", "ok", false, "destinations", destinations);
     if (option->place.name != NULL && option->all_names)
         return cx_fail(err, CX_USAGE, "status: --name or --all-names, not both");
-    if (!backup_config(run, &config, err) ||
-        !backup_open_repos(config, &option->place, &repos, err) ||
-        !backup_read_recipients(run, &judging.recipients, err))
+    if (!backup_config(run, &config, err) || !backup_read_recipients(run, &judging.recipients, err))
         return false;
+    all_good = backup_open_repos(config, &option->place, &repos, err);
+    /* A node without a destination has no good backup: that is an answer. */
+    if (!all_good && (err->code != CX_NOT_FOUND || repos.items != NULL || config->path[0] == '\0'))
+        return false;
+    if (!all_good)
+        cx_remark(run, "%s: %s", err->message, err->hint);
     for (size_t i = 0; i < repos.count; i++)
         all_good &= add_results(&judging, option, repos.items[i], destinations);
     remark_useless_identity(run, &judging.recipients);

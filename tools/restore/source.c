@@ -11,20 +11,6 @@ bool restore_config(const cx_run *run, cx_config **config, cx_err *err)
     return cx_config_load(run->config_path, run->config_is_default, config, err);
 }
 
-static bool policy_destinations(const cx_config *config, cx_list *dests, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *policy = NULL;
-    size_t at;
-    const json_t *destination;
-
-    if (!cx_policy_load("backup", NULL, config, &policy, err))
-        return false;
-    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
-                        destination)
-        cx_list_add(dests, cx_json_text_or_empty(destination, "dest"));
-    return true;
-}
-
 static bool open_repo(const cx_config *config, const restore_source *source, cx_repo **repo,
                       cx_err *err)
 {
@@ -38,7 +24,7 @@ static bool open_repo(const cx_config *config, const restore_source *source, cx_
         .own_node_id = config->node_id,
     };
 
-    if ((source->repo == NULL && !policy_destinations(config, &from_policy, err)) ||
+    if ((source->repo == NULL && !cx_policy_destinations(config, &from_policy, err)) ||
         !cx_repo_open(source->repo != NULL ? source->repo : from_policy.items[0], &owner, repo,
                       err))
         return false;
@@ -68,7 +54,7 @@ static void list_needed(const cx_run *run, const cx_config *config, const restor
         cx_list_add(&backup->needed, source->identity);
     if (source->trusted_key != NULL)
         cx_list_add(&backup->needed, source->trusted_key);
-    if (policy_destinations(config, &dests, &ignored))
+    if (cx_policy_destinations(config, &dests, &ignored))
         for (size_t i = 0; i < dests.count; i++)
             cx_list_add(&backup->needed, dests.items[i]); /* of a bucket there is no such file */
 }
