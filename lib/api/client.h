@@ -34,20 +34,19 @@ typedef struct cx_target {
     const char *node;
     bool all;
 } cx_target;
-#define CX_TARGET_OPTIONS(type, field)                                              \
-    {"node", CX_TEXT(type, field.node), "NODE_ID|ADDR", NULL, "talk to this node"}, \
-    {                                                                               \
-        "all", CX_FLAG(type, field.all), NULL, NULL, "talk to every alive member"   \
+#define CX_TARGET_OPTIONS(type, field)                                               \
+    {"node", CX_NODES(type, field.node), "NODE_ID|ADDR", NULL, "talk to this node"}, \
+    {                                                                                \
+        "all", CX_FLAG(type, field.all), NULL, NULL, "talk to every alive member"    \
     }
 
 /* Default: the config's own node. A node id is resolved through the gossip agent's socket, else by
- * asking the own node's API. from_stdin: node objects (JSON array, an object with "members" or
- * "nodes", or NDJSON) on stdin. Never empty on success. */
-CX_MUST_CHECK bool cx_api_targets(cx_api *api, const cx_target *target, bool from_stdin,
+ * asking the own node's API. listed: cx_run.nodes, or NULL. Never empty on success. */
+CX_MUST_CHECK bool cx_api_targets(cx_api *api, const cx_target *target, const json_t *listed,
                                   cx_api_nodes *nodes, cx_err *err);
-/* The nodes that a text names, as from_stdin reads them. A node object has "node_id", "api_addr" or
- * both; a JSON text is a node id, or an address when it has a colon. Twice the same counts once. */
-CX_MUST_CHECK bool cx_api_nodes_parse(cx_bytes text, cx_api_nodes *nodes, cx_err *err);
+/* Appends the nodes of an array. A node object has "node_id", "api_addr" or both; a JSON text is a node id,
+ * or an address when it has a colon. Twice the same counts once. */
+CX_MUST_CHECK bool cx_api_nodes_from_json(const json_t *list, cx_api_nodes *nodes, cx_err *err);
 /* The nodes that arguments name, each an id or an address; ids are resolved. */
 CX_MUST_CHECK bool cx_api_named(cx_api *api, const char *const *names, size_t count,
                                 cx_api_nodes *nodes, cx_err *err);

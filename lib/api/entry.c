@@ -15,11 +15,12 @@ static const char known_file[] = "members.json"; /* beside the configuration; on
 static bool add_remembered(const cx_config *config, cx_api_nodes *nodes)
 {
     CX_AUTO(cx_free) char *path = cx_config_beside(config, known_file);
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    CX_AUTO(cx_json_free) json_t *known = NULL;
     cx_err ignored;
 
-    return cx_read_file(path, KNOWN_BYTES_MAX, &text, &ignored) &&
-           cx_api_nodes_parse(cx_buffer_bytes(&text), nodes, &ignored);
+    return cx_json_read_file(path, KNOWN_BYTES_MAX, &known, &ignored) &&
+           json_is_array(json_object_get(known, "nodes")) &&
+           cx_api_nodes_from_json(json_object_get(known, "nodes"), nodes, &ignored);
 }
 
 static void add_seeds(const cx_config *config, cx_api_nodes *nodes)
@@ -62,7 +63,7 @@ bool cx_api_entry(cx_api *api, int64_t timeout_ms, cx_api_nodes *nodes, json_t *
     CX_AUTO(cx_api_nodes_free) cx_api_nodes known = {0};
     int64_t deadline_ms = cx_now_ms() + timeout_ms;
 
-    if (!cx_api_targets(api, &(cx_target){0}, false, &known, err))
+    if (!cx_api_targets(api, &(cx_target){0}, NULL, &known, err))
         return false;
     add_remembered(cx_api_config(api), &known);
     add_seeds(cx_api_config(api), &known);

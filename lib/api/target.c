@@ -3,15 +3,13 @@
 
 #include "api/client.h"
 #include "api/entry.h"
-#include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/workstation.h"
 #include "gossip/control.h"
 
 enum {
-    INPUT_MAX = 16 * 1024 * 1024, /* of node objects on stdin */
-    GOSSIP_TIMEOUT_MS = 3000,     /* a local socket: an agent that is well answers in no time */
+    GOSSIP_TIMEOUT_MS = 3000, /* a local socket: an agent that is well answers in no time */
     CLUSTER_TIMEOUT_MS = 5000,
 };
 
@@ -57,51 +55,6 @@ static bool add_node(cx_api_nodes *nodes, const json_t *json, cx_err *err)
         return cx_fail(err, CX_INVALID, "a node must be an object or a text");
     return add_checked(nodes, cx_json_text_or_empty(json, "node_id"), cx_api_member_address(json),
                        cx_json_text_or_empty(json, "status"), err);
-}
-
-/* One node, a list of nodes, or an object that holds such a list. */
-static bool add_document(cx_api_nodes *nodes, const json_t *json, cx_err *err)
-{
-    const json_t *list = json;
-    size_t at;
-    json_t *item;
-
-    if (json_is_object(json))
-        list =
-            json_object_get(json, json_object_get(json, "members") != NULL ? "members" : "nodes");
-    if (!json_is_array(list))
-        return add_node(nodes, json, err);
-    json_array_foreach (list, at, item)
-        if (!add_node(nodes, item, err))
-            return cx_wrap(err, "nodes[%zu]", at);
-    return true;
-}
-
-static bool is_blank(cx_bytes line)
-{
-    for (size_t i = 0; i < line.size; i++)
-        if (memchr(" \t\r", line.data[i], 3) == NULL)
-            return false;
-    return true;
-}
-
-static bool add_lines(cx_api_nodes *nodes, cx_bytes text, cx_err *err)
-{
-    size_t number = 1;
-
-    for (; text.size > 0; number++) {
-        const uint8_t *end = memchr(text.data, '\n', text.size);
-        size_t size = end != NULL ? (size_t)(end - text.data) : text.size;
-        CX_AUTO(cx_json_free) json_t *json = NULL;
-        cx_bytes line = {text.data, size};
-
-        if (!is_blank(line) && (!cx_json_parse(line, INPUT_MAX, "nodes", &json, err) ||
-                                !add_document(nodes, json, err)))
-            return cx_wrap(err, "line %zu", number);
-        text.data += end != NULL ? size + 1 : size;
-        text.size -= end != NULL ? size + 1 : size;
-    }
-    return true;
 }
 
 /* ---- the cluster */
@@ -210,21 +163,16 @@ static bool find_addresses(cx_api *api, cx_api_nodes *nodes, cx_err *err)
 
 /* ---- public */
 
-bool cx_api_targets(cx_api *api, const cx_target *target, bool from_stdin, cx_api_nodes *nodes,
+bool cx_api_targets(cx_api *api, const cx_target *target, const json_t *listed, cx_api_nodes *nodes,
                     cx_err *err)
 {
     CX_AUTO(cx_api_nodes_free) cx_api_nodes found = {0};
 
-    if ((target->node != NULL) + target->all + from_stdin > 1)
+    if ((target->node != NULL) + target->all + (listed != NULL) > 1)
         return cx_fail(err, CX_USAGE, "--node, --all and `-` exclude each other");
-    if (from_stdin) {
-        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-
-        if (!cx_read_file("-", INPUT_MAX, &text, err) ||
-            !cx_api_nodes_parse(cx_buffer_bytes(&text), &found, err))
+    if (listed != NULL) {
+        if (!cx_api_nodes_from_json(listed, &found, err))
             return cx_wrap(err, "nodes on stdin");
-        if (found.count == 0)
-            return cx_fail(err, CX_INVALID, "no nodes on stdin");
     } else if (target->all) {
         if (!find_alive(api, &found, err))
             return false;
@@ -246,14 +194,12 @@ bool cx_api_targets(cx_api *api, const cx_target *target, bool from_stdin, cx_ap
     return true;
 }
 
-bool cx_api_nodes_parse(cx_bytes text, cx_api_nodes *nodes, cx_err *err)
+bool cx_api_nodes_from_json(const json_t *list, cx_api_nodes *nodes, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *json = NULL;
-    cx_err ignored = {0};
-
-    if (cx_json_parse(text, INPUT_MAX, "nodes", &json, &ignored))
-        return add_document(nodes, json, err);
-    return add_lines(nodes, text, err);
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (!add_node(nodes, json_array_get(list, i), err))
+            return false;
+    return true;
 }
 
 bool cx_api_named(cx_api *api, const char *const *names, size_t count, cx_api_nodes *nodes,

@@ -90,7 +90,7 @@ static bool is_option(const char *text)
     return text[0] == '-' && text[1] != '\0';
 }
 
-static const cx_option *find_in(const cx_option *options, const char *name, size_t size)
+const cx_option *cx_cli_find_option(const cx_option *options, const char *name, size_t size)
 {
     for (; options != NULL && options->name != NULL; options++)
         if (strlen(options->name) == size && memcmp(options->name, name, size) == 0)
@@ -226,6 +226,7 @@ static bool set_value(void *options, const cx_option *option, const char *text, 
 
     switch (option->kind) {
     case CX_KIND_FLAG: *(bool *)field = true; return true;
+    case CX_KIND_NODES:
     case CX_KIND_TEXT: *(const char **)field = text; return true;
     case CX_KIND_CHOICE: return choose_word(option->value_name, text, field, err);
     case CX_KIND_DURATION: return cx_duration_parse(text, field, err);
@@ -270,9 +271,10 @@ static bool locate_command(struct line *line, const char **family, cx_err *err)
         if (strcmp(text, "--") == 0)
             break;
         if (is_option(text)) {
-            const cx_option *option = strncmp(text, "--", 2) == 0
-                                          ? find_in(cx_cli_common_options, text + 2, size - 2)
-                                          : NULL;
+            const cx_option *option =
+                strncmp(text, "--", 2) == 0
+                    ? cx_cli_find_option(cx_cli_common_options, text + 2, size - 2)
+                    : NULL;
 
             if (option == NULL && strcmp(text, "-h") != 0 && first == NULL)
                 return unknown_option(line, text, size, err);
@@ -319,10 +321,10 @@ static bool take_option(struct line *line, int *at, cx_err *err)
 
     if (strncmp(text, "--", 2) != 0)
         return unknown_option(line, text, size, err);
-    option = find_in(line->command->options, text + 2, size - 2);
+    option = cx_cli_find_option(line->command->options, text + 2, size - 2);
     if (option == NULL) {
         target = &line->common;
-        option = find_in(cx_cli_common_options, text + 2, size - 2);
+        option = cx_cli_find_option(cx_cli_common_options, text + 2, size - 2);
     }
     if (option == NULL && line->command->changes &&
         strlen(cx_cli_dry_run_option.name) == size - 2 &&
@@ -430,7 +432,7 @@ static bool run_command(struct line *line, int *status, cx_err *err)
         return false;
 
     cx_run run = new_run(line);
-    bool done = line->command->run(&run, line->options, err);
+    bool done = cx_cli_run(&run, line->options, err);
 
     if (!done && err->code == CX_OK)
         cx_fail(err, CX_INTERNAL, "%s failed without a reason", line->command->name);

@@ -4,7 +4,10 @@
  *
  * Every command has --config FILE, --json, --table, --quiet, --verbose, --timeout DUR, --help; one
  * that changes something has --dry-run; a tool has --version and --describe. Options may be written
- * `--name value` or `--name=value`, before or after arguments; `--` ends them. */
+ * `--name value` or `--name=value`, before or after arguments; `--` ends them.
+ *
+ * `-` in place of an id reads ids from stdin (ids.h), and the command gets them as if they had been typed. An argument
+ * takes ids by cx_command.ids, an option by a value_name that begins with the kind: NODE_ID, AGENT. */
 #pragma once
 
 #include "base/interrupt.h"
@@ -18,6 +21,7 @@ typedef enum cx_option_kind {
     CX_KIND_SIZE,     /* int64_t, bytes */
     CX_KIND_INT,      /* int64_t, 0 or more */
     CX_KIND_LIST,     /* cx_list; the option may be given many times */
+    CX_KIND_NODES,    /* as TEXT; after `-` it is NULL, and cx_run.nodes has them all */
 } cx_option_kind;
 
 typedef struct cx_option {
@@ -43,6 +47,15 @@ typedef struct cx_option {
 #define CX_SIZE(type, field)     CX_KIND_SIZE, CX_FIELD_(type, field, int64_t)
 #define CX_INT(type, field)      CX_KIND_INT, CX_FIELD_(type, field, int64_t)
 #define CX_LIST(type, field)     CX_KIND_LIST, CX_FIELD_(type, field, cx_list)
+#define CX_NODES(type, field)    CX_KIND_NODES, CX_FIELD_(type, field, const char *)
+
+/* How the ids on stdin reach a command. */
+typedef enum cx_ids_mode {
+    CX_IDS_EACH,  /* a run for each */
+    CX_IDS_ONE,   /* several are an error, also for the command's options */
+    CX_IDS_ALL,   /* as arguments of one run; of several, if they are in different places */
+    CX_IDS_NODES, /* in cx_run.nodes, with their addresses */
+} cx_ids_mode;
 
 typedef struct cx_command cx_command;
 
@@ -54,6 +67,7 @@ typedef struct cx_run {
     bool config_is_default;  /* neither --config nor $CX_CONFIG was given */
     const char *const *args; /* arguments after the options */
     size_t arg_count;
+    const json_t *nodes; /* those on stdin, for cx_api_targets; never empty. NULL: none were read */
     bool dry_run;
     bool quiet;
     bool verbose;
@@ -74,6 +88,14 @@ struct cx_command {
     const char *arguments; /* for help: "[NODE|-]", "FILE…"; NULL when it takes none */
     size_t arguments_min;
     size_t arguments_max; /* 0 with arguments != NULL: no limit */
+    struct {
+        const char *kind; /* of the ids in the arguments; NULL: they are none */
+        cx_ids_mode mode;
+        bool finds_node; /* by itself, so the input does not set --node */
+        /* Options that choose things without ids; ends with NULL. If one is given, or none exists, or ids are typed,
+         * then `-` may be the nodes to look on. */
+        const char *const *selectors;
+    } ids;
     const char *summary;
     const char *description;  /* longer text for help and manual; NULL: none */
     const cx_option *options; /* ends with {0}; NULL: none */

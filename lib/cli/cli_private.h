@@ -1,8 +1,9 @@
-/* What the parts of lib/cli share, and nobody else includes. cli.c parses and runs, help.c
- * prints the tables for people and as JSON, output.c writes to stdout and stderr. */
+/* What the parts of lib/cli share, and nobody else includes. cli.c parses and runs, dash.c gives ids from stdin to a command,
+ * help.c prints the tables for people and as JSON, output.c writes to stdout and stderr. */
 #pragma once
 
 #include "cli/cli.h"
+#include "cli/ids.h"
 
 enum { CX_CLI_COMMON_MAX = 8 };
 
@@ -21,6 +22,12 @@ typedef struct cx_cli_tool {
     const char *summary;
     const cx_command *const *commands;
 } cx_cli_tool;
+
+const cx_option *cx_cli_find_option(const cx_option *options, const char *name, size_t size);
+/* The kind of ids that an option takes; NULL: none. */
+const cx_id_kind *cx_cli_option_ids(const cx_option *option);
+/* Calls the command: once, or as often as the ids on stdin need. */
+CX_MUST_CHECK bool cx_cli_run(cx_run *run, const void *options, cx_err *err);
 
 /* All commands, or those that begin with the word `family` (NULL: all). Caller owns the text. */
 char *cx_cli_overview(const cx_cli_tool *tool, const char *family);

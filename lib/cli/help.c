@@ -12,6 +12,7 @@ static const char *kind_word(cx_option_kind kind)
 {
     switch (kind) {
     case CX_KIND_FLAG: return "flag";
+    case CX_KIND_NODES:
     case CX_KIND_TEXT: return "text";
     case CX_KIND_CHOICE: return "choice";
     case CX_KIND_DURATION: return "duration";
@@ -83,9 +84,17 @@ static void add_option(cx_buffer *out, const cx_option *option)
         cx_buffer_add_text(out, "\n");
     add_spaces(out, OPTION_WIDTH - current_column(out));
     cx_buffer_add_text(&help, option->help);
+    if (cx_cli_option_ids(option) != NULL)
+        cx_buffer_add_text(&help, "; `-`: those on stdin");
     if (option->fallback != NULL && option->fallback[0] != '\0' && option->kind != CX_KIND_FLAG)
         cx_buffer_addf(&help, " (default %s)", option->fallback);
     add_wrapped(out, (const char *)help.data, OPTION_WIDTH);
+}
+
+static json_t *describe_ids(const cx_id_kind *kind)
+{
+    return kind == NULL ? json_null()
+                        : json_pack("{s:s, s:s}", "kind", kind->name, "listing", kind->listing);
 }
 
 static json_t *describe_option(const cx_option *option)
@@ -95,6 +104,7 @@ static json_t *describe_option(const cx_option *option)
                   kind_word(option->kind), "value", option->value_name, "default", option->fallback,
                   "repeatable", option->kind == CX_KIND_LIST, "help", option->help);
 
+    json_object_set_new(json, "ids", describe_ids(cx_cli_option_ids(option)));
     if (option->kind == CX_KIND_CHOICE) {
         json_t *choices = json_array();
 
@@ -118,14 +128,15 @@ static json_t *describe_command(const cx_command *command)
         json_array_append_new(options, describe_option(option));
     if (command->changes)
         json_array_append_new(options, describe_option(&cx_cli_dry_run_option));
-    return json_pack("{s:s, s:s?, s:I, s:o, s:s, s:s?, s:b, s:b, s:o}", "name", command->name,
+    return json_pack("{s:s, s:s?, s:I, s:o, s:s, s:s?, s:b, s:b, s:o, s:o}", "name", command->name,
                      "arguments", command->arguments, "arguments_min",
                      (json_int_t)command->arguments_min, "arguments_max",
                      command->arguments != NULL && command->arguments_max == 0
                          ? json_null()
                          : json_integer((json_int_t)command->arguments_max),
                      "summary", command->summary, "description", command->description, "changes",
-                     command->changes, "streams", command->streams, "options", options);
+                     command->changes, "streams", command->streams, "options", options, "ids",
+                     describe_ids(cx_id_kind_find(command->ids.kind)));
 }
 
 static json_t *describe_statuses(void)
@@ -164,6 +175,7 @@ char *cx_cli_overview(const cx_cli_tool *tool, const char *family)
 
 char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
 {
+    const cx_id_kind *kind = cx_id_kind_find(command->ids.kind);
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
 
     cx_buffer_addf(&out, "Usage: %s %s [options]%s%s\n\n", tool->program, command->name,
@@ -174,6 +186,9 @@ char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
         cx_buffer_add_text(&out, "\n");
         add_wrapped(&out, command->description, 0);
     }
+    if (kind != NULL)
+        cx_buffer_addf(&out, "\n`-` reads %ss from stdin, as `%s` prints them.\n", kind->name,
+                       kind->listing);
     if (command->changes || (command->options != NULL && command->options->name != NULL))
         cx_buffer_add_text(&out, "\nOptions:\n");
     for (const cx_option *option = command->options; option != NULL && option->name != NULL;

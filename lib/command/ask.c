@@ -1,7 +1,5 @@
 #include "command/ask.h"
 
-#include <string.h>
-
 struct targeted {
     cx_target target;
 };
@@ -11,21 +9,11 @@ const cx_option cx_target_options[] = {
     {0},
 };
 
-bool cx_api_scope_open(const cx_run *run, const cx_target *target, bool dash_is_nodes,
-                       cx_api_scope *scope, cx_err *err)
+bool cx_api_scope_open(const cx_run *run, const cx_target *target, cx_api_scope *scope, cx_err *err)
 {
-    bool from_stdin = false;
-
     scope->timeout_ms = cx_timeout_or(run, CX_API_TIMEOUT_MS);
-    scope->names = cx_alloc(run->arg_count + 1, sizeof *scope->names);
-    for (size_t i = 0; i < run->arg_count; i++) {
-        if (dash_is_nodes && strcmp(run->args[i], "-") == 0)
-            from_stdin = true;
-        else
-            scope->names[scope->name_count++] = run->args[i];
-    }
     return cx_api_start(run->config_path, &scope->config, &scope->api, err) &&
-           cx_api_targets(scope->api, target, from_stdin, &scope->nodes, err);
+           cx_api_targets(scope->api, target, run->nodes, &scope->nodes, err);
 }
 
 void cx_api_scope_close(cx_api_scope *scope)
@@ -33,7 +21,6 @@ void cx_api_scope_close(cx_api_scope *scope)
     cx_api_nodes_free(&scope->nodes);
     cx_api_close(&scope->api);
     cx_config_free(&scope->config);
-    cx_free(&scope->names);
 }
 
 bool cx_ask_all(cx_run *run, const cx_target *target, const char *path, cx_ask_view *view,
@@ -43,7 +30,7 @@ bool cx_ask_all(cx_run *run, const cx_target *target, const char *path, cx_ask_v
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
-    if (!cx_api_scope_open(run, target, true, &scope, err) ||
+    if (!cx_api_scope_open(run, target, &scope, err) ||
         !cx_api_gather(scope.api, &scope.nodes, path, scope.timeout_ms, &gathered, err))
         return false;
     document = view(run, options, &scope, &gathered);
@@ -58,7 +45,7 @@ bool cx_ask_one(cx_run *run, const cx_target *target, const char *path, const ch
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
     size_t at = 0;
 
-    if (!cx_api_scope_open(run, target, false, &scope, err))
+    if (!cx_api_scope_open(run, target, &scope, err))
         return false;
     if (!cx_api_gather(scope.api, &scope.nodes, path, scope.timeout_ms, &gathered, err)) {
         if (hint != NULL && err->code == CX_NOT_FOUND && !target->all)

@@ -20,13 +20,10 @@ typedef struct cx_api_scope {
     cx_config *config;
     cx_api *api;
     cx_api_nodes nodes;
-    const char **names; /* the arguments, borrowed, without a `-` that stands for nodes */
-    size_t name_count;
     int64_t timeout_ms; /* of one call */
 } cx_api_scope;
 
-/* dash_is_nodes: a `-` among the arguments means node objects on stdin. */
-CX_MUST_CHECK bool cx_api_scope_open(const cx_run *run, const cx_target *target, bool dash_is_nodes,
+CX_MUST_CHECK bool cx_api_scope_open(const cx_run *run, const cx_target *target,
                                      cx_api_scope *scope, cx_err *err);
 void cx_api_scope_close(cx_api_scope *scope);
 

@@ -234,10 +234,10 @@ bool agents_post(cx_run *run, const cx_target *target, cx_agent_selection select
     size_t at;
     json_t *agent;
 
-    if (!cx_api_scope_open(run, target, true, &scope, err))
+    if (!cx_api_scope_open(run, target, &scope, err))
         return false;
-    selection.ids = scope.names;
-    selection.id_count = scope.name_count;
+    selection.ids = run->args;
+    selection.id_count = run->arg_count;
     if (selection.id_count == 0 && selection.priority == NULL && selection.state == NULL &&
         selection.inactive_for_ms == 0 && selection.slow_threshold_ms == 0)
         return cx_fail(err, CX_USAGE, "name the agents, or select them with an option");

@@ -41,6 +41,7 @@ const cx_command agents_count = {
     .name = "count",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "how many agents there are, by state and node",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),

@@ -96,7 +96,7 @@ static bool deploy_agents(cx_run *run, const void *parsed, cx_err *err)
     int64_t wait_ms = 0;
 
     if (!agents_read_wait(option->wait, &wait_ms, err) || !read_specs(run, &specs, err) ||
-        !cx_api_scope_open(run, &option->target, false, &scope, err))
+        !cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     cx_api_keep_connections(scope.api);
     for (size_t first = 0; first < json_array_size(specs);) {

@@ -15,7 +15,7 @@ struct endorse_options {
 
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct endorse_options, target),
-    {"signer", CX_LIST(struct endorse_options, signers), "KEY_SHA256", NULL,
+    {"signer", CX_LIST(struct endorse_options, signers), "SHA256", NULL,
      "refuse specs that none of these keys has signed: administrator_keys of cx-ca authority "
      "status"},
     {"unsigned", CX_FLAG(struct endorse_options, unsigned_too), NULL, NULL,
@@ -170,7 +170,7 @@ static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
 
-    if (!cx_api_scope_open(run, &option->target, false, &scope, err) ||
+    if (!cx_api_scope_open(run, &option->target, &scope, err) ||
         !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
         return false;
     for (int round = 0; round < 2; round++)

@@ -21,8 +21,8 @@ static json_t *view(const cx_run *run, const void *options_given, const cx_api_s
 {
     const struct list_options *option = options_given;
     json_t *agents = agents_selected(gathered, &scope->nodes,
-                                     &(cx_agent_selection){.ids = scope->names,
-                                                           .id_count = scope->name_count,
+                                     &(cx_agent_selection){.ids = run->args,
+                                                           .id_count = run->arg_count,
                                                            .state = option->state,
                                                            .priority = option->priority});
     json_int_t count = (json_int_t)json_array_size(agents);
@@ -40,6 +40,7 @@ static bool list_agents(cx_run *run, const void *parsed, cx_err *err)
 const cx_command agents_list = {
     .name = "list",
     .arguments = "[ID…|-]",
+    .ids = {.kind = "agent", .mode = CX_IDS_ALL, .selectors = (const char *const[]){NULL}},
     .summary = "agents with their state, load and latency",
     .description = "With several nodes, those that don't answer are named under \"errors\" and the "
                    "exit status is 1.",

@@ -43,18 +43,18 @@ static bool remove_agents(cx_run *run, const void *parsed, cx_err *err)
     for (size_t i = 0; i < run->arg_count; i++)
         if (!cx_check_id("agent", run->args[i], err))
             return false;
-    if (!cx_api_scope_open(run, &option->target, false, &scope, err))
+    if (!cx_api_scope_open(run, &option->target, &scope, err))
         return false;
-    for (size_t i = 0; i < scope.name_count; i++) {
+    for (size_t i = 0; i < run->arg_count; i++) {
         for (size_t j = 0; j < scope.nodes.count; j++) {
             bool changed = false;
             cx_err error = {0};
 
-            if (!remove_one(run, &scope, &scope.nodes.items[j], scope.names[i], option->force,
+            if (!remove_one(run, &scope, &scope.nodes.items[j], run->args[i], option->force,
                             &changed, &error))
-                agents_change_fail(&change, &scope.nodes.items[j], scope.names[i], &error);
+                agents_change_fail(&change, &scope.nodes.items[j], run->args[i], &error);
             else
-                agents_change_add(&change, &scope.nodes.items[j], scope.names[i], NULL, changed);
+                agents_change_add(&change, &scope.nodes.items[j], run->args[i], NULL, changed);
         }
     }
     if (change.first.code == CX_BUSY && change.first.hint[0] == '\0')
@@ -64,8 +64,9 @@ static bool remove_agents(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command agents_remove = {
     .name = "remove",
-    .arguments = "ID…",
+    .arguments = "ID…|-",
     .arguments_min = 1,
+    .ids = {.kind = "agent", .mode = CX_IDS_ALL},
     .summary = "stop agents and forget them",
     .description = "Refused while messages are queued for the agent (exit status 75), unless "
                    "--force drops them. Removing an absent agent changes nothing.",

@@ -37,6 +37,9 @@ static bool restart_agents(cx_run *run, const void *parsed, cx_err *err)
 const cx_command agents_restart = {
     .name = "restart",
     .arguments = "[ID…] [-]",
+    .ids = {.kind = "agent",
+            .mode = CX_IDS_ALL,
+            .selectors = (const char *const[]){"priority", "slow-threshold", NULL}},
     .summary = "end agents' processes and start them again",
     .description = "An agent first finishes its messages in flight, which message_timeout bounds. "
                    "With --now they are delivered again, and that does not count against "

@@ -30,6 +30,9 @@ static bool resume_agents(cx_run *run, const void *parsed, cx_err *err)
 const cx_command agents_resume = {
     .name = "resume",
     .arguments = "[ID…] [-]",
+    .ids = {.kind = "agent",
+            .mode = CX_IDS_ALL,
+            .selectors = (const char *const[]){"priority", "suspended", NULL}},
     .summary = "let suspended agents work again",
     .options = options,
     .options_size = sizeof(struct resume_options),

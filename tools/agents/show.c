@@ -14,9 +14,10 @@ static bool show_agent(cx_run *run, const void *target, cx_err *err)
 
 const cx_command agents_show = {
     .name = "show",
-    .arguments = "ID",
+    .arguments = "ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "agent"},
     .summary = "all that is known about one agent",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),

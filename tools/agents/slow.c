@@ -121,6 +121,7 @@ const cx_command agents_slow = {
     .name = "slow",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "agents that take long for a message, the slowest first",
     .description =
         "An agent is slow if its p99 latency or the time of its oldest message in flight reaches "

@@ -32,6 +32,9 @@ static bool suspend_agents(cx_run *run, const void *parsed, cx_err *err)
 const cx_command agents_suspend = {
     .name = "suspend",
     .arguments = "[ID…] [-]",
+    .ids = {.kind = "agent",
+            .mode = CX_IDS_ALL,
+            .selectors = (const char *const[]){"priority", "inactive-for", NULL}},
     .summary = "stop agents without losing what is queued for them",
     .description = "An agent finishes its messages in flight and is then stopped by SIGSTOP. If "
                    "several selections are given, all of them must match. Exit status 1: some "

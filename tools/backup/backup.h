@@ -30,7 +30,7 @@ typedef struct backup_place {
      "policy's"},                                                                              \
         {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                \
          "default: the configuration's, else the only one in the repository"},                 \
-        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                  \
+        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                             \
          "the node whose backups are meant; default: this node, else the only one in the "     \
          "repository"},                                                                        \
     {                                                                                          \
@@ -48,6 +48,9 @@ typedef struct backup_repos {
     size_t count;
 } backup_repos;
 
+/* Adds "dest", "cluster" and "node_id" to the JSON of a backup, so that the next command of a pipeline finds it. A table
+ * for people does without. */
+void backup_add_place(const cx_run *run, const cx_repo *repo, json_t *json);
 CX_MUST_CHECK bool backup_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err);
 /* backup_open_repos does this by itself; backup_trusted_key accepts them, unless a key is given. */
 void backup_read_earlier_keys(const cx_config *config, cx_repo *repo);

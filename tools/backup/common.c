@@ -136,6 +136,15 @@ bool backup_open_repos(const cx_config *config, const backup_place *place, backu
     return true;
 }
 
+void backup_add_place(const cx_run *run, const cx_repo *repo, json_t *json)
+{
+    if (run->table)
+        return;
+    json_object_set_new(json, "dest", cx_json_text(cx_dest_text(repo->dest)));
+    json_object_set_new(json, "cluster", cx_json_text(repo->cluster));
+    json_object_set_new(json, "node_id", cx_json_text(repo->node_id));
+}
+
 void backup_close_repos(backup_repos *repos)
 {
     for (size_t i = 0; i < repos->count; i++)

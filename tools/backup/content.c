@@ -261,8 +261,9 @@ static const cx_option diff_options[] = {CONTENT_OPTIONS, {0}};
 
 const cx_command backup_ls = {
     .name = "ls",
-    .arguments = "[ID]",
+    .arguments = "[ID|-]",
     .arguments_max = 1,
+    .ids = {.kind = "backup"},
     .summary = "list the files in a backup, one a line",
     .options = ls_options,
     .options_size = sizeof(struct content_options),
@@ -272,9 +273,10 @@ const cx_command backup_ls = {
 
 const cx_command backup_dump = {
     .name = "dump",
-    .arguments = "[ID] PATH",
+    .arguments = "[ID|-] PATH",
     .arguments_min = 1,
     .arguments_max = 2,
+    .ids = {.kind = "backup", .mode = CX_IDS_ONE},
     .summary = "print one file of a backup to stdout",
     .options = dump_options,
     .options_size = sizeof(struct content_options),
@@ -283,9 +285,10 @@ const cx_command backup_dump = {
 
 const cx_command backup_diff = {
     .name = "diff",
-    .arguments = "ID [ID]",
+    .arguments = "ID|- [ID|-]",
     .arguments_min = 1,
     .arguments_max = 2,
+    .ids = {.kind = "backup", .mode = CX_IDS_ALL},
     .summary = "show what was added, removed and changed between two backups (default: up to the "
                "newest one)",
     .options = diff_options,

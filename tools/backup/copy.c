@@ -220,7 +220,8 @@ static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_copy = {
     .name = "copy",
-    .arguments = "[ID…]",
+    .arguments = "[ID…|-]",
+    .ids = {.kind = "backup", .mode = CX_IDS_ALL},
     .summary = "copy backups unchanged to another destination",
     .description =
         "Nothing is decrypted or encrypted again, so no identity is needed. Signatures and digests "

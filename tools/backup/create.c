@@ -26,7 +26,7 @@ static const cx_option options[] = {
     {"exclude", CX_LIST(struct create_options, exclude), "PATTERN", NULL,
      "with --path: leave out what has this name, like '*.tmp' or cache/, or this path, like "
      "/srv/x/old"},
-    {"service", CX_TEXT(struct create_options, service), "NAME", NULL,
+    {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "back up what the description of this service names: its directories, and what its commands "
      "print"},
     {"type", CX_CHOICE(struct create_options, type), "full|incremental|auto", "auto",

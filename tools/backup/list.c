@@ -114,6 +114,8 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
     for (size_t i = stored.count; i-- > 0;)
         if (repo->name == NULL || cx_repo_has_name(repo, &stored.items[i]))
             json_array_insert_new(backups, 0, describe_backup(&finder, repo, &stored.items[i]));
+    for (size_t i = 0; i < json_array_size(backups); i++)
+        backup_add_place(run, repo, json_array_get(backups, i));
     json_object_set_new(document, "count", json_integer((json_int_t)json_array_size(backups)));
     json_object_set_new(document, "cluster", json_string(repo->cluster));
     json_object_set_new(document, "node_id", json_string(repo->node_id));

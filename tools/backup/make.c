@@ -600,6 +600,9 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     remark_results(run, &created);
     backup_remark_left_out(run, layout.named.left_out);
     *document = created_to_json(run, spec.type, recipients_changed, &created);
+    for (size_t i = 0; i < created.target_count; i++)
+        backup_add_place(run, spec.repos[i],
+                         json_array_get(json_object_get(*document, "destinations"), i));
     json_object_set_new(*document, "name", cx_json_text(name));
     json_object_set_new(*document, "left_out", left_out_to_json(config, &layout));
     if (run->dry_run || created.targets_failed == created.target_count || created.missing.total > 0)

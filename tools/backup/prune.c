@@ -32,7 +32,7 @@ static const cx_option options[] = {
      "the same for N months"},
     {"grace", CX_DURATION(struct prune_options, grace_ms), "DUR", "24h",
      "remove segments after no backup has used them for this long"},
-    {"discard", CX_LIST(struct prune_options, discard), "ID", NULL,
+    {"discard", CX_LIST(struct prune_options, discard), "BACKUP_ID", NULL,
      "remove this backup whatever its age (but never the node's last good full one); without a "
      "--keep option, no other"},
     {"trusted-key", CX_TEXT(struct prune_options, trusted_key), "FILE", NULL,

@@ -28,9 +28,10 @@ static bool show_backup(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_show = {
     .name = "show",
-    .arguments = "ID",
+    .arguments = "ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "backup"},
     .summary = "the manifest of a backup: its components and their segments",
     .options = options,
     .options_size = sizeof(struct show_options),

@@ -25,7 +25,7 @@ static const cx_option options[] = {
     {"trusted-key", CX_TEXT(struct survey_options, trusted_key), "FILE", NULL,
      "a signing key that counts without a proof, and in spite of a revocation: for backups of "
      "earlier releases, or a storage that was copied after the revocation"},
-    {"node-id", CX_TEXT(struct survey_options, node_id), "ID", NULL,
+    {"node-id", CX_TEXT(struct survey_options, node_id), "NODE_ID", NULL,
      "the node of --trusted-key; default: the node that made the kit"},
     {0},
 };

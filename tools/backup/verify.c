@@ -117,6 +117,7 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
         if (!cx_verify_backup(&spec, ids.items[i], &verified, err))
             return false;
         json_array_append_new(backups, verified_to_json(ids.items[i], &verified, &today));
+        backup_add_place(run, repo, json_array_get(backups, i));
         /* Of all of them the older ones may be for the recipients of their time. */
         all_right = all_right && verified.problems_total == 0 &&
                     ((option->all && i > 0) ||
@@ -133,7 +134,8 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_verify = {
     .name = "verify",
-    .arguments = "[ID…]",
+    .arguments = "[ID…|-]",
+    .ids = {.kind = "backup", .mode = CX_IDS_ALL},
     .summary = "read backups back and name every object that is damaged or missing",
     .description =
         "Without an identity it checks signatures and digests of everything that is stored, and "

@@ -30,7 +30,7 @@ static const cx_option options[] = {
     {"include-config", CX_FLAG(OPTIONS, config), NULL, NULL,
      "configuration, policies, certificates"},
     {"include-traces", CX_FLAG(OPTIONS, traces), NULL, NULL, "messages with their hops"},
-    {"service", CX_TEXT(OPTIONS, service), "NAME", NULL,
+    {"service", CX_TEXT(OPTIONS, service), "SERVICE", NULL,
      "journal, logs and checks of a service of this host"},
     {"duration", CX_DURATION(OPTIONS, duration_ms), "DUR", "1h",
      "only logs and messages of this last period"},
@@ -168,14 +168,15 @@ static bool find_nodes(making *job, cx_err *err)
 
     if (!cx_api_open_person(job->config, &source->api, &source->api_error))
         return true;
-    if (!cx_api_targets(source->api, target, false, &source->nodes, &source->members_error)) {
+    if (!cx_api_targets(source->api, target, job->run->nodes, &source->nodes,
+                        &source->members_error)) {
         if (!target->all || source->members_error.code == CX_USAGE) {
             *err = source->members_error;
             return false;
         }
         /* The members could not be listed. So only this host's node is used, and the cluster is
          * not asked again. */
-        return cx_api_targets(source->api, &(cx_target){0}, false, &source->nodes, err);
+        return cx_api_targets(source->api, &(cx_target){0}, NULL, &source->nodes, err);
     }
     if (target->all &&
         cx_api_cluster(source->api, cx_timeout_within(job->run, source->collector_ms), &cluster,
@@ -454,6 +455,7 @@ static bool collect(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command bundle_collect = {
     .name = "collect",
+    .ids = {.mode = CX_IDS_ONE},
     .summary = "collect logs, metrics, configuration, messages and state in one file",
     .description =
         "Metrics, messages and state come from the API: of this host's node, of --node, or with "

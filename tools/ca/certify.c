@@ -162,9 +162,10 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command ca_certify = {
     .name = "certify",
-    .arguments = "SERVICE",
+    .arguments = "SERVICE|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "service"},
     .summary = "give a service of this host the certificate that its description asks for",
     .description = "Makes the key on this host, writes the files with their owner and mode, and "
                    "reloads the service. From then on `cx-ca refresh` renews the certificate. Run "

@@ -28,12 +28,13 @@ struct revoke_options {
 };
 
 static const cx_option options[] = {
-    {"serial", CX_TEXT(struct revoke_options, serial), "S", NULL, "this certificate"},
-    {"node-id", CX_TEXT(struct revoke_options, node_id), "ID", NULL,
+    {"serial", CX_TEXT(struct revoke_options, serial), "CERTIFICATE_SERIAL", NULL,
+     "this certificate"},
+    {"node-id", CX_TEXT(struct revoke_options, node_id), "NODE_ID", NULL,
      "all certificates of this node"},
-    {"operator", CX_TEXT(struct revoke_options, operator_name), "NAME", NULL,
+    {"operator", CX_TEXT(struct revoke_options, operator_name), "OPERATOR", NULL,
      "all certificates of this person"},
-    {"service", CX_TEXT(struct revoke_options, service), "NAME", NULL,
+    {"service", CX_TEXT(struct revoke_options, service), "SERVICE", NULL,
      "all certificates of this service"},
     {"reason", CX_CHOICE(struct revoke_options, reason),
      "unspecified|key_compromise|ca_compromise|affiliation_changed|superseded|"
@@ -167,7 +168,7 @@ static json_t *store_list(const cx_run *run, const char *ca_folder)
 
 static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
 {
-    const struct revoke_options *option = parsed;
+    struct revoke_options typed = *(const struct revoke_options *)parsed, *option = &typed;
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     CX_AUTO(cx_list_free) cx_list serials = {0};
     CX_AUTO(cx_json_free) json_t *revoked = json_array();
@@ -176,11 +177,13 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
     cx_crl_reason reason;
     ca_crl_result list;
 
-    if ((option->serial != NULL) + (option->node_id != NULL) + (option->operator_name != NULL) +
-            (option->service != NULL) !=
+    if (run->arg_count + (option->serial != NULL) + (option->node_id != NULL) +
+            (option->operator_name != NULL) + (option->service != NULL) !=
         1)
         return cx_fail(err, CX_USAGE,
-                       "one of --serial, --node-id, --operator and --service is needed");
+                       "one of SERIAL, --serial, --node-id, --operator and --service is needed");
+    if (run->arg_count > 0)
+        option->serial = run->args[0];
     if (!cx_crl_reason_parse(option->reason, &reason, err) ||
         !ca_store_open(run, &option->ca, &store, err) ||
         !find_serials(store, option, &serials, err) ||
@@ -211,6 +214,9 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command ca_revoke = {
     .name = "revoke",
+    .arguments = "[SERIAL|-]",
+    .arguments_max = 1,
+    .ids = {.kind = "certificate"},
     .summary = "revoke certificates",
     .description =
         "Records the revocation and signs a new list. Nodes read it from crl.pem in their "

@@ -27,9 +27,9 @@ struct create_options {
 };
 
 static const cx_option create_table[] = {
-    {"node-id", CX_TEXT(struct create_options, node_id), "ID", NULL,
+    {"node-id", CX_TEXT(struct create_options, node_id), "NODE_ID", NULL,
      "only this node may join, once"},
-    {"service", CX_TEXT(struct create_options, service), "NAME", NULL,
+    {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "not for a node: for the certificate of this service (cx-ca certify)"},
     {"san", CX_LIST(struct create_options, sans), "DNS:NAME|IP:ADDR", NULL,
      "the names that you approve for the service"},
@@ -214,9 +214,10 @@ static bool revoke_token(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command ca_token_revoke_command = {
     .name = "token revoke",
-    .arguments = "ID",
+    .arguments = "ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "token"},
     .summary = "revoke a token",
     .options = revoke_table,
     .options_size = sizeof(struct revoke_options),

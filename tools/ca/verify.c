@@ -32,7 +32,7 @@ static const cx_option options[] = {
      "what the certificate will be used for"},
     {"cluster", CX_TEXT(struct verify_options, cluster), "NAME", NULL,
      "the cluster that it must belong to (default: the CA's)"},
-    {"node-id", CX_TEXT(struct verify_options, node_id), "ID", NULL,
+    {"node-id", CX_TEXT(struct verify_options, node_id), "NODE_ID", NULL,
      "the node that it must belong to"},
     CA_PLACE_OPTIONS(struct verify_options, place),
     {0},

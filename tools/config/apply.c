@@ -110,6 +110,7 @@ const cx_command config_apply = {
     .arguments = "DIR",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.mode = CX_IDS_ONE},
     .summary = "make a directory the settings of the whole cluster",
     .description =
         "DIR has policies/, services/, secrets/ and files/, with at most 4 MiB in all. Dot files, "

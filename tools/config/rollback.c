@@ -31,8 +31,9 @@ static bool run_rollback(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command config_rollback = {
     .name = "rollback",
-    .arguments = "[VERSION]",
+    .arguments = "[VERSION|-]",
     .arguments_max = 1,
+    .ids = {.kind = "version", .mode = CX_IDS_ONE},
     .summary = "apply an earlier version of the settings again",
     .description = "The files of VERSION, secrets too, become a new version. The default is the "
                    "version before the newest, so a second rollback undoes the first. Hosts keep "

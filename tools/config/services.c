@@ -177,8 +177,9 @@ static bool run_services(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command config_services = {
     .name = "services",
-    .arguments = "[NAME]",
+    .arguments = "[NAME|-]",
     .arguments_max = 1,
+    .ids = {.kind = "service"},
     .summary = "print what cx knows of the services of this host, or of all hosts",
     .description =
         "Each service has a description, services/NAME.yaml beside the configuration or in the "

@@ -7,9 +7,9 @@ static bool find_all(debug_scope *scope, cx_err *err)
     CX_AUTO(cx_json_free) json_t *cluster = NULL;
     cx_err why = {0};
 
-    if (!cx_api_targets(scope->api, &(cx_target){.all = true}, false, &scope->nodes, &why))
+    if (!cx_api_targets(scope->api, &(cx_target){.all = true}, NULL, &scope->nodes, &why))
         return why.code != CX_INTERRUPTED
-                   ? cx_api_targets(scope->api, &(cx_target){0}, false, &scope->nodes, err)
+                   ? cx_api_targets(scope->api, &(cx_target){0}, NULL, &scope->nodes, err)
                    : cx_fail(err, CX_INTERRUPTED, "%s", why.message);
     if (cx_api_cluster(scope->api, scope->timeout_ms, &cluster, &why)) {
         cx_json_free(&scope->absent);
@@ -33,7 +33,7 @@ bool debug_open_all(const cx_run *run, debug_scope *scope, cx_err *err)
 bool debug_open_one(const cx_run *run, const char *node, debug_scope *scope, cx_err *err)
 {
     return open_scope(run, scope, err) &&
-           cx_api_targets(scope->api, &(cx_target){.node = node}, false, &scope->nodes, err);
+           cx_api_targets(scope->api, &(cx_target){.node = node}, NULL, &scope->nodes, err);
 }
 
 void debug_close(debug_scope *scope)

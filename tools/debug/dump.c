@@ -124,8 +124,9 @@ static bool dump_state(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command debug_dump = {
     .name = "dump",
-    .arguments = "[NODE]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node"},
     .summary = "print the whole state of a node as one JSON document",
     .description =
         "The state of this host's node, of NODE (an id or an address), or with --all of every "

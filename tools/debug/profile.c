@@ -430,9 +430,10 @@ static bool profile_agent(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command debug_profile = {
     .name = "profile",
-    .arguments = "AGENT",
+    .arguments = "AGENT|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "agent"},
     .summary = "show where an agent spends its time and memory",
     .description =
         "Run it on the agent's host. Samples its process and all that it started, for "

@@ -150,9 +150,10 @@ static bool trace_message(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command debug_trace = {
     .name = "trace",
-    .arguments = "MESSAGE_ID",
+    .arguments = "MESSAGE_ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "message", .finds_node = true},
     .summary = "show every step of a message through the cluster, with times",
     .description =
         "Asks every alive member and joins what they know: accepted (on the node's disk), "

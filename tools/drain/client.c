@@ -11,10 +11,8 @@ enum { LOOK_LEAST_MS = 1000 };
 bool drain_open(const cx_run *run, bool all, cx_api_scope *scope, cx_err *err)
 {
     const char *argument = run->arg_count > 0 ? run->args[0] : NULL;
-    bool from_stdin = argument && strcmp(argument, "-") == 0;
 
-    return cx_api_scope_open(run, &(cx_target){.node = from_stdin ? NULL : argument, .all = all},
-                             true, scope, err);
+    return cx_api_scope_open(run, &(cx_target){.node = argument, .all = all}, scope, err);
 }
 
 bool drain_look(cx_api *api, const cx_api_node *node, int64_t call_ms, json_t **document,

@@ -252,6 +252,7 @@ const cx_command drain_enter = {
     .name = "enter",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "refuse new work, hand over what is queued, wait for the rest",
     .description = "Exit 1 when the deadline passes with work left: the node goes on draining; "
                    "cx-drain wait waits for it, cx-drain exit takes it back. Refused (75) when "

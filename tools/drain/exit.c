@@ -51,6 +51,7 @@ const cx_command drain_exit = {
     .name = "exit",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "take the node back into service: resume its agents, check its health",
     .changes = true,
     .run = exit_drain,

@@ -83,6 +83,7 @@ const cx_command drain_status = {
     .name = "status",
     .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "the node's state: who took it out of service, why, until when, what is left",
     .options = status_options,
     .options_size = sizeof(struct status_options),
@@ -91,8 +92,9 @@ const cx_command drain_status = {
 
 const cx_command drain_wait = {
     .name = "wait",
-    .arguments = "[NODE]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node"},
     .summary = "wait until the node is in a state (exit 75 when --timeout, 60s, passes)",
     .options = wait_options,
     .options_size = sizeof(struct wait_options),

@@ -212,9 +212,10 @@ const cx_command gossip_leave = {
 
 const cx_command gossip_remove = {
     .name = "remove",
-    .arguments = "NODE",
+    .arguments = "NODE|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "node"},
     .summary = "declare a failed member as left, cluster-wide",
     .description =
         "With an operator's certificate the removal is signed, and the member no longer counts "

@@ -341,9 +341,10 @@ const cx_command gossip_keys_install = {
 
 const cx_command gossip_keys_use = {
     .name = "keys use",
-    .arguments = "KEY_ID",
+    .arguments = "KEY_ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "key", .mode = CX_IDS_ONE},
     .summary = "have all members encrypt with a key that they have",
     .options = change_options,
     .options_size = sizeof(struct keys_options),
@@ -353,9 +354,10 @@ const cx_command gossip_keys_use = {
 
 const cx_command gossip_keys_remove = {
     .name = "keys remove",
-    .arguments = "KEY_ID",
+    .arguments = "KEY_ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "key"},
     .summary = "remove a gossip key from all members",
     .options = change_options,
     .options_size = sizeof(struct keys_options),

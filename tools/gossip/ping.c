@@ -116,8 +116,9 @@ static bool run_ping(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command gossip_ping = {
     .name = "ping",
-    .arguments = "[NODE]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "node"},
     .summary = "measure the round trip to a member, or to every one",
     .options = options,
     .options_size = sizeof(struct ping_options),

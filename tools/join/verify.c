@@ -242,7 +242,7 @@ static bool verify_node(cx_run *run, const void *parsed, cx_err *err)
     await_check(&verify, "members", look_at_members);
     check_certificates(&verify);
     if (cx_api_open_person(config, &api, &api_err) &&
-        cx_api_targets(api, &(cx_target){0}, false, &nodes, &api_err)) {
+        cx_api_targets(api, &(cx_target){0}, NULL, &nodes, &api_err)) {
         verify.api = api;
         verify.self = nodes.items[0];
         await_check(&verify, "api", look_at_api);

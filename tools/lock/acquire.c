@@ -65,9 +65,10 @@ static bool acquire_lock(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command lock_acquire = {
     .name = "acquire",
-    .arguments = "NAME",
+    .arguments = "NAME|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "lock"},
     .summary = "take a lease that is not renewed",
     .description =
         "The lease ends after --ttl or by `release`. The same owner may acquire it again, and "

@@ -215,9 +215,10 @@ static bool clear_locks(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command lock_clear = {
     .name = "clear",
-    .arguments = "[NAME]",
+    .arguments = "[NAME|-]",
     .arguments_min = 0,
     .arguments_max = 1,
+    .ids = {.kind = "lock"},
     .summary = "clear leases and lock files whose holder is dead",
     .description = "A holder is dead when its host says so: the process is gone, or the host has "
                    "booted since. Everything else stays. --force clears the one NAME anyway: its "

@@ -18,17 +18,10 @@ enum {
 
 /* ---- scope */
 
-static bool is_stdin(const cx_list *nodes)
+static bool named_nodes(const cx_run *run, lock_scope *scope, const lock_place *place, cx_err *err)
 {
-    return nodes->count == 1 && strcmp(nodes->items[0], "-") == 0;
-}
-
-static bool named_nodes(lock_scope *scope, const lock_place *place, cx_err *err)
-{
-    cx_target none = {0};
-
-    if (is_stdin(&place->nodes))
-        return cx_api_targets(scope->api, &none, true, &scope->nodes, err);
+    if (json_array_size(run->nodes) == place->nodes.count) /* they may come with their addresses */
+        return cx_api_targets(scope->api, &(cx_target){0}, run->nodes, &scope->nodes, err);
     return cx_api_named(scope->api, (const char *const *)place->nodes.items, place->nodes.count,
                         &scope->nodes, err);
 }
@@ -40,7 +33,7 @@ bool lock_open(const cx_run *run, const lock_place *place, lock_scope *scope, cx
     if (place->nodes.count == 0)
         return cx_lease_granters(scope->api, cx_timeout_for(run, CX_LEASE_CALL_MS), &scope->nodes,
                                  &scope->expected, err);
-    if (!named_nodes(scope, place, err))
+    if (!named_nodes(run, scope, place, err))
         return cx_wrap(err, "--node");
     scope->expected = scope->config->bootstrap_expect;
     if ((int64_t)scope->nodes.count > scope->expected)

@@ -11,10 +11,10 @@ typedef struct lock_place {
     cx_list nodes; /* --node; none: the members */
     const char *owner;
 } lock_place;
-#define LOCK_NODE_OPTION(type, field)                                           \
-    {                                                                           \
-        "node", CX_LIST(type, field.nodes), "NODE_ID|ADDR", NULL,               \
-            "ask these nodes only (`-`: those on stdin); default: every member" \
+#define LOCK_NODE_OPTION(type, field)                             \
+    {                                                             \
+        "node", CX_LIST(type, field.nodes), "NODE_ID|ADDR", NULL, \
+            "ask these nodes only; default: every member"         \
     }
 #define LOCK_OWNER_OPTION(type, field)                                          \
     {                                                                           \

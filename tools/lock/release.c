@@ -115,9 +115,10 @@ static bool release_lock(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command lock_release = {
     .name = "release",
-    .arguments = "NAME",
+    .arguments = "NAME|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "lock"},
     .summary = "give a lease back",
     .description =
         "Only its owner can release a lease: the process that acquired it, or a command with the "

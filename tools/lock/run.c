@@ -403,9 +403,10 @@ static bool run_command(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command lock_run = {
     .name = "run",
-    .arguments = "NAME -- CMD…",
+    .arguments = "NAME|- -- CMD…",
     .arguments_min = 2,
     .arguments_max = 0,
+    .ids = {.kind = "lock", .mode = CX_IDS_ONE},
     .summary = "run a command under a lease that is renewed while it runs",
     .description =
         "The exit status is that of the command (128 + N when signal N ended it). Signals are "

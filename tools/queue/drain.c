@@ -15,7 +15,8 @@ struct drain_options {
 
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct drain_options, target),
-    {"agent", CX_TEXT(struct drain_options, agent), "ID", NULL, "wait for this agent's queue only"},
+    {"agent", CX_TEXT(struct drain_options, agent), "AGENT", NULL,
+     "wait for this agent's queue only"},
     {0},
 };
 
@@ -81,7 +82,7 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
     int64_t pause_ms = LOOK_MS;
 
     if ((option->agent != NULL && !cx_check_id("agent", option->agent, err)) ||
-        !cx_api_scope_open(run, &option->target, true, &scope, err))
+        !cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     for (;;) {
         if (!find_full_queues(&scope, option->agent, CX_API_TIMEOUT_MS, &full, &remaining, err))
@@ -108,6 +109,7 @@ const cx_command queue_drain = {
     .name = "drain",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "wait until the queues are empty",
     .description = "New messages are still accepted: use cx-drain enter to refuse them. Exit "
                    "status 1 and \"remaining\": --timeout (60s) passed first.",

@@ -15,7 +15,7 @@ struct retry_options {
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct retry_options, target),
     {"failed", CX_FLAG(struct retry_options, failed), NULL, NULL, "all that failed (1000 at most)"},
-    {"agent", CX_TEXT(struct retry_options, agent), "ID", NULL,
+    {"agent", CX_TEXT(struct retry_options, agent), "AGENT", NULL,
      "with --failed: only those for this agent"},
     {0},
 };
@@ -101,7 +101,7 @@ static bool retry_messages(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "name the messages, or say --failed");
     if (option->agent != NULL && (!option->failed || !cx_check_id("agent", option->agent, err)))
         return cx_fail(err, CX_USAGE, "--agent ID goes with --failed");
-    if (!cx_api_scope_open(run, &option->target, false, &scope, err))
+    if (!cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     if (option->failed && !retry_failed(run, &scope, option->agent, &result, err))
         return false;
@@ -122,7 +122,8 @@ static bool retry_messages(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command queue_messages_retry = {
     .name = "messages retry",
-    .arguments = "[ID…]",
+    .arguments = "[ID…|-]",
+    .ids = {.kind = "message", .mode = CX_IDS_ALL},
     .summary = "queue failed messages again",
     .options = options,
     .options_size = sizeof(struct retry_options),

@@ -11,9 +11,10 @@ static bool show_message(cx_run *run, const void *target, cx_err *err)
 
 const cx_command queue_messages_show = {
     .name = "messages show",
-    .arguments = "ID",
+    .arguments = "ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "message"},
     .summary = "one message: its state, reply, attempts and hops",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),

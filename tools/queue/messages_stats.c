@@ -37,6 +37,7 @@ const cx_command queue_messages_stats = {
     .name = "messages stats",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "counters of messages: accepted, processed, failed, lost",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),

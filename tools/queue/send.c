@@ -40,7 +40,7 @@ static const cx_option options[] = {
      "the message's id; the same id again is delivered once"},
     {"performative", CX_TEXT(struct send_options, performative), "WORD", "request",
      "what kind of message it is"},
-    {"conversation", CX_TEXT(struct send_options, conversation), "ID", NULL,
+    {"conversation", CX_TEXT(struct send_options, conversation), "CONVERSATION", NULL,
      "the conversation it belongs to"},
     {"sender", CX_TEXT(struct send_options, sender), "NAME", NULL, "who sends it"},
     {0},
@@ -204,7 +204,7 @@ static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--content, --text, --id and --wait are for one message");
     if (bulk && run->dry_run)
         return cx_fail(err, CX_USAGE, "--dry-run is for one message");
-    if (!cx_api_scope_open(run, &option->target, false, &scope, err))
+    if (!cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     /* Any node takes a message and passes it on. */
     if (option->target.node == NULL && !option->target.all &&

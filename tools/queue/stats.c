@@ -21,6 +21,7 @@ const cx_command queue_stats = {
     .name = "stats",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "what waits in each agent's queue, and since when",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),

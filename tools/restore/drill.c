@@ -516,8 +516,9 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command restore_drill = {
     .name = "drill",
-    .arguments = "[ID]",
+    .arguments = "[ID|-]",
     .arguments_max = 1,
+    .ids = {.kind = "backup"},
     .summary = "restore into a scratch directory and start a node on it, to see that it works",
     .description =
         "The node's own data is not touched. The scratch node listens on the loopback "

@@ -83,8 +83,9 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command restore_plan = {
     .name = "plan",
-    .arguments = "[ID]",
+    .arguments = "[ID|-]",
     .arguments_max = 1,
+    .ids = {.kind = "backup"},
     .summary = "show what a restore would bring back, and what it would replace",
     .options = options,
     .options_size = sizeof(struct plan_options),

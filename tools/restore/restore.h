@@ -47,7 +47,7 @@ typedef struct restore_source {
          "policy's"},                                                                              \
         {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \
          "default: the configuration's, else the only one there"},                                 \
-        {"node-id", CX_TEXT(type, field.node_id), "ID", NULL,                                      \
+        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                                 \
          "whose backup; default: this node's, else the only one's there"},                         \
     {                                                                                              \
         "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \

@@ -27,7 +27,7 @@ static const cx_option options[] = {
     {"target", CX_TEXT(struct run_options, target), "DIR", NULL,
      "restore into this directory, and leave the node alone; what is there and not in the backup "
      "stays; / puts backed-up directories back in their place"},
-    {"service", CX_TEXT(struct run_options, service), "NAME", NULL,
+    {"service", CX_TEXT(struct run_options, service), "SERVICE", NULL,
      "restore this service: its directories with its units stopped, then what its commands "
      "printed, with the units running; a description that the host lacks comes from the backup"},
     {"component", CX_LIST(struct run_options, components), "C", NULL,
@@ -385,8 +385,9 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command restore_run = {
     .name = "run",
-    .arguments = "[ID]",
+    .arguments = "[ID|-]",
     .arguments_max = 1,
+    .ids = {.kind = "backup", .mode = CX_IDS_ONE},
     .summary = "restore a backup",
     .description =
         "With --target or --path, files are merged into what is there: each file appears whole, "

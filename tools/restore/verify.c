@@ -202,8 +202,9 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command restore_verify = {
     .name = "verify",
-    .arguments = "[ID]",
+    .arguments = "[ID|-]",
     .arguments_max = 1,
+    .ids = {.kind = "backup"},
     .summary = "check that restored data is intact, and list the old data beside it",
     .description = "Every database is checked. With --identity each file is compared with the "
                    "backup's, too: if the node has run since, this shows what it has changed. Exit "

@@ -8,7 +8,7 @@
 struct cx_dest {
     const cx_dest_kind *kind;
     void *self;
-    char *name;
+    char *name, *text;
     bool may_be_new;
 };
 
@@ -42,8 +42,10 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
     if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err))
         return cx_wrap(err, "destination %s", text);
     *dest = cx_alloc(1, sizeof **dest);
-    **dest = (cx_dest){
-        .kind = kind, .self = self, .name = is_s3 ? name_of_bucket(text) : cx_strdup(text)};
+    **dest = (cx_dest){.kind = kind,
+                       .self = self,
+                       .text = cx_strdup(text),
+                       .name = is_s3 ? name_of_bucket(text) : cx_strdup(text)};
     return true;
 }
 
@@ -55,12 +57,18 @@ void cx_dest_close(cx_dest **owner)
         return;
     dest->kind->close(dest->self);
     cx_free(&dest->name);
+    cx_free(&dest->text);
     cx_free(&dest);
 }
 
 const char *cx_dest_name(const cx_dest *dest)
 {
     return dest->name;
+}
+
+const char *cx_dest_text(const cx_dest *dest)
+{
+    return dest->text;
 }
 
 const char *cx_dest_folder(const cx_dest *dest)

@@ -39,6 +39,8 @@ CX_MUST_CHECK bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err);
 void cx_dest_close(cx_dest **owner);
 /* As it was written; there is never a secret in it. */
 const char *cx_dest_name(const cx_dest *dest);
+/* What opens it again: its name, and the file that has its keys. */
+const char *cx_dest_text(const cx_dest *dest);
 /* The folder that it is; NULL for storage elsewhere. */
 const char *cx_dest_folder(const cx_dest *dest);
 /* The server of a bucket, as http(s)://host[:port]; NULL for a folder. */

@@ -258,8 +258,9 @@ static bool order_step(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command config_step_command = {
     .name = "step",
-    .arguments = "NODE -- COMMAND…",
+    .arguments = "NODE|- -- COMMAND…",
     .arguments_min = 2,
+    .ids = {.kind = "node"},
     .summary = "run a command as root on the host of a node, by a signed order",
     .description =
         "The host must have opted in, and its node must run. An owner may order any command; an "

@@ -81,16 +81,14 @@ static bool find_nodes(struct session *session, const cx_run *run,
                        const struct check_options *option, bool is_about_service,
                        cx_api_nodes *nodes, cx_err *err)
 {
-    bool from_stdin = !is_about_service && run->arg_count == 1 && strcmp(run->args[0], "-") == 0;
-
-    if (run->arg_count > 0 && !from_stdin && !is_about_service) {
-        if (option->target.node != NULL || option->target.all)
+    if (run->arg_count > 0 && !is_about_service) {
+        if (option->target.node != NULL || option->target.all || run->nodes != NULL)
             return cx_fail(err, CX_USAGE, "nodes are arguments, or --node, or --all");
         return cx_api_named(session->api, run->args, run->arg_count, nodes, err);
     }
-    if (option->target.all && !from_stdin && option->target.node == NULL)
+    if (option->target.all && run->nodes == NULL && option->target.node == NULL)
         return list_members(session, nodes, err);
-    return cx_api_targets(session->api, &option->target, from_stdin, nodes, err);
+    return cx_api_targets(session->api, &option->target, run->nodes, nodes, err);
 }
 
 /* ---- the checks */
@@ -325,6 +323,7 @@ static bool run_all(cx_run *run, const void *parsed, cx_err *err)
 const cx_command health_node = {
     .name = "node",
     .arguments = "[NODE…|-]",
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "load of nodes: CPU, memory, disk, agents, queues",
     .description = DESCRIPTION,
     .options = options,
@@ -344,6 +343,7 @@ const cx_command health_cluster = {
 const cx_command health_agents = {
     .name = "agents",
     .arguments = "[NODE…|-]",
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "agents of nodes: do they respond, how fast, how often do they fail",
     .description = DESCRIPTION,
     .options = options,
@@ -354,6 +354,7 @@ const cx_command health_agents = {
 const cx_command health_certs = {
     .name = "certs",
     .arguments = "[NODE…|-]",
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "how long the nodes' certificates are valid",
     .description = DESCRIPTION,
     .options = options,
@@ -363,8 +364,9 @@ const cx_command health_certs = {
 
 const cx_command health_services = {
     .name = "services",
-    .arguments = "[SERVICE]",
+    .arguments = "[SERVICE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "service"},
     .summary = "services of the hosts, as services/*.yaml describes them",
     .description = DESCRIPTION,
     .options = options,
@@ -375,6 +377,7 @@ const cx_command health_services = {
 const cx_command health_all = {
     .name = "all",
     .arguments = "[NODE…|-]",
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "all checks, including services, settings, timers and backups",
     .description = DESCRIPTION,
     .options = options,

@@ -141,9 +141,10 @@ static bool silence(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_silence = {
     .name = "silence",
-    .arguments = "NAME",
+    .arguments = "NAME|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "alert"},
     .summary = "keep quiet about an alert for a while",
     .description = "NAME is an alert of alerts.yaml, or '*' for all. The watcher goes on "
                    "checking, but sends nothing. When the silence ends, alerts that still fire "
@@ -171,9 +172,10 @@ static bool acknowledge(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_ack = {
     .name = "ack",
-    .arguments = "NAME",
+    .arguments = "NAME|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "alert"},
     .summary = "acknowledge an alert: others see that you work on it",
     .description =
         "NAME is an alert that fires, or '*' for all that fire now. The alert is not sent again "
@@ -210,9 +212,10 @@ static bool unsilence(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_unsilence = {
     .name = "unsilence",
-    .arguments = "ID",
+    .arguments = "ID|-",
     .arguments_min = 1,
     .arguments_max = 1,
+    .ids = {.kind = "silence"},
     .summary = "end a silence now",
     .description = "Ending somebody else's silence needs --force. Alerts that still fire are "
                    "sent at once.",

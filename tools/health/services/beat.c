@@ -105,8 +105,8 @@ static bool tell_nodes(cx_run *run, const cx_config *config, cx_api *api, const 
     size_t told = 0;
     cx_err ignored;
 
-    if (!cx_api_targets(api, &(cx_target){.all = true}, false, &nodes, &ignored) &&
-        !cx_api_targets(api, &(cx_target){0}, false, &nodes, err))
+    if (!cx_api_targets(api, &(cx_target){.all = true}, NULL, &nodes, &ignored) &&
+        !cx_api_targets(api, &(cx_target){0}, NULL, &nodes, err))
         return false;
     answers = cx_alloc(nodes.count, sizeof *answers);
     errors = cx_alloc(nodes.count, sizeof *errors);

@@ -571,8 +571,9 @@ static bool run_checks(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_run_checks = {
     .name = "run-checks",
-    .arguments = "[SERVICE]",
+    .arguments = "[SERVICE|-]",
     .arguments_max = 1,
+    .ids = {.kind = "service"},
     .summary = "run the checks of this host's services, each on its own interval",
     .description =
         "The daemon of cx-service-checks.service. Each check runs as the user of the service's "

@@ -22,7 +22,7 @@ static bool run_checkpoint(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(cx_json_free) json_t *result = NULL;
 
-    return cx_api_scope_open(run, &option->target, false, &scope, err) &&
+    return cx_api_scope_open(run, &option->target, &scope, err) &&
            cx_api_call(scope.api, &scope.nodes.items[0], "POST", path, NULL,
                        cx_timeout_or(run, CHECKPOINT_MS), &result, err) &&
            cx_emit(run, result, err);

@@ -16,7 +16,7 @@ static bool run_revocations(cx_run *run, const void *target, cx_err *err)
 
     document = json_pack("{s:b, s:o}", "changed", 0, "nodes", results);
     if (!cx_read_file(run->args[0], CX_CERTS_BYTES_MAX, &pem, err) ||
-        !cx_api_scope_open(run, target, false, &scope, err))
+        !cx_api_scope_open(run, target, &scope, err))
         return false;
     body = json_pack("{s:o}", "crl_pem", cx_json_text_n((const char *)pem.data, pem.size));
 

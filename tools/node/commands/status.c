@@ -32,15 +32,16 @@ static bool run_status(cx_run *run, const void *parsed, cx_err *err)
     const cx_target *target = parsed;
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
 
-    if (!target->all && run->arg_count == 0)
+    if (!target->all && run->arg_count == 0 && run->nodes == NULL)
         return cx_ask_one(run, target, "/api/v1/node", NULL, err);
-    return cx_api_scope_open(run, target, true, &scope, err) && status_of_all(run, &scope, err);
+    return cx_api_scope_open(run, target, &scope, err) && status_of_all(run, &scope, err);
 }
 
 const cx_command node_status = {
     .name = "status",
     .arguments = "[-]",
     .arguments_max = 1,
+    .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "what a node is doing: state, agents, messages, system, certificate",
     .description = "With --all or node objects on stdin: {\"nodes\":[…],\"count\":n}; a node that "
                    "can't be reached is listed with its error, and the exit status is 1.",

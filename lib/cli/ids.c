@@ -1,0 +1,244 @@
+#include "cli/ids.h"
+
+#include <regex.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/text.h"
+
+#define ULID "^[0-9A-Z]{26}$"
+
+/* clang-format off */
+const cx_id_kind cx_id_kinds[] = {
+    {"node", "cx-gossip members", "members nodes hosts pings", "node_id api_addr", "addr api_addr", "", NULL, false},
+    {"agent", "cx-agents list", "agents queues", "id agent", "placement restarts agent", "node_id:node", NULL, false},
+    {"message", "cx-queue messages list", "messages", "message_id", "message_id", "node_id:node", "^[A-Za-z0-9._:-]+$", false},
+    {"conversation", "cx-queue messages list", "messages", "conversation_id", "conversation_id", "", "^[^[:cntrl:]]+$", false},
+    {"backup", "cx-backup list", "backups destinations", "id", "arrived_at components segments stored_bytes rpo_seconds restored",
+     "dest:repo repo:repo cluster:cluster node_id:node-id", "^[0-9][A-Za-z0-9._-]*$", true},
+    {"alert", "cx-health alerts", "alerts", "name", "severity", "subject:subject", NULL, false},
+    {"silence", "cx-health alerts", "silences", "id", "ends_at", "", ULID, true},
+    {"certificate", "cx-ca list", "certificates items", "serial", "not_after", "", "^[0-9A-Fa-f:]{16,}$", true},
+    {"operator", "cx-ca list", "certificates", "operator", "operator", "", "^[^[:cntrl:]]+$", false},
+    {"token", "cx-ca token list", "tokens", "id", "url", "", ULID, true},
+    {"lock", "cx-lock list", "leases", "name", "fence", "", NULL, false},
+    {"service", "cx-config services", "services", "service name", "service units origin", "", NULL, false},
+    {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
+    {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
+    {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
+    {0},
+};
+/* clang-format on */
+
+struct reader {
+    const cx_ids_query *query;
+    regex_t pattern;
+    json_t *found, *seen;
+};
+
+static void close_reader(struct reader *reader)
+{
+    regfree(&reader->pattern);
+    cx_json_free(&reader->found);
+    cx_json_free(&reader->seen);
+}
+
+/* The value of the first of these keys that the object has, and that is not null or "". */
+static json_t *find_field(const json_t *object, const char *keys, bool needs_array)
+{
+    for (size_t size; (size = strcspn(keys, " ")) > 0; keys += size + (keys[size] == ' ')) {
+        CX_AUTO(cx_free) char *key = cx_strndup(keys, size);
+        json_t *value = json_object_get(object, key);
+
+        if (needs_array ? json_is_array(value)
+                        : value != NULL && !json_is_null(value) &&
+                              (!json_is_string(value) || json_string_length(value) > 0))
+            return value;
+    }
+    return NULL;
+}
+
+/* Many things have an `id`, a `name` or a `node_id`. A command must not take one for another. */
+static bool check_kind(const cx_ids_query *query, const json_t *object, cx_err *err)
+{
+    const cx_id_kind *kind = query->kind;
+
+    if (find_field(object, kind->marks, false) != NULL)
+        return true;
+    for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++) {
+        CX_AUTO(cx_free) char *list = cx_strndup(other->lists, strcspn(other->lists, " "));
+
+        if (find_field(object, list, true) != NULL)
+            return cx_fail(err, CX_INVALID, "this is a list of %s, not of %ss", list, kind->name);
+        if (!query->takes_hosted && find_field(object, other->marks, false) != NULL)
+            return cx_fail(err, CX_INVALID, "this %s is no %s", other->name, kind->name);
+    }
+    return true;
+}
+
+static bool check_id(const struct reader *reader, const char *id, cx_err *err)
+{
+    const cx_id_kind *kind = reader->query->kind;
+    CX_AUTO(cx_free) char *host = NULL;
+    uint16_t port;
+
+    if (strcmp(kind->name, "node") == 0 && strchr(id, ':') != NULL)
+        return cx_parse_host_port(id, 0, &host, &port, err);
+    if (kind->pattern == NULL)
+        return cx_check_id(kind->name, id, err);
+    return regexec(&reader->pattern, id, 0, NULL, 0) == 0 ||
+           cx_fail(err, CX_INVALID, "no %s has an id like \"%.40s\"", kind->name, id);
+}
+
+static json_t *find_place(const cx_ids_query *query, const json_t *item, const json_t *document)
+{
+    json_t *place = json_object();
+    char field[32], option[32];
+    int size;
+
+    for (const char *rest = query->kind->places;
+         query->options != NULL && sscanf(rest, " %31[^:]:%31s%n", field, option, &size) == 2;
+         rest += size) {
+        json_t *own = find_field(item, field, false);
+        json_t *value = own != NULL ? own : find_field(document, field, false);
+
+        if (json_is_string(value) && cx_list_has(query->options, option) &&
+            json_object_get(place, option) == NULL)
+            json_object_set(place, option, value);
+    }
+    return place;
+}
+
+/* What the item does not say, the document around it may: a new backup has one id for all destinations. */
+static bool add_item(struct reader *reader, json_t *item, const json_t *document, cx_err *err)
+{
+    const cx_id_kind *kind = reader->query->kind;
+    const json_t *id = json_is_object(item) ? find_field(item, kind->fields, false) : item;
+
+    if (strcmp(cx_json_text_or_empty(item, "kind"), kind->name) == 0 &&
+        json_object_get(item, "serial") != NULL) /* whose certificate it is */
+        id = json_object_get(item, "name");
+    else if (!check_kind(reader->query, item, err))
+        return false;
+    if (id == NULL && strcmp(kind->name, "backup") == 0)
+        id = json_object_get(document, "id");
+    if (id == NULL && json_object_get(item, "error") != NULL)
+        return cx_fail(err, CX_INVALID, "the command before has failed: %s",
+                       cx_json_text_or_empty(json_object_get(item, "error"), "message"));
+    if ((reader->query->needs_objects && id == item) ||
+        !(json_is_string(id) || (json_is_integer(id) && strcmp(kind->name, "version") == 0)))
+        return cx_fail(err, CX_INVALID, "this names no %s: it has no \"%.*s\"", kind->name,
+                       (int)strcspn(kind->fields, " "), kind->fields);
+
+    CX_AUTO(cx_free)
+    char *text = json_is_string(id) ? cx_strdup(json_string_value(id))
+                                    : cx_format("%lld", (long long)json_integer_value(id));
+    CX_AUTO(cx_json_free)
+    json_t *entry = json_pack("{s:o, s:o}", "id", cx_json_text(text), "place",
+                              find_place(reader->query, item, document));
+    CX_AUTO(cx_free) char *key = cx_json_line(entry);
+
+    if (!check_id(reader, text, err))
+        return false;
+    if (json_object_get(reader->seen, key) != NULL)
+        return true;
+    if (json_array_size(reader->found) == CX_IDS_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "more than %d %ss", CX_IDS_MAX, kind->name);
+    json_object_set_new(reader->seen, key, json_true());
+    json_object_set(entry, "item", item);
+    json_array_append(reader->found, entry);
+    return true;
+}
+
+static bool add_document(struct reader *reader, json_t *document, cx_err *err)
+{
+    const json_t *list = find_field(document, reader->query->kind->lists, true);
+    json_t *item;
+    size_t at;
+
+    if (list == NULL)
+        return add_item(reader, document, NULL, err);
+    json_array_foreach (list, at, item)
+        if (!add_item(reader, item, document, err))
+            return cx_wrap(err, "item %zu", at + 1);
+    return true;
+}
+
+/* One value of the input, which begins in *line; `jq -s` makes an array of documents. *size gets its bytes. */
+static bool add_json(struct reader *reader, cx_bytes text, size_t *size, size_t *line, cx_err *err)
+{
+    json_error_t error;
+    CX_AUTO(cx_json_free)
+    json_t *value =
+        json_loadb((const char *)text.data, text.size,
+                   JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_REJECT_DUPLICATES, &error);
+    json_t *item;
+    size_t at;
+
+    if (value == NULL) {
+        *line += error.line > 1 ? (size_t)error.line - 1 : 0;
+        cx_fail(err, CX_MALFORMED, "not JSON: %s", error.text);
+        return cx_hint(err, "a name needs its quotes: use jq without -r, or add `| jq -R .`");
+    }
+    *size = (size_t)error.position;
+    json_array_foreach (value, at, item)
+        if (!add_document(reader, item, err))
+            return cx_wrap(err, "item %zu", at + 1);
+    return json_is_array(value) || add_document(reader, value, err);
+}
+
+static bool is_one_of(uint8_t byte, const char *bytes)
+{
+    return byte != 0 && strchr(bytes, byte) != NULL;
+}
+
+static bool add_word(struct reader *reader, cx_bytes text, size_t *size, cx_err *err)
+{
+    while (*size < text.size && !is_one_of(text.data[*size], " \t\r\n"))
+        ++*size;
+
+    CX_AUTO(cx_json_free) json_t *word = cx_json_text_n((const char *)text.data, *size);
+
+    return add_item(reader, word, NULL, err);
+}
+
+const cx_id_kind *cx_id_kind_find(const char *text)
+{
+    size_t size = text != NULL ? strcspn(text, "_|") : 0;
+
+    for (const cx_id_kind *kind = cx_id_kinds; size > 0 && kind->name != NULL; kind++)
+        if (strlen(kind->name) == size && strncasecmp(kind->name, text, size) == 0)
+            return kind;
+    return NULL;
+}
+
+bool cx_ids_parse(cx_bytes text, const cx_ids_query *query, json_t **found, cx_err *err)
+{
+    const cx_id_kind *kind = query->kind;
+    CX_AUTO(close_reader)
+    struct reader reader = {.query = query, .found = json_array(), .seen = json_object()};
+    size_t at = text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
+
+    if (regcomp(&reader.pattern, kind->pattern != NULL ? kind->pattern : ".",
+                REG_EXTENDED | REG_NOSUB) != 0)
+        return cx_fail(err, CX_INTERNAL, "the pattern of %s ids is wrong", kind->name);
+    for (size_t line = 1; at < text.size;) {
+        cx_bytes rest = {text.data + at, text.size - at};
+        bool is_word = kind->may_be_bare && !is_one_of(rest.data[0], "{[\"");
+        size_t size = 1;
+
+        if (!is_one_of(rest.data[0], " \t\r\n") &&
+            !(is_word ? add_word(&reader, rest, &size, err)
+                      : add_json(&reader, rest, &size, &line, err))) {
+            if (cx_code_status(err->code) != EX_DATAERR)
+                err->code = CX_INVALID;
+            if (err->hint[0] == '\0')
+                cx_hint(err, "`-` takes what %s prints, or the ids that jq picks", kind->listing);
+            return cx_wrap(err, "stdin, line %zu", line);
+        }
+        for (; size > 0; size--)
+            line += text.data[at++] == '\n';
+    }
+    *found = CX_TAKE(reader.found);
+    return true;
+}
