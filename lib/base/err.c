@@ -25,6 +25,7 @@ static void trim_partial_character(char *text)
 }
 
 /* Through a copy, because an argument may point into the text that is written. */
+CX_PRINTF(3, 0)
 static void print_to(char *text, size_t size, const char *format, va_list arguments)
 {
     char copy[sizeof(((cx_err *)0)->message)];

@@ -29,6 +29,7 @@ static size_t checked_product(size_t count, size_t size)
     return product > 0 ? product : 1;
 }
 
+CX_PRINTF(1, 0)
 static char *format_text(const char *format, va_list arguments)
 {
     char *text = NULL;

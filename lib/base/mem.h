@@ -9,7 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define CX_AUTO(destructor)        __attribute__((cleanup(destructor)))
+/* unused: for clang 14, a variable that is only there to be cleaned up is an unused one. */
+#define CX_AUTO(destructor)        __attribute__((cleanup(destructor), unused))
 #define CX_MUST_CHECK              __attribute__((warn_unused_result))
 #define CX_PRINTF(format_at, args) __attribute__((format(printf, format_at, args)))
 #define CX_COUNT(array)            (sizeof(array) / sizeof((array)[0]))

@@ -21,6 +21,7 @@ static bool is_after(const cx_conf_error *error, const char *file, size_t line, 
 }
 
 /* Returns the new finding, or NULL when the list is full. */
+CX_PRINTF(7, 0)
 static cx_conf_error *add_error(cx_conf_errors *errors, const char *file, size_t line,
                                 size_t column, const char *where, const char *hint,
                                 const char *format, va_list args)

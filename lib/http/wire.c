@@ -70,7 +70,7 @@ static bool decode_percent(char *text, bool plus_is_blank)
         } else if (c == '+' && plus_is_blank) {
             c = ' ';
         }
-        if ((c >= 0 && c < ' ') || c == 0x7f)
+        if ((unsigned char)c < ' ' || c == 0x7f)
             return false;
         *to++ = c;
     }
@@ -140,7 +140,7 @@ static int parse_request_line(cx_httpwire_head *head, char *line)
 static bool is_field_value(const char *value)
 {
     for (; *value; value++)
-        if ((*value >= 0 && *value < ' ' && *value != '\t') || *value == 0x7f)
+        if (((unsigned char)*value < ' ' && *value != '\t') || *value == 0x7f)
             return false;
     return true;
 }

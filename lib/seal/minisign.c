@@ -110,8 +110,9 @@ static char *public_file_text(const struct public_blob *public)
 
 void cx_minisign_generate(char **secret_text, char **public_text)
 {
-    struct secret_blob secret = {.signature_algorithm = "Ed", .checksum_algorithm = "B2"};
-    struct public_blob public = {.signature_algorithm = "Ed"};
+    struct secret_blob secret = {.signature_algorithm = {'E', 'd'},
+                                 .checksum_algorithm = {'B', '2'}};
+    struct public_blob public = {.signature_algorithm = {'E', 'd'}};
 
     if (sodium_init() < 0)
         abort();
@@ -200,7 +201,7 @@ void cx_minisign_secret_free(cx_minisign_secret **owner)
 
 char *cx_minisign_public_text(const cx_minisign_secret *secret)
 {
-    struct public_blob public = {.signature_algorithm = "Ed"};
+    struct public_blob public = {.signature_algorithm = {'E', 'd'}};
     cx_minisign_public key;
 
     cx_minisign_public_of(secret, &key);
@@ -241,7 +242,7 @@ bool cx_minisign_parse_public(cx_bytes text, const char *name, cx_minisign_publi
 char *cx_minisign_sign(const cx_minisign_secret *secret, cx_bytes bytes,
                        const char *trusted_comment)
 {
-    struct signature_blob blob = {.algorithm = "ED"};
+    struct signature_blob blob = {.algorithm = {'E', 'D'}};
     uint8_t hash[HASH_SIZE], global[64];
     cx_buffer covered = {0};
 

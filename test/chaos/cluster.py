@@ -13,7 +13,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 WITNESS = pathlib.Path(__file__).resolve().parent / "witness"
-FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
+FAKETIME = f"/usr/lib/{os.uname().machine}-linux-gnu/faketime/libfaketimeMT.so.1"
 FIRST_GROUP = 6200000  # local-cluster runs node-N's processes with the group FIRST_GROUP + N
 DISK_SIZE = "64m"
 PARTS = ["gossip", "node"]

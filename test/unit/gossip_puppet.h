@@ -176,7 +176,7 @@ static inline void puppet_say_serf(struct puppet *puppet, cx_gossip_addr from, c
 {
     CX_AUTO(cx_buffer_free) cx_buffer message = {0};
 
-    cx_wire_put_serf(&message, type, cx_wire_serf_record(type), values);
+    cx_wire_put_serf(&message, type, cx_wire_serf_record((uint8_t)type), values);
     puppet_say(puppet, from, cx_buffer_bytes(&message));
 }
 

@@ -123,8 +123,8 @@ static void what_is_no_secret_stays(void **state)
         "ca: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCk1JSUJmVENDQVNPZ0F3SUJBZ0lVUjgK\n",
         "cert_dir: /etc/caxton/certs\npassphrase_file: /etc/p\nkey_type: p256\n",
         "-----BEGIN CERTIFICATE-----\nMIIBfTCCASOgAwIBAgIUR8\n-----END CERTIFICATE-----\n",
-        "-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE\n-----END PUBLIC "
-        "KEY-----\n",
+        ("-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE\n-----END PUBLIC "
+         "KEY-----\n"),
         "sha256 e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
         "da39a3ee5e6b4b0d3255bfef95601890afd80709 Fixed: the token was stale",
         "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p",

@@ -536,7 +536,7 @@ static void attack_clocks(struct world *world, uint64_t ltime)
     for (size_t i = 0; i < CX_COUNT(messages); i++) {
         CX_AUTO(cx_buffer_free) cx_buffer message = {0};
 
-        cx_wire_put_serf(&message, messages[i].type, cx_wire_serf_record(messages[i].type),
+        cx_wire_put_serf(&message, messages[i].type, cx_wire_serf_record((uint8_t)messages[i].type),
                          messages[i].values);
         world_input(world, 0,
                     &(cx_gossip_event){.kind = CX_GOSSIP_ON_PACKET,

@@ -300,8 +300,8 @@ static void what_another_node_sends_is_checked(void **state)
         "{\"starts\": []}",
         "{\"starts\": [1], \"finished\": []}",
         "{\"starts\": [{\"message\": \"\", \"delivery\": 1, \"attempt\": 1}], \"finished\": []}",
-        "{\"starts\": [{\"message\": \"a/b\", \"delivery\": -1, \"attempt\": 1}], \"finished\": "
-        "[]}",
+        ("{\"starts\": [{\"message\": \"a/b\", \"delivery\": -1, \"attempt\": 1}], \"finished\": "
+         "[]}"),
         "{\"starts\": [{\"message\": \"a/b\", \"delivery\": 1, \"attempt\": 0}], \"finished\": []}",
         "{\"starts\": [], \"finished\": [7]}",
     };

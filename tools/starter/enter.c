@@ -18,7 +18,7 @@ enum {
     LOCKED_MAX = 8 * 1024 * 1024, /* memory that an agent may lock: what a service has by default */
 };
 
-static void limit_resource(int resource, int64_t value)
+static void limit_resource(unsigned resource, int64_t value)
 {
     struct rlimit bound = {(rlim_t)value, (rlim_t)value};
 

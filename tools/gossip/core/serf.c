@@ -33,7 +33,7 @@ static void set_status(cx_gossip *core, cx_member *member, cx_gossip_status_word
         member->since_ms = core->now_ms;
         core->partition_stale = true;
     }
-    member->status = status;
+    member->status = (int)status;
     member->remembered = false;
     cx_out_save(core, true);
 }

@@ -66,7 +66,7 @@ static bool read_member(cx_gossip *core, const char *value, cx_gossip_status_wor
     cx_member *member = cx_members_add(&core->members, name);
 
     member->addr = addr;
-    member->status = status;
+    member->status = (int)status;
     member->prune = gone;
     member->remembered = true;
     memcpy(member->versions, core->self->versions, CX_VERSIONS);
