@@ -85,9 +85,24 @@ installed() {
     run grep -L '^InaccessiblePaths=-/etc/caxton/ca ' "$TREE"/lib/systemd/system/cx-{gossip,node,health-watch}.service
     assert_output ""
     run cat "$control/conffiles"
-    assert_output "$(printf '%s\n' /etc/default/cx /etc/logrotate.d/cx)"
+    assert_output "$(printf '%s\n' /etc/apparmor.d/cx-starter /etc/default/cx /etc/logrotate.d/cx)"
     run grep -E 'deb-systemd-invoke +.*start|systemctl +(re)?start' "$control/postinst"
     assert_output --regexp '^ *echo [^;&]*$'
+}
+
+# test/journeys/install.bats has the AppArmor of Debian 13.
+@test "deb: this host's AppArmor accepts the profile, as the package sets it up" {
+    need apparmor_parser
+    need_right mount
+    cp -a /etc/apparmor.d "$BATS_TEST_TMPDIR"
+    cp "$TREE/etc/apparmor.d/cx-starter" "$BATS_TEST_TMPDIR/apparmor.d"
+    # shellcheck disable=SC2016 # expanded there. With this aa-enabled, nothing is loaded into this host's kernel.
+    run -0 --separate-stderr unshare --mount --propagation private bash -ec 'mount --bind "$1/apparmor.d" /etc/apparmor.d
+        mount --bind /bin/false /usr/bin/aa-enabled
+        "$TREE/usr/share/cx/apparmor/enable"
+        apparmor_parser --skip-kernel-load --skip-cache /etc/apparmor.d/cx-starter
+        apparmor_parser --names --skip-cache /etc/apparmor.d/cx-starter' - "$BATS_TEST_TMPDIR"
+    assert_output cx-starter
 }
 
 @test "manual: every page is clean for man and for mandoc" {

@@ -120,12 +120,20 @@ renews() {
     renews node-2
 }
 
+@test "install: AppArmor, installed later, accepts the profile; from version 4 on that allows user namespaces" {
+    as_user node-2 'sudo dpkg --install /srv/apparmor_*.deb' >&2
+
+    on node-2 apparmor_parser --skip-kernel-load --skip-cache /etc/apparmor.d/cx-starter
+    run -0 on node-2 apparmor_parser --preprocess /etc/apparmor.d/cx-starter
+    if [[ ${CX_DEBIAN-} == bookworm ]]; then refute_line userns,; else assert_line userns,; fi
+}
+
 @test "install: a purge leaves the data and the keys, and no timer for a later installation" {
     run -0 as_user node-2 'sudo apt purge --yes cx'
 
     assert_output --partial "cx: kept: /var/lib/caxton"
     [[ ! -e $MACHINES/node-2/etc/caxton/config.yaml && -e $MACHINES/node-2/etc/caxton/certs/node.key ]]
     [[ ! -e $MACHINES/node-2/var/lib/cx-package && ! -e $MACHINES/node-2/var/lib/caxton-settings ]]
-    run -0 find "$MACHINES/node-2/etc/systemd/" -name 'cx-*'
+    run -0 find "$MACHINES"/node-2/etc/{systemd,apparmor.d}/ -name 'cx-*'
     assert_output ""
 }
