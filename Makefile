@@ -1,6 +1,8 @@
 # cx: build, check, install. One file, no recursion.
 #
 #   make                              the tools, into build/
+#   make CC=aarch64-linux-gnu-gcc     for arm64, after `scripts/setup arm64`; BUILD=DIR builds into another folder
+#   make WERROR=1                     a warning is an error, as in scripts/test and in a release
 #   make DEBUG=1                      for a debugger, into build-debug/
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
@@ -12,7 +14,7 @@
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
-#   make release RELEASE_KEY=FILE     signed packages for each Debian, into build/release
+#   make release RELEASE_KEY=FILE     signed packages for each Debian and CPU, into build/release
 
 # ---- what
 
@@ -27,27 +29,43 @@ CC       ?= gcc
 PREFIX   ?= /usr/local
 VARIANT  := $(if $(SANITIZE),-$(SANITIZE))$(if $(DEBUG),-debug)
 BUILD    := build$(VARIANT)
+
+# CROSS: the CPU that CC builds for, when it is not this host's. Debian has the libraries of each in a folder of its own.
+cpu_of    = $(firstword $(subst -, ,$(shell $(1) -dumpmachine 2>/dev/null)))
+CROSS    := $(if $(filter-out cc,$(CC)),$(filter-out $(shell uname -m) $(call cpu_of,cc),$(call cpu_of,$(CC))))
+ifneq ($(CROSS),)
+PKG_CONFIG_LIBDIR ?= /usr/lib/$(CROSS)-linux-gnu/pkgconfig:/usr/share/pkgconfig
+PKG_CONFIG        ?= PKG_CONFIG_LIBDIR=$(PKG_CONFIG_LIBDIR) pkg-config
+EMULATOR          ?= $(firstword $(shell command -v qemu-$(CROSS)-static) qemu-$(CROSS))
+ARCHITECTURE      := $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(CROSS)))
+ifeq ($(origin AR),default)
+AR := $(shell $(CC) -print-prog-name=ar)
+endif
+endif
+PKG_CONFIG ?= pkg-config
+
 # The C library of msgpack-c has one name in Debian 13, another in Debian 12.
-MSGPACK  := $(shell pkg-config --exists msgpack-c && echo msgpack-c || echo msgpack)
+MSGPACK  := $(shell $(PKG_CONFIG) --exists msgpack-c && echo msgpack-c || echo msgpack)
 PACKAGES := libssl libcrypto libcurl libevent libevent_openssl libevent_pthreads libsodium \
             libarchive libzstd sqlite3 jansson yaml-0.1 zlib $(MSGPACK)
 
-CPPFLAGS += -Ilib -Itools -D_GNU_SOURCE -MMD -MP
-WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2 -Werror
+override CPPFLAGS += -Ilib -Itools -D_GNU_SOURCE -MMD -MP
+WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2
 # UBSan names an overflow and its place; -ftrapv would end the program before that.
 HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANITIZE),,-ftrapv)
+# Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.
+HARDEN   += $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-U_FORTIFY_SOURCE $(if $(SANITIZE)$(DEBUG),,-D_FORTIFY_SOURCE=2))
 ifeq ($(SANITIZE)$(DEBUG),)
-HARDEN   += -D_FORTIFY_SOURCE=2
 # -g1 names functions and lines in a backtrace. Full debug information (DEBUG=1) makes the build a fifth slower.
 CFLAGS   ?= -O2 -g1
 else
 CFLAGS   ?= -O1 -g -fno-omit-frame-pointer
 endif
-INCLUDES := $(shell pkg-config --cflags $(PACKAGES))
+INCLUDES := $(shell $(PKG_CONFIG) --cflags $(PACKAGES) 2>/dev/null)
 override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDEN) $(INCLUDES) \
                    $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
 override LDFLAGS += -pie -Wl,-z,relro,-z,now,--as-needed $(if $(SANITIZE),-fsanitize=$(SANITIZE))
-LDLIBS   := $(shell pkg-config --libs $(PACKAGES)) -lm -pthread
+LDLIBS   := $(shell $(PKG_CONFIG) --libs $(PACKAGES) 2>/dev/null) -lm -pthread
 
 # Everything that a recipe in this file writes goes below BUILD.
 objects   = $(patsubst %.c,$(BUILD)/%.o,$(wildcard $(1)))
@@ -63,12 +81,19 @@ FIXTURES := $(call objects,$(filter-out test/unit/test_%,$(wildcard test/unit/*.
 # Few files say the version: another one compiles those alone, and links.
 SAYING := lib/cli/cli.o lib/http/client_direct.o lib/http/client_web.o test/unit/test_cli.o
 SAID    = -DCX_VERSION='"$(VERSION)"'
-$(SAYING:%=$(BUILD)/%) $(SAYING:%=build-fuzz/%): CPPFLAGS += $(SAID)
+$(SAYING:%=$(BUILD)/%) $(SAYING:%=build-fuzz/%): override CPPFLAGS += $(SAID)
 $(SAYING:%=$(BUILD)/%): $(BUILD)/said
 $(BUILD)/said: FORCE
 	@mkdir -p $(@D)
 	@echo $(VERSION) | cmp -s - $@ || echo $(VERSION) >$@
 FORCE:
+
+# Another compiler compiles everything again.
+$(BUILD)/compiler: FORCE
+	@$(PKG_CONFIG) --print-errors --exists $(PACKAGES) || \
+	  { echo "libraries are missing: scripts/setup $(or $(ARCHITECTURE),build) installs them" >&2; exit 1; }
+	@mkdir -p $(@D)
+	@echo '$(CC)' | cmp -s - $@ || echo '$(CC)' >$@
 
 # Rules stand above `all`, which is what plain `make` makes all the same.
 .DEFAULT_GOAL := all
@@ -79,9 +104,18 @@ FORCE:
 
 all: $(LIBCX) $(BINARIES)
 
-$(BUILD)/%.o: %.c Makefile
+# A new compiler's new warning must not stop a user. What it said is kept beside the object, so WERROR=1 compiles again
+# the files that had a warning, and only those.
+ifeq ($(filter-out 0,$(WERROR)),)
+ON_WARNING = 2>$@.warnings; status=$$?; test ! -s $@.warnings || cat $@.warnings >&2; exit $$status
+else
+ON_WARNING = -Werror && : >$@.warnings
+$(basename $(shell find $(BUILD) -name '*.o.warnings' -size +0 2>/dev/null)): FORCE
+endif
+
+$(BUILD)/%.o: %.c Makefile $(BUILD)/compiler
 	@mkdir -p $(@D)
-	$(CC) $(CPPFLAGS) $(CFLAGS) $(TEST_OPT) -pipe -c -o $@ $<
+	$(CC) $(CPPFLAGS) $(CFLAGS) $(TEST_OPT) -pipe -c -o $@ $< $(ON_WARNING)
 
 $(LIBCX): $(call objects,lib/*/*.c lib/*/*/*.c)
 	@rm -f $@
@@ -99,8 +133,8 @@ TEST_OPT :=
 $(BUILD)/test/unit/%.o: TEST_OPT = $(if $(filter test_gossip_% test_lease_%,$(@F)),,-O0 -U_FORTIFY_SOURCE)
 
 # The 250 programs of the tests are linked in a third of the time by lld, where it is installed. For such small
-# programs, more threads only cost time.
-TEST_LINKER := $(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1)
+# programs, more threads only cost time. A cross compiler does not find it.
+TEST_LINKER := $(if $(CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld -Xlinker --threads=1))
 
 # A unit test or fuzz target links the archive of each tool whose headers it includes, as "TOOL/part.h", itself or
 # through a header beside it. archives_for SOURCE,BUILD_DIRECTORY names those archives.
@@ -157,7 +191,7 @@ $(FUZZ)/test/unit/%.o: COVERAGE += -fno-sanitize-coverage=inline-8bit-counters,p
 # No fuzzer's input reaches these files, so they need no counters.
 $(addprefix $(FUZZ)/,lib/base/rng.o lib/lease/%.o tools/gossip/sim/%.o tools/node/leases/recovery_rules.o): COVERAGE :=
 
-$(FUZZ)/test/unit/%.o: private CPPFLAGS += -DINSTRUMENTED
+$(FUZZ)/test/unit/%.o: private override CPPFLAGS += -DINSTRUMENTED
 
 $(FUZZ)/%.o: %.c Makefile | $(FUZZ)/system.pch
 	@mkdir -p $(@D)
@@ -198,7 +232,7 @@ fuzz-run: $(FUZZERS)
 
 # Each prints cmocka's own closing lines; the first failure ends it.
 unit: $(UNITS)
-	@for test in $(UNITS); do echo "$$test" && CX_SHARE=$(CURDIR)/share "$$test" || exit 1; done
+	@for test in $(UNITS); do echo "$$test" && CX_SHARE=$(CURDIR)/share $(EMULATOR) "$$test" || exit 1; done
 
 # BENCH="backup gossip" runs only these.
 bench: all
@@ -247,9 +281,17 @@ PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-s
 CONF_LINKS := caxton.5 cx-config.5
 manual: $(PAGES) $(BUILD)/man/completions
 
-$(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wildcard libexec/* runbooks/*) | $(BINARIES)
+# RUNNABLE: where this host can run the programs. Those for another CPU have a script there that starts the emulator.
+RUNNABLE := $(BUILD)$(if $(CROSS),/emulated)
+$(BUILD)/emulated/cx-%: $(BUILD)/cx-%
+	@command -v $(firstword $(EMULATOR)) >/dev/null || \
+	  { echo "$(EMULATOR) is missing, which runs the programs for their manual: apt install qemu-user" >&2; exit 1; }
 	@mkdir -p $(@D)
-	CX_BUILD=$(CURDIR)/$(BUILD) scripts/manual $(if $(filter completions,$*),$*,man $(basename $*)) >$@
+	printf '#!/bin/sh\nexec %s "$${0%%/*}/../%s" "$$@"\n' '$(EMULATOR)' $(@F) >$@ && chmod +x $@
+
+$(BUILD)/man/%: $$(filter $(BINARIES),$(BUILD)/$$(basename $$*)) $(MANUAL) $(wildcard libexec/* runbooks/*) | $(TOOLS:%=$(RUNNABLE)/cx-%)
+	@mkdir -p $(@D)
+	CX_BUILD=$(abspath $(RUNNABLE)) scripts/manual $(if $(filter completions,$*),$*,man $(basename $*)) >$@
 
 reference: $(BUILD)/cx-config
 	CX_BUILD=$(CURDIR)/$(BUILD) scripts/reference
@@ -312,7 +354,8 @@ deb: all manual
 	cp CHANGELOG.md $(DEB)/NEWS.md
 	printf 'cx (%s) stable; urgency=medium\n\n  * See NEWS.md.gz beside this file.\n\n -- %s  %s\n' $(DEB_VERSION) \
 	  "$$(sed -n 's/^Maintainer: //p' share/debian/control)" "$(DEB_DATE)" >$(DEB)/debian/changelog
-	cd $(DEB) && CX_SOURCE=$(CURDIR) CX_VERSION=$(VERSION) CX_BUILD=$(BUILD) debian/rules binary
+	cd $(DEB) && CX_SOURCE=$(CURDIR) CX_VERSION=$(VERSION) CX_BUILD=$(BUILD) \
+	  $(if $(CROSS),dpkg-architecture -a$(ARCHITECTURE) -c) debian/rules binary
 	rm -f $(BUILD)/cx_*.deb
 	mv $(BUILD)/deb/cx_$(DEB_VERSION)_*.deb $(BUILD)
 

@@ -24,6 +24,7 @@ OPTIONAL = {
     "systemctl", "journalctl", "busctl",  # another service manager may run the host
     "apt-get", "apt-cache", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
     "promtool",  # part of prometheus in Debian 12, a package that it depends on in Debian 13
+    "aa-enabled", "apparmor_parser",  # the profile is loaded only where AppArmor is
     "micromamba", "ruff",  # scripts/test and scripts/lint do without
     # These come with the services that share/services describes.
     "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
@@ -42,7 +43,7 @@ def groups_of(path):
     """What scripts/setup has installed where the file runs."""
     if path.startswith("test/services/"):
         return ("build", "runtime", "test", "services")
-    if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/shell-files"):
+    if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/in-debian", "scripts/shell-files"):
         return ("build", "runtime", "test")
     if path in ("scripts/demo", "scripts/manual", "libexec/release", "scripts/setup"):
         return ("build", "runtime")

@@ -5,10 +5,10 @@
 load common
 
 setup() {
-    grep -qE '^VERSION_ID="1[23]"' /etc/os-release || skip "setup installs on Debian 12 and 13"
     HOST=$BATS_TEST_TMPDIR/host
     export HOST
     mkdir -p "$HOST"/{bin,sbin}
+    system ID=debian 'VERSION_ID="12"'
     program dpkg-query 'case $1 in -L) echo /lib/systemd/system/getty@.service ;; *) sed "s/$/ installed/" "$HOST/installed" 2>/dev/null ;; esac'
     program systemctl 'echo "systemctl $*" >>"$HOST/calls"
         [[ $1 != list-unit-files ]] || sed "s/$/ enabled enabled/" "$HOST/enabled"
@@ -25,7 +25,13 @@ setup() {
             echo new.service >>"$HOST/enabled"
             [[ ! -e $HOST/interrupt ]] || kill -s "$(<"$HOST/interrupt")" $PPID ;;
         esac'
+    program apt-cache 'grep -qsx "$2" "$HOST/absent" && echo "  Candidate: (none)" || echo "  Candidate: 1.0"'
     printf '%s\n' getty@.service old.service >"$HOST/enabled"
+}
+
+# system LINE…: the host's os-release.
+system() {
+    printf '%s\n' "$@" >"$HOST/os-release"
 }
 
 # program NAME TEXT
@@ -34,10 +40,12 @@ program() {
     chmod +x "$HOST/bin/$1"
 }
 
+# install_all [GROUP…]
 install_all() {
     need_right mount
     run --separate-stderr unshare --mount --propagation private bash -c 'mount --bind "$HOST/sbin" /usr/sbin
-        PATH=$HOST/bin:$PATH exec "$1" build' - "$CX_ROOT/scripts/setup"
+        mount --bind "$HOST/os-release" /etc/os-release
+        PATH=$HOST/bin:$PATH exec "$@"' - "$CX_ROOT/scripts/setup" "${@:-build}"
 }
 
 @test "setup: no service of a package starts, now or at the next boot; a locked apt is waited for" {
@@ -59,6 +67,43 @@ install_all() {
         [[ $signal == KILL || $(ls -A "$HOST/sbin") == policy-rc.d ]]
     done
     assert_equal "$(<"$HOST/sbin/policy-rc.d")" own
+}
+
+@test "setup: relatives of Debian are accepted; older and other systems are told what to install" {
+    local expected words
+    while read -r expected words; do
+        IFS=';' read -ra words <<<"$words"
+        system "${words[@]}"
+        rm -f "$HOST/installed"
+        install_all
+        assert_equal "${words[*]}: $status" "${words[*]}: $expected"
+        if ((expected == 0)); then
+            grep -qx libssl-dev "$HOST/installed"
+        else
+            [[ $stderr == *"by hand: "*libssl-dev* && ! -e $HOST/installed ]]
+        fi
+    done <<'END'
+0 ID=ubuntu;ID_LIKE=debian;VERSION_ID="24.04";UBUNTU_CODENAME=noble
+0 ID=ubuntu;ID_LIKE=debian;VERSION_ID="26.04"
+0 ID=linuxmint;ID_LIKE="ubuntu debian";VERSION_ID="22";UBUNTU_CODENAME=noble
+0 ID=elementary;ID_LIKE=ubuntu;VERSION_ID="8"
+0 ID="raspbian";ID_LIKE='debian';VERSION_ID="12"
+0 ID=debian;VERSION_CODENAME=sid
+69 ID=debian;VERSION_ID="11"
+69 ID=ubuntu;ID_LIKE=debian;VERSION_ID="22.04"
+69 ID=linuxmint;ID_LIKE="ubuntu debian";VERSION_ID="21.3";UBUNTU_CODENAME=jammy
+69 ID=rocky;ID_LIKE="rhel centos fedora";VERSION_ID="9.4"
+END
+}
+
+@test "setup: on Ubuntu no snap is installed, and a program of the tests that it lacks is named and left out" {
+    system ID=ubuntu ID_LIKE=debian 'VERSION_ID="24.04"'
+    echo serf >"$HOST/absent"
+    install_all build test
+    assert_success
+    [[ $stderr == *"does not offer serf:"* ]]
+    run -0 grep -xE 'serf|chromium.*|bats|gcc' "$HOST/installed"
+    assert_output $'gcc\nbats'
 }
 
 @test "setup: it installs a package for every program that the sources start" {
