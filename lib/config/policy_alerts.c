@@ -1,9 +1,11 @@
 /* alerts: who is told what, by severity, and what an action's name stands for. */
 #include <string.h>
 
+#include "base/io.h"
 #include "base/text.h"
 #include "config/policy_rules.h"
 #include "config/settings.h"
+#include "config/share.h"
 
 enum { ALERTS_MAX = 200, ACTIONS_MAX = 50, ARGUMENTS_MAX = 64, DAY_MS = 86400000 };
 enum {
@@ -289,6 +291,40 @@ static const char *find_runbook(const char *condition)
     return NULL;
 }
 
+/* `runbook: NAME` or `NAME WORDS…` becomes the command, if the team or cx has that runbook. Any other text stays. */
+static void expand_runbook(const cx_rules *rules, json_t *alert)
+{
+    enum { RUNBOOK_BYTES_MAX = 4 << 20 };
+    const char *text = cx_json_text_or_empty(alert, "runbook");
+    CX_AUTO(cx_free) char *name = cx_format("%.*s", (int)strcspn(text, " "), text);
+    CX_AUTO(cx_free) char *reference = cx_format("files/runbooks/%s", name);
+    CX_AUTO(cx_buffer_free) cx_buffer file = {0};
+    cx_err ignored;
+
+    if (!cx_check_id("runbook", name, &ignored) || strcmp(name, "caxton") == 0)
+        return;
+
+    CX_AUTO(cx_free) char *own = cx_rule_find_reference(rules, reference);
+    CX_AUTO(cx_free) char *installed = cx_share_path(reference + strlen("files/"));
+    CX_AUTO(cx_free) char *above = cx_format("../runbooks/%s", name);
+    CX_AUTO(cx_free) char *of_checkout = cx_share_path(above);
+
+    if (!cx_read_file(own, RUNBOOK_BYTES_MAX, &file, &ignored) &&
+        !cx_read_file(installed, RUNBOOK_BYTES_MAX, &file, &ignored) &&
+        !cx_read_file(of_checkout, RUNBOOK_BYTES_MAX, &file, &ignored))
+        return;
+    cx_buffer_add_text(&file, "");
+
+    /* One about the whole cluster would refuse a subject. */
+    bool is_complete =
+        text[strlen(name)] != '\0' || (strstr((char *)file.data, "run_runbook") != NULL &&
+                                       strstr((char *)file.data, "run_runbook needs_") == NULL);
+    CX_AUTO(cx_free)
+    char *command = cx_format("caxton runbook %s%s", text, is_complete ? "" : " {subject}");
+
+    json_object_set_new(alert, "runbook", cx_json_text(command));
+}
+
 static void put_condition(const cx_rule_map *map, json_t *out)
 {
     const cx_conf_node *node = cx_rule_at(map, "condition", true);
@@ -369,6 +405,7 @@ static json_t *read_alert(const cx_rules *rules, const cx_conf_node *node, const
         &map, "runbook", false,
         find_runbook(cx_json_text_or_empty(json_object_get(alert, "parsed_condition"), "name")),
         alert);
+    expand_runbook(rules, alert);
     put_repeat(&map, alert);
     return alert;
 }

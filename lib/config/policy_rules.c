@@ -418,7 +418,7 @@ void cx_rule_put_time(const cx_rule_map *map, const char *key, const char *fallb
 }
 
 /* A file that an option names may be part of a team's directory: DIRECTORY/policies/alerts.yaml. */
-static char *find_reference(const cx_rules *rules, const char *reference)
+char *cx_rule_find_reference(const cx_rules *rules, const char *reference)
 {
     CX_AUTO(cx_free) char *above = NULL;
     CX_AUTO(cx_free) char *path = NULL;
@@ -440,7 +440,7 @@ static char *find_reference(const cx_rules *rules, const char *reference)
 static char *resolve(const cx_rules *rules, const cx_conf_node *node, const char *where,
                      const char *reference, bool may_be_text)
 {
-    CX_AUTO(cx_free) char *path = find_reference(rules, reference);
+    CX_AUTO(cx_free) char *path = cx_rule_find_reference(rules, reference);
     struct stat about;
     bool is_missing = stat(path, &about) < 0 ? errno != EACCES : !S_ISREG(about.st_mode);
 

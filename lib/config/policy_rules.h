@@ -70,6 +70,8 @@ void cx_rule_put_count(const cx_rule_map *map, const char *key, int64_t fallback
 void cx_rule_put_flag(const cx_rule_map *map, const char *key, bool fallback, json_t *out);
 /* HH:MM. */
 void cx_rule_put_time(const cx_rule_map *map, const char *key, const char *fallback, json_t *out);
+/* The place of a reference (settings.h) for this file; it need not exist. Caller owns. */
+char *cx_rule_find_reference(const cx_rules *rules, const char *reference);
 /* A word of a command as JSON. A reference (settings.h), also behind `=`, becomes its path. */
 json_t *cx_rule_command_word(const cx_rules *rules, const cx_conf_node *node, const char *where,
                              const char *word, bool is_program);

@@ -30,6 +30,12 @@ static json_t *read_object(const cx_config *config, const char *name)
 
 static char *local_path(const cx_config *config, const char *name)
 {
+    if (strncmp(name, "files/runbooks/", strlen("files/runbooks/")) == 0) {
+        CX_AUTO(cx_free) char *runbook = cx_config_beside(config, name + strlen("files/"));
+
+        if (cx_exists(runbook))
+            return CX_TAKE(runbook);
+    }
     return strncmp(name, "policies/", strlen("policies/")) == 0
                ? cx_path_join(config->policy_dir, name + strlen("policies/"))
                : cx_config_beside(config, name);
@@ -181,7 +187,7 @@ bool cx_settings_is_reference(const char *text)
 
 char *cx_settings_resolve(const cx_config *config, const char *reference)
 {
-    CX_AUTO(cx_free) char *local = cx_config_beside(config, reference);
+    CX_AUTO(cx_free) char *local = local_path(config, reference);
     char *shared = cx_exists(local) ? NULL : cx_settings_file(config, reference);
 
     return shared != NULL ? shared : CX_TAKE(local);

@@ -33,7 +33,7 @@ alerts:
     SEVERITY[].for: Another name for `duration`.
     SEVERITY[].repeat: How often the alert is sent again until it is acknowledged; at least `1m`, or `0s` for never.
     SEVERITY[].description: A text that is sent with the alert.
-    SEVERITY[].runbook: {default: that of the condition, is: "A command that is sent with the alert; `{subject}` becomes the node or service."}
+    SEVERITY[].runbook: {default: that of the condition, is: "The name of a [runbook](runbooks.md#name-it-in-an-alert), or any command; it is sent with the alert. `{subject}` becomes the node or service."}
     disabled: {type: list of names, is: Alerts that are switched off.}
     actions: The receivers, by name. `page_oncall` and `send_alert` write to the log until they are defined here.
     actions.NAME.type: How the receiver is notified.
