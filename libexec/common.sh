@@ -67,10 +67,12 @@ give_up() {
 }
 
 # usage_of FILE: prints the comment at the top of a script. In that of a runbook, the line RUNBOOK OPTIONS stands for the
-# options that all runbooks have.
+# options that all runbooks have; without that line they stand at the end.
 usage_of() {
-    sed -n '2,/^[^#]/{/^# shellcheck /d;/^#/s/^# \?//p}' "$1" |
-        sed -e "/^RUNBOOK OPTIONS$/{r ${BASH_SOURCE[0]%/*}/lib/runbook-options" -e 'd}'
+    {
+        sed -n '2,/^[^#]/{/^# shellcheck /d;/^#/s/^# \?//p}' "$1"
+        ! grep -q '^ *run_runbook\b' "$1" || grep -qx '# RUNBOOK OPTIONS' "$1" || printf '\nRUNBOOK OPTIONS\n'
+    } | sed -e "/^RUNBOOK OPTIONS$/{r ${BASH_SOURCE[0]%/*}/lib/runbook-options" -e 'd}'
 }
 
 # ---- names from the network

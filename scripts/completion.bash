@@ -9,6 +9,11 @@ _cx_nodes() {
         grep -xE '[A-Za-z0-9][A-Za-z0-9._-]*'
 }
 
+# _cx_runbooks: prints the names of all runbooks, also the team's own.
+_cx_runbooks() {
+    caxton runbook --json 2>/dev/null | jq -r '.runbooks[].name' 2>/dev/null
+}
+
 # _cx_reply KIND WORD: sets COMPREPLY to the possible words that begin with WORD. KIND: node, dir, file, or `=` and a list of
 # words.
 _cx_reply() {
@@ -37,6 +42,8 @@ _cx() {
         elif [[ " ${_cx_next[$key]-} " == *" $word "* ]]; then
             key+=" $word"
             key=${_cx_runs[$key]-$key}
+        elif [[ $key == "caxton runbook" ]]; then
+            key=node-failure # the team's own runbooks mostly take the same options, and a node
         fi
     done
     [[ $current != "=" ]] || current=""
@@ -44,6 +51,8 @@ _cx() {
         _cx_reply "${_cx_values["$key $option"]}" "$current"
     elif [[ $current == -* ]]; then
         _cx_reply "=${_cx_options[$key]---help}" "$current"
+    elif [[ $key == "caxton runbook" ]]; then
+        _cx_reply "=$(_cx_runbooks || echo "${_cx_next[$key]}")" "$current"
     elif [[ -n ${_cx_next[$key]-} ]]; then
         _cx_reply "=${_cx_next[$key]}" "$current"
     else

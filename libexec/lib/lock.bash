@@ -19,7 +19,7 @@ hold_lock() {
     rm -rf "$scratch"
     # exec keeps the process id, so $$ is that of cx-lock. Everybody sees the reason, so a command after `--` is left out.
     CX_LOCK_HELD="$name $$ $(start_time $$)" exec cx-lock run "$name" --ttl 30s --wait "$wait" \
-        --reason "$(cut -c1-200 <<<"${reason%% -- *}") by $(current_user)" -- "$script" "${script_arguments[@]}"
+        --reason "$(cut -c1-200 <<<"${reason%% -- *}") by $(current_user)" -- "$BASH" "$script" "${script_arguments[@]}"
 }
 
 # clear_dead_lease NAME FOLDER: releases the lock of an interrupted run, if its process and all commands that it started have

@@ -39,6 +39,7 @@ mark_dry_run() {
 # parse_options WORD…: accepts `--name VALUE` and `--name=VALUE`. An option whose default is true or false takes no value.
 parse_options() {
     local name key
+    has_parsed=true
     while (($#)); do
         case $1 in
             --)

@@ -2,6 +2,7 @@
 # shellcheck shell=bash
 
 export -n target=""          # the node or service that the runbook is about; empty: the whole cluster
+export -n pages=""           # the folder of the installed runbooks, which has their pages
 export -n found='{}'         # what detect has found, JSON
 export -n cause=""           # the cause in one word; empty: unknown
 export -n explained=""       # the cause for people
@@ -10,7 +11,8 @@ export -n recover_seconds=0  # value of --recover-timeout
 export -n messages_before="" # result of count_messages before anything was changed
 export -n verdict=null       # result of judge_messages
 wrong=()                     # symptoms, as text
-diagnoses=() recoveries=()   # the NAMEs of diagnose_NAME and recover_NAME, in order
+diagnoses=()                 # the NAMEs of diagnose_NAME, in order
+recoveries=(symptoms)        # those of recover_NAME
 actions=()                   # names of the actions to do, in order
 declare -A action_text=()    # their descriptions
 unresolved=()                # why the incident is not over

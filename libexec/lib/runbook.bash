@@ -1,17 +1,21 @@
-# runbook.bash: the frame of all runbooks; they source it after procedure.bash.
+# runbook.bash: the frame of all runbooks. doc/runbooks.md says how to write one, and which names stay stable.
 #
-# A runbook defines these functions, and calls run_runbook:
+# A runbook defines detect and what else it needs of these functions, and calls run_runbook:
 #
 #   detect          checks whether something is wrong. Sets found, and calls is_wrong for each symptom
 #   diagnose_NAME   looks for the cause; what it writes to $detail is kept as evidence. The list diagnoses has the names in
 #                   order
-#   conclude        sets cause and explained, and calls add_action, leaves and advise
+#   conclude        sets cause and explained, and calls add_action, leaves and advise. Without it: add_all_actions
 #   mitigate_NAME   does an action. It may run twice, so it first checks what is done already
 #   recover_NAME    checks whether the incident is over. The list recoveries has the names in order
 #
 # Nothing is changed until somebody has agreed to the list of actions: a person at the terminal, or --yes.
 # runbook-options has the options and exit statuses of all runbooks.
 # shellcheck shell=bash
+set -euo pipefail
+shopt -s inherit_errexit
+# shellcheck source=/dev/null # the variables are enough
+declare -F parse_options >/dev/null || source "${BASH_SOURCE[0]%/*}/procedure.bash"
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=runbook-variables.bash
@@ -20,6 +24,10 @@ source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
 option+=([incident_dir]="" [resume]=false [bundle]=false [recover_timeout]=2m)
 runbook_phases="detect diagnose mitigate recover post_incident"
 wrong_max=100 # symptoms that are listed
+pages=${scripts%/*}/runbooks
+# The name of its runs. A file may have any name, and under the lock a link is started again by the name of its target.
+runbook_name=${script##*/}
+runbook_name=${runbook_name//[^A-Za-z0-9._-]/_}
 
 # ---- what conclude and the later functions call
 
@@ -326,12 +334,25 @@ phase_detect() {
     [[ ${option[phase]} != detect ]] || finish found "$(join_list "${wrong[@]}")"
 }
 
+# add_all_actions: each mitigate_NAME is an action, in the order of the file, and its NAME says what it does.
+add_all_actions() {
+    local name
+    explained=$(join_list "${wrong[@]}")
+    for name in $(
+        shopt -s extdebug # declare then prints the line of a function
+        for action in $(compgen -A function mitigate_); do declare -F "$action"; done | sort -sn -k 2,2 | cut -d ' ' -f 1
+    ); do
+        name=${name#mitigate_}
+        add_action "$name" "${name//_/ }"
+    done
+}
+
 phase_diagnose() {
     local name
     for name in "${diagnoses[@]}"; do
         run_step diagnose "$name" "$target" "diagnose_$name"
     done
-    conclude
+    if declare -F conclude >/dev/null; then conclude; else add_all_actions; fi
     run_step diagnose cause "$target" record_cause
     [[ ${option[phase]} != diagnose ]] || finish found "${explained:-$cause}"
 }
@@ -446,7 +467,7 @@ write_incident() {
     [[ -n $folder ]] || ! is_workstation || folder=$run_dir
     [[ -n $folder ]] || folder=$(cx-config get data_dir --raw)/incidents || return
     records "$run_dir" | jq -s --slurpfile run "$run_dir/run.json" --arg outcome "$1" --arg text "$2" \
-        --arg runbook "${0##*/}" --arg cause "$cause" --arg explained "$explained" --arg cluster "$(cx-config get cluster --raw)" \
+        --arg runbook "$runbook_name" --arg cause "$cause" --arg explained "$explained" --arg cluster "$(cx-config get cluster --raw)" \
         --arg now "$(utc_time)" --arg node "$target" --arg run_dir "$run_dir" \
         --argjson before "${messages_before:-null}" --argjson after "${messages_after:-null}" \
         --argjson verdict "${verdict:-null}" --argjson wrong "$(json_list "${first_wrong[@]}")" \
@@ -501,7 +522,7 @@ check_arguments() {
 
 # print_last_incident: prints the incident record of the last run as JSON.
 print_last_incident() {
-    find_last_run "${0##*/}"
+    find_last_run "$runbook_name"
     [[ -n $run_dir ]] || give_up not_found "this runbook has not run yet" "$runs"
     local file
     file=$(records "$run_dir" | jq -rs 'map(select(.phase == "run")) | last | .detail.incident? // ""')
@@ -512,6 +533,8 @@ print_last_incident() {
 # run_runbook [needs_node|needs_service]: runs all phases. The script takes the name of a node, or of a service.
 # shellcheck disable=SC2120 # the argument is optional
 run_runbook() {
+    $has_parsed || parse_options "${script_arguments[@]}"
+    declare -F detect >/dev/null || give_up invalid "$script has no function detect" "runbooks.md of the manual shows a whole runbook"
     check_arguments "$@"
     resumed=false messages_after=null first_wrong=()
     if [[ ${option[phase]} == post_incident ]]; then
@@ -528,7 +551,7 @@ run_runbook() {
         if ((${#wrong[@]})) && may_change && { ${option[yes]} || [[ -t 0 && -t 2 ]]; }; then
             take_lock
         fi
-        begin_run "${0##*/}" "$(jq -nc --arg node "$target" --arg phase "${option[phase]}" '{node_id: $node, phase: $phase}')"
+        begin_run "$runbook_name" "$(jq -nc --arg node "$target" --arg phase "${option[phase]}" '{node_id: $node, phase: $phase}')"
     fi
     first_wrong=("${wrong[@]}")
     if [[ ${option[phase]} == recover ]]; then
@@ -546,7 +569,7 @@ run_runbook() {
 # resume_runbook: starts from the beginning, since much may have changed. Only the message counts from before the first
 # change are taken from the interrupted run.
 resume_runbook() {
-    find_run_to_resume
+    find_run_to_resume "$runbook_name"
     target=$(parameter node_id)
     take_lock "$run_dir"
     resume_run

@@ -77,7 +77,7 @@ read_policy() {
 # become_owner DATA_DIR: if root runs this script, starts it again as the owner of the node's data, like the timers do.
 # Otherwise root would write files that the timers can't change, and could follow links that the owner has made.
 become_owner() {
-    local owner group run_as
+    local owner group run_as program=("$script") copy
     ((EUID == 0)) && read -r owner group < <(stat -L -c '%u %g' "$1" 2>/dev/null) && ((owner != 0)) || return 0
     set_run_as_user "$owner:$group"
     rm -rf "$scratch"
@@ -85,7 +85,15 @@ become_owner() {
     # shellcheck disable=SC2016 # expanded by the other bash
     [[ -z ${TMPDIR-} ]] || ! (detach "${run_as[@]}" bash -c '[[ -w $1 && -x $1 ]]' - "$TMPDIR") ||
         run_as=("${run_as[@]:0:3}" "TMPDIR=$TMPDIR" "${run_as[@]:3}") # after the options of env
-    detach "${run_as[@]}" setpriv --pdeathsig TERM "$script" "${script_arguments[@]}"
+    # That user may be unable to read a copy in a home directory, and so gets its text.
+    if [[ $script != "$scripts"/* ]]; then
+        copy=$(mktemp /tmp/cx-task-XXXXXX)
+        cat "$script" >"$copy"
+        chown "$owner" "$copy"
+        # shellcheck disable=SC2016 # expanded by the other bash
+        program=("$BASH" -c 'exec 9<"$1" && rm "$1" && shift && source /dev/fd/9' "$script" "$copy")
+    fi
+    detach "${run_as[@]}" setpriv --pdeathsig TERM "${program[@]}" "${script_arguments[@]}"
 }
 
 # find_reports_folder: sets reports: --reports, $CX_REPORTS, or reports/ in log_dir. If that can't be written, a folder in

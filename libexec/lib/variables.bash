@@ -13,17 +13,18 @@ variables_declared=yes
 
 # ---- the script (procedure.bash)
 
-export -n lib=""        # the folder of this library
-export -n scripts=""    # the folder of cx's own scripts, which has this library
-export -n script=""     # path of the running script; it may be a copy, anywhere and under any name
-script_arguments=()     # as the script got them, for starting it again under a lock or as another user
-declare -A option=()    # value of each option, by its name with underscores: a script adds its own with their defaults
-declare -A given=()     # option names that stand on the command line
-arguments=()            # what is no option
-dry=()                  # (--dry-run) or nothing: every command that changes something gets it
-export -n await_code="" # error code of an `await` that reaches its deadline; empty: the step fails without a code
-export -n blocker=""    # what a condition still waits for, in words; the conditions of `await` set it
-declare id_form         # pattern of a name, from common.sh
+export -n lib=""           # the folder of this library
+export -n scripts=""       # the folder of cx's own scripts, which has this library
+export -n script=""        # path of the running script; it may be a copy, anywhere and under any name
+script_arguments=()        # as the script got them, for starting it again under a lock or as another user
+declare -A option=()       # value of each option, by its name with underscores: a script adds its own with their defaults
+declare -A given=()        # option names that stand on the command line
+arguments=()               # what is no option
+dry=()                     # (--dry-run) or nothing: every command that changes something gets it
+export -n has_parsed=false # parse_options has run
+export -n await_code=""    # error code of an `await` that reaches its deadline; empty: the step fails without a code
+export -n blocker=""       # what a condition still waits for, in words; the conditions of `await` set it
+declare id_form            # pattern of a name, from common.sh
 export -n script_arguments option given arguments dry id_form
 
 # ---- the run and the step under way (journal.bash)

@@ -6,6 +6,7 @@ load common
 
 setup_file() {
     need lintian dh mandoc systemd-analyze yamllint ansible-lint ansible-playbook
+    flock "$CX_BUILD" make -s -C "$CX_ROOT" manual >&2 # own-runbooks.bats needs it, too
     # The usual level of xz takes a third of the time of this build.
     DPKG_DEB_COMPRESSOR_LEVEL=0 make -s -C "$CX_ROOT" deb >"$BATS_FILE_TMPDIR/deb.log" 2>&1 || {
         cat "$BATS_FILE_TMPDIR/deb.log"

@@ -14,6 +14,7 @@ declare -gA run_elsewhere=(
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/rolling.md"]=test/services/rolling.bats
+    ["doc/runbooks.md"]=test/journeys/alerts.bats
     ["doc/settings.md"]=test/journeys/settings.bats
     ["doc/shared-store.md"]=test/store/page.bats
     ["doc/upgrading.md"]=test/journeys/install.bats

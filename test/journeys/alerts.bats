@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/alerts.md and the recipe "A message to your phone", on two hosts. The receivers are a web server of the test's own.
+# doc/alerts.md, doc/runbooks.md and the recipe "A message to your phone", on two hosts. The receivers are a web server of the test's own.
 
 load journey
 
@@ -120,4 +120,49 @@ status_has() {
     assert_output --partial service_down
     wait_until 30 on node-2 bash -c 'cx-health alerts --json | jq -e ".silences[] | select(.reason == \"new disk\")"'
     assert_equal "$(came /your-secret-topic "service_down shop") $(came /pagerduty "service_down shop")" "1 1"
+}
+
+@test "runbooks: the page's runbook removes old uploads on another host, and then finds nothing, also with cron's PATH" {
+    on node-2 bash -c 'touch -d "2 days ago" /var/tmp/upload-old; touch /var/tmp/upload-new'
+    block doc/runbooks.md "Write one" | as_user node-1 'cat >old-uploads'
+
+    follow node-1 doc/runbooks.md "Write one" 2 >&2
+
+    assert_equal "$(cd "$MACHINES/node-2/var/tmp" && echo upload-*)" upload-new
+    run -0 --separate-stderr on node-1 env -i PATH=/usr/bin:/bin /home/ops/old-uploads node-2 --yes
+    output=${lines[-1]} assert_json .detail.outcome nothing_wrong
+}
+
+@test "runbooks: a real alert names an edited copy of disk-full, and its command makes room on a disk that is full" {
+    local logs=/var/log/caxton command="caxton runbook our-disk-full node-2" policy
+    on node-1 rm -f /etc/caxton/policies/alerts.yaml
+    on node-2 rm -f /etc/caxton/policies/alerts.yaml
+    on node-2 bash -ec "mount -t tmpfs -o size=16m,mode=2750,uid=caxton,gid=caxton none $logs; systemctl restart caxton"
+    run on node-2 runuser -u caxton -- cp /dev/zero $logs/shop.trace
+    assert_output --partial "No space left on device"
+    on node-2 touch -d "2 days ago" $logs/shop.trace
+    wait_until 60 on node-1 cx-config status
+    run -1 as_user node-1 'sudo caxton runbook disk-full node-2 --yes'
+
+    follow node-1 doc/runbooks.md "Copy one" >&2
+    follow node-1 doc/runbooks.md "Give it to all hosts" >&2
+    policy=$(sed -n '/^```yaml/,/^```$/{/^```/!p}' "$CX_ROOT/doc/runbooks.md")
+    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"$policy"$'\n'"  actions: {send_alert: {type: ntfy, url: '$HOOK/disk'}}"
+    wait_until 120 has_come /disk "runbook: $command"
+
+    run -0 --separate-stderr as_user node-2 "sudo $command --yes"
+    output=${lines[-1]} assert_json .detail.outcome ended
+    on node-2 bash -c "head -c 10M /dev/zero >$logs/room && rm $logs/room"
+    wait_until 120 has_come /disk "[RESOLVED] disk_space_low node-2"
+}
+
+@test "runbooks: copies in a home directory that only its owner can enter do their work, and timers name the originals" {
+    as_user node-2 'chmod 700 . && cd /usr/share/cx/scripts && install -m 700 schedule ~/timers && install -m 700 maintenance ~/chores'
+    on node-2 bash -c 'rm /etc/systemd/system/cx-maintenance-daily.service'
+
+    as_user node-2 'sudo ./timers && sudo ./chores daily --task rotate_logs' >&2
+
+    grep -q '^ExecStart=/usr/share/cx/scripts/maintenance daily' "$MACHINES/node-2/etc/systemd/system/cx-maintenance-daily.service"
+    run -0 on node-2 find /var/log/caxton/reports/rotate_logs -name '*.json' -printf '%u\n'
+    assert_line caxton
 }
