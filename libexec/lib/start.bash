@@ -119,7 +119,7 @@ set_up_timers() {
         outcome=skipped detail="the configuration is not $service_config; to make timers, use caxton maintenance schedule --output DIR"
         return
     fi
-    if [[ -d /run/systemd/system ]]; then
+    if [[ -d /run/systemd/system && ! -e /etc/cron.d/cx-timers ]]; then # a host that has chosen cron keeps it
         kind=--systemd
     elif [[ ! -d /etc/cron.d ]]; then
         outcome=skipped detail="this host has neither systemd nor cron: run \`cx-ca renew\` for node.crt every day"

@@ -1,5 +1,5 @@
 ---
-# Three hosts, one cluster. The first of cx_ca holds the certificate authority and forms the cluster.
+# Three hosts, one cluster. To add or remove a host, add or delete its lines, and run site.yml again.
 cx:
   hosts:
     node-1:
@@ -11,6 +11,7 @@ cx:
     node-3:
       ansible_host: node-3.example.com
       cx_address: 10.0.0.3
+# The host that creates the cluster, and gets the certificate authority. Without this group, it is the first one above.
 cx_ca:
   hosts:
     node-1:

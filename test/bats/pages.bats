@@ -8,6 +8,7 @@ load pages
 # Pages that are read on servers, and the test that runs their commands.
 declare -gA run_elsewhere=(
     ["README.md"]=test/bats/pages.bats
+    ["doc/ansible.md"]=test/journeys/ansible.bats
     ["doc/certificates.md"]=test/services/rotate-ca.bats
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# share/ansible: the example for three hosts, run for real against three "hosts" of this machine: a folder and an
-# address each. Runs by name (scripts/test package ansible).
+# share/ansible with its rarer variables: no sudo, no systemd, cron, and other directories. The three "hosts" are on this machine: a
+# folder and an address each. Runs by name (scripts/test package ansible). test/journeys/ansible.bats tests the defaults.
 
 load ../bats/common
 
@@ -22,7 +22,6 @@ cx_start_command: "setsid caxton server start --config {{ cx_config }} >>{{ cx_r
 cx_ca_start_command: "setsid cx-ca serve --config {{ cx_config }} --ca-dir {{ cx_ca_dir }} --listen {{ cx_address }}:{{ cx_ca_port }} >>{{ cx_root }}/ca-log 2>&1 </dev/null & echo \$! >{{ cx_root }}.ca.pid"
 cx_maintenance_kind: cron
 cx_maintenance_output: "{{ cx_root }}/etc"
-cx_scripts_dir: "$CX_ROOT/libexec"
 END_OF_VARS
 }
 
@@ -39,7 +38,7 @@ teardown_file() {
 
 play() {
     cd "$BATS_FILE_TMPDIR/ansible" || return
-    ANSIBLE_NOCOLOR=1 run ansible-playbook -i inventory.yml -e "@$PLACE/vars.yml" site.yml "$@"
+    HOME=$BATS_FILE_TMPDIR ANSIBLE_NOCOLOR=1 run ansible-playbook -i inventory.yml -e "@$PLACE/vars.yml" site.yml "$@"
 }
 
 # changed_of NODE: how much the recap says was changed there.

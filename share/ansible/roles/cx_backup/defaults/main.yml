@@ -1,5 +1,5 @@
 ---
-# A backup policy that overrides the installed one, as a file on the controller; empty: none.
+# A file on the controller that becomes this host's own backup.yaml, and so hides that of the settings; empty: none.
 cx_backup_policy: ""
-# Where the keys are made, on the host of the authority. identity.txt opens all backups: move it to a safe place.
-cx_backup_keys_made: "{{ hostvars[cx_ca_host].cx_cert_dir }}/../backup-keys"
+# On the host of the CA: a directory with the identity.txt that fits the recipients of a cluster whose hosts share one key.
+cx_backup_keys_made: "{{ cx_cert_dir | dirname }}/backup-keys"

@@ -1,38 +1,14 @@
 ---
-- name: Make the authority
-  ansible.builtin.command:
-    argv: "{{ ['cx-ca', 'init', '--config', cx_config, '--cluster', cx_cluster, '--ca-dir', cx_ca_dir,
-      '--validity', cx_ca_validity, '--json'] + cx_dry }}"
-  register: cx_ca_made
-  changed_when: (cx_ca_made.stdout | from_json).changed
-  check_mode: false
+- name: Stop if the first host is left out
+  ansible.builtin.fail:
+    msg: "there is no cluster yet, and {{ cx_plan.ca_host }}, which is to create it, is not in this run"
+  when: not cx_plan.has_cluster and cx_plan.ca_host not in ansible_play_hosts
 
-- name: Let hosts join and renew, by systemd
-  ansible.builtin.systemd:
-    name: cx-ca-serve.service
-    enabled: true
-    state: started
-  when: cx_services == 'systemd'
-
-- name: See whether the authority answers
-  ansible.builtin.wait_for:
-    host: "{{ cx_ca_address }}"
-    port: "{{ cx_ca_port }}"
-    timeout: 1
-  register: cx_ca_answers
-  failed_when: false
-  changed_when: false
-  when: cx_services == 'none' and not ansible_check_mode
-
-# The command is the operator's own, for a shell.
-- name: Let hosts join and renew, by command  # noqa command-instead-of-shell
-  ansible.builtin.shell: "{{ cx_ca_start_command }}"
-  when: cx_services == 'none' and not ansible_check_mode and cx_ca_answers.msg is defined
-  changed_when: true
-
-- name: Wait for the authority
-  ansible.builtin.wait_for:
-    host: "{{ cx_ca_address }}"
-    port: "{{ cx_ca_port }}"
-    timeout: 30
-  when: not ansible_check_mode
+- name: Create the cluster
+  cx_command:
+    argv: [caxton, bootstrap]
+    options: "{{ cx_common_bootstrap | combine({'cluster': cx_cluster | default('prod'), 'ca-validity': cx_ca_validity | default(none)}) }}"
+    config: "{{ cx_config }}"
+  register: cx_ca_created
+  any_errors_fatal: true
+  when: not cx_plan.has_cluster and inventory_hostname == cx_plan.ca_host and (cx_host.is_installed or not ansible_check_mode)

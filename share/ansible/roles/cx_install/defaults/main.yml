@@ -1,7 +1,7 @@
 ---
-# A .deb on the controller; empty: cx is installed by other means.
+# A .deb on the controller. Empty: a host that has cx keeps it, and another one gets the cx_*.deb that lies beside the inventory or the
+# playbook, or that `make deb` has built in this checkout.
 cx_install_package: ""
-# Who made it: the public key, on the controller, of the one that `minisign -S -s KEY -m PACKAGE` has signed it with.
-cx_install_key: /etc/caxton/release.pub
-# true: installs a package that nobody has signed. Whoever could change it on its way is root on every host.
-cx_install_unsigned: false
+# The signature is checked if the package has one (PACKAGE.minisig, or SHA256SUMS.minisig beside it), or if you have a key. The key is
+# /etc/caxton/release.pub on the controller, or the file that cx_install_key names.
+# cx_install_unsigned: false refuses a package without a signature, and true accepts it although you have a key.

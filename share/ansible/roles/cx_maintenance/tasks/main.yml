@@ -1,17 +1,15 @@
 ---
-- name: Look for a configuration
-  ansible.builtin.stat:
-    path: "{{ cx_config }}"
-  register: cx_maintenance_configured
+# caxton bootstrap has made the timers, and the settings keep them up to date. This role is for another kind or place.
+- name: Make other timers than the usual ones
+  when: (cx_maintenance_kind != 'systemd' or cx_maintenance_output != '/etc/systemd/system') and not cx_common_is_planned
+  block:
+    - name: Make the timers
+      cx_command:
+        argv: [caxton, maintenance, schedule, --yes, "--{{ cx_maintenance_kind }}", "--output={{ cx_maintenance_output }}"]
+        config: "{{ cx_config }}"
 
-# The timers of backups, maintenance and renewal, as the policies of this host say.
-- name: Make the timers
-  ansible.builtin.command:
-    argv: "{{ [cx_scripts + '/schedule', '--' + cx_maintenance_kind, '--output', cx_maintenance_output, '--config', cx_config,
-      '--ca-url', 'https://' + cx_ca_address + ':' + cx_ca_port | string] + cx_dry }}"
-  register: cx_maintenance_timers
-  changed_when: (cx_maintenance_timers.stdout | from_json).changed
-  check_mode: false
-  when: not ansible_check_mode or cx_maintenance_configured.stat.exists
-  vars:
-    cx_scripts: "{{ cx_scripts_dir | default('/usr/share/cx/scripts') }}"
+    - name: Remove the timers of systemd, which would do the same
+      cx_command:
+        argv: [caxton, maintenance, schedule, --yes, --systemd, --remove]
+        config: "{{ cx_config }}"
+      when: cx_maintenance_output == '/etc/cron.d' and cx_services == 'systemd'

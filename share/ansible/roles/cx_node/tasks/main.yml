@@ -1,91 +1,67 @@
 ---
-- name: Say where everything is
-  ansible.builtin.set_fact:
-    cx_node_place:
-      - --config={{ cx_config }}
-      - --node-id={{ inventory_hostname }}
-      - --bind-addr={{ cx_address }}:{{ cx_gossip_port }}
-      - --api-addr={{ cx_address }}:{{ cx_api_port }}
-      - --data-dir={{ cx_data_dir }}
-      - --cert-dir={{ cx_cert_dir }}
-      - --log-dir={{ cx_log_dir }}
-      - --run-dir={{ cx_run_dir }}
-      - --bootstrap-expect={{ groups['cx'] | length }}
-      - --gossip-profile={{ cx_node_gossip_profile }}
-      - --seed={{ cx_ca_address }}:{{ cx_gossip_port }}
-      - --json
+- name: Take over a node that was made without the settings
+  when: cx_host.is_node and inventory_hostname not in cx_plan.join and cx_follow_settings | bool and not cx_common_is_planned
+  block:
+    - name: Follow the settings
+      cx_command:
+        argv: [cx-config, opt-in, "--fingerprint={{ cx_plan.ca_fingerprint }}"]
+        config: "{{ cx_config }}"
+      when: not cx_host.follows_settings
 
-# The authority is beside it: the certificate comes from there without a token.
-- name: Form the cluster
-  ansible.builtin.command:
-    argv: "{{ ['cx-join', 'init', '--cluster', cx_cluster] + cx_node_place + cx_dry }}"
-  register: cx_node_formed
-  changed_when: (cx_node_formed.stdout | from_json).changed
-  check_mode: false
-  when: inventory_hostname == cx_ca_host
+    - name: Restart daemons that are older than the settings
+      ansible.builtin.systemd:
+        name: caxton.service
+        state: restarted
+      throttle: 1
+      when: cx_host.predates_settings | default(false) and cx_services == 'systemd'
 
-- name: Look for a certificate
-  ansible.builtin.stat:
-    path: "{{ cx_cert_dir }}/node.crt"
-  register: cx_node_certificate
+# A change restarts the node, so one host goes at a time. Nodes that are stopped start together: they wait for each other.
+- name: Keep the node as the inventory says
+  cx_command:
+    argv: [caxton, bootstrap]
+    options: "{{ cx_common_bootstrap }}"
+    config: "{{ cx_config }}"
+  throttle: "{{ 1 if cx_plan.all_run else 0 }}"
+  when: cx_host.is_node and inventory_hostname not in cx_plan.join and not cx_common_is_planned
 
-- name: Join by a token
-  when: inventory_hostname != cx_ca_host and not cx_node_certificate.stat.exists
+- name: Add the host
+  when: inventory_hostname in cx_plan.join and not ansible_check_mode
   block:
     - name: Make a token for this host alone
-      ansible.builtin.command:
-        argv:
-          - cx-ca
-          - token
-          - create
-          - --config={{ hostvars[cx_ca_host].cx_config }}
-          - --ca-dir={{ hostvars[cx_ca_host].cx_ca_dir }}
-          - --node-id={{ inventory_hostname }}
-          - --ttl={{ cx_node_token_ttl }}
-          - --url=https://{{ cx_ca_address }}:{{ cx_ca_port }}
-          - --json
-      delegate_to: "{{ cx_ca_host }}"
+      cx_command:
+        argv: [cx-ca, token, create]
+        options:
+          node-id: "{{ cx_plan.node_ids[inventory_hostname] }}"
+          ttl: "{{ cx_node_token_ttl }}"
+          url: "{{ cx_common_ca_url }}"
+        config: "{{ cx_plan.ca_config }}"
+      delegate_to: "{{ cx_plan.ca_host }}"
       register: cx_node_token
-      changed_when: true
+      failed_when: false
       no_log: true
 
-    # The key is made on the host and stays there; the token goes in by standard input.
-    - name: Join
-      ansible.builtin.command:
-        argv: "{{ ['cx-join', 'join', '--token-file=-'] + cx_node_place }}"
-        stdin: "{{ (cx_node_token.stdout | from_json).token }}"
-      register: cx_node_joined
-      changed_when: (cx_node_joined.stdout | from_json).changed
-      when: not ansible_check_mode
+    # no_log hides the error, too.
+    - name: Say why there is no token
+      ansible.builtin.fail:
+        msg: "{{ cx_node_token.msg }}"
+      when: cx_node_token.rc | default(1) != 0
 
-- name: Start the daemons, by systemd
-  ansible.builtin.systemd:
-    name: caxton.service
-    enabled: true
-    state: started
-  when: cx_services == 'systemd'
+    - name: Delete the revoked certificate of a host that was removed
+      ansible.builtin.file:
+        path: "{{ cx_host.cert_dir }}/{{ item }}"
+        state: absent
+      loop: [node.crt, node.key]
+      when: cx_host.is_node
 
-- name: See whether the node answers
-  ansible.builtin.command:
-    argv: [cx-node, status, "--config={{ cx_config }}", --timeout=3s, --json]
-  register: cx_node_status
-  changed_when: false
-  failed_when: false
-  check_mode: false
-  when: cx_services == 'none'
+    - name: Join the cluster
+      cx_command:
+        argv: [caxton, bootstrap, --token-file=-]
+        options: "{{ cx_common_bootstrap }}"
+        config: "{{ cx_config }}"
+        stdin: "{{ cx_node_token.answer.token }}"
 
-# The command is the operator's own, for a shell.
-- name: Start the daemons, by command  # noqa command-instead-of-shell
-  ansible.builtin.shell: "{{ cx_start_command }}"
-  when: cx_services == 'none' and cx_node_status.rc != 0
+- name: Say what --check can't try
+  ansible.builtin.debug:
+    msg: "caxton bootstrap would set this host up as the node {{ cx_plan.node_ids[inventory_hostname] }}"
   changed_when: true
-
-# What counts is that it answers, not that it was started.
-- name: Wait until the node answers
-  ansible.builtin.command:
-    argv: [cx-node, status, "--config={{ cx_config }}", --timeout=3s, --json]
-  register: cx_node_answers
-  until: cx_node_answers.rc == 0
-  retries: 30
-  delay: 1
-  changed_when: false
+  when: cx_common_is_planned

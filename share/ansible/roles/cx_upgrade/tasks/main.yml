@@ -5,16 +5,16 @@
   register: cx_upgrade_nodes
   changed_when: false
   check_mode: false
-  when: cx_upgrade_to | length > 0
+  when: cx_upgrade_to | length > 0 and not cx_common_is_planned
 
 # Node by node, the cluster healthy after each; it stops at the first failure and brings that node back.
 - name: Upgrade the cluster
   ansible.builtin.command:
     argv: "{{ ['caxton', 'cluster', 'upgrade', 'start', '--config', cx_config, '--to', cx_upgrade_to, '--yes']
       + (['--upgrade-command', cx_upgrade_command] if cx_upgrade_command | length > 0 else [])
-      + cx_upgrade_options + cx_dry }}"
+      + cx_upgrade_options + (['--dry-run'] if ansible_check_mode else []) }}"
   changed_when: not ansible_check_mode
   check_mode: false
   when: >-
-    cx_upgrade_to | length > 0 and
+    cx_upgrade_nodes is not skipped and
     (cx_upgrade_nodes.stdout | from_json).nodes | rejectattr('version', 'equalto', cx_upgrade_to) | list | length > 0

@@ -1,2 +1,0 @@
----
-cx_ca_validity: 3650d

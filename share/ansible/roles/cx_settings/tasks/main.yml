@@ -1,0 +1,19 @@
+---
+- name: Apply the settings
+  when: inventory_hostname == cx_plan.ca_host
+  any_errors_fatal: true
+  vars:
+    cx_settings_found: "{{ cx_settings | cx_find(cx_common_places) | select('directory') | list if cx_settings else [] }}"
+    cx_settings_destinations: "{{ [cx_backup_destinations] | flatten | select | list }}"
+  block:
+    - name: Stop without the directory
+      ansible.builtin.fail:
+        msg: "cx_settings: {{ cx_settings }} is no directory on the controller"
+      when: cx_settings | length > 0 and cx_settings_found | length != 1
+
+    - name: Apply the settings
+      cx_command:
+        argv: [bash, -c, "{{ lookup('file', 'apply-settings') }}", apply-settings, "{{ cx_settings }}", "{{ cx_settings_destinations | to_json }}"]
+        config: "{{ cx_config }}"
+        stdin: "{{ lookup('cx_archive', cx_settings_found | first) if cx_settings else omit }}"
+      when: cx_follow_settings | bool and not cx_common_is_planned

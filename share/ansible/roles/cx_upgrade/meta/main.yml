@@ -1,0 +1,3 @@
+---
+dependencies:
+  - cx_common

@@ -1,0 +1,61 @@
+#!/usr/bin/env bats
+# The decisions of share/ansible that need no hosts: what the plan removes or refuses, and which package is trusted.
+
+load common
+
+roles=$CX_ROOT/share/ansible/roles
+
+# plan HOSTS [NAMED]: HOSTS is a jq object of the inventory's hosts, each `ca`, `node(ID)`, `blank` or null for one that does not answer.
+# The cluster has the nodes a, b, c and by-hand; earlier runs have listed the first three.
+plan() {
+    jq -n 'def blank: {is_node: false, has_ca: false, authorities: [], listed: [], node_id: "", cluster: "", ca_url: "", advertise_addr: "", config: ""};
+        def node($id): blank + {is_node: true, authorities: ["one"], listed: ["a", "b", "c"], node_id: $id, cluster: "prod"};
+        def ca: node("a") + {has_ca: true, members: {a: "alive", b: "alive", c: "alive", "by-hand": "alive"}};'"$1" |
+        PYTHONPATH=$roles/cx_common/filter_plugins /usr/bin/python3 -B -c 'import cx_plan, json, sys
+hosts = json.load(sys.stdin)
+hostvars = {name: {"cx_host": host} if host else {} for name, host in hosts.items()}
+print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[0], cluster="prod", named=sys.argv[1], is_limited=False)))' "${2-}"
+}
+
+@test "ansible: a deleted line removes that node; a renamed host, a silent one and one that joined by hand are no reason" {
+    run -0 plan '{b: node("b"), a: ca}'
+    assert_json '[.ca_host, .remove, .listed]' '["a",["c"],["a","b"]]'
+    run -0 plan '{x: ca, y: node("b"), z: node("c")}'
+    assert_json '[.remove, .join, .node_ids.z]' '[[],[],"c"]'
+    run -0 plan '{a: ca, b: node("b"), z: null}'
+    assert_json '[.remove, .listed]' '[[],["a","b","c"]]'
+    run -0 plan '{a: ca}' b,c,by-hand
+    assert_json .remove '["b","by-hand","c"]'
+}
+
+@test "ansible: an inventory that does not fit the cluster stops the play" {
+    local hosts
+    for hosts in '{a: ca}' '{new: blank, b: node("b")}' '{new: blank, a: null}' '{a: ca, b: node("b"), c: node("b")}' \
+        '{a: ca, b: node("b"), c: blank}' '{a: ca, b: node("b"), x: (ca + {node_id: "x"})}' '{a: (ca + {cluster: "test"}), b: node("b")}' \
+        '{a: ca, b: node("b"), x: (node("x") + {authorities: ["two"]})}'; do
+        run -0 plan "$hosts"
+        assert_json 'keys' '["error"]' || fail "$hosts"
+    done
+}
+
+@test "ansible: a package needs no signature, unless it has one or the user wants one" {
+    need minisign
+    local check=$roles/cx_install/files/check-package package=$BATS_TEST_TMPDIR/cx.deb
+    cd "$BATS_TEST_TMPDIR"
+    echo package >cx.deb
+    minisign -G -W -s key -p key.pub
+    run -0 "$check" "$package" "" false
+    run -77 "$check" "$package" key.pub true
+
+    sha256sum cx.deb >SHA256SUMS
+    minisign -S -s key -m SHA256SUMS
+    run -0 "$check" "$package" key.pub true
+    run -77 "$check" "$package" "" false
+    echo changed >cx.deb
+    run -77 "$check" "$package" key.pub false
+
+    minisign -S -s key -m cx.deb
+    run -0 "$check" "$package" key.pub true
+    echo again >cx.deb
+    run -77 "$check" "$package" key.pub false
+}

@@ -1,0 +1,146 @@
+#!/usr/bin/env bats
+# The later days of doc/ansible.md, with the shipped inventory: a cluster that the roles and the package of 0.2.0 have made is taken
+# over, changed, and given wrong inventories.
+# bats file_tags=long
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
+
+load ansible
+
+setup_file() {
+    local commit log=$BATS_FILE_TMPDIR/build.log tree name
+    need ansible-playbook ssh-keygen
+    commit=$(jq -r .commit "$CX_ROOT/test/compat/releases/0.2.0/release.json")
+    git -C "$CX_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null || skip "this checkout lacks the commit $commit"
+    tree=$(DPKG_DEB_COMPRESSOR_TYPE=none "$CX_ROOT/test/compat/build-release" "$commit" deb 2>"$log") || fail "$(tail -n 20 "$log")"
+    begin_journey 3 --empty
+    begin_controller
+    start_sshd node-{1,2,3}
+    for name in node-{1,2,3}; do
+        install -m 644 "$tree"/build/cx_*.deb "$MACHINES/$name/root/old.deb"
+        on "$name" bash -ec 'dpkg --install /root/old.deb; install -d -o caxton -g caxton /backup/caxton' >&2
+    done
+    # As released, they start the CA before its configuration is there.
+    cp -r "$tree/share/ansible" "$CONTROLLER/old"
+    sed -i '/^    - cx_ca$/{h;d}; /^    - cx_node$/{G;x;s/.*//;x}' "$CONTROLLER/old/site.yml"
+    echo 'backup: {destinations: [{type: local, path: /backup/caxton}]}' >"$CONTROLLER/old/backup.yaml"
+    CX_ANSIBLE_BIN="" control 'cd ../old; ANSIBLE_PIPELINING=1 ansible-playbook -i inventory.yml site.yml -e cx_backup_policy=backup.yaml' >&2
+}
+
+# list NUMBER…: the inventory has these hosts, in this order.
+list() {
+    local number
+    printf '%s\n' cx: '  hosts:' >"$CLUSTER/inventory.yml"
+    for number; do
+        echo "    node-$number: {ansible_host: 10.0.0.$number}" >>"$CLUSTER/inventory.yml"
+    done
+}
+
+value_on() { # NAME KEY
+    on "$1" cx-config get "$2" --raw
+}
+
+@test "ansible: a cluster of the released roles is taken over with its CA, its agents' state and its backups" {
+    local ca backup
+    on node-1 cx-agents deploy --node node-2 --wait 60s - <<<'{"id": "tally", "command": ["counter"]}'
+    on node-1 cx-queue send --to tally --id before --content 1 --wait 30s
+    on node-2 systemctl start cx-backup
+    backup=$(jq -r .id "$MACHINES/node-2/var/lib/caxton/backup.json")
+    ca=$(<"$MACHINES/node-1/etc/caxton/ca/ca.crt")
+
+    play -e 'cx_install_package=cx_*.deb'
+
+    assert_success
+    assert_equal "$(<"$MACHINES/node-1/etc/caxton/ca/ca.crt")" "$ca"
+    has_members node-1 "node-1 node-2 node-3"
+    as_user node-1 'cx-config status'
+    on node-1 cx-queue send --to tally --id after --content 1 --wait 30s
+    assert_equal "$(jq -r .message_id "$MACHINES/node-2/var/lib/caxton/agents/tally/log.ndjson" | xargs)" "before after"
+    jq -e .ok "$MACHINES/node-1/var/lib/caxton/drill.json"
+    assert_output --partial "No drill: this host lacks the key"
+    cp "$MACHINES/node-1/etc/caxton/backup-keys/identity.txt" "$MACHINES/node-2/root/"
+    on node-2 cx-restore run "$backup" --identity /root/identity.txt --target /root/back
+    play -e 'cx_install_package=cx_*.deb'
+    assert_unchanged 3
+}
+
+@test "ansible: another order of the hosts changes nothing, and keeps what caxton edit has applied" {
+    as_user node-1 'sudo caxton edit services/files --from -' <<<'checks: {root: {exec: [test, -d, /]}}'
+    list 3 2 1
+
+    play
+
+    assert_unchanged 3
+    [[ -e $MACHINES/node-3/var/lib/caxton-settings/current/services/files.yaml && ! -e $MACHINES/node-3/etc/caxton/ca/ca.key ]]
+}
+
+@test "ansible: no node is removed by --limit, by an inventory that lacks the CA or two hosts, or while a host does not answer" {
+    list 1 2
+    play --limit node-2
+    assert_unchanged 1
+    list 2 3
+    play
+    assert_failure
+    assert_output --partial move-ca
+    list 1
+    play
+    assert_failure
+    assert_output --partial cx_remove=node-2,node-3
+    echo '    other-name: {ansible_host: 10.0.0.3, ansible_port: 1}' >>"$CLUSTER/inventory.yml"
+    play
+    assert_failure 4
+    assert_output --partial "node-3 is not in the inventory, and stays"
+
+    has_members node-1 "node-1 node-2 node-3"
+}
+
+@test "ansible: a mistake in the settings fails with the words of cx" {
+    list 1 2 3
+    mkdir -p "$CLUSTER/settings/policies"
+    echo 'alerts: {actoins: {}}' >"$CLUSTER/settings/policies/alerts.yaml"
+
+    play -e cx_settings=settings --limit node-1
+
+    assert_failure
+    assert_output --regexp 'alerts.yaml:1.*actoins'
+}
+
+@test "ansible: another address, profile, tag and destination take effect" {
+    on node-2 ip address add 10.0.0.22/24 dev eth0
+    sed -i '/node-2/s/}/, cx_address: 10.0.0.22, cx_tags: [role=web]}/' "$CLUSTER/inventory.yml"
+
+    play -e cx_node_gossip_profile=wan -e '{"cx_backup_destinations": ["/srv/elsewhere"]}'
+
+    assert_success
+    assert_equal "$(value_on node-1 gossip_profile)" wan
+    wait_until 60 has_members node-1 "node-1 node-2 node-3"
+    on node-1 cx-gossip members --tag role=web --json | jq -e '[.members[].addr] == ["10.0.0.22:7946"]'
+    grep -q /srv/elsewhere "$MACHINES/node-3/var/lib/caxton-settings/current/policies/backup.yaml"
+}
+
+@test "ansible: after move-ca the first host is removed, and it joins again when its line is back" {
+    copy_certificate node-1 node-3
+    as_user node-3 'sudo caxton security move-ca --yes' >&2
+    list 2 3
+
+    play -e cx_node_gossip_profile=lan
+
+    assert_success
+    wait_until 60 has_members node-3 "node-2 node-3"
+    assert_equal "$(value_on node-2 bootstrap_expect)" 2
+
+    list 1 2 3
+    play --limit node-1
+    assert_success
+    wait_until 60 has_members node-3 "node-1 node-2 node-3"
+    [[ ! -e $MACHINES/node-1/etc/caxton/ca/ca.key ]]
+}
+
+@test "ansible: a dead host is removed when its line is deleted" {
+    power_off node-2
+    list 1 3
+
+    play
+
+    assert_success
+    wait_until 60 has_members node-3 "node-1 node-3"
+}
