@@ -129,7 +129,7 @@ status_has() {
     follow node-1 doc/runbooks.md "Write one" 2 >&2
 
     assert_equal "$(cd "$MACHINES/node-2/var/tmp" && echo upload-*)" upload-new
-    run -0 --separate-stderr on node-1 env -i PATH=/usr/bin:/bin /home/ops/old-uploads node-2 --yes
+    run -0 --separate-stderr as_user node-1 'env -i HOME=/home/ops PATH=/usr/bin:/bin ./old-uploads node-2 --yes'
     output=${lines[-1]} assert_json .detail.outcome nothing_wrong
 }
 
