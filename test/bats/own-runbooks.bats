@@ -197,6 +197,7 @@ END
     program "$etc/runbooks/who" 'echo local'
     run -0 caxton runbook who
     assert_output local
+    wait_until 20 bash -c 'cx-config status --json | grep -qF "$0"' "$etc/runbooks/who"
     run -0 caxton runbook who --config "$CLUSTER/node-2/etc/config.yaml"
     assert_output --partial settings
     chmod -x "$etc/runbooks/who"
