@@ -23,7 +23,7 @@ def title($name; $section):
 def option:
     ".TP",
     ("--\(.name)" | bold) + (if .value then " \(.value | italic)" else "" end) + (if .repeatable then "…" else "" end),
-    (.help | plain) + (if .default and .kind != "flag" then " (default \(.default | bold))" else "" end);
+    (.help + (if .ids then "; `-`: those on stdin" else "" end) | plain) + (if .default and .kind != "flag" then " (default \(.default | bold))" else "" end);
 
 def command($program):
     ".SS \(.name | typed)",
@@ -33,6 +33,7 @@ def command($program):
         + (if .streams then " Prints one JSON document a line." else "" end)
         + (if .changes then " It can change something: \("--dry-run" | bold) tells what would be done." else "" end),
     (.description // "" | paragraphs[]),
+    (.ids // empty | "`-` reads \(.kind)s from stdin, as `\(.listing)` prints them." | paragraphs[]),
     (.options[] | option);
 
 def meaning: {

@@ -41,7 +41,7 @@ typedef struct cx_target {
     }
 
 /* Default: the config's own node. A node id is resolved through the gossip agent's socket, else by
- * asking the own node's API. listed: cx_run.nodes, or NULL. Never empty on success. */
+ * asking the own node's API. listed: an array of nodes, as cx_run.nodes, or NULL. Else never empty on success. */
 CX_MUST_CHECK bool cx_api_targets(cx_api *api, const cx_target *target, const json_t *listed,
                                   cx_api_nodes *nodes, cx_err *err);
 /* Appends the nodes of an array. A node object has "node_id", "api_addr" or both; a JSON text is a node id,

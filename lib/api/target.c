@@ -172,7 +172,7 @@ bool cx_api_targets(cx_api *api, const cx_target *target, const json_t *listed, 
         return cx_fail(err, CX_USAGE, "--node, --all and `-` exclude each other");
     if (listed != NULL) {
         if (!cx_api_nodes_from_json(listed, &found, err))
-            return cx_wrap(err, "nodes on stdin");
+            return false;
     } else if (target->all) {
         if (!find_alive(api, &found, err))
             return false;
@@ -205,19 +205,11 @@ bool cx_api_nodes_from_json(const json_t *list, cx_api_nodes *nodes, cx_err *err
 bool cx_api_named(cx_api *api, const char *const *names, size_t count, cx_api_nodes *nodes,
                   cx_err *err)
 {
-    CX_AUTO(cx_api_nodes_free) cx_api_nodes found = {0};
+    CX_AUTO(cx_json_free) json_t *list = json_array();
 
-    for (size_t i = 0; i < count; i++) {
-        CX_AUTO(cx_json_free) json_t *name = cx_json_text(names[i]);
-
-        if (!add_node(&found, name, err))
-            return false;
-    }
-    if (!find_addresses(api, &found, err))
-        return false;
-    *nodes = found;
-    found = (cx_api_nodes){0};
-    return true;
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(list, cx_json_text(names[i]));
+    return cx_api_targets(api, &(cx_target){0}, list, nodes, err);
 }
 
 bool cx_api_cluster(cx_api *api, int64_t timeout_ms, json_t **cluster, cx_err *err)

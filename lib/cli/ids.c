@@ -13,7 +13,7 @@ const cx_id_kind cx_id_kinds[] = {
     {"node", "cx-gossip members", "members nodes hosts pings", "node_id api_addr", "addr api_addr", "", NULL, false},
     {"agent", "cx-agents list", "agents queues", "id agent", "placement restarts agent", "node_id:node", NULL, false},
     {"message", "cx-queue messages list", "messages", "message_id", "message_id", "node_id:node", "^[A-Za-z0-9._:-]+$", false},
-    {"conversation", "cx-queue messages list", "messages", "conversation_id", "conversation_id", "", "^[^[:cntrl:]]+$", false},
+    {"conversation", "cx-queue messages list", "messages", "conversation_id", "message_id", "", "^[^[:cntrl:]]+$", false},
     {"backup", "cx-backup list", "backups destinations", "id", "arrived_at components segments stored_bytes rpo_seconds restored",
      "dest:repo repo:repo cluster:cluster node_id:node-id", "^[0-9][A-Za-z0-9._-]*$", true},
     {"alert", "cx-health alerts", "alerts", "name", "severity", "subject:subject", NULL, false},
@@ -34,6 +34,7 @@ struct reader {
     const cx_ids_query *query;
     regex_t pattern;
     json_t *found, *seen;
+    size_t count; /* with those that come twice, which take as long to read */
 };
 
 static void close_reader(struct reader *reader)
@@ -115,6 +116,8 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
     const cx_id_kind *kind = reader->query->kind;
     const json_t *id = json_is_object(item) ? find_field(item, kind->fields, false) : item;
 
+    if (++reader->count > CX_IDS_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "more than %d %ss", CX_IDS_MAX, kind->name);
     if (strcmp(cx_json_text_or_empty(item, "kind"), kind->name) == 0 &&
         json_object_get(item, "serial") != NULL) /* whose certificate it is */
         id = json_object_get(item, "name");
@@ -122,6 +125,9 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
         return false;
     if (id == NULL && strcmp(kind->name, "backup") == 0)
         id = json_object_get(document, "id");
+    if (id == NULL && strcmp(kind->name, "conversation") == 0 &&
+        find_field(item, kind->marks, false))
+        return true; /* a message that is in none */
     if (id == NULL && json_object_get(item, "error") != NULL)
         return cx_fail(err, CX_INVALID, "the command before has failed: %s",
                        cx_json_text_or_empty(json_object_get(item, "error"), "message"));
@@ -142,8 +148,6 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
         return false;
     if (json_object_get(reader->seen, key) != NULL)
         return true;
-    if (json_array_size(reader->found) == CX_IDS_MAX)
-        return cx_fail(err, CX_TOO_LARGE, "more than %d %ss", CX_IDS_MAX, kind->name);
     json_object_set_new(reader->seen, key, json_true());
     json_object_set(entry, "item", item);
     json_array_append(reader->found, entry);

@@ -12,6 +12,7 @@ declare -gA run_elsewhere=(
     ["doc/certificates.md"]=test/services/rotate-ca.bats
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats
+    ["doc/pipelines.md"]=test/bats/pipelines.bats
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/rolling.md"]=test/services/rolling.bats

@@ -117,7 +117,7 @@ static void one_id_more_than_the_limit_is_refused(void **state)
 
     (void)state;
     for (int i = 0; i <= CX_IDS_MAX; i++)
-        cx_buffer_addf(&text, "\"n%d\"\n", i);
+        cx_buffer_addf(&text, "\"n%d\"\n", i % 2); /* also those that come twice */
 
     CX_AUTO(cx_free) char *seen = read_ids("node", (const char *)text.data);
 

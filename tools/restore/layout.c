@@ -322,7 +322,7 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
         has_data |= restore_is_data(job->components.items[i]);
     if (has_data && !add_node_folder(job, config->data_dir, "", err))
         return false;
-    if (job->place_count == 0) {
+    if (job->place_count == 0 && !job->is_plan) {
         cx_fail(err, CX_USAGE,
                 "--target is missing: backup %s has nothing of a node's data directory",
                 job->backup->manifest->id);

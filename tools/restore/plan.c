@@ -39,7 +39,8 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     const struct plan_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(restore_close) restore_backup backup = {0};
-    CX_AUTO(restore_job_close) restore_job job = {.lock_fd = -1, .node_lock_fd = -1};
+    CX_AUTO(restore_job_close)
+    restore_job job = {.is_plan = true, .lock_fd = -1, .node_lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
     json_t *components = json_array();
     json_t *places = json_array();
@@ -55,6 +56,10 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     job.target = option->target;
     if (!restore_lay_out(&job, &option->components, err) || !restore_node_runs(config, &runs, err))
         return false;
+    if (job.place_count == 0)
+        cx_remark(run, "to restore this backup, give run --target DIR, or --path PATH");
+    if (job.components.count == 0 && cx_manifest_find(backup.manifest, cx_manifest_files) != NULL)
+        cx_list_add(&job.components, cx_manifest_files);
     for (size_t i = 0; i < job.components.count; i++) {
         const cx_manifest_component *component =
             cx_manifest_find(backup.manifest, job.components.items[i]);
@@ -76,7 +81,8 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "version", json_string(backup.manifest->version));
     json_object_set_new(document, "bytes", json_integer(bytes));
     json_object_set_new(document, "read_bytes", json_integer(stored));
-    json_object_set_new(document, "node_runs", json_boolean(runs && option->target == NULL));
+    json_object_set_new(document, "node_runs",
+                        json_boolean(runs && option->target == NULL && job.place_count > 0));
     json_object_set_new(document, "trusted", json_boolean(backup.is_trusted));
     return cx_emit(run, document, err);
 }

@@ -126,6 +126,7 @@ typedef struct restore_job {
     cx_list components;    /* that are restored */
     const char *glob;      /* only these paths; NULL: all */
     const char *target;    /* NULL: where the node has them, or the service */
+    bool is_plan;          /* it may have no place yet */
     const json_t *service; /* its description: its folders are restored; NULL: the node's */
     cx_list absent;        /* paths of the service that the backup does not have */
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
