@@ -4,6 +4,7 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 changed_keys="[]" # that differ between config.yaml and $scratch/config.yaml
+is_settled=false  # see find_settled
 
 # draft_value KEY JSON: sets KEY in $scratch/config.yaml, unless it has that value. Comments and other keys stay as they are.
 draft_value() {
@@ -22,6 +23,14 @@ draft_value() {
     [[ $after != "$before" ]] || return 0 # the same in other words, such as an address without its port
     mv "$draft.new" "$draft"
     changed_keys=$(jq -c --arg key "$1" '. + [$key]' <<<"$changed_keys")
+}
+
+# find_settled: sets is_settled when --reconfigure finds a finished node that runs as wanted. Then bootstrap does not judge its health:
+# the caller may be on the way to mend it, by other settings or by removing a dead node.
+find_settled() {
+    ${option[reconfigure]} && [[ $changed_keys == "[]" && -z ${option[token_file]} && -e $CX_CONFIG ]] || return 0
+    ! is_first_bootstrap && is_running || return 0
+    is_settled=true
 }
 
 # reconfigure: a step. The node stops before the file changes, so that after an interruption no node runs with the old values.

@@ -20,6 +20,7 @@ cx_services: none
 cx_node_gossip_profile: local
 cx_start_command: "setsid caxton server start --config {{ cx_config }} >>{{ cx_root }}/log 2>&1 </dev/null & echo \$! >{{ cx_root }}.pid"
 cx_ca_start_command: "setsid cx-ca serve --config {{ cx_config }} --ca-dir {{ cx_ca_dir }} --listen {{ cx_address }}:{{ cx_ca_port }} >>{{ cx_root }}/ca-log 2>&1 </dev/null & echo \$! >{{ cx_root }}.ca.pid"
+cx_backup_destinations: ["$PLACE/backups"]
 cx_maintenance_kind: cron
 cx_maintenance_output: "{{ cx_root }}/etc"
 END_OF_VARS

@@ -104,6 +104,13 @@ value_on() { # NAME KEY
     assert_output --regexp 'alerts.yaml:1.*actoins'
 }
 
+@test "ansible: a destination that does not work fails the play" {
+    play -e cx_backup_destinations=/proc/backups --limit node-1
+
+    assert_failure
+    assert_output --partial "can't write to the directory /proc/backups"
+}
+
 @test "ansible: another address, profile, tag and destination take effect" {
     on node-2 ip address add 10.0.0.22/24 dev eth0
     sed -i '/node-2/s/}/, cx_address: 10.0.0.22, cx_tags: [role=web]}/' "$CLUSTER/inventory.yml"

@@ -36,7 +36,7 @@ has_come() {
 
     assert_success
     refute_output --regexp 'cxj1\.|your-secret-topic'
-    refute_output --partial " changed=0 "
+    refute_output --regexp " changed=0 |stays in the cluster"
     assert_output --partial "/backup/caxton are not off the host"
     has_members node-3 "web-1 web-2 web-3"
     for name in node-{1,2,3}; do

@@ -45,7 +45,8 @@ def look_at_cluster(module: Any) -> dict[str, Any]:
     certificates = ask(module, "cx-ca", "list", "--all")["certificates"]
     return {
         "members": members and {member["node_id"]: member["status"] for member in members["members"]},
-        "certified": sorted({each["name"] for each in certificates if each["kind"] == "node" and each["status"] == "valid"}),
+        # The server of the CA has the certificate of a node, named ca.
+        "certified": sorted({each["name"] for each in certificates if each["kind"] == "node" and each["status"] == "valid"} - {"ca"}),
         # That is the reason of caxton remove-node. A host whose key was stolen is not let in again.
         "removed": [each["serial"] for each in certificates if each.get("reason") == "cessation_of_operation"],
     }

@@ -16,4 +16,4 @@
         argv: [bash, -c, "{{ lookup('file', 'apply-settings') }}", apply-settings, "{{ cx_settings }}", "{{ cx_settings_destinations | to_json }}"]
         config: "{{ cx_config }}"
         stdin: "{{ lookup('cx_archive', cx_settings_found | first) if cx_settings else omit }}"
-      when: cx_follow_settings | bool and not cx_common_is_planned
+      when: cx_follow_settings | bool and not cx_common_is_planned and (cx_host.follows_settings or not ansible_check_mode)
