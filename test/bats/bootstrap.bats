@@ -254,6 +254,28 @@ automated() {
     kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
 }
 
+@test "bootstrap: --reconfigure changes the keys that differ and no other line; a wrong value changes nothing" {
+    local address before
+    address=$(free_loopback)
+    export CX_CONFIG=$root/config.yaml
+    run -0 automated "$address" --hosts 0 --ca-validity 400d --ca-url "https://$address:8444"
+    refute_output --partial cxj1.
+    assert_equal "$(cx-ca show "$root/certs/ca.crt" | jq '.items[0].days_left | round')" 400
+    printf '%s\n' tags: '  - a=1' '# mine' '  - b=2' 'log_level: warn' >>"$CX_CONFIG"
+    before=$(<"$CX_CONFIG")
+
+    run --separate-stderr automated "$address" --reconfigure --tag c=3 --gossip-profile fast
+    assert_error invalid
+    run -0 automated "$address" --reconfigure --tag c=3 --dry-run
+    assert_equal "$(<"$CX_CONFIG")" "$before"
+    run -0 --separate-stderr automated "$address" --reconfigure --hosts 0 --tag c=3 --max-agents 5
+    assert_equal "$(jq -c 'select(.step == "reconfigure").detail.keys // empty' <<<"$output")" '["max_agents","tags"]'
+    assert_equal "$(tail -n 4 "$CX_CONFIG" | xargs)" "tags: [c=3] # mine log_level: warn max_agents: 5"
+    run -0 --separate-stderr automated "$address" --reconfigure --hosts 0 --tag c=3 --max-agents 5
+    assert_equal "$(jq .changed <<<"${lines[-1]}")" false
+    kill -TERM "$(pgrep -f -- "caxton server start --config $root/")"
+}
+
 @test "bootstrap: a tag that is none, or that cx sets by itself, is refused before anything is written" {
     local tag
     export CX_CONFIG=$root/config.yaml
