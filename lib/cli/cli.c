@@ -24,6 +24,8 @@ const cx_option cx_cli_common_options[CX_CLI_COMMON_MAX] = {
     {"json", CX_FLAG(cx_cli_common, json), NULL, NULL, "print JSON, also on a terminal"},
     {"table", CX_FLAG(cx_cli_common, table), NULL, NULL, "print tables, also into a pipe"},
     {"quiet", CX_FLAG(cx_cli_common, quiet), NULL, NULL, "print no remarks on stderr"},
+    {"quiet-on-success", CX_FLAG(cx_cli_common, quiet_on_success), NULL, NULL,
+     "print nothing if the exit status is 0, else everything"},
     {"verbose", CX_FLAG(cx_cli_common, verbose), NULL, NULL, "print more remarks on stderr"},
     {"timeout", CX_DURATION(cx_cli_common, timeout_ms), "DUR", NULL, "give up after this time"},
     {"help", CX_FLAG(cx_cli_common, help), NULL, NULL, "this text"},
@@ -40,7 +42,7 @@ const cx_option cx_cli_dry_run_option = {
 
 /* ---- signals and descriptors */
 
-static void die_of_signal(int number)
+void cx_cli_die_of_signal(int number)
 {
     sigset_t set;
 
@@ -432,7 +434,8 @@ static bool run_command(struct line *line, int *status, cx_err *err)
         return false;
 
     cx_run run = new_run(line);
-    bool done = cx_cli_run(&run, line->options, err);
+    bool done = (!line->common.quiet_on_success || cx_cli_hold_output(&run, err)) &&
+                cx_cli_run(&run, line->options, err);
 
     if (!done && err->code == CX_OK)
         cx_fail(err, CX_INTERNAL, "%s failed without a reason", line->command->name);
@@ -538,7 +541,7 @@ int cx_tool_main(const char *summary, const cx_command *const *commands, int arg
     int status = run_and_report(&tool, argc, argv);
 
     if (cx_interrupted())
-        die_of_signal(cx_interrupt_signal());
+        cx_cli_die_of_signal(cx_interrupt_signal());
     return status;
 }
 

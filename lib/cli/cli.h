@@ -2,7 +2,7 @@
  * From the tables come parsing, --help, --describe (the tables as JSON, from which the build makes
  * man pages and completions) and the nearest name for a mistyped one.
  *
- * Every command has --config FILE, --json, --table, --quiet, --verbose, --timeout DUR, --help; one
+ * Every command has --config FILE, --json, --table, --quiet, --quiet-on-success, --verbose, --timeout DUR, --help; one
  * that changes something has --dry-run; a tool has --version and --describe. Options may be written
  * `--name value` or `--name=value`, before or after arguments; `--` ends them.
  *

@@ -5,12 +5,12 @@
 #include "cli/cli.h"
 #include "cli/ids.h"
 
-enum { CX_CLI_COMMON_MAX = 8 };
+enum { CX_CLI_COMMON_MAX = 9 };
 
 /* The options that every command has, and the one that `changes` adds. */
 typedef struct cx_cli_common {
     const char *config;
-    bool json, table, quiet, verbose, dry_run, help;
+    bool json, table, quiet, quiet_on_success, verbose, dry_run, help;
     int64_t timeout_ms;
 } cx_cli_common;
 
@@ -33,6 +33,11 @@ CX_MUST_CHECK bool cx_cli_run(cx_run *run, const void *options, cx_err *err);
 char *cx_cli_overview(const cx_cli_tool *tool, const char *family);
 char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command);
 json_t *cx_cli_describe(const cx_cli_tool *tool);
+
+/* For --quiet-on-success: forks, and returns only in the child. The parent passes signals on, prints the child's
+ * output if the child fails (of very much output, the end), and ends in the same way. */
+CX_MUST_CHECK bool cx_cli_hold_output(const cx_run *run, cx_err *err);
+void cx_cli_die_of_signal(int number);
 
 /* Writes to stdout, and fails with IO when that fails, with INTERRUPTED when a signal came. */
 CX_MUST_CHECK bool cx_cli_print(const char *text, cx_err *err);

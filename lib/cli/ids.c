@@ -24,6 +24,7 @@ const cx_id_kind cx_id_kinds[] = {
     {"lock", "cx-lock list", "leases", "name", "fence", "", NULL, false},
     {"service", "cx-config services", "services", "service name", "service units origin", "", NULL, false},
     {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
+    {"release", "caxton release list", "versions", "version", "built_at folder", "", "^[0-9]+[.][0-9]+[.][0-9A-Za-z.+~-]+$", true},
     {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
     {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
     {0},

@@ -267,6 +267,7 @@ serve_ca_here() {
     ! is_planned || return 0
     set_ca_url "$url"
     ! ca_answers "$url" || return 0
+    changed=true
     if has_ca_unit; then
         tool systemctl enable --quiet cx-ca-serve
         tool systemctl restart cx-ca-serve

@@ -37,13 +37,13 @@ utc_time() {
     echo "$time"
 }
 
-# record PHASE STEP STATUS [DETAIL]: writes a record to the journal and syncs it, then prints it. STATUS: started, progress,
+# record PHASE STEP STATUS [DETAIL [CHANGED]]: writes a record to the journal and syncs it, then prints it. STATUS: started, progress,
 # ok, skipped, planned, failed, undone, or a word of the step's own.
 record() {
     local line time text=${4-}
     [[ -n ${writer_pid-} ]] || start_writer
     set_utc_time time
-    printf '%s\037' "$time" "$run_id" "$1" "$2" "$3" "$node" "${text//[$'\n\037']/ }" >&"${writer[1]}"
+    printf '%s\037' "$time" "$run_id" "$1" "$2" "$3" "$node" "${5-}" "${text//[$'\n\037']/ }" >&"${writer[1]}"
     echo >&"${writer[1]}"
     IFS= read -r line <&"${writer[0]}"
     if [[ -n $journal ]]; then
@@ -60,16 +60,17 @@ record() {
 start_writer() {
     coproc writer {
         trap '' INT TERM HUP # Ctrl-C reaches it, too, but there are more records to write
-        exec jq -Rc --unbuffered --argjson dry "$((${#dry[@]}))" 'split("\u001f") as [$time, $run, $phase, $step, $status, $node, $detail]
+        exec jq -Rc --unbuffered --argjson dry "$((${#dry[@]}))" 'split("\u001f") as [$time, $run, $phase, $step, $status, $node, $changed, $detail]
             | {time: $time, run_id: $run, phase: $phase, step: $step, status: $status,
                detail: (if $detail == "" then null else ($detail | fromjson? // $detail) end)}
+            + if $changed == "" then {} else {changed: ($changed == "true")} end
             + if $node == "" then {} else {node_id: $node} end + if $dry > 0 then {dry_run: true} else {} end' 7>&- 8>&- 9>&-
     }
     writer_pid=$!
 }
 
 show_record() {
-    if [[ -t 1 ]]; then
+    if is_for_people; then
         # Of a document people get the plain values; the journal has all of it.
         jq -r '(.detail | if type == "object" then .text // .summary // . else . end
                 | if type == "object" then [to_entries[] | select(.value | scalars != null) | "\(.key) \(.value)"] | join(", ")
@@ -223,7 +224,7 @@ resume_run() {
 # show_done_run: for --resume of a run that is done: says so, and prints its last record.
 show_done_run() {
     say "run ${run_dir##*/} is done: nothing to resume"
-    records "$run_dir" | tail -n 1
+    show_record "$(records "$run_dir" | tail -n 1 | jq -c '.changed = false')"
 }
 
 # find_run_to_resume PROCEDURE: sets run_dir to the last run, or to the one named on the command line. Ends the script if there is
@@ -252,6 +253,7 @@ open_run() {
     trap 'caught=yes; exit 143' TERM
     trap 'caught=yes; exit 129' HUP
     trap 'on_exit $?' EXIT
+    say_more "run $run_id${journal:+; journal: $journal}"
     node="" record run "$(procedure_name)" "$1"
 }
 
@@ -290,11 +292,16 @@ forget_steps() {
 end_run() {
     phase="" step="" node=""
     if ((${#dry[@]})) && [[ $1 != failed ]]; then
-        record run "$(procedure_name)" planned "${2-}"
+        record run "$(procedure_name)" planned "${2-}" "$changed"
     else
-        record run "$(procedure_name)" "$1" "${2-}"
+        record run "$(procedure_name)" "$1" "${2-}" "$changed"
     fi
     ended=yes
+}
+
+# end_without_run STATE [DETAIL]: prints the last record of a call that has begun no run of its own.
+end_without_run() {
+    run_id=none-${0##*/}-0 journal="" end_run "$@"
 }
 
 # on_exit STATUS: the EXIT trap. If a step was under way, it has failed: the record says so, and the script's own function
@@ -302,8 +309,8 @@ end_run() {
 # until the run is resumed. (A tool that a signal has ended is a failure like any other.)
 on_exit() {
     local status=$1 reason="" place=$step${node:+ on $node} code="" hint="" next_step=""
-    trap - EXIT
     trap '' INT TERM HUP
+    trap - EXIT
     if [[ -n ${ended-} || $status == 0 ]]; then
         rm -rf "$scratch"
         exit "$status"
@@ -314,6 +321,7 @@ on_exit() {
         { read -r code && read -r hint; } <"$scratch/code"
     fi
     if [[ -n $step ]]; then
+        note_change
         record "$phase" "$step" failed "${reason:-exit status $status}"
     fi
     if [[ -z ${caught-} && $(type -t on_failure) == function ]] && ((${#dry[@]} == 0)); then
@@ -323,7 +331,7 @@ on_exit() {
     end_run failed "${reason:-exit status $status}"
     next_step="run it again"
     [[ -z ${option[resume]+there} ]] || next_step="\`--resume\` continues it"
-    [[ -z $journal ]] || say "run $run_id failed${place:+ at $place}; $next_step; journal: $run_dir"
+    [[ -z $journal ]] || complain "run $run_id failed${place:+ at $place}; $next_step; journal: $run_dir"
     if [[ -n $code ]]; then
         tell_error "$code" "$reason" "$hint" # sets status
     elif [[ -z ${caught-} ]]; then
@@ -333,6 +341,13 @@ on_exit() {
 }
 
 # ---- steps
+
+# note_change: sets changed if $detail says so. Evidence does not count, nor does what a tool would do in a real run.
+note_change() {
+    ! $changed && [[ $detail == *'"changed"'* && $phase != @(detect|diagnose) ]] || return 0
+    ! jq -e --argjson dry "${#dry[@]}" '.changed == true and ($dry > 0 or .dry_run != true)' <<<"$detail" >/dev/null 2>&1 ||
+        changed=true
+}
 
 step_is_done() { # PHASE STEP [NODE]
     [[ ${step_status["$1/$2/${3-}"]-} == @(ok|skipped) ]]
@@ -352,6 +367,7 @@ run_step() {
     : >"$scratch/reason"
     record "$phase" "$step" started
     "$run"
+    note_change
     record "$phase" "$step" "$outcome" "$detail"
     step=""
 }

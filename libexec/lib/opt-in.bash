@@ -56,12 +56,14 @@ opt_in_by() {
     if ((${#dry[@]})); then
         outcome=planned
         ! has_been_node && ! ${option[no_settings]} || outcome=skipped
+        [[ $outcome == skipped ]] || changed=true
         return
     fi
     if ! is_first_bootstrap; then
         outcome=skipped detail="this host was a node before"
         return
     fi
+    changed=true
     # Root may still trust the CA of a cluster that this host was in before.
     ! follows_settings || tool cx-config opt-out >/dev/null 2>&1 || fail_step "$(<"$scratch/reason")"
     noted=$(<"$(unfinished_file)")

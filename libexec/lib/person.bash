@@ -29,6 +29,7 @@ give_certificate() {
     find_person
     if is_planned; then
         detail=$own_folder
+        [[ -e $own_folder/operator.crt ]] || changed=true
         return
     fi
     ca=$(cx-config get ca_dir --raw)
@@ -79,7 +80,9 @@ join_group() {
     fi
     if [[ " $(id -nG "$person") " == *" caxton "* ]]; then
         detail='{"changed":false}'
-    elif ! is_planned; then
+    elif is_planned; then
+        changed=true
+    else
         tool usermod -aG caxton "$person"
         joined_group=true detail='{"changed":true}'
     fi

@@ -1,139 +1,35 @@
 # procedure.bash: the base of every procedure, runbook and maintenance task; to be sourced. A script uses it like this:
 #
 #   option+=([to]="" [batch_size]=1)     its own options with their defaults; --dry-run, --yes, --phase, … are there already
-#   parse_options "$@"                   sets option[NAME], given[NAME], arguments and dry
+#   parse_options "$@"                   sets option[NAME], given[NAME], arguments and dry (options.bash)
 #   hold_lock cluster                    runs the script under a lock of the cluster (lock.bash)
 #   begin_run NAME PARAMETERS            starts a run, which has a folder and a journal (journal.bash)
 #   run_step PHASE STEP [NODE]           calls the function STEP and records its result
 #
 # A step that fails ends the script: by `set -e`, or by fail_step, which gives the reason. What a step writes to $detail goes
 # into its record. After an interruption a step runs again. So it first checks what is already done, and afterwards checks
-# that its change has worked.
+# that its change has worked. A step that changes something, or would in a dry run, sets changed=true or has "changed":true in
+# $detail. The last record of the run says whether any did.
 #
 # variables.bash lists the variables that the files of the library share.
 # shellcheck shell=bash
 
-# shellcheck source=variables.bash
-source "${BASH_SOURCE[0]%/*}/variables.bash"
-# One readlink for both: the folder of this library, and the script.
-{ IFS= read -r lib && IFS= read -r script; } < <(readlink -m "${BASH_SOURCE[0]%/*}" "$0")
-scripts=${lib%/*}
-# shellcheck source=../common.sh
-source "$lib/../common.sh"
+# shellcheck source=options.bash
+source "${BASH_SOURCE[0]%/*}/options.bash"
 for file in owner files journal remote lock cluster; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "$lib/$file.bash"
 done
-find_tools "${lib%/*/*}"
-script_arguments=("$@")
-
-# ---- options
-
-option=([dry_run]=false [yes]=false [phase]="" [config]="" [help]=false)
-
-# mark_dry_run: adds "dry_run": true to the JSON object on stdin, when this is a dry run.
-mark_dry_run() {
-    if ((${#dry[@]})); then jq -c '. + {dry_run: true}'; else cat; fi
-}
-
-# parse_options WORD…: accepts `--name VALUE` and `--name=VALUE`. An option whose default is true or false takes no value.
-parse_options() {
-    local name key
-    has_parsed=true
-    while (($#)); do
-        case $1 in
-            --)
-                arguments+=("${@:2}")
-                break
-                ;;
-            --*=*)
-                name=${1#--}
-                set -- "--${name%%=*}" "${name#*=}" "${@:2}"
-                take_option "$1" is_value
-                option[$key]=$2
-                shift
-                ;;
-            --*)
-                take_option "$1"
-                if is_flag "$key"; then
-                    option[$key]=true
-                else
-                    (($# > 1)) || give_up usage "$1 needs a value" "${0##*/} --help"
-                    option[$key]=$2
-                    shift
-                fi
-                ;;
-            *) arguments+=("$1") ;;
-        esac
-        shift
-    done
-    if ${option[help]}; then
-        usage_of "$script"
-        exit 0
-    fi
-    ! ${option[dry_run]} || dry=(--dry-run)
-    [[ -z ${option[config]-} ]] || export CX_CONFIG=${option[config]}
-}
-
-# no_arguments: refuses what is no option.
-no_arguments() {
-    ((${#arguments[@]} == 0)) || give_up usage "unexpected argument ${arguments[0]}" "${0##*/} --help"
-}
-
-is_flag() {
-    [[ ${flags-} == *" $1 "* ]]
-}
-
-# take_option --NAME [is_value]: sets key, the name with underscores.
-take_option() {
-    local name
-    if [[ -z ${flags-} ]]; then # first call: the defaults tell which options are flags
-        flags=" "
-        for name in "${!option[@]}"; do
-            [[ ${option[$name]} != @(true|false) ]] || flags+="$name "
-        done
-    fi
-    key=${1#--}
-    key=${key//-/_}
-    [[ -n ${option[$key]+there} ]] || give_up usage "unknown option $1" "${0##*/} --help"
-    [[ -z ${2-} ]] || ! is_flag "$key" || give_up usage "$1 takes no value" "${0##*/} --help"
-    given[$key]=true
-}
-
-# duration_ms TEXT: prints a duration in milliseconds. TEXT: 250ms, 30s, 5m, 1h, 30d, or a number of seconds.
-duration_ms() {
-    local factor
-    [[ $1 =~ ^([0-9]{1,9})(ms|s|m|h|d|)$ ]] ||
-        give_up usage "not a duration: $1" "250ms, 30s, 5m, 1h, 30d"
-    case ${BASH_REMATCH[2]} in
-        ms) factor=1 ;;
-        s | "") factor=1000 ;;
-        m) factor=60000 ;;
-        h) factor=3600000 ;;
-        d) factor=86400000 ;;
-    esac
-    echo $((10#${BASH_REMATCH[1]} * factor))
-}
-
-# seconds_of DURATION: prints it in seconds, rounded up, at least 1.
-seconds_of() {
-    local ms
-    ms=$(duration_ms "$1")
-    echo $((ms < 1000 ? 1 : (ms + 999) / 1000))
-}
+option+=([dry_run]=false [yes]=false [phase]="")
 
 # ---- people
-
-say() {
-    echo "${0##*/}: $*" >&2
-}
 
 # confirm QUESTION: asks a person at the terminal, and ends the script unless the answer is yes. With --yes, in a dry run and
 # without a terminal nobody is asked.
 confirm() {
     local reply
-    ! ${option[yes]} && ! ${option[dry_run]} && [[ -t 0 && -t 2 ]] || return 0
-    read -rp "$1 [y/N] " reply || echo >&2 # the end of input is no yes
+    ! ${option[yes]} && ! ${option[dry_run]} && can_ask || return 0
+    ask "$1 [y/N] "
     [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done"
 }
 
@@ -143,8 +39,9 @@ confirm() {
 # failed.
 tool() {
     local status=0 errors=$scratch/stderr
+    say_more "running ${*:1:3}"
     "$@" 2>"$errors" || status=$?
-    [[ ! -s $errors ]] || cat "$errors" >&2
+    [[ ! -s $errors || ($status == 0 && ${option[quiet]} == true) ]] || cat "$errors" >&2
     ((status == 0)) || note_reason "$errors" "$status" "$1"
     return "$status"
 }
@@ -170,7 +67,7 @@ note_reason() {
 # fail_step MESSAGE: ends the step and the script; works within $(…), too.
 fail_step() {
     echo "$*" >"$scratch/reason"
-    say "$*"
+    complain "$*"
     exit 1
 }
 

@@ -37,6 +37,7 @@ on_node() {
         return 65
     }
     [[ -n ${CX_REMOTE-}${host_of[$target]-} || $target != "$(local_node)" ]] || is_here=true
+    say_more "running $1 on the host of $target"
     choose_output_path "$target" "${1##*/}"
     if [[ -z ${CX_REMOTE-}${CX_SSH-}${host_of[$target]-} ]] && ! { $is_here && ((EUID == 0)); }; then
         if $node_stays_down; then
@@ -93,7 +94,7 @@ order_command() {
         return 0
     fi
     echo "$target: $reason" >"$scratch/reason"
-    say "$target: $reason"
+    complain "$target: $reason"
     return "$status"
 }
 
@@ -237,7 +238,7 @@ explain_remote() {
         *) echo "$1: $(<"$scratch/reason")$([[ $status != 77 || -z $no_order ]] || echo "; no signed order is possible: $no_order")" >"$scratch/reason.new" &&
             mv "$scratch/reason.new" "$scratch/reason" ;;
     esac
-    say "$(<"$scratch/reason")"
+    complain "$(<"$scratch/reason")"
 }
 
 # host_key_problem NODE FILE: prints why ssh did not accept the host key, and what to do; nothing when FILE, the stderr of

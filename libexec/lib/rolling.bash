@@ -145,6 +145,7 @@ wait_for_turn() {
 
 drain_traffic() {
     wait_for_turn
+    changed=true
     drain_copy "$node"
 }
 
@@ -164,6 +165,7 @@ health_check() {
 
 # restore_traffic: puts the copy back to work. The next copy must wait until all are well.
 restore_traffic() {
+    changed=true
     restore_copy "$node"
     await_copies
 }

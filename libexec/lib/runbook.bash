@@ -156,11 +156,12 @@ answers_again() {
 wait_for_network() {
     local seconds
     seconds=$(seconds_of "${option[heal_timeout]}")
-    detail="the network works again"
+    detail="the network works again" is_change=false
     await_quietly "$seconds" "$1"
     ! $answer || return 0
     on_each 10 "$2" cx-gossip rejoin --timeout 5s --json
     await_quietly "$((seconds < 15 ? seconds : 15))" "$1"
+    is_change=$answer
     detail="the network was still cut after ${option[heal_timeout]}; the nodes were asked to rejoin"
 }
 
@@ -357,11 +358,22 @@ phase_diagnose() {
     [[ ${option[phase]} != diagnose ]] || finish found "${explained:-$cause}"
 }
 
+# run_action: an action counts as a change, also when it fails halfway, unless it says that it was none.
+run_action() {
+    local before=$changed
+    changed=true is_change=true
+    "mitigate_$step"
+    if ! $is_change || [[ $outcome == skipped || $detail == "[]" ]] || jq -e '.changed == false' <<<"$detail" >/dev/null 2>&1; then
+        changed=$before
+    fi
+}
+
 phase_mitigate() {
     local name
     if ((${#dry[@]})); then
         for name in "${actions[@]}"; do
             node=$target record mitigate "$name" planned "${action_text[$name]}"
+            changed=true
         done
         finish planned "${explained:-$cause}"
     fi
@@ -379,7 +391,7 @@ phase_mitigate() {
     ! ${option[bundle]} || run_step diagnose bundle "" collect_bundle
     for name in "${actions[@]}"; do
         mitigated=true
-        run_step mitigate "$name" "$target" "mitigate_$name"
+        run_step mitigate "$name" "$target" run_action
     done
     [[ ${option[phase]} != mitigate ]] || finish mitigated "the actions are done; --phase recover checks the result"
 }
@@ -441,7 +453,7 @@ finish() {
     esac
     end_run "$state" "$(jq -nc --arg outcome "$1" --arg text "$2" --arg page "$page" \
         '{outcome: $outcome, text: $text, incident: (if $page == "" then null else $page end)}')"
-    say "$2${page:+; incident record: $page}"
+    "$( ((status == 0)) && echo say || echo complain)" "$2${page:+; incident record: $page}"
     [[ $1 != not_confirmed ]] || give_up busy "$2" "--yes agrees to all actions"
     exit "$status"
 }
@@ -511,6 +523,7 @@ check_arguments() {
     fi
     if [[ -n $kind ]]; then
         kind=${kind#needs_}
+        take_ids "$kind" each
         target=${arguments[0]-}
         [[ $kind == node ]] || list="cx-health services --all"
         is_id "$target" || give_up usage "which $kind?" "${0##*/} ${kind^^}; $list names them"
@@ -527,7 +540,7 @@ print_last_incident() {
     local file
     file=$(records "$run_dir" | jq -rs 'map(select(.phase == "run")) | last | .detail.incident? // ""')
     [[ -n $file && -e $file ]] || give_up not_found "the last run has written no incident record" "$run_dir"
-    as_owner "$file" cat "${file%.md}.json"
+    as_owner "$file" cat "${file%.md}.json" | print_document
 }
 
 # run_runbook [needs_node|needs_service]: runs all phases. The script takes the name of a node, or of a service.

@@ -84,7 +84,8 @@ start_ca() {
     url=$(planned_value ca_url)
     [[ -n $url ]] || url=$(default_ca_url)
     if is_planned; then
-        detail=$url
+        detail=$url host=$(host_of_address "${url#https://}") port=${url##*:}
+        [[ -z $(planned_value ca_url) || ! -e $(planned_value ca_dir)/ca.key ]] || ca_listens || changed=true
         return
     fi
     url=$(cx-config get ca_url --raw)
@@ -95,6 +96,7 @@ start_ca() {
     host=$(host_of_address "${url#https://}") port=${url##*:}
     detail=$(jq -nc --arg url "$url" '{changed: false, url: $url}')
     ! ca_listens || return 0
+    changed=true
     if has_unit cx-ca-serve.service; then
         tool systemctl enable --now cx-ca-serve >/dev/null
     else
@@ -125,17 +127,24 @@ set_up_timers() {
         outcome=skipped detail="this host has neither systemd nor cron: run \`cx-ca renew\` for node.crt every day"
         return
     fi
-    ! is_planned || return 0
+    if is_planned; then
+        $changed || [[ ! $CX_CONFIG -ef $service_config ]] ||
+            [[ $(schedule "$kind" --dry-run 2>/dev/null | jq .changed) == false ]] || changed=true
+        return
+    fi
     detail=$(tool schedule "$kind" --yes 2>/dev/null | jq -c '{changed, kind, timers: [.timers[].name]}')
 }
 
 start_node() {
     local log_dir owner
-    ! is_planned || return 0
-    if is_running; then
+    if is_planned; then
+        $changed || is_running || changed=true
+        return
+    elif is_running; then
         detail='{"changed":false}'
         return
     fi
+    changed=true
     if [[ -n ${option[start_command]} ]]; then
         run_command "${option[node_id]}" start "${option[start_command]}"
     elif has_unit caxton.service; then

@@ -12,7 +12,6 @@
 source "${BASH_SOURCE[0]%/*}/procedure.bash"
 
 option+=([policy]="" [reports]="")
-export -n changed=false # the task has changed something
 export -n summary=""    # one sentence for people
 export -n policy='{}'   # the maintenance policy, JSON
 export -n config='{}'   # the configuration, JSON
@@ -136,7 +135,7 @@ open_by() {
 
 # show_document DOCUMENT: prints it as JSON; on a terminal only the summary and the findings.
 show_document() {
-    if [[ -t 1 ]]; then
+    if is_for_people; then
         jq -r '(if .dry_run then "dry run: " else "" end) + .summary, (.findings[] | "\(.severity)  \(.subject): \(.message)")' <<<"$1"
     else
         printf '%s\n' "$1"

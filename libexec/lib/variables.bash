@@ -11,21 +11,26 @@
 [[ -z ${variables_declared-} ]] || return 0
 variables_declared=yes
 
-# ---- the script (procedure.bash)
+# ---- the script (options.bash, procedure.bash)
 
-export -n lib=""           # the folder of this library
-export -n scripts=""       # the folder of cx's own scripts, which has this library
-export -n script=""        # path of the running script; it may be a copy, anywhere and under any name
-script_arguments=()        # as the script got them, for starting it again under a lock or as another user
-declare -A option=()       # value of each option, by its name with underscores: a script adds its own with their defaults
-declare -A given=()        # option names that stand on the command line
-arguments=()               # what is no option
-dry=()                     # (--dry-run) or nothing: every command that changes something gets it
-export -n has_parsed=false # parse_options has run
-export -n await_code=""    # error code of an `await` that reaches its deadline; empty: the step fails without a code
-export -n blocker=""       # what a condition still waits for, in words; the conditions of `await` set it
-declare id_form            # pattern of a name, from common.sh
-export -n script_arguments option given arguments dry id_form
+export -n lib=""                 # the folder of this library
+export -n scripts=""             # the folder of cx's own scripts, which has this library
+export -n script=""              # path of the running script; it may be a copy, anywhere and under any name
+script_arguments=()              # as the script got them, for starting it again under a lock or as another user
+declare -A option=()             # value of each option, by its name with underscores: a script adds its own with their defaults
+declare -A given=()              # option names that stand on the command line
+arguments=()                     # what is no option
+dry=()                           # (--dry-run) or nothing: every command that changes something gets it
+export -n has_parsed=false       # parse_options has run
+export -n await_code=""          # error code of an `await` that reaches its deadline; empty: the step fails without a code
+export -n blocker=""             # what a condition still waits for, in words; the conditions of `await` set it
+declare id_form                  # pattern of a name, from common.sh
+export -n changed=false          # this call has changed something; in a dry run: it would
+export -n deadline_option=""     # --timeout, unless the script keeps that time itself
+export -n dash_at="" dash_key="" # where in script_arguments a `-` stands for ids, and of which option; see take_ids
+export -n reply=""               # see ask
+declare -A id_kind_of=()         # see again.bash
+export -n script_arguments option given arguments dry id_form id_kind_of
 
 # ---- the run and the step under way (journal.bash)
 
@@ -39,6 +44,7 @@ export -n phase="" step=""  # the step under way; empty between two steps
 export -n node=""           # the node that the step is about; empty: the whole cluster
 export -n outcome=ok        # what the step's record will say: a step may set skipped, planned or failed
 export -n detail=""         # what the step adds to its record: JSON or text
+export -n is_change=true    # an action of a runbook sets it to false when it has changed nothing
 export -n still_holds=true  # a function STEP_holds sets it to false when a finished step must run again
 declare -A step_status=()   # last status of each step, by PHASE/STEP/NODE
 declare -A step_detail=()   # last detail of each step

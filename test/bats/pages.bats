@@ -13,6 +13,7 @@ declare -gA run_elsewhere=(
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats
     ["doc/pipelines.md"]=test/bats/pipelines.bats
+    ["doc/programs.md"]=test/journeys/alerts.bats
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/rolling.md"]=test/services/rolling.bats

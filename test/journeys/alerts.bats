@@ -39,6 +39,28 @@ status_has() {
     jq -se 'map(select(.path == "/your-secret-topic"))[0] | (.body | startswith("[FIRING]")) and (.headers.title | contains("shop"))' "$HOOKED/received"
 }
 
+@test "cron: of the page's lines only the one that fails sends a mail, with all of its output" {
+    local mailbox=$MACHINES/node-1/var/mail/you
+    start_postfix node-1
+    follow node-1 doc/programs.md Cron 1 's/^0 6 /* * /' >&2
+    on node-1 systemctl start cron
+
+    # Cron closes the session of a job when its mail is sent.
+    have_ended() { (($(on node-1 journalctl -q -t CRON -g 'session closed' | wc -l) >= 3)) && ! on node-1 pgrep -x CRON; }
+    wait_until 150 grep -q '"outcome":"found"' "$mailbox"
+    on node-1 rm /etc/cron.d/checks
+    wait_until 60 have_ended
+    wait_until 30 on node-1 bash -c 'mailq | grep -q empty'
+
+    on node-1 journalctl -q -t CRON -g 'CMD .*cx-config check'
+    on node-1 bash -c 'tail -qn 1 /var/log/caxton/runs/maintenance/*/journal.ndjson' | jq -se '.[0].status == "done"'
+    run bash -c "grep '^Subject: Cron' '$mailbox' | sort -u"
+    assert_equal "${#lines[@]}" 1
+    assert_output --partial "runbook service-down shop"
+    grep -q '"step":"symptoms"' "$mailbox"
+    grep -q '^service-down: ' "$mailbox"
+}
+
 @test "alerts: the status names a host whose local file has no receiver" {
     as_user node-1 'echo "alerts: {disabled: []}" | sudo tee /etc/caxton/policies/alerts.yaml' >&2
 

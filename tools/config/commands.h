@@ -11,6 +11,7 @@ extern const cx_command config_policy;
 extern const cx_command config_services;
 extern const cx_command config_keys;
 extern const cx_command config_ids;
+extern const cx_command config_exec;
 extern const cx_command config_step_command;
 extern const cx_command config_apply;
 extern const cx_command config_pull;

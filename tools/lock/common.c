@@ -102,7 +102,8 @@ static bool is_subshell(pid_t pid, pid_t parent)
 
 pid_t lock_caller(void)
 {
-    pid_t caller = getppid();
+    /* With --quiet-on-success, our parent is a copy of this process. */
+    pid_t caller = is_subshell(getpid(), getppid()) ? parent_of(getppid()) : getppid();
 
     for (int i = 0; i < GENERATIONS_MAX; i++) {
         pid_t parent = parent_of(caller);

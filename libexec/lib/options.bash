@@ -1,0 +1,184 @@
+# options.bash: the command line of every script, with the options that all tools have; sourced by procedure.bash, and by the
+# scripts that need no more than this.
+# shellcheck shell=bash
+
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+# One readlink for both: the folder of this library, and the script.
+{ IFS= read -r lib && IFS= read -r script; } < <(readlink -m "${BASH_SOURCE[0]%/*}" "$0")
+scripts=${lib%/*}
+# shellcheck source=../common.sh
+source "$lib/../common.sh"
+# shellcheck source=again.bash
+source "$lib/again.bash"
+find_tools "${lib%/*/*}"
+script_arguments=("$@")
+
+# A script that gives timeout a default keeps that time itself.
+option=([config]="" [json]=false [table]=false [quiet]=false [quiet_on_success]=false [verbose]=false [timeout]="" [help]=false)
+
+# ---- reading
+
+is_flag() {
+    [[ ${flags-} == *" $1 "* ]]
+}
+
+# take_option --NAME [is_value]: sets key, the name with underscores.
+take_option() {
+    local name
+    if [[ -z ${flags-} ]]; then # first call: the defaults tell which options are flags
+        flags=" "
+        for name in "${!option[@]}"; do
+            [[ ${option[$name]} != @(true|false) ]] || flags+="$name "
+        done
+    fi
+    key=${1#--}
+    key=${key//-/_}
+    [[ -n $key && -n ${option[$key]+there} ]] || give_up usage "unknown option $1" "${0##*/} --help"
+    [[ -z ${2-} ]] || ! is_flag "$key" || give_up usage "$1 takes no value" "${0##*/} --help"
+    given[$key]=true
+}
+
+# read_words WORD…: sets option, given, arguments and deadline_option. script_arguments gets the words, but for the options that
+# again.bash carries out around the script.
+read_words() {
+    local key words own_timeout=${option[timeout]}
+    script_arguments=() deadline_option=""
+    while (($#)); do
+        [[ $1 != - || -z ${option[nodes]+there} || -z ${id_kind_of[nodes]-} ]] || set -- --nodes "$@"
+        words=("$1") key=""
+        case $1 in
+            --)
+                arguments+=("${@:2}") script_arguments+=("$@")
+                break
+                ;;
+            -h) option[help]=true ;;
+            --*=*)
+                take_option "${1%%=*}" is_value
+                option[$key]=${1#*=}
+                ;;
+            --*)
+                take_option "$1"
+                if is_flag "$key"; then
+                    option[$key]=true
+                else
+                    (($# > 1)) || give_up usage "$1 needs a value" "${0##*/} --help"
+                    option[$key]=$2 words+=("$2")
+                fi
+                ;;
+            -?*) give_up usage "unknown option $1" "${0##*/} --help" ;;
+            *) arguments+=("$1") ;;
+        esac
+        shift "${#words[@]}"
+        if [[ $key == timeout && -z $own_timeout ]]; then
+            deadline_option=${option[timeout]}
+        elif [[ $key != quiet_on_success ]]; then
+            script_arguments+=("${words[@]}")
+        fi
+        # Of `-` for ids, again.bash replaces the last word of script_arguments.
+        if [[ -z $key && ${words[0]} == - ]] || [[ -n $key && -n ${id_kind_of[$key]-} && ${option[$key]} == - ]]; then
+            [[ -z $dash_at ]] || give_up usage "stdin can be read only once, so only one \`-\` is allowed"
+            dash_at=$((${#script_arguments[@]} - 1)) dash_key=$key
+        fi
+    done
+}
+
+# obey_options: carries out the common options. For some of them the script runs again, and this does not return.
+obey_options() {
+    [[ ${option[json]}${option[table]} != truetrue ]] || give_up usage "--json and --table exclude each other"
+    [[ ${option[dry_run]-} != true ]] || dry=(--dry-run)
+    [[ -z $deadline_option ]] || duration_ms "$deadline_option" >/dev/null
+    [[ ${option[quiet_on_success]} != true ]] || run_quietly ${deadline_option:+"--timeout=$deadline_option"} "${script_arguments[@]}"
+    [[ -z $deadline_option ]] || (($(duration_ms "$deadline_option") == 0)) || run_until_deadline "${script_arguments[@]}"
+    [[ -z ${option[config]-} ]] || export CX_CONFIG=${option[config]}
+    [[ -z $dash_key ]] || take_ids "${id_kind_of[$dash_key]% *}" "${id_kind_of[$dash_key]#* }"
+}
+
+# parse_options WORD…: accepts `--name VALUE` and `--name=VALUE`. An option whose default is true or false takes no value.
+parse_options() {
+    local omitted=${option[timeout]:+--timeout}
+    has_parsed=true
+    read_words "$@"
+    if ${option[help]}; then
+        usage_of "$script"
+        echo
+        grep -v -e "^  ${omitted:---none} " "$lib/common-options"
+        exit 0
+    fi
+    obey_options
+}
+
+# no_arguments: refuses what is no option.
+no_arguments() {
+    ((${#arguments[@]} == 0)) || give_up usage "unexpected argument ${arguments[0]}" "${0##*/} --help"
+}
+
+# duration_ms TEXT: prints a duration in milliseconds. TEXT: 250ms, 30s, 5m, 1h, 30d, or a number of seconds.
+duration_ms() {
+    local factor
+    [[ $1 =~ ^([0-9]{1,9})(ms|s|m|h|d|)$ ]] ||
+        give_up usage "not a duration: $1" "250ms, 30s, 5m, 1h, 30d"
+    case ${BASH_REMATCH[2]} in
+        ms) factor=1 ;;
+        s | "") factor=1000 ;;
+        m) factor=60000 ;;
+        h) factor=3600000 ;;
+        d) factor=86400000 ;;
+    esac
+    echo $((10#${BASH_REMATCH[1]} * factor))
+}
+
+# seconds_of DURATION: prints it in seconds, rounded up, at least 1.
+seconds_of() {
+    local ms
+    ms=$(duration_ms "$1")
+    echo $((ms < 1000 ? 1 : (ms + 999) / 1000))
+}
+
+# ---- printing as the options say
+
+# is_for_people: true with --table, and on a terminal without --json.
+is_for_people() {
+    [[ ${option[table]} == true || (-t 1 && ${option[json]} != true) ]]
+}
+
+# can_ask: true when a person at a terminal can answer `ask`.
+can_ask() {
+    [[ -t 0 && (-t 2 || -n ${CX_TERMINAL-}) ]]
+}
+
+# ask TEXT: sets reply to the line that the person types. Also with --quiet-on-success, which holds stderr back.
+ask() {
+    if [[ -t 2 ]]; then printf %s "$1" >&2; else printf %s "$1" >/dev/tty; fi
+    read -r reply || { reply="" && echo >&2; } # the end of input is no yes
+}
+
+# complain TEXT…: says on stderr why something has failed.
+complain() {
+    echo "${0##*/}: $*" >&2
+}
+
+# say TEXT…: a remark on stderr, unless --quiet.
+say() {
+    [[ ${option[quiet]} == true ]] || complain "$@"
+}
+
+# say_more TEXT…: a remark for --verbose.
+say_more() {
+    [[ ${option[verbose]} != true ]] || say "$@"
+}
+
+# mark_result: completes the JSON object on stdin: "changed" if it has none, and "dry_run" in a dry run.
+mark_result() {
+    jq -c --argjson changed "$changed" --argjson dry "${#dry[@]}" '.changed = (if has("changed") then .changed else $changed end)
+        | if $dry > 0 then .dry_run = true else . end'
+}
+
+# print_document: prints the JSON object on stdin as the result of a script that has no lines of its own for people.
+print_document() {
+    if [[ ${option[table]} == true ]]; then
+        mark_result | jq -r 'to_entries[] | "\(.key): \(.value)"'
+    else
+        mark_result
+    fi
+}
