@@ -72,6 +72,7 @@ list_runbooks() {
                 (($# > 1)) || give_up usage "$1 needs a value" "caxton runbook --help"
                 shift
                 ;;
+            --quiet-on-success) exec >/dev/null ;;
             --config=* | --timeout=* | --quiet | --verbose) ;;
             *) give_up usage "unknown option $1" "caxton runbook NAME $1" ;;
         esac
