@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The tour that a newcomer takes first: README.md begins with it.
+# shellcheck disable=SC2016 # scripts for another user
 
 load common
 
@@ -9,6 +10,10 @@ setup() {
 
 teardown() {
     end_daemons
+    if [[ -n ${home-} ]]; then
+        [[ ! -e $CX_CLUSTER_DIR/cluster.json ]] || as_person 'caxton local-cluster down --timeout 5'
+        rm -rf "$home"
+    fi
     [[ ! -e $CX_CLUSTER_DIR/cluster.json ]] || local-cluster down --timeout 5
     [[ -z $(processes) ]]
 }
@@ -115,4 +120,62 @@ leaves_all_well() {
 
 processes_appear() {
     [[ -n $(processes) ]]
+}
+
+# as_person COMMANDS: an ordinary user types them in $home, and knows nothing of this checkout.
+as_person() {
+    local user=()
+    ((EUID != 0)) || user=(setpriv --reuid nobody --regid nogroup --clear-groups)
+    "${user[@]}" env -i -C "$home" HOME="$home" LANG=C.UTF-8 PATH="$home/.local/bin:/usr/bin:/bin" \
+        CX_CLUSTER_DIR="$CX_CLUSTER_DIR" CX_CLUSTER_BASE="$CX_CLUSTER_BASE" bash -o pipefail -ec "$1" 3>&-
+}
+
+# clone_sources: sets home. The repository has the files of this checkout as they are, committed or not.
+clone_sources() {
+    home=$(mktemp -d /tmp/cx-person.XXXXXX)
+    CX_CLUSTER_DIR=$home/cluster
+    mkdir "$home/origin"
+    tar -C "$CX_ROOT" --exclude ./.git --exclude './build*' -c . | tar -C "$home/origin" -x
+    ((EUID != 0)) || chown -R nobody: "$home"
+    as_person 'git -C origin init -q; git -C origin add -A
+        git -C origin -c user.name=test -c user.email=test@example.com commit -qm sources
+        git clone -q "file://$HOME/origin" cx'
+}
+
+# installed_cluster_runs: the demo's first part, and an agent and a runbook of the installation.
+installed_cluster_runs() {
+    local enter='eval "$(caxton local-cluster env node-1)"; '
+    as_person 'make -s -j2 -C cx install PREFIX="$HOME/.local"; rm -rf cx origin'
+    run ! grep -rlIF "$home/cx" "$home/.local"
+
+    run -0 --separate-stderr as_person "caxton local-cluster up >&2; $enter caxton cluster members"
+    assert_json '[.members[].status]' '["alive","alive","alive"]'
+    run -0 --separate-stderr as_person "$enter"'caxton agents deploy .local/share/cx/agents/counter.json --wait 60s >&2
+        caxton queue send --to counter --wait 60s'
+    assert_json .reply.count 1
+    as_person 'caxton local-cluster status' | jq -r '.nodes[0].watch.url' | xargs curl -fsS | grep -i '<html'
+    as_person "$enter caxton runbook node-failure node-2 --dry-run"
+
+    run -0 --separate-stderr as_person "$enter"'jq -n "{id: \"greeter\", command: [\"echo\"], placement: \"any\"}" | cx-agents deploy - --wait 60s >&2
+        victim=$(cx-agents list --all | jq -r ".agents[] | select(.id == \"greeter\").node_id")
+        caxton local-cluster kill "$victim" >&2
+        [[ $victim != node-1 ]] || eval "$(caxton local-cluster env node-2)"
+        cx-queue send --to greeter --content 7 --wait 90s'
+    assert_json .reply 7
+}
+
+@test "installed from a git URL into a user's prefix, the demo's cluster runs without the checkout" {
+    clone_sources
+    # What this checkout has compiled spares the compiler. All of it gets one time, later than that of the sources.
+    mkdir "$home/cx/build"
+    cp -R "$CX_BUILD"/{lib,tools,libcx.a,said,cx-*} "$home/cx/build"
+    find "$home/cx/build" -exec touch -d "@$(date +%s.%N)" {} +
+    ((EUID != 0)) || chown -R nobody: "$home/cx/build"
+    installed_cluster_runs
+}
+
+# bats test_tags=long
+@test "cloned, compiled and installed by a user, the demo's cluster runs without the checkout" {
+    clone_sources
+    installed_cluster_runs
 }
