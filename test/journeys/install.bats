@@ -70,6 +70,7 @@ renews() {
     run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /restart/d
     assert_line --regexp '^cx: error: /etc/caxton/policies/alerts.yaml:1: .*cpu_usag'
     assert_line --regexp '^cx: .*cx-node.*systemctl restart caxton'
+    assert_line --regexp '^cx: .*keys for backups, but no backup.yaml.*nowhere'
     assert_equal "$(on node-2 systemctl show --property MainPID cx-node)" "$pid"
     run on node-2 systemctl is-active cx-service-checks caxton-certificates.timer cx-maintenance-{weekly,monthly}.timer cx-backup.timer
     assert_equal "${lines[*]}" "active active active inactive inactive"

@@ -77,9 +77,24 @@ start_ssh() {
     done
 }
 
+# describe NAME: what makes that host a node, without what differs between any two clusters.
+describe() {
+    on "$1" bash -ec 'systemctl list-unit-files --no-legend "cx-*" "caxton*" | awk "{print \$1, \$2}"
+        systemctl list-units --plain --no-legend --state active,failed "cx-*" "caxton*" | awk "!/sample.service/ {print \$1, \$3}"
+        cat /etc/systemd/system/cx-*.{service,timer}
+        find /etc/caxton -maxdepth 2 ! -name "*.lock" ! -name "*.db-*" ! -path /etc/caxton/ca.crt -printf "%p %u:%g %m\n" | sort
+        stat -c "%n %U:%G %a" /var/lib/caxton{,-settings,/{queues,registry}.db,/audit.log} /var/log/caxton{,/caxton.log} /run/caxton
+        id -nG ops
+        cx-config show --json | jq "del(.seeds, .bootstrap_expect, .bind_addr)"
+        cx-node status --json | jq "{lacks, settings: (.settings | {opted_in, following})}"
+        [[ ! -e ~ops/.config/caxton ]] || { ls ~ops/.config/caxton; openssl x509 -in ~ops/.config/caxton/operator.crt -noout -subject; }'
+}
+
 @test "operators: a host joins with the address that reaches the cluster, and never with one that no member reaches" {
     local line
     make_cluster 2 --advertise-addr 10.0.0.1
+    describe node-1 >"$BATS_FILE_TMPDIR/bootstrapped-node-1"
+    describe node-2 >"$BATS_FILE_TMPDIR/bootstrapped-node-2"
     line="echo $(as_root node-1 doc/operators.md "Another host" | jq -r .token) | sudo caxton bootstrap --token-file -"
 
     run --separate-stderr as_user node-3 "$line --advertise-addr 172.16.3.1"
@@ -188,6 +203,10 @@ has_failed() {
     power_off node-4
 }
 
+are_two() {
+    [[ $(members) == "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive" ]]
+}
+
 is_serving() {
     on "$1" cx-node status
 }
@@ -217,19 +236,38 @@ is_serving() {
     shown_certificate 1 | openssl x509 -checkend $((80 * 86400))
 }
 
-# bats test_tags=long
+# join_steps FIRST NEXT: the lines of the document's join, from one step up to another.
+join_steps() {
+    document_block "Adding Nodes to Cluster" | sed -n "/Step $1/,/Step $2/p"
+}
+
+# start_by_hand NAME LINES: as in a terminal that stays open.
+start_by_hand() {
+    on "$1" systemd-run --quiet --collect --unit terminal --property KillMode=mixed bash -ec "$2; echo ended"
+    wait_until 60 is_serving "$1"
+}
+
+# name_hosts NAME: it knows the hosts by the document's names.
+name_hosts() {
+    printf '%s\n' '10.0.0.1 seed-node node-1.example.com' '10.0.0.2 node-2.example.com' >>"$MACHINES/$1/etc/hosts"
+    sed -i 's/^node-1,/seed-node,&/' "$MACHINES/$1/root/.ssh/known_hosts"
+}
+
 @test "document: its join fails for want of the CA's key, and the line in the hint makes the host a member" {
     local hint
     new_machines node-2
     start_ssh node-{1,2}
-    on node-2 scp -q 10.0.0.1:/etc/caxton/ca.crt /etc/caxton/
-    run --separate-stderr on node-2 bash -ec "$(document_block "Adding Nodes to Cluster" | sed -n '/Step 2/,/Step 3/p')"
+    name_hosts node-2
+    on node-2 bash -ec "$(join_steps 1 2)"
+    run --separate-stderr on node-2 bash -ec "$(join_steps 2 3)"
     assert_error not_found
     hint=$(jq -r '.error.hint | sub(".*: "; "") | sub("HOST"; "10.0.0.1")' <<<"$stderr")
 
     on node-2 bash -o pipefail -ec "$hint"
-    on node-2 systemctl enable --now caxton
-    assert_equal "$(members)" "node-1 10.0.0.1:7946 alive, node-2 10.0.0.2:7946 alive"
+    start_by_hand node-2 "$(join_steps 3 4 | sed '$d')"
+    wait_until 30 are_two
+    run -0 --separate-stderr on node-2 bash -ec "$(join_steps 4 5)"
+    assert_json .count 2
 }
 
 # bats test_tags=long
@@ -244,6 +282,128 @@ is_serving() {
     run ! on node-1 systemctl start cx-renew.service
     on node-1 journalctl --unit cx-renew --lines 10 --output cat
     openssl x509 -in "$MACHINES/node-1/etc/caxton/certs/node.crt" -checkend $((80 * 86400))
+}
+
+# check_of NAME CHECK: that row of `caxton status`, on that host and about it.
+check_of() {
+    { as_user "$1" 'sudo caxton status --json' || (($? == 1)); } |
+        jq -c --arg node "$1" --arg name "$2" '.checks[] | select(.node_id == $node and .name == $name)'
+}
+
+# advice_of NAME CHECK: the command in the message of that check.
+advice_of() {
+    check_of "$@" | jq -er '.message | capture("`(?<command>[^`]*)`").command'
+}
+
+has_no_lack() {
+    [[ -z $(check_of "$1" setup) ]]
+}
+
+@test "document: the status says what its nodes lack, and after its command they are as those of bootstrap" {
+    local name command
+    on node-1 systemctl stop caxton
+    start_by_hand node-1 "$(document_block "Initial Cluster Formation" | sed -n '/Step 4/,$p')"
+    wait_until 60 are_two
+    on node-1 cx-ca issue --operator eve --role admin --output /root/eve
+    on node-1 cx-agents deploy /usr/share/cx/agents/counter.json --wait 60s
+    on node-1 cx-queue send --to counter --wait 60s
+    run -0 check_of node-1 setup
+    assert_json '[.informational, .parts]' '[true,["boot","units","ca_server","ca_user","settings"]]'
+    command=$(advice_of node-2 setup)
+    run on node-2 caxton status --table
+    assert_line --regexp "^node-2 is not complete: .*$command"
+
+    # Too early, and only as a trial: neither changes anything.
+    run -69 as_user node-2 "$command"
+    assert_output --partial "on the CA's host first"
+    describe node-1 >"$BATS_TEST_TMPDIR/before"
+    as_user node-1 "$command --dry-run"
+    describe node-1 | diff "$BATS_TEST_TMPDIR/before" -
+
+    for name in node-{1,2}; do
+        as_user "$name" "$(advice_of "$name" setup)"
+    done
+    grep -qx 'cx-ca-serve.service enabled' "$BATS_FILE_TMPDIR/bootstrapped-node-1"
+    for name in node-{1,2}; do
+        describe "$name" | diff "$BATS_FILE_TMPDIR/bootstrapped-$name" -
+        has_no_lack "$name"
+        run -0 --separate-stderr as_user "$name" "$command"
+        assert_json 'select(.detail.changed? == true or .changed == true)' ""
+    done
+    run -0 --separate-stderr on node-1 cx-queue send --to counter --wait 60s
+    assert_json .reply.count 2
+    assert_equal "$(on node-1 find /proc -maxdepth 1 -user caxton-agents -printf x -quit)" x
+
+    # An earlier certificate is no owner's, and the document's lines still find the CA.
+    run ! on node-1 env CX_CERT_DIR=/root/eve caxton edit secrets/word --from - <<<word
+    on node-1 bash -ec "$(document_block "Initial Cluster Formation" | sed -n '/Step 1/,/Step 2/p; /Step 3/,/Step 4/p')"
+    assert_equal "$(on node-1 find /etc/caxton -name ca.db -o -name ca.key | sort | xargs)" "/etc/caxton/ca/ca.db /etc/caxton/ca/ca.key"
+}
+
+# It is the third host that the document's cluster expects.
+@test "document: a host that signed with a copy of the CA's key becomes no second CA" {
+    [[ ! -e $MACHINES/node-3.pid ]] || power_off node-3
+    new_machines node-3
+    start_ssh node-{1,3}
+    name_hosts node-3
+    on node-3 bash -ec "$(join_steps 1 2)
+        scp seed-node:/etc/caxton/ca/ca.key /etc/caxton/
+        $(join_steps 2 3 | sed s/node-2/node-3/)"
+    start_by_hand node-3 "$(join_steps 3 4 | sed '$d')"
+
+    run -73 as_user node-3 "$(advice_of node-3 setup)"
+    assert_output --partial "take /etc/caxton/ca.key off this host"
+    on node-3 rm /etc/caxton/ca.key
+    as_user node-3 "$(advice_of node-3 setup)"
+    has_no_lack node-3
+    run ! on node-3 systemctl is-enabled cx-ca-serve
+    wait_until 90 on node-1 cx-lock run try -- true
+}
+
+has_alert() {
+    grep -q "$1" "$HOOKED/received"
+}
+
+has_backup() {
+    check_of "$1" recoverable | jq -e '.parts == ["own_disk", "no_kit"]'
+}
+
+@test "document: completed nodes come back from a reboot, renew without ssh, and take settings, steps, backups and alerts" {
+    local name
+    start_hook
+    for name in node-{1,2}; do
+        power_off "$name"
+        power_on "$name"
+    done
+    wait_until 90 on node-1 cx-lock run try -- true
+    run ! on node-1 systemctl is-active ssh
+
+    on node-1 cx-ca issue --node-id node-2 --validity 10d --output /root/shorter
+    cp "$MACHINES"/node-1/root/shorter/node.{crt,key} "$MACHINES/node-2/etc/caxton/certs/"
+    wait_until 20 ends_soon 2
+    on node-2 systemctl start cx-renew.service
+    wait_until 20 eval '! ends_soon 2'
+    shown_certificate 2 | openssl x509 -checkend $((80 * 86400))
+
+    as_user node-1 'sudo caxton on-node node-2 -- touch /root/stepped'
+    [[ -e $MACHINES/node-2/root/stepped ]]
+    as_user node-1 "$(advice_of node-1 backup_age) --from -" <<<'backup: {destinations: [{type: local, path: /srv/backups}]}'
+    for name in node-{1,2}; do
+        wait_until 60 on "$name" systemctl start --no-block cx-backup.service
+    done
+    for name in node-{1,2}; do
+        wait_until 120 has_backup "$name"
+    done
+
+    as_user node-1 'sudo caxton edit alerts --from -' <<END
+alerts:
+  actions: {send_alert: {type: webhook, url: "$HOOK/alerts"}}
+  warning: [{name: gone, condition: node_unreachable > 1s, action: send_alert}]
+END
+    wait_until 30 grep -q gone "$MACHINES/node-2/var/lib/caxton-settings/current/policies/alerts.yaml"
+    power_off node-1
+    wait_until 120 has_alert 'gone.*node-1'
+    power_on node-1
 }
 
 # bats test_tags=long

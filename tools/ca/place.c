@@ -29,7 +29,17 @@ static bool find_by_config(const cx_run *run, ca_place *place, cx_err *err)
     return true;
 }
 
-bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place *place, cx_err *err)
+/* `caxton complete-node` moves a CA into the directory ca below its old one, and leaves this link. */
+static bool has_moved_down(const char *folder)
+{
+    CX_AUTO(cx_free) char *cert = cx_path_join(folder, "ca.crt");
+    char target[16] = "";
+
+    return readlink(cert, target, sizeof target - 1) > 0 && strcmp(target, "ca/ca.crt") == 0;
+}
+
+static bool find_as_named(const cx_run *run, const ca_place_options *options, ca_place *place,
+                          cx_err *err)
 {
     if (options->ca_key != NULL) {
         char *folder = ca_folder_of(options->ca_key);
@@ -49,6 +59,19 @@ bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place 
         return true;
     }
     return find_by_config(run, place, err);
+}
+
+bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place *place, cx_err *err)
+{
+    if (!find_as_named(run, options, place, err))
+        return false;
+    if (!cx_exists(place->key) && has_moved_down(place->folder)) {
+        char *folder = cx_path_join(place->folder, "ca");
+
+        ca_place_free(place);
+        set_paths(place, folder, NULL, NULL);
+    }
+    return true;
 }
 
 void ca_place_free(ca_place *place)

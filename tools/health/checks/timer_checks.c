@@ -199,6 +199,37 @@ void cx_health_check_timers(const cx_health_policy *policy, const cx_health_node
                checks);
 }
 
+void cx_health_check_setup(const cx_health_node *node, json_t *checks)
+{
+    static const char *const texts[][2] = {
+        {"boot", "the unit caxton is not enabled, so it does not start the node at boot"},
+        {"units", "the node runs without its units, so its agents have no user of their own"},
+        {"ca_server", "it knows no server of the CA, so tokens don't work and renewals need ssh"},
+        {"ca_user", "the CA's key lies in /etc/caxton, without a user of its own"},
+        {"settings", "it has not opted in, so it takes no settings (receivers, backups) and no "
+                     "signed steps (these make the cluster's owners root there; --no-settings "
+                     "keeps it out)"},
+    };
+    CX_AUTO(findings_free) struct findings findings = {.parts = json_array()};
+    const json_t *lack;
+    size_t at;
+
+    for (size_t i = 0; i < CX_COUNT(texts); i++)
+        json_array_foreach (json_object_get(node->node, "lacks"), at, lack)
+            if (json_is_string(lack) && strcmp(json_string_value(lack), texts[i][0]) == 0)
+                cx_buffer_add_text(add_finding(&findings, texts[i][0]), texts[i][1]);
+    if (findings.message.size == 0)
+        return;
+    cx_buffer_add_text(&findings.message,
+                       ": run `sudo caxton complete-node` there, on the CA's host first");
+    json_array_append_new(
+        checks, json_pack("{s:s, s:o, s:s, s:n, s:s, s:s, s:s, s:s, s:O, s:b, s:b}", "scope",
+                          "node", "node_id", cx_json_text(node->node_id), "name", "setup", "value",
+                          "unit", "", "threshold", "", "status", "warning", "message",
+                          (const char *)findings.message.data, "parts", findings.parts, "advisory",
+                          true, "informational", true));
+}
+
 bool cx_health_renews_all(const json_t *node)
 {
     return json_is_true(json_object_get(cx_timers_find(items_of(node), "cx-renew"), "renews_all"));

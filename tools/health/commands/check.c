@@ -7,6 +7,7 @@
 #include "health/checks/collect.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
+#include "health/checks/timer_checks.h"
 #include "health/checks/watchers.h"
 
 enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
@@ -120,6 +121,8 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
 
         health_check_one(&session->ask, &node, parts, wall_ms, session->checks);
         cx_health_check_watcher(&session->policy, &node, session->cluster, session->checks);
+        if (parts.backups)
+            cx_health_check_setup(&node, session->checks);
     }
     if (parts.services)
         check_together(session, &answers, nodes->count, parts, wall_ms);
@@ -152,7 +155,7 @@ static bool keep_service(json_t *checks, const char *service, cx_err *err)
 
 /* ---- printing */
 
-/* The table cuts long messages, and those of `recoverable` end with the commands to run. */
+/* The table cuts long messages, and those of `recoverable` and `setup` end with the commands to run. */
 static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -161,13 +164,14 @@ static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
 
     json_array_foreach (checks, at, check) {
         size_t start = text.size + 1;
+        const char *name = cx_json_text_or_empty(check, "name");
+        bool is_setup = strcmp(name, "setup") == 0;
 
-        if (strcmp(cx_json_text_or_empty(check, "name"), cx_check_name(CX_CHECK_RECOVERABLE)) !=
-                0 ||
+        if ((!is_setup && strcmp(name, cx_check_name(CX_CHECK_RECOVERABLE)) != 0) ||
             json_object_get(check, "parts") == NULL)
             continue;
-        cx_buffer_addf(&text, "\n%s is not recoverable: %s\n",
-                       cx_json_text_or_empty(check, "node_id"),
+        cx_buffer_addf(&text, "\n%s is not %s: %s\n", cx_json_text_or_empty(check, "node_id"),
+                       is_setup ? "complete" : "recoverable",
                        cx_json_text_or_empty(check, "message"));
         /* The text comes from another host, which must not control this terminal. */
         for (size_t i = start; i + 1 < text.size; i++)

@@ -230,6 +230,27 @@ json_t *node_timers_to_json(const cx_config *config, int64_t uptime_ms)
     return timers;
 }
 
+json_t *node_list_lacks(const cx_config *config)
+{
+    json_t *lacks = json_array();
+
+    if (!node_is_of_host(config))
+        return lacks;
+    if (cx_exists("/run/systemd/system") && any_exists(CX_TIMERS_UNIT_DIRS "/caxton.service")) {
+        if (!any_exists("/etc/systemd/system/*.wants/{caxton,cx-node}.service"))
+            json_array_append_new(lacks, json_string("boot"));
+        if (getenv("CX_STARTER") == NULL)
+            json_array_append_new(lacks, json_string("units"));
+    }
+    if (config->ca_url[0] == '\0')
+        json_array_append_new(lacks, json_string("ca_server"));
+    if (cx_exists("/etc/caxton/ca.key"))
+        json_array_append_new(lacks, json_string("ca_user"));
+    if (!cx_settings_opted_in(config))
+        json_array_append_new(lacks, json_string("settings"));
+    return lacks;
+}
+
 void node_timers_expect_backups(const cx_config *config, const json_t *timers, int64_t birth_ms,
                                 json_t *backup)
 {

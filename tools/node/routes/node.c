@@ -123,6 +123,7 @@ static void add_host_work(const node_self *node, json_t *json)
                                node_recovery_name_of(node_leases_recovery(node->leases)).birth,
                                json_object_get(json, "backup"));
     json_object_set_new(json, "timers", timers);
+    json_object_set_new(json, "lacks", node_list_lacks(node->config));
     json_object_set_new(
         json, "expects_watcher",
         json_boolean(node_is_of_host(node->config) && uptime_ms > WATCHER_STARTS_MS));
