@@ -16,8 +16,8 @@ run_quietly() {
     exec cx-config exec --quiet-on-success -- "$BASH" "$script" "$@"
 }
 
-# start_again WORD…: starts the script in the background, and sets child. Only so can bash pass a signal on at once.
-start_again() {
+# start_child WORD…: starts the script in the background, and sets child. Only so can bash pass a signal on at once.
+start_child() {
     setpriv --pdeathsig TERM env --default-signal=INT,QUIT "$BASH" "$script" "$@" <&0 &
     child=$!
     trap 'stop_child TERM; exit 129' HUP
@@ -55,7 +55,7 @@ run_until_deadline() {
     local child timer ended="" status=0
     (close_inherited && exec setpriv --pdeathsig KILL sleep "$(duration_ms "$deadline_option")e-3") </dev/null >/dev/null 2>&1 &
     timer=$!
-    start_again "$@"
+    start_child "$@"
     wait -n -p ended "$child" "$timer" || status=$?
     if [[ ${ended-} != "$timer" ]] || have_ended "$child"; then
         [[ ${ended-} == "$child" ]] || { status=0 && wait "$child"; } || status=$?
@@ -77,13 +77,13 @@ run_for_each() {
         if $sums_up; then
             exec 5> >(trap '' INT && exec tee -p "$scratch/records")
             copier=$!
-            start_again "${script_arguments[@]}" >&5 5>&-
+            start_child "${script_arguments[@]}" >&5 5>&-
             exec 5>&-
             wait "$child" || status=$?
             wait "$copier" || true
             ! tail -n 1 "$scratch/records" | jq -e .changed >/dev/null 2>&1 || changed=true
         else
-            start_again "${script_arguments[@]}"
+            start_child "${script_arguments[@]}"
             wait "$child" || status=$?
         fi
         ((status == 0)) || failed+=("$id")

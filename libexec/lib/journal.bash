@@ -321,7 +321,7 @@ on_exit() {
         { read -r code && read -r hint; } <"$scratch/code"
     fi
     if [[ -n $step ]]; then
-        note_change
+        note_step_change
         record "$phase" "$step" failed "${reason:-exit status $status}"
     fi
     if [[ -z ${caught-} && $(type -t on_failure) == function ]] && ((${#dry[@]} == 0)); then
@@ -342,8 +342,8 @@ on_exit() {
 
 # ---- steps
 
-# note_change: sets changed if $detail says so. Evidence does not count, nor does what a tool would do in a real run.
-note_change() {
+# note_step_change: sets changed if $detail says so. Evidence does not count, nor does what a tool would do in a real run.
+note_step_change() {
     ! $changed && [[ $detail == *'"changed"'* && $phase != @(detect|diagnose) ]] || return 0
     ! jq -e --argjson dry "${#dry[@]}" '.changed == true and ($dry > 0 or .dry_run != true)' <<<"$detail" >/dev/null 2>&1 ||
         changed=true
@@ -367,7 +367,7 @@ run_step() {
     : >"$scratch/reason"
     record "$phase" "$step" started
     "$run"
-    note_change
+    note_step_change
     record "$phase" "$step" "$outcome" "$detail"
     step=""
 }

@@ -174,6 +174,11 @@ mark_result() {
         | if $dry > 0 then .dry_run = true else . end'
 }
 
+# mark_dry_run: the same, for copies of released scripts.
+mark_dry_run() {
+    mark_result
+}
+
 # print_document: prints the JSON object on stdin as the result of a script that has no lines of its own for people.
 print_document() {
     if [[ ${option[table]} == true ]]; then

@@ -242,3 +242,9 @@ assert_last() {
     done
     assert_equal "$(find "$dir/node-1/log" "${CX_RUNS:-$dir}" -name run.json)" "$before"
 }
+
+@test "no script hides a function that carries out the common options" {
+    local frame=("$CX_ROOT"/libexec/lib/{options,again}.bash)
+    run grep -rxFl -f <(grep -hE '^[a-z_]+\(\) \{$' "${frame[@]}") "$CX_ROOT"/{libexec,runbooks}
+    assert_equal "$(sort <<<"$output")" "$(printf '%s\n' "${frame[@]}" | sort)"
+}
