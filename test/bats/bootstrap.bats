@@ -22,7 +22,7 @@ teardown() {
     end_daemons
     # bootstrap starts them to stay.
     # shellcheck disable=SC2046 # process ids
-    kill -TERM $(pgrep -f -- "cx-ca serve --config $root/") 2>/dev/null || true
+    kill -TERM $(pgrep -f -- "(cx-ca serve|caxton server start) --config $root/") 2>/dev/null || true
     wait_until 20 no_processes
 }
 
