@@ -11,7 +11,9 @@ cx_common_bootstrap:
   bind-addr: "{{ '%s:%s' % (cx_common_address, cx_gossip_port) if cx_address is defined or cx_gossip_port | int != 7946 else none }}"
   advertise-addr: "{{ '%s:%s' % (cx_common_address, cx_gossip_port) if cx_address is defined else none }}"
   api-addr: "{{ '%s:%s' % (cx_common_address, cx_api_port) if cx_address is defined or cx_api_port | int != 8080 else none }}"
-  ca-url: "{{ none if cx_host.ca_url else cx_common_ca_url }}"
+  # A host that comes back after its removal may know no living node, and the CA may have moved.
+  seeds: "{{ cx_plan.ca_gossip_addr if inventory_hostname in cx_plan.join and cx_host.node_id else none }}"
+  ca-url: "{{ none if cx_host.ca_url and inventory_hostname not in cx_plan.join else cx_common_ca_url }}"
   expect: "{{ cx_plan.size if cx_plan.remove and cx_host.bootstrap_expect > cx_plan.size else none }}"
   gossip-profile: "{{ cx_node_gossip_profile | default(none) }}"
   tag: "{{ (cx_tags or ['']) if cx_tags is defined else none }}"
