@@ -27,6 +27,7 @@ draft_value() {
 
 # find_settled: sets is_settled when --reconfigure finds a finished node that runs as wanted. Then bootstrap does not judge its health:
 # the caller may be on the way to mend it, by other settings or by removing a dead node.
+# shellcheck disable=SC2034 # bootstrap reads it
 find_settled() {
     ${option[reconfigure]} && [[ $changed_keys == "[]" && -z ${option[token_file]} && -e $CX_CONFIG ]] || return 0
     ! is_first_bootstrap && is_running || return 0
