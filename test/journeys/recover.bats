@@ -249,12 +249,12 @@ was_paged_for() {
 }
 
 no_service_is_down() {
-    at "$1" 'sudo cx-health alerts --json' | jq -e 'all(.alerts[]; .name != "service_down")'
+    at "$1" 'sudo cx-health alerts --json' | jq -e 'all(.alerts[]; .name != "service_down" or .state == "resolved")'
 }
 
-# An alert that still fires from the time of the loss would not be sent again.
+# An alert that still fires from an earlier test would not be sent again. It is resolved after five minutes.
 assert_pages() {
-    wait_until 120 no_service_is_down "$1"
+    wait_until 360 no_service_is_down "$1"
     : >"$HOOKED/received"
     at "$1" 'sudo systemctl stop nginx'
     wait_until 60 was_paged_for "$1"
@@ -295,6 +295,7 @@ assert_works() {
     fill node-1 /opt/tally/tally
     fill node-2 /usr/local/bin/tally # in root's PATH: it comes back only with a yes
     employ bob
+    employ carol
     employ eve
     cp -a "$MACHINES/node-1/etc/caxton/ca" "$BATS_FILE_TMPDIR/old-ca"
     at node-1 'sudo cx-ca revoke --operator eve && sudo caxton security distribute-crl' >&2
@@ -320,7 +321,9 @@ before_loss() {
 
     recover node-1 ca
 
-    assert_refused eve
+    # The kit is older than her certificate.
+    at node-1 'sudo cx-ca revoke --operator carol && sudo caxton security distribute-crl' >&2
+    assert_refused eve carol
     assert_works node-1
 }
 
