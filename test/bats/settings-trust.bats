@@ -106,16 +106,21 @@ apply_as() {
 }
 
 @test "the owner's certificate expires and the CA is rotated: a host that joins afterwards gets the settings" {
-    local number
+    local number seconds
     has_expired() { ! cx-ca verify --cert brief/operator.crt >/dev/null; }
     set_ca_url
-    # apply renews a certificate that ends so soon.
-    serve 1 --validity 8s
-    cx-ca issue --operator brief --role owner --validity 1s --output brief
-    apply_as brief
-    stop_daemon ca
+    # apply renews a certificate that ends so soon. The new one must outlast the apply, whose time depends on the load.
+    for seconds in 8 32 96; do
+        serve 1 --validity ${seconds}s
+        rm -rf brief
+        cx-ca issue --operator brief --role owner --validity 1s --output brief
+        run apply_as brief
+        stop_daemon ca
+        ((status != 0)) && [[ $output == *expired* ]] || break
+    done
+    assert_success
     serve 1
-    wait_until 15 has_expired
+    wait_until $((seconds * 2)) has_expired
 
     # Without CX_REMOTE and ssh, only signed orders reach the other host.
     mkdir bin
