@@ -1,5 +1,6 @@
 #include "pki/identity.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -101,12 +102,14 @@ static bool advise_role(cx_err *err, const char *name, const char *role)
 bool cx_identity_need_owner(const cx_identity *identity, cx_err *err)
 {
     bool is_person = identity->kind == CX_IDENTITY_OPERATOR;
+    const char *word =
+        is_person ? cx_role_word(identity->role) : cx_identity_kind_word(identity->kind);
 
     if (identity->is_owner)
         return true;
+    assert(word != NULL);
     cx_fail(err, CX_PERMISSION, "this needs the role owner, and %s has %s %s", identity->name,
-            is_person ? "the role" : "the certificate of a",
-            is_person ? cx_role_word(identity->role) : cx_identity_kind_word(identity->kind));
+            is_person ? "the role" : "the certificate of a", word);
     return advise_role(err, is_person ? identity->name : NULL, CX_OWNER_WORD);
 }
 

@@ -14,8 +14,9 @@ builds_clean() {
     cd "$CX_ROOT" || return
     sources=(test/unit/*.c)
     sources=("${sources[@]/#/$folder/}")
-    scripts/in-debian "$1" scripts/setup build compilers >&2
-    run -0 scripts/in-debian "$1" make -s -k -j"$(nproc)" WERROR=1 CC="$2" ${3:+CPPFLAGS="$3"} BUILD="$folder" all "${sources[@]/%.c/.o}"
+    # shellcheck disable=SC2016 # expanded there. One call, so that no other run replaces the libraries in between.
+    run -0 --separate-stderr scripts/in-debian "$1" sh -c 'scripts/setup build compilers >&2 && make -s -k "$@" 2>&1' - \
+        -j"$(nproc)" WERROR=1 CC="$2" ${3:+CPPFLAGS="$3"} BUILD="$folder" all "${sources[@]/%.c/.o}"
     assert_output ""
     run -0 scripts/in-debian "$1" "$folder/cx-node" --version
 }

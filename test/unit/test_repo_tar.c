@@ -1,4 +1,5 @@
 /* tar streams: ours read by tar(1), tar's read by us, and what a stream may not do to a host. */
+#include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +15,7 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "repo/files/beneath.h"
 #include "repo/files/extract.h"
 
 struct pieces { /* a stream that comes in pieces of so many bytes */
@@ -486,6 +488,24 @@ static void modes_and_times_are_those_of_the_entries(void **state)
     assert_int_equal(chmod(sub, 0700), 0);
 }
 
+static void skip_test(void **state)
+{
+    (void)state;
+    skip();
+}
+
+static bool has_openat2(void)
+{
+    CX_AUTO(cx_fd_close) int fd = cx_open_beneath(AT_FDCWD, ".", O_PATH, 0);
+
+    return fd >= 0 || errno != ENOSYS;
+}
+
+/* Instead of cmocka_unit_test. The qemu-user of Debian 12 lacks this system call. */
+#define openat2_test(function)                                 \
+    ((struct CMUnitTest){.name = #function " (needs openat2)", \
+                         .test_func = has_openat2() ? (function) : skip_test})
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -496,12 +516,12 @@ int main(void)
         cmocka_unit_test(a_stream_that_is_cut_or_changed_is_refused),
         cmocka_unit_test(a_path_that_leads_out_is_refused),
         cmocka_unit_test(a_kind_that_is_not_known_is_refused),
-        cmocka_unit_test(nothing_is_written_through_a_link),
-        cmocka_unit_test(a_hard_link_leads_to_a_file_of_the_backup_only),
+        openat2_test(nothing_is_written_through_a_link),
+        openat2_test(a_hard_link_leads_to_a_file_of_the_backup_only),
         cmocka_unit_test(a_device_comes_from_a_trusted_backup_only),
         cmocka_unit_test(zeros_of_a_file_with_holes_take_no_room),
         cmocka_unit_test(what_is_there_is_not_overwritten),
-        cmocka_unit_test(modes_and_times_are_those_of_the_entries),
+        openat2_test(modes_and_times_are_those_of_the_entries),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
