@@ -168,7 +168,7 @@ installed_cluster_runs() {
     clone_sources
     # What this checkout has compiled spares the compiler. All of it gets one time, later than that of the sources.
     mkdir "$home/cx/build"
-    cp -R "$CX_BUILD"/{lib,tools,libcx.a,said,cx-*} "$home/cx/build"
+    cp -R "$CX_BUILD"/{lib,tools,libcx.a,said,compiler,cx-*} "$home/cx/build"
     find "$home/cx/build" -exec touch -d "@$(date +%s.%N)" {} +
     ((EUID != 0)) || chown -R nobody: "$home/cx/build"
     installed_cluster_runs
