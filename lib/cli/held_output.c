@@ -11,7 +11,8 @@
 #include "base/proc.h"
 #include "cli/cli_private.h"
 
-enum { HELD_OUTPUT_MAX = 16 << 20, READ_BYTES = 1 << 20 }; /* one read empties the largest pipe */
+enum { HELD_OUTPUT_MAX = 16 * 1024 * 1024 };
+enum { READ_BYTES = 1024 * 1024 }; /* one read empties the largest pipe */
 
 /* As under cron. One pipe then keeps the order of the lines. */
 static bool is_one_file(void)
