@@ -51,6 +51,8 @@ PACKAGES := libssl libcrypto libcurl libevent libevent_openssl libevent_pthreads
 
 override CPPFLAGS += -Ilib -Itools -D_GNU_SOURCE -MMD -MP
 WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2
+# Our constants are enums without a name, and a double holds each of them exactly.
+WARNINGS += $(if $(findstring clang,$(shell $(CC) --version 2>/dev/null)),-Wno-enum-float-conversion)
 # UBSan names an overflow and its place; -ftrapv would end the program before that.
 HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANITIZE),,-ftrapv)
 # Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.

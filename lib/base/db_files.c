@@ -47,7 +47,7 @@ static int open_regular(const char *path, int flags, int mode)
         errno = S_ISLNK(file.st_mode) ? ELOOP : ENXIO;
         return -1;
     }
-    fd = open(path, flags | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, mode);
+    fd = open(path, flags | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, (mode_t)mode);
     if (fd >= 0 && fstat(fd, &file) == 0 && S_ISFIFO(file.st_mode)) { /* a moment later */
         close(fd);
         errno = ENXIO;

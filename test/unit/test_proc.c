@@ -1,5 +1,6 @@
 #include <setjmp.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -207,6 +208,17 @@ static void signals_start_fresh_and_no_descriptor_leaks(void **state)
     cx_fd_close(&leaked);
 }
 
+/* Under qemu-user, posix_spawn can't tell that the program did not start: vfork is a fork there. */
+static bool spawn_tells_failures(void)
+{
+    pid_t child;
+
+    if (posix_spawn(&child, "/no/such/program", NULL, NULL, (char *[]){"none", NULL}, environ) != 0)
+        return true;
+    waitpid(child, NULL, 0);
+    return false;
+}
+
 static void what_can_not_be_started_is_named(void **state)
 {
     static const struct {
@@ -219,6 +231,8 @@ static void what_can_not_be_started_is_named(void **state)
     };
 
     (void)state;
+    if (!spawn_tells_failures())
+        skip();
     for (size_t i = 0; i < CX_COUNT(rows); i++) {
         const char *const argv[] = {rows[i].program, NULL};
         cx_proc_spec spec = {.argv = argv, .folder = rows[i].folder, .timeout_ms = TIMEOUT_MS};
