@@ -151,7 +151,10 @@ def check_place(place, listed, is_thorough):
     if (result.returncode, result.stdout) != (65, "") or "line 2" not in result.stderr:
         yield f"{where}, given garbage: {result.returncode} {result.stdout}{result.stderr}"
     result = run(line("-"), json.dumps({KINDS[kind][0]: []} if KINDS[kind][0] else []))
-    if option != "--without" and (result.returncode, result.stdout, result.stderr) != (0, "", ""):
+    if option == "--node" and name.startswith("cx-lock") and command["changes"]:
+        if result.returncode != 65:
+            yield f"{where}, given no node that could grant the lease: {result.returncode}"
+    elif option != "--without" and (result.returncode, result.stdout, result.stderr) != (0, "", ""):
         yield f"{where}, given an empty list: {result.returncode} {result.stdout}{result.stderr}"
 
 

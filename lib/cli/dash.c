@@ -56,6 +56,15 @@ static bool has_dash(const void *options, const cx_option *option)
            *(const char *const *)field != NULL && strcmp(*(const char *const *)field, "-") == 0;
 }
 
+/* Whether other ids stand beside the `-`, in a list of any length. */
+static bool has_typed_ids(const struct dash *dash)
+{
+    if (dash->option == NULL)
+        return dash->run->arg_count > 1 && dash->run->command->arguments_max == 0;
+    return dash->option->kind == CX_KIND_LIST &&
+           ((const cx_list *)field_of(dash->options, dash->option))->count > 1;
+}
+
 static bool find_dash(struct dash *dash, cx_err *err)
 {
     const cx_command *command = dash->run->command;
@@ -162,6 +171,19 @@ static json_t *group_runs(const struct dash *dash, const json_t *found)
     return runs;
 }
 
+/* No id on stdin is no work, except in an option that takes a list. */
+static bool plan_without_ids(const struct dash *dash, json_t *runs, cx_err *err)
+{
+    if (dash->option == NULL || dash->option->kind != CX_KIND_LIST)
+        return true;
+    if (has_typed_ids(dash) || strcmp(dash->option->name, "without") == 0)
+        json_array_append_new(runs, json_object());
+    /* These nodes grant a lease. With exit status 0, the caller would go on as if it had the lease. */
+    else if (strcmp(dash->option->name, "node") == 0 && dash->run->command->changes)
+        return cx_fail(err, CX_INVALID, "--node: no nodes on stdin");
+    return true;
+}
+
 /* The words, with the ids in place of the `-`. */
 static cx_list splice_ids(const char *const *words, size_t count, size_t dash_at, const json_t *ids)
 {
@@ -264,16 +286,14 @@ bool cx_cli_run(cx_run *run, const void *options, cx_err *err)
         return run->command->run(run, options, err);
     if (!read_ids(&dash, &found, err))
         return false;
+    /* The typed ids would be looked for wherever those on stdin are. */
+    if (dash.mode == CX_IDS_ALL && dash.kind->places[0] != '\0' && has_typed_ids(&dash))
+        return cx_fail(err, CX_USAGE, "type the %ss or give `-`, not both", dash.kind->name);
     runs = group_runs(&dash, found);
     if (dash.mode == CX_IDS_ONE && json_array_size(runs) > 1)
         return cx_fail(err, CX_INVALID, "%s takes one %s, and stdin names %zu", run->command->name,
                        dash.kind->name, json_array_size(runs)) ||
                cx_hint(err, "pick one with jq");
-    /* No id on stdin is no work. But what was typed beside the `-` still is, and so is all that --without leaves. */
-    if (json_array_size(runs) == 0 && dash.mode == CX_IDS_ALL &&
-        (dash.option != NULL ? strcmp(dash.option->name, "without") == 0 ||
-                                   ((cx_list *)field_of(options, dash.option))->count > 1
-                             : run->arg_count > 1 && run->command->arguments_max == 0))
-        json_array_append_new(runs, json_object());
-    return run_groups(&dash, runs, run, err);
+    return (json_array_size(runs) > 0 || plan_without_ids(&dash, runs, err)) &&
+           run_groups(&dash, runs, run, err);
 }

@@ -95,6 +95,10 @@ paste_line() {
     cx-gossip members | cx-agents resume - --priority low | prints '[.agents[].id] == ["slow"]' cat
     cx-gossip members | jq '.members[].node_id' | cx-agents list slow - | prints '.agents[0].state == "running"' cat
 
+    # A typed id must not be looked for on the node of a piped one.
+    run --separate-stderr cx-agents remove slow - < <(cx-agents list --node node-2)
+    assert_error usage
+
     paste_line 'cx-debug trace'
     assert_json '[.state, .node_id]' '["done","node-2"]'
 
