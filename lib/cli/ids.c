@@ -92,9 +92,10 @@ static bool check_id(const struct reader *reader, const char *id, cx_err *err)
            cx_fail(err, CX_INVALID, "no %s has an id like \"%.40s\"", kind->name, id);
 }
 
-static json_t *find_place(const cx_ids_query *query, const json_t *item, const json_t *document)
+/* Adds {OPTION: value} to `place`. A bad value must fail here: later, other ids have had their turn. */
+static bool find_place(const cx_ids_query *query, const json_t *item, const json_t *document,
+                       json_t *place, cx_err *err)
 {
-    json_t *place = json_object();
     char field[32], option[32];
     int size;
 
@@ -104,11 +105,17 @@ static json_t *find_place(const cx_ids_query *query, const json_t *item, const j
         json_t *own = find_field(item, field, false);
         json_t *value = own != NULL ? own : find_field(document, field, false);
 
-        if (json_is_string(value) && cx_list_has(query->options, option) &&
-            json_object_get(place, option) == NULL)
-            json_object_set(place, option, value);
+        if (value == NULL || !cx_list_has(query->options, option) ||
+            json_object_get(place, option) != NULL)
+            continue;
+        if (!json_is_string(value))
+            return cx_fail(err, CX_INVALID, "\"%s\" must be a string", field);
+        if ((strcmp(field, "node_id") == 0 || strcmp(field, "cluster") == 0) &&
+            !cx_check_id(field, json_string_value(value), err))
+            return false;
+        json_object_set(place, option, value);
     }
-    return place;
+    return true;
 }
 
 /* What the item does not say, the document around it may: a new backup has one id for all destinations. */
@@ -141,12 +148,13 @@ static bool add_item(struct reader *reader, json_t *item, const json_t *document
     char *text = json_is_string(id) ? cx_strdup(json_string_value(id))
                                     : cx_format("%lld", (long long)json_integer_value(id));
     CX_AUTO(cx_json_free)
-    json_t *entry = json_pack("{s:o, s:o}", "id", cx_json_text(text), "place",
-                              find_place(reader->query, item, document));
-    CX_AUTO(cx_free) char *key = cx_json_line(entry);
+    json_t *entry = json_pack("{s:o, s:{}}", "id", cx_json_text(text), "place");
+    CX_AUTO(cx_free) char *key = NULL;
 
-    if (!check_id(reader, text, err))
+    if (!check_id(reader, text, err) ||
+        !find_place(reader->query, item, document, json_object_get(entry, "place"), err))
         return false;
+    key = cx_json_line(entry);
     if (json_object_get(reader->seen, key) != NULL)
         return true;
     json_object_set_new(reader->seen, key, json_true());
