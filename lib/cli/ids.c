@@ -67,13 +67,15 @@ static bool check_kind(const cx_ids_query *query, const json_t *object, cx_err *
 
     if (find_field(object, kind->marks, false) != NULL)
         return true;
+    for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++)
+        if (find_field(object, other->marks, false) != NULL)
+            return query->takes_hosted ||
+                   cx_fail(err, CX_INVALID, "this %s is no %s", other->name, kind->name);
     for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++) {
         CX_AUTO(cx_free) char *list = cx_strndup(other->lists, strcspn(other->lists, " "));
 
         if (find_field(object, list, true) != NULL)
             return cx_fail(err, CX_INVALID, "this is a list of %s, not of %ss", list, kind->name);
-        if (!query->takes_hosted && find_field(object, other->marks, false) != NULL)
-            return cx_fail(err, CX_INVALID, "this %s is no %s", other->name, kind->name);
     }
     return true;
 }

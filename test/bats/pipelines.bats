@@ -63,6 +63,8 @@ paste_line() {
 @test "each command takes what lists or creates its ids; garbage is refused with its line, and an empty list is no work" {
     make_things
     /usr/bin/python3 "$CX_ROOT/test/pipelines.py" feed
+    # A service stands for its node, although it has a list of checks.
+    cx-config services | jq '.services[]' | cx-drain status - | prints '[.. | .node_id? | strings] == ["node-1"]' cat
 }
 
 # bats test_tags=long

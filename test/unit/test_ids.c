@@ -96,6 +96,7 @@ static void what_is_no_id_of_the_kind_is_refused_with_its_line(void **state)
         {"agent", "{'id':'1a','arrived_at':'x'}", "line 1: this backup is no agent"},
         {"agent", "'a'\n{'id':'b','node_id':5}", "line 2: \"node_id\" must be a string"},
         {"agent", "'a'\n{'id':'b','node_id':'h:1'}", "line 2: node_id 'h:1' is not an id"},
+        {"lock", "{'name':'shop','units':[],'checks':[]}", "line 1: this service is no lock"},
         {"lock", "{'name':'full','severity':'warning'}", "line 1: this alert is no lock"},
         {"certificate", "{'serial':'0123456789abcdef','url':'x'}", "line 1: this token is no cert"},
         {"operator", "{'kind':'node','name':'n1','serial':'01','not_after':'x'}", "line 1: this c"},
