@@ -198,6 +198,22 @@ static cx_list splice_ids(const char *const *words, size_t count, size_t dash_at
     return spliced;
 }
 
+/* An id may come without its node, as from `cx-queue send`. If this node does not have it, a command that only reads
+ * asks the others. If they fail too, the first error stays. */
+static bool look_on_all_nodes(const struct dash *dash, void *options, cx_run *run, cx_err *err)
+{
+    const struct dash tried = {.run = run, .options = options};
+    const cx_option *all = find_option(run->command, "all");
+    cx_err ignored = {0};
+
+    if (err->code != CX_NOT_FOUND || dash->option != NULL || dash->mode != CX_IDS_EACH ||
+        run->command->changes || strcmp(dash->kind->places, "node_id:node") != 0 || all == NULL ||
+        is_given(&tried, "node") || is_given(&tried, "all"))
+        return false;
+    *(bool *)field_of(options, all) = true;
+    return run->command->run(run, options, &ignored);
+}
+
 static bool run_group(const struct dash *dash, const json_t *group, cx_run *run, cx_err *err)
 {
     const cx_command *command = run->command;
@@ -239,7 +255,7 @@ static bool run_group(const struct dash *dash, const json_t *group, cx_run *run,
     if (command->arguments_max > 0 && run->arg_count > command->arguments_max)
         return cx_fail(err, CX_INVALID, "%s takes %zu ids at most, not %zu", command->name,
                        command->arguments_max, run->arg_count);
-    return command->run(run, options, err);
+    return command->run(run, options, err) || look_on_all_nodes(dash, options, run, err);
 }
 
 /* A failure does not keep the other ids from their turn. The last error is left for the caller to report. */

@@ -103,6 +103,7 @@ paste_line() {
 
     paste_line 'cx-debug trace'
     assert_json '[.state, .node_id]' '["done","node-2"]'
+    cx-queue send --to echo | cx-queue messages show - | prints '.node_id == "node-2"' cat
 
     cx-queue send --to echo --id bill --sender billing --content '{"fail": true}' >/dev/null
     cx-queue send --to echo --id other --content '{"fail": true}' >/dev/null
