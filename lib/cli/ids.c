@@ -14,7 +14,7 @@ const cx_id_kind cx_id_kinds[] = {
     {"agent", "cx-agents list", "agents queues", "id agent", "placement restarts agent", "node_id:node", NULL, false},
     {"message", "cx-queue messages list", "messages", "message_id", "message_id", "node_id:node", "^[A-Za-z0-9._:-]+$", false},
     {"conversation", "cx-queue messages list", "messages", "conversation_id", "message_id", "", "^[^[:cntrl:]]+$", false},
-    {"backup", "cx-backup list", "backups destinations", "id", "arrived_at components segments stored_bytes rpo_seconds restored",
+    {"backup", "cx-backup list", "backups destinations copied", "id", "arrived_at components segments stored_bytes rpo_seconds restored",
      "dest:repo repo:repo cluster:cluster node_id:node-id", "^[0-9][A-Za-z0-9._-]*$", true},
     {"alert", "cx-health alerts", "alerts", "name", "severity", "subject:subject", NULL, false},
     {"silence", "cx-health alerts", "silences", "id", "ends_at", "", ULID, true},

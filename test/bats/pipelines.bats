@@ -138,6 +138,7 @@ paste_line() {
     [[ ! -e restored ]]
     paste_line 'cx-restore run'
     assert_equal "$(find restored -name file -exec cat {} +)" first
+    cx-backup copy --repo backups --to copies | cx-restore plan - | cx-backup verify - | prints '.ok and [.backups[].dest] == ["copies"]' cat
     # One id that fails keeps no other from its turn.
     run --separate-stderr cx-backup show - --repo backups < <(echo 1999 && cx-backup list --repo backups)
     assert_failure 66

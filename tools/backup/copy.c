@@ -215,6 +215,7 @@ static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "stored_bytes", json_integer(copying.stored_bytes));
     json_object_set_new(document, "repo", cx_json_text(cx_dest_name(copying.from->dest)));
     json_object_set_new(document, "to", cx_json_text(cx_dest_name(copying.to->dest)));
+    backup_add_place(run, copying.to, document);
     return cx_emit(run, document, err);
 }
 

@@ -78,6 +78,10 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "type", json_string(backup.manifest->type));
     json_object_set_new(document, "created_at", cx_json_time(backup.manifest->created_ms));
     json_object_set_new(document, "node_id", json_string(backup.manifest->node_id));
+    if (!run->table) { /* so that `cx-restore run -` finds the backup */
+        json_object_set_new(document, "dest", cx_json_text(cx_dest_text(backup.repo->dest)));
+        json_object_set_new(document, "cluster", cx_json_text(backup.repo->cluster));
+    }
     json_object_set_new(document, "version", json_string(backup.manifest->version));
     json_object_set_new(document, "bytes", json_integer(bytes));
     json_object_set_new(document, "read_bytes", json_integer(stored));
