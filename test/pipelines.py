@@ -133,8 +133,7 @@ def check_place(place, listed, is_thorough):
         return start + list(more) + [value if word == "@" else word for word in words]
 
     where = " ".join(line("-"))
-    # A bare `-` means nodes, for which --node is the typed form.
-    typed = run(start + ["--node", its_id] if not option and command["arguments"] == "[-]" else line(its_id, located))
+    typed = run(line(its_id, located))
     if typed.returncode == 64:
         yield f"{where}: add to NEEDS what it lacks: {typed.stderr}"
         return

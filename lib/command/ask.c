@@ -1,5 +1,7 @@
 #include "command/ask.h"
 
+#include <string.h>
+
 struct targeted {
     cx_target target;
 };
@@ -11,9 +13,16 @@ const cx_option cx_target_options[] = {
 
 bool cx_api_scope_open(const cx_run *run, const cx_target *target, cx_api_scope *scope, cx_err *err)
 {
+    cx_target chosen = *target;
+
+    if (run->command->ids.mode == CX_IDS_NODES && run->arg_count > 0) {
+        if (target->node != NULL && strcmp(target->node, run->args[0]) != 0)
+            return cx_fail(err, CX_USAGE, "NODE and --node exclude each other");
+        chosen.node = run->args[0];
+    }
     scope->timeout_ms = cx_timeout_or(run, CX_API_TIMEOUT_MS);
     return cx_api_start(run->config_path, &scope->config, &scope->api, err) &&
-           cx_api_targets(scope->api, target, run->nodes, &scope->nodes, err);
+           cx_api_targets(scope->api, &chosen, run->nodes, &scope->nodes, err);
 }
 
 void cx_api_scope_close(cx_api_scope *scope)

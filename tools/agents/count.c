@@ -39,7 +39,7 @@ static bool count_agents(cx_run *run, const void *target, cx_err *err)
 
 const cx_command agents_count = {
     .name = "count",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "how many agents there are, by state and node",

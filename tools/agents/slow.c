@@ -119,7 +119,7 @@ static bool list_slow_agents(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command agents_slow = {
     .name = "slow",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "agents that take long for a message, the slowest first",

@@ -107,7 +107,7 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command queue_drain = {
     .name = "drain",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "wait until the queues are empty",

@@ -103,7 +103,7 @@ static bool list_messages(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command queue_messages_list = {
     .name = "messages list",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "messages by state, conversation or agent",

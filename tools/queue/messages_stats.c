@@ -35,7 +35,7 @@ static bool show_stats(cx_run *run, const void *target, cx_err *err)
 
 const cx_command queue_messages_stats = {
     .name = "messages stats",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "counters of messages: accepted, processed, failed, lost",

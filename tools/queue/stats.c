@@ -19,7 +19,7 @@ static bool show_stats(cx_run *run, const void *target, cx_err *err)
 
 const cx_command queue_stats = {
     .name = "stats",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "what waits in each agent's queue, and since when",

@@ -39,11 +39,11 @@ static bool run_status(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command node_status = {
     .name = "status",
-    .arguments = "[-]",
+    .arguments = "[NODE|-]",
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "what a node is doing: state, agents, messages, system, certificate",
-    .description = "With --all or node objects on stdin: {\"nodes\":[…],\"count\":n}; a node that "
+    .description = "With --all, NODE or `-`: {\"nodes\":[…],\"count\":n}; a node that "
                    "can't be reached is listed with its error, and the exit status is 1.",
     .options = cx_target_options,
     .options_size = sizeof(cx_target),
