@@ -46,8 +46,9 @@ status_has() {
     on node-1 systemctl start cron
 
     # Cron closes the session of a job when its mail is sent.
-    have_ended() { (($(on node-1 journalctl -q -t CRON -g 'session closed' | wc -l) >= 3)) && ! on node-1 pgrep -x CRON; }
-    wait_until 150 grep -q '"outcome":"found"' "$mailbox"
+    have_ended() { (($(on node-1 journalctl -q -t CRON -g 'session closed' | wc -l) >= 3)) && ! on node-1 pgrep -f sbin/CRON; }
+    mail_has() { /usr/bin/python3 -m quopri -d "$mailbox" | grep -a "$1"; }
+    wait_until 150 mail_has '"outcome":"found"'
     on node-1 rm /etc/cron.d/checks
     wait_until 60 have_ended
     wait_until 30 on node-1 bash -c 'mailq | grep -q empty'
@@ -57,8 +58,8 @@ status_has() {
     run bash -c "grep '^Subject: Cron' '$mailbox' | sort -u"
     assert_equal "${#lines[@]}" 1
     assert_output --partial "runbook service-down shop"
-    grep -q '"step":"symptoms"' "$mailbox"
-    grep -q '^service-down: ' "$mailbox"
+    mail_has '"step":"symptoms"'
+    mail_has '^service-down: '
 }
 
 @test "alerts: the status names a host whose local file has no receiver" {
