@@ -291,8 +291,8 @@ static const char *find_runbook(const char *condition)
     return NULL;
 }
 
-/* `runbook: NAME` or `NAME WORDS…` becomes the command, if the team or cx has that runbook. Any other text stays. */
-static void expand_runbook(const cx_rules *rules, json_t *alert)
+/* For `runbook: NAME` or `NAME WORDS…`, if the team or cx has that runbook. `runbook` stays as it was written. */
+static void put_runbook_command(const cx_rules *rules, json_t *alert)
 {
     enum { RUNBOOK_BYTES_MAX = 4 << 20 };
     const char *text = cx_json_text_or_empty(alert, "runbook");
@@ -322,7 +322,7 @@ static void expand_runbook(const cx_rules *rules, json_t *alert)
     CX_AUTO(cx_free)
     char *command = cx_format("caxton runbook %s%s", text, is_complete ? "" : " {subject}");
 
-    json_object_set_new(alert, "runbook", cx_json_text(command));
+    json_object_set_new(alert, "runbook_command", cx_json_text(command));
 }
 
 static void put_condition(const cx_rule_map *map, json_t *out)
@@ -405,7 +405,7 @@ static json_t *read_alert(const cx_rules *rules, const cx_conf_node *node, const
         &map, "runbook", false,
         find_runbook(cx_json_text_or_empty(json_object_get(alert, "parsed_condition"), "name")),
         alert);
-    expand_runbook(rules, alert);
+    put_runbook_command(rules, alert);
     put_repeat(&map, alert);
     return alert;
 }

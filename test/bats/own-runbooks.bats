@@ -224,7 +224,7 @@ END
     } >settings/policies/alerts.yaml
     cx-config apply settings
 
-    run -0 jq -r '.alerts.info[] | select(.name | test("^a[0-9]")).runbook' <(cx-config policy alerts)
+    run -0 jq -r '.alerts.info[] | select(.name | test("^a[0-9]")) | .runbook_command // .runbook' <(cx-config policy alerts)
     assert_output - <<'END'
 caxton runbook who {subject}
 caxton runbook our-store

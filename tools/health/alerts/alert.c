@@ -33,6 +33,7 @@ static bool read_rule(const json_t *json, const char *severity, cx_alert_rule *r
 {
     const json_t *condition = json_object_get(json, "parsed_condition");
     const char *about = cx_json_text_or_empty(condition, "name");
+    const char *command = cx_json_text_or_empty(json, "runbook_command");
     CX_AUTO(cx_free)
     char *text = cx_format("%s %s", about, cx_json_text_or_empty(condition, "threshold"));
 
@@ -40,7 +41,7 @@ static bool read_rule(const json_t *json, const char *severity, cx_alert_rule *r
         .name = cx_json_text_or_empty(json, "name"),
         .severity = severity,
         .description = cx_json_text_or_empty(json, "description"),
-        .runbook = cx_json_text_or_empty(json, "runbook"),
+        .runbook = command[0] != '\0' ? command : cx_json_text_or_empty(json, "runbook"),
         .about = about_of_condition(about),
         .actions = json_object_get(json, "actions"),
         .duration_ms = seconds_to_ms(json, "duration_seconds"),
