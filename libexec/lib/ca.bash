@@ -16,9 +16,9 @@ set_ca_options() {
     [[ -z ${option[passphrase_file]-} ]] || ca+=(--passphrase-file "${option[passphrase_file]}")
 }
 
-# need_ca_key WORDS: ends the script if the CA is not on this host. WORDS follow `caxton` in its command.
+# need_ca_key [WORDS]: ends the script if the CA is not on this host. WORDS follow `caxton` in its command.
 need_ca_key() {
-    [[ -e ${ca[1]}/ca.key ]] || need_host "$1" "the CA"
+    [[ -e ${ca[1]}/ca.key ]] || need_host "${1:-security ${0##*/}}" "the CA"
     [[ -e ${ca[1]}/ca.key ]] || give_up not_found "the CA's key is not on this host: there is no ${ca[1]}/ca.key" \
         "run this on the host of the CA, or name its directory: --ca-dir. If that host is lost: caxton recover --help"
 }

@@ -227,10 +227,10 @@ show_done_run() {
     show_record "$(records "$run_dir" | tail -n 1 | jq -c '.changed = false')"
 }
 
-# find_run_to_resume PROCEDURE: sets run_dir to the last run, or to the one named on the command line. Ends the script if there is
-# none, or if it is done.
+# find_run_to_resume [PROCEDURE]: sets run_dir to the last run, or to the one named on the command line. Ends the script if there is
+# none, or if it is done. Copies of released scripts give no PROCEDURE.
 find_run_to_resume() {
-    find_last_run "$1" "${arguments[0]-}"
+    find_last_run "${1:-${0##*/}}" "${arguments[0]-}"
     [[ -n $run_dir ]] || give_up not_found "there is no run to resume" "$runs"
     read_run_state "$run_dir"
     [[ $state == 'done' ]] || return 0

@@ -121,9 +121,9 @@ check_options() {
 
 # ---- --resume
 
-# resume_last_run PROCEDURE: continues the last run, or the one named on the command line, by the script's continue_run.
+# resume_last_run [PROCEDURE]: continues the last run, or the one named on the command line, by the script's continue_run.
 resume_last_run() {
-    find_run_to_resume "$1"
+    find_run_to_resume "${1-}"
     hold_lock cluster 60s "$run_dir"
     resume_run
     continue_run

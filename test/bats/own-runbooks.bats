@@ -97,11 +97,15 @@ program() {
     )
 }
 
-@test "a copy of a released runbook, with the path of the library written into it, works" {
+@test "a copy of a released runbook or procedure, with the path of the library written into it, works" {
     git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "this checkout lacks the history"
     git -C "$CX_ROOT" show 1a2c60b:runbooks/disk-full | sed "s,^source .*/procedure.bash.*,source $PREFIX/share/cx/scripts/lib/procedure.bash," |
         install /dev/stdin old
     runbook nothing_wrong 0 as_cron ./old node-2 --threshold 99 --yes
+    git -C "$CX_ROOT" show 34ebdda3:libexec/rolling-run | sed "s,^source .*/procedure.bash.*,source $PREFIX/share/cx/scripts/lib/procedure.bash," |
+        install /dev/stdin rolling-run
+    run --separate-stderr as_cron ./rolling-run --resume no-such-run
+    assert_error not_found
 }
 
 @test "without conclude, the actions run in the order of the file, after consent, and detect judges the result" {
