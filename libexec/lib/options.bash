@@ -147,9 +147,14 @@ can_ask() {
     [[ -t 0 && (-t 2 || -n ${CX_TERMINAL-}) ]]
 }
 
-# ask TEXT: sets reply to the line that the person types. Also with --quiet-on-success, which holds stderr back.
+# use_terminal: for a subshell that talks to the person. --quiet-on-success holds stderr back, so it gets the terminal again.
+use_terminal() {
+    [[ -t 2 ]] || ! can_ask || exec 2>/dev/tty
+}
+
+# ask TEXT: sets reply to the line that the person types.
 ask() {
-    if [[ -t 2 ]]; then printf %s "$1" >&2; else printf %s "$1" >/dev/tty; fi
+    (use_terminal && printf %s "$1" >&2)
     read -r reply || { reply="" && echo >&2; } # the end of input is no yes
 }
 

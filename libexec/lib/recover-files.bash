@@ -142,7 +142,7 @@ confirm_files() {
     local name reply=n is_asked=false
     ((${#doubtful[@]})) || return 0
     ${option[yes]} || ((${#dry[@]})) || [[ ! -t 0 || ! -t 2 ]] || is_asked=true
-    say "root would run or obey these files of backup $backup_id. Whoever had broken into the lost host could have forged them:"
+    complain "root would run or obey these files of backup $backup_id. Whoever had broken into the lost host could have forged them:"
     for name in "${doubtful[@]}"; do
         echo "  $(place_of "$name")${demands_of[$name]:+: ${demands_of[$name]}}" >&2
         [[ $name != @(services/*|elsewhere/etc/default/cx|elsewhere/etc/systemd/*) ]] ||

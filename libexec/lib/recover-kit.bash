@@ -32,8 +32,12 @@ open_kit() {
     kit_dir=$scratch/kit
     if [[ -z ${option[passphrase_file]} ]]; then
         [[ -t 0 ]] || give_up usage "the kit's passphrase is missing" "--passphrase-file FILE, or run this on a terminal"
-        IFS= read -rsp "passphrase of the kit: " passphrase || true
-        echo >&2
+        passphrase=$(
+            use_terminal
+            IFS= read -rsp "passphrase of the kit: " passphrase || true
+            echo >&2
+            printf %s "$passphrase"
+        )
         option[passphrase_file]=$scratch/passphrase
         (umask 077 && printf '%s\n' "$passphrase" >"$scratch/passphrase")
     fi

@@ -271,18 +271,15 @@ may_change() {
 # ask_for_consent: sets agreed: by --yes, or by asking the person at the terminal. A program without --yes has not agreed: it
 # can't know what the runbook will do.
 ask_for_consent() {
-    local reply name
+    local reply name text="${0##*/}: ${explained:-$cause}. These actions are planned:"
     agreed=true
     ! ${option[yes]} || return 0
     agreed=false
-    [[ -t 0 && -t 2 ]] || return 0
-    {
-        echo "${0##*/}: ${explained:-$cause}. These actions are planned:"
-        for name in "${actions[@]}"; do
-            echo "  - ${action_text[$name]}"
-        done
-    } >&2
-    read -rp "Go on? [y/N] " reply || reply=""
+    can_ask || return 0
+    for name in "${actions[@]}"; do
+        text+=$'\n'"  - ${action_text[$name]}"
+    done
+    ask "$text"$'\n'"Go on? [y/N] "
     [[ $reply != [yY]* ]] || agreed=true
 }
 
@@ -561,7 +558,7 @@ run_runbook() {
     else
         detect
         # detect needs no lock. If there is something to do, the script starts again under the lock, and detects again.
-        if ((${#wrong[@]})) && may_change && { ${option[yes]} || [[ -t 0 && -t 2 ]]; }; then
+        if ((${#wrong[@]})) && may_change && { ${option[yes]} || can_ask; }; then
             take_lock
         fi
         begin_run "$runbook_name" "$(jq -nc --arg node "$target" --arg phase "${option[phase]}" '{node_id: $node, phase: $phase}')"

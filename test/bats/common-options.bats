@@ -200,6 +200,11 @@ assert_last() {
         assert_failure 75
         assert_output --partial "remove node-3 from the cluster for good?"
     done
+    procedure 'source "$lib/runbook.bash"' 'detect() { [[ -e $TMPDIR/lock ]] || is_wrong "a mess"; }' \
+        'mitigate_tidy_up() { echo "${CX_LOCK_HELD-}" >"$TMPDIR/lock"; }' run_runbook
+    run -0 script -qec "$small --quiet-on-success" /dev/null <<<y
+    assert_output --partial "- tidy up"
+    [[ -n $(<"$TMPDIR/lock") ]]
 }
 
 @test "scripts take the ids that a tool has listed: a run for each, or one run for all" {
