@@ -36,6 +36,18 @@ add_runbooks() {
     done
 }
 
+# refuse_foreign PATH: root runs no file that another user can change or put there. That of the person who has typed sudo is
+# accepted in a directory of root: root has put it there. Elsewhere, --config would let that person choose any program.
+refuse_foreign() {
+    local owner
+    # shellcheck source=owner.bash
+    source "$here/lib/owner.bash"
+    belongs_to_others "$1" || return 0
+    [[ ${owner%:*} == 0 || ${owner%:*} != "${SUDO_UID-}" ]] || belongs_to_others "${1%/*}" || return 0
+    give_up permission "root does not run $1: another user can change it, or a directory above it" \
+        "make them root's, and writable only by root; or run it without sudo"
+}
+
 # run_team_runbook NAME ARGUMENT…: replaces this process by the runbook. Returns if the team has none of that name.
 run_team_runbook() {
     local path=${runbook_path[$1]-}
@@ -47,6 +59,7 @@ run_team_runbook() {
     [[ -x $path || ${runbook_origin[$1]} == local ]] ||
         give_up permission "$path is not executable" "begin files/runbooks/$1 with #!/usr/bin/env bash, and apply the settings again"
     [[ -x $path ]] || give_up permission "$path is not executable" "sudo chmod +x $path"
+    refuse_foreign "$path"
     exec "$path" "${@:2}"
 }
 

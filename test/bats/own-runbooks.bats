@@ -213,6 +213,18 @@ END
     assert_output who
 }
 
+@test "root runs no runbook of the team that another user can change" {
+    ((EUID == 0)) || skip "needs root"
+    program "$etc/runbooks/who" 'echo local'
+    chown nobody "$etc/runbooks/who"
+    run --separate-stderr env -u SUDO_UID caxton runbook who
+    assert_error permission
+    run -0 env SUDO_UID="$(id -u nobody)" caxton runbook who
+    chown nobody "$etc/runbooks"
+    run --separate-stderr env SUDO_UID="$(id -u nobody)" caxton runbook who
+    assert_error permission
+}
+
 @test "an alert that names a runbook has its command, and any other text stays as it is" {
     local text number=0
     program settings/files/runbooks/who 'echo "$1"'
