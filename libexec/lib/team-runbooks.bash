@@ -1,4 +1,4 @@
-# team-runbooks.bash: finds and lists the team's own runbooks for `caxton runbook`; sourced by caxton, which has here and rows.
+# team-runbooks.bash: finds and lists the team's own runbooks for `caxton runbook`; sourced by caxton, which has here, rows and run_own.
 #
 # As with policies, a local file hides one of the settings, and both hide an installed runbook of that name.
 # shellcheck shell=bash
@@ -73,36 +73,22 @@ add_runbook_rows() {
     done < <(printf '%s\n' "${!runbook_path[@]}" | LC_ALL=C sort | ids_only)
 }
 
-# list_runbooks OPTION…
+# list_runbooks WORD…: for run_own.
 list_runbooks() {
-    local words summary name fields=() is_table=false
-    [[ ! -t 1 ]] || is_table=true
-    while (($#)); do
-        case $1 in
-            --json) is_table=false ;;
-            --table) is_table=true ;;
-            --config | --timeout)
-                (($# > 1)) || give_up usage "$1 needs a value" "caxton runbook --help"
-                shift
-                ;;
-            --quiet-on-success) exec >/dev/null ;;
-            --config=* | --timeout=* | --quiet | --verbose) ;;
-            *) give_up usage "unknown option $1" "caxton runbook NAME $1" ;;
-        esac
-        shift
-    done
+    local words summary name fields=()
+    (($# == 0)) || give_up usage "unknown option $1" "caxton runbook NAME $1"
     while IFS='|' read -r words _ summary; do
         read -r words name <<<"$words"
         [[ $words == runbook ]] || continue
         fields+=("$name" "${runbook_origin[$name]-installed}" "${runbook_path[$name]-${here%/*}/runbooks/$name}" "${summary# }")
     done <<<"$rows"
-    if $is_table; then
+    if is_for_people; then
         printf '%-25s %-10s %.0s%s\n' NAME ORIGIN "" SUMMARY "${fields[@]}"
     else
         jq -nc '[$ARGS.positional | range(0; length; 4) as $at | .[$at:] | {name: .[0], origin: .[1], path: .[2], summary: .[3]}]
             | {runbooks: ., count: length}' --args "${fields[@]}"
     fi
-    [[ -z $unreadable ]] || echo "caxton: the team's runbooks are left out: $unreadable" >&2
+    [[ -z $unreadable ]] || say "the team's runbooks are left out: $unreadable"
 }
 
 # choose_runbook WORD…: runs the team's runbook, or lists all runbooks. Returns for an installed one, for help and for a mistake.
@@ -113,7 +99,7 @@ choose_runbook() {
     add_runbook_rows
     [[ ${1-} != list ]] || shift
     if (($# == 0)) || [[ $1 == -* && $1 != @(--help|-h) ]]; then
-        list_runbooks "$@"
+        run_own list_runbooks runbook "$@"
         exit 0
     fi
     [[ $1 == @(--help|-h|help) ]] && return 0
