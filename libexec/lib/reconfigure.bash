@@ -1,4 +1,4 @@
-# reconfigure.bash: changes config.yaml of a node that exists to what the options say; sourced by bootstrap, after start.bash.
+# reconfigure.bash: changes config.yaml of a node that exists to what the options say; sourced by bootstrap and complete-node, after start.bash.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
@@ -25,8 +25,17 @@ draft_value() {
     changed_keys=$(jq -c --arg key "$1" '. + [$key]' <<<"$changed_keys")
 }
 
+# save_draft: $scratch/config.yaml replaces the configuration, which keeps its owner and mode.
+save_draft() {
+    local temp=$CX_CONFIG.new
+    cp --preserve --remove-destination "$CX_CONFIG" "$temp"
+    cat "$scratch/config.yaml" >"$temp"
+    sync "$temp"
+    mv -T "$temp" "$CX_CONFIG"
+}
+
 # find_settled: sets is_settled when --reconfigure finds a finished node that runs as wanted. Then bootstrap does not judge its health:
-# the caller may be on the way to mend it, by other settings or by removing a dead node.
+# the caller's next step may be the fix, such as other settings or the removal of a dead node.
 # shellcheck disable=SC2034 # bootstrap reads it
 find_settled() {
     ${option[reconfigure]} && [[ $changed_keys == "[]" && -z ${option[token_file]} && -e $CX_CONFIG ]] || return 0
@@ -37,7 +46,6 @@ find_settled() {
 # reconfigure: a step. The node stops before the file changes, so that after an interruption no node runs with the old values.
 # start_node starts it again.
 reconfigure() {
-    local temp=$CX_CONFIG.new
     if [[ $changed_keys == "[]" ]]; then
         outcome=skipped
         return
@@ -49,8 +57,5 @@ reconfigure() {
     elif is_running; then
         say "$(jq -r 'join(", ")' <<<"$changed_keys"): the change counts from the next restart of the node"
     fi
-    cp --preserve --remove-destination "$CX_CONFIG" "$temp"
-    cat "$scratch/config.yaml" >"$temp"
-    sync "$temp"
-    mv -T "$temp" "$CX_CONFIG"
+    save_draft
 }
