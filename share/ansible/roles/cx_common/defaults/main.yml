@@ -13,7 +13,8 @@ cx_node_token_ttl: 15m
 cx_remove: []
 # The host that creates a new cluster. Later the roles find the CA wherever it is.
 cx_ca_host: "{{ groups['cx_ca'] | default([]) | first | default(groups['cx'] | first) }}"
-cx_ca_address: "{{ hostvars[cx_plan.ca_host].cx_address }}"
+# The name or address in the URL of the CA, for a cluster that has none yet.
+cx_ca_address: "{{ cx_plan.ca_address }}"
 cx_gossip_port: 7946
 cx_api_port: 8080
 cx_ca_port: 8443

@@ -1,7 +1,8 @@
 ---
 cx_common_address: "{{ cx_address | default('0.0.0.0') | regex_replace('^([^[].*:.*|:.*)$', '[\\1]') }}"
+cx_common_ca_address: "{{ cx_ca_address | default(cx_plan.ca_address) | regex_replace('^([^[].*:.*|:.*)$', '[\\1]') }}"
 cx_common_ca_url: >-
-  {{ cx_plan.ca_url or ('https://%s:%s' % (cx_plan.ca_address, cx_ca_port) if cx_plan.ca_address else '') }}
+  {{ cx_plan.ca_url or ('https://%s:%s' % (cx_common_ca_address, cx_ca_port) if cx_common_ca_address else '') }}
 cx_common_start: "{{ [cx_start_command, cx_ca_start_command if inventory_hostname == cx_plan.ca_host else ''] | join('\n') | trim }}"
 # The options of `caxton bootstrap` for this host. One that is null is left out.
 cx_common_bootstrap:
