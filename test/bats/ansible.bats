@@ -24,6 +24,8 @@ print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[
     assert_json '[.remove, .join, .node_ids.z]' '[[],[],"c"]'
     run -0 plan '{a: ca, b: node("b"), z: null}'
     assert_json '[.remove, .listed]' '[[],["a","b","c"]]'
+    run -0 plan '{a: ca, b: node("b"), c: node("c"), used: (blank + {listed: ["by-hand"]})}'
+    assert_json '[.remove, .join]' '[[],["used"]]'
     run -0 plan '{a: ca}' b,c,by-hand
     assert_json .remove '["b","by-hand","c"]'
 }

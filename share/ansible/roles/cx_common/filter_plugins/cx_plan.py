@@ -122,7 +122,9 @@ def make_plan(
     # A removal that was interrupted has left a certificate, but perhaps no member.
     known = {*(ca.get("members") or {}), *ca.get("certified", [])}
     missing = known - {*names, *node_ids.values()}
-    listed_before = {node for host in seen.values() for node in host["listed"]}
+    joining = find_joining(seen, ca_host, node_ids)
+    # A host that joins may bring an old list, or that of another cluster.
+    listed_before = {node for name, host in seen.items() if name not in joining for node in host["listed"]}
     unseen = [name for name in names if name not in seen]
     doubt = ""
     if unseen:
@@ -141,7 +143,7 @@ def make_plan(
         "has_cluster": ca["is_node"],
         "all_run": all(host.get("is_running") for host in seen.values() if host["is_node"]),
         "node_ids": node_ids,
-        "join": find_joining(seen, ca_host, node_ids),
+        "join": joining,
         "remove": remove,
         "remarks": remarks,
         "size": len({*node_ids.values(), *(ca.get("members") or {})} - set(remove)),
