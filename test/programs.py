@@ -28,7 +28,7 @@ OPTIONAL = {
     "micromamba", "ruff",  # scripts/test and scripts/lint do without
     # These come with the services that share/services describes.
     "psql", "pg_dump", "pg_dumpall", "pg_restore", "pg_isready", "pg_lsclusters", "pg_ctlcluster", "redis-cli",
-    "debconf-set-selections", "postconf", "ssh-keygen",  # run on the machines of test/journeys
+    "debconf-set-selections", "postconf", "mailq", "ssh-keygen",  # run on the machines of test/journeys
 }
 
 # Commands and functions that start what their arguments say.
