@@ -89,7 +89,7 @@ order_command() {
     if [[ -e $unsent ]]; then
         rm -f "$unsent"
         : >"$scratch/reason"
-        no_order=$reason$(tail -n 1 "$output_path.err" | jq -r '.error.hint | values | select(. != "") | " (\(.))"' 2>/dev/null || true)
+        no_order=$reason
         status=0
         return 0
     fi
