@@ -209,6 +209,19 @@ team/services/db.yaml:4:resume"
     [[ -e etc/services/shop.yaml && $(stat -c %a etc/secrets/shop) == 600 && ! -e data-settings ]]
 }
 
+@test "a drill passes when the settings got a file after the backup, and fails when the backup left one out" {
+    describe_shop
+    follow
+    cx-backup create --quiet
+    program team/files/runbooks/ours true
+    follow
+    cx-restore drill --quiet --no-start
+
+    touch -d '1 hour ago' "$current/files/runbooks/ours"
+    run -1 cx-restore drill --quiet --no-start
+    assert_output --partial files/runbooks/ours
+}
+
 @test "the node's backup and the kit hold the settings, and no restore writes them back" {
     local before
     describe_shop

@@ -24,6 +24,7 @@
 #include "base/time.h"
 #include "config/named_files.h"
 #include "config/service.h"
+#include "config/settings.h"
 
 enum {
     START_TIMEOUT_MS = 60000,
@@ -358,6 +359,17 @@ static bool find_service(const cx_config *config, const cx_manifest *manifest, j
            cx_service_find(config, name, service, err) || err->code == CX_NOT_FOUND;
 }
 
+/* The cluster's settings may change at any time after a backup. A new host gets such a file from the other hosts. */
+static bool is_later_setting(const cx_config *config, const cx_manifest *manifest, const char *path)
+{
+    CX_AUTO(cx_free) char *home = cx_settings_path(config, "");
+    struct stat about;
+
+    return cx_exists(home) && cx_path_is_within(path, home) && stat(path, &about) == 0 &&
+           about.st_mtim.tv_sec * INT64_C(1000) + about.st_mtim.tv_nsec / 1000000 >=
+               manifest->created_ms;
+}
+
 /* A new host needs every file that the settings name. The settings of this host say nothing about the backup of another. */
 static bool check_named_files(const struct drill *drill, const cx_config *config,
                               const cx_manifest *manifest, const json_t *service, cx_err *err)
@@ -376,7 +388,8 @@ static bool check_named_files(const struct drill *drill, const cx_config *config
     for (size_t i = 0; i < files.count; i++) {
         CX_AUTO(cx_free) char *restored = cx_path_join(drill->data, files.items[i].name);
 
-        if (!cx_exists(restored) && lacking++ == 0)
+        if (!cx_exists(restored) && !is_later_setting(config, manifest, files.items[i].path) &&
+            lacking++ == 0)
             first = &files.items[i];
     }
     return first == NULL ||
