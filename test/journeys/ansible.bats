@@ -38,6 +38,7 @@ has_come() {
     refute_output --regexp 'cxj1\.|your-secret-topic'
     refute_output --regexp " changed=0 |stays in the cluster"
     assert_output --partial "/backup/caxton are not off the host"
+    assert_output --partial "added services/files.yaml"
     has_members node-3 "web-1 web-2 web-3"
     for name in node-{1,2,3}; do
         jq -e '.ok and ([.backups[].name] == [null, "files"])' "$MACHINES/$name/var/lib/caxton/drill.json"
