@@ -592,7 +592,7 @@ static void the_loop_runs_them_a_few_at_a_time(void **state)
         cx_http_request request = {.url = plain_url,
                                    .headers = headers,
                                    .answer_max = 1000,
-                                   .timeout_ms = TIMEOUT_MS,
+                                   .timeout_ms = 12 * TIMEOUT_MS, /* all wait in one queue */
                                    .body = {(const uint8_t *)body, sizeof(body)}};
 
         snprintf(header, sizeof(header), "X-Test: %d", i);

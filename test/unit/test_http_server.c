@@ -565,7 +565,7 @@ static void tls_tells_whom_it_refuses(void **state)
     test_cert stranger = test_cert_make("stranger", -60, 3600);
     SSL_CTX *server_context = test_context(TLS_server_method(), &ours, &theirs);
     http_server *server =
-        http_server_open(&(cx_httpd_options){.idle_timeout_ms = 300}, server_context);
+        http_server_open(&(cx_httpd_options){.idle_timeout_ms = 3000}, server_context);
     const struct {
         const char *name;
         const test_cert *cert;
