@@ -43,14 +43,13 @@ static bool give(int fd, const char *text)
 static char *take(int fd, const char *until)
 {
     cx_buffer text = {0};
-    int64_t end_ms = cx_now_ms() + WAIT_MS;
 
     cx_buffer_add_text(&text, "");
     while (text.size < ANSWER_MAX && !(until && strstr((char *)text.data, until))) {
         struct pollfd ready = {.fd = fd, .events = POLLIN};
         ssize_t size;
 
-        if (poll(&ready, 1, (int)(end_ms - cx_now_ms())) <= 0)
+        if (poll(&ready, 1, WAIT_MS) <= 0)
             fail_msg("nothing came for %d ms after \"%.80s\"", WAIT_MS, (char *)text.data);
         size = read(fd, cx_buffer_reserve(&text, 65537), 65536);
         if (size <= 0)
