@@ -63,12 +63,18 @@ run_team_runbook() {
     exec "$path" "${@:2}"
 }
 
-# add_runbook_rows: the team's runbooks take their place in the table. The comment in a file's second line describes it.
+# summary_of FILE: prints the first sentence of the comment that begins in its second line, without `NAME ARGUMENT: `.
+summary_of() {
+    sed -nE '1d; /^# *[^ ]/!q; /^# shellcheck /q; s/[[:cntrl:]|]//g; s/^# *//p; 3q' "$1" | paste -sd ' ' |
+        sed -E 's/^[^ ]+( [][A-Z…]+)*: //; s/\. .*/./' | cut -c-200
+}
+
+# add_runbook_rows: the team's runbooks take their place in the table.
 add_runbook_rows() {
     local name summary
     while IFS= read -r name; do
         [[ -x ${runbook_path[$name]} ]] || continue
-        summary=$(sed -nE '2{s/[[:cntrl:]|]//g; s/^# *([^ ]+( [][A-Z…]+)*: )?//p;}; 2q' "${runbook_path[$name]}" | cut -c-200) || summary=""
+        summary=$(summary_of "${runbook_path[$name]}") || summary=""
         rows=$(sed "/^runbook ${name//./\\.} /d" <<<"$rows")$'\n'"runbook $name  | $name | $summary"
     done < <(printf '%s\n' "${!runbook_path[@]}" | LC_ALL=C sort | ids_only)
 }

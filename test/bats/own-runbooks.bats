@@ -177,7 +177,7 @@ END
 }
 
 @test "caxton runbook lists and runs the team's own: a local one hides that of the settings, and both an installed one" {
-    program settings/files/runbooks/who '# who NODE: says | who it is' 'echo "settings $*"'
+    program settings/files/runbooks/who '# who NODE: says | who' '# it is. That is all.' 'echo "settings $*"'
     program settings/files/runbooks/disk-full 'echo ours' 'exec caxton runbook disk-full "$@"'
     echo 'by hand' >settings/files/runbooks/who.md
     cx-config apply settings
@@ -185,7 +185,7 @@ END
     run -0 --separate-stderr caxton runbook
     validate_schema caxton-runbook
     assert_json '[.count, (.runbooks[] | select(.origin != "installed") | .name, .origin, .summary)]' \
-        '[12,"disk-full","settings","","who","settings","says  who it is"]'
+        '[12,"disk-full","settings","","who","settings","says  who it is."]'
     run -0 caxton runbook --help
     assert_line --regexp '^  runbook who +says'
     run --separate-stderr caxton runbook whu
