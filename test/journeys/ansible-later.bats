@@ -104,11 +104,16 @@ value_on() { # NAME KEY
     assert_output --regexp 'alerts.yaml:1.*actoins'
 }
 
-@test "ansible: a destination that does not work fails the play" {
+@test "ansible: a destination that does not work fails the play, unless the host's own policy overrides it" {
+    play -e cx_backup_destinations=/proc/backups --limit node-1
+    assert_success
+    assert_output --partial "/etc/caxton/policies/backup.yaml overrides the settings"
+    on node-1 rm /etc/caxton/policies/backup.yaml
+
     play -e cx_backup_destinations=/proc/backups --limit node-1
 
     assert_failure
-    assert_output --partial "can't write to the directory /proc/backups"
+    assert_output --partial "make directory /proc/backups"
 }
 
 @test "ansible: another address, profile, tag and destination take effect" {
