@@ -15,7 +15,7 @@
 # Every host has the list, because the CA may move.
 - name: Note which nodes the inventory has
   ansible.builtin.copy:
-    content: "{{ cx_remove_listed | join('\n') }}\n"
+    content: "# format 1\n{{ cx_remove_listed | join('\n') }}\n"
     dest: "{{ (cx_config if item == inventory_hostname else cx_plan.ca_config) | dirname }}/ansible-nodes"
     mode: "0644"
   delegate_to: "{{ item }}"
