@@ -264,20 +264,21 @@ static bool run_groups(const struct dash *dash, const json_t *runs, cx_run *run,
     bool failed = false;
 
     for (size_t i = 0; i < json_array_size(runs); i++) {
-        cx_run one = *dash->run;
+        cx_run group_run = *dash->run;
         cx_err error = {0};
 
-        if (one.timeout_ms == 0)
-            one.started_ms = cx_now_ms();
+        if (group_run.timeout_ms == 0)
+            group_run.started_ms = cx_now_ms();
         if (cx_interrupted() ? !cx_fail(&error, CX_INTERRUPTED, "interrupted")
-                             : !run_group(dash, json_array_get(runs, i), &one, &error)) {
+                             : !run_group(dash, json_array_get(runs, i), &group_run, &error)) {
             if (failed)
                 cx_cli_report(run->program, run->command, err, cx_code_status(err->code));
             failed = true;
             *err = error;
         }
-        run->answer_no |= one.answer_no;
-        run->exit_status = one.exit_status > run->exit_status ? one.exit_status : run->exit_status;
+        run->answer_no |= group_run.answer_no;
+        run->exit_status =
+            group_run.exit_status > run->exit_status ? group_run.exit_status : run->exit_status;
         if (error.code == CX_USAGE || error.code == CX_INTERRUPTED)
             break;
     }
