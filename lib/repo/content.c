@@ -107,13 +107,13 @@ static bool add_block(cx_bytes block, void *arg, cx_err *err)
     return cx_index_reader_add(arg, block, err);
 }
 
-bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
-                           const cx_age_identities *identities, cx_content_index *index,
-                           cx_err *err)
+bool cx_content_list(cx_repo *repo, const cx_manifest *manifest,
+                     const cx_age_identities *identities, cx_index_each *each, void *arg,
+                     cx_err *err)
 {
     CX_AUTO(cx_free) char *key = index_key(repo, manifest->id);
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
-    CX_AUTO(cx_index_reader_free) cx_index_reader reader = {.each = add_entry, .arg = index};
+    CX_AUTO(cx_index_reader_free) cx_index_reader reader = {.each = each, .arg = arg};
 
     if (!cx_content_stored_index(repo, manifest->id, &manifest->index, &stored, err))
         return false;
@@ -121,6 +121,13 @@ bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
                              err) &&
             cx_index_reader_end(&reader, err)) ||
            cx_wrap(err, "%s", key);
+}
+
+bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
+                           const cx_age_identities *identities, cx_content_index *index,
+                           cx_err *err)
+{
+    return cx_content_list(repo, manifest, identities, add_entry, index, err);
 }
 
 void cx_content_index_free(cx_content_index *index)

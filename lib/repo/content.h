@@ -16,11 +16,20 @@ typedef struct cx_content_entry {
     size_t segment_count;
 } cx_content_entry;
 
-/* What the index says, in the order of the streams. */
+/* Entries whose listing is damaged everywhere: their names are not known, only that of their directory. */
+typedef struct cx_content_gap {
+    const char *component; /* borrowed from the index */
+    char *path;            /* of the directory; "": the top of the component */
+    cx_err reason;
+} cx_content_gap;
+
+/* What a backup has, in the order in which it was read. */
 typedef struct cx_content_index {
     cx_content_entry *entries;
     size_t count, capacity;
     cx_list components; /* owns the names that the entries borrow */
+    cx_content_gap *gaps;
+    size_t gap_count;
 } cx_content_index;
 
 /* The newest complete backup (or the newest full one) whose manifest is there and signed by the key;
@@ -38,7 +47,12 @@ CX_MUST_CHECK bool cx_content_read_index(cx_repo *repo, const cx_manifest *manif
                                          const cx_age_identities *identities, cx_buffer *lines,
                                          cx_err *err);
 CX_MUST_CHECK bool cx_content_parse_index(cx_bytes lines, cx_content_index *index, cx_err *err);
-/* Reads and parses in one step, so that the lines are never all in memory. */
+/* Calls `each` for every entry of a backup, a directory before what is in it; they are never all in memory. CORRUPT, after all
+ * other entries, when some can't be listed. */
+CX_MUST_CHECK bool cx_content_list(cx_repo *repo, const cx_manifest *manifest,
+                                   const cx_age_identities *identities, cx_index_each *each,
+                                   void *arg, cx_err *err);
+/* The same into an index, for cx_content_read. What can't be listed becomes a gap, and is no failure. */
 CX_MUST_CHECK bool cx_content_load_index(cx_repo *repo, const cx_manifest *manifest,
                                          const cx_age_identities *identities,
                                          cx_content_index *index, cx_err *err);
@@ -61,6 +75,8 @@ typedef struct cx_content_sink {
     bool (*begin)(void *arg, const cx_tar_entry *entry, cx_err *err);
     bool (*data)(void *arg, cx_bytes piece, cx_err *err);
     bool (*end)(void *arg, cx_err *err);
+    /* Instead of `end`, when the rest of the content is lost: what was begun must go. Only with cx_content_spec.lost. */
+    bool (*abandon)(void *arg, cx_err *err);
     void *arg;
 } cx_content_sink;
 
@@ -77,9 +93,14 @@ typedef struct cx_content_spec {
     const cx_content_sink *sink;                     /* NULL: only check */
     void (*passed)(void *arg, int64_t stored_bytes); /* for progress; may be NULL */
     void *passed_arg;
+    /* Gets each wanted entry that damage has cost, hard links to such a file too, and the directory of each gap. The reading
+     * then goes on. NULL: the first one is a failure (CORRUPT). */
+    void (*lost)(void *arg, const char *component, const char *path, const cx_err *reason);
+    void *lost_arg;
 } cx_content_spec;
 
-/* Reads one component. Only the segments of wanted entries are read. Every entry that they hold must
+/* Reads one component. A directory comes before what is in it, and a file before its hard links; no other order is promised.
+ * What is damaged in the repository is looked for in repo->others. Only the segments of wanted entries are read. Every entry that they hold must
  * be as the index says, in its order, none missing, none more: CORRUPT else. */
 CX_MUST_CHECK bool cx_content_read(const cx_content_spec *spec,
                                    const cx_manifest_component *component, cx_err *err);

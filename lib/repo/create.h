@@ -23,7 +23,7 @@ enum { CX_CREATE_COMPONENTS_MAX = 16 };
 /* A command whose output is backed up as a file. */
 typedef struct cx_create_stream {
     const char *path;                     /* of the file, in the component */
-    const char *const *argv, *const *env; /* as in cx_proc_spec */
+    const char *const *argv, *const *env; /* as in cx_proc_spec; argv NULL: what comes on stdin */
     int64_t timeout_ms;                   /* 0: none */
 } cx_create_stream;
 

@@ -38,6 +38,9 @@ typedef struct cx_repo {
     /* Set by a reader: a manifest may be signed by an earlier key instead of the given one. A writer builds only on its own. */
     bool accepts_earlier_keys;
     bool has_used_earlier_key; /* for the manifest that was checked last */
+    /* Set by a reader: the same host's repositories at other destinations, which may have what this one lacks. Borrowed. */
+    struct cx_repo **others;
+    size_t other_count;
 } cx_repo;
 
 /* Whose repository it is. What is NULL is looked for at the destination: this host's own if it is there, else the

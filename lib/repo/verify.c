@@ -133,7 +133,8 @@ static bool check_component(const cx_verify_spec *spec, const cx_manifest *manif
                             cx_verified *verified, cx_err *err)
 {
     struct counting counting = {0};
-    cx_content_sink sink = {count_entry, ignore_data, ignore_end, &counting};
+    cx_content_sink sink = {
+        .begin = count_entry, .data = ignore_data, .end = ignore_end, .arg = &counting};
     cx_content_spec content = {
         .repo = spec->repo,
         .manifest = manifest,

@@ -139,7 +139,7 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     CX_AUTO(cx_content_index_free) cx_content_index index = {0};
     const char *path = run->args[run->arg_count - 1] + strspn(run->args[run->arg_count - 1], "/");
-    cx_content_sink sink = {begin_entry, write_data, end_entry, NULL};
+    cx_content_sink sink = {.begin = begin_entry, .data = write_data, .end = end_entry};
     cx_content_spec spec = {
         .index = &index, .filter = is_path, .filter_arg = (void *)(uintptr_t)path, .sink = &sink};
 

@@ -257,7 +257,8 @@ bool restore_has_place(restore_job *job, const cx_content_entry *entry)
 bool restore_fill_stages(restore_job *job, cx_err *err)
 {
     CX_AUTO(free_restoring) struct restoring restoring = {.job = job};
-    cx_content_sink sink = {begin_entry, write_data, end_entry, &restoring};
+    cx_content_sink sink = {
+        .begin = begin_entry, .data = write_data, .end = end_entry, .arg = &restoring};
     cx_content_spec spec = {
         .repo = job->backup->repo,
         .manifest = job->backup->manifest,

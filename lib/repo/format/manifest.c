@@ -345,6 +345,10 @@ static bool parse_components(const json_t *json, struct lists *lists, cx_manifes
         if (!parse_component(json_array_get(components, i), i, lists, &manifest->components[i],
                              err))
             return false;
+        manifest->components[i].object_count = (int64_t)manifest->components[i].segment_count;
+        for (size_t j = 0; j < manifest->components[i].segment_count; j++)
+            manifest->components[i].stored_bytes +=
+                manifest->components[i].segments[j].stored_bytes;
         for (size_t j = 0; j < i; j++)
             if (strcmp(manifest->components[j].name, manifest->components[i].name) == 0)
                 return cx_fail(err, CX_INVALID, "component %s is listed twice",

@@ -26,6 +26,7 @@ typedef struct cx_manifest_component {
     int64_t files, bytes; /* regular files and their content */
     cx_segment *segments; /* in the order of the stream */
     size_t segment_count;
+    int64_t object_count, stored_bytes; /* of the segments or packs that it needs */
 } cx_manifest_component;
 
 typedef struct cx_manifest {
