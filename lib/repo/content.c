@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "repo/segments_read.h"
 #include "seal/sha256.h"
 
 bool cx_content_newest(cx_repo *repo, const cx_stored_backups *stored, bool full_only,
@@ -185,4 +186,10 @@ bool cx_content_segment(cx_repo *repo, const cx_segment *segment,
         return cx_fail(err, CX_CORRUPT, "%s: %zu bytes of content, the manifest says %lld", object,
                        content->size - before, (long long)segment->size);
     return true;
+}
+
+bool cx_content_read(const cx_content_spec *spec, const cx_manifest_component *component,
+                     cx_err *err)
+{
+    return cx_segments_read(spec, component, err);
 }
