@@ -77,7 +77,7 @@ static json_t *read_schedule(const cx_rule_map *backup)
 /* How many are kept beside those that are young enough. */
 static json_t *read_keep(const cx_rule_map *backup)
 {
-    static const char *const known[] = {"last", "daily", "weekly", "monthly", NULL};
+    static const char *const known[] = {"last", "daily", "weekly", "monthly", "yearly", NULL};
     cx_rule_map map =
         cx_rule_enter(backup->rules, cx_rule_at(backup, "keep", false), "backup.keep", known);
     json_t *keep = json_object();

@@ -520,9 +520,10 @@ void cx_rule_put_path(const cx_rule_map *map, const char *key, bool required, js
 
     if (takes_reference && cx_settings_is_reference(text)) {
         CX_AUTO(cx_free) char *path = resolve(map->rules, node, where, text, false);
-        const char *fault = map->rules->tree != NULL ? secret_fault(key, path) : NULL;
+        bool is_secret = strcmp(key, "exclude_file") != 0;
+        const char *fault = is_secret && map->rules->tree != NULL ? secret_fault(key, path) : NULL;
 
-        if (text[0] == 'f')
+        if (text[0] == 'f' && is_secret)
             cx_rule_blame(map->rules, node, where, "move it to secrets/",
                           "every user can read %.64s", text);
         else if (fault != NULL)

@@ -267,7 +267,9 @@ static json_t *read_stream(const cx_rules *rules, const cx_conf_node *node, cons
 
 static json_t *read_backup(const cx_rule_map *service)
 {
-    static const char *const known[] = {"paths", "exclude", "streams", "before", "verify", NULL};
+    static const char *const known[] = {"paths",          "exclude",         "exclude_file",
+                                        "exclude_caches", "one_file_system", "streams",
+                                        "before",         "verify",          NULL};
     cx_rule_map map =
         cx_rule_enter(service->rules, cx_rule_at(service, "backup", false), "backup", known);
     json_t *backup = json_object();
@@ -275,6 +277,9 @@ static json_t *read_backup(const cx_rule_map *service)
     put_texts(&map, "paths", backup);
     check_each(&map, "paths", json_object_get(backup, "paths"), is_absolute, "absolute path");
     put_texts(&map, "exclude", backup);
+    cx_rule_put_path(&map, "exclude_file", false, backup);
+    cx_rule_put_flag(&map, "exclude_caches", false, backup);
+    cx_rule_put_flag(&map, "one_file_system", false, backup);
     put_command(&map, "before", false, backup);
     put_command(&map, "verify", false, backup);
     json_object_set_new(backup, "streams",

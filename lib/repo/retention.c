@@ -4,7 +4,8 @@
 
 bool cx_retention_by_number(const cx_retention_policy *policy)
 {
-    return policy->last > 0 || policy->daily > 0 || policy->weekly > 0 || policy->monthly > 0;
+    return policy->last > 0 || policy->daily > 0 || policy->weekly > 0 || policy->monthly > 0 ||
+           policy->yearly > 0;
 }
 
 const char *cx_retention_word(cx_retention_reason reason)
@@ -18,6 +19,7 @@ const char *cx_retention_word(cx_retention_reason reason)
     case CX_RETENTION_DAILY: return "daily";
     case CX_RETENTION_WEEKLY: return "weekly";
     case CX_RETENTION_MONTHLY: return "monthly";
+    case CX_RETENTION_YEARLY: return "yearly";
     case CX_RETENTION_OLD: return "old";
     }
     return NULL;
@@ -88,6 +90,7 @@ static int64_t period_of(const cx_retention_backup *backup, size_t at, cx_retent
     case CX_RETENTION_DAILY: return backup->day;
     case CX_RETENTION_WEEKLY: return (backup->day + 3) / 7; /* 1970 began on a Thursday */
     case CX_RETENTION_MONTHLY: return backup->month;
+    case CX_RETENTION_YEARLY: return backup->month / 12;
     default: return (int64_t)at;
     }
 }
@@ -122,6 +125,7 @@ static void keep_numbers(const cx_retention_backup *backups, size_t count,
     keep_number(backups, order, count, policy->daily, CX_RETENTION_DAILY, reasons);
     keep_number(backups, order, count, policy->weekly, CX_RETENTION_WEEKLY, reasons);
     keep_number(backups, order, count, policy->monthly, CX_RETENTION_MONTHLY, reasons);
+    keep_number(backups, order, count, policy->yearly, CX_RETENTION_YEARLY, reasons);
     cx_free(&order);
 }
 

@@ -7,7 +7,7 @@
  * the one that arrived last, the one with the newest data (they differ where backups were copied), and
  * the newest one that lacks no file.
  *
- * By number the newest ones are kept, and the newest of each of the last days, weeks and months, by when they were made.
+ * By number the newest ones are kept, and the newest of each of the last days, weeks, months and years, by when they were made.
  *
  * Pure: no clock, no I/O. */
 #pragma once
@@ -26,7 +26,7 @@ typedef struct cx_retention_backup {
 typedef struct cx_retention_policy {
     int64_t keep_full_ms;
     int64_t keep_incremental_ms;
-    int64_t last, daily, weekly, monthly; /* so many, beside those that are young enough */
+    int64_t last, daily, weekly, monthly, yearly; /* so many, beside those that are young enough */
 } cx_retention_policy;
 
 typedef enum cx_retention_reason {
@@ -37,7 +37,8 @@ typedef enum cx_retention_reason {
     CX_RETENTION_LAST,      /* kept: one of so many, */
     CX_RETENTION_DAILY,     /* or the newest of its day, */
     CX_RETENTION_WEEKLY,    /* week, */
-    CX_RETENTION_MONTHLY,   /* or month */
+    CX_RETENTION_MONTHLY,   /* month, */
+    CX_RETENTION_YEARLY,    /* or year */
     CX_RETENTION_OLD,       /* removed */
 } cx_retention_reason;
 

@@ -48,6 +48,21 @@ save_at() {
     assert_equal "$(backup_count)" 3
 }
 
+@test "prune --keep-yearly, and yearly of the policy: the newest of each of the last N years stays" {
+    local ids=() day
+    for day in 2021-06-01 2022-01-01 2022-12-31 2023-01-01; do
+        ids+=("$(save_at "$day 12:00")")
+    done
+    save --type full >.last
+    run -0 prune --keep-yearly 3 --dry-run
+    validate_schema cx-backup-prune
+    assert_json '[.kept[].id] | join(" ")' "${ids[2]} ${ids[3]} $(<.last)"
+    set_policy 'keep: {yearly: 4}'
+    run -0 prune
+    assert_json '[.removed[].id] | join(" ")' "${ids[1]}"
+    assert_json '.kept[0].reason' yearly
+}
+
 @test "prune, run: backups that another key signed stay, are named, and go only by --discard" {
     local old
     echo "backup: {paths: [$PWD/src]}" >etc/services/shop.yaml

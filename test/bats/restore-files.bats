@@ -167,17 +167,19 @@ state() {
 }
 
 @test "--service: excluded files and mounted disks stay in place; other new files are kept with the old ones" {
-    echo "backup: {paths: [$W/src], exclude: [uploads/]}" >etc/services/shop.yaml
-    mkdir src/uploads
+    echo "backup: {paths: [$W/src], exclude: [uploads/], exclude_file: $W/skip, exclude_caches: true}" >etc/services/shop.yaml
+    echo '*.log' >skip
+    mkdir src/uploads src/cache
+    echo 'Signature: 8a477f597d28d172789f06886806bc55' >src/cache/CACHEDIR.TAG
     echo saved >src/a
     cx-backup create --quiet --repo repo --service shop
     mkdir -p src/new/disk
-    echo live | tee src/a src/new/file >src/uploads/photo
+    echo live | tee src/a src/b.log src/cache/c src/new/file >src/uploads/photo
     run -0 with_mounts bash -ec 'mount -t tmpfs none src/new/disk
         echo live >src/new/disk/file
         cx-restore run --quiet --repo repo --service shop >/dev/null
-        grep -r . src | sort'
-    assert_output $'src/a:saved\nsrc/new/disk/file:live\nsrc/uploads/photo:live'
+        grep -r --exclude=CACHEDIR.TAG . src | sort'
+    assert_output $'src/a:saved\nsrc/b.log:live\nsrc/cache/c:live\nsrc/new/disk/file:live\nsrc/uploads/photo:live'
     assert_equal "$(cat src.old-*/a src.old-*/new/file)" $'live\nlive'
 }
 

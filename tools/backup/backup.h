@@ -182,8 +182,8 @@ typedef struct backup_command {
 
 /* What is not the node's own. */
 typedef struct backup_content {
-    cx_list paths;   /* folders and files */
-    cx_list exclude; /* patterns of repo/files/exclude.h */
+    cx_list paths; /* folders and files */
+    cx_exclude exclude;
     cx_create_stream *streams;
     size_t stream_count;
     backup_command *commands; /* of the streams */

@@ -56,13 +56,14 @@ static bool open_place(const cx_run *run, const struct content_options *option,
 
 /* The id is the argument's, or with --latest (or without an argument) the newest one's. */
 static bool read_backup(const struct opened *opened, const char *id, cx_manifest **manifest,
-                        cx_buffer *lines, cx_err *err)
+                        cx_content_index *index, cx_err *err)
 {
     CX_AUTO(cx_free) char *chosen = cx_strdup(id);
 
     return (chosen != NULL || cx_repo_newest_id(opened->repo, &chosen, err)) &&
            cx_repo_manifest(opened->repo, chosen, &opened->key, manifest, NULL, err) &&
-           cx_content_read_index(opened->repo, *manifest, opened->identities, lines, err);
+           (index == NULL ||
+            cx_content_load_index(opened->repo, *manifest, opened->identities, index, err));
 }
 
 /* ---- ls */
@@ -98,12 +99,11 @@ static bool list_content(cx_run *run, const void *parsed, cx_err *err)
     const struct content_options *option = parsed;
     CX_AUTO(close_opened) struct opened opened = {0};
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     struct listing listing = {run, option};
 
     return open_place(run, option, &opened, err) &&
-           read_backup(&opened, run->arg_count > 0 ? run->args[0] : NULL, &manifest, &lines, err) &&
-           cx_index_read(cx_buffer_bytes(&lines), print_line, &listing, err);
+           read_backup(&opened, run->arg_count > 0 ? run->args[0] : NULL, &manifest, NULL, err) &&
+           cx_content_list(opened.repo, manifest, opened.identities, print_line, &listing, err);
 }
 
 /* ---- dump */
@@ -136,7 +136,6 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
     const struct content_options *option = parsed;
     CX_AUTO(close_opened) struct opened opened = {0};
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
     CX_AUTO(cx_content_index_free) cx_content_index index = {0};
     const char *path = run->args[run->arg_count - 1] + strspn(run->args[run->arg_count - 1], "/");
     cx_content_sink sink = {.begin = begin_entry, .data = write_data, .end = end_entry};
@@ -146,8 +145,7 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
     if (run->arg_count == 1 && !option->latest)
         return cx_fail(err, CX_USAGE, "dump: an ID and a PATH, or --latest and a PATH");
     if (!open_place(run, option, &opened, err) ||
-        !read_backup(&opened, run->arg_count > 1 ? run->args[0] : NULL, &manifest, &lines, err) ||
-        !cx_content_parse_index(cx_buffer_bytes(&lines), &index, err))
+        !read_backup(&opened, run->arg_count > 1 ? run->args[0] : NULL, &manifest, &index, err))
         return false;
     spec.repo = opened.repo;
     spec.manifest = manifest;
@@ -221,8 +219,6 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_manifest_free) cx_manifest *from = NULL;
     CX_AUTO(cx_manifest_free) cx_manifest *to = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer from_lines = {0};
-    CX_AUTO(cx_buffer_free) cx_buffer to_lines = {0};
     CX_AUTO(cx_content_index_free) cx_content_index from_index = {0};
     CX_AUTO(cx_content_index_free) cx_content_index to_index = {0};
     json_t *added = json_array();
@@ -231,10 +227,8 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 
     document = json_pack("{s:o, s:o, s:o}", "added", added, "removed", removed, "changed", changed);
     if (!open_place(run, option, &opened, err) ||
-        !read_backup(&opened, run->args[0], &from, &from_lines, err) ||
-        !read_backup(&opened, run->arg_count > 1 ? run->args[1] : NULL, &to, &to_lines, err) ||
-        !cx_content_parse_index(cx_buffer_bytes(&from_lines), &from_index, err) ||
-        !cx_content_parse_index(cx_buffer_bytes(&to_lines), &to_index, err))
+        !read_backup(&opened, run->args[0], &from, &from_index, err) ||
+        !read_backup(&opened, run->arg_count > 1 ? run->args[1] : NULL, &to, &to_index, err))
         return false;
     sort_index(&from_index);
     sort_index(&to_index);

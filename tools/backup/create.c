@@ -12,7 +12,8 @@ struct create_options {
     backup_key_options keys;
     const char *type;
     cx_list components;
-    cx_list paths, exclude;
+    cx_list paths, exclude, exclude_files;
+    bool exclude_caches, one_file_system;
     const char *service;
     const char *cache_dir;
     const char *progress;
@@ -26,6 +27,13 @@ static const cx_option options[] = {
     {"exclude", CX_LIST(struct create_options, exclude), "PATTERN", NULL,
      "with --path: leave out what has this name, like '*.tmp' or cache/, or this path, like "
      "/srv/x/old"},
+    {"exclude-file", CX_LIST(struct create_options, exclude_files), "FILE", NULL,
+     "with --path: such patterns, one a line; # begins a comment line, and !PATTERN keeps what an "
+     "earlier line leaves out"},
+    {"exclude-caches", CX_FLAG(struct create_options, exclude_caches), NULL, NULL,
+     "with --path: leave out what is in directories that have a CACHEDIR.TAG"},
+    {"one-file-system", CX_FLAG(struct create_options, one_file_system), NULL, NULL,
+     "with --path: leave out what is mounted below a path"},
     {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "back up what the description of this service names: its directories, and what its commands "
      "print"},
@@ -84,8 +92,13 @@ static bool check_options(const struct create_options *option, cx_err *err)
 
     if (subjects > 1)
         return cx_fail(err, CX_USAGE, "create: --path, --component or --service, not two of them");
-    if (option->paths.count == 0 && (option->exclude.count > 0 || option->place.name != NULL))
-        return cx_fail(err, CX_USAGE, "create: --exclude and --name need a --path");
+    if (option->paths.count == 0 && (option->exclude.count + option->exclude_files.count > 0 ||
+                                     option->exclude_caches || option->one_file_system))
+        return cx_fail(err, CX_USAGE,
+                       "create: --exclude, --exclude-file, --exclude-caches and --one-file-system "
+                       "need a --path");
+    if (option->paths.count == 0 && option->place.name != NULL)
+        return cx_fail(err, CX_USAGE, "create: --name needs a --path");
     return option->place.name == NULL || cx_check_id("--name", option->place.name, err);
 }
 
@@ -96,8 +109,13 @@ static bool read_content(const cx_run *run, const cx_config *config,
 {
     for (size_t i = 0; i < option->paths.count; i++)
         cx_list_add(&content->paths, option->paths.items[i]);
+    for (size_t i = 0; i < option->exclude_files.count; i++)
+        if (!cx_exclude_add_file(&content->exclude, option->exclude_files.items[i], err))
+            return cx_wrap(err, "--exclude-file");
     for (size_t i = 0; i < option->exclude.count; i++)
-        cx_list_add(&content->exclude, option->exclude.items[i]);
+        cx_exclude_add(&content->exclude, option->exclude.items[i]);
+    content->exclude.caches = option->exclude_caches;
+    content->exclude.mounts = option->one_file_system;
     if (option->service == NULL)
         return true;
     if (!backup_describe(config, service, content, err))

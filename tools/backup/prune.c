@@ -30,6 +30,7 @@ static const cx_option options[] = {
     {"keep-weekly", CX_INT(struct prune_options, keep.weekly), "N", NULL, "the same for N weeks"},
     {"keep-monthly", CX_INT(struct prune_options, keep.monthly), "N", NULL,
      "the same for N months"},
+    {"keep-yearly", CX_INT(struct prune_options, keep.yearly), "N", NULL, "the same for N years"},
     {"grace", CX_DURATION(struct prune_options, grace_ms), "DUR", "24h",
      "remove segments after no backup has used them for this long"},
     {"discard", CX_LIST(struct prune_options, discard), "BACKUP_ID", NULL,
@@ -98,6 +99,7 @@ cx_retention_policy backup_retention(const json_t *backup)
         .daily = cx_json_int_or_zero(keep, "daily"),
         .weekly = cx_json_int_or_zero(keep, "weekly"),
         .monthly = cx_json_int_or_zero(keep, "monthly"),
+        .yearly = cx_json_int_or_zero(keep, "yearly"),
     };
 }
 
@@ -205,7 +207,8 @@ const cx_command backup_prune = {
     .description =
         "The backups of each name are judged on their own. A backup stays when one of the --keep "
         "options keeps it; without any, when the defaults or the policy keep it. Its age counts "
-        "from its arrival, by the storage's clock; days, weeks and months are those in which it "
+        "from its arrival, by the storage's clock; days, weeks, months and years are those in "
+        "which it "
         "was made. The last good full backup is always kept. Stored data is removed when no backup "
         "has used it for "
         "the grace period. If this command is killed, the repository stays intact, and the next "

@@ -79,8 +79,8 @@ bool backup_describe(const cx_config *config, const json_t *service, backup_cont
 
     content->service = service;
     add_texts(json_object_get(backup, "paths"), &content->paths);
-    add_texts(json_object_get(backup, "exclude"), &content->exclude);
-    if (has_streams && !is_primary(config, service, &is_here, err))
+    if (!cx_exclude_describe(&content->exclude, backup, err) ||
+        (has_streams && !is_primary(config, service, &is_here, err)))
         return cx_wrap(err, "service %s", name);
     content->is_elsewhere = has_streams && !is_here;
     return !is_here || add_streams(config, service, content, err) ||
@@ -97,7 +97,7 @@ void backup_content_free(backup_content *content)
     cx_free(&content->commands);
     cx_free(&content->streams);
     cx_list_free(&content->paths);
-    cx_list_free(&content->exclude);
+    cx_exclude_free(&content->exclude);
     *content = (backup_content){0};
 }
 

@@ -209,7 +209,9 @@ static bool check_kind(const restore_job *job, const cx_content_entry *entry, cx
 static bool lay_out_service(restore_job *job, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list paths = {0};
+    cx_err ignored; /* the file of patterns may be among what was lost */
 
+    (void)!cx_exclude_describe(&job->exclude, json_object_get(job->service, "backup"), &ignored);
     list_service_paths(job->service, &paths);
     for (size_t at = 0; at < paths.count; at++) {
         const char *path = paths.items[at];

@@ -11,7 +11,6 @@
 
 #include "base/io.h"
 #include "repo/files/beneath.h"
-#include "repo/files/exclude.h"
 #include "repo/files/snapshot.h"
 #include "restore.h"
 
@@ -219,13 +218,12 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
 /* What no backup has, on purpose, and what belongs to a restore or to the file system. */
 static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
 {
-    const json_t *backup = json_object_get(level->job->service, "backup"), *pattern;
+    const cx_exclude *exclude = &level->job->exclude;
     CX_AUTO(cx_free) char *path = path_of(level, name);
-    size_t at;
 
-    json_array_foreach (json_object_get(backup, "exclude"), at, pattern)
-        if (cx_exclude_matches(json_string_value(pattern), path, S_ISDIR(info->stx_mode)))
-            return true;
+    if (cx_exclude_has(exclude, path, S_ISDIR(info->stx_mode)) ||
+        cx_exclude_is_cache(exclude, level->live))
+        return true;
     return (level->place->is_data && !restore_covers_data(level->job, path)) ||
            (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
            strstr(name, restore_merge_name) != NULL;

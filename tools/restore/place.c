@@ -77,6 +77,7 @@ void restore_job_close(restore_job *job)
     cx_list_free(&job->components);
     cx_list_free(&job->databases);
     cx_list_free(&job->absent);
+    cx_exclude_free(&job->exclude);
     cx_map_close(&job->stand_ins);
     cx_map_close(&job->folders);
     cx_list_free(&job->texts);

@@ -7,6 +7,7 @@
 #include "config/config.h"
 #include "config/policy.h"
 #include "repo/content.h"
+#include "repo/files/exclude.h"
 #include "repo/files/fault.h"
 
 extern const cx_command restore_plan, restore_run, restore_verify, restore_drill;
@@ -128,6 +129,7 @@ typedef struct restore_job {
     const char *target;    /* NULL: where the node has them, or the service */
     bool is_plan;          /* it may have no place yet */
     const json_t *service; /* its description: its folders are restored; NULL: the node's */
+    cx_exclude exclude;    /* by that description */
     cx_list absent;        /* paths of the service that the backup does not have */
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
     bool gives_rights;

@@ -1,8 +1,15 @@
 #include "repo/files/exclude.h"
 
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/io.h"
+
+const char cx_exclude_cache_tag[] = "CACHEDIR.TAG";
 
 /* The last name of a path of so many bytes, and how many bytes come before it. */
 static const char *last_name(const char *path, size_t size, size_t *before)
@@ -63,4 +70,100 @@ bool cx_exclude_matches(const char *pattern, const char *path, bool is_folder)
     if (size > 2 && memcmp(pattern + size - 3, "/**", 3) == 0)
         size--; /* all that is in the folder, not the folder itself */
     return size > 0 && matches(pattern, size, path, strlen(path), is_whole);
+}
+
+bool cx_exclude_has(const cx_exclude *exclude, const char *path, bool is_folder)
+{
+    for (size_t i = exclude->patterns.count; i-- > 0;) {
+        const char *pattern = exclude->patterns.items[i];
+
+        if (cx_exclude_matches(pattern + (pattern[0] == '!'), path, is_folder))
+            return pattern[0] != '!';
+    }
+    return false;
+}
+
+bool cx_exclude_is_cache(const cx_exclude *exclude, int folder)
+{
+    static const char signature[] = "Signature: 8a477f597d28d172789f06886806bc55";
+    char start[sizeof signature - 1];
+    struct stat info;
+
+    if (!exclude->caches || fstatat(folder, cx_exclude_cache_tag, &info, AT_SYMLINK_NOFOLLOW) < 0 ||
+        !S_ISREG(info.st_mode))
+        return false;
+
+    CX_AUTO(cx_fd_close)
+    int fd = openat(folder, cx_exclude_cache_tag,
+                    O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+
+    return fd >= 0 && read(fd, start, sizeof start) == (ssize_t)sizeof start &&
+           memcmp(start, signature, sizeof start) == 0;
+}
+
+void cx_exclude_add(cx_exclude *exclude, const char *pattern)
+{
+    cx_list_take(&exclude->patterns, cx_format("%s%s", pattern[0] == '!' ? "\\" : "", pattern));
+}
+
+static bool add_line(cx_exclude *exclude, const char *from, const char *end, cx_err *err)
+{
+    if (memchr(from, '\0', (size_t)(end - from)) != NULL)
+        return cx_fail(err, CX_INVALID, "it has a NUL byte") ||
+               cx_hint(err, "save the file as UTF-8 text");
+    while (from < end && strchr(" \t\r", *from) != NULL)
+        from++;
+    while (from < end && strchr(" \t\r", end[-1]) != NULL)
+        end--;
+    if (from == end || *from == '#')
+        return true;
+    if (end - from > PATH_MAX)
+        return cx_fail(err, CX_INVALID, "the pattern has more than %d bytes", PATH_MAX);
+    if (end - from == 1 && *from == '!')
+        return cx_fail(err, CX_INVALID, "no pattern follows the !");
+    cx_list_take(&exclude->patterns, cx_strndup(from, (size_t)(end - from)));
+    return true;
+}
+
+bool cx_exclude_add_file(cx_exclude *exclude, const char *path, cx_err *err)
+{
+    static const char bom[] = "\xef\xbb\xbf";
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *at, *end;
+
+    if (!cx_read_file(path, CX_EXCLUDE_FILE_MAX, &text, err))
+        return false;
+    cx_buffer_add_text(&text, "\n");
+    at = (const char *)text.data;
+    end = at + text.size;
+    if (strncmp(at, bom, strlen(bom)) == 0)
+        at += strlen(bom);
+    for (size_t line = 1; at < end; line++) {
+        const char *line_end = memchr(at, '\n', (size_t)(end - at));
+
+        if (!add_line(exclude, at, line_end, err))
+            return cx_wrap(err, "%s:%zu", path, line);
+        at = line_end + 1;
+    }
+    return true;
+}
+
+bool cx_exclude_describe(cx_exclude *exclude, const json_t *backup, cx_err *err)
+{
+    const char *file = json_string_value(json_object_get(backup, "exclude_file"));
+    bool is_read = file == NULL || cx_exclude_add_file(exclude, file, err);
+    const json_t *pattern;
+    size_t at;
+
+    json_array_foreach (json_object_get(backup, "exclude"), at, pattern)
+        cx_exclude_add(exclude, json_string_value(pattern));
+    exclude->caches = json_is_true(json_object_get(backup, "exclude_caches"));
+    exclude->mounts = json_is_true(json_object_get(backup, "one_file_system"));
+    return is_read || cx_wrap(err, "backup.exclude_file");
+}
+
+void cx_exclude_free(cx_exclude *exclude)
+{
+    cx_list_free(&exclude->patterns);
+    *exclude = (cx_exclude){0};
 }

@@ -13,7 +13,6 @@
 
 #include "base/io.h"
 #include "repo/files/beneath.h"
-#include "repo/files/exclude.h"
 #include "repo/files/snapshot.h"
 
 static void close_directory(DIR **owner)
@@ -257,12 +256,11 @@ static bool is_no_part(const cx_walk *walk, struct place place, const char *path
                        const struct stat *info)
 {
     const cx_walk_root *roots = place.root - place.number;
-    const cx_list *exclude = place.root->exclude;
+    const cx_exclude *exclude = place.root->exclude;
     bool is_folder = S_ISDIR(info->st_mode);
 
-    for (size_t i = 0; exclude != NULL && i < exclude->count; i++)
-        if (cx_exclude_matches(exclude->items[i], path, is_folder))
-            return true;
+    if (exclude != NULL && cx_exclude_has(exclude, path, is_folder))
+        return true;
     for (size_t i = 0; is_folder && i < walk->closed_count; i++)
         if (walk->closed[i].device == info->st_dev && walk->closed[i].inode == info->st_ino)
             return true;
@@ -332,7 +330,8 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
         cx_free(&entry.target);
         return false;
     }
-    if (entry.kind != CX_TAR_FOLDER)
+    if (entry.kind != CX_TAR_FOLDER ||
+        (info.st_dev != place.device && place.root->exclude != NULL && place.root->exclude->mounts))
         return true;
 
     CX_AUTO(cx_fd_close)
@@ -359,8 +358,10 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
         cx_fail(err, CX_TOO_LARGE, "directories are nested more than %d deep", CX_WALK_DEPTH_MAX);
         return leave_out(walk, place, name, err);
     }
-    if (!read_names(fd, name[0] == '\0' ? "." : name, except, &names, err) &&
-        !leave_out(walk, place, name, err))
+    if (place.root->exclude != NULL && cx_exclude_is_cache(place.root->exclude, fd))
+        cx_list_add(&names, cx_exclude_cache_tag);
+    else if (!read_names(fd, name[0] == '\0' ? "." : name, except, &names, err) &&
+             !leave_out(walk, place, name, err))
         return false;
     cx_buffer_addf(&path, "%s%s", name, name[0] == '\0' ? "" : "/");
     folder_size = path.size;

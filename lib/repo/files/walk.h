@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/map.h"
+#include "repo/files/exclude.h"
 #include "repo/files/fault.h"
 #include "repo/files/tar.h"
 
@@ -52,7 +53,7 @@ typedef struct cx_walk_root {
     const char *name; /* its path in the stream; "" for a folder whose content is at the top */
     const char *const *except; /* names directly below it that are left out, NULL-terminated; a
                                   trailing * stands for anything; NULL: none */
-    const cx_list *exclude;    /* patterns of repo/files/exclude.h; NULL: none */
+    const cx_exclude *exclude; /* NULL: nothing */
     bool optional;             /* it need not be there */
     bool may_be_closed;        /* when it can't be read, a backup names it as missing and goes on */
     bool raw; /* a database's -wal, -shm and -journal are files like any other: for a

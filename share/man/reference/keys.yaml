@@ -95,6 +95,7 @@ backup:
     keep.daily: For how many days the newest backup of each day is kept.
     keep.weekly: For how many weeks the newest backup of each week is kept.
     keep.monthly: For how many months the newest backup of each month is kept.
+    keep.yearly: For how many years the newest backup of each year is kept.
     destinations: The repositories that get each backup.
     destinations[].type: A directory, or a bucket of S3 or of a compatible server.
     destinations[].path: The repository's directory.
@@ -181,6 +182,9 @@ service:
     backup: What a backup of the service contains.
     backup.paths: {type: absolute path or list, is: The directories and files that are saved.}
     backup.exclude: {type: text or list, is: Patterns of files that are left out.}
+    backup.exclude_file: {type: absolute path or files/NAME, is: "A file with such patterns, one a line."}
+    backup.exclude_caches: Leaves out what is in directories that have a `CACHEDIR.TAG`.
+    backup.one_file_system: Leaves out what is mounted below a path.
     backup.before: {type: command, is: "Runs before the files are read; if it fails, they are still saved and the backup counts as failed."}
     backup.verify: {type: command, is: "Checks a restored copy in a drill, in the directory `$CX_RESTORED`; if it fails, the drill fails."}
     backup.streams: Output of commands that is saved, by file name; only on the primary.
