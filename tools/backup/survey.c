@@ -329,21 +329,42 @@ static bool read_signed_manifest(const struct host *host, cx_repo *repo,
     return false;
 }
 
+static bool is_same_entry(const cx_content_entry *entry, void *wanted)
+{
+    return entry == wanted;
+}
+
+/* Lists the backup, and reads its smallest file: 0.1.0 could encrypt the list and the content for different recipients. */
 static bool try_to_open(const struct survey *survey, cx_repo *repo, const cx_manifest *manifest,
                         cx_err *err)
 {
     const cx_age_identities *identities = survey->spec->identities;
-    CX_AUTO(cx_buffer_free) cx_buffer index = {0}, content = {0};
+    CX_AUTO(cx_content_index_free) cx_content_index index = {0};
+    cx_content_entry *smallest = NULL;
 
     if (manifest->recipients.count > 0 && !backup_identity_fits(identities, &manifest->recipients))
         return cx_fail(err, CX_PERMISSION, "it is not encrypted for this kit");
-    if (!cx_content_read_index(repo, manifest, identities, &index, err))
+    if (!cx_content_load_index(repo, manifest, identities, &index, err))
         return false;
-    for (size_t i = 0; i < manifest->component_count; i++)
-        if (manifest->components[i].segment_count > 0)
-            return cx_content_segment(repo, manifest->components[i].segments, identities, &content,
-                                      err);
-    return true;
+    if (index.gap_count > 0) {
+        *err = index.gaps[0].reason;
+        return false;
+    }
+    for (size_t i = 0; i < index.count; i++)
+        if (index.entries[i].kind == CX_TAR_FILE && index.entries[i].size > 0 &&
+            (smallest == NULL || index.entries[i].size < smallest->size))
+            smallest = &index.entries[i];
+
+    const cx_manifest_component *component =
+        smallest != NULL ? cx_manifest_find(manifest, smallest->component) : NULL;
+
+    return component == NULL || cx_content_read(&(cx_content_spec){.repo = repo,
+                                                                   .manifest = manifest,
+                                                                   .index = &index,
+                                                                   .identities = identities,
+                                                                   .filter = is_same_entry,
+                                                                   .filter_arg = smallest},
+                                                component, err);
 }
 
 static bool save_key(const struct survey *survey, const cx_minisign_public *key, json_t *keys,
