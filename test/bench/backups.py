@@ -1,7 +1,9 @@
 """What the benchmarks of backups share: cx and restic behind the same calls, data, and what a command costs."""
 import collections
+import functools
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -33,8 +35,36 @@ def measure(environment, *command):
     return Cost(seconds, processor_seconds, peak_bytes / MEGABYTE)
 
 
-def size_on_disk(folder):
-    return sum(file.lstat().st_blocks * 512 for file in folder.rglob("*")) / MEGABYTE
+def stored_megabytes(folder):
+    """As a bucket counts them."""
+    return sum(file.stat().st_size for file in folder.rglob("*") if file.is_file()) / MEGABYTE
+
+
+def read_megabytes(side, *command):
+    """Runs the command; returns what it has read of the repository's files and directories."""
+    traces = side.scratch / "traces"
+    traces.mkdir()
+    measure(side.environment, "strace", "-ff", "-y", "-s0", "-o", traces / "thread", "--seccomp-bpf",
+            "-e", "trace=read,readv,pread64,preadv,getdents64", *command)
+    call = re.compile(rf"^\w+\(\d+<{re.escape(str(side.repo))}[/>].* = (\d+)$", re.MULTILINE)
+    total = sum(int(count) for trace in traces.iterdir() for count in call.findall(trace.read_text()))
+    shutil.rmtree(traces)
+    return total / MEGABYTE
+
+
+@functools.cache
+def find_restic():
+    """Returns the version and the path of the newest restic. Debian's is old, so conda-forge's is among them."""
+    own = ROOT / "build/restic"
+    if shutil.which("micromamba") and not (own / "bin/restic").exists():
+        shutil.rmtree(own, ignore_errors=True)
+        subprocess.run(["micromamba", "create", "-y", "-q", "-p", own, "-c", "conda-forge", "--no-deps", "restic"],
+                       stdout=sys.stderr, check=False)
+    paths = {shutil.which("restic", path=folder) for folder in [*os.get_exec_path(), own / "bin"]} - {None}
+    if not paths:
+        sys.exit("restic is not installed: scripts/setup")
+    found = [(subprocess.check_output([path, "version"], text=True).split()[1], path) for path in paths]
+    return max(found, key=lambda each: [int(number) for number in re.findall(r"\d+", each[0])])
 
 
 class Words:
@@ -60,25 +90,29 @@ def make_many_files(data, count, words):
 
 
 class Ours:
-    """Backs up scratch/data, and restores into scratch/restored."""
+    """Backs up scratch/data, and restores into scratch/restored. That is a node's data, or else any directory."""
 
-    def __init__(self, scratch):
+    def __init__(self, scratch, is_node=True):
         self.scratch, self.repo, self.data = scratch, scratch / "ours", scratch / "data"
+        self.data_dir = self.data if is_node else scratch / "node"
+        self.data_dir.mkdir(exist_ok=True)
+        self.what = ["--component", "agent_state", "--component", "message_queues"] if is_node else ["--path", self.data]
+        self.keys = ["--recipients-file", scratch / "keys/recipients.txt", "--sign-key", scratch / "keys/sign.key"]
+        self.is_node = is_node
         config = scratch / "config.yaml"
-        config.write_text(f"cluster: bench\nnode_id: node-1\ndata_dir: {self.data}\n"
+        config.write_text(f"cluster: bench\nnode_id: node-1\ndata_dir: {self.data_dir}\n"
                           f"cert_dir: {scratch}/certs\nrun_dir: {scratch}/run\nlog_dir: {scratch}/log\n")
-        self.environment = dict(os.environ, CX_CONFIG=str(config), PATH=f"{BUILD}:{os.environ['PATH']}")
+        self.environment = dict(os.environ, CX_CONFIG=str(config), PATH=f"{BUILD}:{os.environ['PATH']}",
+                                XDG_CACHE_HOME=str(self.data_dir / ".cx-backup"))
         measure(self.environment, "cx-backup", "keygen", "--output", scratch / "keys")
 
     def clear(self):
         shutil.rmtree(self.repo, ignore_errors=True)
-        shutil.rmtree(self.data / ".cx-backup", ignore_errors=True)
+        shutil.rmtree(self.data_dir / ".cx-backup", ignore_errors=True)
 
     def create(self, kind):
-        return measure(self.environment, "cx-backup", "create", "--type", kind, "--repo", self.repo,
-                       "--component", "agent_state", "--component", "message_queues",
-                       "--recipients-file", self.scratch / "keys/recipients.txt",
-                       "--sign-key", self.scratch / "keys/sign.key")
+        return measure(self.environment, "cx-backup", "create", "--type", kind, "--repo", self.repo, *self.what,
+                       *self.keys)
 
     def first(self):
         return self.create("full")
@@ -87,9 +121,11 @@ class Ours:
         return self.create("incremental")
 
     changed = unchanged
+    daily = first
 
-    def restore(self):
+    def restore(self, path=None):
         return measure(self.environment, "cx-restore", "run", "--latest", "--repo", self.repo,
+                       *([] if self.is_node else ["--path", path or self.data]),
                        "--identity", self.scratch / "keys/identity.txt",
                        "--trusted-key", self.scratch / "keys/sign.pub", "--target", self.scratch / "restored")
 
@@ -99,15 +135,12 @@ class Restic:
 
     def __init__(self, scratch):
         self.scratch, self.repo, self.data = scratch, scratch / "restic", scratch / "data"
+        self.program = find_restic()[1]
+        self.backup_command = [self.program, "backup", "--quiet", "--exclude", ".cx-backup", self.data]
         self.environment = dict(os.environ, RESTIC_REPOSITORY=str(self.repo), RESTIC_PASSWORD="bench",
                                 RESTIC_CACHE_DIR=str(scratch / "restic-cache"))
-        measure(self.environment, "restic", "init", "--repository-version", "2")
+        measure(self.environment, self.program, "init", "--repository-version", "2")
         shutil.copytree(self.repo, scratch / "restic-empty")
-
-    @staticmethod
-    def version():
-        said = subprocess.run(["restic", "version"], check=True, capture_output=True, text=True).stdout
-        return " ".join(said.split()[:2])
 
     def clear(self):
         shutil.rmtree(self.repo)
@@ -115,10 +148,10 @@ class Restic:
         shutil.copytree(self.scratch / "restic-empty", self.repo)
 
     def first(self):
-        return measure(self.environment, "restic", "backup", "--quiet", "--exclude", ".cx-backup", self.data)
+        return measure(self.environment, *self.backup_command)
 
-    unchanged = changed = first
+    unchanged = changed = daily = first
 
     def restore(self):
-        return measure(self.environment, "restic", "restore", "latest", "--quiet", "--target",
+        return measure(self.environment, self.program, "restore", "latest", "--quiet", "--target",
                        self.scratch / "restored")
