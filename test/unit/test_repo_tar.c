@@ -328,7 +328,7 @@ static bool extract(cx_extract *to, cx_tar_entry entry, const char *content, cx_
 {
     return cx_extract_begin(to, &entry, err) &&
            (content == NULL || cx_extract_data(to, cx_bytes_of(content), err)) &&
-           cx_extract_end(to, err);
+           cx_extract_end(to, err) && cx_extract_wait(to, err);
 }
 
 static void nothing_is_written_through_a_link(void **state)
@@ -451,6 +451,56 @@ static void what_is_there_is_not_overwritten(void **state)
     assert_false(extract(to, (cx_tar_entry){.path = "a/b", .mode = 0644}, "below", &err));
 }
 
+static bool add_small(cx_extract *to, int number, cx_err *err)
+{
+    static const mode_t modes[] = {0644, 0644, 0644, 0666, 0666, 0400};
+    CX_AUTO(cx_free) char *path = cx_format("%d/%d", number / 100, number);
+    const cx_tar_entry entry = {.path = path,
+                                .mode = modes[number % 6],
+                                .uid = (int64_t)(number % 7 == 0),
+                                .size = (int64_t)strlen(path),
+                                .mtime_seconds = number};
+
+    return cx_extract_begin(to, &entry, err) && cx_extract_data(to, cx_bytes_of(path), err) &&
+           cx_extract_end(to, err);
+}
+
+static void threads_make_each_file_as_its_entry_says_and_only_once(void **state)
+{
+    enum { COUNT = 1500 };
+    CX_AUTO(remove_folder) char *folder = make_folder();
+    CX_AUTO(cx_extract_close) cx_extract *to = NULL;
+    const mode_t before = umask(022);
+    bool done = true;
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_extract_open(folder, &to, &err));
+    cx_extract_trust(to);
+    for (int i = 0; i < COUNT; i++)
+        assert_true(add_small(to, i, &err));
+    assert_true(
+        extract(to, (cx_tar_entry){.kind = CX_TAR_HARD_LINK, .path = "second", .target = "14/1499"},
+                NULL, &err));
+    for (int i = 0; i < COUNT; i++) {
+        CX_AUTO(cx_free) char *path = cx_format("%s/%d/%d", folder, i / 100, i);
+        CX_AUTO(cx_buffer_free) cx_buffer content = {0};
+        struct stat info;
+
+        assert_int_equal(stat(path, &info), 0);
+        assert_int_equal(info.st_mode & 07777, i % 6 < 3 ? 0644 : i % 6 < 5 ? 0666 : 0400);
+        assert_int_equal(info.st_uid, geteuid() == 0 ? i % 7 == 0 : geteuid());
+        assert_int_equal(info.st_mtime, i);
+        assert_true(cx_read_file(path, 100, &content, &err));
+        assert_string_equal((const char *)content.data, path + strlen(folder) + 1);
+    }
+    for (int i = COUNT - 1; i < 2 * COUNT && done; i++)
+        done = add_small(to, i, &err);
+    assert_false(done && cx_extract_finish(to, &err));
+    assert_non_null(strstr(err.message, "14/1499 is listed twice"));
+    umask(before);
+}
+
 static void modes_and_times_are_those_of_the_entries(void **state)
 {
     CX_AUTO(remove_folder) char *folder = make_folder();
@@ -521,6 +571,7 @@ int main(void)
         cmocka_unit_test(a_device_comes_from_a_trusted_backup_only),
         cmocka_unit_test(zeros_of_a_file_with_holes_take_no_room),
         cmocka_unit_test(what_is_there_is_not_overwritten),
+        openat2_test(threads_make_each_file_as_its_entry_says_and_only_once),
         openat2_test(modes_and_times_are_those_of_the_entries),
     };
 

@@ -239,9 +239,9 @@ static int compare_attributes(const void *a, const void *b)
 }
 
 /* Most files have no attributes, and one cheap call tells so. */
-static bool has_none(int fd)
+bool cx_attributes_exist(int fd)
 {
-    return flistxattr(fd, NULL, 0) == 0;
+    return flistxattr(fd, NULL, 0) != 0;
 }
 
 static void read_attributes(int fd, cx_attributes *attributes)
@@ -275,7 +275,7 @@ static void read_attributes(int fd, cx_attributes *attributes)
 void cx_attributes_read(int fd, cx_attributes *attributes)
 {
     *attributes = (cx_attributes){0};
-    if (!has_none(fd))
+    if (cx_attributes_exist(fd))
         read_attributes(fd, attributes);
 }
 
@@ -348,7 +348,7 @@ size_t cx_attributes_apply(const cx_attributes *attributes, int fd)
     CX_AUTO(cx_free) char *path = NULL;
     size_t failed = 0;
 
-    if (attributes->count == 0 && has_none(fd))
+    if (attributes->count == 0 && !cx_attributes_exist(fd))
         return 0;
     path = cx_beneath_path(fd, NULL);
     for (size_t i = 0; i < CX_COUNT(lists); i++)

@@ -26,6 +26,8 @@ typedef struct cx_attributes {
 
 /* Of an open file or folder (O_PATH will do); a link has none. What can't be read counts as left out. */
 void cx_attributes_read(int fd, cx_attributes *attributes);
+/* False only when an open file surely has none. */
+bool cx_attributes_exist(int fd);
 void cx_attributes_add(cx_attributes *attributes, const char *key, cx_bytes value);
 /* Copies the attributes that give no rights which only root may grant: no capabilities of programs, and `trusted`
  * attributes only when the file will belong to root. CX_RIGHTS_ALL: copies all of them. Returns how many are left out. */

@@ -10,12 +10,18 @@
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/map.h"
 #include "repo/files/beneath.h"
 #include "repo/files/walk.h"
+#include "repo/flow.h"
 
 enum {
     HOLE_SIZE = 4096, /* what a file system takes for a few bytes */
     WRITE_OUT_BYTES = 4 * 1024 * 1024,
+    SMALL_MAX = 256 * 1024, /* bytes of a file that is left to a thread */
+    NEW_FILE_FLAGS = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
+    BATCH_ENTRIES = 256,
+    BATCH_BYTES = 1024 * 1024,
 };
 
 struct folder { /* whose attributes come last: writing into it would change them */
@@ -27,10 +33,24 @@ struct folder { /* whose attributes come last: writing into it would change them
     cx_attributes attributes;
 };
 
-struct known_name { /* the user or group that was looked up last: each look-up reads a file */
-    char *name;
-    bool exists;
-    uint32_t id;
+struct parent { /* the folder of a thread's last entry */
+    int fd;
+    char *path;
+    /* A new file in it with this mode has got that mode, that owner and no ACL by itself. */
+    bool is_known;
+    mode_t mode;
+    uid_t uid;
+    gid_t gid;
+};
+
+struct batch { /* small files and links without extended attributes, for one thread */
+    struct small {
+        struct folder attributes;
+        char *target; /* of a link */
+        size_t start; /* of its content, which ends where the next begins */
+    } entries[BATCH_ENTRIES];
+    size_t count;
+    cx_buffer content;
 };
 
 struct cx_extract {
@@ -44,9 +64,11 @@ struct cx_extract {
     gid_t gid;
     struct folder *folders;
     size_t folder_count, folder_capacity;
-    int parent; /* of the last entry, */
-    char *parent_path;
-    int file; /* the entry under way, when it is a file */
+    struct parent parent;
+    cx_flow *flow;       /* NULL: no thread is at work */
+    struct batch *batch; /* that is being filled */
+    bool is_small;       /* the entry under way is the last of the batch */
+    int file;            /* the entry under way, when it is another file */
     bool is_sparse;
     int64_t written;        /* bytes of that file, holes included */
     size_t unstarted_bytes; /* written since the last sync_file_range */
@@ -54,8 +76,38 @@ struct cx_extract {
     struct folder attributes; /* of the entry under way; its path is not used */
     size_t lost;              /* extended attributes */
     cx_faults withheld;
-    struct known_name user, group;
+    cx_map *users, *groups; /* int64_t by name, -1: unknown here. Each look-up reads a file */
 };
+
+static void close_parent(struct parent *parent)
+{
+    cx_fd_close(&parent->fd);
+    cx_free(&parent->path);
+    parent->is_known = false;
+}
+
+static void drop_batch(void *job)
+{
+    struct batch *batch = job;
+
+    if (batch == NULL)
+        return;
+    for (size_t i = 0; i < batch->count; i++) {
+        cx_free(&batch->entries[i].attributes.path);
+        cx_free(&batch->entries[i].target);
+    }
+    cx_buffer_free(&batch->content);
+    cx_free(&batch);
+}
+
+static void free_ids(cx_map **ids)
+{
+    void *id;
+
+    for (size_t at = 0; cx_map_next(*ids, &at, NULL, &id);)
+        cx_free(&id);
+    cx_map_close(ids);
+}
 
 bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err)
 {
@@ -65,8 +117,13 @@ bool cx_extract_open(const char *folder, cx_extract **extract, cx_err *err)
     if (fd < 0)
         return cx_fail_errno(err, "open directory %s", folder);
     new_extract = cx_alloc(1, sizeof *new_extract);
-    *new_extract = (cx_extract){
-        .top = fd, .name = cx_strdup(folder), .is_root = geteuid() == 0, .parent = -1, .file = -1};
+    *new_extract = (cx_extract){.top = fd,
+                                .name = cx_strdup(folder),
+                                .is_root = geteuid() == 0,
+                                .parent.fd = -1,
+                                .file = -1,
+                                .users = cx_map_open(),
+                                .groups = cx_map_open()};
     *extract = new_extract;
     return true;
 }
@@ -77,6 +134,8 @@ void cx_extract_close(cx_extract **owner)
 
     if (extract == NULL)
         return;
+    cx_flow_close(&extract->flow);
+    drop_batch(extract->batch);
     for (size_t i = 0; i < extract->folder_count; i++) {
         cx_free(&extract->folders[i].path);
         cx_attributes_free(&extract->folders[i].attributes);
@@ -85,13 +144,12 @@ void cx_extract_close(cx_extract **owner)
     cx_faults_free(&extract->withheld);
     cx_free(&extract->folders);
     cx_fd_close(&extract->top);
-    cx_fd_close(&extract->parent);
+    close_parent(&extract->parent);
     cx_fd_close(&extract->file);
-    cx_free(&extract->parent_path);
     cx_free(&extract->path);
     cx_free(&extract->name);
-    cx_free(&extract->user.name);
-    cx_free(&extract->group.name);
+    free_ids(&extract->users);
+    free_ids(&extract->groups);
     cx_free(&extract);
 }
 
@@ -130,7 +188,7 @@ static bool fail_entry(const cx_extract *extract, const char *path, cx_err *err)
 }
 
 /* Each part of the way that is missing is made: a single file can be restored without its folders. */
-static bool make_parents(cx_extract *extract, const char *parent, cx_err *err)
+static bool make_parents(const cx_extract *extract, const char *parent, int *made, cx_err *err)
 {
     CX_AUTO(cx_free) char *part = cx_strdup(parent);
     CX_AUTO(cx_fd_close) int fd = dup(extract->top);
@@ -152,58 +210,56 @@ static bool make_parents(cx_extract *extract, const char *parent, cx_err *err)
     }
     if (fd < 0)
         return fail_entry(extract, parent, err);
-    cx_fd_close(&extract->parent);
-    extract->parent = fd;
+    *made = fd;
     fd = -1;
     return true;
 }
 
 /* Opens the folder of the path; most entries are in the same one as the last. */
-static bool open_parent(cx_extract *extract, const char *path, const char **name, cx_err *err)
+static bool open_parent(const cx_extract *extract, struct parent *parent, const char *path,
+                        const char **name, cx_err *err)
 {
     const char *slash = strrchr(path, '/');
-    CX_AUTO(cx_free)
-    char *parent = slash == NULL ? cx_strdup("") : cx_strndup(path, (size_t)(slash - path));
+    const size_t size = slash == NULL ? 0 : (size_t)(slash - path);
+    CX_AUTO(cx_free) char *folder = NULL;
 
     *name = slash == NULL ? path : slash + 1;
-    if (extract->parent_path != NULL && strcmp(extract->parent_path, parent) == 0)
+    if (parent->path != NULL && strncmp(parent->path, path, size) == 0 &&
+        parent->path[size] == '\0')
         return true;
-    cx_free(&extract->parent_path);
-    cx_fd_close(&extract->parent);
-    extract->parent = parent[0] == '\0'
-                          ? dup(extract->top)
-                          : cx_open_beneath(extract->top, parent, O_RDONLY | O_DIRECTORY, 0);
-    if (extract->parent < 0 && errno == ENOENT && !make_parents(extract, parent, err))
+    close_parent(parent);
+    folder = cx_strndup(path, size);
+    parent->fd = cx_open_beneath(extract->top, size == 0 ? "." : folder, O_PATH | O_DIRECTORY, 0);
+    if (parent->fd < 0 && errno == ENOENT && !make_parents(extract, folder, &parent->fd, err))
         return false;
-    if (extract->parent < 0)
+    if (parent->fd < 0)
         return fail_entry(extract, path, err);
-    extract->parent_path = CX_TAKE(parent);
+    parent->path = CX_TAKE(folder);
     return true;
 }
 
 /* ---- attributes */
 
 /* The number that the name has on this host; without such a name the number of the backup. */
-static uint32_t find_id(struct known_name *known, const char *name, bool is_group, int64_t id)
+static uint32_t find_id(cx_map *known, const char *name, bool is_group, int64_t id)
 {
-    if (name == NULL)
-        return (uint32_t)id;
-    if (known->name == NULL || strcmp(known->name, name) != 0) {
+    int64_t *here = name != NULL ? cx_map_get(known, name) : NULL;
+
+    if (name != NULL && here == NULL) {
         const struct passwd *user = is_group ? NULL : getpwnam(name);
         const struct group *group = is_group ? getgrnam(name) : NULL;
 
-        cx_free(&known->name);
-        known->name = cx_strdup(name);
-        known->exists = user != NULL || group != NULL;
-        known->id = user != NULL ? user->pw_uid : group != NULL ? group->gr_gid : 0;
+        here = cx_alloc(1, sizeof *here);
+        *here = user != NULL ? user->pw_uid : group != NULL ? group->gr_gid : INT64_C(-1);
+        cx_map_put(known, name, here);
     }
-    return known->exists ? known->id : (uint32_t)id;
+    return (uint32_t)(here != NULL && *here >= 0 ? *here : id);
 }
 
 static void find_owner(cx_extract *extract, const cx_tar_entry *entry, struct folder *attributes)
 {
-    attributes->uid = find_id(&extract->user, entry->user, false, entry->uid);
-    attributes->gid = find_id(&extract->group, entry->group, true, entry->gid);
+    attributes->uid = find_id(extract->users, entry->user, false, entry->uid);
+    attributes->gid = find_id(extract->groups, entry->group, true, entry->gid);
     /* chown(2) takes this number as "no change", which would leave the entry to root. So it
      * counts as root. */
     if (attributes->uid == (uid_t)-1)
@@ -275,14 +331,15 @@ static struct folder attributes_of(cx_extract *extract, const cx_tar_entry *entr
     return attributes;
 }
 
-static bool set_attributes(cx_extract *extract, int fd, const struct folder *attributes)
+static bool set_attributes(const cx_extract *extract, int fd, const struct folder *attributes,
+                           size_t *lost)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, attributes->mtime};
 
     if ((extract->is_root && fchown(fd, attributes->uid, attributes->gid) < 0) ||
         fchmod(fd, attributes->mode) < 0)
         return false;
-    extract->lost += cx_attributes_apply(&attributes->attributes, fd);
+    *lost += cx_attributes_apply(&attributes->attributes, fd);
     return futimens(fd, times) == 0;
 }
 
@@ -296,15 +353,126 @@ const cx_faults *cx_extract_withheld(const cx_extract *extract)
     return &extract->withheld;
 }
 
+/* ---- small entries, in threads */
+
+static bool make_link(const cx_extract *extract, int parent, const char *name,
+                      const struct small *link)
+{
+    const struct folder *attributes = &link->attributes;
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, attributes->mtime};
+
+    return symlinkat(link->target, parent, name) == 0 &&
+           (!extract->is_root ||
+            fchownat(parent, name, attributes->uid, attributes->gid, AT_SYMLINK_NOFOLLOW) == 0) &&
+           utimensat(parent, name, times, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+/* Most files come into being with the owner and mode that they need. That depends on the umask, the folder and the file
+ * system, so the first file of a kind in a folder is asked. */
+static bool is_born_right(const cx_extract *extract, struct parent *parent, int fd,
+                          const struct folder *attributes)
+{
+    struct stat info;
+
+    if ((!parent->is_known || parent->mode != attributes->mode) && fstat(fd, &info) == 0 &&
+        (info.st_mode & 07777) == attributes->mode && !cx_attributes_exist(fd))
+        *parent = (struct parent){parent->fd,       parent->path, true,
+                                  attributes->mode, info.st_uid,  info.st_gid};
+    return parent->is_known && parent->mode == attributes->mode &&
+           (!extract->is_root ||
+            (parent->uid == attributes->uid && parent->gid == attributes->gid));
+}
+
+static bool make_file(const cx_extract *extract, struct parent *parent, const char *name,
+                      const struct folder *attributes, cx_bytes content, cx_err *err)
+{
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, attributes->mtime};
+    CX_AUTO(cx_fd_close) int fd = openat(parent->fd, name, NEW_FILE_FLAGS, attributes->mode & 0777);
+    size_t none = 0;
+
+    if (fd < 0)
+        return fail_entry(extract, attributes->path, err);
+    return cx_write_all(fd, content, attributes->path, err) &&
+           ((is_born_right(extract, parent, fd, attributes)
+                 ? futimens(fd, times) == 0
+                 : set_attributes(extract, fd, attributes, &none)) ||
+            fail_entry(extract, attributes->path, err));
+}
+
+/* Uses only what never changes in the extract. */
+static bool make_batch(void *job, void *arg, cx_err *err)
+{
+    const struct batch *batch = job;
+    const cx_extract *extract = arg;
+    CX_AUTO(close_parent) struct parent parent = {.fd = -1};
+    bool done = true;
+
+    for (size_t i = 0; i < batch->count && done; i++) {
+        const struct small *entry = &batch->entries[i];
+        const size_t end = i + 1 < batch->count ? entry[1].start : batch->content.size;
+        const char *path = entry->attributes.path, *name;
+
+        done = open_parent(extract, &parent, path, &name, err) &&
+               (entry->target != NULL
+                    ? make_link(extract, parent.fd, name, entry) || fail_entry(extract, path, err)
+                    : make_file(extract, &parent, name, &entry->attributes,
+                                (cx_bytes){batch->content.data + entry->start, end - entry->start},
+                                err));
+    }
+    drop_batch(job);
+    return done;
+}
+
+static bool send_batch(cx_extract *extract, cx_err *err)
+{
+    const cx_flow_spec spec = {.threads = cx_flow_processors(),
+                               .jobs_max = cx_flow_processors() + 2,
+                               .work = make_batch,
+                               .drop = drop_batch,
+                               .arg = extract};
+
+    return (extract->flow != NULL || cx_flow_open(&spec, &extract->flow, err)) &&
+           cx_flow_put(extract->flow, CX_TAKE(extract->batch), err);
+}
+
+static bool begin_small(cx_extract *extract, const cx_tar_entry *entry, cx_err *err)
+{
+    struct batch *batch = extract->batch;
+
+    if (batch != NULL &&
+        (batch->count == BATCH_ENTRIES ||
+         batch->content.size + (size_t)entry->size > BATCH_BYTES) &&
+        !send_batch(extract, err))
+        return false;
+    if (extract->batch == NULL) {
+        batch = extract->batch = cx_alloc(1, sizeof *batch);
+        cx_buffer_reserve_raw(&batch->content, BATCH_BYTES);
+    }
+    batch->entries[batch->count] = (struct small){
+        extract->attributes, entry->kind == CX_TAR_LINK ? cx_strdup(entry->target) : NULL,
+        batch->content.size};
+    batch->entries[batch->count].attributes.attributes = (cx_attributes){0};
+    batch->entries[batch->count++].attributes.path = cx_strdup(entry->path);
+    return true;
+}
+
+bool cx_extract_wait(cx_extract *extract, cx_err *err)
+{
+    CX_AUTO(cx_flow_close) cx_flow *flow = CX_TAKE(extract->flow);
+
+    return (extract->batch == NULL || make_batch(CX_TAKE(extract->batch), extract, err)) &&
+           (flow == NULL || cx_flow_finish(flow, err));
+}
+
 /* ---- entries */
 
 static bool begin_folder(cx_extract *extract, const char *path, const char *name, cx_err *err)
 {
-    if (mkdirat(extract->parent, name, 0700) < 0) {
+    if (mkdirat(extract->parent.fd, name, 0700) < 0) {
         struct stat info;
 
         /* Made before as the way to something. */
-        if (errno != EEXIST || fstatat(extract->parent, name, &info, AT_SYMLINK_NOFOLLOW) < 0 ||
+        if (errno != EEXIST || fstatat(extract->parent.fd, name, &info, AT_SYMLINK_NOFOLLOW) < 0 ||
             !S_ISDIR(info.st_mode)) {
             errno = EEXIST;
             return fail_entry(extract, path, err);
@@ -322,20 +490,6 @@ static bool begin_folder(cx_extract *extract, const char *path, const char *name
     return true;
 }
 
-static bool begin_link(cx_extract *extract, const cx_tar_entry *entry, const char *name,
-                       cx_err *err)
-{
-    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, extract->attributes.mtime};
-
-    if (symlinkat(entry->target, extract->parent, name) < 0)
-        return fail_entry(extract, entry->path, err);
-    if (extract->is_root && fchownat(extract->parent, name, extract->attributes.uid,
-                                     extract->attributes.gid, AT_SYMLINK_NOFOLLOW) < 0)
-        return fail_entry(extract, entry->path, err);
-    return utimensat(extract->parent, name, times, AT_SYMLINK_NOFOLLOW) == 0 ||
-           fail_entry(extract, entry->path, err);
-}
-
 /* The file is one that this restore has made: nobody else can put anything into the folder meanwhile. */
 static bool begin_hard_link(cx_extract *extract, const cx_tar_entry *entry, const char *name,
                             cx_err *err)
@@ -347,12 +501,16 @@ static bool begin_hard_link(cx_extract *extract, const cx_tar_entry *entry, cons
     if (!cx_tar_check_path(entry->target, err))
         return false;
     fd = cx_open_beneath(extract->top, entry->target, O_PATH, 0);
+    if (fd < 0 && !cx_extract_wait(extract, err)) /* a thread may have yet to make it */
+        return false;
+    if (fd < 0)
+        fd = cx_open_beneath(extract->top, entry->target, O_PATH, 0);
     if (fd < 0 || fstat(fd, &info) < 0 || !S_ISREG(info.st_mode))
         return cx_fail(err, CX_INVALID,
                        "%s/%s is a hard link to %s, which is not a file in the backup",
                        extract->name, entry->path, entry->target);
     held = cx_beneath_path(fd, NULL);
-    return linkat(AT_FDCWD, held, extract->parent, name, AT_SYMLINK_FOLLOW) == 0 ||
+    return linkat(AT_FDCWD, held, extract->parent.fd, name, AT_SYMLINK_FOLLOW) == 0 ||
            fail_entry(extract, entry->path, err);
 }
 
@@ -369,16 +527,16 @@ static bool begin_special(cx_extract *extract, const cx_tar_entry *entry, const 
         withhold_entry(extract, entry, "it is a device, and is not restored");
         return true;
     }
-    if (mknodat(extract->parent, name, cx_walk_type(entry->kind) | 0600, device) < 0)
+    if (mknodat(extract->parent.fd, name, cx_walk_type(entry->kind) | 0600, device) < 0)
         return fail_entry(extract, entry->path, err);
-    fd = openat(extract->parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    fd = openat(extract->parent.fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 ||
-        (extract->is_root && fchownat(extract->parent, name, attributes->uid, attributes->gid,
+        (extract->is_root && fchownat(extract->parent.fd, name, attributes->uid, attributes->gid,
                                       AT_SYMLINK_NOFOLLOW) < 0) ||
-        fchmodat(extract->parent, name, attributes->mode, 0) < 0)
+        fchmodat(extract->parent.fd, name, attributes->mode, 0) < 0)
         return fail_entry(extract, entry->path, err);
     extract->lost += cx_attributes_apply(&attributes->attributes, fd);
-    return utimensat(extract->parent, name, times, AT_SYMLINK_NOFOLLOW) == 0 ||
+    return utimensat(extract->parent.fd, name, times, AT_SYMLINK_NOFOLLOW) == 0 ||
            fail_entry(extract, entry->path, err);
 }
 
@@ -386,25 +544,32 @@ bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *er
 {
     const char *name;
 
-    if (!cx_tar_check_path(entry->path, err) || !open_parent(extract, entry->path, &name, err))
+    extract->is_small = false;
+    if (!cx_tar_check_path(entry->path, err))
         return false;
     if (entry->kind == CX_TAR_HARD_LINK)
-        return begin_hard_link(extract, entry, name, err);
+        return open_parent(extract, &extract->parent, entry->path, &name, err) &&
+               begin_hard_link(extract, entry, name, err);
     cx_attributes_free(&extract->attributes.attributes);
     extract->attributes = attributes_of(extract, entry);
+    /* An ACL stays with this thread, because names are looked up for it. */
+    extract->is_small = entry->kind == CX_TAR_LINK ||
+                        (entry->kind == CX_TAR_FILE && entry->size <= SMALL_MAX &&
+                         !entry->is_sparse && extract->attributes.attributes.count == 0);
+    if (extract->is_small)
+        return begin_small(extract, entry, err);
+    if (!open_parent(extract, &extract->parent, entry->path, &name, err))
+        return false;
     cx_free(&extract->path);
     extract->path = cx_strdup(entry->path);
     if (entry->kind == CX_TAR_FOLDER)
         return begin_folder(extract, entry->path, name, err);
-    if (entry->kind == CX_TAR_LINK)
-        return begin_link(extract, entry, name, err);
     if (entry->kind != CX_TAR_FILE)
         return begin_special(extract, entry, name, err);
     extract->is_sparse = entry->is_sparse;
     extract->written = 0;
     extract->unstarted_bytes = 0;
-    extract->file =
-        openat(extract->parent, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    extract->file = openat(extract->parent.fd, name, NEW_FILE_FLAGS, 0600);
     return extract->file >= 0 || fail_entry(extract, entry->path, err);
 }
 
@@ -453,6 +618,10 @@ static bool write_sparse(cx_extract *extract, cx_bytes piece, cx_err *err)
 
 bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err)
 {
+    if (extract->is_small) {
+        cx_buffer_add(&extract->batch->content, piece.data, piece.size);
+        return true;
+    }
     if (extract->is_sparse ? !write_sparse(extract, piece, err)
                            : !cx_write_all(extract->file, piece, extract->path, err))
         return false;
@@ -467,8 +636,14 @@ bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err)
 
 bool cx_extract_hole(cx_extract *extract, int64_t size, cx_err *err)
 {
-    off_t end = lseek(extract->file, size, SEEK_CUR);
+    off_t end;
 
+    if (extract->is_small) {
+        memset(cx_buffer_reserve_raw(&extract->batch->content, (size_t)size), 0, (size_t)size);
+        extract->batch->content.size += (size_t)size;
+        return true;
+    }
+    end = lseek(extract->file, size, SEEK_CUR);
     return (end >= 0 && ftruncate(extract->file, end) == 0) ||
            fail_entry(extract, extract->path, err);
 }
@@ -480,21 +655,36 @@ bool cx_extract_end(cx_extract *extract, cx_err *err)
     if (extract->file < 0)
         return true;
     done = ((!extract->is_sparse || ftruncate(extract->file, extract->written) == 0) &&
-            set_attributes(extract, extract->file, &extract->attributes)) ||
+            set_attributes(extract, extract->file, &extract->attributes, &extract->lost)) ||
            fail_entry(extract, extract->path, err);
     cx_fd_close(&extract->file);
     return done;
 }
 
+bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed, cx_err *err)
+{
+    const char *name;
+
+    cx_fd_close(&extract->file);
+    if (!cx_tar_check_path(path, err) || !cx_extract_wait(extract, err) ||
+        !open_parent(extract, &extract->parent, path, &name, err))
+        return false;
+    *removed = unlinkat(extract->parent.fd, name, 0) == 0;
+    return *removed || errno == ENOENT || errno == EISDIR || errno == ENAMETOOLONG ||
+           fail_entry(extract, path, err);
+}
+
 bool cx_extract_finish(cx_extract *extract, cx_err *err)
 {
+    if (!cx_extract_wait(extract, err))
+        return false;
     /* From the inside out. */
     for (size_t i = extract->folder_count; i-- > 0;) {
         const struct folder *folder = &extract->folders[i];
         CX_AUTO(cx_fd_close)
         int fd = cx_open_beneath(extract->top, folder->path, O_RDONLY | O_DIRECTORY, 0);
 
-        if (fd < 0 || !set_attributes(extract, fd, folder))
+        if (fd < 0 || !set_attributes(extract, fd, folder, &extract->lost))
             return fail_entry(extract, folder->path, err);
     }
     if (syncfs(extract->top) < 0)

@@ -1,4 +1,4 @@
-/* Restoring the entries of a tar stream into a fresh folder.
+/* Restoring the entries of a tar stream into a fresh folder that no other user can enter.
  *
  * The stream is hostile: paths were checked by the reader, and here nothing is ever written through a
  * link or above the folder (openat2 with RESOLVE_BENEATH and RESOLVE_NO_SYMLINKS), nothing that is
@@ -31,12 +31,18 @@ void cx_extract_open_parents(cx_extract *extract);
 void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry);
 /* False when nobody was named and no entry came. */
 bool cx_extract_owner(const cx_extract *extract, uid_t *uid, gid_t *gid);
-/* An entry, its content piece by piece, its end. */
+/* An entry, its content (no more than its size) piece by piece, its end. Threads make the small files and the links a little
+ * later, so any later call can fail for one of them. */
 CX_MUST_CHECK bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *err);
 CX_MUST_CHECK bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err);
 /* So many zeros, which take no room on the disk. */
 CX_MUST_CHECK bool cx_extract_hole(cx_extract *extract, int64_t size, cx_err *err);
 CX_MUST_CHECK bool cx_extract_end(cx_extract *extract, cx_err *err);
+/* Until all entries so far are there. */
+CX_MUST_CHECK bool cx_extract_wait(cx_extract *extract, cx_err *err);
+/* Takes a file back, if it is there; for the one under way, instead of its end. */
+CX_MUST_CHECK bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed,
+                                     cx_err *err);
 /* How many extended attributes and ACLs this file system or user could not have. */
 size_t cx_extract_lost(const cx_extract *extract);
 /* Entries that got fewer rights than they had, and why. */
