@@ -52,10 +52,11 @@ struct reading {
     const cx_manifest_component *component;
     struct run *runs; /* those that are needed */
     size_t run_count;
-    size_t next_run, next; /* to fetch */
-    struct run *run;       /* that is read; its first entry and segment are the next ones */
-    cx_map *lost;          /* paths of files; the value is a cx_err */
-    cx_map *listed;        /* by path; read at the first damage */
+    size_t next_run, next;   /* to fetch */
+    struct run *run;         /* that is read; its first entry and segment are the next ones */
+    cx_map *lost;            /* paths of files; the value is a cx_err */
+    cx_map *listed;          /* by path; read at the first damage */
+    _Atomic uint64_t silent; /* a bit for each of repo->others that did not answer */
     cx_flow *fetching, *checking;
     struct fetch *ahead[AHEAD_MAX]; /* a ring */
     size_t ahead_first, ahead_count;
@@ -109,24 +110,36 @@ static bool is_damage(const cx_repo *repo, const cx_err *err)
            (err->code == CX_IO && cx_dest_folder(repo->dest) != NULL);
 }
 
+static bool fetch_elsewhere(struct reading *reading, struct fetch *fetch)
+{
+    const cx_repo *repo = reading->spec->repo;
+    cx_err err;
+
+    for (size_t i = 0; i < repo->other_count && i < 64; i++) {
+        if (reading->silent >> i & 1)
+            continue;
+        cx_buffer_clear(&fetch->content);
+        if (cx_content_segment(repo->others[i], fetch->segment, reading->spec->identities,
+                               &fetch->content, &err))
+            return true;
+        if (!is_damage(repo->others[i], &err))
+            reading->silent |= UINT64_C(1) << i;
+    }
+    return false;
+}
+
 /* A failure is reported when the segment is needed, so the flow itself never fails. */
 static bool fetch_segment(void *job, void *arg, cx_err *err)
 {
     struct fetch *fetch = job;
-    const cx_content_spec *spec = ((const struct reading *)arg)->spec;
+    struct reading *reading = arg;
+    const cx_content_spec *spec = reading->spec;
 
     (void)err;
     fetch->failed = !cx_content_segment(spec->repo, fetch->segment, spec->identities,
                                         &fetch->content, &fetch->error);
-    for (size_t i = 0;
-         i < spec->repo->other_count && fetch->failed && is_damage(spec->repo, &fetch->error);
-         i++) {
-        cx_err ignored;
-
-        cx_buffer_clear(&fetch->content);
-        fetch->failed = !cx_content_segment(spec->repo->others[i], fetch->segment, spec->identities,
-                                            &fetch->content, &ignored);
-    }
+    if (fetch->failed && is_damage(spec->repo, &fetch->error))
+        fetch->failed = !fetch_elsewhere(reading, fetch);
     sem_post(&fetch->done);
     return true;
 }

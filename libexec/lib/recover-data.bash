@@ -84,18 +84,27 @@ choose_backup() {
         --identity "$backup_identity" --trusted-key "$key" --json)
 }
 
-# restore_chosen OPTION…: runs cx-restore on the chosen backup. Its result is in $scratch/restore.json.
+# restore_chosen OPTION…: runs cx-restore on the chosen backup. Its result is in $scratch/restore.json. A new host has nothing
+# better than the intact part of a damaged backup, so that is no failure here: report_losses names the rest.
 restore_chosen() {
-    answer cx-restore run "${backup_options[@]}" --quiet "$@" >"$scratch/restore.json" 2>/dev/null
+    answer cx-restore run "${backup_options[@]}" --partial --quiet "$@" >"$scratch/restore.json" 2>/dev/null && return
+    [[ $(jq '.lost_count > 0' "$scratch/restore.json") == true ]] && : >"$scratch/reason"
+}
+
+# report_lost_files WHAT RESULT: names each file that damage in the storage has cost a restore.
+report_lost_files() {
+    jq -c --arg what "$1" '.lost[] | {$what, reason: "\(.path | tojson) is lost: \(.reason)",
+        command: "take it from an older backup or another destination: cx-restore run --path \(.path | @sh) --target DIR"}' "$2" >>"$scratch/missing"
 }
 
 # report_losses WHAT: names what the last restore could not bring back as it was.
 report_losses() {
     local loss
+    report_lost_files "$1" "$scratch/restore.json"
     while IFS= read -r loss; do
         add_missing "$1" "$loss" "compare the files with what the host needs: backup $backup_id has no more"
     done < <(jq -r '(select(.missing_count > 0) | "\(.missing_count) files could not be read when the backup was made"),
-        (select(.verified | not) | "a database was damaged before the backup was made")' "$scratch/restore.json")
+        (select(.lost_count == 0 and (.verified | not)) | "a database was damaged before the backup was made")' "$scratch/restore.json")
     jq -r --arg what "$1" 'select(.withheld_count > 0) | "\($what): \(.withheld_count) files have fewer rights than in the backup, such as "
         + (.withheld[0] | "\(.path | tojson): \(.reason)")' "$scratch/restore.json" | while IFS= read -r loss; do say "$loss"; done
 }

@@ -228,13 +228,17 @@ is_pending() {
 # read_old_host: restores the configuration and the certificates into $scratch/old. The node's user signs the backups, so only
 # plain files stay.
 read_old_host() {
-    local backup=()
+    local backup=() status
     mkdir -p "$scratch/old"
     mapfile -t backup < <(jq -r '.[] | select(.name == null and .opens) | .id, .repo, .trusted_key' "$scratch/backups.json")
     ((${#backup[@]})) || return 0
     cx-restore run "${backup[0]}" --repo "${backup[1]}" --trusted-key "${backup[2]}" --identity "$kit_dir/identity.txt" \
         --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" --component configuration --component certificates \
-        --target "$scratch/old" --config /dev/null --progress none --quiet --json >/dev/null
+        --target "$scratch/old" --config /dev/null --progress none --quiet --json >"$scratch/old.json" || {
+        status=$?
+        [[ $(jq '.lost_count > 0' "$scratch/old.json") == true ]] || return "$status"
+        report_lost_files configuration "$scratch/old.json"
+    }
     find "$scratch/old" ! -type f ! -type d -delete
 }
 

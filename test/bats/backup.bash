@@ -149,3 +149,20 @@ drill_node_runs() {
 no_drill_node() {
     ! drill_node_runs "$1"
 }
+
+# damage_object_of FILE: damages the objects that have the file's first line.
+damage_object_of() {
+    local object count=0
+    while IFS= read -r object; do
+        age -d -i "$identity" "$object" 2>/dev/null | zstd -dcq >plain || continue
+        grep -aqF "$(head -n 1 "$1")" plain || continue
+        printf damage | dd of="$object" bs=1 seek=220 conv=notrunc status=none
+        count=$((count + 1))
+    done < <(find "$repo" -name '*.zst.age')
+    ((count > 0))
+}
+
+# large_text FILE: a file with objects of its own, and a first line that no other has.
+large_text() {
+    openssl rand -base64 1100000 >"$1"
+}

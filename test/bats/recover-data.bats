@@ -190,3 +190,15 @@ END
     run -0 --separate-stderr recover_data restore_node_data
     assert_json .restored '[]'
 }
+
+# bats test_tags=long
+@test "a file that the storage has lost is named as missing, and the rest of its service comes back" {
+    describe_shop
+    large_text shop/large
+    pin_backups shop
+    repo=$W/repo identity=lost/identity.txt damage_object_of shop/large
+    rm -r shop
+    run -0 --separate-stderr recover_data restore_host_files restore_services
+    assert_json '[.missing[] | [.what, (.reason | contains("shop/large"))]]' '[["service shop",true]]'
+    assert_equal "$(ls shop && cat loaded)" $'file\nrows'
+}

@@ -103,7 +103,8 @@ static bool install_files(const cx_config *config, restore_backup *backup, const
     cx_list_add(&job.components, cx_manifest_description);
     return cx_make_folders(folder, 0755, NULL, err) &&
            restore_plan_merge(&job, folder, prefix, err) && restore_make_stages(&job, err) &&
-           restore_fill_stages(&job, err) && restore_swap(&job, err);
+           restore_fill_stages(&job, err) && restore_check_usable(NULL, backup, err) &&
+           restore_swap(&job, err);
 }
 
 /* Adds where the files/ and secrets/ of the cluster's settings go, which this host lacks. Returns whether the backup has
@@ -202,6 +203,9 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;
     path = cx_format("%s/%s/cx-service/%s.yaml", scratch, cx_manifest_description, name);
+    if (cx_exists(path) ? !restore_check_usable(run, backup, err)
+                        : !restore_check_whole(backup, err))
+        return false;
     /* The owner that the backup names must not decide whether the description may be used. */
     if (lchown(path, geteuid(), getegid()) < 0)
         return cx_fail_errno(err, "the description of %s in backup %s", name, backup->manifest->id);

@@ -342,7 +342,7 @@ static bool restore_data(struct drill *drill, const cx_config *config, restore_b
         return false;
     job.progress = cx_progress_start(drill->option->progress, "restoring", 0, cx_now_ms());
     if (!restore_make_stages(&job, err) || !restore_fill_stages(&job, err) ||
-        !restore_swap(&job, err))
+        !restore_check_whole(backup, err) || !restore_swap(&job, err))
         return false;
     cx_progress_end(&job.progress, cx_now_ms());
     return true;
@@ -521,6 +521,7 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         cx_json_figure((double)(answered_ms - run->started_ms) / 1000), "steps", drill.steps,
         "files", (json_int_t)backup.manifest->files, "bytes", (json_int_t)backup.manifest->bytes);
     add_figures(document, answer);
+    restore_tell_lost(run, &backup, document);
     if (drill.keep)
         json_object_set_new(document, "scratch", cx_json_text(drill.scratch));
     run->answer_no = !drill.ok;

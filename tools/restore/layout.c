@@ -226,7 +226,8 @@ static bool lay_out_service(restore_job *job, cx_err *err)
         if (job->place_count == RESTORE_PLACES_MAX)
             return cx_fail(err, CX_TOO_LARGE, "more than %d directories", RESTORE_PLACES_MAX);
         if (entry == NULL) {
-            cx_list_add(&job->absent, path);
+            if (!restore_is_lost(job, path + 1))
+                cx_list_add(&job->absent, path);
         } else if (!check_kind(job, entry, err) || !restore_check_way(job, path, err)) {
             return false;
         } else if (entry->kind == CX_TAR_FOLDER && is_folder(path)) {
@@ -293,8 +294,9 @@ static bool check_glob(const restore_job *job, cx_err *err)
     for (size_t i = 0; job->glob != NULL && i < index->count; i++)
         if (restore_is_named(job->glob, index->entries[i].path))
             return true;
-    return job->glob == NULL || cx_fail(err, CX_NOT_FOUND, "no path of backup %s matches %s",
-                                        job->backup->manifest->id, job->glob);
+    return job->glob == NULL || job->backup->lost != NULL ||
+           cx_fail(err, CX_NOT_FOUND, "no path of backup %s matches %s", job->backup->manifest->id,
+                   job->glob);
 }
 
 bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
@@ -303,7 +305,10 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     bool has_data = false;
 
     job->lock_fd = job->node_lock_fd = -1;
-    if (!choose_components(job, names, err) || !check_glob(job, err))
+    if (!choose_components(job, names, err))
+        return false;
+    restore_add_gaps(job);
+    if (!check_glob(job, err))
         return false;
     if (job->target != NULL)
         return lay_out_target(job, err);

@@ -215,7 +215,7 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
     return true;
 }
 
-/* What no backup has, on purpose, and what belongs to a restore or to the file system. */
+/* What no backup has, on purpose, what this one has lost, and what belongs to a restore or to the file system. */
 static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
 {
     const cx_exclude *exclude = &level->job->exclude;
@@ -226,7 +226,7 @@ static bool is_left_alone(const struct level *level, const char *name, const str
         return true;
     return (level->place->is_data && !restore_covers_data(level->job, path)) ||
            (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
-           strstr(name, restore_merge_name) != NULL;
+           strstr(name, restore_merge_name) != NULL || restore_is_lost(level->job, path);
 }
 
 /* A service must find its files as they were: a newer log of a database, or a broken configuration file, would undo the

@@ -165,9 +165,18 @@ static bool write_mark(const restore_job *job, const restore_place *place, cx_er
     json_t *mark = json_pack("{s:s, s:o, s:o}", "id", job->backup->manifest->id, "stage",
                              cx_json_text(restore_name(place->stage)), "restored_at",
                              cx_json_time(cx_wall_ms()));
-    CX_AUTO(cx_free) char *line = cx_json_line(mark);
-    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
+    CX_AUTO(cx_free) char *line = NULL;
+    CX_AUTO(cx_free) char *text = NULL;
 
+    if (job->backup->lost != NULL) { /* for cx-restore verify */
+        json_t *first = json_array();
+
+        for (size_t i = 0; i < RESTORE_REMARKS_MAX; i++)
+            json_array_append(first, json_array_get(job->backup->lost, i));
+        json_object_set_new(mark, "lost", first);
+    }
+    line = cx_json_line(mark);
+    text = cx_format("%s\n", line);
     return cx_replace(path, 0600, cx_bytes_of(text), err);
 }
 
@@ -351,7 +360,8 @@ bool restore_swap(restore_job *job, cx_err *err)
 
         if ((place->is_data || job->target != NULL) && !lock_node(job, place, err))
             return false;
-        if ((is_exchanged && !restore_carry_over(job, place, err)) ||
+        if ((place->is_data && job->backup->lost != NULL && !write_mark(job, place, err)) ||
+            (is_exchanged && !restore_carry_over(job, place, err)) ||
             !restore_keep_undone(job, place, err) ||
             (is_exchanged && !place->is_file && !restore_hand_over(job, place, err)))
             return false;
@@ -455,7 +465,7 @@ bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *coun
         return true;
     }
     if (job->backup != NULL && job->backup->manifest != NULL &&
-        job->backup->manifest->missing > 0) {
+        (job->backup->manifest->missing > 0 || job->backup->lost != NULL)) {
         cx_remark(run, "the old data is kept, because it may have files that the backup lacks");
         return true;
     }

@@ -64,13 +64,12 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
         const cx_manifest_component *component =
             cx_manifest_find(backup.manifest, job.components.items[i]);
 
-        for (size_t j = 0; j < component->segment_count; j++)
-            stored += component->segments[j].stored_bytes;
+        stored += component->stored_bytes;
         bytes += component->bytes;
         json_array_append_new(components, json_pack("{s:s, s:I, s:I, s:I}", "name", component->name,
                                                     "files", (json_int_t)component->files, "bytes",
                                                     (json_int_t)component->bytes, "segments",
-                                                    (json_int_t)component->segment_count));
+                                                    (json_int_t)component->object_count));
     }
     for (size_t i = 0; i < job.place_count; i++)
         json_array_append_new(places, place_to_json(&job.places[i]));

@@ -14,6 +14,7 @@ extern const cx_command restore_plan, restore_run, restore_verify, restore_drill
 
 enum {
     RESTORE_PLACES_MAX = 100,
+    RESTORE_REMARKS_MAX = 10,     /* files of one kind of trouble */
     RESTORE_MARK_MAX = 64 * 1024, /* bytes of the file restore_mark_name */
 };
 
@@ -66,6 +67,9 @@ typedef struct restore_backup {
     bool
         is_key_shared; /* it is this host's key by default, and another user than root can sign with it */
     cx_list needed; /* paths of what the next restore needs too: repositories on this host, keys */
+    json_t *lost; /* [{"component","path","reason"}]: what damage has cost so far; NULL: nothing */
+    cx_map *lost_paths; /* "COMPONENT/PATH" of these, and of what must stay with them */
+    bool accepts_loss;  /* the rest may be put in place */
 } restore_backup;
 
 CX_MUST_CHECK bool restore_config(const cx_run *run, cx_config **config, cx_err *err);
@@ -212,6 +216,23 @@ CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_e
  * when something could not be carried over. */
 CX_MUST_CHECK bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count,
                                        cx_err *err);
+
+/* ---- damage */
+
+/* Once for each path. Without a reason the path is not named: only its present file stays. */
+void restore_add_lost(restore_backup *backup, const char *component, const char *path,
+                      const cx_err *reason);
+/* Adds the directories of the job whose listing is lost, as far as they may have had something that is asked for. */
+void restore_add_gaps(const restore_job *job);
+/* Whether the path, or a directory above it, is lost: what is there now must stay. */
+bool restore_is_lost(const restore_job *job, const char *path);
+/* CORRUPT when anything is lost; the hint says what may repair it. */
+CX_MUST_CHECK bool restore_check_whole(const restore_backup *backup, cx_err *err);
+/* The same, unless the backup accepts_loss. Before anything in use is touched. run, if not NULL, gets a remark for each path. */
+CX_MUST_CHECK bool restore_check_usable(const cx_run *run, const restore_backup *backup,
+                                        cx_err *err);
+/* Adds `lost` and `lost_count` to a result, and remarks on the first few. */
+void restore_tell_lost(const cx_run *run, const restore_backup *backup, json_t *document);
 
 /* ---- the node */
 

@@ -8,8 +8,6 @@
 #include "config/settings.h"
 #include "restore.h"
 
-enum { REMARKS_MAX = 10 };
-
 struct run_options {
     restore_source source;
     restore_services services;
@@ -19,6 +17,7 @@ struct run_options {
     const char *progress;
     bool discard_old;
     bool with_rights;
+    bool partial;
     const char *service;
 };
 
@@ -39,6 +38,9 @@ static const cx_option options[] = {
     RESTORE_SERVICE_OPTIONS(struct run_options, services),
     {"discard-old", CX_FLAG(struct run_options, discard_old), NULL, NULL,
      "if the restore succeeds, remove the old data that this and earlier restores replaced"},
+    {"partial", CX_FLAG(struct run_options, partial), NULL, NULL,
+     "restore the node or the service although the backup has lost files; their present copies "
+     "stay"},
     {"with-rights", CX_FLAG(struct run_options, with_rights), NULL, NULL,
      "for directories that are not the node's: also bring back set-uid programs, capabilities, "
      "devices, and root's files in directories of others. Use it only if nobody but root could "
@@ -52,13 +54,8 @@ static int64_t stored_bytes(const restore_job *job)
 {
     int64_t bytes = 0;
 
-    for (size_t i = 0; i < job->components.count; i++) {
-        const cx_manifest_component *component =
-            cx_manifest_find(job->backup->manifest, job->components.items[i]);
-
-        for (size_t j = 0; j < component->segment_count; j++)
-            bytes += component->segments[j].stored_bytes;
-    }
+    for (size_t i = 0; i < job->components.count; i++)
+        bytes += cx_manifest_find(job->backup->manifest, job->components.items[i])->stored_bytes;
     return bytes;
 }
 
@@ -142,12 +139,12 @@ static json_t *withheld_to_json(const restore_job *job)
 
 static void remark_withheld(const cx_run *run, const restore_job *job)
 {
-    for (size_t i = 0; i < job->withheld.count && i < REMARKS_MAX; i++)
+    for (size_t i = 0; i < job->withheld.count && i < RESTORE_REMARKS_MAX; i++)
         cx_remark(run, "%.200s has fewer rights than in the backup: %s",
                   job->withheld.items[i].path, job->withheld.items[i].error.message);
-    if (job->withheld.total > REMARKS_MAX)
+    if (job->withheld.total > RESTORE_REMARKS_MAX)
         cx_remark(run, "%zu more have fewer rights: `withheld` in the result names up to %d",
-                  job->withheld.total - REMARKS_MAX, CX_FAULTS_MAX);
+                  job->withheld.total - RESTORE_REMARKS_MAX, CX_FAULTS_MAX);
 }
 
 static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left_out, bool started,
@@ -175,15 +172,25 @@ static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left
     return json_pack(
         "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:O, "
         "s:o}",
-        "changed", true, "id", job->backup->manifest->id, "node_id", job->backup->manifest->node_id,
-        "created_at", cx_json_time(job->backup->manifest->created_ms), "restored", restored,
-        "places", places, "previous", cx_json_text(previous), "verified", job->damaged.total == 0,
-        "started", started, "discarded", (json_int_t)discarded, "missing_count",
-        (json_int_t)job->backup->manifest->missing, "attributes_lost",
-        (json_int_t)job->attributes_lost, "not_carried_over", (json_int_t)job->left.total,
-        "withheld_count", (json_int_t)job->withheld.total, "withheld", withheld_to_json(job),
-        "replaced_count", (json_int_t)job->replaced, "left_out", left_out, "duration_seconds",
-        cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+        "changed", job->backup->lost == NULL || json_array_size(places) > 0, "id",
+        job->backup->manifest->id, "node_id", job->backup->manifest->node_id, "created_at",
+        cx_json_time(job->backup->manifest->created_ms), "restored", restored, "places", places,
+        "previous", cx_json_text(previous), "verified",
+        job->damaged.total == 0 && job->backup->lost == NULL, "started", started, "discarded",
+        (json_int_t)discarded, "missing_count", (json_int_t)job->backup->manifest->missing,
+        "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
+        (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
+        withheld_to_json(job), "replaced_count", (json_int_t)job->replaced, "left_out", left_out,
+        "duration_seconds", cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+}
+
+/* Nothing is stopped when all that was asked for is lost. */
+static bool has_something_to_swap(const restore_job *job)
+{
+    for (size_t i = 0; i < job->place_count; i++)
+        if (job->places[i].is_used)
+            return true;
+    return job->backup->lost == NULL;
 }
 
 static bool restore_folders(cx_run *run, const struct run_options *option, restore_job *job,
@@ -201,6 +208,10 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
                   "%lld files or directories could not be read when the backup was made, and are "
                   "not in it",
                   (long long)manifest->missing);
+    if (!restore_check_usable(run, job->backup, err))
+        return false;
+    if (!has_something_to_swap(job))
+        return true;
     if (!swap_data(run, option, job, started, err))
         return false;
     for (size_t i = 0; i < job->damaged.count; i++)
@@ -212,7 +223,7 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
     if (job->attributes_lost > 0)
         cx_remark(run,
                   "%zu ACLs or extended attributes could not be set: this file system or user "
-                  "can't have them",
+                  "can't have them, or their backup is damaged",
                   job->attributes_lost);
     remark_withheld(run, job);
     return true;
@@ -308,6 +319,7 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     if (option->path != NULL && job->glob == NULL && option->target == NULL)
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
                        option->path);
+    job->backup->accepts_loss = option->partial || option->target != NULL || option->path != NULL;
     if (!open_backup(run, option, job, service, err) ||
         !confine_to_service(run, option, job, service, err))
         return false;
@@ -320,7 +332,8 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     if (!restore_lay_out(job, &option->components, err) ||
         (job->service != NULL && job->glob == NULL && !restore_take_certificate(run, job, err)))
         return false;
-    return job->place_count > 0 || (job->service != NULL && job->glob == NULL) ||
+    return job->place_count > 0 || job->backup->lost != NULL ||
+           (job->service != NULL && job->glob == NULL) ||
            cx_fail(err, CX_NOT_FOUND,
                    "what is asked for of backup %s has no place on this host: give --target DIR",
                    job->backup->manifest->id);
@@ -338,6 +351,7 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
     return (job->service == NULL || job->glob != NULL || !wants_streams ||
             restore_fetch_streams(job, &streams, err)) &&
            (job->place_count == 0 || restore_folders(run, option, job, started, err)) &&
+           restore_check_usable(run, job->backup, err) &&
            (streams == NULL ||
             restore_load_streams(run, job, &option->services, streams, loaded, err)) &&
            (!option->discard_old || restore_discard_old(run, job, discarded, err));
@@ -370,17 +384,20 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     }
     remark_result(run, &job, left_out);
     document = result_of(run, &job, left_out, started, discarded);
+    restore_tell_lost(run, &backup, document);
     if (run->dry_run) {
         json_object_set_new(document, "changed", json_false());
         json_object_set_new(document, "verified", json_false());
-        return cx_emit(run, document, err);
+        return cx_emit(run, document, err) && restore_check_whole(&backup, err);
     }
+    if (json_array_size(loaded) > 0)
+        json_object_set_new(document, "changed", json_true());
     json_object_set(document, "loaded", loaded);
     json_object_set_new(document, "messages",
                         job.messages != NULL ? json_incref(job.messages) : json_null());
     restore_tell_undone(run, &job);
     run->answer_no = job.damaged.total > 0;
-    return cx_emit(run, document, err);
+    return cx_emit(run, document, err) && restore_check_whole(&backup, err);
 }
 
 const cx_command restore_run = {
@@ -399,7 +416,10 @@ const cx_command restore_run = {
         "data_dir that is a mount point is merged into instead. A backup can't give files special "
         "rights: set-uid and set-gid bits and capabilities are removed, and in a data directory "
         "that does not belong to root no file belongs to root afterwards; `withheld` in the result "
-        "names these files. For exceptions, see --with-rights.",
+        "names these files. For exceptions, see --with-rights. Damage in the storage costs only "
+        "the files in it: `lost` names "
+        "them all, and the exit status is 65. With --target or --path the rest comes back; the "
+        "node or a service is then left as it is, unless you give --partial.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

@@ -144,6 +144,8 @@ bool restore_open(const cx_run *run, const cx_config *config, const restore_sour
 
 void restore_close(restore_backup *backup)
 {
+    cx_json_free(&backup->lost);
+    cx_map_close(&backup->lost_paths);
     cx_list_free(&backup->needed);
     cx_content_index_free(&backup->index);
     cx_age_identities_free(&backup->identities);

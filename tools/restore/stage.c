@@ -48,6 +48,8 @@ struct restoring {
     restore_place *place;
     char *path;       /* of the entry below the place */
     bool is_at_start; /* no content came yet */
+    cx_list lost;     /* paths of this component */
+    cx_map *ways;     /* with a glob: the directories above what it names */
 };
 
 static void free_restoring(struct restoring *restoring)
@@ -55,6 +57,8 @@ static void free_restoring(struct restoring *restoring)
     for (size_t i = 0; i < RESTORE_PLACES_MAX; i++)
         cx_extract_close(&restoring->extracts[i]);
     cx_free(&restoring->path);
+    cx_list_free(&restoring->lost);
+    cx_map_close(&restoring->ways);
 }
 
 /* The entry's path below the place; "" for the place itself; NULL when it is none of this place. */
@@ -140,8 +144,10 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     if (strcmp(below, restore_mark_name) == 0 || /* of an earlier restore */
         (restore_is_data(restoring->component) && is_never_restored(entry->path)))
         return true;
-    if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
-        restore_is_named(restoring->job->glob, entry->path))
+    if (entry->attributes != NULL && entry->attributes->left_out > 0)
+        restoring->job->attributes_lost++; /* a directory that is there keeps its own */
+    else if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
+             restore_is_named(restoring->job->glob, entry->path))
         cx_map_put(restoring->job->folders, entry->path, place);
     moved.path = below;
     cx_free(&restoring->path);
@@ -173,39 +179,115 @@ static bool end_entry(void *arg, cx_err *err)
     return restoring->current == NULL || cx_extract_end(restoring->current, err);
 }
 
-/* A hard link that is wanted needs the file, whose own name may not be. */
-static void choose_stand_ins(restore_job *job)
+static bool abandon_entry(void *arg, cx_err *err)
 {
+    struct restoring *restoring = arg;
+    bool removed;
+
+    return restoring->current == NULL ||
+           cx_extract_remove(restoring->current, restoring->path, &removed, err);
+}
+
+static void note_lost(void *arg, const char *component, const char *path, const cx_err *reason)
+{
+    struct restoring *restoring = arg;
+    const char *below;
+    size_t at;
+
+    if (!restore_is_named(restoring->job->glob, path) ||
+        find_place(restoring->job, component, path, &below, &at) == NULL)
+        return;
+    restore_add_lost(restoring->job->backup, component, path, reason);
+    cx_list_add(&restoring->lost, path);
+}
+
+/* The path without the ending of a journal; caller owns. */
+static char *database_of(const char *path)
+{
+    const char *dash = strrchr(path, '-');
+    CX_AUTO(cx_free) char *database = cx_strndup(path, dash != NULL ? (size_t)(dash - path) : 0);
+
+    return cx_snapshot_is_companion(path, database) ? CX_TAKE(database) : cx_strdup(path);
+}
+
+/* A database and its journals fit only each other. If one of them is lost, all of the present ones stay. */
+static bool keep_database(struct restoring *restoring, const char *lost, cx_err *err)
+{
+    CX_AUTO(cx_free) char *database = database_of(lost);
+    CX_AUTO(cx_free) char *live = NULL;
+    const char *below, *ending = "";
+    size_t at;
+    const restore_place *place =
+        find_place(restoring->job, restoring->component, database, &below, &at);
+    cx_err reason;
+
+    if (place == NULL)
+        return true;
+    live = place->is_file
+               ? cx_strdup(place->path)
+               : cx_path_join(place->merged_into != NULL ? place->merged_into : place->path, below);
+    if (!cx_snapshot_is_database(AT_FDCWD, live))
+        return true;
+    cx_fail(&reason, CX_CORRUPT, "it fits only %s, which is lost", lost);
+    for (size_t i = 0; ending != NULL; ending = cx_snapshot_companions[i++]) {
+        CX_AUTO(cx_free) char *staged = cx_format("%s%s", below, ending);
+        CX_AUTO(cx_free) char *path = cx_format("%s%s", database, ending);
+        bool removed;
+
+        if (!cx_extract_remove(restoring->extracts[at], staged, &removed, err))
+            return false;
+        restore_add_lost(restoring->job->backup, restoring->component, path,
+                         removed ? &reason : NULL);
+    }
+    return true;
+}
+
+static bool end_component(struct restoring *restoring, cx_err *err)
+{
+    for (size_t i = 0; i < restoring->job->place_count; i++)
+        if (!cx_extract_wait(restoring->extracts[i], err))
+            return false;
+    for (size_t i = 0; i < restoring->lost.count; i++)
+        if (!keep_database(restoring, restoring->lost.items[i], err))
+            return false;
+    cx_list_free(&restoring->lost);
+    return true;
+}
+
+/* Folders on the way to a wanted entry are restored, too, so that they have their owner and mode. A hard link that is wanted
+ * needs the file, whose own name may not be. */
+static void choose_entries(struct restoring *restoring)
+{
+    restore_job *job = restoring->job;
     const cx_content_index *index = &job->backup->index;
 
     job->stand_ins = cx_map_open();
+    restoring->ways = cx_map_open();
     for (size_t i = 0; job->glob != NULL && i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
+        CX_AUTO(cx_free) char *way = NULL;
 
-        if (entry->target != NULL && restore_is_named(job->glob, entry->path) &&
-            !restore_is_named(job->glob, entry->target) &&
+        if (!restore_is_named(job->glob, entry->path))
+            continue;
+        if (entry->target != NULL && !restore_is_named(job->glob, entry->target) &&
             cx_map_get(job->stand_ins, entry->target) == NULL)
             cx_map_put(job->stand_ins, entry->target, entry->path);
+        way = cx_strdup(entry->path);
+        for (char *slash; (slash = strrchr(way, '/')) != NULL;) {
+            *slash = '\0';
+            if (cx_map_put(restoring->ways, way, job) != NULL)
+                break;
+        }
     }
 }
 
-/* Folders on the way to a wanted entry are restored, too, so that they have their owner and
- * mode. In the index a folder stands before what is in it. */
 static bool is_wanted(const cx_content_entry *entry, void *arg)
 {
-    const restore_job *job = arg;
-    const cx_content_index *index = &job->backup->index;
-    size_t size = strlen(entry->path);
+    const struct restoring *restoring = arg;
 
-    if (restore_is_named(job->glob, entry->path) || cx_map_get(job->stand_ins, entry->path) != NULL)
-        return true;
-    for (const cx_content_entry *next = entry + 1;
-         entry->kind == CX_TAR_FOLDER && next < index->entries + index->count &&
-         strncmp(next->path, entry->path, size) == 0 && next->path[size] == '/';
-         next++)
-        if (restore_is_named(job->glob, next->path))
-            return true;
-    return false;
+    return restore_is_named(restoring->job->glob, entry->path) ||
+           cx_map_get(restoring->job->stand_ins, entry->path) != NULL ||
+           (entry->kind == CX_TAR_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
 }
 
 static void add_progress(void *arg, int64_t stored_bytes)
@@ -222,7 +304,8 @@ static bool check_databases(restore_job *job, const char *component, size_t firs
     for (size_t i = first; i < job->databases.count; i++) {
         const char *path = job->databases.items[i];
 
-        if (cx_db_has_companions(path) || cx_snapshot_check(path, err))
+        if (!cx_exists(path) /* it is lost */ || cx_db_has_companions(path) ||
+            cx_snapshot_check(path, err))
             continue;
         if (err->code != CX_CORRUPT || strcmp(component, "agent_state") != 0)
             return cx_wrap(err, "what was restored");
@@ -257,18 +340,23 @@ bool restore_has_place(restore_job *job, const cx_content_entry *entry)
 bool restore_fill_stages(restore_job *job, cx_err *err)
 {
     CX_AUTO(free_restoring) struct restoring restoring = {.job = job};
-    cx_content_sink sink = {
-        .begin = begin_entry, .data = write_data, .end = end_entry, .arg = &restoring};
+    cx_content_sink sink = {.begin = begin_entry,
+                            .data = write_data,
+                            .end = end_entry,
+                            .abandon = abandon_entry,
+                            .arg = &restoring};
     cx_content_spec spec = {
         .repo = job->backup->repo,
         .manifest = job->backup->manifest,
         .index = &job->backup->index,
         .identities = job->backup->identities,
         .filter = job->glob != NULL ? is_wanted : NULL,
-        .filter_arg = job,
+        .filter_arg = &restoring,
         .sink = &sink,
         .passed = add_progress,
         .passed_arg = &job->progress,
+        .lost = note_lost,
+        .lost_arg = &restoring,
     };
     bool any = false;
 
@@ -281,19 +369,23 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         if (job->target != NULL && strcmp(job->target, "/") == 0)
             cx_extract_open_parents(restoring.extracts[i]);
     }
-    choose_stand_ins(job);
+    choose_entries(&restoring);
     job->folders = cx_map_open();
     for (size_t i = 0; i < job->components.count; i++) {
         size_t first_database = job->databases.count;
 
         restoring.component = job->components.items[i];
         if (!cx_content_read(&spec, cx_manifest_find(spec.manifest, restoring.component), err) ||
+            !end_component(&restoring, err) ||
             !check_databases(job, restoring.component, first_database, err))
             return false;
     }
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
+        CX_AUTO(cx_free) char *file = cx_path_join(place->inside, restore_name(place->path));
 
+        if (place->is_file && !cx_exists(file))
+            place->is_used = false;
         any = any || place->is_used;
         if (!cx_extract_finish(restoring.extracts[i], err))
             return false;
@@ -301,6 +393,8 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         job->attributes_lost += cx_extract_lost(restoring.extracts[i]);
         cx_faults_add_all(&job->withheld, NULL, cx_extract_withheld(restoring.extracts[i]));
     }
+    if (!any && job->backup->lost != NULL)
+        return true;
     if (!any && job->glob != NULL)
         return cx_fail(err, CX_NOT_FOUND, "no path of the backup matches %s", job->glob);
     /* A component may be empty; what is there now is replaced by nothing all the same. */
@@ -325,7 +419,7 @@ static void list_exceptions(const restore_job *job, const char *except[EXCEPT_MA
         except[count++] = left_behind[i];
     except[count++] = restore_mark_name;
     for (size_t i = 0; i < CX_COUNT(databases) && job->glob == NULL; i++)
-        if (is_selected(job, databases[i].component)) {
+        if (is_selected(job, databases[i].component) && !restore_is_lost(job, databases[i].file)) {
             except[count++] = databases[i].file;
             except[count++] = databases[i].companions;
         }
@@ -349,7 +443,7 @@ bool restore_covers_data(const restore_job *job, const char *path)
 /* Holes stay holes: a file of a few bytes may say that it has terabytes. */
 static bool copy_content(int fd, const char *path, cx_extract *extract, int64_t size, cx_err *err)
 {
-    CX_AUTO(cx_free) uint8_t *buffer = cx_alloc(COPY_SIZE, 1);
+    CX_AUTO(cx_free) uint8_t *buffer = cx_alloc(size < COPY_SIZE ? (size_t)size : COPY_SIZE, 1);
     int64_t at = 0;
 
     while (at < size) {
@@ -365,7 +459,9 @@ static bool copy_content(int fd, const char *path, cx_extract *extract, int64_t 
         at = data;
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
-        size_read = at == size ? 0 : pread(fd, buffer, COPY_SIZE, at);
+        size_read = at == size ? 0
+                               : pread(fd, buffer,
+                                       size - at < COPY_SIZE ? (size_t)(size - at) : COPY_SIZE, at);
         if (size_read < 0)
             return cx_fail_errno(err, "read %s", path);
         if (size_read == 0)
@@ -437,11 +533,16 @@ static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entr
 static bool is_replaced(const restore_job *job, const restore_place *place, const char *path)
 {
     CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
+    CX_AUTO(cx_free)
+    char *saved = place->prefix[0] != '\0' ? cx_path_join(place->prefix, path) : cx_strdup(path);
 
     for (size_t i = 0; i < job->databases.count; i++)
-        if (cx_snapshot_is_companion(staged, job->databases.items[i]))
+        if (cx_snapshot_is_companion(staged, job->databases.items[i]) &&
+            cx_exists(job->databases.items[i]))
             return true;
-    return cx_exists(staged) || (job->glob == NULL && restore_covers_data(job, path));
+    return cx_exists(staged) ||
+           (job->glob == NULL && (!place->is_data || restore_covers_data(job, path)) &&
+            !restore_is_lost(job, saved));
 }
 
 /* Whether the folder was restored only because something in it was. Then it gets the attributes
@@ -478,8 +579,8 @@ bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
                          .raw = true,
                          .every_kind = true};
 
-    /* A place that is replaced as a whole keeps nothing. */
-    if (place->is_file || (!place->is_data && job->glob == NULL))
+    /* A place that is replaced as a whole keeps only what the backup has lost. */
+    if (place->is_file || (!place->is_data && job->glob == NULL && job->backup->lost == NULL))
         return true;
     list_exceptions(job, except);
     if (!cx_walk_run(&root, 1, &walk, err) || !cx_extract_open(place->inside, &extract, err))

@@ -156,7 +156,8 @@ static bool load_stream(const cx_run *run, const restore_job *job, const json_t 
     if (fd < 0)
         return cx_fail_errno(err, "open %s", path);
     cx_list_add(&env, starts_units ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
-    cx_list_add(&env, job->discards_old ? "CX_DISCARD_OLD=1" : "CX_DISCARD_OLD");
+    cx_list_add(&env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
+                                                                     : "CX_DISCARD_OLD");
     return cx_service_command(job->service, words, job->config->node_id, false, &argv, &env, err) &&
            run_command(run,
                        &(cx_proc_spec){.argv = (const char *const *)argv.items,

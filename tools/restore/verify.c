@@ -2,6 +2,9 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
+
+#include <openssl/evp.h>
 
 #include "base/io.h"
 #include "base/text.h"
@@ -9,9 +12,8 @@
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"
-#include "seal/sha256.h"
 
-enum { FILE_MAX = 1024 * 1024 * 1024, PROBLEMS_MAX = 1000 };
+enum { READ_SIZE = 256 * 1024, PROBLEMS_MAX = 1000 };
 
 struct verify_options {
     restore_source source;
@@ -89,18 +91,28 @@ static bool check_databases(struct verifying *verifying, cx_err *err)
 }
 
 /* The folder may belong to the node, which is running: no link in it is followed. */
-static bool read_below(int folder, const char *name, cx_buffer *bytes, cx_err *err)
+static bool hash_below(int folder, const char *name, uint8_t digest[CX_SHA256_SIZE], cx_err *err)
 {
     CX_AUTO(cx_fd_close)
     int fd = cx_open_beneath(folder, name, O_RDONLY | O_NONBLOCK | O_NOCTTY, 0);
-    CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
+    uint8_t block[READ_SIZE];
+    struct stat info;
+    EVP_MD_CTX *sum;
+    ssize_t size;
 
-    if (fd < 0)
+    if (fd < 0 || fstat(fd, &info) < 0)
         return cx_fail_errno(err, "open %s", name);
-    if (cx_read_file(path, FILE_MAX, bytes, err))
-        return true;
-    cx_beneath_explain(path, name, err);
-    return false;
+    if (!S_ISREG(info.st_mode))
+        return cx_fail(err, CX_INVALID, "%s is not a regular file", name);
+    sum = EVP_MD_CTX_new();
+    EVP_DigestInit_ex(sum, EVP_sha256(), NULL);
+    while ((size = read(fd, block, sizeof block)) > 0)
+        EVP_DigestUpdate(sum, block, (size_t)size);
+    if (size < 0)
+        cx_fail_errno(err, "read %s", name);
+    EVP_DigestFinal_ex(sum, digest, NULL);
+    EVP_MD_CTX_free(sum);
+    return size == 0;
 }
 
 /* Against the index: of a node that has run since, this names what it has changed. */
@@ -111,21 +123,35 @@ static void check_files(struct verifying *verifying, const restore_backup *backu
 
     for (size_t i = 0; i < backup->index.count; i++) {
         const cx_content_entry *entry = &backup->index.entries[i];
-        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
         uint8_t digest[CX_SHA256_SIZE];
         cx_err failure;
 
         if (entry->kind != CX_TAR_FILE || (!is_target && !restore_is_data(entry->component)))
             continue;
         verifying->files++;
-        if (!read_below(folder, entry->path, &bytes, &failure)) {
+        if (!hash_below(folder, entry->path, digest, &failure)) {
             add_problem(verifying, entry->path, failure.message);
             continue;
         }
-        cx_sha256_bulk(cx_buffer_bytes(&bytes), digest);
         if (memcmp(digest, entry->sha256, sizeof digest) != 0)
             add_problem(verifying, entry->path, "its content differs from the backup");
     }
+    for (size_t i = 0; i < backup->index.gap_count; i++) {
+        const cx_content_gap *gap = &backup->index.gaps[i];
+
+        if (is_target || restore_is_data(gap->component))
+            add_problem(verifying, gap->path[0] != '\0' ? gap->path : ".", gap->reason.message);
+    }
+}
+
+static void add_lost(struct verifying *verifying, const json_t *mark)
+{
+    const json_t *lost;
+    size_t at;
+
+    json_array_foreach (json_object_get(mark, "lost"), at, lost)
+        add_problem(verifying, cx_json_text_or_empty(lost, "path"),
+                    "it was not restored: its backup is damaged");
 }
 
 static json_t *read_mark(const char *folder)
@@ -173,6 +199,8 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
         if (!restore_open(run, config, &option->source, true, &backup, err))
             return false;
         check_files(&verifying, &backup, option->target != NULL);
+    } else {
+        add_lost(&verifying, mark);
     }
     ok = json_array_size(verifying.problems) == 0;
     restore_add_place(&job, verifying.folder);
