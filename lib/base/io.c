@@ -203,17 +203,46 @@ static bool fail_to_create(cx_err *err, const char *path)
     return cx_advise_rights(err, path);
 }
 
+/* In such a directory (chattr +a) no name can be removed or renamed, so a stage has none until it is whole. */
+static bool is_append_only(int folder)
+{
+    struct statx about;
+
+    return statx(folder, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &about) == 0 &&
+           (about.stx_attributes & STATX_ATTR_APPEND) != 0;
+}
+
+static int link_unnamed(const cx_stage *stage)
+{
+    CX_AUTO(cx_free) char *path = cx_format("/proc/self/fd/%d", stage->fd);
+
+    return linkat(AT_FDCWD, path, stage->dir_fd, stage->name, AT_SYMLINK_FOLLOW);
+}
+
+static bool rename_stage(cx_stage *stage, cx_err *err)
+{
+    if ((stage->temp != NULL ? renameat(stage->dir_fd, stage->temp, stage->dir_fd, stage->name)
+                             : link_unnamed(stage)) < 0) {
+        if (stage->temp == NULL && errno == EEXIST)
+            errno = EPERM;
+        return cx_fail_errno(err, "replace %s", stage->path);
+    }
+    cx_free(&stage->temp);
+    return true;
+}
+
 /* Gives the staged file its name; it stays linked under the temporary one. */
 static bool link_stage(cx_stage *stage, cx_err *err)
 {
     if (fsync(stage->fd) < 0)
         return cx_fail_errno(err, "fsync %s", stage->path);
-    if (linkat(stage->dir_fd, stage->temp, stage->dir_fd, stage->name, 0) < 0) {
+    if ((stage->temp != NULL ? linkat(stage->dir_fd, stage->temp, stage->dir_fd, stage->name, 0)
+                             : link_unnamed(stage)) < 0) {
         if (errno == EEXIST)
             return cx_fail(err, CX_EXISTS, "%s exists already", stage->path);
         return cx_fail_errno(err, "create %s", stage->path);
     }
-    if (unlinkat(stage->dir_fd, stage->temp, 0) < 0)
+    if (stage->temp != NULL && unlinkat(stage->dir_fd, stage->temp, 0) < 0)
         return cx_fail_errno(err, "remove the temporary name of %s", stage->path);
     cx_free(&stage->temp);
     if (fsync(stage->dir_fd) < 0)
@@ -382,10 +411,12 @@ bool cx_stage_open(const char *path, mode_t mode, cx_stage **stage, cx_err *err)
     if (new_stage->dir_fd < 0)
         return fail_to_create(err, path);
 
-    CX_AUTO(cx_free) char *temp = temp_name(name);
+    CX_AUTO(cx_free) char *temp = is_append_only(new_stage->dir_fd) ? NULL : temp_name(name);
 
-    new_stage->fd =
-        openat(new_stage->dir_fd, temp, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
+    new_stage->fd = temp == NULL
+                        ? openat(new_stage->dir_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, mode)
+                        : openat(new_stage->dir_fd, temp,
+                                 O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
     if (new_stage->fd < 0)
         return fail_to_create(err, path);
     new_stage->temp = CX_TAKE(temp);
@@ -399,9 +430,8 @@ bool cx_stage_commit(cx_stage *stage, cx_err *err)
 {
     if (fsync(stage->fd) < 0)
         return cx_fail_errno(err, "fsync %s", stage->path);
-    if (renameat(stage->dir_fd, stage->temp, stage->dir_fd, stage->name) < 0)
-        return cx_fail_errno(err, "replace %s", stage->path);
-    cx_free(&stage->temp);
+    if (!rename_stage(stage, err))
+        return false;
     /* The new name is only on disk when the folder is. */
     if (fsync(stage->dir_fd) < 0)
         return cx_fail_errno(err, "fsync the directory of %s", stage->path);
@@ -414,13 +444,9 @@ bool cx_stage_commit_all(cx_stage *const *stages, size_t count, cx_err *err)
         return true;
     if (syncfs(stages[0]->fd) < 0)
         return cx_fail_errno(err, "flush the file system of %s", stages[0]->path);
-    for (size_t i = 0; i < count; i++) {
-        cx_stage *stage = stages[i];
-
-        if (renameat(stage->dir_fd, stage->temp, stage->dir_fd, stage->name) < 0)
-            return cx_fail_errno(err, "replace %s", stage->path);
-        cx_free(&stage->temp);
-    }
+    for (size_t i = 0; i < count; i++)
+        if (!rename_stage(stages[i], err))
+            return false;
     if (syncfs(stages[0]->dir_fd) < 0)
         return cx_fail_errno(err, "flush the file system of %s", stages[0]->path);
     return true;

@@ -35,7 +35,7 @@ CX_MUST_CHECK bool cx_create(const char *path, mode_t mode, cx_bytes bytes, cx_e
 typedef struct cx_stage {
     int fd; /* write here */
     int dir_fd;
-    char *temp; /* name within the folder */
+    char *temp; /* name within the folder; NULL in a folder that is append-only */
     char *name;
     char *path; /* for messages */
 } cx_stage;

@@ -310,3 +310,13 @@ bool cx_size_parse(const char *text, int64_t *bytes, cx_err *err)
     cx_fail(err, CX_INVALID, "'%.64s' is not a size", text);
     return cx_hint(err, "write a whole number and, if needed, one of K M G T, like 64K or 10M");
 }
+
+bool cx_rate_parse(const char *text, int64_t *bytes, cx_err *err)
+{
+    /* Other programs take a bare 500 for KiB. */
+    if (cx_size_parse(text, bytes, err) && (*bytes == 0 || *bytes >= 1024))
+        return true;
+    cx_fail(err, CX_USAGE, "'%.64s' is not a rate of at least 1K", text);
+    return cx_hint(err,
+                   "write the bytes a second as a whole number with a unit, like 500K or 2MiB");
+}

@@ -22,3 +22,5 @@ CX_MUST_CHECK bool cx_duration_parse(const char *text, int64_t *ms, cx_err *err)
 const char *cx_duration_text(int64_t ms, char text[CX_TIME_TEXT_SIZE]);
 /* A number and optionally K M G T (1024-based; "KiB" and "KB" style suffixes are accepted). */
 CX_MUST_CHECK bool cx_size_parse(const char *text, int64_t *bytes, cx_err *err);
+/* A size as a limit of bytes a second: 0 for none, or at least 1K. USAGE else. */
+CX_MUST_CHECK bool cx_rate_parse(const char *text, int64_t *bytes, cx_err *err);

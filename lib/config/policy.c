@@ -185,6 +185,23 @@ bool cx_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err
                    config->policy_dir);
 }
 
+json_t *cx_policy_destination(const cx_config *config, const char *dest)
+{
+    CX_AUTO(cx_free) char *own = cx_policy_own_file("backup", config);
+    CX_AUTO(cx_json_free) json_t *policy = NULL;
+    json_t *destination;
+    size_t at;
+    cx_err ignored;
+
+    if (own == NULL || !cx_policy_load("backup", NULL, config, &policy, &ignored))
+        return NULL;
+    json_array_foreach (json_object_get(json_object_get(policy, "backup"), "destinations"), at,
+                        destination)
+        if (strcmp(cx_json_text_or_empty(destination, "dest"), dest) == 0)
+            return json_incref(destination);
+    return NULL;
+}
+
 bool cx_policy_check(const char *name, const char *file, cx_conf_errors *errors, cx_err *err)
 {
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;

@@ -27,6 +27,8 @@ CX_MUST_CHECK bool cx_policy_load(const char *name, const char *file, const cx_c
                                   json_t **policy, cx_err *err);
 /* Adds each `dest` of the backup policy. NOT_FOUND, with a hint, if it has none. */
 CX_MUST_CHECK bool cx_policy_destinations(const cx_config *config, cx_list *dests, cx_err *err);
+/* The entry of the backup policy that has this `dest`; NULL: none, or the policy can't be read. New reference. */
+json_t *cx_policy_destination(const cx_config *config, const char *dest);
 /* The path of NAME.yaml in policy_dir, else in the cluster's settings; NULL only if it is certain that there is no such file. Caller owns. */
 char *cx_policy_own_file(const char *name, const cx_config *config);
 /* `warnings` of the policy in this file; NULL: none, or it is no policy. New reference. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/time.h"
 #include "config/policy_rules.h"
 
 enum { DAY_MS = 86400000, HOUR_MS = 3600000, DESTINATIONS_MAX = 16, KEEP_MAX = 10000 };
@@ -157,15 +158,33 @@ static void read_s3(const cx_rule_map *map, json_t *out)
     json_object_set_new(out, "dest", cx_json_text(text));
 }
 
+static void read_rate(const cx_rule_map *map, const char *key, json_t *out)
+{
+    const cx_conf_node *node = cx_rule_at(map, key, false);
+    CX_AUTO(cx_free) char *where = cx_rule_path(map, key);
+    const char *text = node != NULL ? cx_rule_text_of(map->rules, node, where) : NULL;
+    int64_t rate;
+    cx_err err;
+
+    if (text == NULL)
+        return;
+    if (cx_rate_parse(text, &rate, &err))
+        json_object_set_new(out, key, json_integer(rate));
+    else
+        cx_rule_blame(map->rules, node, where, err.hint, "%s", err.message);
+}
+
+#define COMMON_KEYS "off_host", "pruned_elsewhere", "limit_upload", "limit_download"
+
 static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node, const char *where)
 {
-    static const char *const local_keys[] = {"type", "path", "off_host", NULL};
+    static const char *const local_keys[] = {"type", "path", COMMON_KEYS, NULL};
     static const char *const s3_keys[] = {
-        "type",       "bucket",        "region",           "prefix",   "endpoint",
-        "path_style", "storage_class", "credentials_file", "off_host", NULL};
+        "type",       "bucket",        "region",           "prefix",    "endpoint",
+        "path_style", "storage_class", "credentials_file", COMMON_KEYS, NULL};
     static const char *const all_keys[] = {
-        "type",       "path",          "bucket",           "region",   "prefix", "endpoint",
-        "path_style", "storage_class", "credentials_file", "off_host", NULL};
+        "type",       "path",          "bucket",           "region",    "prefix", "endpoint",
+        "path_style", "storage_class", "credentials_file", COMMON_KEYS, NULL};
     static const char *const types[] = {"local", "s3", NULL};
     const cx_conf_node *type_node = cx_conf_at(node, "type");
     bool is_s3 = type_node != NULL && strcmp(type_node->text, "s3") == 0;
@@ -178,6 +197,9 @@ static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node,
 
     cx_rule_put_word(&map, "type", true, NULL, types, destination);
     cx_rule_put_flag(&map, "off_host", false, destination);
+    cx_rule_put_flag(&map, "pruned_elsewhere", false, destination);
+    read_rate(&map, "limit_upload", destination);
+    read_rate(&map, "limit_download", destination);
     if (is_s3)
         read_s3(&map, destination);
     if (is_local) {

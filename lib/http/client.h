@@ -52,6 +52,9 @@ typedef struct cx_http_request {
     const char *ca_file;    /* with verify_by_name: this CA instead of the system's */
     const cx_http_aws *aws; /* NULL: not signed. Not with cx_http_loop_start. */
     bool wants_certificate; /* sets certificate_ends_ms of the answer */
+    /* Hears of the bytes of both bodies as they move, and may sleep to slow them. Not with cx_http_loop_start. */
+    void (*moved)(size_t bytes, bool are_sent, void *arg);
+    void *moved_arg;
 } cx_http_request;
 
 typedef struct cx_http_answer {

@@ -27,6 +27,7 @@ struct transfer {
     struct curl_slist *headers;
     const char *too_large; /* "body" or "header" of the answer; NULL: within the limits */
     bool is_cut;           /* the body was too long, and answer_cut allows that */
+    curl_off_t sent_bytes; /* that `moved` has heard of */
     char detail[CURL_ERROR_SIZE];
 };
 
@@ -43,7 +44,22 @@ static size_t on_body(char *data, size_t size, size_t count, void *arg)
         return 0;
     }
     cx_buffer_add(&transfer->answer->body, data, count);
+    if (transfer->request->moved)
+        transfer->request->moved(count, false, transfer->request->moved_arg);
     return count;
+}
+
+static int on_progress(void *arg, curl_off_t to_get, curl_off_t got, curl_off_t to_send,
+                       curl_off_t sent)
+{
+    struct transfer *transfer = arg;
+
+    (void)to_get, (void)got, (void)to_send;
+    if (sent > transfer->sent_bytes)
+        transfer->request->moved((size_t)(sent - transfer->sent_bytes), true,
+                                 transfer->request->moved_arg);
+    transfer->sent_bytes = sent;
+    return 0;
 }
 
 static size_t on_header(char *data, size_t size, size_t count, void *arg)
@@ -134,6 +150,11 @@ static void set_limits(struct transfer *transfer)
     if (request->stall_seconds > 0) {
         cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, (long)STALL_BYTES);
         cx_curl->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)request->stall_seconds);
+    }
+    if (request->moved) {
+        cx_curl->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress);
+        cx_curl->easy_setopt(handle, CURLOPT_XFERINFODATA, transfer);
+        cx_curl->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
     }
     cx_curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
     cx_curl->easy_setopt(handle, CURLOPT_FOLLOWLOCATION, 0L);

@@ -22,6 +22,7 @@ typedef struct backup_place {
     const char *node_id;
     const char *name;
     bool is_written; /* a repository of this host is made where there is none */
+    cx_dest_limits limits;
 } backup_place;
 
 #define BACKUP_PLACE_OPTIONS(type, field)                                                      \
@@ -64,7 +65,10 @@ CX_MUST_CHECK bool backup_check_not_replaced(const cx_config *config, cx_err *er
 CX_MUST_CHECK bool backup_open_repos(const cx_config *config, const backup_place *place,
                                      backup_repos *repos, cx_err *err);
 void backup_close_repos(backup_repos *repos);
-/* The first of them. */
+/* Limits the bandwidth as the options say, else as the host's policy does for this destination. */
+CX_MUST_CHECK bool backup_limit(const cx_config *config, const cx_dest_limits *given, cx_repo *repo,
+                                cx_err *err);
+/* The first of what backup_open_repos opens. */
 CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place *place,
                                     cx_repo **repo, cx_err *err);
 /* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. Where the

@@ -96,6 +96,13 @@ bool backup_check_not_replaced(const cx_config *config, cx_err *err)
     return cx_hint(err, "cx-backup create --repo DIR saves its data elsewhere");
 }
 
+bool backup_limit(const cx_config *config, const cx_dest_limits *given, cx_repo *repo, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *of_policy = cx_policy_destination(config, repo->dest_text);
+
+    return cx_dest_limit(repo->dest, given, of_policy, err);
+}
+
 /* A host without a configuration has no node of its own; what it writes has the host's name. */
 static bool open_repo(const cx_config *config, const backup_place *place, const char *dest,
                       cx_repo **repo, cx_err *err)
@@ -115,7 +122,7 @@ static bool open_repo(const cx_config *config, const backup_place *place, const 
     if (place->is_written)
         cx_dest_allow_new((*repo)->dest);
     (*repo)->finds_name = !place->is_written && (place->repos.count > 0 || !is_own);
-    return true;
+    return backup_limit(config, &place->limits, *repo, err);
 }
 
 bool backup_open_repos(const cx_config *config, const backup_place *place, backup_repos *repos,
@@ -130,9 +137,13 @@ bool backup_open_repos(const cx_config *config, const backup_place *place, backu
         dests = &from_policy;
     }
     repos->items = cx_alloc(dests->count, sizeof(cx_repo *));
-    for (; repos->count < dests->count; repos->count++)
-        if (!open_repo(config, place, dests->items[repos->count], &repos->items[repos->count], err))
+    for (size_t i = 0; i < dests->count; i++) {
+        CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
+
+        if (!open_repo(config, place, dests->items[i], &repo, err))
             return false;
+        repos->items[repos->count++] = CX_TAKE(repo);
+    }
     return true;
 }
 

@@ -25,6 +25,8 @@ static const cx_option options[] = {
     {"trusted-key", CX_TEXT(struct copy_options, trusted_key), "FILE", NULL,
      "minisign public key of the node; default: as for cx-backup verify"},
     BACKUP_PLACE_OPTIONS(struct copy_options, place),
+    CX_DEST_UPLOAD_OPTION(struct copy_options, place.limits),
+    CX_DEST_DOWNLOAD_OPTION(struct copy_options, place.limits),
     {"progress", CX_CHOICE(struct copy_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct copy_options, wait_ms), "DUR", "0s",
@@ -177,6 +179,7 @@ static bool open_copying(const cx_run *run, const struct copy_options *option,
                         &(cx_repo_owner){.cluster = copying->from->cluster,
                                          .node_id = copying->from->node_id},
                         &copying->to, err) &&
+           backup_limit(config, &option->place.limits, copying->to, err) &&
            prepare_copy(option, copying, err);
 }
 

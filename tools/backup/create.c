@@ -43,6 +43,8 @@ static const cx_option options[] = {
      "only this component: agent_registry, agent_state, message_queues, configuration, "
      "certificates"},
     BACKUP_PLACE_OPTIONS(struct create_options, place),
+    CX_DEST_UPLOAD_OPTION(struct create_options, place.limits),
+    CX_DEST_DOWNLOAD_OPTION(struct create_options, place.limits),
     BACKUP_KEY_OPTIONS(struct create_options, keys),
     {"cache-dir", CX_TEXT(struct create_options, cache_dir), "DIR", NULL,
      "directory for what the node remembers of its last backup; default: .cx-backup in data_dir"},

@@ -103,6 +103,18 @@ cx_retention_policy backup_retention(const json_t *backup)
     };
 }
 
+/* Who may write but not delete would leave a lock, and backups that are half removed. This leaves one empty object. */
+static bool check_may_delete(cx_repo *repo, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "probe");
+
+    if (!cx_repo_check_exists(repo, err))
+        return false;
+    (void)!cx_dest_put(repo->dest, key, cx_bytes_of(""), CX_PUT_NEW,
+                       err); /* the disk may be full */
+    return cx_dest_remove(repo->dest, key, err) || cx_wrap(err, "try to delete");
+}
+
 bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **document, cx_err *err)
 {
     CX_AUTO(cx_pruned_free) cx_pruned pruned = {0};
@@ -111,7 +123,7 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
     if (!backup_check_recovered(
             run, spec->repo->node_id, spec->repo->name,
             spec->all_names || (spec->repo->finds_name && spec->repo->name == NULL), err) ||
-        !cx_prune(spec, &pruned, err))
+        (!spec->dry_run && !check_may_delete(spec->repo, err)) || !cx_prune(spec, &pruned, err))
         return false;
     for (size_t i = 0; i < pruned.count; i++)
         if (pruned.backups[i].problem != NULL && pruned.backups[i].kept && doubts++ < REMARKS_MAX)

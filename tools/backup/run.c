@@ -24,6 +24,7 @@ struct run_options {
     int64_t grace_ms;
     const char *progress;
     bool services;
+    cx_dest_limits limits;
 };
 
 static const cx_option options[] = {
@@ -37,6 +38,8 @@ static const cx_option options[] = {
      "remove segments after no backup has used them for this long"},
     {"services", CX_FLAG(struct run_options, services), NULL, NULL,
      "only the services of this host, not the node"},
+    CX_DEST_UPLOAD_OPTION(struct run_options, limits),
+    CX_DEST_DOWNLOAD_OPTION(struct run_options, limits),
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "none",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -48,6 +51,7 @@ struct destination {
     const char *due; /* full, incremental; NULL: nothing */
     json_t *result;
     bool failed;
+    bool is_pruned_elsewhere;
     bool is_created; /* it has the new backup, */
     bool is_whole;   /* which lacks nothing */
 };
@@ -184,6 +188,9 @@ static bool open_destinations(struct session *session, cx_err *err)
             fail_destination(destination, &failure);
             continue;
         }
+        if (!cx_dest_limit(destination->repo->dest, &session->option->limits, json, err))
+            return false;
+        destination->is_pruned_elsewhere = json_is_true(json_object_get(json, "pruned_elsewhere"));
         destination->repo->name = cx_strdup(session->name);
         cx_dest_allow_new(destination->repo->dest);
         backup_read_earlier_keys(session->config, destination->repo);
@@ -285,6 +292,19 @@ static void check_backup(const struct session *session, struct destination *dest
     json_object_set_new(destination->result, "checked", json_boolean(!destination->failed));
 }
 
+/* Storage that only lets one add is a choice of its owner, and no failure of the backup. */
+static void note_refusal(const struct session *session, struct destination *destination,
+                         const cx_err *refusal)
+{
+    CX_AUTO(cx_free)
+    char *text = cx_format("old backups are not removed: %s. If another machine prunes them, give "
+                           "this destination `pruned_elsewhere: true` in backup.yaml",
+                           refusal->message);
+
+    json_object_set_new(destination->result, "prune_refused", cx_json_text(text));
+    cx_remark(session->run, "%s", text);
+}
+
 static void prune_destination(const struct session *session, struct destination *destination)
 {
     CX_AUTO(cx_json_free) json_t *pruned = NULL;
@@ -301,12 +321,15 @@ static void prune_destination(const struct session *session, struct destination 
     cx_err failure;
 
     /* Old backups are kept at a destination that did not get the new one. */
-    if (destination->failed)
+    if (destination->failed || destination->is_pruned_elsewhere)
         return;
     cx_minisign_public_of(session->keys->sign_key, &key);
     destination->repo->accepts_earlier_keys = true;
     if (!backup_prune_repo(session->run, &spec, &pruned, &failure)) {
-        if (!spec.dry_run || failure.code != CX_NOT_FOUND) /* a dry run before the first backup */
+        if (failure.code == CX_PERMISSION)
+            note_refusal(session, destination, &failure);
+        else if (!spec.dry_run ||
+                 failure.code != CX_NOT_FOUND) /* a dry run before the first backup */
             fail_destination(destination, &failure);
         return;
     }

@@ -46,6 +46,7 @@ struct drill_options {
 
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct drill_options, source),
+    CX_DEST_DOWNLOAD_OPTION(struct drill_options, source.limits),
     {"scratch", CX_TEXT(struct drill_options, scratch), "DIR", NULL,
      "make the scratch directory in this one; default: $TMPDIR, else /var/tmp"},
     {"no-start", CX_FLAG(struct drill_options, no_start), NULL, NULL,

@@ -30,6 +30,7 @@ typedef struct restore_source {
     const char *path; /* --path: the newest backup of files that has it is chosen */
     bool latest;
     const char *at;
+    cx_dest_limits limits;
 } restore_source;
 
 #define RESTORE_SOURCE_OPTIONS(type, field)                                                        \

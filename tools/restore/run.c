@@ -23,6 +23,7 @@ struct run_options {
 
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct run_options, source),
+    CX_DEST_DOWNLOAD_OPTION(struct run_options, source.limits),
     {"target", CX_TEXT(struct run_options, target), "DIR", NULL,
      "restore into this directory, and leave the node alone; what is there and not in the backup "
      "stays; / puts backed-up directories back in their place"},

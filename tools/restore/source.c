@@ -32,7 +32,10 @@ static bool open_repo(const cx_config *config, const restore_source *source, cx_
         cx_repo_read_earlier_keys(*repo, keys, config->node_id);
     (*repo)->name = cx_strdup(source->name);
     (*repo)->finds_name = source->repo != NULL || !is_node;
-    return true;
+
+    CX_AUTO(cx_json_free) json_t *of_policy = cx_policy_destination(config, (*repo)->dest_text);
+
+    return cx_dest_limit((*repo)->dest, &source->limits, of_policy, err);
 }
 
 static char *keys_folder(const cx_run *run)

@@ -23,6 +23,7 @@ struct verify_options {
 
 static const cx_option options[] = {
     RESTORE_SOURCE_OPTIONS(struct verify_options, source),
+    CX_DEST_DOWNLOAD_OPTION(struct verify_options, source.limits),
     {"target", CX_TEXT(struct verify_options, target), "DIR", NULL,
      "the directory that was restored; default: data_dir"},
     {"discard-old", CX_FLAG(struct verify_options, discard_old), NULL, NULL,

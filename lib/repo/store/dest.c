@@ -2,14 +2,20 @@
 
 #include <string.h>
 
+#include "base/time.h"
 #include "repo/store/dest_private.h"
 #include "repo/store/s3.h"
+
+enum {
+    URGENT_MAX = 4096
+}; /* such objects, like a backup's sign of life, don't queue behind the data */
 
 struct cx_dest {
     const cx_dest_kind *kind;
     void *self;
     char *name, *text;
     bool may_be_new;
+    cx_pace upload, download;
 };
 
 /* What a host remembers of a repository is filed under its name, so where the keys are is no part of the name. */
@@ -103,6 +109,24 @@ void cx_dest_set_patience(cx_dest *dest, int64_t request_ms)
         cx_s3_set_patience(dest->self, request_ms);
 }
 
+bool cx_dest_limit(cx_dest *dest, const cx_dest_limits *given, const json_t *of_policy, cx_err *err)
+{
+    dest->upload.rate = cx_json_int_or_zero(of_policy, "limit_upload");
+    dest->download.rate = cx_json_int_or_zero(of_policy, "limit_download");
+    if (given->upload != NULL && !cx_rate_parse(given->upload, &dest->upload.rate, err))
+        return cx_wrap(err, "--limit-upload");
+    if (given->download != NULL && !cx_rate_parse(given->download, &dest->download.rate, err))
+        return cx_wrap(err, "--limit-download");
+    if (dest->kind->set_pace != NULL && (dest->upload.rate > 0 || dest->download.rate > 0))
+        dest->kind->set_pace(dest->self, &dest->upload, &dest->download);
+    return true;
+}
+
+static bool keep_pace(const cx_dest *dest, cx_pace *pace, size_t size, cx_err *err)
+{
+    return cx_pace_wait(pace, dest->kind->set_pace != NULL ? 0 : size, err);
+}
+
 bool cx_dest_prepare(cx_dest *dest, cx_err *err)
 {
     dest->may_be_new = false;
@@ -111,7 +135,10 @@ bool cx_dest_prepare(cx_dest *dest, cx_err *err)
 
 bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
 {
-    return name_failure(dest, dest->kind->put(dest->self, key, bytes, how, err), err);
+    if (!name_failure(dest, dest->kind->put(dest->self, key, bytes, how, err), err))
+        return false;
+    return (how != CX_PUT_LATER && bytes.size <= URGENT_MAX) ||
+           keep_pace(dest, &dest->upload, bytes.size, err);
 }
 
 bool cx_dest_flush(cx_dest *dest, cx_err *err)
@@ -121,7 +148,10 @@ bool cx_dest_flush(cx_dest *dest, cx_err *err)
 
 bool cx_dest_get(cx_dest *dest, const char *key, size_t size_max, cx_buffer *bytes, cx_err *err)
 {
-    return name_failure(dest, dest->kind->get(dest->self, key, size_max, bytes, err), err);
+    size_t before = bytes->size;
+
+    return name_failure(dest, dest->kind->get(dest->self, key, size_max, bytes, err), err) &&
+           keep_pace(dest, &dest->download, bytes->size - before, err);
 }
 
 bool cx_dest_stat(cx_dest *dest, const char *key, cx_object *object, cx_err *err)

@@ -5,7 +5,7 @@
  * `s3://bucket/prefix?endpoint=http://127.0.0.1:4568&region=us-east-1&path_style=1`.
  * Keys are relative paths of our own making ("prod/node-1/repo.json"). An object appears whole or not
  * at all, and is durable when put returns (LATER: when flush does); what was stored is checked then:
- * a folder's files are read back, S3 compares the digest that the request is signed with.
+ * a folder's files are read back, S3 compares the checksum that the request is signed with.
  *
  * A listing is complete, or it fails: no caller ever gets an empty list because the storage did not answer. Listing a
  * folder or bucket that does not exist is NOT_FOUND, except after cx_dest_allow_new.
@@ -13,7 +13,7 @@
  * put, get and remove may be called from several threads at once. */
 #pragma once
 
-#include "base/err.h"
+#include "base/json.h"
 
 enum { CX_DEST_KEY_MAX = 700 };
 
@@ -33,6 +33,22 @@ typedef enum cx_put {
     CX_PUT_LATER, /* bulk data: like REPLACE, but may wait for the next flush */
 } cx_put;
 
+/* Bytes a second, as typed; NULL: not given. */
+typedef struct cx_dest_limits {
+    const char *upload, *download;
+} cx_dest_limits;
+
+#define CX_DEST_UPLOAD_OPTION(type, field)                                                      \
+    {                                                                                           \
+        "limit-upload", CX_TEXT(type, field.upload), "RATE", NULL,                              \
+            "bytes a second to each destination, like 2MiB; 0: no limit; default: the policy's" \
+    }
+#define CX_DEST_DOWNLOAD_OPTION(type, field)                                                      \
+    {                                                                                             \
+        "limit-download", CX_TEXT(type, field.download), "RATE", NULL,                            \
+            "bytes a second from each destination, like 2MiB; 0: no limit; default: the policy's" \
+    }
+
 /* Does not connect yet: a destination that does not exist fails at its first use. USAGE for the address of
  * another host, like host:/folder. */
 CX_MUST_CHECK bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err);
@@ -49,6 +65,9 @@ const char *cx_dest_endpoint(const cx_dest *dest);
 void cx_dest_allow_new(cx_dest *dest);
 /* For a caller that can't wait out an outage: a request to a server takes request_ms at most, and is hardly retried. */
 void cx_dest_set_patience(cx_dest *dest, int64_t request_ms);
+/* Limits put and get, over all threads. What is not given comes from the policy's entry for the destination, which may be NULL. */
+CX_MUST_CHECK bool cx_dest_limit(cx_dest *dest, const cx_dest_limits *given,
+                                 const json_t *of_policy, cx_err *err);
 /* Makes the folder or the bucket unless it is there. */
 CX_MUST_CHECK bool cx_dest_prepare(cx_dest *dest, cx_err *err);
 CX_MUST_CHECK bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how,

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "repo/store/dest.h"
+#include "repo/store/pace.h"
 
 typedef struct cx_dest_kind {
     void (*close)(void *self);
@@ -16,6 +17,8 @@ typedef struct cx_dest_kind {
     bool (*folders)(void *self, const char *prefix, cx_list *names, cx_err *err);
     bool (*sweep)(void *self, const char *prefix, cx_err *err);
     bool (*now)(void *self, int64_t *wall_ms, cx_err *err);
+    /* From then on it calls cx_pace_slow_down for the bytes that it moves. NULL: whole objects are counted for it. */
+    void (*set_pace)(void *self, cx_pace *upload, cx_pace *download);
 } cx_dest_kind;
 
 extern const cx_dest_kind cx_dest_dir_kind, cx_dest_s3_kind;

@@ -36,6 +36,11 @@ static void close_s3(void *self)
     cx_s3_close(&s3);
 }
 
+static void set_pace(void *self, cx_pace *upload, cx_pace *download)
+{
+    cx_s3_set_pace(self, upload, download);
+}
+
 /* ---- buckets */
 
 static bool make_bucket(cx_s3 *s3, cx_err *err)
@@ -84,11 +89,43 @@ static bool read_clock(void *self, int64_t *wall_ms, cx_err *err)
 
 /* ---- objects */
 
+struct version {
+    cx_object object;
+    char *query; /* that asks for it */
+};
+
+static bool take_version(const cx_object *object, const char *id, void *arg, cx_err *err)
+{
+    struct version *version = arg;
+    CX_AUTO(cx_free) char *encoded = cx_percent_encoded(id);
+
+    (void)err;
+    if (version->query == NULL && strcmp(object->key, version->object.key) == 0)
+        *version = (struct version){{version->object.key, object->size, object->arrived_ms},
+                                    cx_format("versionId=%s", encoded)};
+    return true;
+}
+
+/* The object as of the place's time. Caller owns *query. */
+static bool find_version(cx_s3 *s3, const char *key, cx_object *object, char **query, cx_err *err)
+{
+    struct version version = {.object.key = key};
+    bool is_listed = cx_s3_list_versions(s3, key, NULL, take_version, &version, err);
+
+    *object = version.object;
+    *query = version.query;
+    return is_listed &&
+           (*query != NULL || cx_fail(err, CX_NOT_FOUND, "%s was not there at that time", key));
+}
+
 static bool stat_object(void *self, const char *key, cx_object *object, cx_err *err)
 {
     CX_AUTO(cx_s3_answer_free) cx_s3_answer answer = {0};
     cx_s3_request request = {.method = "HEAD", .key = key, .answer_max = ANSWER_MAX};
+    CX_AUTO(cx_free) char *query = NULL;
 
+    if (cx_s3_get_place(self)->as_of_ms != 0)
+        return find_version(self, key, object, &query, err);
     if (!cx_s3_send(self, &request, &answer, err))
         return false;
     if (!answer.is_done)
@@ -268,7 +305,12 @@ static bool get_object(void *self, const char *key, size_t size_max, cx_buffer *
 {
     CX_AUTO(cx_s3_answer_free) cx_s3_answer answer = {0};
     cx_s3_request request = {.method = "GET", .key = key, .answer_max = size_max};
+    CX_AUTO(cx_free) char *query = NULL;
 
+    if (cx_s3_get_place(self)->as_of_ms != 0 &&
+        !find_version(self, key, &(cx_object){0}, &query, err))
+        return false;
+    request.query = query;
     if (request.answer_max < ANSWER_MAX)
         request.answer_max = ANSWER_MAX; /* of a failure */
     if (!cx_s3_send(self, &request, &answer, err))
@@ -317,27 +359,6 @@ static void free_listing(struct listing *listing)
     cx_free(&listing->token);
 }
 
-/* Keys come URL-encoded (encoding-type=url), or XML could not hold them all. */
-static char *decode_key(const char *text)
-{
-    size_t size = strlen(text), length = 0;
-    char *key = cx_alloc(size + 1, 1);
-
-    for (size_t i = 0; i < size; i++) {
-        char hex[3] = {0};
-
-        if (text[i] == '%' && i + 2 < size) {
-            memcpy(hex, text + i + 1, 2);
-            key[length++] = (char)strtoul(hex, NULL, 16);
-            i += 2;
-        } else {
-            key[length++] = text[i] == '+' ? ' ' : text[i];
-        }
-    }
-    key[length] = '\0';
-    return key;
-}
-
 static bool end_object(struct listing *listing, cx_err *err)
 {
     size_t place_size = strlen(listing->place->prefix);
@@ -354,24 +375,13 @@ static bool end_object(struct listing *listing, cx_err *err)
     return listing->each == NULL || listing->each(&object, listing->arg, err);
 }
 
-static void end_folder(struct listing *listing, const char *text)
-{
-    CX_AUTO(cx_free) char *prefix = decode_key(text);
-    size_t size = strlen(prefix);
-
-    if (listing->names == NULL || size <= listing->prefix_size + 1 || prefix[size - 1] != '/')
-        return;
-    prefix[size - 1] = '\0';
-    cx_list_add(listing->names, prefix + listing->prefix_size);
-}
-
 static bool read_list(const char *path, const char *text, void *arg, cx_err *err)
 {
     struct listing *listing = arg;
 
     if (strcmp(path, "ListBucketResult/Contents/Key") == 0) {
         cx_free(&listing->key);
-        listing->key = decode_key(text);
+        listing->key = cx_s3_decode_key(text);
     } else if (strcmp(path, "ListBucketResult/Contents/Size") == 0) {
         listing->size = strtoll(text, NULL, 10);
         if (listing->size < 0)
@@ -381,7 +391,7 @@ static bool read_list(const char *path, const char *text, void *arg, cx_err *err
     } else if (strcmp(path, "ListBucketResult/Contents") == 0) {
         return end_object(listing, err);
     } else if (strcmp(path, "ListBucketResult/CommonPrefixes/Prefix") == 0) {
-        end_folder(listing, text);
+        cx_s3_add_folder(listing->names, text, listing->prefix_size);
         listing->count++;
     } else if (strcmp(path, "ListBucketResult/KeyCount") == 0) {
         listing->stated_count = strtoll(text, NULL, 10);
@@ -412,13 +422,8 @@ static bool list_page(cx_s3 *s3, struct listing *listing, const char *prefix, cx
     listing->count = listing->stated_count = 0;
     if (!cx_s3_send(s3, &request, &answer, err))
         return false;
-    if (!answer.is_done) {
-        cx_s3_fail(&answer, "list", err);
-        /* Any other 404 is a proxy's, or comes in the middle of a listing: nothing is known then. */
-        if (err->code == CX_NOT_FOUND && (token != NULL || !cx_s3_is_missing_bucket(&answer)))
-            err->code = CX_PROTOCOL;
-        return false;
-    }
+    if (!answer.is_done)
+        return cx_s3_fail_listing(&answer, token == NULL, err);
     if (!cx_xml_read(cx_buffer_bytes(&answer.body), read_list, listing, err))
         return cx_wrap(err, "list");
     if ((!listing->is_truncated && !listing->is_last) || listing->count < listing->stated_count)
@@ -429,12 +434,22 @@ static bool list_page(cx_s3 *s3, struct listing *listing, const char *prefix, cx
     return true;
 }
 
+static bool list_version(const cx_object *object, const char *id, void *arg, cx_err *err)
+{
+    const struct listing *listing = arg;
+
+    (void)id;
+    return listing->each == NULL || listing->each(object, listing->arg, err);
+}
+
 static bool list_all(cx_s3 *s3, struct listing *listing, const char *prefix, cx_err *err)
 {
     CX_AUTO(cx_free) char *full_prefix = cx_format("%s%s", cx_s3_get_place(s3)->prefix, prefix);
     CX_AUTO(cx_free) char *encoded = cx_percent_encoded(full_prefix);
 
     listing->place = cx_s3_get_place(s3);
+    if (listing->place->as_of_ms != 0)
+        return cx_s3_list_versions(s3, prefix, listing->names, list_version, listing, err);
     listing->prefix = full_prefix;
     listing->prefix_size = strlen(full_prefix);
     for (int page = 0; page < PAGES_MAX; page++) {
@@ -482,4 +497,5 @@ const cx_dest_kind cx_dest_s3_kind = {
     .folders = list_folders,
     .sweep = sweep_leftovers,
     .now = read_clock,
+    .set_pace = set_pace,
 };

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 
-#include "base/interrupt.h"
+#include <openssl/evp.h>
+
 #include "base/rng.h"
 #include "base/text.h"
 #include "base/time.h"
@@ -27,14 +27,14 @@ enum {
     FEW_TRIES = 7,
     RETRY_FIRST_MS = 100,
     RETRY_MAX_MS = 10000,
-    PAUSE_SLICE_MS = 100,
     SKEW_TOLD_MS = 5000,
     CODE_SIZE = 64,
 };
 
 struct cx_s3 {
     cx_s3_place place;
-    int64_t patience_ms; /* 0: the usual */
+    int64_t patience_ms;        /* 0: the usual */
+    cx_pace *upload, *download; /* NULL: no limit */
     pthread_mutex_t mutex;
     cx_http *idle[IDLE_MAX];
     size_t idle_count;
@@ -71,6 +71,12 @@ void cx_s3_close(cx_s3 **owner)
 void cx_s3_set_patience(cx_s3 *s3, int64_t request_ms)
 {
     s3->patience_ms = request_ms;
+}
+
+void cx_s3_set_pace(cx_s3 *s3, cx_pace *upload, cx_pace *download)
+{
+    s3->upload = upload;
+    s3->download = download;
 }
 
 const cx_s3_place *cx_s3_get_place(const cx_s3 *s3)
@@ -218,6 +224,48 @@ static void read_answer(cx_http_answer *got, cx_s3_answer *answer)
     got->body = (cx_buffer){0};
 }
 
+static char *md5_header(cx_bytes body)
+{
+    uint8_t digest[16];
+
+    if (EVP_Digest(body.data, body.size, digest, NULL, EVP_md5(), NULL) != 1)
+        abort();
+
+    CX_AUTO(cx_free) char *text = cx_base64((cx_bytes){digest, sizeof digest});
+
+    return cx_format("Content-MD5: %s", text);
+}
+
+/* With TLS and a signed Content-MD5, a second pass over the bytes would add nothing. */
+static char *payload_header(const cx_s3_request *request, const char *url, bool has_md5)
+{
+    uint8_t digest[CX_SHA256_SIZE];
+
+    if (has_md5 && strncmp(url, "https://", strlen("https://")) == 0)
+        return cx_strdup("x-amz-content-sha256: UNSIGNED-PAYLOAD");
+    cx_sha256_bulk(request->body, digest);
+
+    CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){digest, sizeof digest});
+
+    return cx_format("x-amz-content-sha256: %s", hex);
+}
+
+static void slow_down(size_t bytes, bool are_sent, void *arg)
+{
+    const cx_s3 *s3 = arg;
+
+    cx_pace_slow_down(are_sent ? s3->upload : s3->download, bytes);
+}
+
+static int64_t timeout_of(const cx_s3 *s3, const cx_s3_request *request)
+{
+    size_t slowed_bytes = s3->upload != NULL ? request->body.size + request->answer_max : 0;
+
+    return s3->patience_ms > 0
+               ? s3->patience_ms
+               : REQUEST_TIMEOUT_MS + (int64_t)(slowed_bytes / CX_PACE_TRANSFER_MIN) * 1000;
+}
+
 /* An answer, or the reason why there is none. All headers are signed, so nothing is added that is not
  * sent, and no two names of which one continues the other: libcurl 7.88 sorts those wrongly. */
 static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, const char *url,
@@ -226,19 +274,18 @@ static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, const char *u
     const cx_s3_place *place = &s3->place;
     CX_AUTO(cx_free) char *access_key = NULL;
     CX_AUTO(cx_free_secret) char *secret_key = NULL;
-    uint8_t digest[CX_SHA256_SIZE];
-    CX_AUTO(cx_free) char *hex = NULL;
-    CX_AUTO(cx_free) char *hash = NULL;
+    CX_AUTO(cx_free)
+    char *md5 = strcmp(request->method, "PUT") == 0 ? md5_header(request->body) : NULL;
+    CX_AUTO(cx_free) char *hash = payload_header(request, url, md5 != NULL && request->key != NULL);
     CX_AUTO(cx_free_secret) char *token = NULL;
     CX_AUTO(cx_http_answer_free) cx_http_answer got = {0};
-    const char *headers[5] = {0};
-    size_t count = 0;
+    const char *headers[6] = {hash};
+    size_t count = 1;
     cx_http *http = take_client(s3);
     bool answered;
 
-    cx_sha256_bulk(request->body, digest);
-    hex = cx_hex((cx_bytes){digest, sizeof digest});
-    headers[count++] = hash = cx_format("x-amz-content-sha256: %s", hex);
+    if (md5 != NULL)
+        headers[count++] = md5;
     if (request->body.size > 0)
         headers[count++] = "Content-Type: application/octet-stream";
     if (request->header != NULL)
@@ -250,22 +297,23 @@ static bool transfer_once(cx_s3 *s3, const cx_s3_request *request, const char *u
     if (place->session_token != NULL)
         headers[count++] = token = cx_format("x-amz-security-token: %s", place->session_token);
     pthread_mutex_unlock(&s3->mutex);
-    answered =
-        cx_http_do(http,
-                   &(cx_http_request){
-                       .method = request->method,
-                       .url = url,
-                       .headers = headers,
-                       .body = request->body,
-                       .answer_max = request->answer_max,
-                       .timeout_ms = s3->patience_ms > 0 ? s3->patience_ms : REQUEST_TIMEOUT_MS,
-                       .connect_timeout_ms = CONNECT_TIMEOUT_MS,
-                       .stall_seconds = STALL_SECONDS,
-                       .verify_by_name = true,
-                       .ca_file = place->ca_file,
-                       .aws = &(cx_http_aws){place->region, access_key, secret_key},
-                   },
-                   &got, err);
+    answered = cx_http_do(http,
+                          &(cx_http_request){
+                              .method = request->method,
+                              .url = url,
+                              .headers = headers,
+                              .body = request->body,
+                              .answer_max = request->answer_max,
+                              .timeout_ms = timeout_of(s3, request),
+                              .moved = s3->upload != NULL ? slow_down : NULL,
+                              .moved_arg = s3,
+                              .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+                              .stall_seconds = STALL_SECONDS,
+                              .verify_by_name = true,
+                              .ca_file = place->ca_file,
+                              .aws = &(cx_http_aws){place->region, access_key, secret_key},
+                          },
+                          &got, err);
     give_client(s3, http, answered);
     *answer = (cx_s3_answer){.length = -1};
     if (answered)
@@ -353,18 +401,6 @@ static bool may_follow(const char *url, const char *location)
                                      fnmatch("*.amazonaws.com", to, 0) == 0);
 }
 
-static bool pause_ms(int64_t ms, cx_err *err)
-{
-    for (; ms > 0; ms -= PAUSE_SLICE_MS) {
-        struct timespec slice = {.tv_nsec = (ms < PAUSE_SLICE_MS ? ms : PAUSE_SLICE_MS) * 1000000};
-
-        if (cx_interrupted())
-            return cx_fail(err, CX_INTERRUPTED, "interrupted");
-        nanosleep(&slice, NULL);
-    }
-    return true;
-}
-
 /* Pauses differ, so that many clients don't come back at once. */
 static int64_t choose_pause(cx_s3 *s3, int64_t ms, bool answered, int64_t *limit_ms)
 {
@@ -385,6 +421,9 @@ bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer, c
     CX_AUTO(cx_free) char *url = url_of(&s3->place, request);
     int64_t started_ms = cx_now_ms(), wait_ms = RETRY_FIRST_MS;
 
+    if (s3->place.as_of_ms != 0 && strcmp(request->method, "GET") != 0 &&
+        strcmp(request->method, "HEAD") != 0)
+        return cx_fail(err, CX_PERMISSION, "a bucket with as_of can only be read");
     for (int few = 0;; wait_ms = wait_ms < RETRY_MAX_MS / 2 ? 2 * wait_ms : RETRY_MAX_MS) {
         unsigned renewals;
         bool answered = transfer_once(s3, request, url, &renewals, answer, err);
@@ -411,7 +450,7 @@ bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_answer *answer, c
             url = CX_TAKE(answer->location);
         }
         cx_s3_answer_free(answer);
-        if (!pause_ms(pause, err))
+        if (!cx_pause_ms(pause, err))
             return false;
     }
 }
@@ -467,7 +506,45 @@ bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err)
     return false;
 }
 
-bool cx_s3_is_missing_bucket(const cx_s3_answer *answer)
+/* ---- listings */
+
+bool cx_s3_fail_listing(const cx_s3_answer *answer, bool is_first_page, cx_err *err)
 {
-    return strcmp(read_failure(answer).code, "NoSuchBucket") == 0;
+    cx_s3_fail(answer, "list", err);
+    /* Any other 404 is a proxy's, or comes in the middle of a listing: nothing is known then. */
+    if (err->code == CX_NOT_FOUND &&
+        (!is_first_page || strcmp(read_failure(answer).code, "NoSuchBucket") != 0))
+        err->code = CX_PROTOCOL;
+    return false;
+}
+
+char *cx_s3_decode_key(const char *text)
+{
+    size_t size = strlen(text), length = 0;
+    char *key = cx_alloc(size + 1, 1);
+
+    for (size_t i = 0; i < size; i++) {
+        char hex[3] = {0};
+
+        if (text[i] == '%' && i + 2 < size) {
+            memcpy(hex, text + i + 1, 2);
+            key[length++] = (char)strtoul(hex, NULL, 16);
+            i += 2;
+        } else {
+            key[length++] = text[i] == '+' ? ' ' : text[i];
+        }
+    }
+    key[length] = '\0';
+    return key;
+}
+
+void cx_s3_add_folder(cx_list *names, const char *text, size_t prefix_size)
+{
+    CX_AUTO(cx_free) char *prefix = cx_s3_decode_key(text);
+    size_t size = strlen(prefix);
+
+    if (names == NULL || size <= prefix_size + 1 || prefix[size - 1] != '/')
+        return;
+    prefix[size - 1] = '\0';
+    cx_list_add(names, prefix + prefix_size);
 }

@@ -1,11 +1,13 @@
 /* S3: where a bucket is, who we are there, and one signed request at a time. A part of dest.h.
  *
  * http/client.h signs (SigV4); the payload's hash in a header, and paths and queries in canonical form
- * (docs.aws.amazon.com, "Signature Version 4"), are made here. The hash is the body's own, so the server
- * refuses what the way changed. */
+ * (docs.aws.amazon.com, "Signature Version 4"), are made here. Each PUT has a Content-MD5, which is signed too:
+ * the server refuses what the way changed, and buckets with Object Lock demand a checksum. It is the only one
+ * that all servers take; several refuse x-amz-checksum-*. */
 #pragma once
 
-#include "base/err.h"
+#include "repo/store/dest.h"
+#include "repo/store/pace.h"
 
 typedef struct cx_s3_place {
     char *endpoint; /* https://host[:port], without the bucket */
@@ -17,9 +19,10 @@ typedef struct cx_s3_place {
     char *storage_class;                           /* of bulk data; NULL: the bucket's default */
     char *ca_file;                                 /* NULL: the system's */
     char *credentials_file;                        /* NULL: the URL names none */
+    int64_t as_of_ms; /* the bucket is read as it was then; 0: as it is */
 } cx_s3_place;
 
-/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1&storage_class=…&credentials_file=…".
+/* "s3://bucket/prefix?endpoint=…&region=…&path_style=1&storage_class=…&credentials_file=…&as_of=…".
  * Credentials only from credentials_file if it is given. Else from AWS_ACCESS_KEY_ID,
  * AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, else from the file aws-credentials in
  * $CREDENTIALS_DIRECTORY, $AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials (profile $AWS_PROFILE,
@@ -40,6 +43,8 @@ typedef struct cx_s3 cx_s3;
 cx_s3 *cx_s3_open(cx_s3_place *place);
 void cx_s3_close(cx_s3 **owner);
 void cx_s3_set_patience(cx_s3 *s3, int64_t request_ms); /* see dest.h; before any request */
+void cx_s3_set_pace(cx_s3 *s3, cx_pace *upload,
+                    cx_pace *download); /* borrowed; before any request */
 const cx_s3_place *cx_s3_get_place(const cx_s3 *s3);
 
 typedef struct cx_s3_request {
@@ -74,4 +79,18 @@ CX_MUST_CHECK bool cx_s3_send(cx_s3 *s3, const cx_s3_request *request, cx_s3_ans
 void cx_s3_answer_free(cx_s3_answer *answer);
 /* What an answer that is not done means; always returns false. */
 bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err);
-bool cx_s3_is_missing_bucket(const cx_s3_answer *answer);
+/* The same for a page of a listing. NOT_FOUND only when the bucket does not exist. */
+bool cx_s3_fail_listing(const cx_s3_answer *answer, bool is_first_page, cx_err *err);
+
+/* Keys come URL-encoded (encoding-type=url), or XML could not hold them all. Caller owns. */
+char *cx_s3_decode_key(const char *text);
+/* Adds the name that an encoded CommonPrefix has after the prefix of its listing, unless names is NULL. */
+void cx_s3_add_folder(cx_list *names, const char *text, size_t prefix_size);
+
+typedef bool cx_s3_version_each(const cx_object *object, const char *version, void *arg,
+                                cx_err *err);
+
+/* Each object whose key begins with the prefix, as it was at as_of_ms of the place. With `folders`, only those
+ * directly below it; the list gets the names there that have any versions below them. */
+CX_MUST_CHECK bool cx_s3_list_versions(cx_s3 *s3, const char *prefix, cx_list *folders,
+                                       cx_s3_version_each *each, void *arg, cx_err *err);

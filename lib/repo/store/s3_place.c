@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/io.h"
+#include "base/time.h"
 #include "repo/store/s3.h"
 
 enum { CREDENTIALS_MAX = 64 * 1024, LINE_MAX_SIZE = 1024 };
@@ -66,9 +67,13 @@ static bool set_option(cx_s3_place *place, const char *name, size_t name_size, c
     } else if (name_size == 16 && memcmp(name, "credentials_file", 16) == 0) {
         cx_free(&place->credentials_file);
         place->credentials_file = CX_TAKE(owned);
+    } else if (name_size == 5 && memcmp(name, "as_of", 5) == 0) {
+        if (!cx_time_parse(owned, &place->as_of_ms, err) || place->as_of_ms <= 0)
+            return cx_fail(err, CX_USAGE, "as_of: \"%.60s\" is not a time", owned) ||
+                   cx_hint(err, "write it like 2026-12-01T02:00:00Z");
     } else {
         cx_fail(err, CX_USAGE, "%.*s: no such option", (int)name_size, name);
-        return cx_hint(err, "endpoint, region, path_style, storage_class, credentials_file");
+        return cx_hint(err, "endpoint, region, path_style, storage_class, credentials_file, as_of");
     }
     return true;
 }
