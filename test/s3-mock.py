@@ -2,8 +2,11 @@
 """s3-mock.py ADDRESS PORT FOLDER: a small S3 in memory that fails when it is told to.
 
 FOLDER/faults has one JSON object a line: {"method", "match" (in path and query), "status", "body", "headers", "times"}.
-FOLDER/token, if it exists, has the only session token that is accepted. Requests are logged in FOLDER/requests.
+FOLDER/token, if it exists, has the only session token that is accepted. Requests are logged in FOLDER/requests, with the
+bytes of both bodies. A PUT of an object needs a right Content-MD5, as in a bucket of Amazon's with Object Lock.
 """
+import base64
+import hashlib
 import json
 import sys
 import threading
@@ -70,6 +73,8 @@ class Handler(BaseHTTPRequestHandler):
         if not key:
             return listing(objects, parse_qs(url.query)) if url.query else (200, b"", {})
         if self.command == "PUT":
+            if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+                return error(400, "BadDigest" if self.headers["Content-MD5"] else "InvalidRequest")
             if self.headers["If-None-Match"] and key in objects:
                 return error(412, "PreconditionFailed")
             objects[key] = body, time.time()
@@ -87,6 +92,7 @@ class Handler(BaseHTTPRequestHandler):
             status, data, headers = find_fault(self.command, unquote(self.path)) or self.store(body)
             with open(folder / "requests", "a") as log:
                 request = {"method": self.command, "path": unquote(self.path), "status": status, "at": time.monotonic()}
+                request |= {"received": len(body), "served": 0 if self.command == "HEAD" else len(data)}
                 print(json.dumps(request | {"class": self.headers["x-amz-storage-class"]}), file=log)
         self.send_response(status)
         for name, value in (headers | {"Content-Length": str(len(data))}).items():

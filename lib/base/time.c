@@ -317,6 +317,5 @@ bool cx_rate_parse(const char *text, int64_t *bytes, cx_err *err)
     if (cx_size_parse(text, bytes, err) && (*bytes == 0 || *bytes >= 1024))
         return true;
     cx_fail(err, CX_USAGE, "'%.64s' is not a rate of at least 1K", text);
-    return cx_hint(err,
-                   "write the bytes a second as a whole number with a unit, like 500K or 2MiB");
+    return cx_hint(err, "write the bytes a second with a unit, like 500K or 2MiB");
 }

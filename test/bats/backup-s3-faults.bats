@@ -93,3 +93,48 @@ prune_fails_with() {
     assert_error permission
     assert_equal "$(grep -c '"status": 403' s3/requests)" 1
 }
+
+# use_bucket [KEY: VALUE]: the policy's destination.
+use_bucket() {
+    echo "backup: {destinations: [{type: s3, bucket: backups, endpoint: '$endpoint', ${1-}}]}" >etc/policies/backup.yaml
+    repo=$(cx-config policy backup | jq -r '.backup.destinations[0].dest')
+}
+
+# takes_ms MIN MAX CMD…: it succeeds, in that time.
+takes_ms() {
+    local began=${EPOCHREALTIME/./} ms
+    "${@:3}" >/dev/null
+    ms=$(((${EPOCHREALTIME/./} - began) / 1000))
+    ((ms >= $1 && ms <= $2 * $(patience))) || fail "$ms ms: ${*:3}"
+}
+
+@test "a limit of bandwidth holds over all threads, for a bucket and a directory, by option and by policy" {
+    head -c 6M /dev/urandom | split -b 300k - src/
+    takes_ms 1300 4000 save --limit-upload 4MiB
+    takes_ms 1300 4000 cx-restore run --quiet --repo "$repo" --target out --limit-download 4M
+    diff -r src "out/$PWD/src"
+    takes_ms 1300 4000 cx-backup copy --repo "$repo" --to copy --limit-upload 4M
+    takes_ms 1300 4000 cx-backup verify --repo copy --limit-download 4M
+
+    use_bucket 'limit_upload: 4MiB, limit_download: 1K'
+    mkdir -p data/agents
+    head -c 6M /dev/urandom >data/agents/large
+    takes_ms 1300 4000 cx-backup run --limit-download 0
+    use_bucket 'limit_download: 4M'
+    takes_ms 1300 4000 cx-backup verify
+
+    run --separate-stderr cx-backup create --limit-upload 500
+    assert_error usage
+    echo 'backup: {destinations: [{type: local, path: /none, limit_upload: fast}]}' >etc/policies/backup.yaml
+    run --separate-stderr cx-backup run
+    assert_error config
+    [[ $stderr == *'destinations[0].limit_upload'* ]]
+}
+
+# bats test_tags=long
+@test "s3: a very low limit repeats no request" {
+    head -c 160k /dev/urandom >src/a
+    takes_ms 39000 50000 save --limit-upload 4K
+    run -0 jq -s 'map(.received) | add' s3/requests
+    assert_json '. < 200000' true
+}

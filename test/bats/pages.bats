@@ -9,6 +9,7 @@ load pages
 declare -gA run_elsewhere=(
     ["README.md"]=test/bats/pages.bats
     ["doc/ansible.md"]=test/journeys/ansible.bats
+    ["doc/backup-storage.md"]=test/bats/backup-s3.bats
     ["doc/certificates.md"]=test/services/rotate-ca.bats
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats

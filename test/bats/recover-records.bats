@@ -142,6 +142,24 @@ has_version() {
     [[ $stderr == *"after it was replaced"*"--discard $first"* ]]
 }
 
+@test "a machine without keys prunes all hosts by their proofs, also of earlier keys; a host without one is named" {
+    copy_storage
+    local ca=$CX_CLUSTER_DIR/node-1/certs/ca.crt
+    copy_host
+    rm -r "$home/backup"
+    cx-backup keygen --quiet
+    cx-backup records --repo "$copy"
+    cx-backup create --quiet --repo "$copy" --type full
+    cp -a "$copy/local/node-1" "$copy/local/node-9"
+    unset CX_CONFIG
+    run -1 --separate-stderr cx-backup prune --all-nodes --repo "$copy" --keep-last 1 --dry-run
+    assert_json '[.doubtful[] | select(.node_id == "node-2").reason]' '["other_key"]'
+    run -1 --separate-stderr cx-backup prune --all-nodes --ca-cert "$ca" --repo "$copy" --keep-last 1
+    validate_schema cx-backup-prune
+    assert_json '[.doubtful, (.kept | map(.node_id) | sort), .removed[].node_id, .failed[].node_id]' \
+        '[[],["node-1","node-2"],"node-2","node-9"]'
+}
+
 # bats test_tags=long
 @test "a copy of the backups is enough for a recovery" {
     on 2 cx-backup copy --to "$BATS_TEST_TMPDIR/copy" --quiet

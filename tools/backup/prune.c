@@ -1,6 +1,7 @@
 /* prune: removes what is not kept any more. */
 #include "backup.h"
 #include "base/time.h"
+#include "records.h"
 
 enum { REMARKS_MAX = 10 };
 
@@ -12,10 +13,10 @@ struct prune_options {
     const char *keep_full, *keep_incremental;
     cx_retention_policy keep; /* by number */
     int64_t grace_ms;
-    const char *trusted_key;
+    const char *trusted_key, *ca_cert;
     cx_list discard;
     int64_t wait_ms;
-    bool all_names, allow_missing;
+    bool all_names, all_nodes, allow_missing;
 };
 
 static const cx_option options[] = {
@@ -38,6 +39,12 @@ static const cx_option options[] = {
      "--keep option, no other"},
     {"trusted-key", CX_TEXT(struct prune_options, trusted_key), "FILE", NULL,
      "minisign public key: backups that it has not signed are never removed"},
+    {"ca-cert", CX_TEXT(struct prune_options, ca_cert), "FILE", NULL,
+     "ca.crt of the cluster: trust the keys that the node has proved with its certificate"},
+    {"all-nodes", CX_FLAG(struct prune_options, all_nodes), NULL, NULL,
+     "each name of each host of the cluster; without --ca-cert or --trusted-key, by the key in "
+     "each "
+     "host's repository"},
     {"all-names", CX_FLAG(struct prune_options, all_names), NULL, NULL,
      "each name in turn; default: the node's own backups, or each name where --repo has none of "
      "these"},
@@ -173,36 +180,124 @@ static bool choose_retention(const struct prune_options *option, const cx_config
     return true;
 }
 
-static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
+static bool choose_key(const cx_run *run, const struct prune_options *option, cx_repo *repo,
+                       cx_minisign_public *key, cx_err *err)
 {
-    const struct prune_options *option = parsed;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    bool is_trusted;
+
+    if (option->ca_cert != NULL)
+        return record_proven_keys(repo, option->ca_cert, key, err);
+    if (option->all_nodes && option->trusted_key == NULL) /* this machine's key is not theirs */
+        return cx_repo_sign_key(repo, key, err);
+    return backup_trusted_key(run, option->trusted_key, repo, key, &is_trusted, err);
+}
+
+static bool prune_node(const cx_run *run, const struct prune_options *option,
+                       const cx_config *config, const cx_retention_policy *retention,
+                       const backup_place *place, json_t **document, cx_err *err)
+{
     CX_AUTO(cx_repo_close) cx_repo *repo = NULL;
-    CX_AUTO(cx_json_free) json_t *document = NULL;
     cx_minisign_public key;
     cx_prune_spec spec = {
         .key = &key,
-        .all_names = option->all_names,
+        .retention = *retention,
+        .all_names = option->all_names || (option->all_nodes && place->name == NULL),
         .allow_missing = option->allow_missing,
         .grace_ms = option->grace_ms,
         .discard = &option->discard,
         .lock_wait_ms = option->wait_ms,
         .dry_run = run->dry_run,
     };
-    bool is_trusted = false;
+
+    if (!backup_open_repo(config, place, &repo, err) || !choose_key(run, option, repo, &key, err))
+        return false;
+    spec.repo = repo;
+    return backup_prune_repo(run, &spec, document, err);
+}
+
+/* Joins the lists, whose backups get the node's id, and adds up the numbers. */
+static void add_document(json_t *total, json_t *document, const char *node_id)
+{
+    const char *name;
+    json_t *value, *backup;
+    size_t at;
+
+    json_object_foreach (document, name, value) {
+        json_t *sum = json_object_get(total, name);
+
+        json_array_foreach (value, at, backup) {
+            json_object_set_new(backup, "node_id", json_string(node_id));
+            json_array_append(sum, backup);
+        }
+        if (json_is_integer(value))
+            json_integer_set(sum, json_integer_value(sum) + json_integer_value(value));
+        else if (json_is_true(value))
+            json_object_set(total, name, value);
+    }
+}
+
+/* A node that fails does not keep the others from being pruned. */
+static bool prune_nodes(const cx_run *run, const struct prune_options *option,
+                        const cx_config *config, const cx_retention_policy *retention,
+                        json_t **total, cx_err *err)
+{
+    CX_AUTO(cx_repo_close) cx_repo *any = NULL;
+    CX_AUTO(cx_list_free) cx_list nodes = {0};
+    backup_place place = option->place;
+
+    place.node_id = "any"; /* only the cluster is to be found */
+    if (!backup_open_repo(config, &place, &any, err))
+        return false;
+
+    CX_AUTO(cx_free) char *prefix = cx_format("%s/", any->cluster);
+    json_t *failed = json_array();
+
+    *total = pruned_to_json(&(cx_pruned){0}, run->dry_run);
+    json_object_set_new(*total, "failed", failed);
+    if (!cx_dest_folders(any->dest, prefix, &nodes, err))
+        return false;
+    place.cluster = any->cluster;
+    for (size_t i = 0; i < nodes.count; i++) {
+        CX_AUTO(cx_json_free) json_t *document = NULL;
+
+        place.node_id = nodes.items[i];
+        if (prune_node(run, option, config, retention, &place, &document, err)) {
+            add_document(*total, document, place.node_id);
+            continue;
+        }
+        if (cx_interrupted())
+            return false;
+        document = cx_err_to_json(err);
+        json_object_set_new(document, "node_id", cx_json_text(place.node_id));
+        json_array_append(failed, document);
+        cx_remark(run, "%s is not pruned: %s", place.node_id, err->message);
+    }
+    return nodes.count > 0 || cx_fail(err, CX_NOT_FOUND, "%s has no node of cluster %s",
+                                      cx_dest_name(any->dest), any->cluster);
+}
+
+static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct prune_options *option = parsed;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    cx_retention_policy retention;
     int64_t pending;
 
     if (option->place.name != NULL && option->all_names)
         return cx_fail(err, CX_USAGE, "prune: --name or --all-names, not both");
-    if (!backup_config(run, &config, err) ||
-        !choose_retention(option, config, &spec.retention, err) ||
-        !backup_open_repo(config, &option->place, &repo, err) ||
-        !backup_trusted_key(run, option->trusted_key, repo, &key, &is_trusted, err))
+    if (option->ca_cert != NULL && option->trusted_key != NULL)
+        return cx_fail(err, CX_USAGE, "prune: --ca-cert or --trusted-key, not both");
+    if (option->all_nodes && (option->place.node_id != NULL || option->discard.count > 0))
+        return cx_fail(err, CX_USAGE,
+                       "prune: --all-nodes goes with neither --node-id nor --discard");
+    if (!backup_config(run, &config, err) || !choose_retention(option, config, &retention, err) ||
+        !(option->all_nodes
+              ? prune_nodes(run, option, config, &retention, &document, err)
+              : prune_node(run, option, config, &retention, &option->place, &document, err)))
         return false;
-    spec.repo = repo;
-    if (!backup_prune_repo(run, &spec, &document, err))
-        return false;
-    run->answer_no = json_array_size(json_object_get(document, "doubtful")) > 0;
+    run->answer_no = json_array_size(json_object_get(document, "doubtful")) > 0 ||
+                     json_array_size(json_object_get(document, "failed")) > 0;
     pending = cx_json_int_or_zero(document, "segments_pending");
     if (pending > 0 && !run->dry_run)
         cx_remark(
@@ -226,7 +321,8 @@ const cx_command backup_prune = {
         "the grace period. If this command is killed, the repository stays intact, and the next "
         "run goes on. Exit status 1: some backups are damaged, unreadable or signed by another "
         "key. They are in "
-        "`doubtful`, count for no rule, and stay until --discard names them.",
+        "`doubtful`, count for no rule, and stay until --discard names them. Or, with --all-nodes, "
+        "some nodes could not be pruned: they are in `failed`.",
     .options = options,
     .options_size = sizeof(struct prune_options),
     .changes = true,

@@ -54,6 +54,11 @@ CX_MUST_CHECK bool record_proof_check_host(const json_t *fields, cx_err *err);
 CX_MUST_CHECK bool record_proof_parse(cx_bytes bytes, const cx_trust *trust, const char *cluster,
                                       const char *node_id, record_proof *proof, cx_err *err);
 
+/* For a machine that lacks the node's public keys: the key of its newest proof, and the others as the repository's earlier
+ * keys. NOT_FOUND: the CA of this file has signed none. */
+CX_MUST_CHECK bool record_proven_keys(cx_repo *repo, const char *ca_file, cx_minisign_public *key,
+                                      cx_err *err);
+
 /* Runs `cx-backup records` before a backup, for these destinations (none: the policy's). A failure does not stop the backup:
  * the check `recoverable` reports it. */
 void backup_store_records(const cx_run *run, const cx_config *config, const cx_list *dests);

@@ -163,3 +163,49 @@ bool record_proof_parse(cx_bytes bytes, const cx_trust *trust, const char *clust
     proof->fields = CX_TAKE(fields);
     return true;
 }
+
+bool record_proven_keys(cx_repo *repo, const char *ca_file, cx_minisign_public *key, cx_err *err)
+{
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    CX_AUTO(record_list_free) record_list records = {0};
+    record_proof newest = {0};
+    int64_t replaced_ms = 0;
+
+    if (!cx_trust_open(ca_file, NULL, repo->cluster, &trust, err) ||
+        !record_list_read(repo, &records, err))
+        return false;
+    repo->earlier_keys = cx_realloc(repo->earlier_keys, records.count + 1, sizeof(cx_earlier_key));
+    repo->earlier_count = 0;
+    for (size_t i = records.count; i-- > 0;) {
+        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+        record_proof proof = {0};
+
+        if (!record_has_prefix(&records.items[i], "proof-"))
+            continue;
+        if (!record_read(repo, records.items[i].name, RECORD_PROOF_MAX, &bytes, err)) {
+            if (err->code == CX_INVALID || cx_content_is_damage(err))
+                continue;
+            return false;
+        }
+        if (!record_proof_parse(cx_buffer_bytes(&bytes), trust, repo->cluster, repo->node_id,
+                                &proof, err))
+            continue;
+        cx_json_free(&proof.fields);
+        repo->earlier_keys[repo->earlier_count++].key = proof.sign_key;
+        /* The certificate decides first: a host that was replaced can still sign with its old one. */
+        if (proof.issued_ms != newest.issued_ms ? proof.issued_ms < newest.issued_ms
+                                                : proof.at_ms < newest.at_ms)
+            continue;
+        if (memcmp(&proof.sign_key, &newest.sign_key, sizeof proof.sign_key) != 0)
+            replaced_ms = records.items[i].arrived_ms;
+        newest = proof;
+    }
+    for (size_t i = 0; i < repo->earlier_count; i++)
+        repo->earlier_keys[i].replaced_ms = replaced_ms;
+    repo->accepts_earlier_keys = true;
+    *key = newest.sign_key;
+    return repo->earlier_count > 0 ||
+           cx_fail(err, CX_NOT_FOUND, "node %s has stored no proof of its key that fits %s",
+                   repo->node_id, ca_file) ||
+           cx_hint(err, "prune it by --node-id and --trusted-key");
+}

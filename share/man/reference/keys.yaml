@@ -107,6 +107,9 @@ backup:
     destinations[].storage_class: The storage class of new objects.
     destinations[].credentials_file: {default: "the `AWS_` variables, or `~/.aws/credentials`", is: "A file with the lines `aws_access_key_id = KEY` and `aws_secret_access_key = SECRET`."}
     destinations[].off_host: Says that the destination survives the loss of this host, although it looks local, such as a FUSE mount or a tunnel. Only the check `recoverable` reads it.
+    destinations[].pruned_elsewhere: Says that another machine removes the old backups, so this host does not try to.
+    destinations[].limit_upload: {type: "size, like `2MiB`", default: no limit, is: "The bytes a second that this host sends to the destination."}
+    destinations[].limit_download: {type: "size, like `2MiB`", default: no limit, is: "The bytes a second that this host fetches from it, for restores too."}
     components: What a backup of the node contains.
 
 upgrade:
