@@ -46,6 +46,7 @@ NEEDS = {
     "cx-agents deploy": "spec.json", "cx-agents show --node": "echo", "cx-agents remove --node": "echo",
     "cx-agents suspend --node": "echo", "cx-agents resume --node": "echo", "cx-agents restart --node": "echo",
     "cx-backup create --node-id": "--path shop --repo repo", "cx-backup create --service": "--repo repo",
+    "cx-backup find @": "@ {shop}/file", "cx-backup find": "{shop}/file",
     "cx-backup copy": "--to copy", "cx-backup dump @": "@ {shop}/file", "cx-backup dump": "--latest {shop}/file",
     "cx-backup show --node-id": "1", "cx-backup diff --node-id": "1 2", "cx-backup diff @": "@ {backup}",
     "cx-backup prune": "--keep-last 9", "cx-backup survey": "--kit-dir none --output survey",

@@ -119,6 +119,8 @@ CX_MUST_CHECK bool cx_emit(cx_run *run, const json_t *document, cx_err *err);
 CX_MUST_CHECK bool cx_emit_line(cx_run *run, const json_t *document, cx_err *err);
 /* Prints text as it is, for --raw, --pem, --folded and their like. */
 CX_MUST_CHECK bool cx_emit_text(cx_run *run, const char *text, cx_err *err);
+/* Appends any bytes for a terminal: as text in one line, which can't steer it. */
+void cx_add_for_people(cx_buffer *out, const char *text);
 /* A remark for people on stderr, unless --quiet; {"remark":"..."} when stderr is no terminal. */
 void cx_remark(const cx_run *run, const char *format, ...) CX_PRINTF(2, 3);
 

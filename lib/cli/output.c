@@ -495,6 +495,13 @@ bool cx_emit_line(cx_run *run, const json_t *document, cx_err *err)
     return cx_cli_print((const char *)out.data, err);
 }
 
+void cx_add_for_people(cx_buffer *out, const char *text)
+{
+    CX_AUTO(cx_json_free) json_t *valid = cx_json_text(text);
+
+    add_clean(out, json_string_value(valid));
+}
+
 bool cx_emit_text(cx_run *run, const char *text, cx_err *err)
 {
     (void)run;

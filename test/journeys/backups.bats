@@ -71,6 +71,10 @@ AGENT
     follow node-1 "$page" "Any directory"
     assert_equal "$(on node-1 bash -c 'cd /srv/restored/home/ops && stat -c "%U %n" notes.*')" "ops notes.txt"
 
+    follow node-1 "$page" "That file"
+    follow node-1 "$page" "The output of a command"
+    assert_equal "$(as_user node-1 'sudo caxton backup dump ./notes.txt --repo /srv/folders')" first
+
     as_user node-1 'echo broken >notes.txt; echo new >new.txt'
     as_user node-1 "$(grep -o 'sudo cx-restore run --path /home/ops/notes.txt[^`]*' "$CX_ROOT/$page")"
 

@@ -11,8 +11,8 @@
 #include "repo/verify.h"
 
 extern const cx_command backup_keygen, backup_kit, backup_kit_check, backup_create, backup_list,
-    backup_show, backup_ls, backup_diff, backup_dump, backup_verify, backup_copy, backup_prune,
-    backup_run, backup_records, backup_survey, backup_status;
+    backup_show, backup_verify, backup_copy, backup_prune, backup_run, backup_records,
+    backup_survey, backup_status;
 
 /* ---- where the repository is */
 
@@ -74,6 +74,8 @@ CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place 
 /* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. Where the
  * name is to be found and the node has no backups of its own, the newest of each name. NOT_FOUND: there is none. */
 CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err);
+/* Whether a complete backup of the same name stands behind this one. */
+bool backup_has_newer(const cx_stored_backups *stored, size_t at);
 /* For a command that has taken only the node's own backups. */
 void backup_remark_other_names(const cx_run *run, const cx_repo *repo, const cx_list *names);
 
@@ -191,6 +193,7 @@ typedef struct backup_content {
     cx_create_stream *streams;
     size_t stream_count;
     backup_command *commands; /* of the streams */
+    const char *stdin_path;   /* the path of the only stream, if that is stdin; else NULL */
     const json_t *service;    /* the description; borrowed. NULL: it is of no service */
     bool is_elsewhere;        /* the service has streams, but another host has its primary */
 } backup_content;

@@ -175,7 +175,7 @@ bool backup_open_repo(const cx_config *config, const backup_place *place, cx_rep
            open_repo(config, place, from_policy.items[0], repo, err);
 }
 
-static bool has_newer(const cx_stored_backups *stored, size_t at)
+bool backup_has_newer(const cx_stored_backups *stored, size_t at)
 {
     for (size_t i = at + 1; i < stored->count; i++)
         if (stored->items[i].is_complete &&
@@ -195,7 +195,7 @@ bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err)
     for (size_t i = 0; i < stored.count; i++)
         if (stored.items[i].is_complete &&
             (every_name || cx_repo_has_name(repo, &stored.items[i])) &&
-            (all || !has_newer(&stored, i)))
+            (all || !backup_has_newer(&stored, i)))
             cx_list_add(ids, stored.items[i].id);
     return ids->count > 0 || cx_fail(err, CX_NOT_FOUND, "%s has no backup of node %s",
                                      cx_dest_name(repo->dest), repo->node_id);

@@ -1,5 +1,9 @@
 /* create: one backup. */
+#include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "backup.h"
 #include "base/io.h"
@@ -14,6 +18,8 @@ struct create_options {
     cx_list components;
     cx_list paths, exclude, exclude_files;
     bool exclude_caches, one_file_system;
+    bool from_stdin;
+    const char *stdin_filename;
     const char *service;
     const char *cache_dir;
     const char *progress;
@@ -34,6 +40,10 @@ static const cx_option options[] = {
      "with --path: leave out what is in directories that have a CACHEDIR.TAG"},
     {"one-file-system", CX_FLAG(struct create_options, one_file_system), NULL, NULL,
      "with --path: leave out what is mounted below a path"},
+    {"stdin", CX_FLAG(struct create_options, from_stdin), NULL, NULL,
+     "back up what comes on stdin as one file; it must not be empty"},
+    {"stdin-filename", CX_TEXT(struct create_options, stdin_filename), "NAME", NULL,
+     "the name of that file; default: stdin"},
     {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "back up what the description of this service names: its directories, and what its commands "
      "print"},
@@ -68,8 +78,8 @@ static bool make_missing_keys(const cx_run *run, const cx_config *config,
     CX_AUTO(cx_free) char *recipients = backup_key_path(run, backup_recipients_file);
     CX_AUTO(cx_free) char *sign_key = backup_key_path(run, backup_sign_file);
 
-    if (option->paths.count == 0 || config->path[0] != '\0' || run->dry_run ||
-        option->keys.recipients_file != NULL || option->keys.sign_key != NULL ||
+    if ((option->paths.count == 0 && !option->from_stdin) || config->path[0] != '\0' ||
+        run->dry_run || option->keys.recipients_file != NULL || option->keys.sign_key != NULL ||
         cx_exists(recipients) || cx_exists(sign_key))
         return true;
     for (size_t i = 0; i < repos->count; i++) {
@@ -89,22 +99,61 @@ static bool make_missing_keys(const cx_run *run, const cx_config *config,
 
 static bool check_options(const struct create_options *option, cx_err *err)
 {
-    int subjects =
-        (option->paths.count > 0) + (option->components.count > 0) + (option->service != NULL);
+    int subjects = (option->paths.count > 0) + (option->components.count > 0) +
+                   (option->service != NULL) + option->from_stdin;
 
     if (subjects > 1)
-        return cx_fail(err, CX_USAGE, "create: --path, --component or --service, not two of them");
+        return cx_fail(err, CX_USAGE,
+                       "create: --path, --stdin, --component or --service, not two of them");
+    if (option->stdin_filename != NULL && !option->from_stdin)
+        return cx_fail(err, CX_USAGE, "create: --stdin-filename needs --stdin");
     if (option->paths.count == 0 && (option->exclude.count + option->exclude_files.count > 0 ||
                                      option->exclude_caches || option->one_file_system))
         return cx_fail(err, CX_USAGE,
                        "create: --exclude, --exclude-file, --exclude-caches and --one-file-system "
                        "need a --path");
-    if (option->paths.count == 0 && option->place.name != NULL)
-        return cx_fail(err, CX_USAGE, "create: --name needs a --path");
+    if (option->paths.count == 0 && !option->from_stdin && option->place.name != NULL)
+        return cx_fail(err, CX_USAGE, "create: --name needs a --path, or --stdin");
     return option->place.name == NULL || cx_check_id("--name", option->place.name, err);
 }
 
-/* Of --path, or of the description of --service. */
+/* Waits for the first byte, and leaves it there. A command that has failed often prints nothing. */
+static bool check_stdin(cx_err *err)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    struct stat info;
+    int waiting = 0;
+
+    if (isatty(STDIN_FILENO))
+        return cx_fail(err, CX_USAGE, "--stdin: stdin is a terminal") ||
+               cx_hint(err, "COMMAND | cx-backup create --stdin");
+    if (fstat(STDIN_FILENO, &info) < 0 || poll(&input, 1, -1) < 0)
+        return cx_interrupted() ? cx_fail(err, CX_INTERRUPTED, "interrupted")
+                                : cx_fail_errno(err, "--stdin");
+    if (S_ISBLK(info.st_mode) ||
+        (S_ISREG(info.st_mode) ? lseek(STDIN_FILENO, 0, SEEK_CUR) < info.st_size
+                               : ioctl(STDIN_FILENO, FIONREAD, &waiting) == 0 && waiting > 0))
+        return true;
+    return cx_fail(err, CX_INVALID, "--stdin: stdin is empty, so no backup was made") ||
+           cx_hint(err, "check that the command before it works");
+}
+
+static bool read_stdin(const cx_run *run, const char *filename, backup_content *content,
+                       cx_err *err)
+{
+    const char *path = filename != NULL ? filename + strspn(filename, "/") : "stdin";
+
+    if (!cx_tar_check_path(path, err))
+        return cx_wrap(err, "--stdin-filename");
+    content->stdin_path = path;
+    content->commands = cx_alloc(1, sizeof *content->commands);
+    content->streams = cx_alloc(1, sizeof *content->streams);
+    content->streams[content->stream_count++] =
+        (cx_create_stream){.path = path, .timeout_ms = run->timeout_ms};
+    return run->dry_run || check_stdin(err);
+}
+
+/* Of --path or --stdin, or of the description of --service. */
 static bool read_content(const cx_run *run, const cx_config *config,
                          const struct create_options *option, const json_t *service,
                          backup_content *content, cx_err *err)
@@ -118,6 +167,8 @@ static bool read_content(const cx_run *run, const cx_config *config,
         cx_exclude_add(&content->exclude, option->exclude.items[i]);
     content->exclude.caches = option->exclude_caches;
     content->exclude.mounts = option->one_file_system;
+    if (option->from_stdin)
+        return read_stdin(run, option->stdin_filename, content, err);
     if (option->service == NULL)
         return true;
     if (!backup_describe(config, service, content, err))
@@ -146,7 +197,9 @@ static bool store_content(const cx_run *run, const cx_config *config,
     backup_job job = {
         .type = option->type,
         .components = &option->components,
-        .content = option->paths.count > 0 || option->service != NULL ? content : NULL,
+        .content = option->paths.count > 0 || option->from_stdin || option->service != NULL
+                       ? content
+                       : NULL,
         .cache_dir = option->cache_dir,
         .progress = run->quiet ? "none" : option->progress,
         .reason = "create",
@@ -217,9 +270,10 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command backup_create = {
     .name = "create",
-    .summary = "back up this node, a service, or any directories",
+    .summary = "back up this node, a service, any directories, or stdin",
     .description =
-        "With --path it needs no configuration and no node: on such a host, the first backup "
+        "With --path or --stdin it needs no configuration and no node: on such a host, the first "
+        "backup "
         "makes the keys. "
         "Databases are captured as consistent snapshots while the node runs. What is "
         "stored already is not stored again, and every backup can be restored without "

@@ -51,7 +51,8 @@ static json_t *find_paths(struct path_finder *finder, cx_repo *repo, const char 
 {
     json_t *paths = NULL;
 
-    if (name == NULL || cx_manifest_find(manifest, cx_manifest_files) == NULL)
+    if (name == NULL ||
+        (manifest->sealed_paths == NULL && cx_manifest_find(manifest, cx_manifest_files) == NULL))
         return json_array();
     if (finder->keys.sign_key != NULL)
         paths = backup_unseal_paths(&finder->keys.naming, manifest);

@@ -10,6 +10,7 @@
 #include "backup.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "command/source.h"
 #include "config/service_backup.h"
 #include "repo/content.h"
 #include "repo/home.h"
@@ -146,29 +147,6 @@ static void lay_out(const cx_config *config, struct layout *layout)
     add_ca(config, layout);
 }
 
-/* The absolute path without ".", ".." and double slashes, as a shell's cd understands it. */
-static char *absolute_path(const char *path)
-{
-    char folder[PATH_MAX];
-    CX_AUTO(cx_free)
-    char *absolute = path[0] == '/' || getcwd(folder, sizeof folder) == NULL
-                         ? cx_strdup(path)
-                         : cx_path_join(folder, path);
-    char *clean = cx_alloc(strlen(absolute) + 2, 1), *end = clean, *rest = absolute;
-
-    for (const char *part; (part = strsep(&rest, "/")) != NULL;) {
-        if (strcmp(part, "..") == 0)
-            while (end > clean && *--end != '/')
-                ;
-        else if (part[0] != '\0' && strcmp(part, ".") != 0)
-            end += sprintf(end, "/%s", part);
-        *end = '\0';
-    }
-    if (end == clean)
-        strcpy(clean, "/");
-    return clean;
-}
-
 static int compare_texts(const void *a, const void *b)
 {
     return strcmp(*(const char *const *)a, *(const char *const *)b);
@@ -183,10 +161,15 @@ static void lay_out_files(const backup_content *content, struct layout *layout)
                                   .is_foreign = true,
                                   .streams = content->streams,
                                   .stream_count = content->stream_count};
+    if (content->stdin_path != NULL)
+        cx_list_add(&layout->paths, content->stdin_path);
     if (content->paths.count == 0)
         return;
     for (size_t i = 0; i < content->paths.count; i++) {
-        CX_AUTO(cx_free) char *path = absolute_path(content->paths.items[i]);
+        const char *given = content->paths.items[i];
+        CX_AUTO(cx_free) char *typed = cx_format("%s%s", given[0] == '/' ? "" : "./", given);
+        CX_AUTO(cx_free) char *clean = cx_source_path(typed);
+        CX_AUTO(cx_free) char *path = cx_format("/%s", clean != NULL ? clean : "");
 
         if (!cx_list_has(&layout->paths, path))
             cx_list_take(&layout->paths, CX_TAKE(path));
@@ -205,7 +188,7 @@ static void lay_out_files(const backup_content *content, struct layout *layout)
                                                                 .is_foreign = true};
 }
 
-/* The same folders have the same name, which tells nobody what they are. */
+/* The same folders, or the same --stdin-filename, have the same name, which tells nobody what they are. */
 static char *name_files(const struct layout *layout, const cx_naming *naming)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -214,7 +197,8 @@ static char *name_files(const struct layout *layout, const cx_naming *naming)
     for (size_t i = 0; i < layout->paths.count; i++)
         cx_buffer_addf(&text, "%s\n", layout->paths.items[i]);
     cx_segment_id(naming, cx_buffer_bytes(&text), digest);
-    return cx_format("files-%02x%02x%02x", digest[0], digest[1], digest[2]);
+    return cx_format("%s-%02x%02x%02x", layout->files != NULL ? "files" : "stdin", digest[0],
+                     digest[1], digest[2]);
 }
 
 static bool choose_components(struct layout *layout, const cx_list *names, cx_err *err)

@@ -37,7 +37,7 @@ enum {
 };
 
 struct drill_options {
-    restore_source source;
+    cx_source_options source;
     const char *scratch;
     const char *progress;
     bool no_start;
@@ -45,8 +45,7 @@ struct drill_options {
 };
 
 static const cx_option options[] = {
-    RESTORE_SOURCE_OPTIONS(struct drill_options, source),
-    CX_DEST_DOWNLOAD_OPTION(struct drill_options, source.limits),
+    CX_SOURCE_OPTIONS(struct drill_options, source),
     {"scratch", CX_TEXT(struct drill_options, scratch), "DIR", NULL,
      "make the scratch directory in this one; default: $TMPDIR, else /var/tmp"},
     {"no-start", CX_FLAG(struct drill_options, no_start), NULL, NULL,
@@ -484,10 +483,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *answer = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL;
     int64_t rpo_ms, answered_ms = 0;
+    cx_source_options source = option->source;
     cx_err failure = {0};
 
+    source.is_first_only = true;
     if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &option->source, true, &backup, err))
+        !restore_open(run, config, &source, NULL, true, &backup, err))
         return false;
     if (!option->no_start)
         drill.user = drill_node_user(config, &backup);
@@ -536,7 +537,8 @@ const cx_command restore_drill = {
     .ids = {.kind = "backup"},
     .summary = "restore into a scratch directory and start a node on it, to see that it works",
     .description =
-        "The node's own data is not touched. The scratch node listens on the loopback "
+        "It reads only the first destination. The node's own data is not touched. The scratch node "
+        "listens on the loopback "
         "interface alone, has no gossip, and its agents stay suspended, so that no "
         "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "
         "time until the node answered. If root drills, the node runs as the node's user. "

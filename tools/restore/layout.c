@@ -1,6 +1,5 @@
 /* Which components of a backup are restored, and which folders they replace. */
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -32,11 +31,9 @@ const char *restore_below(const char *path, const char *folder)
     return path + size + (path[size] == '/');
 }
 
-/* A path with a backslash or a star in it need not be written as a pattern. */
 bool restore_is_named(const char *glob, const char *path)
 {
-    return glob == NULL || restore_below(path, glob) != NULL ||
-           fnmatch(glob, path, FNM_LEADING_DIR) == 0 || cx_snapshot_is_companion(path, glob);
+    return cx_source_names(glob, path) || cx_snapshot_is_companion(path, glob);
 }
 
 static bool is_in_place(const restore_job *job)

@@ -19,15 +19,6 @@ void restore_add_lost(restore_backup *backup, const char *component, const char 
                                         cx_json_text(reason->message)));
 }
 
-/* A star matches slashes too, so only the text before the first wildcard rules a directory out. */
-static bool may_name_below(const char *glob, const char *folder)
-{
-    size_t plain = strcspn(glob, "*?[\\");
-
-    return restore_below(glob, folder) != NULL ||
-           (glob[plain] != '\0' && strncmp(glob, folder, plain) == 0);
-}
-
 void restore_add_gaps(const restore_job *job)
 {
     const cx_content_index *index = &job->backup->index;
@@ -35,8 +26,7 @@ void restore_add_gaps(const restore_job *job)
     for (size_t i = 0; i < index->gap_count; i++) {
         const cx_content_gap *gap = &index->gaps[i];
 
-        if (cx_list_has(&job->components, gap->component) &&
-            (restore_is_named(job->glob, gap->path) || may_name_below(job->glob, gap->path)))
+        if (cx_list_has(&job->components, gap->component) && cx_source_gap_hides(gap, job->glob))
             restore_add_lost(job->backup, gap->component, gap->path, &gap->reason);
     }
 }

@@ -6,13 +6,13 @@
 #include "restore.h"
 
 struct plan_options {
-    restore_source source;
+    cx_source_options source;
     const char *target;
     cx_list components;
 };
 
 static const cx_option options[] = {
-    RESTORE_SOURCE_OPTIONS(struct plan_options, source),
+    CX_SOURCE_OPTIONS(struct plan_options, source),
     {"target", CX_TEXT(struct plan_options, target), "DIR", NULL,
      "restore everything into this directory; default: the node's own places"},
     {"component", CX_LIST(struct plan_options, components), "C", NULL, "only this component"},
@@ -49,7 +49,7 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
 
     document = json_pack("{s:o, s:o}", "components", components, "places", places);
     if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &option->source, false, &backup, err))
+        !restore_open(run, config, &option->source, NULL, false, &backup, err))
         return false;
     job.config = config;
     job.backup = &backup;
@@ -86,7 +86,7 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "read_bytes", json_integer(stored));
     json_object_set_new(document, "node_runs",
                         json_boolean(runs && option->target == NULL && job.place_count > 0));
-    json_object_set_new(document, "trusted", json_boolean(backup.is_trusted));
+    json_object_set_new(document, "trusted", json_boolean(backup.source.is_trusted));
     return cx_emit(run, document, err);
 }
 

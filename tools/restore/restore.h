@@ -3,10 +3,8 @@
 
 #include "base/map.h"
 #include "base/progress.h"
-#include "cli/cli.h"
-#include "config/config.h"
+#include "command/source.h"
 #include "config/policy.h"
-#include "repo/content.h"
 #include "repo/files/exclude.h"
 #include "repo/files/fault.h"
 
@@ -20,50 +18,12 @@ enum {
 
 /* ---- which backup */
 
-typedef struct restore_source {
-    const char *repo;
-    const char *cluster;
-    const char *node_id;
-    const char *name;
-    const char *identity;
-    const char *trusted_key;
-    const char *path; /* --path: the newest backup of files that has it is chosen */
-    bool latest;
-    const char *at;
-    cx_dest_limits limits;
-} restore_source;
-
-#define RESTORE_SOURCE_OPTIONS(type, field)                                                        \
-    {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup (the default)"},        \
-        {"at", CX_TEXT(type, field.at), "TIME", NULL,                                              \
-         "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "      \
-         "3339"},                                                                                  \
-        {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                  \
-         "age identity that opens it; default: identity.txt in the directory `backup` beside the " \
-         "configuration"},                                                                         \
-        {"trusted-key", CX_TEXT(type, field.trusted_key), "FILE", NULL,                            \
-         "minisign public key of the node; default: sign.pub in the directory `backup` beside "    \
-         "the "                                                                                    \
-         "configuration"},                                                                         \
-        {"repo", CX_TEXT(type, field.repo), "DEST", NULL,                                          \
-         "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "    \
-         "policy's"},                                                                              \
-        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \
-         "default: the configuration's, else the only one there"},                                 \
-        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                                 \
-         "whose backup; default: this node's, else the only one's there"},                         \
-    {                                                                                              \
-        "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
-            "of a service or of directories, as cx-backup list names them; default: the node's "   \
-            "own"                                                                                  \
-    }
-
 typedef struct restore_backup {
-    cx_repo *repo;
+    cx_source source;
+    cx_repo *repo; /* the source's, as are the identities */
     cx_manifest *manifest;
     cx_age_identities *identities; /* NULL: none was given */
     cx_content_index index;        /* empty without an identity */
-    bool is_trusted;               /* the signature is of a key that was given */
     bool is_roots;                 /* on this host only root can make such a signature */
     bool
         is_key_shared; /* it is this host's key by default, and another user than root can sign with it */
@@ -74,17 +34,12 @@ typedef struct restore_backup {
 } restore_backup;
 
 CX_MUST_CHECK bool restore_config(const cx_run *run, cx_config **config, cx_err *err);
-/* Chooses (by the run's argument, else by the options), checks the signature, opens the index. What
+/* Chooses (by the run's argument, else as cx_source_choose), checks the signature, opens the index. What
  * restores needs a trusted key and an identity. */
 CX_MUST_CHECK bool restore_open(const cx_run *run, const cx_config *config,
-                                const restore_source *source, bool restores, restore_backup *backup,
-                                cx_err *err);
+                                const cx_source_options *options, const char *path, bool restores,
+                                restore_backup *backup, cx_err *err);
 void restore_close(restore_backup *backup);
-/* The part of restore_open that chooses; caller owns the id. With source->path it reads indexes, by the key and the backup's
- * identities. */
-CX_MUST_CHECK bool restore_choose(const cx_run *run, const restore_source *source,
-                                  const restore_backup *backup, const cx_minisign_public *key,
-                                  char **id, cx_err *err);
 
 /* ---- where it goes */
 

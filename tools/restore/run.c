@@ -9,7 +9,7 @@
 #include "restore.h"
 
 struct run_options {
-    restore_source source;
+    cx_source_options source;
     restore_services services;
     const char *target;
     cx_list components;
@@ -22,8 +22,7 @@ struct run_options {
 };
 
 static const cx_option options[] = {
-    RESTORE_SOURCE_OPTIONS(struct run_options, source),
-    CX_DEST_DOWNLOAD_OPTION(struct run_options, source.limits),
+    CX_SOURCE_OPTIONS(struct run_options, source),
     {"target", CX_TEXT(struct run_options, target), "DIR", NULL,
      "restore into this directory, and leave the node alone; what is there and not in the backup "
      "stays; / puts backed-up directories back in their place"},
@@ -249,22 +248,6 @@ static void remark_result(const cx_run *run, const restore_job *job, const json_
                   cx_json_text_or_empty(item, "name"), cx_json_text_or_empty(item, "reason"));
 }
 
-/* --path as the backup writes it: without "." and without slashes at its ends. "." and a path that begins with ./ are taken
- * from the working directory. NULL: everything. */
-static char *clean_path(const char *path)
-{
-    CX_AUTO(cx_free)
-    char *here = path[0] == '.' && (path[1] == '/' || path[1] == '\0') ? getcwd(NULL, 0) : NULL;
-    CX_AUTO(cx_free) char *absolute = cx_format("%s/%s", here != NULL ? here : "", path);
-    CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
-    char *rest = absolute;
-
-    for (const char *part; (part = strsep(&rest, "/")) != NULL;)
-        if (part[0] != '\0' && strcmp(part, ".") != 0)
-            cx_buffer_addf(&clean, "%s%s", clean.size > 0 ? "/" : "", part);
-    return clean.size > 0 ? cx_strdup((const char *)clean.data) : NULL;
-}
-
 static bool has_description(const cx_config *config, const char *service)
 {
     CX_AUTO(cx_free) char *name = cx_format("services/%s.yaml", service);
@@ -277,16 +260,15 @@ static bool has_description(const cx_config *config, const char *service)
 static bool open_backup(const cx_run *run, const struct run_options *option, restore_job *job,
                         json_t **service, cx_err *err)
 {
-    restore_source source = option->source;
+    cx_source_options source = option->source;
     bool needs_description = option->service != NULL && option->target == NULL;
 
-    source.path = job->glob;
     if (option->service != NULL)
         source.name = option->service;
     if (needs_description && !cx_service_find(job->config, option->service, service, err) &&
         (err->code != CX_NOT_FOUND || has_description(job->config, option->service)))
         return false;
-    if (!restore_open(run, job->config, &source, true, job->backup, err))
+    if (!restore_open(run, job->config, &source, job->glob, true, job->backup, err))
         return needs_description && *service == NULL &&
                cx_wrap(err, "this host has no service %s", option->service);
     return !needs_description || *service != NULL ||
@@ -363,7 +345,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     const struct run_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL;
-    CX_AUTO(cx_free) char *glob = option->path != NULL ? clean_path(option->path) : NULL;
+    CX_AUTO(cx_free) char *glob = cx_source_path(option->path);
     CX_AUTO(restore_close) restore_backup backup = {0};
     CX_AUTO(restore_job_close)
     restore_job job = {.backup = &backup, .glob = glob, .lock_fd = -1, .node_lock_fd = -1};

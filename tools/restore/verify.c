@@ -16,14 +16,13 @@
 enum { READ_SIZE = 256 * 1024, PROBLEMS_MAX = 1000 };
 
 struct verify_options {
-    restore_source source;
+    cx_source_options source;
     const char *target;
     bool discard_old;
 };
 
 static const cx_option options[] = {
-    RESTORE_SOURCE_OPTIONS(struct verify_options, source),
-    CX_DEST_DOWNLOAD_OPTION(struct verify_options, source.limits),
+    CX_SOURCE_OPTIONS(struct verify_options, source),
     {"target", CX_TEXT(struct verify_options, target), "DIR", NULL,
      "the directory that was restored; default: data_dir"},
     {"discard-old", CX_FLAG(struct verify_options, discard_old), NULL, NULL,
@@ -197,7 +196,7 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
         return false;
     mark = read_mark(verifying.folder);
     if (option->source.identity != NULL) {
-        if (!restore_open(run, config, &option->source, true, &backup, err))
+        if (!restore_open(run, config, &option->source, NULL, true, &backup, err))
             return false;
         check_files(&verifying, &backup, option->target != NULL);
     } else {

@@ -1,0 +1,301 @@
+/* The keys, and the destinations that stand in for each other. */
+#include "command/source.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/io.h"
+#include "base/map.h"
+#include "base/time.h"
+#include "config/policy.h"
+#include "repo/home.h"
+
+/* Without a zone it is the host's local time. A day alone means its end. */
+static bool parse_at(const char *text, int64_t *limit_ms, cx_err *err)
+{
+    static const char *const forms[] = {"%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M",
+                                        "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S"};
+
+    for (size_t i = 0; i < CX_COUNT(forms); i++) {
+        struct tm parts = {.tm_isdst = -1};
+        const char *rest = strptime(text, forms[i], &parts);
+        int day = parts.tm_mday;
+
+        if (rest == NULL || *rest != '\0')
+            continue;
+        if (i == 0)
+            parts.tm_hour = 23, parts.tm_min = parts.tm_sec = 59;
+        *limit_ms = (int64_t)mktime(&parts) * 1000 + 999;
+        if (parts.tm_mday == day) /* not February 30 */
+            return true;
+    }
+    if (cx_time_parse(text, limit_ms, err))
+        return true;
+    cx_wrap(err, "--at");
+    return cx_hint(err, "write '2026-11-24 09:50' or 2026-11-24 in local time, or "
+                        "2026-11-24T09:50:41Z");
+}
+
+/* ---- keys */
+
+static bool read_identity(const char *folder, cx_source_need need, cx_source *source, cx_err *err)
+{
+    CX_AUTO(cx_free) char *own = cx_path_join(folder, "identity.txt");
+    const char *given = source->options.identity;
+
+    if (given != NULL || cx_exists(own))
+        return cx_age_read_identities(given != NULL ? given : own, &source->identities, err);
+    if (need == CX_SOURCE_ANY)
+        return true;
+    cx_fail(err, CX_USAGE, "--identity is missing, and %s does not exist", own);
+    return cx_hint(err, "use identity.txt of cx-backup keygen, or of the recovery kit");
+}
+
+static bool read_trusted_key(const char *folder, cx_source_need need, cx_source *source,
+                             cx_err *err)
+{
+    CX_AUTO(cx_free) char *own = cx_path_join(folder, "sign.pub");
+    const char *given = source->options.trusted_key;
+
+    source->is_trusted = given != NULL || cx_exists(own);
+    if (source->is_trusted)
+        return cx_minisign_read_public(given != NULL ? given : own, &source->key, err);
+    if (need != CX_SOURCE_TRUST)
+        return true;
+    cx_fail(err, CX_USAGE, "--trusted-key is missing, and %s does not exist", own);
+    return cx_hint(err,
+                   "use the node's sign.pub: without it, files from anybody could be restored");
+}
+
+/* Says which identity would open it. */
+static bool name_recipients(const cx_manifest *manifest, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+
+    for (size_t i = 0; err->code == CX_PERMISSION && i < manifest->recipients.count; i++) {
+        CX_AUTO(cx_free) char *name = cx_age_recipient_text(manifest->recipients.keys[i]);
+
+        cx_buffer_addf(&names, "%s%s", i > 0 ? " or " : "", name);
+    }
+    return names.size > 0 &&
+           cx_hint(err, "it opens with the identity of %s", (const char *)names.data);
+}
+
+/* ---- destinations */
+
+/* The first that opens says whose backups are meant, so the others need not be asked. */
+static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
+{
+    const cx_source_options *option = &source->options;
+    CX_AUTO(cx_list_free) cx_list from_policy = {0};
+    CX_AUTO(cx_free) char *keys = cx_backup_key_folder(config->path, false);
+    const cx_list *dests = option->repos.count > 0 ? &option->repos : &from_policy;
+    size_t count;
+    bool is_node = config->path[0] != '\0';
+    cx_repo_owner owner = {
+        .cluster = option->cluster == NULL && is_node ? config->cluster : option->cluster,
+        .node_id = option->node_id == NULL && is_node ? config->node_id : option->node_id,
+        .own_cluster = config->cluster,
+        .own_node_id = config->node_id,
+    };
+
+    if (dests == &from_policy && !cx_policy_destinations(config, &from_policy, err))
+        return false;
+    count = option->is_first_only ? 1 : dests->count;
+    source->places = cx_alloc(count, sizeof *source->places);
+    source->others = cx_alloc(count, sizeof(cx_repo *));
+    for (size_t i = 0; i < count; i++) {
+        cx_repo *repo = NULL;
+        cx_err later, *why = i == 0 ? err : &later;
+
+        if (!cx_repo_open(dests->items[i], &owner, &repo, why)) {
+            if (count == 1 || (i == 0 && why->code == CX_USAGE))
+                return false;
+            cx_remark(source->run, "a destination is skipped: %s", why->message);
+            continue;
+        }
+        if (is_node)
+            cx_repo_read_earlier_keys(repo, keys, config->node_id);
+        repo->name = cx_strdup(option->name);
+        repo->finds_name = option->repos.count > 0 || !is_node;
+        repo->accepts_earlier_keys = option->trusted_key == NULL;
+        owner.cluster = repo->cluster;
+        owner.node_id = repo->node_id;
+        source->places[source->count++].repo = repo;
+
+        CX_AUTO(cx_json_free) json_t *of_policy = cx_policy_destination(config, repo->dest_text);
+
+        if (!cx_dest_limit(repo->dest, &option->limits, of_policy, err))
+            return false;
+    }
+    source->repo = source->places[0].repo;
+    return source->count > 0;
+}
+
+static void give_up_place(const cx_source *source, cx_source_place *place, const cx_err *why)
+{
+    place->failure = *why;
+    if (source->count > 1 && why->code != CX_INTERRUPTED)
+        cx_remark(source->run, "a destination is skipped: %s", why->message);
+}
+
+static void use_repo(cx_source *source, cx_repo *repo)
+{
+    source->repo->other_count = 0;
+    source->repo = repo;
+    repo->others = source->others;
+    for (size_t i = 0; i < source->count; i++)
+        if (source->places[i].repo != repo && source->places[i].failure.code == 0)
+            repo->others[repo->other_count++] = source->places[i].repo;
+}
+
+static int compare_backups(const void *a, const void *b)
+{
+    const cx_stored_backup *left = a, *right = b;
+
+    if (left->created_ms != right->created_ms)
+        return left->created_ms < right->created_ms ? -1 : 1;
+    if (left->arrived_ms != right->arrived_ms)
+        return left->arrived_ms < right->arrived_ms ? -1 : 1;
+    return strcmp(left->id, right->id);
+}
+
+/* Returns how many complete backups are new. */
+static size_t list_place(cx_source *source, cx_source_place *place)
+{
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups found = {0};
+    CX_AUTO(cx_map_close) cx_map *by_id = cx_map_open();
+    cx_stored_backups *all = &source->backups;
+    size_t added = 0;
+    cx_err why;
+
+    if (place->is_listed || place->failure.code != 0 || cx_interrupted())
+        return 0;
+    if (!cx_repo_all_backups(place->repo, &found, &why)) {
+        give_up_place(source, place, &why);
+        return 0;
+    }
+    place->is_listed = true;
+    all->items = cx_realloc(all->items, all->count + found.count + 1, sizeof *all->items);
+    for (size_t i = 0; i < all->count; i++)
+        cx_map_put(by_id, all->items[i].id, &all->items[i]);
+    for (size_t i = 0; i < found.count; i++) {
+        cx_stored_backup *known = cx_map_get(by_id, found.items[i].id);
+
+        added += found.items[i].is_complete && (known == NULL || !known->is_complete);
+        if (known != NULL) {
+            known->is_complete |= found.items[i].is_complete;
+            continue;
+        }
+        all->items[all->count++] = found.items[i];
+        found.items[i] = (cx_stored_backup){0};
+    }
+    qsort(all->items, all->count, sizeof *all->items, compare_backups);
+    return added;
+}
+
+static bool read_manifest(const cx_source *source, cx_repo *repo, const char *id,
+                          cx_manifest **manifest, cx_err *err)
+{
+    cx_minisign_public key = source->key;
+
+    return (source->is_trusted || cx_repo_sign_key(repo, &key, err)) &&
+           cx_repo_manifest(repo, id, &key, manifest, NULL, err);
+}
+
+bool cx_source_open(const cx_run *run, const cx_config *config, const cx_source_options *options,
+                    cx_source_need need, cx_source *source, cx_err *err)
+{
+    CX_AUTO(cx_free) char *folder = cx_backup_key_folder(run->config_path, run->config_is_default);
+
+    *source = (cx_source){.run = run, .options = *options, .limit_ms = INT64_MAX};
+    if (options->at != NULL && options->latest)
+        return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
+    return (options->at == NULL || parse_at(options->at, &source->limit_ms, err)) &&
+           read_identity(folder, need, source, err) && open_repos(config, source, err) &&
+           read_trusted_key(folder, need, source, err);
+}
+
+void cx_source_close(cx_source *source)
+{
+    for (size_t i = 0; i < source->count; i++)
+        cx_repo_close(&source->places[i].repo);
+    cx_free(&source->places);
+    cx_free(&source->others);
+    cx_age_identities_free(&source->identities);
+    cx_stored_backups_free(&source->backups);
+    *source = (cx_source){0};
+}
+
+bool cx_source_list(cx_source *source, cx_err *err)
+{
+    const cx_stored_backups *all = &source->backups;
+    bool is_listed = false;
+
+    for (size_t i = 0; i < source->count; i++) {
+        cx_source_place *place = &source->places[i];
+        const cx_stored_backup *last = all->count > 0 ? &all->items[all->count - 1] : NULL;
+
+        /* A manifest alone may be of a backup that has lost its signature here. */
+        if (last == NULL || (last->has_manifest && !last->is_complete) ||
+            cx_dest_folder(place->repo->dest) != NULL)
+            list_place(source, place);
+        is_listed |= place->is_listed;
+    }
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    if (!is_listed)
+        *err = source->places[0].failure;
+    return is_listed;
+}
+
+bool cx_source_list_more(cx_source *source)
+{
+    size_t added = 0;
+
+    for (size_t i = 0; i < source->count; i++)
+        added += list_place(source, &source->places[i]);
+    return added > 0;
+}
+
+bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifest, cx_err *err)
+{
+    cx_err first = {0}, why;
+
+    if (!cx_check_backup_id(id, err))
+        return false;
+    for (size_t i = 0; i < source->count && !cx_interrupted(); i++) {
+        cx_source_place *place = &source->places[i];
+
+        if (place->failure.code != 0)
+            continue;
+        if (read_manifest(source, place->repo, id, manifest, &why)) {
+            if (first.code != 0 && place->repo != source->repo)
+                cx_remark(source->run, "%s is used instead: %s", cx_dest_name(place->repo->dest),
+                          first.message);
+            use_repo(source, place->repo);
+            return true;
+        }
+        if (!cx_content_is_damage(&why))
+            give_up_place(source, place, &why);
+        if (first.code == 0 || (first.code == CX_NOT_FOUND && why.code != CX_NOT_FOUND))
+            first = why;
+    }
+    *err = first.code != 0 ? first : source->places[0].failure;
+    return cx_interrupted() && cx_fail(err, CX_INTERRUPTED, "interrupted");
+}
+
+bool cx_source_entries(const cx_source *source, const cx_manifest *manifest, cx_index_each *each,
+                       void *arg, cx_err *err)
+{
+    return cx_content_list(source->repo, manifest, source->identities, each, arg, err) ||
+           name_recipients(manifest, err);
+}
+
+bool cx_source_index(const cx_source *source, const cx_manifest *manifest, cx_content_index *index,
+                     cx_err *err)
+{
+    return cx_content_load_index(source->repo, manifest, source->identities, index, err) ||
+           name_recipients(manifest, err);
+}

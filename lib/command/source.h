@@ -1,0 +1,116 @@
+/* What the commands that read backups share: where they look, with which keys, which backup is meant, and what a path means.
+ *
+ * Of several destinations, each may have what another lacks. Directories are always looked at. A server is asked only when
+ * it is the first destination, or when those before it can't help. One that fails is named in a remark, and not asked again. */
+#pragma once
+
+#include "cli/cli.h"
+#include "config/config.h"
+#include "repo/content.h"
+
+typedef struct cx_source_options {
+    cx_list repos;
+    const char *cluster;
+    const char *node_id;
+    const char *name;
+    const char *identity;
+    const char *trusted_key;
+    bool latest;
+    const char *at;
+    cx_dest_limits limits;
+    bool is_first_only; /* for a test of one destination: no other stands in */
+} cx_source_options;
+
+#define CX_SOURCE_OPTIONS(type, field)                                                             \
+    {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup"},                      \
+        {"at", CX_TEXT(type, field.at), "TIME", NULL,                                              \
+         "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "      \
+         "3339"},                                                                                  \
+        {"identity", CX_TEXT(type, field.identity), "FILE", NULL,                                  \
+         "age identity that opens it; default: identity.txt in the directory `backup` beside the " \
+         "configuration"},                                                                         \
+        {"trusted-key", CX_TEXT(type, field.trusted_key), "FILE", NULL,                            \
+         "minisign public key of the node; default: sign.pub in the same directory"},              \
+        {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                         \
+         "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; further ones "    \
+         "fill the gaps of the first; default: all of the policy"},                                \
+        CX_DEST_DOWNLOAD_OPTION(type, field.limits),                                               \
+        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \
+         "default: the configuration's, else the only one in the repository"},                     \
+        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                                 \
+         "whose backup; default: this node's, else the only one's there"},                         \
+    {                                                                                              \
+        "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
+            "of a service or of directories, as cx-backup list names them; default: the one that " \
+            "has the path, else the node's own"                                                    \
+    }
+
+typedef enum cx_source_need {
+    CX_SOURCE_ANY,      /* no key need be there */
+    CX_SOURCE_IDENTITY, /* to look into backups */
+    CX_SOURCE_TRUST,    /* to restore: also a key that says who has made them */
+} cx_source_need;
+
+typedef struct cx_source_place {
+    cx_repo *repo;
+    bool is_listed;
+    cx_err failure; /* code 0: none */
+} cx_source_place;
+
+typedef struct cx_source {
+    const cx_run *run;
+    cx_source_options options; /* what they point to is borrowed */
+    cx_source_place *places;
+    size_t count;
+    /* The one of them that has given the last manifest; its `others` are the rest. */
+    cx_repo *repo;
+    cx_repo **others;
+    cx_age_identities *identities; /* NULL: none */
+    /* The key was given, or is in the host's directory of keys. Else each repository's own is taken, which proves only that a
+     * backup is intact: whoever can write to the repository can replace it. */
+    bool is_trusted;
+    cx_minisign_public key;
+    int64_t limit_ms;          /* of --at; INT64_MAX: none */
+    cx_stored_backups backups; /* of all names, at the destinations that were listed */
+    bool lacks_path;           /* cx_source_choose has failed only because no backup has the path */
+} cx_source;
+
+/* Reads the keys, and opens the repositories. It asks none, unless the cluster or the node is to be found there. */
+CX_MUST_CHECK bool cx_source_open(const cx_run *run, const cx_config *config,
+                                  const cx_source_options *options, cx_source_need need,
+                                  cx_source *source, cx_err *err);
+void cx_source_close(cx_source *source);
+/* Fills source->backups. Fails when no destination can be listed. */
+CX_MUST_CHECK bool cx_source_list(cx_source *source, cx_err *err);
+/* Adds the backups of the servers that were not asked yet. False: there is nothing new. */
+bool cx_source_list_more(cx_source *source);
+/* From the first destination that has it intact, which becomes source->repo. */
+CX_MUST_CHECK bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifest,
+                                      cx_err *err);
+/* As cx_content_list and cx_content_load_index. If the identity is the wrong one, the hint names the right ones. */
+CX_MUST_CHECK bool cx_source_entries(const cx_source *source, const cx_manifest *manifest,
+                                     cx_index_each *each, void *arg, cx_err *err);
+CX_MUST_CHECK bool cx_source_index(const cx_source *source, const cx_manifest *manifest,
+                                   cx_content_index *index, cx_err *err);
+
+/* ---- which backup */
+
+/* The one of this id. Without an id the newest up to limit_ms: of any name that has the path, if there is one. Without --at and
+ * --latest, a path that the newest backups of directories lack is looked for in older ones. */
+CX_MUST_CHECK bool cx_source_choose(cx_source *source, const char *id, const char *path,
+                                    cx_manifest **manifest, cx_err *err);
+/* The newest up to limit_ms that has the same name as the backup `like`; with is_before, one from before that backup. */
+CX_MUST_CHECK bool cx_source_choose_like(cx_source *source, const char *like, bool is_before,
+                                         cx_manifest **manifest, cx_err *err);
+/* Whether it is complete, and was made up to limit_ms. */
+bool cx_source_is_in_time(cx_source *source, const cx_stored_backup *stored);
+
+/* ---- paths */
+
+/* A path as backups write it: from the root, and without ".", ".." and slashes at its ends. One that begins with . or .. is
+ * taken from the working directory. NULL for NULL and for the root: everything. Caller owns. */
+char *cx_source_path(const char *typed);
+/* Whether such a path or glob means an entry: itself, or a directory above it. A * stands for slashes too. */
+bool cx_source_names(const char *glob, const char *path);
+/* Whether something that it means may be in a directory that can't be listed. */
+bool cx_source_gap_hides(const cx_content_gap *gap, const char *glob);

@@ -1,0 +1,252 @@
+/* Which backup the options mean: by id, by time, or by a path that it must have. */
+#include <fnmatch.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "command/source.h"
+
+/* ---- by time */
+
+/* before: only one that is listed before this id; NULL: any. */
+static const char *find_newest(cx_source *source, const char *name, const char *before)
+{
+    for (size_t i = source->backups.count; i-- > 0;) {
+        const cx_stored_backup *stored = &source->backups.items[i];
+
+        if (before == NULL && cx_stored_has_name(stored, name) &&
+            cx_source_is_in_time(source, stored))
+            return stored->id;
+        if (before != NULL && strcmp(stored->id, before) == 0)
+            before = NULL;
+    }
+    return NULL;
+}
+
+static bool choose_newest(cx_source *source, const char *name, const char *before,
+                          cx_manifest **manifest, cx_err *err)
+{
+    const char *id = find_newest(source, name, before);
+    const char *at = source->limit_ms != INT64_MAX ? source->options.at : NULL;
+
+    if (id == NULL && cx_source_list_more(source))
+        id = find_newest(source, name, before);
+    if (id != NULL)
+        return cx_source_manifest(source, id, manifest, err);
+    cx_fail(err, CX_NOT_FOUND, "%s has no backup of %s%snode %s%s%s",
+            cx_dest_name(source->repo->dest), name != NULL ? name : "", name != NULL ? " of " : "",
+            source->repo->node_id,
+            before != NULL ? " before "
+            : at != NULL   ? " up to "
+                           : "",
+            before != NULL ? before
+            : at != NULL   ? at
+                           : "");
+    return source->backups.count > 0 &&
+           cx_hint(err, "cx-backup list shows the backups, and --name chooses among their names");
+}
+
+/* ---- by path */
+
+enum match { MATCH_NONE, MATCH_PART, MATCH_WHOLE }; /* PART: only paths below it, or by a pattern */
+
+struct search {
+    cx_source *source;
+    const char *path;
+    enum match match; /* of the backup that is being read */
+    cx_list matches;  /* ids of those that have something of the path */
+    const char *best;
+    enum match best_match;
+    cx_err doubt; /* the first backup that could not be read; code 0: none */
+};
+
+static void free_search(struct search *search)
+{
+    cx_list_free(&search->matches);
+}
+
+/* Ends the listing at the path itself. */
+static bool match_entry(const cx_index_entry *entry, void *arg, cx_err *err)
+{
+    struct search *search = arg;
+
+    if (cx_source_names(search->path, entry->tar.path))
+        search->match = strcmp(search->path, entry->tar.path) == 0 ? MATCH_WHOLE : MATCH_PART;
+    return search->match != MATCH_WHOLE || cx_fail(err, CX_EXISTS, "found");
+}
+
+/* A path that may be in a damaged directory counts as there: an older backup must not stand in for it unnoticed. */
+static enum match match_backup(struct search *search, const char *id)
+{
+    CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+    CX_AUTO(cx_content_index_free) cx_content_index index = {0};
+    cx_source *source = search->source;
+    cx_err err;
+
+    search->match = MATCH_NONE;
+    if (cx_source_manifest(source, id, &manifest, &err) &&
+        (cx_source_entries(source, manifest, match_entry, search, &err) ||
+         search->match != MATCH_NONE))
+        return search->match;
+    if (manifest == NULL || err.code != CX_CORRUPT ||
+        !cx_source_index(source, manifest, &index, &err)) {
+        cx_remark(source->run, "backup %s can't be searched: %s", id, err.message);
+        if (search->doubt.code == 0)
+            search->doubt = err;
+    }
+    for (size_t i = 0; i < index.gap_count; i++)
+        if (cx_source_gap_hides(&index.gaps[i], search->path))
+            return MATCH_PART;
+    return MATCH_NONE;
+}
+
+/* Looks at the newest backup of each name; or at all, newest first, until one has the path. The node's own data goes back
+ * further than its newest backup only on request. */
+static void search_backups(struct search *search, bool older)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0}; /* whose newest backup has come; "" is the node's */
+    cx_source *source = search->source;
+    const char *wanted = source->options.name;
+    enum match enough = older ? MATCH_PART : MATCH_WHOLE;
+
+    for (size_t i = source->backups.count;
+         i-- > 0 && search->best_match < enough && !cx_interrupted();) {
+        const cx_stored_backup *stored = &source->backups.items[i];
+        const char *name = stored->name != NULL ? stored->name : "";
+        bool is_newest = !cx_list_has(&names, name);
+        enum match match;
+
+        if ((wanted != NULL && !cx_stored_has_name(stored, wanted)) ||
+            !cx_source_is_in_time(source, stored))
+            continue;
+        if (is_newest)
+            cx_list_add(&names, name);
+        if (is_newest == older || (older && stored->name == NULL))
+            continue;
+        source->lacks_path = true;
+        match = match_backup(search, stored->id);
+        if (match != MATCH_NONE)
+            cx_list_add(&search->matches, stored->id);
+        if (match > search->best_match) {
+            search->best = stored->id;
+            search->best_match = match;
+        }
+    }
+}
+
+static bool choose_by_path(cx_source *source, const char *path, cx_manifest **manifest, cx_err *err)
+{
+    CX_AUTO(free_search) struct search search = {.source = source, .path = path};
+
+    do {
+        search_backups(&search, false);
+        if (search.best != NULL || search.doubt.code != 0 || source->options.latest ||
+            source->limit_ms != INT64_MAX)
+            continue;
+        search_backups(&search, true);
+        if (search.best != NULL)
+            cx_remark(source->run,
+                      "the newest backups do not have %s: the last one that does is %s", path,
+                      search.best);
+    } while (search.best == NULL && search.doubt.code == 0 && cx_source_list_more(source));
+    source->lacks_path &= search.best == NULL && search.doubt.code == 0 && !cx_interrupted();
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    if (search.best == NULL && search.doubt.code != 0) {
+        *err = search.doubt;
+        return false;
+    }
+    if (search.best == NULL) {
+        cx_fail(err, CX_NOT_FOUND, "no path in the backups of node %s in %s%s%s matches %s",
+                source->repo->node_id, cx_dest_name(source->repo->dest),
+                source->limit_ms != INT64_MAX ? " up to " : "",
+                source->limit_ms != INT64_MAX ? source->options.at : "", path);
+        return cx_hint(err, "write the whole path, from / or ./; cx-backup find NAME searches all "
+                            "backups");
+    }
+    for (size_t i = 0; search.best_match == MATCH_PART && i < search.matches.count; i++)
+        if (strcmp(search.matches.items[i], search.best) != 0)
+            cx_remark(source->run, "left out: what backup %s has of %s; choose it by its id",
+                      search.matches.items[i], path);
+    return cx_source_manifest(source, search.best, manifest, err);
+}
+
+/* The id has the time to the second; within that second the manifest decides. One that can't be read fails later. */
+bool cx_source_is_in_time(cx_source *source, const cx_stored_backup *stored)
+{
+    CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+    cx_err ignored;
+
+    return stored->is_complete && stored->created_ms <= source->limit_ms &&
+           (stored->created_ms + 999 <= source->limit_ms ||
+            !cx_source_manifest(source, stored->id, &manifest, &ignored) ||
+            manifest->created_ms <= source->limit_ms);
+}
+
+bool cx_source_choose(cx_source *source, const char *id, const char *path, cx_manifest **manifest,
+                      cx_err *err)
+{
+    cx_repo *first = source->places[0].repo;
+
+    if (id != NULL && source->options.at != NULL)
+        return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
+    if (id != NULL)
+        return cx_source_manifest(source, id, manifest, err);
+    if (!cx_source_list(source, err))
+        return false;
+    if (path != NULL)
+        return choose_by_path(source, path, manifest, err);
+    return cx_repo_find_name(first, &source->backups, err) &&
+           choose_newest(source, first->name, NULL, manifest, err);
+}
+
+bool cx_source_choose_like(cx_source *source, const char *like, bool is_before,
+                           cx_manifest **manifest, cx_err *err)
+{
+    CX_AUTO(cx_free) char *name = cx_backup_name(like, source->repo->node_id);
+
+    return cx_source_list(source, err) &&
+           choose_newest(source, name, is_before ? like : NULL, manifest, err);
+}
+
+/* ---- paths */
+
+static bool is_below(const char *path, const char *folder)
+{
+    size_t size = strlen(folder);
+
+    return strncmp(path, folder, size) == 0 && (size == 0 || path[size] == '/' || path[size] == 0);
+}
+
+char *cx_source_path(const char *typed)
+{
+    if (typed == NULL)
+        return NULL;
+
+    CX_AUTO(cx_free)
+    char *here = is_below(typed, ".") || is_below(typed, "..") ? getcwd(NULL, 0) : NULL;
+    CX_AUTO(cx_free) char *whole = cx_format("%s/%s", here != NULL ? here : "", typed);
+    CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
+    char *rest = whole;
+
+    for (const char *part; (part = strsep(&rest, "/")) != NULL;)
+        if (strcmp(part, "..") == 0)
+            while (clean.size > 0 && clean.data[--clean.size] != '/')
+                ;
+        else if (part[0] != '\0' && strcmp(part, ".") != 0)
+            cx_buffer_addf(&clean, "/%s", part);
+    return clean.size > 0 ? cx_strndup((const char *)clean.data + 1, clean.size - 1) : NULL;
+}
+
+/* A path with a backslash or a star in it need not be written as a pattern. */
+bool cx_source_names(const char *glob, const char *path)
+{
+    return glob == NULL || is_below(path, glob) || fnmatch(glob, path, FNM_LEADING_DIR) == 0;
+}
+
+bool cx_source_gap_hides(const cx_content_gap *gap, const char *glob)
+{
+    size_t plain = glob != NULL ? strcspn(glob, "*?[\\") : 0;
+
+    return cx_source_names(glob, gap->path) || is_below(glob, gap->path) ||
+           (glob[plain] != '\0' && strncmp(gap->path, glob, plain) == 0);
+}

@@ -1,0 +1,110 @@
+/* dump: one file of a backup, to stdout. */
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "look.h"
+
+static bool is_path(const cx_content_entry *entry, void *arg)
+{
+    return strcmp(entry->path, arg) == 0;
+}
+
+static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
+{
+    (void)arg, (void)entry, (void)err;
+    return true;
+}
+
+static bool write_data(void *arg, cx_bytes piece, cx_err *err)
+{
+    (void)arg;
+    return cx_write_all(STDOUT_FILENO, piece, "stdout", err);
+}
+
+static bool end_entry(void *arg, cx_err *err)
+{
+    (void)arg, (void)err;
+    return true;
+}
+
+/* The entry of that very path, else the only one that matches. NULL: err says why there is none. */
+static const cx_content_entry *find_entry(const look_scope *look, const cx_content_index *index,
+                                          const char *id, cx_err *err)
+{
+    const cx_content_entry *first = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < index->count; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+
+        if (!look_wants(look, entry->component, entry->path))
+            continue;
+        if (is_path(entry, look->glob))
+            return entry;
+        if (count++ == 0)
+            first = entry;
+    }
+    for (size_t i = 0; i < index->gap_count; i++)
+        if (cx_source_gap_hides(&index->gaps[i], look->glob)) {
+            cx_fail(err, CX_CORRUPT, "backup %s: the directory /%s can't be listed: %s", id,
+                    index->gaps[i].path, index->gaps[i].reason.message);
+            return NULL;
+        }
+    if (count == 0)
+        cx_fail(err, CX_NOT_FOUND, "backup %s has no %s", id, look->glob);
+    else if (count > 1)
+        cx_fail(err, CX_INVALID, "%zu paths of backup %s match %s, not one", count, id, look->glob);
+    return count == 1 ? first : NULL;
+}
+
+static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
+{
+    CX_AUTO(look_close) look_scope look = {0};
+    CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+    CX_AUTO(cx_content_index_free) cx_content_index index = {0};
+    const cx_content_sink sink = {.begin = begin_entry, .data = write_data, .end = end_entry};
+    const cx_content_entry *entry;
+
+    if (!look_open(run, parsed, run->args[run->arg_count - 1], &look, err))
+        return false;
+    if (look.glob == NULL)
+        return cx_fail(err, CX_INVALID, "/ is not a file");
+    if (!cx_source_choose(&look.source, run->arg_count > 1 ? run->args[0] : NULL, look.glob,
+                          &manifest, err) ||
+        !cx_source_index(&look.source, manifest, &index, err) ||
+        (entry = find_entry(&look, &index, manifest->id, err)) == NULL)
+        return false;
+    if (entry->kind != CX_TAR_FILE && entry->kind != CX_TAR_HARD_LINK)
+        return cx_fail(err, CX_INVALID, "%s is not a file", entry->path) ||
+               cx_hint(err, "cx-backup ls --path shows it, and cx-restore run --path restores it");
+    return cx_content_read(
+        &(cx_content_spec){.repo = look.source.repo,
+                           .manifest = manifest,
+                           .index = &index,
+                           .identities = look.source.identities,
+                           .filter = is_path,
+                           .filter_arg = entry->target != NULL ? entry->target : entry->path,
+                           .sink = &sink},
+        cx_manifest_find(manifest, entry->component), err);
+}
+
+static const cx_option options[] = {
+    CX_SOURCE_OPTIONS(look_options, source),
+    {"component", CX_TEXT(look_options, component), "C", NULL, "of this one"},
+    {0},
+};
+
+const cx_command backup_dump = {
+    .name = "dump",
+    .arguments = "[ID|-] PATH",
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .ids = {.kind = "backup", .mode = CX_IDS_ONE},
+    .summary = "print one file to stdout, from the newest backup that has it",
+    .description = "PATH may be a glob that matches one file. The output counts only if the exit "
+                   "status is 0.",
+    .options = options,
+    .options_size = sizeof(look_options),
+    .run = dump_file,
+};
