@@ -13,14 +13,22 @@
 
 const char restore_merge_name[] = ".cx-restore";
 
+struct way { /* how far a path was followed on disk */
+    size_t size, mount_size, anchor_size;
+    uint64_t mount;
+    bool is_missing;
+};
+
 /* All paths in here are below `base`; "" is base itself. */
 struct plan {
     restore_job *job;
     const char *base;
     bool is_in_place; /* base is the root directory */
     uint64_t base_mount;
-    cx_list mounts;  /* the top of each mount that gets entries, */
-    cx_list anchors; /* and the deepest directory in it that is above all of them */
+    const char *last;     /* the entry before, */
+    struct way to_parent; /* and the way to its directory: most entries share it */
+    cx_list mounts;       /* the top of each mount that gets entries, */
+    cx_list anchors;      /* and the deepest directory in it that is above all of them */
 };
 
 static void free_plan(struct plan *plan)
@@ -73,27 +81,34 @@ static void add_anchor(struct plan *plan, const char *path, size_t mount_size, s
  * earlier restore may have made them, and they could lead out of the target. */
 static bool plan_entry(struct plan *plan, const char *path, bool is_folder, cx_err *err)
 {
-    uint64_t mount = plan->base_mount;
-    size_t mount_size = 0, anchor_size = 0;
+    const size_t known = plan->to_parent.size;
+    struct way way = {.mount = plan->base_mount};
 
-    for (size_t size = 0; path[size] != '\0';) {
-        size += 1 + strcspn(path + size + 1, "/");
-
+    if (known > 0 && strncmp(path, plan->last, known) == 0 && path[known] == '/')
+        way = plan->to_parent;
+    plan->last = path;
+    plan->to_parent = way;
+    while (path[way.size] != '\0' && !way.is_missing) {
+        const size_t size = way.size + 1 + strcspn(path + way.size + 1, "/");
         CX_AUTO(cx_free) char *part = cx_strndup(path, size);
         CX_AUTO(cx_free) char *live = cx_path_join(plan->base, part);
         CX_AUTO(cx_free) char *parent = restore_parent(live);
         bool is_last = path[size] == '\0', is_link;
         struct statx info;
 
+        plan->to_parent = way;
+        way.size = size;
         if (!stat_path(live, AT_SYMLINK_NOFOLLOW, &info)) {
             if (errno != ENOENT)
                 return cx_fail_errno(err, "%s", live);
+            way.is_missing = true;
+            plan->to_parent = way;
             break;
         }
         if (is_last && !is_folder) {
             if (S_ISDIR(info.stx_mode))
                 return refuse(live, "is a directory, and in the backup it is not", err);
-            if (info.stx_mnt_id != mount)
+            if (info.stx_mnt_id != way.mount)
                 return refuse(live, "is a mounted file, which can't be replaced", err);
             plan->job->replaced++;
             break;
@@ -102,14 +117,14 @@ static bool plan_entry(struct plan *plan, const char *path, bool is_folder, cx_e
         if ((is_link && !(plan->is_in_place && stat_path(live, 0, &info))) ||
             !S_ISDIR(info.stx_mode))
             return refuse(live, "is not a directory, and in the backup it is one", err);
-        if (is_link || info.stx_mnt_id != mount)
-            mount_size = size;
-        mount = info.stx_mnt_id;
+        if (is_link || info.stx_mnt_id != way.mount)
+            way.mount_size = size;
+        way.mount = info.stx_mnt_id;
         /* A directory gets its own mode and times back only if the stage is above it. */
-        if (!is_last || mount_size == size || eaccess(parent, W_OK) < 0)
-            anchor_size = size;
+        if (!is_last || way.mount_size == size || eaccess(parent, W_OK) < 0)
+            way.anchor_size = size;
     }
-    add_anchor(plan, path, mount_size, anchor_size);
+    add_anchor(plan, path, way.mount_size, way.anchor_size);
     return true;
 }
 
@@ -150,11 +165,13 @@ static bool add_places(const struct plan *plan, const char *prefix, cx_err *err)
 
 bool restore_is_settings(const restore_job *job, const char *folder, const char *below)
 {
-    CX_AUTO(cx_free) char *path = cx_path_join(folder, below);
+    CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_free) char *home = NULL;
 
-    if (strstr(path, "-settings") == NULL) /* spares the other entries the system calls */
+    /* Spares the other entries the system calls. */
+    if (strstr(folder, "-settings") == NULL && strstr(below, "-settings") == NULL)
         return false;
+    path = cx_path_join(folder, below);
     home = cx_settings_path(job->config, "");
     return strcmp(path, home) == 0 || cx_settings_has_path(job->config, path) ||
            (cx_exists(home) && cx_path_is_within(path, home));

@@ -22,6 +22,7 @@ enum {
     NEW_FILE_FLAGS = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
     BATCH_ENTRIES = 256,
     BATCH_BYTES = 1024 * 1024,
+    FLUSH_BATCHES = 8,
 };
 
 struct folder { /* whose attributes come last: writing into it would change them */
@@ -65,6 +66,9 @@ struct cx_extract {
     struct folder *folders;
     size_t folder_count, folder_capacity;
     struct parent parent;
+    cx_flow *flushing; /* NULL until it is needed */
+    _Atomic bool is_flushing;
+    size_t unflushed_batches;
     cx_flow *flow;       /* NULL: no thread is at work */
     struct batch *batch; /* that is being filled */
     bool is_small;       /* the entry under way is the last of the batch */
@@ -135,6 +139,7 @@ void cx_extract_close(cx_extract **owner)
     if (extract == NULL)
         return;
     cx_flow_close(&extract->flow);
+    cx_flow_close(&extract->flushing);
     drop_batch(extract->batch);
     for (size_t i = 0; i < extract->folder_count; i++) {
         cx_free(&extract->folders[i].path);
@@ -423,6 +428,37 @@ static bool make_batch(void *job, void *arg, cx_err *err)
     return done;
 }
 
+static bool flush(void *job, void *arg, cx_err *err)
+{
+    cx_extract *extract = arg;
+    bool done = syncfs(extract->top) == 0 ||
+                cx_fail_errno(err, "flush the file system of %s", extract->name);
+
+    (void)job;
+    extract->is_flushing = false;
+    return done;
+}
+
+static void drop_flush(void *job)
+{
+    (void)job;
+}
+
+/* The disk works while the processors do, so the flush in the end has little to wait for. Starting each small file by itself
+ * would cost a request for each. */
+static bool flush_early(cx_extract *extract, cx_err *err)
+{
+    const cx_flow_spec spec = {
+        .threads = 1, .jobs_max = 1, .work = flush, .drop = drop_flush, .arg = extract};
+
+    if (extract->unflushed_batches < FLUSH_BATCHES || extract->is_flushing)
+        return true;
+    extract->unflushed_batches = 0;
+    extract->is_flushing = true;
+    return (extract->flushing != NULL || cx_flow_open(&spec, &extract->flushing, err)) &&
+           cx_flow_put(extract->flushing, extract, err);
+}
+
 static bool send_batch(cx_extract *extract, cx_err *err)
 {
     const cx_flow_spec spec = {.threads = cx_flow_processors(),
@@ -431,7 +467,9 @@ static bool send_batch(cx_extract *extract, cx_err *err)
                                .drop = drop_batch,
                                .arg = extract};
 
-    return (extract->flow != NULL || cx_flow_open(&spec, &extract->flow, err)) &&
+    extract->unflushed_batches++;
+    return flush_early(extract, err) &&
+           (extract->flow != NULL || cx_flow_open(&spec, &extract->flow, err)) &&
            cx_flow_put(extract->flow, CX_TAKE(extract->batch), err);
 }
 
@@ -687,7 +725,6 @@ bool cx_extract_finish(cx_extract *extract, cx_err *err)
         if (fd < 0 || !set_attributes(extract, fd, folder, &extract->lost))
             return fail_entry(extract, folder->path, err);
     }
-    if (syncfs(extract->top) < 0)
-        return cx_fail_errno(err, "flush the file system of %s", extract->name);
-    return true;
+    return flush(NULL, extract, err) &&
+           (extract->flushing == NULL || cx_flow_finish(extract->flushing, err));
 }
