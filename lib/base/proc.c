@@ -377,6 +377,13 @@ void cx_proc_result_free(cx_proc_result *result)
 }
 
 /* kill(-1) would reach every process of the host, and kill(0) our own group. */
+bool cx_proc_start(const char *const *argv, int socket_fd, int errors_fd, pid_t *pid, cx_err *err)
+{
+    const struct pair both = {-1, socket_fd}, errors = {-1, errors_fd};
+
+    return spawn_process(&(cx_proc_spec){.argv = argv}, &both, &both, &errors, pid, err);
+}
+
 bool cx_proc_signal_group(pid_t leader, int leader_fd, int number)
 {
     return leader > 1 && leader_fd >= 0 && pidfd_send_signal(leader_fd, 0, NULL, 0) == 0 &&

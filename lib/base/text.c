@@ -279,6 +279,22 @@ void cx_percent_add(cx_buffer *to, const char *text, bool keeps_slash)
     }
 }
 
+char *cx_percent_decoded(cx_bytes text)
+{
+    const char *from = (const char *)text.data;
+    char *value = cx_alloc(text.size + 1, 1);
+    size_t length = 0;
+
+    for (size_t i = 0; i < text.size; i++) {
+        int high = from[i] == '%' && i + 2 < text.size ? hex_value(from[i + 1]) : -1;
+        int low = high < 0 ? -1 : hex_value(from[i + 2]);
+
+        value[length++] = (char)(low < 0 ? from[i] : high << 4 | low);
+        i += low < 0 ? 0 : 2;
+    }
+    return value;
+}
+
 char *cx_percent_encoded(const char *text)
 {
     CX_AUTO(cx_buffer_free) cx_buffer encoded = {0};

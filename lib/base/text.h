@@ -27,6 +27,7 @@ CX_MUST_CHECK bool cx_from_base64(const char *text, size_t size_max, cx_buffer *
  * where it is kept, as %XX in upper case. */
 void cx_percent_add(cx_buffer *to, const char *text, bool keeps_slash);
 char *cx_percent_encoded(const char *text); /* without slashes; caller owns */
+char *cx_percent_decoded(cx_bytes text);    /* a % without two hex digits stays; caller owns */
 
 /* Whether it can stand as an address in a mail's header and in SMTP as it is: local@domain, without blanks, line
  * ends and whatever separates addresses. */

@@ -32,7 +32,8 @@ typedef struct cx_source_options {
         {"trusted-key", CX_TEXT(type, field.trusted_key), "FILE", NULL,                            \
          "minisign public key of the node; default: sign.pub in the same directory"},              \
         {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                         \
-         "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; further ones "    \
+         "a directory, sftp://user@host[:port]/path, or "                                          \
+         "s3://bucket/prefix?endpoint=URL&region=R&path_style=1; further ones "                    \
          "fill the gaps of the first; default: all of the policy"},                                \
         CX_DEST_DOWNLOAD_OPTION(type, field.limits),                                               \
         {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                    \

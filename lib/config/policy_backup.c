@@ -158,6 +158,72 @@ static void read_s3(const cx_rule_map *map, json_t *out)
     json_object_set_new(out, "dest", cx_json_text(text));
 }
 
+/* The key without the words around it in a .pub file or in the output of ssh-keyscan. Several are allowed. */
+static void add_host_keys(const cx_rule_map *map, const char *text, cx_buffer *options)
+{
+    enum { KEY_MIN = 51, KEY_MAX = 4096 };
+    CX_AUTO(cx_free) char *words = cx_strdup(text);
+    CX_AUTO(cx_free) char *where = cx_rule_path(map, "host_key");
+    size_t count = 0, wrong = 0;
+
+    for (char *rest = words, *word; (word = strsep(&rest, ", \t\r\n")) != NULL;) {
+        CX_AUTO(cx_buffer_free) cx_buffer key = {0};
+        cx_err ignored;
+
+        if (strncmp(word, "AAAA", 4) != 0)
+            continue;
+        wrong += !cx_from_base64(word, KEY_MAX, &key, &ignored) || key.size < KEY_MIN;
+        cx_buffer_addf(options, "%s%s", count++ == 0 ? "&host_key=" : ",", word);
+    }
+    if (count == 0 || wrong > 0)
+        cx_rule_blame(map->rules, cx_conf_at(map->node, "host_key"), where,
+                      "give the line of the server's /etc/ssh/ssh_host_ed25519_key.pub",
+                      "this is not a whole public key, like ssh-ed25519 AAAA…");
+}
+
+static void read_sftp(const cx_rule_map *map, json_t *out)
+{
+    static const char *const files[] = {"known_hosts_file", "credentials_file"};
+    CX_AUTO(cx_buffer_free) cx_buffer dest = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer options = {0};
+    const char *host, *user, *path;
+    bool is_ipv6;
+
+    cx_rule_put_text(map, "host", true, NULL, out);
+    host = cx_json_text_or_empty(out, "host");
+    is_ipv6 = strchr(host, ':') != strrchr(host, ':');
+    check_characters(map, "host", host,
+                     host[0] == '-' ? ""
+                     : is_ipv6      ? "0123456789abcdefABCDEF:."
+                                    : LETTERS_DIGITS "._-");
+    cx_rule_put_count(map, "port", 22, 1, UINT16_MAX, out);
+    cx_rule_put_text(map, "user", true, NULL, out);
+    user = cx_json_text_or_empty(out, "user");
+    check_characters(map, "user", user, user[0] == '-' ? "" : LETTERS_DIGITS "._-@");
+    cx_buffer_addf(&dest, is_ipv6 ? "sftp://%s@[%s]" : "sftp://%s@%s", user, host);
+    if (cx_json_int_or_zero(out, "port") != 22)
+        cx_buffer_addf(&dest, ":%d", (int)cx_json_int_or_zero(out, "port"));
+    cx_rule_put_text(map, "path", true, NULL, out);
+    path = cx_json_text_or_empty(out, "path");
+    cx_buffer_add_text(&dest, path[0] == '/'                                          ? ""
+                              : strncmp(path, "~/", 2) == 0 || strcmp(path, "~") == 0 ? "/"
+                                                                                      : "/~/");
+    cx_percent_add(&dest, path, true);
+    cx_rule_put_text(map, "host_key", false, NULL, out);
+    if (json_object_get(out, "host_key") != NULL)
+        add_host_keys(map, cx_json_text_or_empty(out, "host_key"), &options);
+    for (size_t i = 0; i < CX_COUNT(files); i++) {
+        cx_rule_put_path(map, files[i], false, out);
+        if (json_object_get(out, files[i]) != NULL) {
+            cx_buffer_addf(&options, "&%s=", files[i]);
+            cx_percent_add(&options, cx_json_text_or_empty(out, files[i]), true);
+        }
+    }
+    if (options.size > 0)
+        cx_buffer_addf(&dest, "?%s", options.data + 1);
+    json_object_set_new(out, "dest", cx_json_text((char *)dest.data));
+}
+
 static void read_rate(const cx_rule_map *map, const char *key, json_t *out)
 {
     const cx_conf_node *node = cx_rule_at(map, key, false);
@@ -182,17 +248,31 @@ static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node,
     static const char *const s3_keys[] = {
         "type",       "bucket",        "region",           "prefix",    "endpoint",
         "path_style", "storage_class", "credentials_file", COMMON_KEYS, NULL};
+    static const char *const sftp_keys[] = {"type",
+                                            "host",
+                                            "port",
+                                            "user",
+                                            "path",
+                                            "host_key",
+                                            "known_hosts_file",
+                                            "credentials_file",
+                                            COMMON_KEYS,
+                                            NULL};
     static const char *const all_keys[] = {
-        "type",       "path",          "bucket",           "region",    "prefix", "endpoint",
-        "path_style", "storage_class", "credentials_file", COMMON_KEYS, NULL};
-    static const char *const types[] = {"local", "s3", NULL};
+        "type",     "path",       "bucket",        "region",           "prefix",
+        "endpoint", "path_style", "storage_class", "credentials_file", "host",
+        "port",     "user",       "host_key",      "known_hosts_file", COMMON_KEYS,
+        NULL};
+    static const char *const types[] = {"local", "s3", "sftp", NULL};
     const cx_conf_node *type_node = cx_conf_at(node, "type");
     bool is_s3 = type_node != NULL && strcmp(type_node->text, "s3") == 0;
+    bool is_sftp = type_node != NULL && strcmp(type_node->text, "sftp") == 0;
     bool is_local = type_node != NULL && strcmp(type_node->text, "local") == 0;
     cx_rule_map map = cx_rule_enter(rules, node, where,
-                                    is_local ? local_keys
-                                    : is_s3  ? s3_keys
-                                             : all_keys);
+                                    is_local  ? local_keys
+                                    : is_s3   ? s3_keys
+                                    : is_sftp ? sftp_keys
+                                              : all_keys);
     json_t *destination = json_object();
 
     cx_rule_put_word(&map, "type", true, NULL, types, destination);
@@ -202,6 +282,8 @@ static json_t *read_destination(const cx_rules *rules, const cx_conf_node *node,
     read_rate(&map, "limit_download", destination);
     if (is_s3)
         read_s3(&map, destination);
+    if (is_sftp)
+        read_sftp(&map, destination);
     if (is_local) {
         cx_rule_put_path(&map, "path", true, destination);
         json_object_set_new(destination, "dest",

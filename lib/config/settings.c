@@ -243,6 +243,8 @@ char *cx_settings_destination(const char *dest)
         strstr(dest, "&credentials_file=") ?: strstr(dest, "?credentials_file=") ?: strchr(dest, 0);
     const char *rest = option[0] != '\0' ? strchr(option + 1, '&') : NULL;
 
+    if (strncmp(dest, "sftp://", strlen("sftp://")) == 0)
+        return cx_strndup(dest, strcspn(dest, "?"));
     return rest == NULL ? cx_strndup(dest, (size_t)(option - dest))
                         : cx_format("%.*s%s", (int)(option - dest) + 1, dest, rest + 1);
 }

@@ -74,7 +74,7 @@ enum { CX_SETTINGS_RECOVERY_MAX = 10 }; /* half of the recipients that a backup 
  * identity: "ca" is the SHA-256 of the signing CA's certificate (DER) in lower-case hex, "destinations" is as below, and
  * "storage_keys" has a digest of each access key id. Empty if there is no kit for the cluster. New reference. */
 json_t *cx_settings_recovery(const cx_config *config);
-/* The canonical text of a policy's `dest`: without credentials_file, as cx_dest_name gives it. Caller owns. */
+/* The canonical text of a policy's `dest`: without credentials_file and host keys, as cx_dest_name gives it. Caller owns. */
 char *cx_settings_destination(const char *dest);
 
 /* ---- the order of versions */

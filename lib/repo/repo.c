@@ -2,6 +2,7 @@
 
 #include <glob.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -449,6 +450,16 @@ bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *s
     return true;
 }
 
+/* Where arrivals can't order the backups of one second, the next backup must begin in the next second. */
+static void keep_order(const cx_repo *repo, const char *id)
+{
+    int64_t created_ms;
+
+    if (cx_dest_has_whole_seconds(repo->dest) && cx_backup_id_time(id, &created_ms))
+        while (cx_wall_ms() / 1000 == created_ms / 1000)
+            poll(NULL, 0, 20);
+}
+
 bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
                           const cx_minisign_secret *sign_key, cx_err *err)
 {
@@ -464,8 +475,10 @@ bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
         return cx_wrap(err, "no restore could read this backup");
     if (!cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err))
         return false;
-    if (cx_dest_put(repo->dest, signature_key, cx_bytes_of(signature), CX_PUT_REPLACE, err))
+    if (cx_dest_put(repo->dest, signature_key, cx_bytes_of(signature), CX_PUT_REPLACE, err)) {
+        keep_order(repo, manifest->id);
         return true;
+    }
     /* A manifest alone looks like a backup that has lost its signature, and prune would keep it. */
     if (cx_dest_remove(repo->dest, signature_key, &ignored))
         (void)!cx_dest_remove(repo->dest, key, &ignored);

@@ -50,19 +50,26 @@ kit_value() {
 
 # list_repos: prints the destinations, with the credentials to use.
 list_repos() {
-    local file=""
+    local file="" kind=s3
     if [[ -n ${option[credentials_file]} ]]; then
         file=$scratch/credentials # a plain path, which can stand in a URL
         install -m 0600 "${option[credentials_file]}" "$file"
+        ! grep -q 'PRIVATE KEY-----' "$file" || kind=sftp
     fi
-    jq -r --arg repo "${option[repo]}" --arg file "$file" '
+    jq -r --arg repo "${option[repo]}" --arg file "$file" --arg file_kind "$kind" '
         def credentials: capture("[?&]credentials_file=(?<path>[^&]*)").path;
         def with($path): sub("&credentials_file=[^&]*"; "") | sub("\\?credentials_file=[^&]*&?"; "?") | rtrimstr("?")
             | . + (if contains("?") then "&" else "?" end) + "credentials_file=" + $path;
-        ([.repos[] | credentials] | first) as $of_kit
+        def kind: split(":")[0];
+        def server: split("/")[2];
+        # What the kit has for this server, else for its kind of storage.
+        ([.repos[] | select(kind == ($repo | kind))] | sort_by(server != ($repo | server))) as $alike
+        | ([$alike[] | credentials] | first) as $of_kit
+        | ([$alike[] | select(server == ($repo | server)) | capture("[?&](?<option>host_key=[^&]*)").option] | first) as $host_key
         | if $repo == "" then .repos[] else $repo end
-        | if startswith("s3://") | not then .
-          elif $file != "" then with($file)
+        | if $host_key and (test("[?&](host_key|known_hosts_file)=") | not) then . + (if contains("?") then "&" else "?" end) + $host_key else . end
+        | if test("^(s3|sftp)://") | not then .
+          elif $file != "" and (kind == $file_kind or $repo != "") then with($file)
           elif $repo != "" and $of_kit and ([credentials] == []) then with($of_kit)
           else . end' "$scratch/kit.json"
 }

@@ -419,6 +419,7 @@ need() {
 #   network   make a network of its own
 has_right() {
     case $1 in
+        chroot) ((EUID == 0)) && chroot / true ;;
         mount) unshare --mount mount -t tmpfs trial /tmp ;;
         firewall) nft --check add table ip cx_trial ;;
         network) unshare --net --pid --mount --fork ip link add trial type bridge ;;

@@ -2,6 +2,7 @@
 # The recovery kit for the cluster, on two real nodes with a directory as the storage. The cluster is the file's.
 
 load common
+load sshd
 
 setup_file() {
     # The tests change the settings of one cluster.
@@ -160,6 +161,40 @@ by_hand() {
 }
 
 # bats test_tags=long
+@test "the kit has the key and the host key of an SFTP server" {
+    start_sshd
+    # Secrets have an access list, which ssh itself would refuse.
+    sed 's/$/\r/' "$sshd_key" >team/secrets/sftp
+    local place="type: sftp, host: $sshd_host, port: $sshd_port, user: $(id -un), path: backups"
+    echo "backup: {destinations: [{$place, host_key: ssh-ed25519 $host_key, credentials_file: secrets/sftp}]}" >team/policies/backup.yaml
+    on 1 cx-config apply team >/dev/null
+    run -0 on 1 cx-config policy backup
+    validate_schema cx-config-policy-backup
+    kit kit.age --retire-old &>/dev/null
+    back_up 2
+    run -0 check kit.age
+    assert_json .verified true
+
+    kit_has_keys() { on 2 cx-node status | jq -e "[.. | .has_storage_keys? | booleans] == [$1]"; }
+    wait_until 20 kit_has_keys true
+    mkdir -p home/.ssh
+    ssh-keyscan -H -p "$sshd_port" "$sshd_host" >home/.ssh/known_hosts 2>/dev/null
+    sed -i "s|ssh-ed25519 $host_key|$(cut -d" " -f1,2 sshd/ecdsa.pub)|" team/policies/backup.yaml
+    on 1 cx-config apply team >/dev/null
+    wait_until 20 kit_has_keys false
+
+    # Keys from ~/.ssh: only the one that the server takes.
+    echo "backup: {destinations: [{$place}]}" >team/policies/backup.yaml
+    on 1 cx-config apply team >/dev/null
+    ssh-keygen -q -t ed25519 -N "" -f home/.ssh/id_ed25519
+    cp "$sshd_key" home/.ssh/id_rsa
+    on 1 env HOME="$PWD/home" cx-backup kit --output new.age --from kit.age --passphrase-file passphrase --timeout 1ms &>/dev/null
+    run -0 cx-backup kit open new.age --passphrase-file passphrase --output open
+    cmp open/storage/credentials-1 "$sshd_key"
+    run -0 cx-backup list --repo "$(jq -r ".repos[0]" <<<"$output")" --node-id node-2
+    assert_json ".backups | length" 1
+}
+
 @test "the kit has the keys of the bucket, and says when it knows no storage" {
     local address
     rm team/policies/backup.yaml

@@ -27,7 +27,8 @@ typedef struct backup_place {
 
 #define BACKUP_PLACE_OPTIONS(type, field)                                                      \
     {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                         \
-     "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "    \
+     "a directory, sftp://user@host[:port]/path, or "                                          \
+     "s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "                    \
      "policy's"},                                                                              \
         {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                \
          "default: the configuration's, else the only one in the repository"},                 \

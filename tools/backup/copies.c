@@ -50,7 +50,7 @@ static bool is_own_address(const struct addrinfo *address)
            (strcmp(from, to) == 0 || strncmp(from, "127.", 4) == 0);
 }
 
-/* An S3 server whose address can't be found counts as this host: doubt must not look safe. */
+/* A server whose address can't be found counts as this host: doubt must not look safe. */
 static bool is_on_this_host(const cx_dest *dest)
 {
     const char *endpoint = cx_dest_endpoint(dest);

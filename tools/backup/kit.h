@@ -10,6 +10,7 @@
 
 #include "cli/cli.h"
 #include "config/config.h"
+#include "repo/store/sftp.h"
 
 enum { KIT_MAX = 64 * 1024 * 1024, KIT_FORMAT = 2 };
 
@@ -58,7 +59,7 @@ typedef struct kit_cluster {
     char *recipient;
     char *ca; /* fingerprint */
     cx_list destinations, repos;
-    cx_list storage_keys; /* record_digest of each access key id */
+    cx_list storage_keys; /* record_digest of each access key id, and kit_sftp_digest */
     bool lacks_credentials;
     kit_content secrets; /* files of the kit that the host does not have */
 } kit_cluster;
@@ -72,6 +73,11 @@ CX_MUST_CHECK bool kit_choose_identities(const cx_config *config, const kit_cont
 CX_MUST_CHECK bool kit_describe_cluster(const cx_run *run, const cx_config *config,
                                         const char *ca_dir, const cx_list *more,
                                         kit_cluster *cluster, cx_err *err);
+/* Adds the keys of an SFTP destination to the kit, and appends the options that name them to `repo`. Fails if one lacks. */
+CX_MUST_CHECK bool kit_add_sftp(const cx_config *config, const char *dest, kit_cluster *cluster,
+                                cx_buffer *repo, cx_err *err);
+/* Changes with the private key and the host keys that the place names. NULL without such a private key. Caller owns. */
+char *kit_sftp_digest(const cx_sftp_place *place);
 /* Puts the recipient into the settings: as the caller if that is an owner, else with a short-lived certificate of the CA. */
 CX_MUST_CHECK bool kit_publish(const cx_run *run, const kit_cluster *cluster, const char *ca_dir,
                                const char *ca_passphrase_file, cx_err *err);

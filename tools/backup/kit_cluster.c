@@ -102,6 +102,10 @@ static void add_destination(const cx_run *run, const cx_config *config, const ch
             cx_remark(run, "the kit lacks the keys of %s: %s", canonical, reason.message);
         }
     }
+    if (cx_sftp_is_url(dest) && !kit_add_sftp(config, dest, cluster, &repo, &reason)) {
+        cluster->lacks_credentials = true;
+        cx_remark(run, "the kit lacks the keys of %s: %s", canonical, reason.message);
+    }
     cx_list_take(&cluster->repos, cx_buffer_take_text(&repo));
 }
 
@@ -222,8 +226,14 @@ bool kit_describe_cluster(const cx_run *run, const cx_config *config, const char
             add_destination(run, config, cx_json_text_or_empty(destination, "dest"), cluster);
     }
     for (size_t i = 0; i < more->count; i++) {
-        if (more->items[i][0] != '/' && strncmp(more->items[i], "s3://", strlen("s3://")) != 0)
-            return cx_fail(err, CX_USAGE, "--repo %s: the kit needs an absolute path or s3://",
+        CX_AUTO(cx_sftp_place_free) cx_sftp_place place = {0};
+
+        if (cx_sftp_is_url(more->items[i]) && !cx_sftp_place_parse(more->items[i], &place, err))
+            return cx_wrap(err, "--repo");
+        if (more->items[i][0] != '/' && place.host == NULL &&
+            strncmp(more->items[i], "s3://", strlen("s3://")) != 0)
+            return cx_fail(err, CX_USAGE,
+                           "--repo %s: the kit needs an absolute path, sftp:// or s3://",
                            more->items[i]);
         add_destination(run, config, more->items[i], cluster);
     }

@@ -107,7 +107,11 @@ static bool is_empty(const char *path)
 static void add_repo(const char *directory, const char *dest, const char *credentials,
                      cx_list *repos)
 {
-    CX_AUTO(cx_free) char *canonical = cx_settings_destination(dest);
+    /* Of an SFTP server the host keys stay. They stand before the credentials. */
+    const char *end = strstr(dest, KIT_CREDENTIALS) ?: strchr(dest, '\0');
+    CX_AUTO(cx_free)
+    char *canonical = cx_sftp_is_url(dest) ? cx_strndup(dest, (size_t)(end - dest))
+                                           : cx_settings_destination(dest);
     CX_AUTO(cx_free) char *path = cx_path_join(directory, credentials);
     CX_AUTO(cx_buffer_free) cx_buffer repo = {0};
 

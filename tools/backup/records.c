@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
+#include "kit.h"
 #include "pki/crl.h"
 #include "pki/order.h"
 #include "repo/store/s3.h"
@@ -326,24 +327,30 @@ static bool is_noted(const json_t *note, const char *digest)
            llabs(cx_wall_ms() - at_ms) < RECHECK_MS;
 }
 
-/* Whether the newest kit has the key with which this host reaches a bucket. Only the files that a kit is made from count: another
+/* Whether the newest kit has the key with which this host reaches a bucket or server. Only the files that a kit is made from count: another
  * host may have a key of its own. */
 static bool kit_has_key(const cx_config *config, const char *dest, bool has_ca)
 {
     CX_AUTO(cx_json_free) json_t *kits = cx_settings_recovery(config);
     CX_AUTO(cx_free) char *settings = cx_settings_path(config, ".");
     CX_AUTO(cx_s3_place_free) cx_s3_place place = {0};
+    CX_AUTO(cx_sftp_place_free) cx_sftp_place server = {0};
+    CX_AUTO(cx_free) char *digest = NULL;
+    const char *file = NULL;
     const json_t *keys =
         json_object_get(json_array_get(kits, json_array_size(kits) - 1), "storage_keys");
     cx_err ignored;
 
-    if (keys == NULL || strncmp(dest, "s3://", strlen("s3://")) != 0 ||
-        !cx_s3_place_parse(dest, &place, &ignored) || place.credentials_file == NULL ||
-        !(has_ca || cx_path_is_within(place.credentials_file, settings)))
+    if (strncmp(dest, "s3://", strlen("s3://")) == 0 && cx_s3_place_parse(dest, &place, &ignored)) {
+        file = place.credentials_file;
+        digest = record_digest(cx_bytes_of(place.access_key));
+    } else if (cx_sftp_is_url(dest) && cx_sftp_place_parse(dest, &server, &ignored)) {
+        file = server.credentials_file;
+        digest = kit_sftp_digest(&server);
+    }
+    if (keys == NULL || file == NULL || digest == NULL ||
+        !(has_ca || cx_path_is_within(file, settings)))
         return true;
-
-    CX_AUTO(cx_free) char *digest = record_digest(cx_bytes_of(place.access_key));
-
     for (size_t i = 0; i < json_array_size(keys); i++)
         if (strcmp(json_string_value(json_array_get(keys, i)) ?: "", digest) == 0)
             return true;

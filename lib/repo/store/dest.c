@@ -5,6 +5,7 @@
 #include "base/time.h"
 #include "repo/store/dest_private.h"
 #include "repo/store/s3.h"
+#include "repo/store/sftp.h"
 
 enum {
     URGENT_MAX = 4096
@@ -28,30 +29,51 @@ static char *name_of_bucket(const char *url)
     return cx_format("%.*s%s", (int)(option - url), url, option + 1 + strcspn(option + 1, "&"));
 }
 
+/* host:/folder, sftp:host:/folder, ssh://host/./folder and s3:host/bucket are how other programs name remote storage. */
+static bool refuse_address(const char *text, cx_err *err)
+{
+    const char *url = strstr(text, "://"), *at = strrchr(text, '@');
+    const char *server = strncmp(text, "sftp:", 5) == 0 ? text + 5 : text;
+    const char *colon = strchr(server, ':');
+
+    /* A URL may have a password. */
+    if (url != NULL && at > url)
+        cx_fail(err, CX_USAGE, "destination %.*s://…%s: no such kind", (int)(url - text), text, at);
+    else
+        cx_fail(err, CX_USAGE, "destination %s: cx does not know this kind of address", text);
+    if (url != NULL || colon == NULL || strncmp(text, "s3:", 3) == 0)
+        return cx_hint(err, "a directory, sftp://user@host[:port]/path, or "
+                            "s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
+    return cx_hint(err, "write sftp://%.*s%s%s, or ./NAME for a directory with a colon in its name",
+                   (int)(colon - server), server,
+                   colon[1] == '/'   ? ""
+                   : colon[1] == '~' ? "/"
+                                     : "/~/",
+                   colon + 1);
+}
+
 bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
 {
-    bool is_s3 = strncmp(text, "s3://", 5) == 0;
-    const cx_dest_kind *kind = is_s3 ? &cx_dest_s3_kind : &cx_dest_dir_kind;
+    bool is_s3 = strncmp(text, "s3://", 5) == 0, is_sftp = cx_sftp_is_url(text);
+    const cx_dest_kind *kind = is_s3     ? &cx_dest_s3_kind
+                               : is_sftp ? &cx_dest_sftp_kind
+                                         : &cx_dest_dir_kind;
     void *self = NULL;
 
-    if (!is_s3 && strstr(text, "://") != NULL) {
-        cx_fail(err, CX_USAGE, "destination %s: no such kind", text);
-        return cx_hint(err,
-                       "a directory, or s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
-    }
-    /* host:/folder, sftp:host:/folder and s3:host/bucket are how other programs name remote storage. */
-    if (!is_s3 && text[strcspn(text, ":/")] == ':') {
-        cx_fail(err, CX_USAGE, "destination %s: cx does not know this kind of address", text);
-        return cx_hint(err, "a directory of this host (./NAME if its name has a colon), or "
-                            "s3://bucket/prefix?endpoint=URL&region=R&path_style=1");
-    }
-    if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err))
+    if (is_sftp) {
+        if (!cx_dest_sftp_open(text, &self, err))
+            return cx_wrap(err, "destination " CX_SFTP_SCHEME "…");
+    } else if (!is_s3 && (strstr(text, "://") != NULL || text[strcspn(text, ":/")] == ':')) {
+        return refuse_address(text, err);
+    } else if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err)) {
         return cx_wrap(err, "destination %s", text);
+    }
     *dest = cx_alloc(1, sizeof **dest);
     **dest = (cx_dest){.kind = kind,
                        .self = self,
                        .text = cx_strdup(text),
-                       .name = is_s3 ? name_of_bucket(text) : cx_strdup(text)};
+                       .name = is_s3 ? name_of_bucket(text)
+                                     : cx_strndup(text, strcspn(text, is_sftp ? "?" : ""))};
     return true;
 }
 
@@ -84,7 +106,14 @@ const char *cx_dest_folder(const cx_dest *dest)
 
 const char *cx_dest_endpoint(const cx_dest *dest)
 {
+    if (dest->kind == &cx_dest_sftp_kind)
+        return cx_dest_sftp_endpoint(dest->self);
     return dest->kind == &cx_dest_dir_kind ? NULL : cx_s3_get_place(dest->self)->endpoint;
+}
+
+bool cx_dest_has_whole_seconds(const cx_dest *dest)
+{
+    return dest->kind == &cx_dest_sftp_kind;
 }
 
 /* Puts the destination's name before an error, so that people know which one failed. */
@@ -107,6 +136,8 @@ void cx_dest_set_patience(cx_dest *dest, int64_t request_ms)
 {
     if (dest->kind == &cx_dest_s3_kind)
         cx_s3_set_patience(dest->self, request_ms);
+    if (dest->kind == &cx_dest_sftp_kind)
+        cx_dest_sftp_set_patience(dest->self, request_ms);
 }
 
 bool cx_dest_limit(cx_dest *dest, const cx_dest_limits *given, const json_t *of_policy, cx_err *err)

@@ -1,11 +1,12 @@
-/* Destinations: where a repository is stored. Objects with keys, nothing more, so that a folder and
- * S3-compatible storage look alike.
+/* Destinations: where a repository is stored. Objects with keys, nothing more, so that a folder, an SFTP
+ * server and S3-compatible storage look alike.
  *
- * A destination is written `/a/folder` or
+ * A destination is written `/a/folder`, `sftp://user@host/a/folder` (sftp.h) or
  * `s3://bucket/prefix?endpoint=http://127.0.0.1:4568&region=us-east-1&path_style=1`.
  * Keys are relative paths of our own making ("prod/node-1/repo.json"). An object appears whole or not
  * at all, and is durable when put returns (LATER: when flush does); what was stored is checked then:
- * a folder's files are read back, S3 compares the checksum that the request is signed with.
+ * a folder's files are read back, ssh authenticates each packet and the size is compared,
+ * S3 compares the checksum that the request is signed with.
  *
  * A listing is complete, or it fails: no caller ever gets an empty list because the storage did not answer. Listing a
  * folder or bucket that does not exist is NOT_FOUND, except after cx_dest_allow_new.
@@ -22,7 +23,7 @@ typedef struct cx_dest cx_dest;
 typedef struct cx_object {
     const char *key; /* whole, as get takes it; comes from outside */
     int64_t size;
-    int64_t arrived_ms; /* by the storage's own clock */
+    int64_t arrived_ms; /* by the storage's own clock; whole seconds with SFTP */
 } cx_object;
 
 typedef bool cx_object_each(const cx_object *object, void *arg, cx_err *err);
@@ -59,8 +60,10 @@ const char *cx_dest_name(const cx_dest *dest);
 const char *cx_dest_text(const cx_dest *dest);
 /* The folder that it is; NULL for storage elsewhere. */
 const char *cx_dest_folder(const cx_dest *dest);
-/* The server of a bucket, as http(s)://host[:port]; NULL for a folder. */
+/* The server, as http(s)://host[:port] or sftp://host[:port]; NULL for a folder. */
 const char *cx_dest_endpoint(const cx_dest *dest);
+/* Objects that arrive in the same second have the same time there. */
+bool cx_dest_has_whole_seconds(const cx_dest *dest);
 /* For a caller that is going to make it: until cx_dest_prepare, a folder or bucket that does not exist is empty. */
 void cx_dest_allow_new(cx_dest *dest);
 /* For a caller that can't wait out an outage: a request to a server takes request_ms at most, and is hardly retried. */

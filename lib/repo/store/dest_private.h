@@ -21,7 +21,10 @@ typedef struct cx_dest_kind {
     void (*set_pace)(void *self, cx_pace *upload, cx_pace *download);
 } cx_dest_kind;
 
-extern const cx_dest_kind cx_dest_dir_kind, cx_dest_s3_kind;
+extern const cx_dest_kind cx_dest_dir_kind, cx_dest_s3_kind, cx_dest_sftp_kind;
 
 CX_MUST_CHECK bool cx_dest_dir_open(const char *path, void **self, cx_err *err);
 CX_MUST_CHECK bool cx_dest_s3_open(const char *url, void **self, cx_err *err);
+CX_MUST_CHECK bool cx_dest_sftp_open(const char *url, void **self, cx_err *err);
+const char *cx_dest_sftp_endpoint(const void *self);
+void cx_dest_sftp_set_patience(void *self, int64_t request_ms);

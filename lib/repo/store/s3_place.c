@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/io.h"
+#include "base/text.h"
 #include "base/time.h"
 #include "repo/store/s3.h"
 
@@ -18,29 +19,6 @@ static const char *get_variable(const char *name)
 }
 
 /* ---- the URL */
-
-static int hex_digit(char c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
-static char *decode_percent(const char *text, size_t size)
-{
-    char *value = cx_alloc(size + 1, 1);
-    size_t length = 0;
-
-    for (size_t i = 0; i < size; i++) {
-        int high = text[i] == '%' && i + 2 < size ? hex_digit(text[i + 1]) : -1;
-        int low = high < 0 ? -1 : hex_digit(text[i + 2]);
-
-        value[length++] = (char)(low < 0 ? text[i] : high << 4 | low);
-        i += low < 0 ? 0 : 2;
-    }
-    return value;
-}
 
 static bool set_option(cx_s3_place *place, const char *name, size_t name_size, char *value,
                        bool *has_path_style, cx_err *err)
@@ -87,7 +65,9 @@ static bool read_options(cx_s3_place *place, const char *query, cx_err *err)
         const char *equals = memchr(query, '=', size);
         size_t name_size = equals == NULL ? size : (size_t)(equals - query);
         char *value =
-            equals == NULL ? cx_strdup("1") : decode_percent(equals + 1, size - name_size - 1);
+            equals == NULL
+                ? cx_strdup("1")
+                : cx_percent_decoded((cx_bytes){(const uint8_t *)equals + 1, size - name_size - 1});
 
         if (!set_option(place, query, name_size, value, &has_path_style, err))
             return false;

@@ -80,7 +80,7 @@ health:
 backup:
   sample:
     backup:
-      destinations: [{type: local, path: /backup}, {type: s3, bucket: backups}]
+      destinations: [{type: local, path: /backup}, {type: s3, bucket: backups}, {type: sftp, host: backup.example.org, user: backup, path: backups}]
   same: {'^schedule\.\w+_backup\.': schedule.KIND.}
   keys:
     schedule: When backups are made. Without it both kinds are made; with it, only the kinds that it names.
@@ -97,15 +97,20 @@ backup:
     keep.monthly: For how many months the newest backup of each month is kept.
     keep.yearly: For how many years the newest backup of each year is kept.
     destinations: The repositories that get each backup.
-    destinations[].type: A directory, or a bucket of S3 or of a compatible server.
-    destinations[].path: The repository's directory.
+    destinations[].type: A directory of this host, a bucket of S3 or of a compatible server, or a directory on an SFTP server.
+    destinations[].path: {type: path, is: "The repository's directory. On an SFTP server, one that does not begin with `/` is in the home directory."}
+    destinations[].host: The server's name or address.
+    destinations[].port: The server's port.
+    destinations[].user: The account on the server.
+    destinations[].host_key: The server's public key, `ssh-ed25519 AAAA…`, or several. With it, no known_hosts is read.
+    destinations[].known_hosts_file: {default: "`~/.ssh/known_hosts` and `/etc/ssh/ssh_known_hosts`", is: "A file with the server's public key, as `ssh-keyscan` prints it."}
     destinations[].bucket: The bucket's name.
     destinations[].region: The bucket's region.
     destinations[].prefix: The repository's path within the bucket.
     destinations[].endpoint: The server, if it is not Amazon's.
     destinations[].path_style: Whether the bucket stands in the URL's path and not in its host name; with `endpoint` the default is `true`.
     destinations[].storage_class: The storage class of new objects.
-    destinations[].credentials_file: {default: "the `AWS_` variables, or `~/.aws/credentials`", is: "A file with the lines `aws_access_key_id = KEY` and `aws_secret_access_key = SECRET`."}
+    destinations[].credentials_file: {default: "the `AWS_` variables, or `~/.aws/credentials`; the keys in `~/.ssh`", is: "For S3, a file with the lines `aws_access_key_id = KEY` and `aws_secret_access_key = SECRET`. For SFTP, a private key without a passphrase."}
     destinations[].off_host: Says that the destination survives the loss of this host, although it looks local, such as a FUSE mount or a tunnel. Only the check `recoverable` reads it.
     destinations[].pruned_elsewhere: Says that another machine removes the old backups, so this host does not try to.
     destinations[].limit_upload: {type: "size, like `2MiB`", default: no limit, is: "The bytes a second that this host sends to the destination."}

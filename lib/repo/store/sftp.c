@@ -1,0 +1,379 @@
+/* The connection through ssh: part of sftp.h. There is no thread of its own: one of the threads that wait for answers
+ * moves the bytes of all. */
+#include "repo/store/sftp.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/interrupt.h"
+#include "base/io.h"
+#include "base/proc.h"
+#include "base/time.h"
+
+enum {
+    PROTOCOL_VERSION = 3,
+    PACKET_MAX = 256 * 1024,
+    ERRORS_MAX = 8192,
+    LOOK_MS = 200,
+    LAST_WORDS_MS = 2000, /* what an interrupted program has for a request, such as to unlock */
+};
+
+struct waiter {
+    cx_sftp_batch *batch;
+    uint32_t first_id;
+    size_t missing;
+    struct waiter *next;
+};
+
+struct cx_sftp {
+    atomic_int owners;
+    const cx_sftp_place *place;
+    int64_t silence_ms;
+    pid_t pid;
+    int fd, errors_fd;
+    cx_sftp_batch greeting;
+
+    pthread_mutex_t mutex; /* of all below */
+    pthread_cond_t moved;
+    bool is_moving; /* a thread waits for the socket */
+    cx_buffer out, in;
+    size_t sent; /* of out */
+    uint32_t next_id;
+    int64_t heard_ms;
+    struct waiter *waiters;
+    cx_err failure;
+};
+
+/* ---- ssh */
+
+/* Gives ssh a file that is on no disk. ssh would refuse the file of a secret of the settings, which has an access list.
+ * It closes the descriptors that it inherits, so it gets a path to ours. */
+static bool add_memory_file(const char *option, cx_buffer *content, int *fd, cx_list *argv,
+                            cx_err *err)
+{
+    CX_AUTO(cx_free) char *self = realpath("/proc/self", NULL);
+    bool is_made = (self != NULL && (*fd = memfd_create(option, MFD_CLOEXEC)) >= 0 &&
+                    fchmod(*fd, 0600) == 0) ||
+                   cx_fail(err, CX_IO, "make a file for ssh in /proc/self: %s", strerror(errno));
+
+    is_made = is_made && cx_write_all(*fd, cx_buffer_bytes(content), option, err);
+    if (content->size > 0)
+        explicit_bzero(content->data, content->size);
+    if (is_made)
+        cx_list_take(argv, cx_format("-o%s=%s/fd/%d", option, self, *fd));
+    return is_made;
+}
+
+static bool add_login(const cx_sftp_place *place, int *key_fd, cx_list *argv, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer key = {0};
+    CX_AUTO(cx_list_free) cx_list files = {0};
+
+    if (place->user != NULL)
+        cx_list_take(argv, cx_format("-l%s", place->user));
+    if (place->port != 0)
+        cx_list_take(argv, cx_format("-p%u", place->port));
+    /* A destination with its own key means the same for every user, and on the empty host of a recovery. And the
+     * configuration can name commands, which must not get a timer's right to read all files. */
+    if (place->credentials_file != NULL ||
+        prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_IS_SET, CAP_DAC_READ_SEARCH, 0, 0) == 1)
+        cx_list_add(argv, "-Fnone");
+    if (place->credentials_file != NULL) {
+        cx_list_add(argv, "-oIdentitiesOnly=yes");
+        return cx_sftp_read_key(place->credentials_file, &key, err) &&
+               add_memory_file("IdentityFile", &key, key_fd, argv, err);
+    }
+    cx_sftp_add_usual_keys(getenv("HOME"), &files);
+    for (size_t i = 0; i < files.count; i++)
+        cx_list_take(argv, cx_format("-i%s", files.items[i]));
+    return true;
+}
+
+static bool start_ssh(cx_sftp *sftp, int *key_fd, int *hosts_fd, cx_err *err)
+{
+    /* These win over ssh's configuration. Most of them close a way around the check of the host key. */
+    static const char words[] =
+        "ssh -saxT -oBatchMode=yes -oLogLevel=ERROR -oClearAllForwardings=yes -oRemoteCommand=none "
+        "-oPermitLocalCommand=no -oServerAliveInterval=30 -oUpdateHostKeys=no "
+        "-oStrictHostKeyChecking=yes -oGlobalKnownHostsFile=/dev/null -oKnownHostsCommand=none "
+        "-oControlPath=none -oVerifyHostKeyDNS=no -oNoHostAuthenticationForLocalhost=no";
+    CX_AUTO(cx_free) char *copy = cx_strdup(words);
+    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer hosts = {0};
+    CX_AUTO(cx_fd_close) int theirs = -1;
+    int pair[2];
+
+    for (char *rest = copy; rest != NULL;)
+        cx_list_add(&argv, strsep(&rest, " "));
+    if (!add_login(sftp->place, key_fd, &argv, err) ||
+        !cx_sftp_read_known_hosts(sftp->place, getenv("HOME"), &hosts, err) ||
+        !add_memory_file("UserKnownHostsFile", &hosts, hosts_fd, &argv, err))
+        return false;
+    cx_list_add(&argv, sftp->place->host);
+    cx_list_add(&argv, "sftp");
+    /* A file that can't grow: a server may write to ssh's stderr without end. */
+    sftp->errors_fd = memfd_create("ssh-errors", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (sftp->errors_fd < 0 || ftruncate(sftp->errors_fd, ERRORS_MAX) < 0 ||
+        fcntl(sftp->errors_fd, F_ADD_SEALS, F_SEAL_GROW) < 0 ||
+        socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+        return cx_fail_errno(err, "start ssh");
+    sftp->fd = pair[0];
+    theirs = pair[1];
+    if (cx_proc_start((const char *const *)argv.items, theirs, sftp->errors_fd, &sftp->pid, err))
+        return true;
+    err->code = CX_CONFIG;
+    return cx_hint(err, "SFTP needs the package openssh-client");
+}
+
+static bool refuse_host_key(const cx_sftp_place *place, const char *errors, cx_err *err)
+{
+    const char *file = place->known_hosts_file ?: "~/.ssh/known_hosts";
+    const unsigned port = place->port ?: 22;
+    CX_AUTO(cx_free) char *name = cx_sftp_known_name(place);
+    bool is_unknown = strstr(errors, "host key is known") != NULL;
+
+    cx_fail(err, CX_UNAUTHENTICATED, "the host key of %s %s", name,
+            is_unknown ? "is not known"
+                       : "is not the one that is known: the server has a new key, or it is another "
+                         "server");
+    if (place->host_keys.count > 0)
+        return cx_hint(err,
+                       "if its administrator confirms what `ssh-keyscan -p %u %s` prints, "
+                       "make that the host_key",
+                       port, place->host);
+    if (!is_unknown)
+        return cx_hint(err, "if its administrator confirms a new key: ssh-keygen -R '%s' -f %s",
+                       name, file);
+    return cx_hint(
+        err, "compare the keys with the server's own after: %sssh-keyscan -p %u %s | tee -a %s",
+        place->known_hosts_file ? "" : "mkdir -p ~/.ssh && ", port, place->host, file);
+}
+
+/* Why ssh has ended. It has no exit statuses for that, and does not translate its messages. */
+static bool explain_end(const cx_sftp *sftp, cx_err *err)
+{
+    char errors[ERRORS_MAX + 1] = "";
+
+    (void)!pread(sftp->errors_fd, errors, ERRORS_MAX, 0);
+    if (strstr(errors, "Host key verification failed") != NULL)
+        return refuse_host_key(sftp->place, errors, err);
+    for (size_t i = strlen(errors); i-- > 0;)
+        if ((unsigned char)errors[i] < ' ')
+            errors[i] = errors[i + 1] == '\0' ? '\0' : ' ';
+    cx_fail(err, CX_UNAVAILABLE, "%.300s", errors[0] ? errors : "the connection has ended");
+    if (strstr(errors, "Permission denied (") != NULL ||
+        strstr(errors, "authentication failures") != NULL) {
+        err->code = CX_UNAUTHENTICATED;
+        return cx_hint(err,
+                       "the account's .ssh/authorized_keys must have the public key of %s, "
+                       "and the key no passphrase",
+                       sftp->place->credentials_file ?: "a key in ~/.ssh");
+    }
+    if (strstr(errors, "subsystem request failed") != NULL)
+        err->code = CX_PROTOCOL;
+    return false;
+}
+
+/* ---- moving bytes; all of these have the mutex */
+
+static void send_some(cx_sftp *sftp)
+{
+    ssize_t size = sftp->sent == sftp->out.size
+                       ? 0
+                       : send(sftp->fd, sftp->out.data + sftp->sent, sftp->out.size - sftp->sent,
+                              MSG_DONTWAIT | MSG_NOSIGNAL);
+
+    sftp->sent += size > 0 ? (size_t)size : 0; /* an end is noticed by the reader */
+    if (sftp->sent > sftp->out.size / 4 * 3) {
+        cx_buffer_consume(&sftp->out, sftp->sent);
+        sftp->sent = 0;
+    }
+}
+
+static void send_batch(cx_sftp *sftp, cx_sftp_batch *batch)
+{
+    uint8_t *data = batch->requests.data;
+
+    for (size_t at = 0; at < batch->requests.size; at += 4 + cx_sftp_u32(data + at))
+        memcpy(data + at + 5, &(uint32_t){htobe32(sftp->next_id++)}, 4);
+    cx_buffer_add(&sftp->out, data, batch->requests.size);
+    send_some(sftp);
+}
+
+/* An answer for which nobody waits is dropped. */
+static bool deliver_answer(cx_sftp *sftp, cx_bytes packet, cx_err *err)
+{
+    for (struct waiter *waiter = sftp->waiters; waiter != NULL; waiter = waiter->next) {
+        uint32_t at = cx_sftp_u32(packet.data + 1) - waiter->first_id;
+
+        if (at < waiter->batch->count && waiter->batch->answers[at].packet == NULL) {
+            if (!cx_sftp_parse(packet, &waiter->batch->answers[at], err))
+                return false;
+            waiter->missing--;
+            sftp->heard_ms = cx_now_ms();
+        }
+    }
+    return true;
+}
+
+static bool receive_some(cx_sftp *sftp, cx_err *err)
+{
+    cx_buffer *in = &sftp->in;
+    ssize_t got = recv(sftp->fd, cx_buffer_reserve_raw(in, PACKET_MAX), PACKET_MAX, MSG_DONTWAIT);
+    size_t at = 0;
+
+    if (got <= 0)
+        return (got < 0 && (errno == EAGAIN || errno == EINTR)) || explain_end(sftp, err);
+    in->size += (size_t)got;
+    while (in->size - at >= 4) {
+        uint32_t size = cx_sftp_u32(in->data + at);
+
+        if (size < 5 || size > PACKET_MAX)
+            return cx_fail(err, CX_PROTOCOL, "the server's answer is not SFTP") ||
+                   cx_hint(err, "the account's shell must print nothing at a login");
+        if (in->size - at - 4 < size)
+            break;
+        if (!deliver_answer(sftp, (cx_bytes){in->data + at + 4, size}, err))
+            return false;
+        at += 4 + size;
+    }
+    cx_buffer_consume(in, at);
+    return true;
+}
+
+static bool move_bytes(cx_sftp *sftp, cx_err *err)
+{
+    struct pollfd watched = {sftp->fd, POLLIN | (sftp->sent < sftp->out.size ? POLLOUT : 0), 0};
+
+    sftp->is_moving = true;
+    pthread_mutex_unlock(&sftp->mutex);
+    poll(&watched, 1, LOOK_MS);
+    pthread_mutex_lock(&sftp->mutex);
+    sftp->is_moving = false;
+    pthread_cond_broadcast(&sftp->moved);
+    send_some(sftp);
+    return receive_some(sftp, err) &&
+           (cx_now_ms() - sftp->heard_ms < sftp->silence_ms ||
+            cx_fail(err, CX_TIMEOUT, "the server has not answered for %d s",
+                    (int)(sftp->silence_ms / 1000)));
+}
+
+/* ---- public */
+
+bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err)
+{
+    const int64_t began_ms = cx_now_ms();
+    struct waiter waiter = {.batch = batch, .missing = batch->count}, **link = &sftp->waiters;
+    cx_err failure;
+
+    pthread_mutex_lock(&sftp->mutex);
+    if (sftp->waiters == NULL)
+        sftp->heard_ms = began_ms;
+    waiter.first_id = sftp->next_id;
+    waiter.next = sftp->waiters;
+    sftp->waiters = &waiter;
+    if (sftp->failure.code == CX_OK)
+        send_batch(sftp, batch);
+    while (waiter.missing > 0 && sftp->failure.code == CX_OK) {
+        if (cx_interrupted() && cx_now_ms() - began_ms > LAST_WORDS_MS)
+            cx_fail(&sftp->failure, CX_INTERRUPTED, "interrupted");
+        else if (sftp->is_moving)
+            pthread_cond_wait(&sftp->moved, &sftp->mutex);
+        else if (!move_bytes(sftp, &failure))
+            sftp->failure = failure;
+    }
+    while (*link != &waiter)
+        link = &(*link)->next;
+    *link = waiter.next;
+    if (waiter.missing > 0)
+        *err = sftp->failure;
+    pthread_mutex_unlock(&sftp->mutex);
+    return waiter.missing == 0;
+}
+
+void cx_sftp_release(cx_sftp *sftp, const cx_sftp_answer *opened)
+{
+    CX_AUTO(cx_sftp_batch_free) cx_sftp_batch batch = {0};
+
+    if (opened->type != CX_SFTP_HANDLE)
+        return;
+    cx_sftp_ask(&batch, CX_SFTP_CLOSE, "b", opened->bytes);
+    pthread_mutex_lock(&sftp->mutex);
+    send_batch(sftp, &batch);
+    pthread_mutex_unlock(&sftp->mutex);
+}
+
+bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_ms, cx_sftp **connected,
+                     cx_err *err)
+{
+    CX_AUTO(cx_sftp_close) cx_sftp *sftp = cx_alloc(1, sizeof *sftp);
+    CX_AUTO(cx_fd_close) int key_fd = -1;
+    CX_AUTO(cx_fd_close) int hosts_fd = -1;
+
+    sftp->owners = 1;
+    sftp->place = place;
+    sftp->silence_ms = silence_ms;
+    sftp->fd = sftp->errors_fd = -1;
+    /* The first request and its answer have the version where all others have their id. */
+    sftp->next_id = PROTOCOL_VERSION;
+    pthread_mutex_init(&sftp->mutex, NULL);
+    pthread_cond_init(&sftp->moved, NULL);
+    cx_sftp_ask(&sftp->greeting, CX_SFTP_INIT, "");
+    if (!start_ssh(sftp, &key_fd, &hosts_fd, err) ||
+        !cx_sftp_exchange(sftp, &sftp->greeting, err) ||
+        !cx_sftp_expect(sftp->greeting.answers, CX_SFTP_VERSION, "greet", place->host, err))
+        return false;
+    *connected = CX_TAKE(sftp);
+    return true;
+}
+
+cx_sftp *cx_sftp_share(cx_sftp *sftp)
+{
+    sftp->owners++;
+    return sftp;
+}
+
+void cx_sftp_close(cx_sftp **owner)
+{
+    cx_sftp *sftp = CX_TAKE(*owner);
+
+    if (sftp == NULL || --sftp->owners > 0)
+        return;
+    if (sftp->pid > 0) {
+        /* A moment to log out, so that the server does not log a broken connection. */
+        shutdown(sftp->fd, SHUT_WR);
+        poll(&(struct pollfd){sftp->fd, 0, 0}, 1, sftp->failure.code == CX_OK ? LOOK_MS : 0);
+        kill(-sftp->pid, SIGKILL);
+        while (waitpid(sftp->pid, NULL, 0) < 0 && errno == EINTR)
+            continue;
+    }
+    cx_fd_close(&sftp->fd);
+    cx_fd_close(&sftp->errors_fd);
+    cx_sftp_batch_free(&sftp->greeting);
+    cx_buffer_free(&sftp->out);
+    cx_buffer_free(&sftp->in);
+    pthread_cond_destroy(&sftp->moved);
+    pthread_mutex_destroy(&sftp->mutex);
+    cx_free(&sftp);
+}
+
+bool cx_sftp_offers(const cx_sftp *sftp, const char *extension)
+{
+    cx_bytes offered = sftp->greeting.answers[0].bytes;
+
+    return memmem(offered.data, offered.size, extension, strlen(extension)) != NULL;
+}

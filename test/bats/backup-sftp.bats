@@ -1,0 +1,163 @@
+#!/usr/bin/env bats
+# cx-backup and cx-restore with an SFTP server: OpenSSH.
+
+load common
+load backup-host
+load sshd
+
+setup() {
+    make_host
+    export HOME=$PWD/home
+    unset SSH_AUTH_SOCK
+    mkdir home
+    start_sshd
+    # shellcheck disable=SC2088 # the server's home directory
+    repo=$(sftp_url '~/my%20backups')
+    files="$PWD/sshd/home/my backups"
+}
+
+teardown() {
+    end_daemons
+}
+
+# restores [OPTION…]: the newest backup is equal to src.
+restores() {
+    rm -rf out
+    cx-restore run --quiet --repo "$repo" --target out "$@" >/dev/null
+    diff -r src "out$PWD/src"
+}
+
+# start_link DELAY_MS [CUT…]: $repo goes through test/bad-link.py.
+start_link() {
+    local port
+    port=$(free_port)
+    rm -f link.log
+    start_daemon link /usr/bin/python3 "$CX_ROOT/test/bad-link.py" "$sshd_host" "$port" "$sshd_port" "$@"
+    wait_until 10 grep -q listening link.log
+    repo=$(sftp_url "${files// /%20}" "$port")
+}
+
+follow_hint() {
+    bash -c "$(jq -r '.error.hint | sub("^[^:]*: "; "")' <<<"${stderr##*$'\n'}")" &>/dev/null
+}
+
+@test "sftp: back up, verify, restore and prune, on one connection; the files are those of a directory" {
+    local id before
+    head -c 9000000 /dev/urandom >src/large
+    save
+    assert_equal "$(logins)" 1
+    head -c 70000 /dev/urandom >src/large
+    id=$(save --type full)
+    restores
+    run -0 cx-backup verify --all --repo "$repo"
+    assert_json '[.ok, (.backups | length)]' '[true,2]'
+    run -0 cx-backup list --repo "$repo"
+    assert_json '[.backups[-1].id, (.backups | length)]' "[\"$id\",2]"
+    before=$(du -sb "$files" | cut -f1)
+    touch "$(dirname "$(find "$files" -name '*.zst.age' | head -n 1)")/.cx-upload-killed"
+    for _ in 1 2; do cx-backup prune --repo "$repo" --keep-last 1 --keep-full 0s --keep-incremental 0s --grace 0s >/dev/null; done
+    (($(du -sb "$files" | cut -f1) < before - 8000000))
+    assert_equal "$(find "$files" -name '.cx-upload-*' -o -type f -perm /077)" ""
+    restores
+    repo=$files restores
+
+    run --separate-stderr cx-backup list --repo "$(sftp_url "$PWD/nothing")"
+    assert_error not_found
+}
+
+@test "sftp: an unknown or changed host key is refused, and the hints work" {
+    repo="sftp://$(id -un)@$sshd_host:$sshd_port/~/backups"
+    run --separate-stderr cx-backup create --quiet --path src --repo "$repo?credentials_file=$sshd_key"
+    assert_error unauthenticated
+    follow_hint
+    run --separate-stderr cx-backup create --quiet --path src --repo "$repo"
+    assert_error unauthenticated # no key of the user
+    cp "$sshd_key" home/.ssh/id_ed25519
+    save
+
+    # Only one of the server's keys, with a hashed name, from Windows.
+    ssh-keyscan -H -t ed25519 -p "$sshd_port" "$sshd_host" 2>/dev/null | sed 's/$/\r/' >home/.ssh/known_hosts
+    save
+    run --separate-stderr cx-backup list --repo "$repo?host_key=$(cut -d' ' -f2 "$sshd_key.pub")"
+    assert_error unauthenticated
+    run --separate-stderr cx-backup list --repo "$repo?known_hosts_file=$PWD/none"
+    assert_error unauthenticated
+
+    ssh-keygen -q -t ed25519 -N '' -f sshd/ed25519 <<<y >/dev/null
+    start_sshd
+    run --separate-stderr cx-backup list --repo "$repo"
+    assert_error unauthenticated
+    [[ $stderr == *"new key"* ]]
+    run ! logins
+    follow_hint
+    run --separate-stderr cx-backup list --repo "$repo"
+    follow_hint
+    assert_equal "$(backup_count)" 2
+}
+
+@test "sftp: connections that are cut in the middle cost no backup and no restore" {
+    head -c 6000000 /dev/urandom >src/large
+    start_link 0 1000 7000 1500000 3000000
+    save
+    (($(grep -c cut link.log) >= 4))
+    assert_equal "$(find "$files" -name '.cx-upload-*')" ""
+    stop_daemon link
+    start_link 0 7000 2000000
+    restores
+    (($(grep -c cut link.log) >= 2))
+}
+
+@test "sftp: wrong addresses are refused with the right spelling, and without their password" {
+    local address
+    for address in 'u:s3cret@host/x' 'u:s3c/ret@host/x' 'u@host/x?password=s3cret' u@host u@host:0/x u@host:/x -oX@host/x 'u@host/~root/x' \
+        'u@host/x?host_key=SHA256:abc' 'u@host/x?host_key=AAAAC3Nz'; do
+        run --separate-stderr cx-backup list --repo "sftp://$address"
+        assert_error usage
+        [[ $stderr != *s3c* ]]
+    done
+    run --separate-stderr cx-backup list --repo sftp:u@host:/srv/x
+    [[ $stderr == *"write sftp://u@host/srv/x,"* ]]
+    run --separate-stderr cx-backup list --repo u@host:x
+    [[ $stderr == *"write sftp://u@host/~/x,"* ]]
+    for address in 'host: "u@h", user: u' 'host: "h:23", user: u' 'host: h, user: -u' 'host: h, user: u, host_key: "SHA256:abc"' 'host: h'; do
+        echo "backup: {destinations: [{type: sftp, path: x, $address}]}" >etc/policies/backup.yaml
+        run ! --separate-stderr cx-config policy backup
+        [[ $stderr == *'backup.destinations[0]'* ]]
+    done
+}
+
+# bats test_tags=long
+@test "sftp: a server without OpenSSH's extensions, and one that only lets us read" {
+    start_sshd 'internal-sftp -P posix-rename,fsync'
+    save
+    echo second >src/a
+    save --type full
+    cx-backup prune --repo "$repo" --keep-last 1 --keep-full 0s --keep-incremental 0s >/dev/null
+    start_sshd 'internal-sftp -R'
+    restores
+    run --separate-stderr cx-backup create --quiet --path src --repo "$repo"
+    assert_error permission
+}
+
+# bats test_tags=long
+@test "sftp: an account in a chroot" {
+    need_right chroot
+    local root
+    root=$(mktemp -d /run/cx-test-sftp-XXXXXX) # sshd wants every directory above it to be root's alone
+    start_sshd internal-sftp "ChrootDirectory $root" 'ForceCommand internal-sftp'
+    repo=$(sftp_url backups)
+    save && restores && [[ -d $root/backups/prod ]] && status=0 || status=1
+    rm -r "$root"
+    assert_equal "$status" 0
+}
+
+# bats test_tags=long
+@test "sftp: a server that is down or silent is an error in time, never an empty list" {
+    save
+    stop_daemon sshd
+    run --separate-stderr timeout 20 cx-backup list --repo "$repo"
+    assert_error unavailable
+    start_squatter silent "$sshd_host" "$sshd_port"
+    run --separate-stderr timeout 90 cx-backup list --repo "$repo"
+    assert_error timeout
+}
