@@ -210,6 +210,17 @@ bool cx_source_open(const cx_run *run, const cx_config *config, const cx_source_
     CX_AUTO(cx_free) char *folder = cx_backup_key_folder(run->config_path, run->config_is_default);
 
     *source = (cx_source){.run = run, .options = *options, .limit_ms = INT64_MAX};
+    /* As from a variable that is not set: it must not mean everything. */
+    if (options->path != NULL && options->path[0] == '\0')
+        return cx_fail(err, CX_USAGE, "the path is empty");
+    source->glob = cx_source_path(options->path);
+    if (source->glob != NULL && strchr("/*", options->path[0]) == NULL) {
+        CX_AUTO(cx_free) char *here = cx_format("./%s", options->path);
+
+        source->glob_here = cx_source_path(here);
+        if (source->glob_here != NULL && strcmp(source->glob_here, source->glob) == 0)
+            cx_free(&source->glob_here);
+    }
     if (options->at != NULL && options->latest)
         return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
     return (options->at == NULL || parse_at(options->at, &source->limit_ms, err)) &&
@@ -222,6 +233,8 @@ void cx_source_close(cx_source *source)
     for (size_t i = 0; i < source->count; i++)
         cx_repo_close(&source->places[i].repo);
     cx_free(&source->places);
+    cx_free(&source->glob);
+    cx_free(&source->glob_here);
     cx_free(&source->others);
     cx_age_identities_free(&source->identities);
     cx_stored_backups_free(&source->backups);

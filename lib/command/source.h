@@ -17,6 +17,7 @@ typedef struct cx_source_options {
     const char *trusted_key;
     bool latest;
     const char *at;
+    const char *path; /* as it was typed; NULL: everything */
     cx_dest_limits limits;
     bool is_first_only; /* for a test of one destination: no other stands in */
 } cx_source_options;
@@ -71,6 +72,9 @@ typedef struct cx_source {
      * backup is intact: whoever can write to the repository can replace it. */
     bool is_trusted;
     cx_minisign_public key;
+    /* The path, as cx_source_path. A relative one begins at the top of the backup. If no backup has that, cx_source_choose takes
+     * it from the working directory, which is glob_here (else NULL). */
+    char *glob, *glob_here;
     int64_t limit_ms;          /* of --at; INT64_MAX: none */
     cx_stored_backups backups; /* of all names, at the destinations that were listed */
     bool lacks_path;           /* cx_source_choose has failed only because no backup has the path */
@@ -98,8 +102,8 @@ CX_MUST_CHECK bool cx_source_index(const cx_source *source, const cx_manifest *m
 
 /* The one of this id. Without an id the newest up to limit_ms: of any name that has the path, if there is one. Without --at and
  * --latest, a path that the newest backups of directories lack is looked for in older ones. */
-CX_MUST_CHECK bool cx_source_choose(cx_source *source, const char *id, const char *path,
-                                    cx_manifest **manifest, cx_err *err);
+CX_MUST_CHECK bool cx_source_choose(cx_source *source, const char *id, cx_manifest **manifest,
+                                    cx_err *err);
 /* The newest up to limit_ms that has the same name as the backup `like`; with is_before, one from before that backup. */
 CX_MUST_CHECK bool cx_source_choose_like(cx_source *source, const char *like, bool is_before,
                                          cx_manifest **manifest, cx_err *err);

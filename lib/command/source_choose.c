@@ -133,8 +133,28 @@ static void search_backups(struct search *search, bool older)
     }
 }
 
-static bool choose_by_path(cx_source *source, const char *path, cx_manifest **manifest, cx_err *err)
+static void take_glob_here(cx_source *source)
 {
+    cx_free(&source->glob);
+    source->glob = CX_TAKE(source->glob_here);
+}
+
+static bool choose_by_id(cx_source *source, const char *id, cx_manifest **manifest, cx_err *err)
+{
+    struct search top = {.source = source, .path = source->glob};
+    struct search here = {.source = source, .path = source->glob_here};
+
+    if (!cx_source_manifest(source, id, manifest, err))
+        return false;
+    if (here.path != NULL && match_backup(&top, id) == MATCH_NONE && top.doubt.code == 0 &&
+        match_backup(&here, id) != MATCH_NONE)
+        take_glob_here(source);
+    return true;
+}
+
+static bool choose_by_path(cx_source *source, cx_manifest **manifest, cx_err *err)
+{
+    const char *path = source->glob;
     CX_AUTO(free_search) struct search search = {.source = source, .path = path};
 
     do {
@@ -155,13 +175,16 @@ static bool choose_by_path(cx_source *source, const char *path, cx_manifest **ma
         *err = search.doubt;
         return false;
     }
+    if (search.best == NULL && source->glob_here != NULL) {
+        take_glob_here(source);
+        return choose_by_path(source, manifest, err);
+    }
     if (search.best == NULL) {
         cx_fail(err, CX_NOT_FOUND, "no path in the backups of node %s in %s%s%s matches %s",
                 source->repo->node_id, cx_dest_name(source->repo->dest),
                 source->limit_ms != INT64_MAX ? " up to " : "",
-                source->limit_ms != INT64_MAX ? source->options.at : "", path);
-        return cx_hint(err, "write the whole path, from / or ./; cx-backup find NAME searches all "
-                            "backups");
+                source->limit_ms != INT64_MAX ? source->options.at : "", source->options.path);
+        return cx_hint(err, "cx-backup find NAME searches all directories of all backups");
     }
     for (size_t i = 0; search.best_match == MATCH_PART && i < search.matches.count; i++)
         if (strcmp(search.matches.items[i], search.best) != 0)
@@ -182,19 +205,18 @@ bool cx_source_is_in_time(cx_source *source, const cx_stored_backup *stored)
             manifest->created_ms <= source->limit_ms);
 }
 
-bool cx_source_choose(cx_source *source, const char *id, const char *path, cx_manifest **manifest,
-                      cx_err *err)
+bool cx_source_choose(cx_source *source, const char *id, cx_manifest **manifest, cx_err *err)
 {
     cx_repo *first = source->places[0].repo;
 
     if (id != NULL && source->options.at != NULL)
         return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
     if (id != NULL)
-        return cx_source_manifest(source, id, manifest, err);
+        return choose_by_id(source, id, manifest, err);
     if (!cx_source_list(source, err))
         return false;
-    if (path != NULL)
-        return choose_by_path(source, path, manifest, err);
+    if (source->glob != NULL)
+        return choose_by_path(source, manifest, err);
     return cx_repo_find_name(first, &source->backups, err) &&
            choose_newest(source, first->name, NULL, manifest, err);
 }

@@ -39,7 +39,7 @@ names() {
     friday=$(save_on '2025-12-05 02:00')
 
     cd src
-    for path in "$W/src/www" "$W/src/www/" "${W#/}/src//www" ./www/ ../src/www '*/src/w?w'; do
+    for path in "$W/src/www" "$W/src/www/" "${W#/}/src//www" www ./www/ ../src/www '*/src/w?w'; do
         assert_equal "$(names --path "$path" --at 2025-12-03)" 'www www/gone www/index'
         assert_equal "$(cx-backup dump "$path/index" --at 2025-12-02)" tuesday
         run -0 cx-backup diff --path "$path" --at '2025-12-01 12:00'
@@ -59,6 +59,7 @@ names() {
     assert_error not_found
     run -0 --separate-stderr cx-backup ls --path ./never
     assert_output ''
+    assert_equal "$(cx-backup dump "$monday" www/index)" monday
     run -0 cx-backup diff "$monday"
     assert_json .to "$friday"
     run -0 cx-backup diff --path .

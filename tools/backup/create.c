@@ -42,7 +42,7 @@ static const cx_option options[] = {
      "with --path: leave out what is mounted below a path"},
     {"stdin", CX_FLAG(struct create_options, from_stdin), NULL, NULL,
      "back up what comes on stdin as one file; it must not be empty"},
-    {"stdin-filename", CX_TEXT(struct create_options, stdin_filename), "NAME", NULL,
+    {"stdin-filename", CX_TEXT(struct create_options, stdin_filename), "PATH", NULL,
      "the name of that file; default: stdin"},
     {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "back up what the description of this service names: its directories, and what its commands "

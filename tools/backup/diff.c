@@ -71,14 +71,14 @@ static bool read_sides(look_scope *look, struct side *from, struct side *to, cx_
     int64_t limit_ms = source->limit_ms;
 
     if (run->arg_count > 0)
-        return cx_source_choose(source, run->args[0], NULL, &from->manifest, err) &&
+        return cx_source_choose(source, run->args[0], &from->manifest, err) &&
                read_side(source, from, err) &&
                (run->arg_count > 1
                     ? cx_source_manifest(source, run->args[1], &to->manifest, err)
                     : cx_source_choose_like(source, run->args[0], false, &to->manifest, err)) &&
                read_side(source, to, err);
     source->limit_ms = INT64_MAX;
-    if (!cx_source_choose(source, NULL, look->glob, &any, err) ||
+    if (!cx_source_choose(source, NULL, &any, err) ||
         !cx_source_choose_like(source, any->id, false, &to->manifest, err) ||
         !read_side(source, to, err))
         return false;
@@ -155,17 +155,16 @@ static void compare_sides(const struct side *from, const struct side *to, struct
 static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 {
     static const char *const names[] = {"added", "removed", "changed", "metadata_changed"};
-    const look_options *option = parsed;
     CX_AUTO(look_close) look_scope look = {0};
     CX_AUTO(free_side) struct side from = {.look = &look};
     CX_AUTO(free_side) struct side to = {.look = &look};
     CX_AUTO(free_result) struct result result = {.is_for_people = run->table};
     CX_AUTO(cx_json_free) json_t *document = json_object();
 
-    if (!look_open(run, option, option->path, &look, err) || !read_sides(&look, &from, &to, err))
+    if (!look_open(run, parsed, NULL, &look, err) || !read_sides(&look, &from, &to, err))
         return false;
-    if (from.count + to.count == 0 && look.glob != NULL)
-        cx_remark(run, "no path of either backup matches %s", look.glob);
+    if (from.count + to.count == 0 && look.source.glob != NULL)
+        cx_remark(run, "no path of either backup matches %s", look.source.glob);
     for (size_t i = 0; i < LISTS; i++)
         json_object_set_new(document, names[i], result.lists[i] = json_array());
     json_object_set_new(document, "from", json_string(from.manifest->id));
@@ -182,7 +181,7 @@ static bool diff_backups(cx_run *run, const void *parsed, cx_err *err)
 
 static const cx_option options[] = {
     CX_SOURCE_OPTIONS(look_options, source),
-    {"path", CX_TEXT(look_options, path), "GLOB", NULL,
+    {"path", CX_TEXT(look_options, source.path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory"},
     {0},
 };

@@ -40,21 +40,22 @@ static const cx_content_entry *find_entry(const look_scope *look, const cx_conte
 
         if (!look_wants(look, entry->component, entry->path))
             continue;
-        if (is_path(entry, look->glob))
+        if (is_path(entry, look->source.glob))
             return entry;
         if (count++ == 0)
             first = entry;
     }
     for (size_t i = 0; i < index->gap_count; i++)
-        if (cx_source_gap_hides(&index->gaps[i], look->glob)) {
+        if (cx_source_gap_hides(&index->gaps[i], look->source.glob)) {
             cx_fail(err, CX_CORRUPT, "backup %s: the directory /%s can't be listed: %s", id,
                     index->gaps[i].path, index->gaps[i].reason.message);
             return NULL;
         }
     if (count == 0)
-        cx_fail(err, CX_NOT_FOUND, "backup %s has no %s", id, look->glob);
+        cx_fail(err, CX_NOT_FOUND, "backup %s has no %s", id, look->source.glob);
     else if (count > 1)
-        cx_fail(err, CX_INVALID, "%zu paths of backup %s match %s, not one", count, id, look->glob);
+        cx_fail(err, CX_INVALID, "%zu paths of backup %s match %s, not one", count, id,
+                look->source.glob);
     return count == 1 ? first : NULL;
 }
 
@@ -68,10 +69,9 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
 
     if (!look_open(run, parsed, run->args[run->arg_count - 1], &look, err))
         return false;
-    if (look.glob == NULL)
+    if (look.source.glob == NULL)
         return cx_fail(err, CX_INVALID, "/ is not a file");
-    if (!cx_source_choose(&look.source, run->arg_count > 1 ? run->args[0] : NULL, look.glob,
-                          &manifest, err) ||
+    if (!cx_source_choose(&look.source, run->arg_count > 1 ? run->args[0] : NULL, &manifest, err) ||
         !cx_source_index(&look.source, manifest, &index, err) ||
         (entry = find_entry(&look, &index, manifest->id, err)) == NULL)
         return false;

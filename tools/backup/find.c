@@ -99,9 +99,11 @@ static bool note_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     static const char *const words[] = {"none", "metadata", "content"}; /* by look_change */
     struct finder *finder = arg;
     const char *slash = strrchr(entry->tar.path, '/');
+    const char *here = finder->look.source.glob_here;
 
     if (!look_wants(&finder->look, entry->component, entry->tar.path) &&
-        !(finder->is_name && slash != NULL && cx_source_names(finder->look.glob, slash + 1)))
+        !(here != NULL && cx_source_names(here, entry->tar.path)) &&
+        !(finder->is_name && slash != NULL && cx_source_names(finder->look.source.glob, slash + 1)))
         return true;
 
     struct history *history = history_of(finder, entry);

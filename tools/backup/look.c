@@ -11,23 +11,20 @@ bool look_open(cx_run *run, const look_options *options, const char *path, look_
                cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list dests = {0};
+    cx_source_options source = options->source;
 
-    /* As from a variable that is not set: it must not mean everything. */
-    if (path != NULL && path[0] == '\0')
-        return cx_fail(err, CX_USAGE, "%s: the path is empty", run->command->name);
+    if (path != NULL)
+        source.path = path;
     look->run = run;
-    look->glob = cx_source_path(path);
     look->component = options->component;
     return backup_config(run, &look->config, err) &&
            (options->source.repos.count > 0 ||
             backup_policy_destinations(look->config, &dests, err)) &&
-           cx_source_open(run, look->config, &options->source, CX_SOURCE_IDENTITY, &look->source,
-                          err);
+           cx_source_open(run, look->config, &source, CX_SOURCE_IDENTITY, &look->source, err);
 }
 
 void look_close(look_scope *look)
 {
-    cx_free(&look->glob);
     cx_source_close(&look->source);
     cx_config_free(&look->config);
 }
@@ -35,7 +32,7 @@ void look_close(look_scope *look)
 bool look_wants(const look_scope *look, const char *component, const char *path)
 {
     return (look->component == NULL || strcmp(look->component, component) == 0) &&
-           cx_source_names(look->glob, path);
+           cx_source_names(look->source.glob, path);
 }
 
 bool look_entry_json(const cx_index_entry *entry, json_t **json, cx_err *err)

@@ -7,7 +7,6 @@ extern const cx_command backup_ls, backup_dump, backup_diff, backup_find;
 
 typedef struct look_options {
     cx_source_options source;
-    const char *path;
     const char *component;
 } look_options;
 
@@ -15,11 +14,10 @@ typedef struct look_scope {
     cx_run *run;
     cx_config *config;
     cx_source source;
-    char *glob;            /* as cx_source_path */
     const char *component; /* NULL: any */
 } look_scope;
 
-/* path: as it was typed; NULL: everything. */
+/* path: an argument in the place of --path; or NULL. */
 CX_MUST_CHECK bool look_open(cx_run *run, const look_options *options, const char *path,
                              look_scope *look, cx_err *err);
 void look_close(look_scope *look);

@@ -96,14 +96,13 @@ static bool print_entry(const cx_index_entry *entry, void *arg, cx_err *err)
 
 static bool list_content(cx_run *run, const void *parsed, cx_err *err)
 {
-    const look_options *option = parsed;
     CX_AUTO(close_listing) struct listing listing = {0};
     cx_source *source = &listing.look.source;
 
-    if (!look_open(run, option, option->path, &listing.look, err))
+    if (!look_open(run, parsed, NULL, &listing.look, err))
         return false;
-    if (!cx_source_choose(source, run->arg_count > 0 ? run->args[0] : NULL, listing.look.glob,
-                          &listing.manifest, err)) {
+    if (!cx_source_choose(source, run->arg_count > 0 ? run->args[0] : NULL, &listing.manifest,
+                          err)) {
         if (source->lacks_path)
             cx_remark(run, "%s", err->message);
         return source->lacks_path;
@@ -117,7 +116,7 @@ static bool list_content(cx_run *run, const void *parsed, cx_err *err)
 
 static const cx_option options[] = {
     CX_SOURCE_OPTIONS(look_options, source),
-    {"path", CX_TEXT(look_options, path), "GLOB", NULL,
+    {"path", CX_TEXT(look_options, source.path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory, from the newest backup that has "
      "any"},
     {"component", CX_TEXT(look_options, component), "C", NULL, "only this component"},

@@ -488,7 +488,7 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
 
     source.is_first_only = true;
     if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &source, NULL, true, &backup, err))
+        !restore_open(run, config, &source, true, &backup, err))
         return false;
     if (!option->no_start)
         drill.user = drill_node_user(config, &backup);

@@ -49,7 +49,7 @@ static bool plan_restore(cx_run *run, const void *parsed, cx_err *err)
 
     document = json_pack("{s:o, s:o}", "components", components, "places", places);
     if (!restore_config(run, &config, err) ||
-        !restore_open(run, config, &option->source, NULL, false, &backup, err))
+        !restore_open(run, config, &option->source, false, &backup, err))
         return false;
     job.config = config;
     job.backup = &backup;

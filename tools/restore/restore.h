@@ -37,7 +37,7 @@ CX_MUST_CHECK bool restore_config(const cx_run *run, cx_config **config, cx_err 
 /* Chooses (by the run's argument, else as cx_source_choose), checks the signature, opens the index. What
  * restores needs a trusted key and an identity. */
 CX_MUST_CHECK bool restore_open(const cx_run *run, const cx_config *config,
-                                const cx_source_options *options, const char *path, bool restores,
+                                const cx_source_options *options, bool restores,
                                 restore_backup *backup, cx_err *err);
 void restore_close(restore_backup *backup);
 

@@ -13,7 +13,6 @@ struct run_options {
     restore_services services;
     const char *target;
     cx_list components;
-    const char *path;
     const char *progress;
     bool discard_old;
     bool with_rights;
@@ -32,7 +31,7 @@ static const cx_option options[] = {
     {"component", CX_LIST(struct run_options, components), "C", NULL,
      "only this component; default: everything in the node's data directory (with --target: "
      "everything)"},
-    {"path", CX_TEXT(struct run_options, path), "GLOB", NULL,
+    {"path", CX_TEXT(struct run_options, source.path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory, from the newest backup that has "
      "any; without --target they go back in their place; everything else stays as it is"},
     RESTORE_SERVICE_OPTIONS(struct run_options, services),
@@ -268,7 +267,7 @@ static bool open_backup(const cx_run *run, const struct run_options *option, res
     if (needs_description && !cx_service_find(job->config, option->service, service, err) &&
         (err->code != CX_NOT_FOUND || has_description(job->config, option->service)))
         return false;
-    if (!restore_open(run, job->config, &source, job->glob, true, job->backup, err))
+    if (!restore_open(run, job->config, &source, true, job->backup, err))
         return needs_description && *service == NULL &&
                cx_wrap(err, "this host has no service %s", option->service);
     return !needs_description || *service != NULL ||
@@ -294,18 +293,18 @@ static bool confine_to_service(const cx_run *run, const struct run_options *opti
 static bool plan_job(const cx_run *run, const struct run_options *option, restore_job *job,
                      json_t **service, cx_err *err)
 {
+    const char *path = option->source.path;
+    CX_AUTO(cx_free) char *glob = cx_source_path(path);
     bool has_files;
 
-    /* As from a variable that is not set: it must not mean everything. */
-    if (option->path != NULL && option->path[0] == '\0')
-        return cx_fail(err, CX_USAGE, "--path is empty");
-    if (option->path != NULL && job->glob == NULL && option->target == NULL)
+    if (path != NULL && path[0] != '\0' && glob == NULL && option->target == NULL)
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
-                       option->path);
-    job->backup->accepts_loss = option->partial || option->target != NULL || option->path != NULL;
+                       path);
+    job->backup->accepts_loss = option->partial || option->target != NULL || path != NULL;
     if (!open_backup(run, option, job, service, err) ||
         !confine_to_service(run, option, job, service, err))
         return false;
+    job->glob = job->backup->source.glob;
     has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
     job->service = *service;
     if (job->target == NULL && job->service == NULL && job->glob != NULL && has_files)
@@ -345,10 +344,9 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     const struct run_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL;
-    CX_AUTO(cx_free) char *glob = cx_source_path(option->path);
     CX_AUTO(restore_close) restore_backup backup = {0};
     CX_AUTO(restore_job_close)
-    restore_job job = {.backup = &backup, .glob = glob, .lock_fd = -1, .node_lock_fd = -1};
+    restore_job job = {.backup = &backup, .lock_fd = -1, .node_lock_fd = -1};
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_json_free) json_t *left_out = NULL;
     CX_AUTO(cx_json_free) json_t *loaded = json_array();

@@ -43,7 +43,7 @@ static void judge_key(const char *keys, restore_backup *backup)
 }
 
 bool restore_open(const cx_run *run, const cx_config *config, const cx_source_options *options,
-                  const char *path, bool restores, restore_backup *backup, cx_err *err)
+                  bool restores, restore_backup *backup, cx_err *err)
 {
     CX_AUTO(cx_free) char *keys = cx_backup_key_folder(run->config_path, run->config_is_default);
     const char *id = run->arg_count > 0 ? run->args[0] : NULL;
@@ -53,7 +53,7 @@ bool restore_open(const cx_run *run, const cx_config *config, const cx_source_op
         return cx_fail(err, CX_USAGE, "an ID, --latest or --at, not two of them");
     if (!cx_source_open(run, config, options, restores ? CX_SOURCE_TRUST : CX_SOURCE_ANY, source,
                         err) ||
-        !cx_source_choose(source, id, path, &backup->manifest, err))
+        !cx_source_choose(source, id, &backup->manifest, err))
         return false;
     backup->repo = source->repo;
     backup->identities = source->identities;

@@ -196,7 +196,7 @@ static bool verify_restored(cx_run *run, const void *parsed, cx_err *err)
         return false;
     mark = read_mark(verifying.folder);
     if (option->source.identity != NULL) {
-        if (!restore_open(run, config, &option->source, NULL, true, &backup, err))
+        if (!restore_open(run, config, &option->source, true, &backup, err))
             return false;
         check_files(&verifying, &backup, option->target != NULL);
     } else {
