@@ -9,7 +9,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
-#include "repo/files/extract.h"
+#include "repo/extract.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "restore.h"

@@ -1,4 +1,4 @@
-#include "repo/files/extract.h"
+#include "repo/extract.h"
 
 #include <errno.h>
 #include <fcntl.h>
