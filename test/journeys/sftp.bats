@@ -39,6 +39,6 @@ is_recoverable() {
     new_machines node-3
     as_user node-3 'tar -x' <"$BATS_TEST_TMPDIR/kept.tar"
     output=$(follow node-3 doc/disaster-recovery.md "The one command" 1 s/node-2/node-1/ | tail -n 1)
-    assert_json '(.detail // .) | [.lost, .missing]' '["all",[]]'
+    assert_json '(.detail // .) | [.lost, .missing]' '["cluster",[]]'
     assert_equal "$(<"$MACHINES/node-3/srv/files/note")" precious
 }

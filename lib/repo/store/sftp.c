@@ -8,6 +8,7 @@
 #include <linux/capability.h>
 #include <poll.h>
 #include <pthread.h>
+#include <pwd.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -145,6 +146,9 @@ static bool refuse_host_key(const cx_sftp_place *place, const char *errors, cx_e
     const unsigned port = place->port ?: 22;
     CX_AUTO(cx_free) char *name = cx_sftp_known_name(place);
     bool is_unknown = strstr(errors, "host key is known") != NULL;
+    /* Under sudo or a timer, ~ is not the reader's. */
+    const struct passwd *entry = getpwuid(geteuid());
+    const char *user = entry != NULL ? entry->pw_name : "this user";
 
     cx_fail(err, CX_UNAUTHENTICATED, "the host key of %s %s", name,
             is_unknown ? "is not known"
@@ -156,11 +160,16 @@ static bool refuse_host_key(const cx_sftp_place *place, const char *errors, cx_e
                        "make that the host_key",
                        port, place->host);
     if (!is_unknown)
-        return cx_hint(err, "if its administrator confirms a new key: ssh-keygen -R '%s' -f %s",
+        return cx_hint(err,
+                       "if its administrator confirms a new key, remove the old one%s, as %s: "
+                       "ssh-keygen -R '%s' -f %s",
+                       place->known_hosts_file ? "" : " (also from /etc/ssh/ssh_known_hosts)", user,
                        name, file);
     return cx_hint(
-        err, "compare the keys with the server's own after: %sssh-keyscan -p %u %s | tee -a %s",
-        place->known_hosts_file ? "" : "mkdir -p ~/.ssh && ", port, place->host, file);
+        err,
+        "give it as host_key; or run this as %s, and compare with the server's own keys: "
+        "%sssh-keyscan -p %u %s | tee -a %s",
+        user, place->known_hosts_file ? "" : "mkdir -p ~/.ssh && ", port, place->host, file);
 }
 
 /* Why ssh has ended. It has no exit statuses for that, and does not translate its messages. */
