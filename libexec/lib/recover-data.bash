@@ -26,6 +26,7 @@ export -n backup_identity         # the file that opens the backups
 export -n backup_cluster          # the cluster's name
 export -n recover_line            # the command that runs this recovery again
 declare -a known_packages         # files with versions of the cluster's settings, verified or not
+declare -a all_repos              # `--repo DEST` for each destination: they fill the gaps of a damaged one
 declare -a backup_options         # see choose_backup
 export -n knows_descriptions=true # false: the cluster may have settings that neither known_packages nor $scratch/living-settings has
 export -n backup_id="" backup_repo=""
@@ -80,7 +81,7 @@ choose_backup() {
     local node_id key
     { read -r backup_id && read -r backup_repo && read -r key && read -r node_id; } < <(jq -r --arg name "$1" \
         '.node_id as $node | first(.backups[] | select((.name // "") == $name)) | .id, .repo, .trusted_key, $node' "$recovering") || return 1
-    backup_options=("$backup_id" --repo "$backup_repo" --cluster "$backup_cluster" --node-id "$node_id"
+    backup_options=("$backup_id" --repo "$backup_repo" "${all_repos[@]}" --cluster "$backup_cluster" --node-id "$node_id"
         --identity "$backup_identity" --trusted-key "$key" --json)
 }
 

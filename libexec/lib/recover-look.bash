@@ -232,8 +232,9 @@ read_old_host() {
     mkdir -p "$scratch/old"
     mapfile -t backup < <(jq -r '.[] | select(.name == null and .opens) | .id, .repo, .trusted_key' "$scratch/backups.json")
     ((${#backup[@]})) || return 0
-    cx-restore run "${backup[0]}" --repo "${backup[1]}" --trusted-key "${backup[2]}" --identity "$kit_dir/identity.txt" \
-        --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" --component configuration --component certificates \
+    cx-restore run "${backup[0]}" --repo "${backup[1]}" "${all_repos[@]}" --trusted-key "${backup[2]}" \
+        --identity "$kit_dir/identity.txt" --cluster "$(kit_value cluster)" --node-id "${option[node_id]}" \
+        --component configuration --component certificates \
         --target "$scratch/old" --config /dev/null --progress none --quiet --json >"$scratch/old.json" || {
         status=$?
         [[ $(jq '.lost_count > 0' "$scratch/old.json") == true ]] || return "$status"

@@ -212,6 +212,30 @@ revoke_eve() {
 }
 
 # bats test_tags=long
+@test "damaged backups: the second destination fills the gaps, and a file that both have lost is named" {
+    make_cluster 1
+    mkdir second
+    echo "backup: {destinations: [{type: local, path: $PWD/storage}, {type: local, path: $PWD/second}]}" >settings/policies/backup.yaml
+    on old/node-1 cx-config apply settings >/dev/null
+    on old/node-1 follow-settings >/dev/null
+    large_text old/node-1/certs/lost
+    large_text srv/shop-1/one
+    large_text srv/shop-1/two
+    cp -r srv/shop-1 expected
+    make_kit
+    back_up old/node-1
+    cx-backup kit open kit.age --passphrase-file passphrase --output kit >/dev/null
+    repo=storage identity=kit/identity.txt damage_object_of srv/shop-1/one
+    repo=second identity=kit/identity.txt damage_object_of srv/shop-1/two
+    repo=storage identity=kit/identity.txt damage_object_of old/node-1/certs/lost
+    repo=second identity=kit/identity.txt damage_object_of old/node-1/certs/lost
+    lose old/node-1
+    run -1 --separate-stderr recover_on new/node-1 21
+    assert_result '[.missing[] | .what, (.reason | contains("certs/lost"))]' '["configuration",true]'
+    diff -r expected srv/shop-1
+}
+
+# bats test_tags=long
 @test "a node does not come back empty while the destination that has its backups is unavailable" {
     make_cluster 1
     mkdir second

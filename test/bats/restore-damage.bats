@@ -58,6 +58,13 @@ assert_rest_is_back() {
     done < <(find repo -path '*/segments/*' -type f)
     ((turn > 8 && most > 2 && most < 32))
 
+    cp -r repo second
+    find repo -path '*/segments/[0-7]*' -type f -delete
+    find second -path '*/segments/[89a-f]*' -type f -delete
+    run -0 --separate-stderr restore --repo "$PWD/second" --target filled
+    assert_rest_is_back expected filled
+    cp -r second/. repo
+
     # The twins share their segments.
     run -0 restore --target twin --path /tmp/old/b/twin
     cmp {expected,twin}/tmp/old/b/twin
