@@ -97,7 +97,7 @@ follow_hint() {
 
 @test "sftp: connections that are cut in the middle cost no backup and no restore" {
     head -c 6000000 /dev/urandom >src/large
-    start_link 0 1000 7000 1500000 3000000
+    start_link 2 1000 7000 1500000 3000000
     save
     (($(grep -c cut link.log) >= 4))
     assert_equal "$(find "$files" -name '.cx-upload-*')" ""
@@ -137,6 +137,17 @@ follow_hint() {
     restores
     run --separate-stderr cx-backup create --quiet --path src --repo "$repo"
     assert_error permission
+}
+
+# bats test_tags=long
+@test "sftp: the limits of bandwidth hold" {
+    local began=$SECONDS
+    head -c 3M /dev/urandom >src/large
+    save --limit-upload 512K
+    ((SECONDS - began >= 5))
+    began=$SECONDS
+    restores --limit-download 512K
+    ((SECONDS - began >= 5))
 }
 
 # bats test_tags=long

@@ -165,7 +165,8 @@ by_hand() {
     start_sshd
     # Secrets have an access list, which ssh itself would refuse.
     sed 's/$/\r/' "$sshd_key" >team/secrets/sftp
-    local place="type: sftp, host: $sshd_host, port: $sshd_port, user: $(id -un), path: backups"
+    local place
+    place="type: sftp, host: $sshd_host, port: $sshd_port, user: $(id -un), path: backups"
     echo "backup: {destinations: [{$place, host_key: ssh-ed25519 $host_key, credentials_file: secrets/sftp}]}" >team/policies/backup.yaml
     on 1 cx-config apply team >/dev/null
     run -0 on 1 cx-config policy backup

@@ -1,7 +1,6 @@
 /* A directory on an SFTP server as destination: part of dest.h. It has the same files as a folder of this host.
  *
  * The work is done in steps, which can be repeated: when the connection is lost, the step begins again on a new one. */
-#include <poll.h>
 #include <pthread.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -32,7 +31,8 @@ enum { READS = 1, WRITES = 2, CREATES = 8, TRUNCATES = 16, EXCLUSIVE = 32, WITH_
 
 struct server {
     cx_sftp_place place;
-    int64_t patience_ms; /* 0: not set */
+    int64_t patience_ms;        /* 0: not set */
+    cx_pace *upload, *download; /* NULL: no limit */
 
     pthread_mutex_t mutex; /* of the connection and its failure */
     cx_sftp *sftp;
@@ -54,6 +54,14 @@ static char *path_of(const struct server *server, const char *key)
 static char *folder_of(const char *path)
 {
     return cx_strndup(path, (size_t)(strrchr(path, '/') - path) + 1);
+}
+
+/* Under a limit, a batch has the bytes of a quarter of a second, so that the link is never full for long. */
+static size_t count_blocks(const cx_pace *pace)
+{
+    int64_t count = pace != NULL && pace->rate > 0 ? pace->rate / 4 / BLOCK_SIZE + 1 : BLOCKS_MAX;
+
+    return count < BLOCKS_MAX ? (size_t)count : BLOCKS_MAX;
 }
 
 /* ---- retries */
@@ -121,9 +129,8 @@ static bool run_step(struct server *server, step *work, void *job, cx_err *err)
             return false;
         cx_sftp_close(&sftp);
         cx_random(&chance, sizeof chance);
-        for (int left_ms = pause_ms / 2 + chance % pause_ms; left_ms > 0 && !cx_interrupted();
-             left_ms -= 50)
-            poll(NULL, 0, 50);
+        if (!cx_pause_ms(pause_ms / 2 + chance % pause_ms, err))
+            return false;
         pause_ms = pause_ms < PAUSE_MAX_MS / 2 ? pause_ms * 2 : PAUSE_MAX_MS;
     }
 }
@@ -152,14 +159,14 @@ static bool stat_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *e
 }
 
 /* The size only says how much to ask for: the file may have been replaced since. It ends where the server says so. */
-static bool read_blocks(cx_sftp *sftp, cx_bytes handle, uint64_t size, struct file_job *job,
-                        cx_err *err)
+static bool read_blocks(cx_sftp *sftp, cx_pace *pace, cx_bytes handle, uint64_t size,
+                        struct file_job *job, cx_err *err)
 {
     for (;;) {
         BATCH(batch);
         uint64_t offsets[BLOCKS_MAX], at = job->bytes->size - job->start;
 
-        for (bool is_past = false; !is_past && batch.count < BLOCKS_MAX;) {
+        for (bool is_past = false; !is_past && batch.count < count_blocks(pace);) {
             uint32_t wanted =
                 at < size && size - at < BLOCK_SIZE ? (uint32_t)(size - at) : BLOCK_SIZE;
 
@@ -182,6 +189,8 @@ static bool read_blocks(cx_sftp *sftp, cx_bytes handle, uint64_t size, struct fi
                 return cx_fail(err, CX_TOO_LARGE, "%s has more than %zu bytes", job->path,
                                job->size_max);
             cx_buffer_add(job->bytes, block->bytes.data, block->bytes.size);
+            if (pace != NULL)
+                cx_pace_slow_down(pace, block->bytes.size);
         }
     }
 }
@@ -194,10 +203,9 @@ static bool get_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *er
     const cx_sftp_answer *about = cx_sftp_ask(&batch, CX_SFTP_STAT, "s", job->path);
     bool is_read = cx_sftp_exchange(sftp, &batch, err) &&
                    cx_sftp_expect(opened, CX_SFTP_HANDLE, "open", job->path, err) &&
-                   read_blocks(sftp, opened->bytes,
+                   read_blocks(sftp, server->download, opened->bytes,
                                about->file_count ? (uint64_t)about->files[0].size : 0, job, err);
 
-    (void)server;
     cx_sftp_release(sftp, opened);
     if (!is_read)
         job->bytes->size = job->start;
@@ -308,8 +316,8 @@ static bool make_root(void *self, cx_err *err)
 }
 
 /* Writes the file, closes it, and says what the server has then. */
-static bool write_file(cx_sftp *sftp, const char *path, uint32_t flags, cx_bytes bytes,
-                       cx_sftp_file *file, cx_err *err)
+static bool write_file(cx_sftp *sftp, cx_pace *pace, const char *path, uint32_t flags,
+                       cx_bytes bytes, cx_sftp_file *file, cx_err *err)
 {
     BATCH(opening);
     const cx_sftp_answer *opened = cx_sftp_ask(&opening, CX_SFTP_OPEN, "suuu", path,
@@ -322,11 +330,13 @@ static bool write_file(cx_sftp *sftp, const char *path, uint32_t flags, cx_bytes
         const cx_sftp_answer *about = NULL;
         BATCH(batch);
 
-        for (size_t size; at < bytes.size && batch.count < BLOCKS_MAX; at += size) {
+        for (size_t size; at < bytes.size && batch.count < count_blocks(pace); at += size) {
             size = bytes.size - at < BLOCK_SIZE ? bytes.size - at : BLOCK_SIZE;
             cx_sftp_ask(&batch, CX_SFTP_WRITE, "bqb", opened->bytes, at,
                         (cx_bytes){bytes.data + at, size});
         }
+        if (pace != NULL)
+            cx_pace_slow_down(pace, batch.requests.size);
         if (at == bytes.size) {
             if (cx_sftp_offers(sftp, FSYNC))
                 cx_sftp_ask(&batch, CX_SFTP_EXTENDED, "sb", FSYNC, opened->bytes);
@@ -435,7 +445,7 @@ static bool put_step(struct server *server, cx_sftp *sftp, void *arg, cx_err *er
         cx_ulid(cx_wall_ms(), id);
         cx_free(&job->temporary);
         job->temporary = cx_format("%s" TEMPORARY "%s", folder, id);
-        if (write_file(sftp, job->temporary, EXCLUSIVE, job->bytes, &file, err) &&
+        if (write_file(sftp, server->upload, job->temporary, EXCLUSIVE, job->bytes, &file, err) &&
             (file.size == (int64_t)job->bytes.size ||
              cx_fail(err, CX_IO, "%s: the server has another size than was written", job->path)) &&
             rename_file(server, sftp, job, err))
@@ -487,7 +497,7 @@ static bool clock_step(struct server *server, cx_sftp *sftp, void *wall_ms, cx_e
     CX_AUTO(cx_free) char *path = path_of(server, ".cx-clock");
     cx_sftp_file file;
 
-    if (!write_file(sftp, path, TRUNCATES, cx_bytes_of("\n"), &file, err))
+    if (!write_file(sftp, NULL, path, TRUNCATES, cx_bytes_of("\n"), &file, err))
         return false;
     *(int64_t *)wall_ms = file.modified_ms;
     return true;
@@ -664,6 +674,14 @@ static void close_server(void *self)
     cx_free(&server);
 }
 
+static void set_pace(void *self, cx_pace *upload, cx_pace *download)
+{
+    struct server *server = self;
+
+    server->upload = upload;
+    server->download = download;
+}
+
 bool cx_dest_sftp_open(const char *url, void **self, cx_err *err)
 {
     struct server *server = cx_alloc(1, sizeof *server);
@@ -700,4 +718,5 @@ const cx_dest_kind cx_dest_sftp_kind = {
     .folders = list_folders,
     .sweep = sweep_leftovers,
     .now = read_clock,
+    .set_pace = set_pace,
 };
