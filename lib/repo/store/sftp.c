@@ -2,7 +2,6 @@
  * moves the bytes of all. */
 #include "repo/store/sftp.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
@@ -218,7 +217,7 @@ static void send_batch(cx_sftp *sftp, cx_sftp_batch *batch)
     uint8_t *data = batch->requests.data;
 
     for (size_t at = 0; at < batch->requests.size; at += 4 + cx_sftp_u32(data + at))
-        memcpy(data + at + 5, &(uint32_t){htobe32(sftp->next_id++)}, 4);
+        cx_sftp_set_u32(data + at + 5, sftp->next_id++);
     cx_buffer_add(&sftp->out, data, batch->requests.size);
     send_some(sftp);
 }

@@ -93,6 +93,7 @@ typedef struct cx_sftp_batch {
 const cx_sftp_answer *cx_sftp_ask(cx_sftp_batch *batch, int type, const char *fields, ...);
 void cx_sftp_batch_free(cx_sftp_batch *batch);
 uint32_t cx_sftp_u32(const uint8_t *bytes);
+void cx_sftp_set_u32(uint8_t *bytes, uint32_t number);
 /* A packet without its length. PROTOCOL also for a file without size, time or mode. Free the answer in any case. */
 CX_MUST_CHECK bool cx_sftp_parse(cx_bytes packet, cx_sftp_answer *answer, cx_err *err);
 void cx_sftp_answer_free(cx_sftp_answer *answer);

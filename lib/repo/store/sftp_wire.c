@@ -1,6 +1,5 @@
 /* The bytes of requests and answers: part of sftp.h. */
 #include <assert.h>
-#include <endian.h>
 #include <stdarg.h>
 #include <string.h>
 
@@ -16,7 +15,10 @@ struct reader {
 
 static void add_u32(cx_buffer *to, uint32_t number)
 {
-    cx_buffer_add(to, &(uint32_t){htobe32(number)}, 4);
+    uint8_t bytes[4];
+
+    cx_sftp_set_u32(bytes, number);
+    cx_buffer_add(to, bytes, sizeof bytes);
 }
 
 static cx_bytes take_bytes(struct reader *reader, size_t size)
@@ -80,6 +82,12 @@ uint32_t cx_sftp_u32(const uint8_t *bytes)
     return (uint32_t)bytes[0] << 24 | (uint32_t)bytes[1] << 16 | (uint32_t)bytes[2] << 8 | bytes[3];
 }
 
+void cx_sftp_set_u32(uint8_t *bytes, uint32_t number)
+{
+    for (int i = 0; i < 4; i++)
+        bytes[i] = (uint8_t)(number >> (24 - 8 * i));
+}
+
 const cx_sftp_answer *cx_sftp_ask(cx_sftp_batch *batch, int type, const char *fields, ...)
 {
     cx_buffer *to = &batch->requests;
@@ -94,7 +102,10 @@ const cx_sftp_answer *cx_sftp_ask(cx_sftp_batch *batch, int type, const char *fi
         if (*fields == 'u') {
             add_u32(to, va_arg(values, uint32_t));
         } else if (*fields == 'q') {
-            cx_buffer_add(to, &(uint64_t){htobe64(va_arg(values, uint64_t))}, 8);
+            uint64_t number = va_arg(values, uint64_t);
+
+            add_u32(to, (uint32_t)(number >> 32));
+            add_u32(to, (uint32_t)number);
         } else {
             cx_bytes bytes = *fields == 's' ? cx_bytes_of(va_arg(values, const char *))
                                             : va_arg(values, cx_bytes);
@@ -104,7 +115,7 @@ const cx_sftp_answer *cx_sftp_ask(cx_sftp_batch *batch, int type, const char *fi
         }
     }
     va_end(values);
-    memcpy(to->data + start, &(uint32_t){htobe32((uint32_t)(to->size - start - 4))}, 4);
+    cx_sftp_set_u32(to->data + start, (uint32_t)(to->size - start - 4));
     return &batch->answers[batch->count++];
 }
 
