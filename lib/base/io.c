@@ -522,7 +522,7 @@ bool cx_remove_file(const char *path, cx_err *err)
     return sync_parent(path, err);
 }
 
-bool cx_sweep_stages(const char *folder, cx_err *err)
+bool cx_sweep_stages_before(const char *folder, int64_t wall_ms, cx_err *err)
 {
     CX_AUTO(close_directory) DIR *directory = opendir(folder);
     bool swept = false;
@@ -530,7 +530,12 @@ bool cx_sweep_stages(const char *folder, cx_err *err)
     if (directory == NULL)
         return errno == ENOENT ? true : cx_fail_errno(err, "open directory %s", folder);
     for (const struct dirent *entry; (errno = 0, entry = readdir(directory)) != NULL;) {
-        if (!is_temp_name(entry->d_name))
+        struct stat info;
+
+        if (!is_temp_name(entry->d_name) ||
+            (fstatat(dirfd(directory), entry->d_name, &info, AT_SYMLINK_NOFOLLOW) == 0 &&
+             (double)info.st_mtim.tv_sec * 1000 + (double)(info.st_mtim.tv_nsec / 1000000) >=
+                 (double)wall_ms))
             continue;
         if (unlinkat(dirfd(directory), entry->d_name, 0) < 0 && errno != ENOENT)
             return cx_fail_errno(err, "remove %s/%s", folder, entry->d_name);
@@ -541,6 +546,11 @@ bool cx_sweep_stages(const char *folder, cx_err *err)
     if (swept && fsync(dirfd(directory)) < 0)
         return cx_fail_errno(err, "fsync directory %s", folder);
     return true;
+}
+
+bool cx_sweep_stages(const char *folder, cx_err *err)
+{
+    return cx_sweep_stages_before(folder, INT64_MAX, err);
 }
 
 bool cx_exists(const char *path)

@@ -67,6 +67,8 @@ CX_MUST_CHECK bool cx_remove_tree(const char *path, cx_err *err);
 /* Removes temporary files of stages that a crash left in the folder (those of cx_stage's naming
  * only). Call while holding the lock that covers the folder. */
 CX_MUST_CHECK bool cx_sweep_stages(const char *folder, cx_err *err);
+/* The same for those that were last written before this time. */
+CX_MUST_CHECK bool cx_sweep_stages_before(const char *folder, int64_t wall_ms, cx_err *err);
 bool cx_exists(const char *path); /* anything at all, a dangling link too */
 /* Whether path is the folder or leads into it, by whatever links and mounts. Of a path that is not there
  * yet the nearest part that is there decides. */

@@ -1,4 +1,4 @@
-/* Reading a backup back: its index, and the tar streams of its components, checked on the way. */
+/* Reading a backup of either format back: its entries, and their content, checked on the way. */
 #pragma once
 
 #include "repo/format/index.h"
@@ -12,8 +12,11 @@ typedef struct cx_content_entry {
     bool is_sparse;
     int64_t size;
     uint8_t sha256[32];
-    uint8_t (*segments)[CX_SEGMENT_ID_SIZE];
+    uint8_t (*segments)[CX_SEGMENT_ID_SIZE]; /* format 1 */
     size_t segment_count;
+    cx_tar_entry *listed; /* format 2: all that its listing says */
+    const cx_piece_id *pieces;
+    size_t piece_count;
 } cx_content_entry;
 
 /* Entries whose listing is damaged everywhere: their names are not known, only that of their directory. */
@@ -37,16 +40,6 @@ typedef struct cx_content_index {
 CX_MUST_CHECK bool cx_content_newest(cx_repo *repo, const cx_stored_backups *stored, bool full_only,
                                      const cx_minisign_public *key, cx_manifest **manifest,
                                      cx_err *err);
-/* Appends the stored bytes of a backup's index to an empty buffer. CORRUPT when they are not the expected ones. */
-CX_MUST_CHECK bool cx_content_stored_index(cx_repo *repo, const char *id,
-                                           const cx_segment *expected, cx_buffer *stored,
-                                           cx_err *err);
-/* Reads, checks and opens the index of a backup. CORRUPT when its bytes are not those the manifest
- * names. */
-CX_MUST_CHECK bool cx_content_read_index(cx_repo *repo, const cx_manifest *manifest,
-                                         const cx_age_identities *identities, cx_buffer *lines,
-                                         cx_err *err);
-CX_MUST_CHECK bool cx_content_parse_index(cx_bytes lines, cx_content_index *index, cx_err *err);
 /* Calls `each` for every entry of a backup, a directory before what is in it; they are never all in memory. CORRUPT, after all
  * other entries, when some can't be listed. */
 CX_MUST_CHECK bool cx_content_list(cx_repo *repo, const cx_manifest *manifest,
@@ -58,6 +51,10 @@ CX_MUST_CHECK bool cx_content_load_index(cx_repo *repo, const cx_manifest *manif
                                          cx_content_index *index, cx_err *err);
 void cx_content_index_free(cx_content_index *index);
 
+/* Format 1: appends the stored bytes of a backup's index to an empty buffer. CORRUPT when they are not those that the manifest
+ * names. */
+CX_MUST_CHECK bool cx_content_stored_index(cx_repo *repo, const cx_manifest *manifest,
+                                           cx_buffer *stored, cx_err *err);
 /* Reads the stored bytes of a segment and checks their digest. CORRUPT names the object. */
 CX_MUST_CHECK bool cx_content_stored(cx_repo *repo, const cx_segment *segment, cx_buffer *stored,
                                      cx_err *err);
@@ -69,8 +66,8 @@ CX_MUST_CHECK bool cx_content_segment(cx_repo *repo, const cx_segment *segment,
                                       cx_err *err);
 
 /* Takes the entries of the stream: `begin` is called before the content, `data` with it piece by piece,
- * then `end`. All bytes are those that the manifest names. A file's digest is compared with the index
- * a little later: the content counts only when cx_content_read has succeeded. */
+ * then `end`. All bytes are those that the manifest's signature covers. The content counts only when
+ * cx_content_read has succeeded. */
 typedef struct cx_content_sink {
     bool (*begin)(void *arg, const cx_tar_entry *entry, cx_err *err);
     bool (*data)(void *arg, cx_bytes piece, cx_err *err);
@@ -93,14 +90,14 @@ typedef struct cx_content_spec {
     const cx_content_sink *sink;                     /* NULL: only check */
     void (*passed)(void *arg, int64_t stored_bytes); /* for progress; may be NULL */
     void *passed_arg;
-    /* Gets each wanted entry that damage has cost, hard links to such a file too, and the directory of each gap. The reading
+    /* Gets each wanted entry that damage has cost, hard links to such a file too, and without a filter the directory of each gap. The reading
      * then goes on. NULL: the first one is a failure (CORRUPT). */
     void (*lost)(void *arg, const char *component, const char *path, const cx_err *reason);
     void *lost_arg;
+    bool compares; /* each file with its SHA-256, too; format 1 always does */
 } cx_content_spec;
 
 /* Reads one component. A directory comes before what is in it, and a file before its hard links; no other order is promised.
- * What is damaged in the repository is looked for in repo->others. Only the segments of wanted entries are read. Every entry that they hold must
- * be as the index says, in its order, none missing, none more: CORRUPT else. */
+ * What is damaged in the repository is looked for in repo->others. Only what holds wanted entries is read. */
 CX_MUST_CHECK bool cx_content_read(const cx_content_spec *spec,
                                    const cx_manifest_component *component, cx_err *err);

@@ -1,17 +1,14 @@
-/* Makes a backup: reads the components' files, captures databases as snapshots, cuts the tar
- * streams into segments, encrypts and stores the new ones, and signs the manifest.
+/* Makes a backup (doc/backup-format.md). A first pass walks the components and captures databases as snapshots. A second one
+ * reads the files, and stores the pieces that a destination lacks. Then the manifest is signed.
  *
- * `full` reads every file. It also reads back the segments that are stored already before they
- * are used again, so that damaged ones are stored anew. `incremental` does not read a file whose
- * identity (size, times, inode, owner, mode) is the same as at the last backup, and only checks
- * that its segments exist. In both, what is stored already is not stored again, and each backup
- * can be restored without any other.
+ * `full` reads every file, and reads back a thirtieth of what is stored. `incremental` does not read a file whose identity
+ * (size, times, inode, owner, mode) is the same as at the last backup. In both, the pieces of packs that are missing or known
+ * to be damaged are stored again, and each backup can be restored without any other.
  *
- * Tar headers, index and manifest are parsed by the readers' own code before the backup is signed.
+ * Listings, indexes and manifest are parsed by the readers' own code before the backup is signed.
  *
- * tools/backup/make.c is the caller. create.c runs the steps (see make_backup); create_cache.c,
- * create_limits.c, create_snapshot.c and create_write.c each do one of them. What is stored is defined in
- * repo/format/, and old backups must stay readable. */
+ * tools/backup/make.c is the caller. create.c runs the steps, and create_private.h names their files. What is stored is defined
+ * in repo/format/, and old backups must stay readable. */
 #pragma once
 
 #include "base/progress.h"
@@ -54,7 +51,7 @@ typedef struct cx_create_spec {
     const cx_err *unprepared;
     const char *version;
     const char *sealed_paths; /* for the manifest; NULL: none */
-    const char *reason;       /* for the lock */
+    const char *reason;       /* for those who look who is at work */
     const char *progress;     /* as cx_progress_start */
     int64_t lock_wait_ms;
     /* Go on even if a component has lost all its files, a destination all its backups, or a first backup has no file. */
@@ -69,9 +66,9 @@ typedef struct cx_created_component {
 } cx_created_component;
 
 typedef struct cx_created_target {
-    const char *dest; /* borrowed from the repository */
-    size_t new_segments;
-    size_t checked_segments, damaged_segments; /* old ones; the damaged were stored anew */
+    const char *dest;        /* borrowed from the repository */
+    size_t new_segments;     /* packs */
+    size_t damaged_segments; /* of the last backup; what is still needed of them was stored again */
     int64_t checked_bytes;
     int64_t stored_bytes;
     bool failed;
@@ -98,6 +95,6 @@ typedef struct cx_created {
 } cx_created;
 
 /* False when no destination has the backup; else `targets` says which destinations have it. BUSY
- * when another backup of this node is running. */
+ * when another backup of this name is running. */
 CX_MUST_CHECK bool cx_create_backup(const cx_create_spec *spec, cx_created *created, cx_err *err);
 void cx_created_free(cx_created *created);

@@ -5,14 +5,13 @@
 
 #include "base/map.h"
 
-/* Notes every folder above the path. */
-static void note_folders(cx_map *folders, const char *path)
+void cx_emptied_note_file(cx_map *filled, const char *path)
 {
     CX_AUTO(cx_free) char *part = cx_strdup(path);
 
     for (char *slash; (slash = strrchr(part, '/')) != NULL;) {
         *slash = '\0';
-        if (cx_map_put(folders, part, folders) != NULL) /* then those above it are there too */
+        if (cx_map_put(filled, part, filled) != NULL) /* then those above it are there too */
             return;
     }
 }
@@ -59,8 +58,9 @@ static void end_folder(struct search *search)
 }
 
 /* The files of a folder stand together. */
-static void count_file(const cx_cache_entry *entry, void *arg)
+static void count_file(const cx_record *record, void *arg)
 {
+    const cx_walk_entry *entry = &record->entry;
     struct search *search = arg;
     CX_AUTO(cx_free) char *missing = NULL;
 
@@ -74,19 +74,16 @@ static void count_file(const cx_cache_entry *entry, void *arg)
         search->folder = CX_TAKE(missing);
 }
 
-bool cx_emptied_find(cx_cache *cache, const char *component, const cx_walk *walk,
-                     const cx_map *remounted, cx_faults *emptied, cx_list *unmounted, cx_err *err)
+bool cx_emptied_find(cx_cache *cache, const char *component, cx_map *filled,
+                     const cx_faults *unread, const cx_map *remounted, cx_faults *emptied,
+                     cx_list *unmounted, cx_err *err)
 {
-    CX_AUTO(cx_map_close) cx_map *filled = cx_map_open();
     struct search search = {component, filled, remounted, emptied, unmounted, NULL, 0};
     bool is_read;
 
-    for (size_t i = 0; i < walk->count; i++)
-        if (cx_walk_type(walk->entries[i].kind) == S_IFREG)
-            note_folders(filled, walk->entries[i].path);
-    for (size_t i = 0; i < walk->faults.count; i++) {
-        note_folders(filled, walk->faults.items[i].path);
-        cx_map_put(filled, walk->faults.items[i].path, filled);
+    for (size_t i = 0; i < unread->count; i++) {
+        cx_emptied_note_file(filled, unread->items[i].path);
+        cx_map_put(filled, unread->items[i].path, filled);
     }
     is_read = cx_cache_read(cache, component, count_file, &search, err);
     end_folder(&search);

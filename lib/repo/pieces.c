@@ -2,204 +2,183 @@
 
 #include <string.h>
 
+#include "base/interrupt.h"
 #include "base/text.h"
-#include "repo/flow.h"
-#include "seal/sha256.h"
 
-struct job {
-    cx_piece *piece;
-    cx_buffer content; /* what is stored, after sealing */
-    cx_segment segment;
-    uint32_t to_store;
+/* Packs that were fetched for one piece are kept for the next ones. Listings of many hourly backups lie in many small packs. */
+enum { KEPT_MAX = 1024, KEPT_BYTES_MAX = 64 * 1024 * 1024 };
+
+struct source {
+    cx_catalog *catalog;
+    cx_err failure; /* why it is not asked any more; code 0: it is */
+};
+
+struct kept {
+    const struct source *source;
+    cx_fetched *fetched;
 };
 
 struct cx_pieces {
-    cx_pieces_spec spec;
-    cx_flow *seal, *store;
-    cx_piece **pieces;
-    size_t count, capacity;
-    cx_piece **forgotten; /* a stage may still write to them */
-    size_t forgotten_count;
+    const cx_manifest *manifest;
+    const cx_age_identities *identities;
+    struct source *sources; /* the repository itself, then the others */
+    size_t source_count;
+    cx_fetched *offered;
+    struct kept kept[KEPT_MAX]; /* the one that was used last comes last */
+    size_t kept_count, kept_bytes;
 };
 
-static void drop_job(void *arg)
+bool cx_pieces_open(cx_repo *repo, const cx_manifest *manifest, const cx_age_identities *identities,
+                    cx_pieces **pieces, cx_err *err)
 {
-    struct job *job = arg;
+    cx_pieces *opened = *pieces = cx_alloc(1, sizeof *opened);
 
-    cx_buffer_free(&job->content);
-    cx_free(&job);
-}
-
-static void drop_owned(struct job **owner)
-{
-    if (*owner != NULL)
-        drop_job(CX_TAKE(*owner));
-}
-
-/* ---- the stages */
-
-struct seal_worker {
-    cx_pieces *stream;
-    cx_sealer *sealer;
-};
-
-static void *open_seal_worker(void *arg)
-{
-    struct seal_worker *worker = cx_alloc(1, sizeof *worker);
-
-    worker->stream = arg;
-    worker->sealer = cx_sealer_open(worker->stream->spec.recipients);
-    return worker;
-}
-
-static void close_seal_worker(void *arg)
-{
-    struct seal_worker *worker = arg;
-
-    cx_sealer_close(&worker->sealer);
-    cx_free(&worker);
-}
-
-static bool seal_segment(void *arg, void *worker_arg, cx_err *err)
-{
-    CX_AUTO(drop_owned) struct job *job = arg;
-    const struct seal_worker *worker = worker_arg;
-    cx_pieces *stream = worker->stream;
-    CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
-
-    cx_segment_id(stream->spec.naming, cx_buffer_bytes(&job->content), job->piece->id);
-    if (!cx_targets_claim(stream->spec.targets, job->piece->id, &job->to_store, err))
-        return false;
-    if (job->to_store == 0 || stream->spec.dry_run)
+    opened->manifest = manifest;
+    opened->identities = identities;
+    opened->source_count = 1 + repo->other_count;
+    opened->sources = cx_alloc(opened->source_count, sizeof *opened->sources);
+    for (size_t i = 0; i < opened->source_count; i++)
+        opened->sources[i].catalog = cx_repo_catalog(i == 0 ? repo : repo->others[i - 1]);
+    if (cx_catalog_mark_uses(repo->catalog, manifest, err))
         return true;
-    if (!cx_seal(worker->sealer, cx_buffer_bytes(&job->content), &stored, err))
-        return false;
-    memcpy(job->segment.id, job->piece->id, sizeof job->segment.id);
-    job->segment.size = job->piece->size;
-    job->segment.stored_bytes = (int64_t)stored.size;
-    cx_sha256_bulk(cx_buffer_bytes(&stored), job->segment.sha256);
-    cx_buffer_free(&job->content);
-    job->content = stored;
-    stored = (cx_buffer){0};
-    return cx_flow_put(stream->store, CX_TAKE(job), err);
-}
-
-static bool store_segment(void *arg, void *worker, cx_err *err)
-{
-    CX_AUTO(drop_owned) struct job *job = arg;
-    const cx_pieces *stream = worker;
-
-    cx_targets_store(stream->spec.targets, job->to_store, &job->segment,
-                     cx_buffer_bytes(&job->content));
-    return cx_targets_alive(stream->spec.targets, err);
-}
-
-bool cx_pieces_open(const cx_pieces_spec *spec, cx_pieces **stream, cx_err *err)
-{
-    CX_AUTO(cx_pieces_close) cx_pieces *new_stream = cx_alloc(1, sizeof *new_stream);
-
-    new_stream->spec = *spec;
-    if (!cx_flow_open(&(cx_flow_spec){.threads = spec->store_threads,
-                                      .jobs_max = 2 * spec->store_threads,
-                                      .work = store_segment,
-                                      .drop = drop_job,
-                                      .arg = new_stream},
-                      &new_stream->store, err) ||
-        !cx_flow_open(&(cx_flow_spec){.threads = spec->seal_threads,
-                                      .jobs_max = 2 * spec->seal_threads,
-                                      .work = seal_segment,
-                                      .drop = drop_job,
-                                      .worker_open = open_seal_worker,
-                                      .worker_close = close_seal_worker,
-                                      .arg = new_stream},
-                      &new_stream->seal, err))
-        return false;
-    *stream = CX_TAKE(new_stream);
-    return true;
+    opened->sources[0].failure = *err;
+    return repo->other_count > 0 && err->code != CX_INTERRUPTED;
 }
 
 void cx_pieces_close(cx_pieces **owner)
 {
-    cx_pieces *stream = CX_TAKE(*owner);
+    cx_pieces *pieces = CX_TAKE(*owner);
 
-    if (stream == NULL)
+    if (pieces == NULL)
         return;
-    cx_flow_close(&stream->seal); /* it puts into the other */
-    cx_flow_close(&stream->store);
-    for (size_t i = 0; i < stream->count; i++)
-        cx_free(&stream->pieces[i]);
-    for (size_t i = 0; i < stream->forgotten_count; i++)
-        cx_free(&stream->forgotten[i]);
-    cx_free(&stream->pieces);
-    cx_free(&stream->forgotten);
-    cx_free(&stream);
+    for (size_t i = 0; i < pieces->source_count; i++)
+        if (pieces->sources[i].failure.code == 0)
+            cx_catalog_write_notes(pieces->sources[i].catalog, false);
+    for (size_t i = 0; i < pieces->kept_count; i++)
+        cx_fetched_free(&pieces->kept[i].fetched);
+    cx_fetched_free(&pieces->offered);
+    cx_free(&pieces->sources);
+    cx_free(&pieces);
 }
 
-/* ---- pieces */
-
-static cx_piece *add_piece(cx_pieces *stream, int64_t size)
+bool cx_pieces_is_down(const cx_pieces *pieces)
 {
-    cx_piece *piece = cx_alloc(1, sizeof *piece);
+    return pieces->sources[0].failure.code != 0;
+}
 
-    if (stream->count == stream->capacity) {
-        stream->capacity = stream->capacity == 0 ? 256 : stream->capacity * 2;
-        stream->pieces = cx_realloc(stream->pieces, stream->capacity, sizeof *stream->pieces);
+/* A note may be wrong or forged, so only what this process has read counts. */
+static bool is_worth_reading(const cx_catalog *catalog, uint32_t pack)
+{
+    return !catalog->objects[pack].is_checked || cx_catalog_count_good(catalog, pack) > 0;
+}
+
+const cx_piece *cx_pieces_find(const cx_pieces *pieces, const cx_piece_id *id)
+{
+    const cx_catalog *catalog = pieces->sources[0].catalog;
+    const cx_piece *found = NULL;
+    size_t cursor = 0;
+
+    for (const cx_piece *place; (place = cx_catalog_next_place(catalog, id, &cursor)) != NULL;)
+        if (is_worth_reading(catalog, place->pack) && (found == NULL || place->uses > found->uses))
+            found = place;
+    return found;
+}
+
+void cx_pieces_offer(cx_pieces *pieces, cx_fetched *fetched)
+{
+    cx_fetched_free(&pieces->offered);
+    pieces->offered = fetched;
+    if (!fetched->is_read && !cx_fetch_is_damage(&fetched->error))
+        pieces->sources[0].failure = fetched->error;
+}
+
+static struct kept take_kept(cx_pieces *pieces, size_t at)
+{
+    const struct kept kept = pieces->kept[at];
+
+    memmove(&pieces->kept[at], &pieces->kept[at + 1], (--pieces->kept_count - at) * sizeof kept);
+    pieces->kept_bytes -= kept.fetched->pack.content.size;
+    return kept;
+}
+
+/* A pack that is at hand, or with may_fetch any; it may be one that could not be read. NULL: neither. */
+static const cx_fetched *find_pack(cx_pieces *pieces, const struct source *source, uint32_t number,
+                                   bool may_fetch)
+{
+    struct kept found = {source, NULL};
+
+    if (source == pieces->sources && pieces->offered != NULL && pieces->offered->number == number)
+        return pieces->offered;
+    for (size_t i = pieces->kept_count; i-- > 0 && found.fetched == NULL;)
+        if (pieces->kept[i].source == source && pieces->kept[i].fetched->number == number)
+            found = take_kept(pieces, i);
+    if (found.fetched == NULL && !may_fetch)
+        return NULL;
+    if (found.fetched == NULL)
+        found.fetched =
+            cx_fetch(&(cx_fetch_spec){source->catalog, pieces->identities, false}, number);
+    while (pieces->kept_count == KEPT_MAX || pieces->kept_bytes > KEPT_BYTES_MAX) {
+        struct kept oldest = take_kept(pieces, 0);
+
+        cx_fetched_free(&oldest.fetched);
     }
-    stream->pieces[stream->count++] = piece;
-    piece->size = size;
-    return piece;
+    pieces->kept[pieces->kept_count++] = found;
+    pieces->kept_bytes += found.fetched->pack.content.size;
+    return found.fetched;
 }
 
-bool cx_pieces_add(cx_pieces *stream, cx_buffer *content, cx_err *err)
+/* *damage gets the first reason why a place does not have it. */
+static bool try_places(cx_pieces *pieces, struct source *source, const cx_piece_id *id,
+                       bool may_fetch, cx_bytes *piece, cx_err *damage)
 {
-    return cx_pieces_insert(stream, stream->count, content, err);
+    size_t cursor = 0;
+
+    for (const cx_piece *place;
+         (place = cx_catalog_next_place(source->catalog, id, &cursor)) != NULL;) {
+        const cx_fetched *fetched = find_pack(pieces, source, place->pack,
+                                              may_fetch && source->failure.code == 0 &&
+                                                  is_worth_reading(source->catalog, place->pack));
+
+        if (fetched != NULL && fetched->is_read) {
+            *piece = cx_pack_piece(&fetched->pack, place->number);
+            return true;
+        }
+        if (fetched != NULL && !cx_fetch_is_damage(&fetched->error))
+            source->failure = fetched->error;
+        else if (fetched != NULL && damage->code == 0)
+            *damage = fetched->error;
+        else if (may_fetch && damage->code == 0 && source->failure.code == 0)
+            cx_catalog_fail(source->catalog, place->pack, damage);
+    }
+    return false;
 }
 
-bool cx_pieces_insert(cx_pieces *stream, size_t at, cx_buffer *content, cx_err *err)
+bool cx_pieces_get(cx_pieces *pieces, const cx_piece_id *id, cx_bytes *piece, cx_err *err)
 {
-    struct job *job;
+    CX_AUTO(cx_free) char *hex = NULL;
 
-    if (content->size > CX_SEGMENT_MAX) /* no reader would take it */
-        return cx_fail(err, CX_TOO_LARGE, "a segment of %zu bytes: files grew while they were read",
-                       content->size);
-    job = cx_alloc(1, sizeof *job);
-    job->piece = add_piece(stream, (int64_t)content->size);
-    memmove(stream->pieces + at + 1, stream->pieces + at,
-            (stream->count - 1 - at) * sizeof *stream->pieces);
-    stream->pieces[at] = job->piece;
-    job->content = *content;
-    *content = (cx_buffer){0};
-    return cx_flow_put(stream->seal, job, err);
-}
+    err->code = 0;
+    for (struct source *source = pieces->sources; source < pieces->sources + pieces->source_count;
+         source++) {
+        cx_err failure;
 
-void cx_pieces_take_over(cx_pieces *stream, const uint8_t id[CX_SEGMENT_ID_SIZE], int64_t size)
-{
-    memcpy(add_piece(stream, size)->id, id, CX_SEGMENT_ID_SIZE);
-}
-
-void cx_pieces_forget(cx_pieces *stream, size_t from)
-{
-    size_t count = stream->count - from;
-
-    stream->forgotten = cx_realloc(stream->forgotten, stream->forgotten_count + count + 1,
-                                   sizeof *stream->forgotten);
-    memcpy(stream->forgotten + stream->forgotten_count, stream->pieces + from,
-           count * sizeof *stream->pieces);
-    stream->forgotten_count += count;
-    stream->count = from;
-}
-
-bool cx_pieces_finish(cx_pieces *stream, cx_err *err)
-{
-    return cx_flow_finish(stream->seal, err) && cx_flow_finish(stream->store, err);
-}
-
-size_t cx_pieces_count(const cx_pieces *stream)
-{
-    return stream->count;
-}
-
-const cx_piece *cx_pieces_piece(const cx_pieces *stream, size_t at)
-{
-    return stream->pieces[at];
+        if (try_places(pieces, source, id, false, piece, err) ||
+            try_places(pieces, source, id, true, piece, err))
+            return true;
+        if (source->failure.code != 0)
+            continue;
+        if (!cx_catalog_load_related(source->catalog, pieces->manifest, &failure))
+            source->failure = failure;
+        else if (try_places(pieces, source, id, true, piece, err))
+            return true;
+    }
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    /* Where the repository itself has no answer, the piece is not known to be lost. */
+    if (cx_pieces_is_down(pieces))
+        *err = pieces->sources[0].failure;
+    if (err->code != 0)
+        return false;
+    hex = cx_hex((cx_bytes){id->bytes, sizeof id->bytes});
+    return cx_fail(err, CX_CORRUPT, "no index that can be read has the piece %s", hex);
 }

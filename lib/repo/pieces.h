@@ -1,37 +1,23 @@
-/* The pieces of a backup's tar streams on their way to the destinations: each is named, sealed unless
- * every destination has it, and stored. A part of repo/create.h.
- *
- * Two stages of threads (repo/flow.h): sealing takes a processor for each thread, storing waits for
- * disk or network. Who adds pieces is the third. */
+/* Getting the pieces of a backup of format 2, from wherever they are intact: its own packs, other packs of the repository, or
+ * repo->others. What is found damaged is noted in the storage, so that the next backup stores it again. */
 #pragma once
 
-#include "repo/target.h"
-
-typedef struct cx_piece {
-    uint8_t id[CX_SEGMENT_ID_SIZE]; /* known when the stream is finished */
-    int64_t size;
-} cx_piece;
-
-typedef struct cx_pieces_spec {
-    cx_targets *targets;
-    const cx_age_recipients *recipients;
-    const cx_naming *naming;
-    size_t seal_threads, store_threads;
-    bool dry_run; /* name the pieces, store nothing */
-} cx_pieces_spec;
+#include "repo/needs.h"
 
 typedef struct cx_pieces cx_pieces;
 
-CX_MUST_CHECK bool cx_pieces_open(const cx_pieces_spec *spec, cx_pieces **stream, cx_err *err);
+/* All three are borrowed. Marks the uses in the repository's catalog. */
+CX_MUST_CHECK bool cx_pieces_open(cx_repo *repo, const cx_manifest *manifest,
+                                  const cx_age_identities *identities, cx_pieces **pieces,
+                                  cx_err *err);
 void cx_pieces_close(cx_pieces **owner);
-/* Takes the buffer's bytes and leaves it empty. Waits while the stages are full. */
-CX_MUST_CHECK bool cx_pieces_add(cx_pieces *stream, cx_buffer *content, cx_err *err);
-/* The same, before the piece with this number. */
-CX_MUST_CHECK bool cx_pieces_insert(cx_pieces *stream, size_t at, cx_buffer *content, cx_err *err);
-/* A piece that every destination has. */
-void cx_pieces_take_over(cx_pieces *stream, const uint8_t id[CX_SEGMENT_ID_SIZE], int64_t size);
-/* Drops this piece and all later ones. Those that are already stored then belong to no backup. */
-void cx_pieces_forget(cx_pieces *stream, size_t from);
-CX_MUST_CHECK bool cx_pieces_finish(cx_pieces *stream, cx_err *err);
-size_t cx_pieces_count(const cx_pieces *stream);
-const cx_piece *cx_pieces_piece(const cx_pieces *stream, size_t at);
+
+/* The best place of a piece in the repository itself, as far as that is known by now; NULL: it has none. */
+const cx_piece *cx_pieces_find(const cx_pieces *pieces, const cx_piece_id *id);
+/* Takes over a pack of the repository itself that the caller has fetched, or has failed to. */
+void cx_pieces_offer(cx_pieces *pieces, cx_fetched *fetched);
+/* The bytes live until the next call. If cx_fetch_is_damage, only this piece is lost. */
+CX_MUST_CHECK bool cx_pieces_get(cx_pieces *pieces, const cx_piece_id *id, cx_bytes *piece,
+                                 cx_err *err);
+/* Whether the repository itself has stopped answering. */
+bool cx_pieces_is_down(const cx_pieces *pieces);

@@ -4,30 +4,11 @@
 #include <time.h>
 
 #include "base/interrupt.h"
-#include "base/text.h"
 #include "base/time.h"
 #include "repo/content.h"
-#include "repo/lock.h"
+#include "repo/prune_private.h"
 
-enum {
-    FORMAT = 1,
-    PENDING_MAX = CX_JSON_DOCUMENT_MAX,
-    PENDING_COUNT_MAX = PENDING_MAX / 90, /* an entry has up to 88 bytes */
-    BATCH = 100,                          /* removals between two looks at the lock */
-};
-
-struct prune {
-    const cx_prune_spec *spec;
-    cx_pruned *pruned;
-    cx_repo_lock *lock;
-    cx_stored_backups stored;
-    cx_segments
-        *segments;   /* that are stored; a slot's mark counts how often kept manifests name it */
-    json_t *pending; /* id in hex -> since when, in milliseconds of the storage's clock */
-    int64_t now_ms;
-    bool all_names;
-    bool is_shared; /* other backups may be under way */
-};
+enum { BATCH = 100 }; /* removals between two looks at the lock */
 
 static void close_prune(struct prune *prune)
 {
@@ -35,9 +16,11 @@ static void close_prune(struct prune *prune)
     cx_stored_backups_free(&prune->stored);
     cx_segments_close(&prune->segments);
     cx_json_free(&prune->pending);
+    cx_writers_free(&prune->writers);
+    cx_marks_free(&prune->marks);
 }
 
-static bool check_lock(struct prune *prune, size_t number, cx_err *err)
+bool cx_prune_check_lock(struct prune *prune, size_t number, cx_err *err)
 {
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
@@ -49,23 +32,6 @@ static bool check_lock(struct prune *prune, size_t number, cx_err *err)
 
 /* ---- which backups go */
 
-/* Adds to the marks of the segments that a manifest names. Returns how many of them are missing or have another size. */
-static size_t count_uses(struct prune *prune, const cx_manifest *manifest, int step)
-{
-    size_t lost = 0;
-
-    for (size_t i = 0; i < manifest->component_count; i++)
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++) {
-            const cx_segment *segment = &manifest->components[i].segments[j];
-            cx_segment_slot *slot = cx_segments_find(prune->segments, segment->id);
-
-            if (slot != NULL)
-                slot->mark += step;
-            lost += slot == NULL || slot->segment.stored_bytes != segment->stored_bytes;
-        }
-    return lost;
-}
-
 static bool is_discarded(const struct prune *prune, const char *id)
 {
     return prune->spec->discard != NULL && cx_list_has(prune->spec->discard, id);
@@ -76,26 +42,29 @@ static bool is_chosen(const struct prune *prune, const cx_stored_backup *stored)
     return prune->all_names || cx_repo_has_name(prune->spec->repo, stored);
 }
 
-/* Whether it is, or was, a whole backup. */
-static bool is_finished(const cx_stored_backup *stored)
+/* A backup that is under way has its manifest a moment before its signature. */
+static bool is_finished(const struct prune *prune, const cx_stored_backup *stored)
 {
     return stored->is_complete ||
-           (stored->has_manifest && stored->index_bytes > 0 && !stored->is_removed);
+           (stored->has_manifest && (stored->format > 1 || stored->index_bytes > 0) &&
+            !stored->is_removed && !cx_writers_is_alive(&prune->writers, stored->id));
 }
 
-/* Counts the uses of a backup's segments. Fails when it is not known which these are. */
-static bool read_backup(struct prune *prune, const cx_stored_backup *stored, cx_manifest **manifest,
-                        size_t *lost, cx_err *err)
+/* Adds `step` to the uses of what a backup needs. Fails when that is not known. */
+static bool count_uses(struct prune *prune, const cx_stored_backup *stored, cx_manifest **manifest,
+                       int step, char **problem, cx_err *err)
 {
-    if (*manifest == NULL &&
-        !cx_repo_manifest(prune->spec->repo, stored->id, NULL, manifest, NULL, err)) {
-        cx_wrap(err, "nothing was removed, since backup %s is unreadable and may need any segment",
-                stored->id);
-        return cx_hint(err, "if it stays so, cx-backup prune --discard %s gives this backup up",
-                       stored->id);
+    if ((*manifest != NULL ||
+         cx_repo_manifest(prune->spec->repo, stored->id, NULL, manifest, NULL, err)) &&
+        ((*manifest)->format == 1 || cx_prune_count_packs(prune, *manifest, step, problem, err))) {
+        if ((*manifest)->format == 1)
+            cx_prune_count_segments(prune, stored, *manifest, step, problem);
+        return true;
     }
-    *lost = count_uses(prune, *manifest, 1);
-    return true;
+    cx_wrap(err, "nothing was removed, since backup %s is unreadable and may need any segment",
+            stored->id);
+    return cx_hint(err, "if it stays so, cx-backup prune --discard %s gives this backup up",
+                   stored->id);
 }
 
 static const char *word_for_unsigned(const cx_err *failure)
@@ -106,7 +75,7 @@ static const char *word_for_unsigned(const cx_err *failure)
                                                                             : "damaged";
 }
 
-/* Good is what is readable and signed, and of which the index and every segment is there with its size. */
+/* Good is what is readable and signed, and has all that it needs, as far as a listing and the notes of damage tell. */
 static bool judge_backup(struct prune *prune, const cx_stored_backup *stored,
                          cx_retention_backup *backup, cx_pruned_backup *pruned, cx_err *err)
 {
@@ -114,17 +83,14 @@ static bool judge_backup(struct prune *prune, const cx_stored_backup *stored,
     cx_err failure;
     bool is_signed = cx_repo_manifest(prune->spec->repo, stored->id, prune->spec->key, &manifest,
                                       NULL, &failure);
-    size_t lost = 0;
 
-    if (!read_backup(prune, stored, &manifest, &lost, err))
+    if (!count_uses(prune, stored, &manifest, 1, &pruned->problem, err))
         return is_discarded(prune, stored->id);
     pruned->reason = is_signed ? "damaged" : word_for_unsigned(&failure);
-    if (!is_signed)
+    if (!is_signed) {
+        cx_free(&pruned->problem);
         pruned->problem = cx_strdup(failure.message);
-    else if (lost > 0)
-        pruned->problem = cx_format("%zu of its segments are missing or have another size", lost);
-    else if (stored->index_bytes != manifest->index.stored_bytes)
-        pruned->problem = cx_strdup("its index is missing or has another size");
+    }
     backup->is_good = pruned->problem == NULL;
     backup->is_partial = manifest->missing > 0;
     pruned->is_counted = true;
@@ -187,15 +153,17 @@ static bool plan_name(struct prune *prune, const char *name, cx_err *err)
         note_date(&backups[count]);
         planned[count] = (cx_pruned_backup){.id = cx_strdup(stored->id),
                                             .name = cx_strdup(name),
+                                            .stored = i,
                                             .is_full = backups[count].is_full,
                                             .arrived_ms = stored->arrived_ms,
                                             .kept = true};
         prune->pruned->count++;
-        if (!is_finished(stored)) {
-            /* This backup may still be under way, by a process that lost the lock. */
-            planned[count].kept = prune->now_ms - stored->arrived_ms < spec->grace_ms;
+        if (!is_finished(prune, stored)) {
+            /* One of format 1 may still be under way, by a process that lost the lock. */
+            planned[count].kept = prune->now_ms - stored->arrived_ms < spec->grace_ms ||
+                                  cx_writers_is_alive(&prune->writers, stored->id);
             planned[count].reason = "incomplete";
-        } else if (!check_lock(prune, 1, err) ||
+        } else if (!cx_prune_check_lock(prune, 1, err) ||
                    !judge_backup(prune, stored, &backups[count], &planned[count], err)) {
             return false;
         }
@@ -214,15 +182,12 @@ static bool plan_name(struct prune *prune, const char *name, cx_err *err)
     return true;
 }
 
-/* Afterwards the segments' marks count only the backups that stay. */
+/* Afterwards only the uses of the backups that stay are counted. */
 static bool plan_backups(struct prune *prune, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
     cx_pruned *pruned = prune->pruned;
-    size_t lost;
 
-    for (size_t i = 0; i < cx_segments_count(prune->segments); i++)
-        cx_segments_at(prune->segments, i)->mark = 0;
     pruned->backups = cx_alloc(prune->stored.count + 1, sizeof *pruned->backups);
     cx_stored_names(&prune->stored, &names);
     if (!prune->all_names && prune->spec->repo->name == NULL)
@@ -230,143 +195,43 @@ static bool plan_backups(struct prune *prune, cx_err *err)
     for (size_t i = 0; i <= names.count; i++)
         if (!plan_name(prune, i == 0 ? NULL : names.items[i - 1], err))
             return false;
-    for (size_t i = 0; i < prune->stored.count && !prune->is_shared; i++) {
+    for (size_t i = 0; i < prune->stored.count; i++) {
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+        CX_AUTO(cx_free) char *problem = NULL;
         const cx_stored_backup *other = &prune->stored.items[i];
 
-        if (!is_chosen(prune, other) && is_finished(other) &&
-            (!check_lock(prune, 1, err) || !read_backup(prune, other, &manifest, &lost, err)))
+        if (!is_chosen(prune, other) && is_finished(prune, other) &&
+            (!cx_prune_check_lock(prune, 1, err) ||
+             !count_uses(prune, other, &manifest, 1, &problem, err)))
             return false;
     }
     for (size_t i = 0; i < pruned->count; i++) {
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+        CX_AUTO(cx_free) char *problem = NULL;
+        const cx_pruned_backup *backup = &pruned->backups[i];
 
-        if (pruned->backups[i].kept || !pruned->backups[i].is_counted)
-            continue;
-        if (!cx_repo_manifest(prune->spec->repo, pruned->backups[i].id, NULL, &manifest, NULL, err))
+        if (!backup->kept && backup->is_counted &&
+            !count_uses(prune, &prune->stored.items[backup->stored], &manifest, -1, &problem, err))
             return false;
-        count_uses(prune, manifest, -1);
     }
     return true;
 }
 
-/* ---- segments that nobody names */
-
-static char *pending_key(const struct prune *prune)
-{
-    return cx_repo_key(prune->spec->repo, "prune.json");
-}
-
-/* A damaged list is replaced by a new one: every segment then waits for another grace period. */
-static bool read_pending(struct prune *prune, cx_err *err)
-{
-    CX_AUTO(cx_free) char *key = pending_key(prune);
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    CX_AUTO(cx_json_free) json_t *document = NULL;
-    json_t *since;
-    cx_err ignored;
-
-    prune->pending = json_object();
-    if (!cx_dest_get(prune->spec->repo->dest, key, PENDING_MAX, &text, err))
-        return err->code == CX_NOT_FOUND || err->code == CX_TOO_LARGE;
-    if (!cx_json_parse(cx_buffer_bytes(&text), PENDING_MAX, key, &document, &ignored))
-        return true;
-    since = json_object_get(document, "unnamed_since_ms");
-    if (json_is_object(since)) {
-        cx_json_free(&prune->pending);
-        prune->pending = json_incref(since);
-    }
-    return true;
-}
-
-static bool write_pending(struct prune *prune, cx_err *err)
-{
-    CX_AUTO(cx_free) char *key = pending_key(prune);
-    CX_AUTO(cx_json_free)
-    json_t *document =
-        json_pack("{s:i, s:O}", "format", FORMAT, "unnamed_since_ms", prune->pending);
-    CX_AUTO(cx_free) char *line = cx_json_line(document);
-    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
-
-    return cx_dest_put(prune->spec->repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err);
-}
-
-/* Since when nothing names a segment. A time in the future is wrong and counts as now. */
-static int64_t unnamed_since_ms(const struct prune *prune, const char *id)
-{
-    const json_t *since = json_object_get(prune->pending, id);
-
-    return json_is_integer(since) && json_integer_value(since) < prune->now_ms
-               ? json_integer_value(since)
-               : prune->now_ms;
-}
-
-/* Makes the list for this run. Segments that do not fit into it begin their grace period in a later run. */
-static void update_pending(struct prune *prune)
-{
-    json_t *next = json_object();
-
-    for (size_t i = 0; i < cx_segments_count(prune->segments); i++) {
-        const cx_segment_slot *slot = cx_segments_at(prune->segments, i);
-        CX_AUTO(cx_free) char *id = NULL;
-
-        if (slot->mark != 0 || json_object_size(next) == PENDING_COUNT_MAX)
-            continue;
-        id = cx_hex((cx_bytes){slot->segment.id, CX_SEGMENT_ID_SIZE});
-        json_object_set_new(next, id, json_integer(unnamed_since_ms(prune, id)));
-    }
-    cx_json_free(&prune->pending);
-    prune->pending = next;
-}
-
-/* Segments without any backup mean that the list of backups is wrong, unless an earlier run has removed the last one. */
+/* Stored data without any backup means that the list of backups is wrong, unless an earlier run has removed the last one. */
 static bool check_has_backups(const struct prune *prune, cx_err *err)
 {
+    size_t count;
+
     for (size_t i = 0; i < prune->stored.count; i++)
-        if (is_finished(&prune->stored.items[i]))
+        if (is_finished(prune, &prune->stored.items[i]))
             return true;
-    for (size_t i = 0; i < cx_segments_count(prune->segments) && !prune->spec->allow_missing; i++) {
-        CX_AUTO(cx_free)
-        char *id =
-            cx_hex((cx_bytes){cx_segments_at(prune->segments, i)->segment.id, CX_SEGMENT_ID_SIZE});
-
-        if (json_object_get(prune->pending, id) != NULL)
-            continue;
-        cx_fail(err, CX_CORRUPT, "nothing was removed: %s has %zu segments, but lists no backup",
-                cx_dest_name(prune->spec->repo->dest), cx_segments_count(prune->segments));
-        return cx_hint(err, "if no backup was ever finished there, or all are gone for good, "
-                            "--allow-missing removes the segments");
-    }
-    return true;
-}
-
-static bool remove_segments(struct prune *prune, cx_err *err)
-{
-    const cx_prune_spec *spec = prune->spec;
-
-    for (size_t i = 0; i < cx_segments_count(prune->segments); i++) {
-        const cx_segment_slot *slot = cx_segments_at(prune->segments, i);
-        CX_AUTO(cx_free) char *id = NULL;
-        CX_AUTO(cx_free) char *object = NULL;
-        CX_AUTO(cx_free) char *key = NULL;
-
-        if (slot->mark != 0)
-            continue;
-        id = cx_hex((cx_bytes){slot->segment.id, CX_SEGMENT_ID_SIZE});
-        if (prune->now_ms - unnamed_since_ms(prune, id) < spec->grace_ms) {
-            prune->pruned->segments_pending++;
-            continue;
-        }
-        object = cx_segment_object(slot->segment.id);
-        key = cx_repo_key(spec->repo, "%s", object);
-        if (!spec->dry_run && (!check_lock(prune, prune->pruned->segments_removed, err) ||
-                               !cx_dest_remove(spec->repo->dest, key, err)))
-            return false;
-        json_object_del(prune->pending, id);
-        prune->pruned->segments_removed++;
-        prune->pruned->bytes_removed += slot->segment.stored_bytes;
-    }
-    return true;
+    count = cx_prune_count_unexplained_segments(prune) + cx_prune_count_unexplained_packs(prune);
+    if (count == 0 || prune->spec->allow_missing)
+        return true;
+    cx_fail(err, CX_CORRUPT, "nothing was removed: %s has %zu segments, but lists no backup",
+            cx_dest_name(prune->spec->repo->dest), count);
+    return cx_hint(err, "if no backup was ever finished there, or all are gone for good, "
+                        "--allow-missing removes the segments");
 }
 
 /* ---- backups */
@@ -379,10 +244,10 @@ static bool add_key(const cx_object *object, void *arg, cx_err *err)
 }
 
 /* The mark tells a later run that the signature was removed on purpose. */
-static bool remove_backup(struct prune *prune, const char *id, cx_err *err)
+static bool remove_backup(struct prune *prune, const cx_stored_backup *stored, cx_err *err)
 {
     cx_repo *repo = prune->spec->repo;
-    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "backups/%s/", id);
+    CX_AUTO(cx_free) char *prefix = cx_repo_backup_key(repo, stored->format, stored->id, "");
     CX_AUTO(cx_free) char *signature = cx_format("%smanifest.json.minisig", prefix);
     CX_AUTO(cx_free) char *mark = cx_format("%sremoved", prefix);
     CX_AUTO(cx_list_free) cx_list keys = {0};
@@ -405,29 +270,26 @@ static bool remove_backups(struct prune *prune, cx_err *err)
 
         if (backup->kept)
             continue;
-        if (!prune->spec->dry_run && (!check_lock(prune, prune->pruned->backups_removed, err) ||
-                                      !remove_backup(prune, backup->id, err)))
+        if (!prune->spec->dry_run &&
+            (!cx_prune_check_lock(prune, prune->pruned->backups_removed, err) ||
+             !remove_backup(prune, &prune->stored.items[backup->stored], err)))
             return false;
         prune->pruned->backups_removed++;
     }
     return true;
 }
 
-/* On a disk that is full there is no room for the lock either. The list of segments that nothing names can go: it only
+/* On a disk that is full there is no room for the lock either. The list of unused segments of format 1 can go: it only
  * tells since when, so the grace period begins anew. */
 static bool take_lock(struct prune *prune, cx_err *err)
 {
     const cx_prune_spec *spec = prune->spec;
-    CX_AUTO(cx_free) char *key = pending_key(prune);
+    CX_AUTO(cx_free) char *key = cx_repo_key(spec->repo, "prune.json");
     cx_err ignored;
 
-    if (cx_repo_lock_take(spec->repo, "cx-backup prune", "prune",
-                          spec->shares ? 0 : spec->lock_wait_ms, &prune->lock, err))
+    if (cx_repo_lock_take(spec->repo, "cx-backup prune", "prune", spec->lock_wait_ms, &prune->lock,
+                          err))
         return true;
-    prune->is_shared = err->code == CX_BUSY && spec->shares && !spec->all_names;
-    if (prune->is_shared)
-        return cx_repo_lock_share(spec->repo, "cx-backup prune", "prune", spec->lock_wait_ms,
-                                  &prune->lock, err);
     if (err->code != CX_IO)
         return false;
     if (cx_dest_remove(spec->repo->dest, key, &ignored) &&
@@ -438,38 +300,42 @@ static bool take_lock(struct prune *prune, cx_err *err)
                         "needs room too");
 }
 
+/* Unfinished objects that killed writers have left. Those of a writer that begins later are younger than now. */
+static bool sweep_leftovers(const struct prune *prune, cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(prune->spec->repo, "%s", "");
+
+    return prune->spec->dry_run || !cx_writers_have_seen(&prune->writers, NULL) ||
+           cx_dest_sweep(prune->spec->repo->dest, prefix, prune->now_ms, err);
+}
+
+/* The backups are listed before the packs, so that all which they need is in the second listing. */
+static bool look_around(struct prune *prune, cx_err *err)
+{
+    cx_repo *repo = prune->spec->repo;
+
+    return cx_dest_now(repo->dest, &prune->now_ms, err) &&
+           cx_repo_all_backups(repo, &prune->stored, err) &&
+           cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err) &&
+           sweep_leftovers(prune, err) && cx_prune_open_segments(prune, err) &&
+           cx_prune_open_packs(prune, err);
+}
+
 bool cx_prune(const cx_prune_spec *spec, cx_pruned *pruned, cx_err *err)
 {
     CX_AUTO(close_prune) struct prune prune = {.spec = spec, .pruned = pruned};
-    bool is_noted;
 
     *pruned = (cx_pruned){0};
-    if (!cx_repo_check_exists(spec->repo, err) || (!spec->dry_run && !take_lock(&prune, err)))
-        return false;
-    if (!cx_repo_all_backups(spec->repo, &prune.stored, err) ||
-        !cx_repo_segments(spec->repo, &prune.segments, err))
+    if (!cx_repo_check_exists(spec->repo, err) || (!spec->dry_run && !take_lock(&prune, err)) ||
+        !look_around(&prune, err))
         return false;
     prune.all_names = spec->all_names || cx_repo_is_name_open(spec->repo, &prune.stored);
-    if (!check_discard(&prune, err))
-        return false;
-    if (prune.stored.count == 0 && cx_segments_count(prune.segments) == 0)
-        return true;
-    if (!cx_dest_now(spec->repo->dest, &prune.now_ms, err) || !read_pending(&prune, err) ||
-        !check_has_backups(&prune, err) || !plan_backups(&prune, err) ||
-        !remove_backups(&prune, err))
-        return false;
-    if (prune.is_shared)
-        return true;
-    update_pending(&prune);
-    /* Stored before anything is removed, so that the times are not lost when this run is killed. Where there is no room
-     * for them, removing comes first. */
-    is_noted = spec->dry_run || write_pending(&prune, err);
-    if (!is_noted && err->code != CX_IO)
-        return false;
-    if (!remove_segments(&prune, err))
-        return false;
-    return (is_noted && (spec->dry_run || pruned->segments_removed == 0)) ||
-           write_pending(&prune, err);
+    /* A run counts as ended by its signature, so what it has left goes before that does. */
+    return check_discard(&prune, err) && check_has_backups(&prune, err) &&
+           plan_backups(&prune, err) &&
+           (spec->dry_run || cx_writers_clear(spec->repo, &prune.writers, err)) &&
+           remove_backups(&prune, err) && cx_prune_remove_segments(&prune, err) &&
+           cx_prune_remove_packs(&prune, err);
 }
 
 void cx_pruned_free(cx_pruned *pruned)

@@ -1,12 +1,10 @@
-/* Removes the backups that the retention does not keep, for each name on its own. Then removes the segments that no
- * remaining manifest has named for a grace period.
+/* Removes the backups that the retention does not keep, for each name on its own. Then removes the stored data that no
+ * remaining backup has needed for a grace period. Backups may be made meanwhile.
  *
- * A backup that is damaged, can't be read, or is signed by another key stays until it is discarded.
+ * A backup that is damaged, can't be read, or is signed by another key stays until it is discarded. If it is not known what such
+ * a backup needs, nothing is removed.
  *
- * The program may be killed at any step. A backup is marked as removed, then loses its signature. Segments
- * are removed only after a list of them (prune.json) was stored with the time since when nothing
- * names them, and after the grace period has passed. If a manifest that is kept can't be read,
- * nothing is removed, because it is not known which segments it names. */
+ * The program may be killed at any step. A backup is marked as removed, then loses its signature. */
 #pragma once
 
 #include "repo/repo.h"
@@ -16,9 +14,8 @@ typedef struct cx_prune_spec {
     cx_repo *repo;
     const cx_minisign_public *key; /* NULL: signatures are not checked */
     cx_retention_policy retention;
-    bool all_names; /* else those of the repository's name; all, too, if cx_repo_is_name_open */
-    /* Go on while backups of other names are being made. Segments are left for a later run then. */
-    bool shares;
+    bool all_names;     /* else those of the repository's name; all, too, if cx_repo_is_name_open */
+    bool is_timed;      /* the timer takes each name in turn */
     bool allow_missing; /* remove segments although there is no backup at all */
     int64_t grace_ms;
     const cx_list *discard; /* ids that go whatever their age; not the node's last good full one */
@@ -28,7 +25,8 @@ typedef struct cx_prune_spec {
 
 typedef struct cx_pruned_backup {
     char *id;
-    char *name; /* as in cx_repo */
+    char *name;    /* as in cx_repo */
+    size_t stored; /* its place in the listing of all backups */
     bool is_full;
     int64_t arrived_ms;
     bool kept;
@@ -43,7 +41,8 @@ typedef struct cx_pruned {
     size_t count;
     cx_list other_names; /* whose backups were not judged */
     size_t backups_removed;
-    size_t segments_removed, segments_pending; /* pending: their grace period is not over */
+    size_t segments_removed,
+        segments_pending; /* or packs and indexes; pending: their time has not come */
     int64_t bytes_removed;
 } cx_pruned;
 

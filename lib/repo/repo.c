@@ -11,6 +11,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "repo/catalog.h"
 #include "repo/content.h"
 
 enum { REPO_JSON_MAX = 64 * 1024 };
@@ -65,6 +66,7 @@ void cx_repo_close(cx_repo **owner)
 
     if (repo == NULL)
         return;
+    cx_catalog_close(&repo->catalog);
     cx_dest_close(&repo->dest);
     cx_free(&repo->dest_text);
     cx_free(&repo->cluster);
@@ -107,6 +109,11 @@ char *cx_repo_key(const cx_repo *repo, const char *format, ...)
     va_end(args);
     cx_buffer_addf(&key, "%s/%s/%s", repo->cluster, repo->node_id, rest);
     return cx_buffer_take_text(&key);
+}
+
+char *cx_repo_backup_key(const cx_repo *repo, int format, const char *id, const char *name)
+{
+    return cx_repo_key(repo, "%sbackups/%s/%s", format == 1 ? "" : "v2/", id, name);
 }
 
 /* ---- repo.json */
@@ -198,6 +205,7 @@ bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)
 struct listing {
     cx_stored_backups *backups;
     size_t prefix_size;
+    int format;
 };
 
 static cx_stored_backup *find_backup(cx_stored_backups *backups, const char *id)
@@ -231,6 +239,9 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
     if (listing->backups->count >= CX_REPO_BACKUPS_MAX)
         return cx_fail(err, CX_TOO_LARGE, "more than %d backups", CX_REPO_BACKUPS_MAX);
     backup = find_backup(listing->backups, text);
+    if (backup->format != 0 && backup->format != listing->format) /* a reader takes the newer one */
+        *backup = (cx_stored_backup){.id = backup->id};
+    backup->format = listing->format;
     if (is_signature || (!backup->is_complete && object->arrived_ms > backup->arrived_ms))
         backup->arrived_ms = object->arrived_ms;
     backup->is_complete |= is_signature;
@@ -255,11 +266,15 @@ static int compare_backups(const void *a, const void *b)
 
 bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
 {
-    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "backups/");
-    struct listing listing = {backups, strlen(prefix)};
-
-    if (!check_format(repo, err) || !cx_dest_list(repo->dest, prefix, add_object, &listing, err))
+    if (!check_format(repo, err))
         return false;
+    for (int format = 1; format <= CX_MANIFEST_FORMAT; format++) {
+        CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, format == 1 ? "backups/" : "v2/backups/");
+
+        if (!cx_dest_list(repo->dest, prefix, add_object,
+                          &(struct listing){backups, strlen(prefix), format}, err))
+            return false;
+    }
     for (size_t i = 0; i < backups->count; i++) {
         cx_stored_backup *backup = &backups->items[i];
 
@@ -390,8 +405,9 @@ static bool is_from_before(cx_repo *repo, const char *id, const char *key, int64
            (cx_dest_stat(repo->dest, key, &object, &ignored) && object.arrived_ms <= wall_ms);
 }
 
+/* *sign_key becomes the earlier key that has signed it, if there is one. */
 static bool check_signature(cx_repo *repo, const char *id, const char *key,
-                            const cx_minisign_public *sign_key, cx_bytes text, cx_err *err)
+                            const cx_minisign_public **sign_key, cx_bytes text, cx_err *err)
 {
     CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
     CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
@@ -399,13 +415,14 @@ static bool check_signature(cx_repo *repo, const char *id, const char *key,
     if (!cx_dest_get(repo->dest, signature_key, CX_MINISIGN_FILE_MAX, &signature, err))
         return false;
     repo->has_used_earlier_key = false;
-    if (cx_minisign_verify(sign_key, text, cx_buffer_bytes(&signature), NULL, err))
+    if (cx_minisign_verify(*sign_key, text, cx_buffer_bytes(&signature), NULL, err))
         return true;
     for (size_t i = 0; repo->accepts_earlier_keys && i < repo->earlier_count; i++) {
         const cx_earlier_key *earlier = &repo->earlier_keys[i];
         cx_err why;
 
         if (cx_minisign_verify(&earlier->key, text, cx_buffer_bytes(&signature), NULL, &why)) {
+            *sign_key = &earlier->key;
             if (is_from_before(repo, id, signature_key, earlier->replaced_ms))
                 return repo->has_used_earlier_key = true;
             return cx_wrap(err,
@@ -425,25 +442,36 @@ bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *s
     CX_AUTO(cx_free) char *key = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer read = {0};
     CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
+    int format = CX_MANIFEST_FORMAT;
 
     if (!cx_check_backup_id(id, err) || !check_format(repo, err))
         return false;
-    key = cx_repo_key(repo, "backups/%s/manifest.json", id);
-    if (!cx_dest_get(repo->dest, key, CX_MANIFEST_MAX, &read, err)) {
-        if (err->code == CX_NOT_FOUND)
-            cx_fail(err, CX_NOT_FOUND, "%s has no backup %s of node %s", cx_dest_name(repo->dest),
-                    id, repo->node_id);
-        return false;
+    for (;; format--) {
+        cx_free(&key);
+        key = cx_repo_backup_key(repo, format, id, "manifest.json");
+        if (cx_dest_get(repo->dest, key, CX_MANIFEST_MAX, &read, err))
+            break;
+        if (err->code != CX_NOT_FOUND)
+            return false;
+        if (format == 1)
+            return cx_fail(err, CX_NOT_FOUND, "%s has no backup %s of node %s",
+                           cx_dest_name(repo->dest), id, repo->node_id);
     }
     /* The signature is checked before anything of the document is parsed. */
     if ((sign_key != NULL &&
-         !check_signature(repo, id, key, sign_key, cx_buffer_bytes(&read), err)) ||
+         !check_signature(repo, id, key, &sign_key, cx_buffer_bytes(&read), err)) ||
         !cx_manifest_parse(cx_buffer_bytes(&read), key, &parsed, err))
         return false;
     if (strcmp(parsed->id, id) != 0 || strcmp(parsed->node_id, repo->node_id) != 0 ||
         strcmp(parsed->cluster, repo->cluster) != 0)
         return cx_fail(err, CX_CORRUPT, "%s is the manifest of %s of node %s of cluster %s", key,
                        parsed->id, parsed->node_id, parsed->cluster);
+    if (parsed->format != format)
+        return cx_fail(err, CX_CORRUPT, "%s has format %d, which does not belong there", key,
+                       parsed->format);
+    parsed->has_signer = sign_key != NULL;
+    if (sign_key != NULL)
+        parsed->signer = *sign_key;
     if (text != NULL)
         cx_buffer_add(text, read.data, read.size);
     *manifest = CX_TAKE(parsed);
@@ -463,10 +491,13 @@ static void keep_order(const cx_repo *repo, const char *id)
 bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
                           const cx_minisign_secret *sign_key, cx_err *err)
 {
-    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "backups/%s/manifest.json", manifest->id);
+    CX_AUTO(cx_free)
+    char *key = cx_repo_backup_key(repo, manifest->format, manifest->id, "manifest.json");
     CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
     CX_AUTO(cx_free) char *comment = cx_format("cx-backup %s", manifest->id);
-    CX_AUTO(cx_free) char *text = cx_manifest_text(manifest);
+    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest, false);
+    CX_AUTO(cx_free) char *line = cx_json_line(json);
+    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
     CX_AUTO(cx_free) char *signature = cx_minisign_sign(sign_key, cx_bytes_of(text), comment);
     CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
     cx_err ignored;

@@ -1,13 +1,5 @@
 /* A repository: the backups of one node of one cluster at one destination.
- *
- *   CLUSTER/NODE/repo.json                           format, creation time, the key that signs
- *   CLUSTER/NODE/lock.json                           who writes now (repo/lock.h)
- *   CLUSTER/NODE/locks/NAME.json                     backups that run beside that writer
- *   CLUSTER/NODE/segments/ab/abcdef….zst.age
- *   CLUSTER/NODE/backups/ID/manifest.json            and manifest.json.minisig, written last
- *   CLUSTER/NODE/backups/ID/index.ndjson.zst.age
- *   CLUSTER/NODE/backups/ID/removed                  prune has begun to remove the backup
- *   CLUSTER/NODE/prune.json                          segments that nothing names, since when */
+ * doc/backup-format.md names its objects. It can hold backups of both formats. */
 #pragma once
 
 #include "repo/format/manifest.h"
@@ -15,6 +7,7 @@
 #include "repo/store/dest.h"
 #include "seal/minisign.h"
 
+/* The format in repo.json stays 1: format 2 lies where earlier releases do not look. */
 enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
 
 /* A signing key that the node had before it was recovered. */
@@ -22,6 +15,8 @@ typedef struct cx_earlier_key {
     cx_minisign_public key;
     int64_t replaced_ms; /* the time of its file */
 } cx_earlier_key;
+
+typedef struct cx_catalog cx_catalog;
 
 typedef struct cx_repo {
     cx_dest *dest;
@@ -41,6 +36,7 @@ typedef struct cx_repo {
     /* Set by a reader: the same host's repositories at other destinations, which may have what this one lacks. Borrowed. */
     struct cx_repo **others;
     size_t other_count;
+    cx_catalog *catalog; /* see repo/catalog.h; NULL until it is needed */
 } cx_repo;
 
 /* Whose repository it is. What is NULL is looked for at the destination: this host's own if it is there, else the
@@ -53,10 +49,11 @@ typedef struct cx_repo_owner {
 /* A backup as a listing tells it, before anything of it was read. */
 typedef struct cx_stored_backup {
     char *id;
-    char *name;       /* as in cx_repo */
+    char *name; /* as in cx_repo */
+    int format;
     bool is_complete; /* its signature is there */
     bool has_manifest, is_removed;
-    int64_t index_bytes; /* 0: there is no index */
+    int64_t index_bytes; /* of format 1; 0: there is no index */
     int64_t created_ms;  /* when it was made, to the second: by its id, which is signed with it, and
                            never later than it arrived. The age of the data */
     int64_t arrived_ms;  /* of the signature, by the storage's clock; of an incomplete one: of the
@@ -77,6 +74,9 @@ void cx_repo_close(cx_repo **owner);
 void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id);
 /* The key of an object: cx_repo_key(repo, "backups/%s/%s", id, name). Caller owns. */
 char *cx_repo_key(const cx_repo *repo, const char *format, ...) CX_PRINTF(2, 3);
+
+/* The key of an object of a backup, such as "manifest.json". Caller owns. */
+char *cx_repo_backup_key(const cx_repo *repo, int format, const char *id, const char *name);
 
 /* The key line of a public key's file, which minisign takes as it is (-P). Caller owns. */
 char *cx_repo_key_line(const cx_minisign_public *sign_key);
@@ -114,5 +114,5 @@ CX_MUST_CHECK bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_mini
 /* Stores a manifest and, last, its signature; but only what cx_repo_manifest will be able to read. */
 CX_MUST_CHECK bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
                                         const cx_minisign_secret *sign_key, cx_err *err);
-/* All segments that are stored: id and stored_bytes; the slot's mark is the time of arrival. */
+/* All segments of format 1 that are stored: id and stored_bytes; the slot's mark is the time of arrival. */
 CX_MUST_CHECK bool cx_repo_segments(cx_repo *repo, cx_segments **segments, cx_err *err);

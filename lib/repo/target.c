@@ -6,38 +6,23 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/content.h"
-#include "repo/format/line.h"
+#include "repo/marks.h"
+#include "seal/sha256.h"
 
 enum {
-    NAMES_MAX = 64,                             /* names that are tried for one segment */
-    SAVE_CACHE_AFTER_BYTES = 256 * 1024 * 1024, /* at most this is stored again after a crash */
-    CACHE_BYTES_MAX = 1024 * 1024 * 1024,
-    HEAD_BYTES_MAX = 16 * 1024 * 1024,
-    CACHE_FORMAT = 1,
-    SAVE_BYTES_PER_SEGMENT =
-        4096,             /* a large cache is saved more rarely: each segment is a line in it */
+    INDEX_AFTER_BYTES = 256 * 1024 * 1024, /* at most this is stored again after a crash */
+    INDEX_LINES_MAX = 4 * 1024 * 1024,
     BACKUPS_SPARE = 1000, /* for those that are under way */
+    BACKUPS_REMEMBERED = 1000,
+    /* Sparse packs are replaced when they waste so much, and a twentieth of the backup. */
+    WASTE_BYTES_MIN = 4 * 1024 * 1024,
 };
 
-/* The state of a segment at one destination: the `mark` of its slot. */
-enum {
-    ABSENT,
-    PRESENT,   /* stored by an earlier run */
-    CLAIMED,   /* a thread is about to store it */
-    UNTRUSTED, /* an object has its name, but is damaged or of unknown origin */
-    CHECKING,  /* a thread is reading it back */
-    VERIFIED,  /* stored or read back by this run */
-};
+/* ---- opening */
 
-static void unlock_mutex(pthread_mutex_t **owner)
+static void name_cache_files(cx_target *target, const char *cache_dir)
 {
-    pthread_mutex_unlock(*owner);
-}
-
-/* ---- the cache: a local file that lists what earlier runs have stored */
-
-static char *cache_path(const cx_repo *repo, const char *cache_dir)
-{
+    const cx_repo *repo = target->repo;
     CX_AUTO(cx_free)
     char *place = cx_format("%s\n%s\n%s", cx_dest_name(repo->dest), repo->cluster, repo->node_id);
     uint8_t digest[CX_SHA256_SIZE];
@@ -45,140 +30,10 @@ static char *cache_path(const cx_repo *repo, const char *cache_dir)
     cx_sha256(cx_bytes_of(place), digest);
 
     CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){digest, 8});
-    CX_AUTO(cx_free) char *name = cx_format("stored-%s.ndjson", hex);
 
-    return cx_path_join(cache_dir, name);
-}
-
-static void remember_segment(cx_segments *known, const cx_segment *segment)
-{
-    cx_segments_add(known, segment->id)->segment = *segment;
-}
-
-static void remember_manifest(cx_segments *known, const cx_manifest *manifest)
-{
-    for (size_t i = 0; i < manifest->component_count; i++)
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++)
-            remember_segment(known, &manifest->components[i].segments[j]);
-}
-
-/* False if the cache is missing or damaged. */
-static bool read_cache(cx_target *target, cx_segments *known)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    CX_AUTO(cx_json_free) json_t *head = NULL;
-    cx_scan scan = {0};
-    cx_err ignored;
-    size_t at;
-    const json_t *id;
-
-    if (!cx_read_file(target->cache_path, CACHE_BYTES_MAX, &text, &ignored))
-        return false;
-    scan.at = strchrnul((const char *)text.data, '\n');
-    if (!cx_json_parse((cx_bytes){text.data, (size_t)(scan.at - (const char *)text.data)},
-                       HEAD_BYTES_MAX, "", &head, &ignored))
-        return false;
-    json_array_foreach (json_object_get(head, "backups"), at, id)
-        if (json_is_string(id))
-            cx_list_add(&target->backups, json_string_value(id));
-    cx_scan_text(&scan, "\n");
-    while (!scan.failed && scan.at < (const char *)text.data + text.size) {
-        cx_segment segment;
-
-        cx_scan_hex(&scan, "[", segment.id, sizeof segment.id);
-        cx_scan_hex(&scan, ",", segment.sha256, sizeof segment.sha256);
-        segment.size = (int64_t)cx_scan_number(&scan, ",");
-        segment.stored_bytes = (int64_t)cx_scan_number(&scan, ",");
-        cx_scan_text(&scan, "]\n");
-        remember_segment(known, &segment);
-    }
-    return !scan.failed;
-}
-
-static bool write_cache(cx_target *target, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    json_t *backups = json_array();
-    CX_AUTO(cx_json_free) json_t *head = NULL;
-    CX_AUTO(cx_free) char *line = NULL;
-
-    for (size_t i = 0; i < target->backups.count; i++)
-        json_array_append_new(backups, json_string(target->backups.items[i]));
-    head = json_pack("{s:i, s:o, s:o}", "format", CACHE_FORMAT, "repo",
-                     cx_json_text(cx_dest_name(target->repo->dest)), "backups", backups);
-    line = cx_json_line(head);
-    cx_buffer_addf(&text, "%s\n", line);
-    for (size_t i = 0; i < cx_segments_count(target->segments); i++) {
-        const cx_segment_slot *slot = cx_segments_at(target->segments, i);
-        const cx_segment *segment = &slot->segment;
-
-        if (slot->mark != PRESENT && slot->mark != VERIFIED)
-            continue;
-        cx_line_add_hex(&text, "[", (cx_bytes){segment->id, sizeof segment->id});
-        cx_line_add_hex(&text, ",", (cx_bytes){segment->sha256, sizeof segment->sha256});
-        cx_line_add_int(&text, ",", segment->size);
-        cx_line_add_int(&text, ",", segment->stored_bytes);
-        cx_buffer_add_text(&text, "]\n");
-    }
-    return cx_replace(target->cache_path, 0600, cx_buffer_bytes(&text), err);
-}
-
-/* ---- opening */
-
-/* Reads the manifests that are new since the cache was written, and forgets those that are
- * gone. Manifests that this node did not sign are not trusted. */
-static bool learn_manifests(cx_target *target, const cx_minisign_public *sign_key,
-                            cx_segments *known, cx_err *err)
-{
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
-    CX_AUTO(cx_list_free) cx_list seen = {0};
-
-    if (!cx_repo_all_backups(target->repo, &stored, err))
-        return false;
-    if (stored.count >= CX_REPO_BACKUPS_MAX - BACKUPS_SPARE) {
-        cx_fail(err, CX_TOO_LARGE, "%s has %zu backups of this node and can't take more",
-                cx_dest_name(target->repo->dest), stored.count);
-        return cx_hint(err, "cx-backup prune removes old ones");
-    }
-    for (size_t i = 0; i < stored.count; i++) {
-        CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-        const char *id = stored.items[i].id;
-
-        if (!stored.items[i].is_complete)
-            continue;
-        target->has_own_backups |= cx_repo_has_name(target->repo, &stored.items[i]);
-        if (!cx_list_has(&target->backups, id)) {
-            if (!cx_repo_manifest(target->repo, id, sign_key, &manifest, NULL, err)) {
-                if (!cx_content_is_damage(err) && err->code != CX_CONFIG)
-                    return false;
-                continue;
-            }
-            remember_manifest(known, manifest);
-        }
-        cx_list_add(&seen, id);
-    }
-    cx_list_free(&target->backups);
-    target->backups = seen;
-    seen = (cx_list){0};
-    return true;
-}
-
-/* Lists the stored segments. Only those that are in `known` with the same size are trusted. */
-static bool match_segments(cx_target *target, const cx_segments *known, cx_err *err)
-{
-    if (!cx_repo_segments(target->repo, &target->segments, err))
-        return false;
-    for (size_t i = 0; i < cx_segments_count(target->segments); i++) {
-        cx_segment_slot *slot = cx_segments_at(target->segments, i);
-        const cx_segment_slot *known_slot = cx_segments_find(known, slot->segment.id);
-
-        slot->mark = UNTRUSTED;
-        if (known_slot != NULL && known_slot->segment.stored_bytes == slot->segment.stored_bytes) {
-            slot->segment = known_slot->segment;
-            slot->mark = PRESENT;
-        }
-    }
-    return true;
+    target->state_path = cx_format("%s/state-%s.json", cache_dir, hex);
+    target->old_state_path = cx_format("%s/stored-%s.ndjson", cache_dir, hex);
+    target->catalog->cache = cx_format("%s/index-%s-", cache_dir, hex);
 }
 
 /* Refuses a repository inside a folder that is backed up: a restore would replace it with the
@@ -199,64 +54,296 @@ static bool check_place(const cx_repo *repo, const char *const *replaced, cx_err
 
 /* A disk that is not mounted looks like an empty destination. So a new repository is not begun
  * where there was one before, unless an operator allows it. */
-static bool check_history(const cx_target *target, cx_err *err)
+static bool check_history(const cx_target *target, const cx_stored_backups *stored, cx_err *err)
 {
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
+    const cx_list *known = &target->state.backups;
 
-    if (target->backups.count == 0)
-        return true;
-    if (!cx_repo_all_backups(target->repo, &stored, err))
-        return false;
-    for (size_t i = 0; i < stored.count; i++)
-        if (cx_list_has(&target->backups, stored.items[i].id))
+    for (size_t i = stored->count; i-- > 0;)
+        if (cx_list_has(known, stored->items[i].id))
             return true;
+    if (known->count == 0)
+        return true;
     cx_fail(err, CX_UNAVAILABLE, "%s had backups of this node (%zu), and none of them exists now",
-            cx_dest_name(target->repo->dest), target->backups.count);
+            cx_dest_name(target->repo->dest), known->count);
     return cx_hint(err, "is the disk mounted? If they are gone for good: cx-backup create "
                         "--allow-missing begins anew");
 }
 
-static bool open_target(cx_target *target, const cx_targets_spec *spec, cx_err *err)
+static bool learn_backups(cx_target *target, const cx_stored_backups *stored,
+                          const cx_minisign_public *key, cx_err *err)
 {
-    CX_AUTO(cx_segments_close) cx_segments *known = NULL;
-    uint64_t salt;
-
-    cx_random(&salt, sizeof salt);
-    known = cx_segments_open(salt);
-    if (!read_cache(target, known)) {
-        cx_list_free(&target->backups);
-        cx_segments_close(&known);
-        known = cx_segments_open(salt);
+    if (stored->count >= CX_REPO_BACKUPS_MAX - BACKUPS_SPARE) {
+        cx_fail(err, CX_TOO_LARGE, "%s has %zu backups of this node and can't take more",
+                cx_dest_name(target->repo->dest), stored->count);
+        return cx_hint(err, "cx-backup prune removes old ones");
     }
-    return check_place(target->repo, spec->replaced, err) &&
-           (spec->allow_missing || check_history(target, err)) &&
-           (spec->dry_run || (cx_repo_prepare(target->repo, spec->sign_key, cx_wall_ms(), err) &&
-                              cx_repo_lock_share(target->repo, "cx-backup create", spec->reason,
-                                                 spec->wait_ms, &target->lock, err))) &&
-           learn_manifests(target, spec->sign_key, known, err) &&
-           match_segments(target, known, err);
+    cx_list_free(&target->state.backups);
+    for (size_t i = stored->count; i-- > 0;) {
+        const cx_stored_backup *backup = &stored->items[i];
+
+        if (backup->is_complete && target->state.backups.count < BACKUPS_REMEMBERED)
+            cx_list_add(&target->state.backups, backup->id);
+        if (!backup->is_complete || !cx_repo_has_name(target->repo, backup) ||
+            target->previous != NULL)
+            continue;
+        target->has_own_backups = true;
+        if (cx_repo_manifest(target->repo, backup->id, key, &target->previous, NULL, err))
+            target->previous_arrived_ms = backup->arrived_ms;
+        else if (!cx_content_is_damage(err) && err->code != CX_CONFIG)
+            return false;
+    }
+    return true;
+}
+
+/* The run names the marks that were there before it. It reads them again afterwards: a prune that has stored one in between may
+ * not have seen the run. */
+static bool begin_run(cx_target *target, const cx_targets_spec *spec, const cx_minisign_public *key,
+                      cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list seen = {0};
+    CX_AUTO(cx_marks_free) cx_marks marks = {0};
+
+    return (spec->dry_run || (cx_repo_prepare(target->repo, key, cx_wall_ms(), err) &&
+                              cx_marks_list(target->repo, &seen, err) &&
+                              cx_running_begin(target->repo, spec->id, "cx-backup create",
+                                               spec->reason, &seen, &target->running, err))) &&
+           cx_marks_read(target->catalog, &marks, err);
+}
+
+static void choose_usable(cx_target *target, bool replaces_sparse)
+{
+    cx_catalog *catalog = target->catalog;
+
+    for (uint32_t i = 1; i < catalog->object_end; i++) {
+        cx_packed *pack = &catalog->objects[i];
+        const cx_packed *index = &catalog->objects[pack->index];
+
+        pack->is_chosen = index->is_loaded && !index->is_marked && !pack->is_marked &&
+                          cx_catalog_count_good(catalog, pack->index) > 0 &&
+                          cx_catalog_count_good(catalog, i) > 0;
+    }
+    for (uint32_t i = 1; i < catalog->piece_end; i++)
+        catalog->pieces[i].uses = 0;
+    for (size_t i = 0; replaces_sparse && i < target->state.sparse.count; i++) {
+        uint8_t name[CX_PACK_NAME_SIZE];
+        uint32_t number;
+        cx_err ignored;
+
+        if (cx_from_hex(target->state.sparse.items[i], name, sizeof name, &ignored) &&
+            (number = cx_catalog_find(catalog, name)) != 0)
+            catalog->objects[number].is_chosen = false;
+    }
+}
+
+static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
+{
+    const cx_targets_spec *spec = &targets->spec;
+    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
+    cx_minisign_public key;
+
+    cx_minisign_public_of(spec->sign_key, &key);
+    cx_dest_allow_new(target->repo->dest);
+    cx_catalog_close(&target->repo->catalog);
+    target->catalog = cx_repo_catalog(target->repo);
+    name_cache_files(target, spec->cache_dir);
+    cx_target_read_state(target);
+    if (!check_place(target->repo, spec->replaced, err) ||
+        !cx_repo_all_backups(target->repo, &stored, err) ||
+        (!spec->allow_missing && !check_history(target, &stored, err)) ||
+        !learn_backups(target, &stored, &key, err) || !begin_run(target, spec, &key, err) ||
+        !cx_catalog_load_signed(target->catalog, &key, err) ||
+        (!spec->dry_run && !cx_target_check(targets, target, err)))
+        return false;
+    choose_usable(target, spec->is_full);
+    return true;
 }
 
 void cx_targets_open(cx_targets *targets, const cx_targets_spec *spec)
 {
-    *targets = (cx_targets){.items = cx_alloc(spec->repo_count, sizeof *targets->items),
-                            .count = spec->repo_count,
-                            .naming = spec->naming,
-                            .sign_key = spec->sign_key};
+    *targets = (cx_targets){.spec = *spec,
+                            .items = cx_alloc(spec->repo_count, sizeof *targets->items),
+                            .count = spec->repo_count};
     pthread_mutex_init(&targets->mutex, NULL);
-    pthread_cond_init(&targets->checked, NULL);
     for (size_t i = 0; i < targets->count; i++) {
-        cx_target *target = &targets->items[i];
         cx_err err;
 
-        target->repo = spec->repos[i];
-        cx_dest_allow_new(target->repo->dest);
-        target->cache_path = cache_path(target->repo, spec->cache_dir);
-        if (!open_target(target, spec, &err))
+        targets->items[i].repo = spec->repos[i];
+        if (!open_target(targets, &targets->items[i], &err))
             cx_targets_fail(targets, i, &err);
     }
 }
 
+void cx_targets_fail(cx_targets *targets, size_t at, const cx_err *err)
+{
+    cx_target *target = &targets->items[at];
+
+    pthread_mutex_lock(&targets->mutex);
+    if (!target->failed)
+        target->error = *err;
+    target->failed = true;
+    pthread_mutex_unlock(&targets->mutex);
+}
+
+bool cx_targets_alive(cx_targets *targets, cx_err *err)
+{
+    for (size_t i = 0; i < targets->count; i++)
+        if (!targets->items[i].failed)
+            return true;
+    *err = targets->items[0].error;
+    return false;
+}
+
+void cx_targets_renew(cx_targets *targets)
+{
+    const int64_t now_ms = cx_now_ms();
+
+    for (size_t i = 0; i < targets->count; i++) {
+        cx_target *target = &targets->items[i];
+        cx_err err;
+
+        if (target->running != NULL && !target->failed &&
+            !cx_running_renew(target->running, now_ms, &err))
+            cx_targets_fail(targets, i, &err);
+    }
+}
+
+/* ---- pieces and packs */
+
+/* Of several places the newest counts: an older pack may be one that was replaced for being sparse. */
+cx_piece *cx_target_find(const cx_target *target, const cx_piece_id *id)
+{
+    const cx_packed *objects = target->catalog->objects;
+    cx_piece *found = NULL;
+    size_t cursor = 0;
+
+    for (cx_piece *place; (place = cx_catalog_next_place(target->catalog, id, &cursor)) != NULL;)
+        if (objects[place->pack].is_chosen &&
+            (found == NULL ||
+             objects[place->pack].copies[0].arrived_ms > objects[found->pack].copies[0].arrived_ms))
+            found = place;
+    return found;
+}
+
+/* Packs and index become durable together. An index without its packs does no harm: a writer uses only what is listed. */
+static bool store_index(cx_target *target, const cx_minisign_secret *sign_key, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
+    cx_catalog *catalog = target->catalog;
+    uint8_t name[CX_PACK_NAME_SIZE];
+    uint32_t number;
+
+    if (target->lines.size == 0)
+        return target->stored_bytes == 0 || cx_dest_flush(target->repo->dest, err);
+    cx_pack_index_seal(cx_buffer_bytes(&target->lines), sign_key, &stored);
+    if (!cx_pack_index_read(cx_buffer_bytes(&stored), NULL, NULL, NULL, err))
+        return cx_wrap(err, "no restore could read an index of this backup");
+    cx_sha256_bulk(cx_buffer_bytes(&stored), name);
+    number = cx_catalog_add(catalog, name);
+    catalog->objects[number].is_index = catalog->objects[number].is_loaded = true;
+    for (size_t i = 0; i < cx_numbers_count(&target->unindexed); i++) {
+        cx_packed *pack = &catalog->objects[cx_numbers_items(&target->unindexed)[i]];
+
+        pack->index = number;
+        pack->first = catalog->objects[number].piece_count;
+        catalog->objects[number].piece_count += pack->piece_count;
+    }
+    cx_buffer_clear(&target->lines);
+    cx_buffer_clear(&target->unindexed);
+    target->unindexed_bytes = 0;
+    if (!cx_catalog_put(catalog, number, cx_buffer_bytes(&stored), &target->stored_bytes, err) ||
+        !cx_dest_flush(target->repo->dest, err))
+        return false;
+    cx_catalog_cache(catalog, number, cx_buffer_bytes(&stored));
+    return true;
+}
+
+void cx_targets_add_pack(cx_targets *targets, size_t at, uint32_t number,
+                         const cx_indexed_pack *pack)
+{
+    cx_target *target = &targets->items[at];
+    cx_packed *object = &target->catalog->objects[number];
+    cx_err err;
+
+    cx_catalog_set_name(target->catalog, number, pack->name);
+    object->size = pack->size;
+    object->stored_bytes = pack->stored_bytes;
+    object->has_spare = pack->has_spare;
+    target->stored_bytes += (int64_t)cx_packed_copies(object) * pack->stored_bytes;
+    target->unindexed_bytes += pack->stored_bytes;
+    cx_numbers_add(&target->unindexed, number);
+    cx_pack_index_add(pack, &target->lines);
+    if ((target->unindexed_bytes >= INDEX_AFTER_BYTES || target->lines.size >= INDEX_LINES_MAX) &&
+        !target->failed && !store_index(target, targets->spec.sign_key, &err))
+        cx_targets_fail(targets, at, &err);
+}
+
+/* ---- the end */
+
+static bool check_packs(cx_target *target, const cx_manifest *manifest, cx_err *err)
+{
+    CX_AUTO(cx_needs_free) cx_needs needs = {0};
+    cx_catalog *catalog = target->catalog;
+
+    if ((target->stored_bytes > 0 && !cx_catalog_list(catalog, err)) ||
+        !cx_catalog_needs(catalog, manifest, &needs, err))
+        return false;
+    for (size_t i = 0; i < cx_numbers_count(&needs.objects); i++) {
+        const uint32_t number = cx_numbers_items(&needs.objects)[i];
+
+        if (cx_catalog_count_good(catalog, number) == 0)
+            return cx_catalog_fail(catalog, number, err) ||
+                   cx_wrap(err, "%s, after it was stored", cx_dest_name(target->repo->dest));
+    }
+    return true;
+}
+
+static void find_sparse(cx_target *target)
+{
+    const cx_catalog *catalog = target->catalog;
+    int64_t used = 0, wasted = 0;
+
+    cx_list_free(&target->state.sparse);
+    for (uint32_t i = 1; i < catalog->object_end; i++) {
+        const cx_packed *pack = &catalog->objects[i];
+
+        used += pack->tally;
+        if (pack->tally == 0 || pack->tally >= pack->size / 2 || pack->piece_count == 1)
+            continue;
+        wasted += pack->size - pack->tally;
+        cx_list_take(&target->state.sparse, cx_hex((cx_bytes){pack->name, sizeof pack->name}));
+    }
+    if (wasted < WASTE_BYTES_MIN || wasted < used / 20)
+        cx_list_free(&target->state.sparse);
+}
+
+static bool finish_target(cx_target *target, cx_manifest *manifest,
+                          const cx_minisign_secret *sign_key, cx_err *err)
+{
+    if (!store_index(target, sign_key, err))
+        return false;
+    cx_catalog_fill_manifest(target->catalog, manifest);
+    /* If the run is still there afterwards, every prune that deletes from now on has seen the manifest. */
+    if (!cx_running_check(target->running, err) || !check_packs(target, manifest, err) ||
+        !cx_repo_put_manifest(target->repo, manifest, sign_key, err) ||
+        !cx_running_check(target->running, err))
+        return false;
+    target->finished = true;
+    cx_list_add(&target->state.backups, manifest->id);
+    find_sparse(target);
+    cx_target_write_state(target);
+    cx_catalog_trim_cache(target->catalog);
+    return true;
+}
+
+void cx_targets_finish(cx_targets *targets, size_t at, cx_manifest *manifest)
+{
+    cx_err err;
+
+    if (!finish_target(&targets->items[at], manifest, targets->spec.sign_key, &err))
+        cx_targets_fail(targets, at, &err);
+}
+
+/* After a finished backup, the repository keeps the catalog: a prune that follows needs the same indexes. */
 void cx_targets_close(cx_targets *targets)
 {
     if (targets->items == NULL)
@@ -265,312 +352,23 @@ void cx_targets_close(cx_targets *targets)
         cx_target *target = &targets->items[i];
         cx_err ignored;
 
-        if (target->lock != NULL && target->segments != NULL && !target->finished &&
-            cx_dest_flush(target->repo->dest, &ignored))
-            (void)!write_cache(target, &ignored);
-        cx_repo_lock_release(&target->lock);
-        cx_segments_close(&target->segments);
-        cx_list_free(&target->backups);
-        cx_free(&target->cache_path);
+        if (target->running != NULL && !target->finished && !target->failed)
+            (void)!store_index(target, targets->spec.sign_key, &ignored);
+        /* No time is spent on a destination that is out of reach. */
+        cx_running_end(&target->running,
+                       target->finished ||
+                           (target->failed && (target->error.code == CX_UNAVAILABLE ||
+                                               target->error.code == CX_TIMEOUT)));
+        cx_free(&target->catalog->cache);
+        if (!target->finished)
+            cx_catalog_close(&target->repo->catalog);
+        cx_manifest_free(&target->previous);
+        cx_target_state_free(&target->state);
+        cx_buffer_free(&target->lines);
+        cx_buffer_free(&target->unindexed);
+        cx_free(&target->state_path);
+        cx_free(&target->old_state_path);
     }
     pthread_mutex_destroy(&targets->mutex);
-    pthread_cond_destroy(&targets->checked);
     cx_free(&targets->items);
-}
-
-void cx_targets_fail(cx_targets *targets, size_t at, const cx_err *err)
-{
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-    cx_target *target = &targets->items[at];
-
-    pthread_mutex_lock(locked);
-    if (!target->failed)
-        target->error = *err;
-    target->failed = true;
-}
-
-bool cx_targets_alive(cx_targets *targets, cx_err *err)
-{
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-
-    pthread_mutex_lock(locked);
-    for (size_t i = 0; i < targets->count; i++)
-        if (!targets->items[i].failed)
-            return true;
-    *err = targets->items[0].error;
-    return false;
-}
-
-void cx_targets_renew(cx_targets *targets, int64_t now_ms)
-{
-    for (size_t i = 0; i < targets->count; i++) {
-        cx_target *target = &targets->items[i];
-        cx_err err;
-
-        if (target->lock != NULL && !cx_repo_lock_renew(target->lock, now_ms, &err))
-            cx_targets_fail(targets, i, &err);
-    }
-}
-
-/* ---- segments */
-
-static bool is_everywhere(const cx_targets *targets, const uint8_t *id)
-{
-    for (size_t i = 0; i < targets->count; i++) {
-        const cx_target *target = &targets->items[i];
-        const cx_segment_slot *slot =
-            target->failed ? NULL : cx_segments_find(target->segments, id);
-
-        if (!target->failed && (slot == NULL || (slot->mark != PRESENT && slot->mark != CLAIMED &&
-                                                 slot->mark != VERIFIED)))
-            return false;
-    }
-    return true;
-}
-
-bool cx_targets_have(cx_targets *targets, const uint8_t id[CX_SEGMENT_ID_SIZE])
-{
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-
-    pthread_mutex_lock(locked);
-    return is_everywhere(targets, id);
-}
-
-/* Changes to the name that only backups of this name use: if this is a guest, or if a guest has stored it so. */
-static bool take_guest_name(const cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE])
-{
-    const char *name = targets->items[0].repo->name;
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    uint8_t guest_id[CX_SEGMENT_ID_SIZE];
-    bool is_taken = false;
-
-    cx_buffer_add(&text, id, CX_SEGMENT_ID_SIZE);
-    cx_buffer_addf(&text, "guest %s", name != NULL ? name : "");
-    cx_segment_id(targets->naming, cx_buffer_bytes(&text), guest_id);
-    for (size_t i = 0; i < targets->count; i++) {
-        const cx_target *target = &targets->items[i];
-
-        is_taken |= !target->failed && (cx_repo_lock_is_guest(target->lock) ||
-                                        cx_segments_find(target->segments, guest_id) != NULL);
-    }
-    if (is_taken)
-        memcpy(id, guest_id, sizeof guest_id);
-    return is_taken;
-}
-
-static bool is_untrusted(const cx_targets *targets, const uint8_t *id)
-{
-    for (size_t i = 0; i < targets->count; i++) {
-        const cx_target *target = &targets->items[i];
-        const cx_segment_slot *slot =
-            target->failed ? NULL : cx_segments_find(target->segments, id);
-
-        if (slot != NULL && slot->mark == UNTRUSTED)
-            return true;
-    }
-    return false;
-}
-
-/* Reads and checks the object without holding the mutex. If it can't be read, the destination
- * has failed. */
-static bool is_intact(cx_targets *targets, size_t at, const cx_segment *segment)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
-    cx_err err;
-
-    if (cx_content_stored(targets->items[at].repo, segment, &stored, &err))
-        return true;
-    if (!cx_content_is_damage(&err))
-        cx_targets_fail(targets, at, &err);
-    return false;
-}
-
-/* Verifies the stored segment, or waits for the thread that does. The caller holds the mutex.
- * True: the mutex was released meanwhile, so the caller must look again. */
-static bool check_stored(cx_targets *targets, size_t at, const uint8_t *id)
-{
-    cx_target *target = &targets->items[at];
-    cx_segment_slot *slot = target->failed ? NULL : cx_segments_find(target->segments, id);
-    cx_segment segment;
-    bool intact;
-
-    if (slot != NULL && slot->mark == CHECKING) {
-        pthread_cond_wait(&targets->checked, &targets->mutex);
-        return true;
-    }
-    if (slot == NULL || slot->mark != PRESENT)
-        return false;
-    slot->mark = CHECKING;
-    segment = slot->segment;
-    pthread_mutex_unlock(&targets->mutex);
-    intact = is_intact(targets, at, &segment);
-    pthread_mutex_lock(&targets->mutex);
-    cx_segments_find(target->segments, id)->mark = intact ? VERIFIED : UNTRUSTED;
-    target->checked_segments++;
-    target->checked_bytes += segment.stored_bytes;
-    target->damaged_segments += !intact && !target->failed;
-    pthread_cond_broadcast(&targets->checked);
-    return true;
-}
-
-/* Finds the first name under which every destination has either this very segment or nothing. */
-static bool find_name(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], cx_err *err)
-{
-    bool is_guest_name = false;
-
-    for (int names = 1; names < NAMES_MAX;) {
-        uint8_t next[CX_SEGMENT_ID_SIZE];
-        bool waited = false;
-
-        for (size_t i = 0; targets->checks && i < targets->count; i++)
-            waited |= check_stored(targets, i, id);
-        if (waited)
-            continue;
-        if (!is_guest_name && !is_everywhere(targets, id) && take_guest_name(targets, id)) {
-            is_guest_name = true;
-            continue;
-        }
-        if (!is_untrusted(targets, id))
-            return true;
-        names++;
-        cx_segment_id(targets->naming, (cx_bytes){id, CX_SEGMENT_ID_SIZE}, next);
-        memcpy(id, next, sizeof next);
-    }
-    return cx_fail(err, CX_EXISTS,
-                   "all possible names of a segment are used by objects of unknown origin");
-}
-
-bool cx_targets_claim(cx_targets *targets, uint8_t id[CX_SEGMENT_ID_SIZE], uint32_t *to_store,
-                      cx_err *err)
-{
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-
-    *to_store = 0;
-    pthread_mutex_lock(locked);
-    if (!find_name(targets, id, err))
-        return false;
-    for (size_t i = 0; i < targets->count; i++) {
-        cx_target *target = &targets->items[i];
-        cx_segment_slot *slot = target->failed ? NULL : cx_segments_add(target->segments, id);
-
-        if (slot == NULL || slot->mark != ABSENT)
-            continue;
-        slot->mark = CLAIMED;
-        target->new_segments++;
-        *to_store |= UINT32_C(1) << i;
-    }
-    return true;
-}
-
-/* Called under the mutex. The segments must be durable before the cache names them. If the
- * cache can't be written, the next run only stores more. */
-static bool save_cache(cx_target *target, cx_err *err)
-{
-    cx_err ignored;
-
-    target->unnoted_bytes = 0;
-    if (!cx_dest_flush(target->repo->dest, err))
-        return false;
-    (void)!write_cache(target, &ignored);
-    return true;
-}
-
-static void store_segment(cx_targets *targets, size_t at, const cx_segment *segment,
-                          cx_bytes stored)
-{
-    cx_target *target = &targets->items[at];
-    CX_AUTO(cx_free) char *object = cx_segment_object(segment->id);
-    CX_AUTO(cx_free) char *key = cx_repo_key(target->repo, "%s", object);
-    bool saved = true;
-    cx_err err;
-
-    if (!cx_dest_put(target->repo->dest, key, stored, CX_PUT_LATER, &err)) {
-        cx_targets_fail(targets, at, &err);
-        return;
-    }
-    pthread_mutex_lock(&targets->mutex);
-
-    cx_segment_slot *slot = cx_segments_add(target->segments, segment->id);
-
-    slot->segment = *segment;
-    slot->mark = VERIFIED;
-    target->stored_bytes += segment->stored_bytes;
-    target->unnoted_bytes += segment->stored_bytes;
-    if (target->unnoted_bytes >= SAVE_CACHE_AFTER_BYTES &&
-        target->unnoted_bytes / SAVE_BYTES_PER_SEGMENT >=
-            (int64_t)cx_segments_count(target->segments))
-        saved = save_cache(target, &err);
-    pthread_mutex_unlock(&targets->mutex);
-    if (!saved)
-        cx_targets_fail(targets, at, &err);
-}
-
-void cx_targets_store(cx_targets *targets, uint32_t to_store, const cx_segment *segment,
-                      cx_bytes stored)
-{
-    for (size_t i = 0; i < targets->count; i++)
-        if ((to_store & UINT32_C(1) << i) != 0)
-            store_segment(targets, i, segment, stored);
-}
-
-cx_segment cx_targets_get_segment(cx_targets *targets, size_t at,
-                                  const uint8_t id[CX_SEGMENT_ID_SIZE])
-{
-    CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &targets->mutex;
-    const cx_segment_slot *slot;
-    cx_segment unknown = {0};
-
-    pthread_mutex_lock(locked);
-    slot = cx_segments_find(targets->items[at].segments, id);
-    memcpy(unknown.id, id, sizeof unknown.id);
-    return slot == NULL ? unknown : slot->segment;
-}
-
-/* ---- the end */
-
-static bool check_segments(cx_target *target, const cx_manifest *manifest, cx_err *err)
-{
-    CX_AUTO(cx_segments_close) cx_segments *stored = NULL;
-
-    if (!cx_repo_segments(target->repo, &stored, err))
-        return false;
-    for (size_t i = 0; i < manifest->component_count; i++)
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++) {
-            const cx_segment *segment = &manifest->components[i].segments[j];
-            const cx_segment_slot *slot = cx_segments_find(stored, segment->id);
-
-            if (slot == NULL || slot->segment.stored_bytes != segment->stored_bytes) {
-                CX_AUTO(cx_free) char *object = cx_segment_object(segment->id);
-
-                return cx_fail(err, CX_CORRUPT, "%s: %s is %s after it was stored",
-                               cx_dest_name(target->repo->dest), object,
-                               slot == NULL ? "missing" : "of another size");
-            }
-        }
-    return true;
-}
-
-static bool finish_target(cx_target *target, const cx_manifest *manifest,
-                          const cx_minisign_secret *sign_key, cx_err *err)
-{
-    cx_err ignored;
-
-    /* The lock is checked before and after: in between, the segments must not have been removed. */
-    if (!cx_dest_flush(target->repo->dest, err) || !cx_repo_lock_held(target->lock, err) ||
-        !check_segments(target, manifest, err) || !cx_repo_lock_held(target->lock, err) ||
-        !cx_repo_put_manifest(target->repo, manifest, sign_key, err))
-        return false;
-    cx_list_add(&target->backups, manifest->id);
-    target->finished = true;
-    (void)!write_cache(target, &ignored); /* the next run reads the manifests */
-    return true;
-}
-
-void cx_targets_finish(cx_targets *targets, size_t at, const cx_manifest *manifest,
-                       const cx_minisign_secret *sign_key)
-{
-    cx_err err;
-
-    if (!targets->items[at].failed && !finish_target(&targets->items[at], manifest, sign_key, &err))
-        cx_targets_fail(targets, at, &err);
 }

@@ -1,12 +1,11 @@
 /* copy: backups as they stand, to another destination. */
+#include "copy.h"
+
 #include <string.h>
 
-#include "backup.h"
 #include "base/interrupt.h"
-#include "base/text.h"
 #include "base/time.h"
 #include "records.h"
-#include "repo/lock.h"
 
 struct copy_options {
     backup_place place;
@@ -34,121 +33,87 @@ static const cx_option options[] = {
     {0},
 };
 
-struct copying {
-    cx_repo *from, *to;
-    cx_repo_lock *lock; /* of `to`; NULL in a dry run */
-    cx_minisign_public key;
-    /* Segments at `to`; mark is 1 when a manifest there names the segment, with its digest. */
-    cx_segments *known_segments;
-    cx_progress progress;
-    int64_t stored_bytes;
-    bool dry_run;
-};
-
 static void close_copying(struct copying *copying)
 {
+    cx_running_end(&copying->running, false);
     cx_repo_lock_release(&copying->lock);
-    cx_segments_close(&copying->known_segments);
+    cx_segments_close(&copying->segments);
+    cx_stored_backups_free(&copying->there);
     cx_repo_close(&copying->to);
     cx_repo_close(&copying->from);
 }
 
-/* Reads which segments the destination has, and their digests from its manifests. */
-static bool read_known_segments(struct copying *copying, const cx_stored_backups *stored,
-                                cx_err *err)
+bool copy_is_doubtful(const struct copying *copying, const struct copied *copied,
+                      int64_t arrived_ms)
 {
-    if (!cx_repo_segments(copying->to, &copying->known_segments, err))
-        return false;
-    for (size_t i = 0; i < cx_segments_count(copying->known_segments); i++)
-        cx_segments_at(copying->known_segments, i)->mark = 0;
-    for (size_t i = 0; i < stored->count; i++) {
-        CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-
-        if (!stored->items[i].is_complete)
-            continue;
-        if (!cx_repo_manifest(copying->to, stored->items[i].id, NULL, &manifest, NULL, err))
-            return false;
-        for (size_t j = 0; j < manifest->component_count; j++)
-            for (size_t k = 0; k < manifest->components[j].segment_count; k++) {
-                const cx_segment *segment = &manifest->components[j].segments[k];
-                cx_segment_slot *slot = cx_segments_find(copying->known_segments, segment->id);
-
-                if (slot != NULL) {
-                    slot->segment = *segment;
-                    slot->mark = 1;
-                }
-            }
-    }
-    return true;
+    return copied->there != NULL &&
+           (cx_dest_folder(copying->to->dest) != NULL || arrived_ms > copied->there->arrived_ms);
 }
 
-static bool put_segment(struct copying *copying, const cx_segment *segment, cx_err *err)
+bool copy_go_on(struct copying *copying, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
-    CX_AUTO(cx_free) char *object = cx_segment_object(segment->id);
-    CX_AUTO(cx_free) char *key = cx_repo_key(copying->to, "%s", object);
-    cx_segment_slot *slot = cx_segments_find(copying->known_segments, segment->id);
+    const int64_t now_ms = cx_now_ms();
 
-    if (slot != NULL && slot->mark == 1) {
-        if (memcmp(slot->segment.sha256, segment->sha256, sizeof segment->sha256) == 0)
-            return true;
-        cx_fail(err, CX_EXISTS, "%s: %s exists with other content, which a backup there needs",
-                cx_dest_name(copying->to->dest), object);
-        return cx_hint(err, "the node itself writes to this destination; copy to another one");
-    }
-    copying->stored_bytes += segment->stored_bytes;
-    cx_progress_set(&copying->progress, copying->stored_bytes, cx_now_ms());
-    if (copying->dry_run)
-        return true;
-    if (!cx_content_stored(copying->from, segment, &stored, err) ||
-        !cx_dest_put(copying->to->dest, key, cx_buffer_bytes(&stored), CX_PUT_LATER, err))
-        return false;
-    slot = cx_segments_add(copying->known_segments, segment->id);
-    slot->segment = *segment;
-    slot->mark = 1;
-    return true;
+    cx_progress_set(&copying->progress, copying->stored_bytes, now_ms);
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    return (copying->lock == NULL || cx_repo_lock_renew(copying->lock, now_ms, err)) &&
+           (copying->running == NULL || cx_running_renew(copying->running, now_ms, err));
 }
 
-static bool copy_object(const struct copying *copying, const char *id, const char *name,
-                        size_t size_max, cx_err *err)
+static bool copy_object(const struct copying *copying, const cx_manifest *manifest,
+                        const char *name, size_t size_max, cx_err *err)
 {
-    CX_AUTO(cx_free) char *from = cx_repo_key(copying->from, "backups/%s/%s", id, name);
-    CX_AUTO(cx_free) char *to = cx_repo_key(copying->to, "backups/%s/%s", id, name);
+    CX_AUTO(cx_free)
+    char *from = cx_repo_backup_key(copying->from, manifest->format, manifest->id, name);
+    CX_AUTO(cx_free)
+    char *to = cx_repo_backup_key(copying->to, manifest->format, manifest->id, name);
     CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
 
     return cx_dest_get(copying->from->dest, from, size_max, &bytes, err) &&
            cx_dest_put(copying->to->dest, to, cx_buffer_bytes(&bytes), CX_PUT_REPLACE, err);
 }
 
-/* Copies the segments first, then the manifest: what a manifest names is always there. */
-static bool copy_backup(struct copying *copying, const char *id, cx_err *err)
-{
-    CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
-
-    if (!cx_repo_manifest(copying->from, id, &copying->key, &manifest, NULL, err))
-        return false;
-    for (size_t i = 0; i < manifest->component_count; i++)
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++) {
-            if (cx_interrupted())
-                return cx_fail(err, CX_INTERRUPTED, "interrupted");
-            if (!put_segment(copying, &manifest->components[i].segments[j], err) ||
-                (copying->lock != NULL && !cx_repo_lock_renew(copying->lock, cx_now_ms(), err)))
-                return false;
-        }
-    if (copying->dry_run)
-        return true;
-    return cx_dest_flush(copying->to->dest, err) && cx_repo_lock_held(copying->lock, err) &&
-           copy_object(copying, id, "index.ndjson.zst.age", CX_INDEX_MAX, err) &&
-           copy_object(copying, id, "manifest.json", CX_MANIFEST_MAX, err) &&
-           copy_object(copying, id, "manifest.json.minisig", CX_MINISIGN_FILE_MAX, err);
-}
-
-static bool has_backup(const cx_stored_backups *stored, const char *id)
+static const cx_stored_backup *find_backup(const cx_stored_backups *stored, const char *id)
 {
     for (size_t i = 0; i < stored->count; i++)
         if (stored->items[i].is_complete && strcmp(stored->items[i].id, id) == 0)
-            return true;
-    return false;
+            return &stored->items[i];
+    return NULL;
+}
+
+/* The manifest comes last, so that what it names is there. One that is damaged at `to` is copied again. *damage is what the backup
+ * lacks at both. */
+static bool copy_backup(struct copying *copying, const char *id, json_t *document, cx_err *damage,
+                        cx_err *err)
+{
+    CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
+    struct copied copied = {.there = find_backup(&copying->there, id)};
+    const bool was_there = copied.there != NULL;
+    const int64_t before = copying->stored_bytes;
+
+    if (was_there && !cx_repo_manifest(copying->to, id, &copying->key, &manifest, NULL, err)) {
+        if (!cx_content_is_damage(err))
+            return false;
+        copied.there = NULL;
+    }
+    if (manifest == NULL &&
+        !cx_repo_manifest(copying->from, id, &copying->key, &manifest, NULL, err)) {
+        *damage = *err;
+        return err->code == CX_CORRUPT || err->code == CX_MALFORMED;
+    }
+    copied.manifest = manifest;
+    if (!(manifest->format == 1 ? copy_segments : copy_packs)(copying, &copied, err))
+        return false;
+    if (copied.there == NULL && !copying->dry_run &&
+        (!copy_object(copying, manifest, "manifest.json", CX_MANIFEST_MAX, err) ||
+         !copy_object(copying, manifest, "manifest.json.minisig", CX_MINISIGN_FILE_MAX, err)))
+        return false;
+    if (copied.there == NULL || copying->stored_bytes > before)
+        json_array_append_new(json_object_get(document, was_there ? "repaired" : "copied"),
+                              json_string(id));
+    *damage = copied.damage;
+    return true;
 }
 
 static bool choose_backups(const cx_run *run, const struct copy_options *option, cx_repo *from,
@@ -159,12 +124,13 @@ static bool choose_backups(const cx_run *run, const struct copy_options *option,
     return ids->count > 0 || backup_choose_ids(from, option->all, ids, err);
 }
 
-static bool prepare_copy(const struct copy_options *option, struct copying *copying, cx_err *err)
+static bool prepare_copy(const cx_config *config, struct copying *copying, cx_err *err)
 {
     cx_dest_allow_new(copying->to->dest);
-    return copying->dry_run || (cx_repo_prepare(copying->to, &copying->key, cx_wall_ms(), err) &&
-                                cx_repo_lock_take(copying->to, "cx-backup copy", "copy",
-                                                  option->wait_ms, &copying->lock, err));
+    backup_read_earlier_keys(config, copying->to);
+    copying->to->accepts_earlier_keys = copying->from->accepts_earlier_keys;
+    return (copying->dry_run || cx_repo_prepare(copying->to, &copying->key, cx_wall_ms(), err)) &&
+           cx_repo_all_backups(copying->to, &copying->there, err);
 }
 
 static bool open_copying(const cx_run *run, const struct copy_options *option,
@@ -180,41 +146,51 @@ static bool open_copying(const cx_run *run, const struct copy_options *option,
                                          .node_id = copying->from->node_id},
                         &copying->to, err) &&
            backup_limit(config, &option->place.limits, copying->to, err) &&
-           prepare_copy(option, copying, err);
+           prepare_copy(config, copying, err);
 }
 
 static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct copy_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(close_copying) struct copying copying = {.dry_run = run->dry_run};
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups copied_before = {0};
+    CX_AUTO(close_copying)
+    struct copying copying = {.dry_run = run->dry_run, .wait_ms = option->wait_ms};
     CX_AUTO(cx_list_free) cx_list ids = {0};
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    json_t *copied = json_array();
+    json_t *copied = json_array(), *repaired = json_array();
+    size_t damaged = 0;
+    cx_err damage;
 
-    document = json_pack("{s:b, s:o}", "changed", false, "copied", copied);
+    document =
+        json_pack("{s:b, s:o, s:o}", "changed", false, "copied", copied, "repaired", repaired);
     if (option->to == NULL)
         return cx_fail(err, CX_USAGE, "copy: --to is missing");
     if (!backup_config(run, &config, err) || !open_copying(run, option, config, &copying, err) ||
-        !choose_backups(run, option, copying.from, &ids, err) ||
-        !cx_repo_all_backups(copying.to, &copied_before, err) ||
-        !read_known_segments(&copying, &copied_before, err))
+        !choose_backups(run, option, copying.from, &ids, err))
         return false;
     copying.progress =
         cx_progress_start(run->quiet ? "none" : option->progress, "copying", 0, cx_now_ms());
     for (size_t i = 0; i < ids.count; i++) {
-        if (has_backup(&copied_before, ids.items[i]))
-            continue;
-        if (!copy_backup(&copying, ids.items[i], err))
+        cx_err lack = {0};
+
+        if (!copy_backup(&copying, ids.items[i], document, &lack, err))
             return cx_wrap(err, "copy %s", ids.items[i]);
-        json_array_append_new(copied, json_string(ids.items[i]));
+        if (lack.code != 0 && damaged++ == 0)
+            cx_fail(&damage, CX_CORRUPT, "%s: %s", ids.items[i], lack.message);
     }
     cx_progress_end(&copying.progress, cx_now_ms());
     if (!run->dry_run && !record_copy_all(copying.from, copying.to, err))
         return cx_wrap(err, "copy the records for a recovery");
-    json_object_set_new(document, "changed",
-                        json_boolean(json_array_size(copied) > 0 && !run->dry_run));
+    if (damaged > 0) {
+        cx_fail(err, CX_CORRUPT,
+                "all that is intact was copied, but %zu backups are damaged at both destinations, "
+                "first %s",
+                damaged, damage.message);
+        return cx_hint(err, "cx-backup verify --all --identity FILE names the files that are lost");
+    }
+    json_object_set_new(
+        document, "changed",
+        json_boolean(json_array_size(copied) + json_array_size(repaired) > 0 && !run->dry_run));
     json_object_set_new(document, "stored_bytes", json_integer(copying.stored_bytes));
     json_object_set_new(document, "repo", cx_json_text(cx_dest_name(copying.from->dest)));
     json_object_set_new(document, "to", cx_json_text(cx_dest_name(copying.to->dest)));
@@ -226,10 +202,12 @@ const cx_command backup_copy = {
     .name = "copy",
     .arguments = "[ID…|-]",
     .ids = {.kind = "backup", .mode = CX_IDS_ALL},
-    .summary = "copy backups unchanged to another destination",
+    .summary = "copy backups unchanged to another destination, and repair those that are there",
     .description =
         "Nothing is decrypted or encrypted again, so no identity is needed. Signatures and digests "
-        "are checked while copying. What the destination has already is not copied again. "
+        "are checked while copying. What the destination has already is not copied again, unless "
+        "it is damaged or missing there: `repaired` names such backups. In a directory all of it "
+        "is read to find out, elsewhere what cx-backup verify or a restore has found. "
         "The records that caxton recover needs are copied, too.",
     .options = options,
     .options_size = sizeof(struct copy_options),

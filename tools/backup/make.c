@@ -404,8 +404,9 @@ static void remark_results(const cx_run *run, const cx_created *created)
     for (size_t i = 0; i < created->target_count; i++)
         if (created->targets[i].damaged_segments > 0)
             cx_remark(run,
-                      "%s: %zu stored segments were damaged and have been replaced; cx-backup "
-                      "verify --all names the backups that used them",
+                      "%s: %zu stored objects were damaged or missing, and what this host still "
+                      "has of them was stored "
+                      "again; cx-backup verify --all says whether that has repaired all backups",
                       created->targets[i].dest, created->targets[i].damaged_segments);
     for (size_t i = 0; i < created->component_count; i++)
         if (created->components[i].files == 0)

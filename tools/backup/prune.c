@@ -140,7 +140,7 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
                   "%zu backups are not known to be good, see `doubtful`: only cx-backup prune "
                   "--discard ID removes them",
                   doubts);
-    if (!spec->shares) /* the timer takes each name in turn */
+    if (!spec->is_timed)
         backup_remark_other_names(run, spec->repo, &pruned.other_names);
     *document = pruned_to_json(&pruned, spec->dry_run);
     return true;

@@ -218,6 +218,12 @@ static void note_created(struct session *session, struct destination **chosen,
         else
             json_object_set(destination->result, "id", json_object_get(document, "id"));
         json_object_set(destination->result, "verified", json_object_get(target, "verified"));
+        if (destination->is_created && strcmp(session->type, "full") == 0)
+            json_object_set_new(destination->result, "checked", json_true());
+        json_object_set(destination->result, "checked_bytes",
+                        json_object_get(target, "checked_bytes"));
+        json_object_set(destination->result, "damaged_segments",
+                        json_object_get(target, "damaged_segments"));
         json_object_set(destination->result, "stored_bytes",
                         json_object_get(target, "stored_bytes"));
         json_object_set(destination->result, "missing_count",
@@ -268,30 +274,6 @@ static void create_backups(struct session *session, const char *type)
         fail_destination(chosen[i], &failure);
 }
 
-/* Reads a new full backup back completely. Of an incremental one only the new segments were
- * written, and these were checked when they were stored. */
-static void check_backup(const struct session *session, struct destination *destination)
-{
-    CX_AUTO(cx_verified_free) cx_verified verified = {0};
-    cx_minisign_public key;
-    cx_verify_spec spec = {.repo = destination->repo, .key = &key};
-    const char *id = cx_json_text_or_empty(destination->result, "id");
-    cx_err failure;
-
-    if (!destination->is_created || !cx_backup_is_full(id))
-        return;
-    cx_minisign_public_of(session->keys->sign_key, &key);
-    if (!cx_verify_backup(&spec, id, &verified, &failure)) {
-        fail_destination(destination, &failure);
-    } else if (verified.problems_total > 0) {
-        cx_fail(&failure, CX_CORRUPT, "%zu objects of %s are damaged, the first one: %s",
-                verified.problems_total, id, verified.problems[0].object);
-        json_object_set_new(destination->result, "verified", json_false());
-        fail_destination(destination, &failure);
-    }
-    json_object_set_new(destination->result, "checked", json_boolean(!destination->failed));
-}
-
 /* Storage that only lets one add is a choice of its owner, and no failure of the backup. */
 static void note_refusal(const struct session *session, struct destination *destination,
                          const cx_err *refusal)
@@ -313,7 +295,7 @@ static void prune_destination(const struct session *session, struct destination 
         .repo = destination->repo,
         .key = &key,
         .retention = backup_retention(session->backup),
-        .shares = true,
+        .is_timed = true,
         .grace_ms = session->option->grace_ms,
         .lock_wait_ms = WAIT_MS,
         .dry_run = session->run->dry_run,
@@ -368,7 +350,6 @@ static bool run_session(struct session *session, struct outcome *outcome, cx_err
     for (size_t i = 0; i < session->count; i++) {
         struct destination *destination = &session->destinations[i];
 
-        check_backup(session, destination);
         prune_destination(session, destination);
         outcome->ok = outcome->ok && !destination->failed &&
                       (!destination->is_created || destination->is_whole) &&

@@ -8,6 +8,8 @@
 #include "config/settings.h"
 #include "repo/files/beneath.h"
 #include "repo/lock.h"
+#include "repo/needs.h"
+#include "repo/running.h"
 
 enum { NOTE_MAX = 64 * 1024 };
 
@@ -65,29 +67,82 @@ static bool read_newest(const cx_run *run, cx_repo *repo, const cx_stored_backup
     return backup_read_newest(repo, stored, has_key ? &key : NULL, newest, err);
 }
 
+static bool count_object(const cx_object *object, void *arg, cx_err *err)
+{
+    (void)object, (void)err;
+    ++*(size_t *)arg;
+    return true;
+}
+
+/* How many objects of the backup somebody has found damaged, and nothing has repaired. */
+static bool count_damaged(cx_repo *repo, const cx_manifest *manifest, size_t *count, cx_err *err)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "v2/damaged/");
+    CX_AUTO(cx_needs_free) cx_needs needs = {0};
+    size_t notes = 0;
+
+    if (manifest == NULL || manifest->format == 1)
+        return true;
+    if (!cx_dest_list(repo->dest, prefix, count_object, &notes, err) ||
+        (notes > 0 && (!cx_catalog_list(cx_repo_catalog(repo), err) ||
+                       !cx_catalog_needs(repo->catalog, manifest, &needs, err))))
+        return false;
+    *count = cx_numbers_count(&needs.faulty);
+    return true;
+}
+
+/* A backup of this name that has not ended, one that is alive first; else the holder of the lock. */
+static bool find_writer(cx_repo *repo, const cx_stored_backups *stored, int64_t now_ms,
+                        json_t **holder, cx_err *err)
+{
+    CX_AUTO(cx_writers_free) cx_writers writers = {0};
+    const cx_writer *found = NULL;
+
+    if (!cx_writers_read(repo, stored, now_ms, &writers, err))
+        return false;
+    for (const cx_writer *writer = writers.items; writer < writers.items + writers.count;
+         writer++) {
+        CX_AUTO(cx_free) char *name = cx_backup_name(writer->id, repo->node_id);
+
+        if (writer->holder != NULL && cx_repo_has_name(repo, &(cx_stored_backup){.name = name}) &&
+            (writer->is_alive ||
+             (found == NULL && (stored->count == 0 ||
+                                writer->began_ms > stored->items[stored->count - 1].arrived_ms))))
+            found = writer;
+    }
+    if (found == NULL)
+        return cx_repo_lock_show(repo, holder, err);
+    *holder = json_incref(found->holder);
+    json_object_del(*holder, "seen");
+    json_object_set_new(*holder, "alive", json_boolean(found->is_alive));
+    return true;
+}
+
 static bool describe_destination(const struct judging *judging, cx_repo *repo, json_t *result,
                                  bool *good, cx_err *err)
 {
     CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
     CX_AUTO(backup_free_newest) backup_newest newest = {0};
     CX_AUTO(cx_json_free) json_t *lock = NULL;
-    size_t complete = 0;
+    size_t complete = 0, damaged = 0;
     int64_t now_ms = cx_wall_ms();
     json_t *last;
 
     if (!cx_repo_backups(repo, &stored, err) ||
         (stored.count > 0 && (!cx_dest_now(repo->dest, &now_ms, err) ||
                               !read_newest(judging->run, repo, &stored, &newest, err))) ||
-        !cx_repo_lock_show(repo, &lock, err))
+        !find_writer(repo, &stored, now_ms, &lock, err) ||
+        !count_damaged(repo, newest.last, &damaged, err))
         return false;
     for (size_t i = 0; i < stored.count; i++)
         complete += stored.items[i].is_complete;
     last = backup_to_json(judging, newest.last, &stored, now_ms);
-    *good = newest.last_full != NULL && newest.last->missing == 0 &&
+    *good = newest.last_full != NULL && newest.last->missing == 0 && damaged == 0 &&
             now_ms - newest.last->created_ms < judging->max_age_ms &&
             !json_is_false(json_object_get(last, "opens_for_all"));
     json_object_set_new(result, "backups", json_integer((json_int_t)complete));
     json_object_set_new(result, "incomplete", json_integer((json_int_t)(stored.count - complete)));
+    json_object_set_new(result, "damaged_segments", json_integer((json_int_t)damaged));
     json_object_set_new(result, "last", last);
     json_object_set_new(result, "last_full",
                         backup_to_json(judging, newest.last_full, &stored, now_ms));
@@ -257,7 +312,7 @@ const cx_command backup_status = {
         "that "
         "of the data: a copied backup is as old as its original. Exit status 1: a "
         "destination can't be reached or has no full backup, or its newest backup is too old, "
-        "lacks files, or can't be opened by each of today's recipients.",
+        "lacks files, was found damaged, or can't be opened by each of today's recipients.",
     .options = options,
     .options_size = sizeof(struct status_options),
     .run = show_status,

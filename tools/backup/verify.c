@@ -60,12 +60,13 @@ static json_t *verified_to_json(const char *id, const cx_verified *verified,
         json_array_append_new(
             problems, json_pack("{s:o, s:o}", "object", cx_json_text(verified->problems[i].object),
                                 "reason", cx_json_text(verified->problems[i].reason)));
-    return json_pack("{s:s, s:b, s:b, s:o, s:I, s:I, s:I, s:I, s:o}", "id", id, "ok",
+    return json_pack("{s:s, s:b, s:b, s:o, s:I, s:I, s:I, s:I, s:o, s:o}", "id", id, "ok",
                      verified->problems_total == 0, "content", verified->has_content,
                      "opens_for_all", backup_opens_for_all(&verified->recipients, today),
                      "segments", (json_int_t)verified->segments, "files",
                      (json_int_t)verified->files, "read_bytes", (json_int_t)verified->read_bytes,
-                     "problem_count", (json_int_t)verified->problems_total, "problems", problems);
+                     "problem_count", (json_int_t)verified->problems_total, "problems", problems,
+                     "lost", verified->has_content ? cx_json_texts(&verified->lost) : json_null());
 }
 
 static int64_t stored_bytes(cx_repo *repo, const char *id)
@@ -77,8 +78,7 @@ static int64_t stored_bytes(cx_repo *repo, const char *id)
     if (!cx_repo_manifest(repo, id, NULL, &manifest, NULL, &ignored))
         return 0;
     for (size_t i = 0; i < manifest->component_count; i++)
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++)
-            bytes += manifest->components[i].segments[j].stored_bytes;
+        bytes += manifest->components[i].stored_bytes;
     return bytes;
 }
 
@@ -142,7 +142,9 @@ const cx_command backup_verify = {
         "Without an identity it checks signatures and digests of everything that is stored, and "
         "whether each recipient in the node's recipients.txt can open the backup (with --all: the "
         "newest one). With an identity it also decrypts the backup and compares every file with "
-        "the index. Exit status 1: something is wrong.",
+        "its SHA-256, and `lost` names the paths that a restore would lack. Damage is noted in the "
+        "storage, so that the next backup "
+        "stores again what the host still has. Exit status 1: something is wrong.",
     .options = options,
     .options_size = sizeof(struct verify_options),
     .run = verify_backups,

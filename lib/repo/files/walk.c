@@ -202,16 +202,28 @@ static void note_database(int folder, const cx_list *names, const char *name, cx
 
 /* ---- the tree */
 
-static bool add_entry(cx_walk *walk, cx_walk_entry entry, cx_err *err)
+/* The entry's texts stay the caller's. */
+static bool add_entry(cx_walk *walk, cx_walk_entry entry, const char *path, cx_err *err)
 {
+    if (walk->total++ >= CX_WALK_ENTRIES_MAX)
+        return cx_fail(err, CX_TOO_LARGE, "more than %d files", CX_WALK_ENTRIES_MAX);
+    entry.path = (char *)(uintptr_t)path;
+    if (walk->take != NULL)
+        return walk->take(&entry, walk->take_arg, err);
     if (walk->count == walk->capacity) {
-        if (walk->count >= CX_WALK_ENTRIES_MAX)
-            return cx_fail(err, CX_TOO_LARGE, "more than %d files", CX_WALK_ENTRIES_MAX);
         walk->capacity = walk->capacity == 0 ? 256 : walk->capacity * 2;
         walk->entries = cx_realloc(walk->entries, walk->capacity, sizeof *walk->entries);
     }
+    entry.path = cx_strdup(path);
+    entry.target = cx_strdup(entry.target);
     walk->entries[walk->count++] = entry;
     return true;
+}
+
+static void free_entry(cx_walk_entry *entry)
+{
+    cx_free(&entry->path);
+    cx_free(&entry->target);
 }
 
 static bool read_link(int folder, const char *name, const char *path, cx_walk_entry *entry,
@@ -281,21 +293,39 @@ static bool leave_out(cx_walk *walk, struct place place, const char *path, const
 
 static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *name, cx_err *err);
 
+struct first_name {
+    uint32_t number; /* of its entry */
+    char path[];
+};
+
+static void forget_names(cx_walk *walk)
+{
+    void *first;
+
+    for (size_t cursor = 0; walk->names != NULL && cx_map_next(walk->names, &cursor, NULL, &first);)
+        cx_free(&first);
+    cx_map_close(&walk->names);
+}
+
 /* Whether the file has come before by another name of this root. */
-static bool note_hard_link(cx_walk *walk, const struct stat *info, cx_walk_entry *entry)
+static bool note_hard_link(cx_walk *walk, const struct stat *info, const char *path,
+                           cx_walk_entry *entry)
 {
     CX_AUTO(cx_free)
     char *key =
         cx_format("%llx %llx", (unsigned long long)info->st_dev, (unsigned long long)info->st_ino);
-    uintptr_t number = (uintptr_t)cx_map_get(walk->names, key);
+    struct first_name *first = cx_map_get(walk->names, key);
 
-    if (number == 0) {
-        cx_map_put(walk->names, key, (void *)(walk->count + 1));
+    if (first == NULL) {
+        first = cx_alloc(1, sizeof *first + strlen(path) + 1);
+        first->number = (uint32_t)walk->total;
+        strcpy(first->path, path);
+        cx_map_put(walk->names, key, first);
         return false;
     }
     entry->kind = CX_TAR_HARD_LINK;
-    entry->file = (uint32_t)number - 1;
-    entry->target = cx_strdup(walk->entries[entry->file].path);
+    entry->file = first->number;
+    entry->target = cx_strdup(first->path);
     return true;
 }
 
@@ -304,7 +334,7 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
                        const char *name, const char *path, cx_err *err)
 {
     struct stat info;
-    cx_walk_entry entry = {.root = place.number};
+    CX_AUTO(free_entry) cx_walk_entry entry = {.root = place.number};
 
     if (fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT || cx_fail_errno(err, "stat %s", path) ||
@@ -321,15 +351,12 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
         return leave_out(walk, place, path, err);
     entry.device = info.st_rdev;
     if (entry.kind == CX_TAR_FILE &&
-        !(place.root->every_kind && info.st_nlink > 1 && note_hard_link(walk, &info, &entry)) &&
+        !(place.root->every_kind && info.st_nlink > 1 &&
+          note_hard_link(walk, &info, path, &entry)) &&
         !place.root->raw && names != NULL)
         note_database(folder, names, name, &entry);
-    entry.path = cx_strdup(path);
-    if (!add_entry(walk, entry, err)) {
-        cx_free(&entry.path);
-        cx_free(&entry.target);
+    if (!add_entry(walk, entry, path, err))
         return false;
-    }
     if (entry.kind != CX_TAR_FOLDER ||
         (info.st_dev != place.device && place.root->exclude != NULL && place.root->exclude->mounts))
         return true;
@@ -429,12 +456,10 @@ static bool walk_root(cx_walk *walk, const cx_walk_root *root, uint32_t number, 
     if (fstat(top->folder, &info) < 0)
         return cx_fail_errno(err, "stat %s", root->path);
     if (root->name[0] != '\0') {
-        cx_walk_entry entry = {.kind = CX_TAR_FOLDER,
-                               .path = cx_strdup(root->name),
-                               .identity = cx_identity_from(&info),
-                               .root = number};
+        cx_walk_entry entry = {
+            .kind = CX_TAR_FOLDER, .identity = cx_identity_from(&info), .root = number};
 
-        if (!add_entry(walk, entry, err))
+        if (!add_entry(walk, entry, root->name, err))
             return false;
     }
     return walk_folder(walk, (struct place){root, number, 1, info.st_dev}, top->folder, root->name,
@@ -449,15 +474,15 @@ bool cx_walk_run(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err 
         walk->tops[walk->top_count] =
             (cx_walk_top){.folder = -1, .name_size = strlen(roots[walk->top_count].name)};
     for (size_t i = 0; i < count; i++) {
-        cx_map_close(&walk->names);
+        forget_names(walk);
         walk->names = cx_map_open();
         if (walk_root(walk, &roots[i], (uint32_t)i, err))
             continue;
-        if (!roots[i].may_be_closed)
+        if (!roots[i].may_be_closed || walk->total > CX_WALK_ENTRIES_MAX)
             return false;
         cx_faults_add(&walk->faults, NULL, roots[i].name, err);
     }
-    cx_map_close(&walk->names);
+    forget_names(walk);
     return true;
 }
 
@@ -470,22 +495,19 @@ bool cx_walk_all(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err 
     return walk->faults.count == 0;
 }
 
-bool cx_walk_add_file(cx_walk *walk, const char *path, cx_err *err)
+cx_walk_entry cx_walk_new_file(char *path)
 {
-    cx_walk_entry entry = {.kind = CX_TAR_FILE,
-                           .identity = {.mode = 0600, .uid = geteuid(), .gid = getegid()}};
-
-    entry.identity.mtime.tv_sec = time(NULL);
-    if (!cx_tar_check_path(path, err))
-        return false;
-    entry.path = cx_strdup(path);
-    return add_entry(walk, entry, err);
+    return (cx_walk_entry){
+        .kind = CX_TAR_FILE,
+        .path = path,
+        .identity = {.mode = 0600, .uid = geteuid(), .gid = getegid(), .mtime.tv_sec = time(NULL)}};
 }
 
-bool cx_walk_add_companion(cx_walk *walk, size_t database, const char *suffix, cx_err *err)
+bool cx_walk_add_companion(cx_walk *walk, const cx_walk_entry *database, const char *suffix,
+                           cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = cx_format("%s%s", walk->entries[database].path, suffix);
-    cx_walk_entry entry = {.kind = CX_TAR_FILE, .path = path, .root = walk->entries[database].root};
+    CX_AUTO(cx_free) char *path = cx_format("%s%s", database->path, suffix);
+    cx_walk_entry entry = {.kind = CX_TAR_FILE, .path = path, .root = database->root};
     CX_AUTO(cx_fd_close) int fd = cx_walk_open(walk, &entry, O_PATH);
     struct stat info;
 
@@ -494,26 +516,21 @@ bool cx_walk_add_companion(cx_walk *walk, size_t database, const char *suffix, c
     if (!S_ISREG(info.st_mode))
         return true;
     entry.identity = cx_identity_from(&info);
-    if (!add_entry(walk, entry, err))
-        return false;
-    path = NULL;
-    return true;
+    return add_entry(walk, entry, path, err);
 }
 
 void cx_walk_free(cx_walk *walk)
 {
     cx_faults_free(&walk->faults);
-    for (size_t i = 0; i < walk->count; i++) {
-        cx_free(&walk->entries[i].path);
-        cx_free(&walk->entries[i].target);
-    }
+    for (size_t i = 0; i < walk->count; i++)
+        free_entry(&walk->entries[i]);
     cx_free(&walk->entries);
     for (size_t i = 0; i < walk->top_count; i++) {
         cx_fd_close(&walk->tops[i].folder);
         cx_free(&walk->tops[i].file);
     }
     cx_free(&walk->tops);
-    cx_map_close(&walk->names);
+    forget_names(walk);
     *walk = (cx_walk){0};
 }
 

@@ -76,10 +76,14 @@ typedef struct cx_walk {
     /* Set before the walk: folders that are left out, by whatever path they are met. */
     const cx_walk_folder *closed;
     size_t closed_count;
+    /* Set before the walk, too: gets each entry, for the call, and `entries` stays empty. NULL: they are collected. */
+    bool (*take)(const cx_walk_entry *entry, void *arg, cx_err *err);
+    void *take_arg;
     cx_walk_top *tops; /* one for each root */
     size_t top_count;
     cx_walk_entry *entries;
     size_t count, capacity;
+    size_t total;     /* taken or collected */
     size_t skipped;   /* sockets, pipes, devices */
     cx_faults faults; /* a folder stands for all that is in it */
     cx_map *names;    /* of files that have several: the first one, while a root is walked */
@@ -90,12 +94,11 @@ typedef struct cx_walk {
 CX_MUST_CHECK bool cx_walk_run(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err *err);
 /* The same for who needs every entry: fails with the first that can't be read. */
 CX_MUST_CHECK bool cx_walk_all(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err *err);
-/* Adds a file that is on no disk: of this user, for him alone, from now. */
-CX_MUST_CHECK bool cx_walk_add_file(cx_walk *walk, const char *path, cx_err *err);
-/* Adds the -wal or -journal of the entry number `database` at the end, if it is there: for a database that gets no snapshot.
- * The entries may move. */
-CX_MUST_CHECK bool cx_walk_add_companion(cx_walk *walk, size_t database, const char *suffix,
-                                         cx_err *err);
+/* A file that is on no disk: of this user, for him alone, from now. It borrows the path. */
+cx_walk_entry cx_walk_new_file(char *path);
+/* Adds the -wal or -journal of a database, if it is there: for a database that gets no snapshot. */
+CX_MUST_CHECK bool cx_walk_add_companion(cx_walk *walk, const cx_walk_entry *database,
+                                         const char *suffix, cx_err *err);
 void cx_walk_free(cx_walk *walk);
 /* Opens the folder that an entry is in, through no link and not out of its root: -1 with errno, as
  * cx_open_beneath(). *name is the entry's name there. */

@@ -1,148 +1,368 @@
 #include "repo/format/cache.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
+#include <zlib.h>
 
-#include "base/json.h"
+#include <sodium.h>
+
 #include "base/text.h"
-#include "repo/format/line.h"
+#include "repo/format/listing.h"
 
 enum {
-    FORMAT = 2,
-    LINE_SIZE = 64 * 1024, /* a path takes up to six times its bytes */
-    BLOCK_SIZE = 64 * 1024,
-    SEGMENT_LINE_MIN = 64,
+    HELD_MAX = 8 * 1024 * 1024, /* bytes that are written only when more come, or at the commit */
+    WINDOW_SIZE = 64 * 1024,
+    ALIGN = 8,
     COMPONENTS_MAX = 64,
+    RECORDS_MAX = 4 * CX_WALK_ENTRIES_MAX,
+    RECORD_MAX = CX_LISTING_PIECES_MAX * sizeof(cx_piece_id) + CX_PACK_MAX,
+};
+
+/* The cache is this head, the records, and the CRC-32 of both in 8 bytes. */
+struct head {
+    char magic[24];
+    uint8_t naming[32];
+};
+
+static const char magic[24] = "cx backup cache 3\n";
+
+/* A record in the file. Component, path and target follow with their NULs, then attributes and pieces. It has no padding. */
+struct fixed {
+    uint64_t device, inode, special_device;
+    int64_t size, mtime_seconds, ctime_ns, wal_size, wal_mtime_ns, content_bytes;
+    uint32_t mtime_ns, uid, gid, root, snapshot, stream;
+    uint32_t attributes_size, pieces_size;
+    uint16_t identity_mode, mode, path_size, target_size;
+    uint8_t component_size, kind, flags, unused[5];
+    uint8_t sha256[32];
+};
+
+enum { SPARSE = 1, HAS_JOURNAL = 2, DATABASE = 4, KNOWN = 8, VANISHED = 16, RETRIED = 32 };
+
+struct cx_records {
+    char *path;
+    cx_stage *stage; /* NULL: nothing is written yet */
+    int fd;          /* of a cache that is only read */
+    int64_t written;
+    unsigned long crc; /* of what is written */
+    cx_buffer held, window;
+    int64_t window_at;
+    cx_err error; /* of the first write that failed */
+};
+
+cx_records *cx_records_open(const char *path)
+{
+    cx_records *records = cx_alloc(1, sizeof *records);
+
+    records->path = cx_strdup(path);
+    records->fd = -1;
+    return records;
+}
+
+void cx_records_close(cx_records **owner)
+{
+    cx_records *records = CX_TAKE(*owner);
+
+    if (records == NULL)
+        return;
+    cx_stage_close(&records->stage);
+    cx_fd_close(&records->fd);
+    cx_buffer_free(&records->held);
+    cx_buffer_free(&records->window);
+    cx_free(&records->path);
+    cx_free(&records);
+}
+
+int64_t cx_records_end(const cx_records *records)
+{
+    return records->written + (int64_t)records->held.size;
+}
+
+static unsigned long compute_crc(const cx_records *records)
+{
+    return records->held.size == 0 ? records->crc
+                                   : crc32_z(records->crc, records->held.data, records->held.size);
+}
+
+static void write_held(cx_records *records)
+{
+    if (records->error.code == 0 &&
+        (records->stage != NULL ||
+         cx_stage_open(records->path, 0600, &records->stage, &records->error)))
+        (void)!cx_write_all(records->stage->fd, cx_buffer_bytes(&records->held), records->path,
+                            &records->error);
+    records->crc = compute_crc(records);
+    records->written = cx_records_end(records);
+    cx_buffer_clear(&records->held);
+}
+
+static size_t count_bytes(const struct fixed *fixed)
+{
+    size_t size = sizeof *fixed + fixed->component_size + fixed->path_size + fixed->target_size +
+                  (size_t)fixed->attributes_size + fixed->pieces_size;
+
+    return (size + ALIGN - 1) / ALIGN * ALIGN;
+}
+
+static uint8_t *put_bytes(uint8_t *to, const void *data, size_t size)
+{
+    return size == 0 ? to : mempcpy(to, data, size);
+}
+
+void cx_records_add(cx_records *records, const char *component, const cx_record *record)
+{
+    const cx_walk_entry *entry = &record->entry;
+    const cx_file_identity *identity = &entry->identity;
+    struct fixed fixed = {
+        .device = identity->device,
+        .inode = identity->inode,
+        .special_device = entry->device,
+        .size = identity->size,
+        .mtime_seconds = identity->mtime.tv_sec,
+        .ctime_ns = identity->ctime_ns,
+        .wal_size = identity->wal_size,
+        .wal_mtime_ns = identity->wal_mtime_ns,
+        .content_bytes = record->content_bytes,
+        .mtime_ns = (uint32_t)identity->mtime.tv_nsec,
+        .uid = identity->uid,
+        .gid = identity->gid,
+        .root = entry->root,
+        .snapshot = record->snapshot,
+        .stream = record->stream,
+        .attributes_size = (uint32_t)record->attributes.size,
+        .pieces_size = (uint32_t)record->pieces.size,
+        .identity_mode = (uint16_t)identity->mode,
+        .mode = (uint16_t)record->mode,
+        .path_size = (uint16_t)(strlen(entry->path) + 1),
+        .target_size = (uint16_t)(entry->target == NULL ? 0 : strlen(entry->target) + 1),
+        .component_size = (uint8_t)(strlen(component) + 1),
+        .kind = (uint8_t)entry->kind,
+        .flags = (uint8_t)(identity->is_sparse * SPARSE | entry->is_database * HAS_JOURNAL |
+                           record->is_database * DATABASE | record->is_known * KNOWN |
+                           record->vanished * VANISHED | record->is_retried * RETRIED),
+    };
+    size_t size = count_bytes(&fixed);
+    uint8_t *to = cx_buffer_reserve_raw(&records->held, size), *end = to + size;
+
+    memcpy(fixed.sha256, record->sha256, sizeof fixed.sha256);
+    to = put_bytes(to, &fixed, sizeof fixed);
+    to = put_bytes(to, component, fixed.component_size);
+    to = put_bytes(to, entry->path, fixed.path_size);
+    to = put_bytes(to, entry->target, fixed.target_size);
+    to = put_bytes(to, record->attributes.data, record->attributes.size);
+    to = put_bytes(to, record->pieces.data, record->pieces.size);
+    memset(to, 0, (size_t)(end - to));
+    records->held.size += size;
+    if (records->held.size >= HELD_MAX)
+        write_held(records);
+}
+
+/* ---- reading */
+
+static bool fail_damaged(const cx_records *records, cx_err *err)
+{
+    return cx_fail(err, CX_MALFORMED, "%s is damaged", records->path);
+}
+
+static bool fill_window(cx_records *records, int64_t at, size_t size, cx_err *err)
+{
+    const int fd = records->stage != NULL ? records->stage->fd : records->fd;
+    ssize_t count;
+
+    cx_buffer_clear(&records->window);
+    count = pread(fd, cx_buffer_reserve_raw(&records->window, size), size, at);
+    if (count < 0)
+        return cx_fail_errno(err, "read %s", records->path);
+    records->window.size = (size_t)count;
+    records->window_at = at;
+    return true;
+}
+
+/* A record is never partly written and partly held. */
+static bool view_bytes(cx_records *records, int64_t at, size_t size, uint8_t **bytes, cx_err *err)
+{
+    if (records->error.code != 0) {
+        *err = records->error;
+        return false;
+    }
+    if (size > RECORD_MAX || at + (int64_t)size > cx_records_end(records))
+        return fail_damaged(records, err);
+    if (at >= records->written) {
+        *bytes = records->held.data + (at - records->written);
+        return true;
+    }
+    if ((at < records->window_at ||
+         at + (int64_t)size > records->window_at + (int64_t)records->window.size) &&
+        !fill_window(records, at, size > WINDOW_SIZE ? size : WINDOW_SIZE, err))
+        return false;
+    *bytes = records->window.data + (at - records->window_at);
+    return (size_t)(at - records->window_at) + size <= records->window.size ||
+           fail_damaged(records, err);
+}
+
+/* NULL unless it ends with its NUL. */
+static char *take_text(uint8_t **bytes, size_t size)
+{
+    char *text = (char *)*bytes;
+
+    *bytes += size;
+    return size > 0 && text[size - 1] == '\0' ? text : NULL;
+}
+
+bool cx_records_read(cx_records *records, int64_t *at, const char **component, cx_record *record,
+                     cx_err *err)
+{
+    struct fixed fixed;
+    uint8_t *bytes = NULL;
+
+    if (!view_bytes(records, *at, sizeof fixed, &bytes, err))
+        return false;
+    memcpy(&fixed, bytes, sizeof fixed);
+    if (!view_bytes(records, *at, count_bytes(&fixed), &bytes, err))
+        return false;
+    *at += (int64_t)count_bytes(&fixed);
+    *record = (cx_record){
+        .entry = {.kind = (cx_tar_kind)fixed.kind,
+                  .is_database = (fixed.flags & HAS_JOURNAL) != 0,
+                  .identity = {.device = fixed.device,
+                               .inode = fixed.inode,
+                               .size = fixed.size,
+                               .mtime = {fixed.mtime_seconds, fixed.mtime_ns},
+                               .ctime_ns = fixed.ctime_ns,
+                               .wal_size = fixed.wal_size,
+                               .wal_mtime_ns = fixed.wal_mtime_ns,
+                               .mode = fixed.identity_mode,
+                               .uid = fixed.uid,
+                               .gid = fixed.gid,
+                               .is_sparse = (fixed.flags & SPARSE) != 0},
+                  .root = fixed.root,
+                  .device = fixed.special_device},
+        .content_bytes = fixed.content_bytes,
+        .mode = fixed.mode,
+        .snapshot = fixed.snapshot,
+        .stream = fixed.stream,
+        .is_database = (fixed.flags & DATABASE) != 0,
+        .is_known = (fixed.flags & KNOWN) != 0,
+        .vanished = (fixed.flags & VANISHED) != 0,
+        .is_retried = (fixed.flags & RETRIED) != 0,
+    };
+    memcpy(record->sha256, fixed.sha256, sizeof record->sha256);
+    bytes += sizeof fixed;
+    *component = take_text(&bytes, fixed.component_size);
+    record->entry.path = take_text(&bytes, fixed.path_size);
+    record->entry.target = take_text(&bytes, fixed.target_size);
+    record->attributes = (cx_bytes){bytes, fixed.attributes_size};
+    record->pieces = (cx_bytes){bytes + fixed.attributes_size, fixed.pieces_size};
+    return (*component != NULL && record->entry.path != NULL && fixed.kind <= CX_TAR_BLOCK_DEVICE &&
+            fixed.content_bytes >= 0 && fixed.attributes_size <= CX_PACK_MAX / 4 &&
+            fixed.pieces_size % sizeof(cx_piece_id) == 0) ||
+           fail_damaged(records, err);
+}
+
+/* ---- the cache */
+
+struct slot {
+    uint32_t hash;
+    uint32_t at; /* in steps of ALIGN; 0: the slot is empty */
 };
 
 struct cx_cache {
-    cx_cache_head head;
-    char *path;
-    FILE *file;
-    struct {
-        off_t offset;
-        size_t count;
-        size_t counted;        /* in their segments */
-    } entries[COMPONENTS_MAX]; /* where each component's lines are */
-    char line[LINE_SIZE];
-    char block[BLOCK_SIZE]; /* the file's buffer */
+    cx_records *records;
+    int64_t end; /* of the records */
+    uint64_t crc;
+    bool has_naming;
+    struct cached_component {
+        char *name;
+        int64_t start, end;
+        size_t files;
+    } components[COMPONENTS_MAX];
+    size_t component_count, count;
+    int64_t next;       /* the record after the one that was found last */
+    struct slot *table; /* by path; made when it is first needed */
+    uint8_t salt[crypto_shorthash_KEYBYTES];
 };
 
-void cx_cache_head_free(cx_cache_head *head)
+cx_records *cx_cache_begin(const char *path, const uint8_t naming[32])
 {
-    cx_free(&head->segments);
-    cx_free(&head->backup_id);
-    cx_list_free(&head->components);
+    cx_records *records = cx_records_open(path);
+
+    cx_buffer_add(&records->held, magic, sizeof magic);
+    cx_buffer_add(&records->held, naming, 32);
+    return records;
 }
 
-/* ---- reading: of exactly what is written below */
-
-static bool fail_damaged(const cx_cache *cache, cx_err *err)
+bool cx_cache_commit(cx_records *records, cx_err *err)
 {
-    return cx_fail(err, CX_MALFORMED, "%s is damaged", cache->path);
+    uint64_t crc = compute_crc(records);
+
+    cx_buffer_add(&records->held, &crc, sizeof crc);
+    write_held(records);
+    if (records->error.code == 0)
+        return cx_stage_commit(records->stage, err);
+    *err = records->error;
+    return false;
 }
 
-/* At the end of the file the line is empty. */
-static cx_scan read_line(cx_cache *cache)
+static bool count_record(cx_cache *cache, const char *name, const cx_record *record, int64_t start,
+                         int64_t end)
 {
-    return (cx_scan){.at = fgets(cache->line, LINE_SIZE, cache->file) != NULL ? cache->line : ""};
-}
+    struct cached_component *component;
 
-/* 0.1.0 and the first 0.2.0 did not note the index. */
-static void parse_index(const json_t *json, cx_segment *index)
-{
-    cx_err ignored;
-
-    if (!cx_from_hex(cx_json_text_or_empty(json, "sha256"), index->sha256, sizeof index->sha256,
-                     &ignored) ||
-        !cx_json_need_int(json, "index", "size", 0, INT64_MAX, &index->size, &ignored) ||
-        !cx_json_need_int(json, "index", "stored_bytes", 0, INT32_MAX, &index->stored_bytes,
-                          &ignored))
-        *index = (cx_segment){0};
-}
-
-static bool read_head(cx_cache *cache, int64_t file_bytes, cx_err *err)
-{
-    CX_AUTO(cx_json_free) json_t *json = NULL;
-    cx_cache_head *head = &cache->head;
-    const char *path = cache->path, *backup_id = NULL, *naming = NULL;
-    int64_t format = 0, segments = 0, entries = 0;
-    size_t at;
-    const json_t *component;
-
-    if (!cx_json_parse(cx_bytes_of(read_line(cache).at), LINE_SIZE, path, &json, err) ||
-        !cx_json_need_int(json, path, "format", FORMAT, FORMAT, &format, err) ||
-        !cx_json_need_text(json, path, "backup_id", &backup_id, err) ||
-        !cx_json_need_text(json, path, "naming", &naming, err) ||
-        !cx_from_hex(naming, head->naming, sizeof head->naming, err) ||
-        !cx_json_need_int(json, path, "read_ms", 0, INT64_MAX / 1000000, &head->read_ms, err) ||
-        !cx_json_need_int(json, path, "segments", 0, UINT32_MAX / 2, &segments, err) ||
-        !cx_json_need_int(json, path, "entries", 0, CX_WALK_ENTRIES_MAX, &entries, err) ||
-        segments > file_bytes / SEGMENT_LINE_MIN)
-        return fail_damaged(cache, err);
-    json_array_foreach (json_object_get(json, "components"), at, component) {
-        if (at >= COMPONENTS_MAX || json_string_value(component) == NULL)
-            return fail_damaged(cache, err);
-        cx_list_add(&head->components, json_string_value(component));
+    if (cache->component_count == 0 ||
+        strcmp(cache->components[cache->component_count - 1].name, name) != 0) {
+        if (cache->component_count == COMPONENTS_MAX)
+            return false;
+        cache->components[cache->component_count++] =
+            (struct cached_component){.name = cx_strdup(name), .start = start};
     }
-    parse_index(json_object_get(json, "index"), &head->index);
-    head->backup_id = cx_strdup(backup_id);
-    head->segment_count = (size_t)segments;
-    head->entry_count = (size_t)entries;
-    return true;
+    component = &cache->components[cache->component_count - 1];
+    component->end = end;
+    component->files += cx_walk_type(record->entry.kind) == S_IFREG;
+    return ++cache->count <= RECORDS_MAX;
 }
 
-static bool read_segments(cx_cache *cache, cx_err *err)
+static bool check_records(cx_cache *cache, const uint8_t naming[32], cx_err *err)
 {
-    cache->head.segments = cx_alloc(cache->head.segment_count + 1, sizeof *cache->head.segments);
-    for (size_t i = 0; i < cache->head.segment_count; i++) {
-        cx_cache_segment *segment = &cache->head.segments[i];
-        cx_scan scan = read_line(cache);
+    cx_records *records = cache->records;
+    uint8_t *bytes = NULL;
+    int64_t at = sizeof(struct head);
 
-        cx_scan_hex(&scan, "[", segment->id, sizeof segment->id);
-        segment->size = (int64_t)cx_scan_number(&scan, ",");
-        cx_scan_text(&scan, "]\n");
-        if (scan.failed)
-            return fail_damaged(cache, err);
+    if (!view_bytes(records, 0, sizeof(struct head), &bytes, err))
+        return false;
+    if (memcmp(bytes, magic, sizeof magic) != 0 || cache->end / ALIGN > UINT32_MAX)
+        return fail_damaged(records, err);
+    cache->has_naming = memcmp(bytes + sizeof magic, naming, 32) == 0;
+    cache->crc = crc32_z(0, bytes, sizeof(struct head));
+    while (at < cache->end) {
+        const int64_t start = at;
+        const char *component = NULL;
+        cx_record record;
+
+        if (!cx_records_read(records, &at, &component, &record, err) ||
+            !view_bytes(records, start, (size_t)(at - start), &bytes, err))
+            return false;
+        cache->crc = crc32_z(cache->crc, bytes, (size_t)(at - start));
+        if (!count_record(cache, component, &record, start, at))
+            return fail_damaged(records, err);
     }
-    return true;
+    return view_bytes(records, at, sizeof cache->crc, &bytes, err) &&
+           (memcmp(bytes, &cache->crc, sizeof cache->crc) == 0 || fail_damaged(records, err));
 }
 
-/* Notes where the lines of each component are, and checks that no line is missing. */
-static bool find_entries(cx_cache *cache, cx_err *err)
-{
-    uint64_t last = 0;
-
-    for (size_t i = 0; i < cache->head.entry_count; i++) {
-        cx_scan scan = read_line(cache);
-        uint64_t component = cx_scan_number(&scan, "[");
-
-        if (scan.failed || component >= cache->head.components.count || component < last)
-            return fail_damaged(cache, err);
-        if (cache->entries[component].count++ == 0)
-            cache->entries[component].offset = ftello(cache->file) - (off_t)strlen(cache->line);
-        last = component;
-    }
-    return fgetc(cache->file) == EOF || fail_damaged(cache, err);
-}
-
-bool cx_cache_open(const char *path, cx_cache **cache, cx_err *err)
+bool cx_cache_open(const char *path, const uint8_t naming[32], cx_cache **cache, cx_err *err)
 {
     CX_AUTO(cx_cache_close) cx_cache *new_cache = cx_alloc(1, sizeof *new_cache);
-    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    cx_records *records = new_cache->records = cx_records_open(path);
     struct stat info;
 
-    if (fd < 0 || fstat(fd, &info) < 0 || (new_cache->file = fdopen(fd, "r")) == NULL)
+    records->fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (records->fd < 0 || fstat(records->fd, &info) < 0)
         return cx_fail_errno(err, "open %s", path);
-    fd = -1;
-    new_cache->path = cx_strdup(path);
-    setvbuf(new_cache->file, new_cache->block, _IOFBF, sizeof new_cache->block);
-    if (!S_ISREG(info.st_mode))
-        return fail_damaged(new_cache, err);
-    if (!read_head(new_cache, info.st_size, err) || !read_segments(new_cache, err) ||
-        !find_entries(new_cache, err))
+    records->written = info.st_size;
+    new_cache->end = info.st_size - (int64_t)sizeof new_cache->crc;
+    new_cache->next = sizeof(struct head);
+    if (!check_records(new_cache, naming, err))
         return false;
     *cache = CX_TAKE(new_cache);
     return true;
@@ -154,209 +374,123 @@ void cx_cache_close(cx_cache **owner)
 
     if (cache == NULL)
         return;
-    if (cache->file != NULL)
-        fclose(cache->file);
-    cx_cache_head_free(&cache->head);
-    cx_free(&cache->path);
+    for (size_t i = 0; i < cache->component_count; i++)
+        cx_free(&cache->components[i].name);
+    cx_records_close(&cache->records);
+    cx_free(&cache->table);
     cx_free(&cache);
 }
 
-const cx_cache_head *cx_cache_get_head(const cx_cache *cache)
+bool cx_cache_has_naming(const cx_cache *cache)
 {
-    return &cache->head;
+    return cache->has_naming;
 }
 
-static bool is_plain(uint8_t byte)
+/* If two sums agree by chance, the old cache stays, and a changed file is read once more. */
+bool cx_cache_is_same(const cx_cache *cache, cx_records *records)
 {
-    return byte >= 0x20 && byte < 0x7f && byte != '"' && byte != '\\';
+    return cache->end == cx_records_end(records) && cache->crc == compute_crc(records);
 }
 
-static void scan_path(cx_scan *scan, char path[CX_TAR_PATH_MAX + 1])
+static const struct cached_component *find_component(const cx_cache *cache, const char *name)
 {
-    size_t size = 0;
+    static const struct cached_component none;
 
-    cx_scan_text(scan, ",\"");
-    while (!scan->failed && *scan->at != '"' && size < CX_TAR_PATH_MAX) {
-        if (is_plain((uint8_t)*scan->at)) {
-            path[size++] = *scan->at++;
-        } else {
-            cx_scan_text(scan, "\\u00");
-            path[size++] = (char)cx_scan_byte(scan);
-        }
+    for (size_t i = 0; i < cache->component_count; i++)
+        if (strcmp(cache->components[i].name, name) == 0)
+            return &cache->components[i];
+    return &none;
+}
+
+size_t cx_cache_count_files(const cx_cache *cache, const char *component)
+{
+    return find_component(cache, component)->files;
+}
+
+static uint32_t hash_path(const cx_cache *cache, const char *path)
+{
+    uint32_t hash[crypto_shorthash_BYTES / sizeof(uint32_t)];
+
+    crypto_shorthash((uint8_t *)hash, (const uint8_t *)path, strlen(path), cache->salt);
+    return hash[0];
+}
+
+static size_t count_slots(const cx_cache *cache)
+{
+    return cache->count + cache->count / 2 + 1;
+}
+
+static void make_table(cx_cache *cache)
+{
+    int64_t at = sizeof(struct head);
+    cx_err ignored;
+
+    cx_random(cache->salt, sizeof cache->salt);
+    cache->table = cx_alloc(count_slots(cache), sizeof *cache->table);
+    for (size_t i = 0; i < cache->count; i++) {
+        struct slot slot = {.at = (uint32_t)(at / ALIGN)};
+        const char *component;
+        cx_record record;
+        size_t place;
+
+        if (!cx_records_read(cache->records, &at, &component, &record, &ignored))
+            return;
+        place = slot.hash = hash_path(cache, record.entry.path);
+        while (cache->table[place % count_slots(cache)].at != 0)
+            place++;
+        cache->table[place % count_slots(cache)] = slot;
     }
-    cx_scan_text(scan, "\"");
-    path[size] = '\0';
 }
 
-/* What follows the path. */
-static void scan_entry(cx_scan *scan, size_t segment_count, cx_cache_entry *entry)
+static bool read_if(cx_cache *cache, int64_t at, const char *component, const char *path,
+                    cx_record *record)
 {
-    cx_file_identity *identity = &entry->identity;
-    uint64_t kind = cx_scan_number(scan, ",");
+    const char *found = NULL;
+    cx_err ignored;
 
-    identity->device = cx_scan_number(scan, ",");
-    identity->inode = cx_scan_number(scan, ",");
-    identity->size = (int64_t)cx_scan_number(scan, ",");
-    identity->mtime.tv_sec = (time_t)cx_scan_number(scan, ",");
-    identity->mtime.tv_nsec = (long)cx_scan_number(scan, ",");
-    identity->ctime_ns = (int64_t)cx_scan_number(scan, ",");
-    identity->wal_size = (int64_t)cx_scan_number(scan, ",");
-    identity->wal_mtime_ns = (int64_t)cx_scan_number(scan, ",");
-    identity->mode = (uint32_t)cx_scan_number(scan, ",");
-    identity->uid = (uint32_t)cx_scan_number(scan, ",");
-    identity->gid = (uint32_t)cx_scan_number(scan, ",");
-    entry->is_database = cx_scan_number(scan, ",") != 0;
-    entry->content_bytes = (int64_t)cx_scan_number(scan, ",");
-    entry->first_segment = (uint32_t)cx_scan_number(scan, ",");
-    entry->segment_count = (uint32_t)cx_scan_number(scan, ",");
-    cx_scan_hex(scan, ",", entry->sha256, sizeof entry->sha256);
-    cx_scan_text(scan, "]\n");
-    if (kind > CX_TAR_BLOCK_DEVICE || entry->content_bytes < 0 ||
-        entry->first_segment > segment_count ||
-        entry->segment_count > segment_count - entry->first_segment)
-        scan->failed = true;
-    else
-        entry->kind = (cx_tar_kind)kind;
+    if (at >= cache->end || !cx_records_read(cache->records, &at, &found, record, &ignored) ||
+        strcmp(record->entry.path, path) != 0 || strcmp(found, component) != 0)
+        return false;
+    cache->next = at;
+    record->is_known &= cache->has_naming;
+    return true;
+}
+
+/* Cache and walk have the same order, so it is mostly the next record. */
+bool cx_cache_find(cx_cache *cache, const char *component, const char *path, cx_record *record)
+{
+    uint32_t hash;
+
+    if (read_if(cache, cache->next, component, path, record) ||
+        (cache->table == NULL &&
+         read_if(cache, find_component(cache, component)->start, component, path, record)))
+        return true;
+    if (cache->table == NULL)
+        make_table(cache);
+    hash = hash_path(cache, path);
+    for (size_t place = hash;; place++) {
+        const struct slot *slot = &cache->table[place % count_slots(cache)];
+
+        if (slot->at == 0)
+            return false;
+        if (slot->hash == hash &&
+            read_if(cache, (int64_t)slot->at * ALIGN, component, path, record))
+            return true;
+    }
 }
 
 bool cx_cache_read(cx_cache *cache, const char *component, cx_cache_each *each, void *arg,
                    cx_err *err)
 {
-    cx_cache_head *head = &cache->head;
-    char path[CX_TAR_PATH_MAX + 1];
-    size_t number = 0;
+    const struct cached_component *found = find_component(cache, component);
 
-    while (number < head->components.count &&
-           strcmp(head->components.items[number], component) != 0)
-        number++;
-    if (number == head->components.count)
-        return true;
-    if (fseeko(cache->file, cache->entries[number].offset, SEEK_SET) < 0)
-        return cx_fail_errno(err, "read %s", cache->path);
-    for (size_t i = 0; i < cache->entries[number].count; i++) {
-        cx_scan scan = read_line(cache);
-        cx_cache_entry entry = {.path = path};
+    for (int64_t at = found->start; at < found->end;) {
+        const char *name;
+        cx_record record;
 
-        (void)cx_scan_number(&scan, "[");
-        scan_path(&scan, path);
-        scan_entry(&scan, head->segment_count, &entry);
-        if (scan.failed)
-            return fail_damaged(cache, err);
-        if (i == cache->entries[number].counted) {
-            cache->entries[number].counted++;
-            head->segments[entry.first_segment].entries += entry.segment_count > 0;
-        }
-        each(&entry, arg);
+        if (!cx_records_read(cache->records, &at, &name, &record, err))
+            return false;
+        each(&record, arg);
     }
     return true;
-}
-
-/* ---- writing */
-
-static void write_text(cx_cache_writer *writer)
-{
-    if (writer->error.code == 0)
-        (void)!cx_write_all(writer->stage->fd, cx_buffer_bytes(&writer->text), writer->stage->path,
-                            &writer->error);
-    cx_buffer_clear(&writer->text);
-}
-
-static void end_line(cx_cache_writer *writer)
-{
-    cx_buffer_add_text(&writer->text, "]\n");
-    if (writer->text.size >= BLOCK_SIZE)
-        write_text(writer);
-}
-
-static void add_head(const cx_cache_head *head, cx_buffer *text)
-{
-    json_t *components = json_array();
-    CX_AUTO(cx_json_free) json_t *json = NULL;
-    CX_AUTO(cx_free) char *line = NULL;
-    CX_AUTO(cx_free) char *naming = cx_hex((cx_bytes){head->naming, sizeof head->naming});
-    CX_AUTO(cx_free)
-    char *sha256 = cx_hex((cx_bytes){head->index.sha256, sizeof head->index.sha256});
-
-    for (size_t i = 0; i < head->components.count; i++)
-        json_array_append_new(components, json_string(head->components.items[i]));
-    json = json_pack("{s:i, s:s, s:s, s:I, s:I, s:I, s:o, s:{s:I, s:I, s:s}}", "format", FORMAT,
-                     "backup_id", head->backup_id, "naming", naming, "read_ms",
-                     (json_int_t)head->read_ms, "segments", (json_int_t)head->segment_count,
-                     "entries", (json_int_t)head->entry_count, "components", components, "index",
-                     "size", (json_int_t)head->index.size, "stored_bytes",
-                     (json_int_t)head->index.stored_bytes, "sha256", sha256);
-    line = cx_json_line(json);
-    cx_buffer_addf(text, "%s\n", line);
-}
-
-void cx_cache_begin(cx_cache_writer *writer, const char *path, const cx_cache_head *head)
-{
-    *writer = (cx_cache_writer){0};
-    if (!cx_stage_open(path, 0600, &writer->stage, &writer->error))
-        return;
-    add_head(head, &writer->text);
-    for (size_t i = 0; i < head->segment_count; i++) {
-        cx_line_add_hex(&writer->text, "[", (cx_bytes){head->segments[i].id, CX_SEGMENT_ID_SIZE});
-        cx_line_add_int(&writer->text, ",", head->segments[i].size);
-        end_line(writer);
-    }
-}
-
-/* A byte that is no plain character becomes \u00XX: paths come back exactly, whatever they are. */
-static void add_path(const char *path, cx_buffer *text)
-{
-    cx_buffer_add_text(text, ",\"");
-    while (*path != '\0') {
-        size_t size = 0;
-
-        while (is_plain((uint8_t)path[size]))
-            size++;
-        cx_buffer_add(text, path, size);
-        path += size;
-        if (*path != '\0')
-            cx_buffer_addf(text, "\\u%04x", (uint8_t)*path++);
-    }
-    cx_buffer_add_text(text, "\"");
-}
-
-void cx_cache_add(cx_cache_writer *writer, size_t component, const cx_cache_entry *entry)
-{
-    const cx_file_identity *identity = &entry->identity;
-    cx_buffer *text = &writer->text;
-
-    cx_line_add_uint(text, "[", component);
-    add_path(entry->path, text);
-    cx_line_add_uint(text, ",", entry->kind);
-    cx_line_add_uint(text, ",", identity->device);
-    cx_line_add_uint(text, ",", identity->inode);
-    cx_line_add_int(text, ",", identity->size);
-    cx_line_add_int(text, ",", identity->mtime.tv_sec);
-    cx_line_add_int(text, ",", identity->mtime.tv_nsec);
-    cx_line_add_int(text, ",", identity->ctime_ns);
-    cx_line_add_int(text, ",", identity->wal_size);
-    cx_line_add_int(text, ",", identity->wal_mtime_ns);
-    cx_line_add_uint(text, ",", identity->mode);
-    cx_line_add_uint(text, ",", identity->uid);
-    cx_line_add_uint(text, ",", identity->gid);
-    cx_line_add_uint(text, ",", entry->is_database);
-    cx_line_add_int(text, ",", entry->content_bytes);
-    cx_line_add_uint(text, ",", entry->first_segment);
-    cx_line_add_uint(text, ",", entry->segment_count);
-    cx_line_add_hex(text, ",", (cx_bytes){entry->sha256, sizeof entry->sha256});
-    end_line(writer);
-}
-
-bool cx_cache_commit(cx_cache_writer *writer, cx_err *err)
-{
-    write_text(writer);
-    if (writer->error.code == 0)
-        return cx_stage_commit(writer->stage, err);
-    *err = writer->error;
-    return false;
-}
-
-void cx_cache_writer_close(cx_cache_writer *writer)
-{
-    cx_stage_close(&writer->stage);
-    cx_buffer_free(&writer->text);
 }

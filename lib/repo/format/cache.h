@@ -1,66 +1,64 @@
-/* What a node remembers of its last backup: which files there were, how to see that they
- * changed, and the segments that hold them. So an incremental backup can skip unchanged files
- * without reading the repository's own index, which the node can't decrypt.
+/* Files of records, one for each entry of a backup. Millions of them need no memory.
  *
- * The file has lines of JSON: a head, the segments, the entries. Entries are read and written one
- * by one and are never all in memory. */
+ * A backup keeps what its walk has found in such a file. Another one is the cache: what the host remembers of its last
+ * backup, so that it can skip unchanged files without reading the listings, which it can't decrypt.
+ *
+ * The cache (format 3) is for this host alone, and has its byte order. It may belong to another user than the one who reads it. */
 #pragma once
 
 #include "base/io.h"
 #include "repo/files/walk.h"
-#include "repo/format/segment.h"
+#include "repo/format/pack.h"
 
-typedef struct cx_cache_segment {
-    uint8_t id[CX_SEGMENT_ID_SIZE];
-    int64_t size;
-    uint32_t entries; /* that begin in it; counted by cx_cache_read */
-} cx_cache_segment;
-
-typedef struct cx_cache_entry {
-    const char *path;
-    cx_tar_kind kind;
-    cx_file_identity identity;
-    bool is_database;
+typedef struct cx_record {
+    cx_walk_entry entry;
     int64_t content_bytes; /* of a database: of its snapshot */
     uint8_t sha256[32];
-    uint32_t first_segment, segment_count;
-} cx_cache_entry;
+    uint32_t mode;     /* for programs that know no ACLs */
+    uint32_t snapshot; /* the number of the file to read instead; 0: none */
+    uint32_t stream;   /* the number of the command whose output it is, from 1; 0: none */
+    bool is_database;
+    bool
+        is_known; /* sha256, mode, attributes and pieces are those of the file with this identity */
+    bool vanished;       /* it is not in the backup: it was removed meanwhile, or can't be read */
+    bool is_retried;     /* a snapshot was tried already */
+    cx_bytes attributes; /* as in a listing */
+    cx_bytes pieces;     /* of cx_piece_id */
+} cx_record;
 
-typedef struct cx_cache_head {
-    char *backup_id;
-    /* Derived from the key that named the segments. If it differs, no segment can be taken over. */
-    uint8_t naming[CX_SEGMENT_ID_SIZE];
-    int64_t read_ms;  /* when that backup began to read, wall time */
-    cx_segment index; /* of that backup, without id; stored_bytes is 0 when it is not known */
-    cx_list components;
-    cx_cache_segment *segments;
-    size_t segment_count;
-    size_t entry_count;
-} cx_cache_head;
+typedef struct cx_records cx_records;
 
-void cx_cache_head_free(cx_cache_head *head);
+/* A new file. It gets this path only when it is committed. */
+cx_records *cx_records_open(const char *path);
+void cx_records_close(cx_records **owner);
+/* A failure to write shows at the next read or commit. */
+void cx_records_add(cx_records *records, const char *component, const cx_record *record);
+/* Where the next record will be. */
+int64_t cx_records_end(const cx_records *records);
+/* Reads the record at *at, and moves that to the next. What it points to lives until the next call. MALFORMED, or what the
+ * file fails with. */
+CX_MUST_CHECK bool cx_records_read(cx_records *records, int64_t *at, const char **component,
+                                   cx_record *record, cx_err *err);
+
+/* ---- the cache. `naming` stands for the key of the ids: if it differs, no record is known. */
+
+cx_records *cx_cache_begin(const char *path, const uint8_t naming[32]);
+CX_MUST_CHECK bool cx_cache_commit(cx_records *records, cx_err *err);
 
 typedef struct cx_cache cx_cache;
 
 /* NOT_FOUND when there is none; MALFORMED when it is damaged. */
-CX_MUST_CHECK bool cx_cache_open(const char *path, cx_cache **cache, cx_err *err);
+CX_MUST_CHECK bool cx_cache_open(const char *path, const uint8_t naming[32], cx_cache **cache,
+                                 cx_err *err);
 void cx_cache_close(cx_cache **owner);
-const cx_cache_head *cx_cache_get_head(const cx_cache *cache);
-/* Calls `each` for the entries of a component, in the order of its stream; an entry lives for the
- * call. MALFORMED at a damaged line; `each` has then got the entries before that line. */
-typedef void cx_cache_each(const cx_cache_entry *entry, void *arg);
+bool cx_cache_has_naming(const cx_cache *cache);
+/* Whether the new one has the same bytes. */
+bool cx_cache_is_same(const cx_cache *cache, cx_records *records);
+/* How many of a component's entries are files or hard links. */
+size_t cx_cache_count_files(const cx_cache *cache, const char *component);
+/* The record lives until the next call. */
+bool cx_cache_find(cx_cache *cache, const char *component, const char *path, cx_record *record);
+/* Calls `each` for the records of a component, in their order. */
+typedef void cx_cache_each(const cx_record *record, void *arg);
 CX_MUST_CHECK bool cx_cache_read(cx_cache *cache, const char *component, cx_cache_each *each,
                                  void *arg, cx_err *err);
-
-typedef struct cx_cache_writer {
-    cx_stage *stage;
-    cx_buffer text; /* not written yet */
-    cx_err error;   /* the first; code 0: none */
-} cx_cache_writer;
-
-/* Begin, add head->entry_count entries, commit: only the commit replaces the file and tells of a
- * failure. component is a place in head->components; its entries are added in a row. */
-void cx_cache_begin(cx_cache_writer *writer, const char *path, const cx_cache_head *head);
-void cx_cache_add(cx_cache_writer *writer, size_t component, const cx_cache_entry *entry);
-CX_MUST_CHECK bool cx_cache_commit(cx_cache_writer *writer, cx_err *err);
-void cx_cache_writer_close(cx_cache_writer *writer);

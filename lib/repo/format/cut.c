@@ -31,26 +31,13 @@ static uint64_t mix(uint64_t x) /* splitmix64's finaliser */
     return x ^ (x >> 31);
 }
 
-uint64_t cx_cut_hash(const cx_cutter *cutter, const char *path)
+uint64_t cx_cut_hash(const cx_cutter *cutter, const char *name)
 {
     uint64_t hash = cutter->salt;
 
-    for (; *path != '\0'; path++)
-        hash = mix(hash + cutter->gear[(uint8_t)*path]);
+    for (; *name != '\0'; name++)
+        hash = mix(hash + cutter->gear[(uint8_t)*name]);
     return hash;
-}
-
-bool cx_cut_after(const cx_cutter *cutter, const char *path, size_t tar_size)
-{
-    return tar_size >= CX_CUT_GROUP ||
-           cx_cut_hash(cutter, path) < tar_size * (UINT64_MAX / CX_CUT_GROUP);
-}
-
-bool cx_cut_splits(const cx_cutter *cutter, const char *path, size_t count, size_t bytes)
-{
-    /* Only one path in eight ends a part, so that the cuts after an insert soon are the old ones. */
-    return count >= CX_CUT_SPLIT_FILES && bytes >= CX_CUT_SPLIT_BYTES &&
-           cx_cut_hash(cutter, path) % 8 == 0;
 }
 
 size_t cx_cut_content(const cx_cutter *cutter, cx_bytes data)

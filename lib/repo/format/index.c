@@ -107,7 +107,7 @@ static void add_number(const char *before, int64_t number, cx_buffer *line)
     cx_buffer_add_text(line, ",");
 }
 
-static const char *kind_word(cx_tar_kind kind)
+const char *cx_index_kind_word(cx_tar_kind kind)
 {
     switch (kind) {
     case CX_TAR_FILE: return "file";
@@ -134,7 +134,7 @@ void cx_index_add(const cx_index_entry *entry, cx_buffer *lines)
     cx_buffer_add_text(lines, "{");
     add_text("component", entry->component, lines);
     add_exact("path", tar->path, lines);
-    add_text("type", kind_word(tar->kind), lines);
+    add_text("type", cx_index_kind_word(tar->kind), lines);
     add_mode(tar->mode, lines);
     add_number("\"uid\":", tar->uid, lines);
     add_number("\"gid\":", tar->gid, lines);
@@ -179,10 +179,10 @@ static void free_line(struct line *line)
     cx_free(&line->segments);
 }
 
-static bool kind_of(const char *word, cx_tar_kind *kind)
+bool cx_index_kind_of(const char *word, cx_tar_kind *kind)
 {
-    for (int i = 0; kind_word((cx_tar_kind)i) != NULL; i++)
-        if (strcmp(kind_word((cx_tar_kind)i), word) == 0) {
+    for (int i = 0; cx_index_kind_word((cx_tar_kind)i) != NULL; i++)
+        if (strcmp(cx_index_kind_word((cx_tar_kind)i), word) == 0) {
             *kind = (cx_tar_kind)i;
             return true;
         }
@@ -268,7 +268,7 @@ static bool parse_line(const json_t *json, struct line *line, cx_err *err)
         !cx_time_parse(mtime, &mtime_ms, err) ||
         !cx_json_get_int(json, "entry", "mtime_ns", 0, 999999999, &tar->mtime_ns, err))
         return false;
-    if (!kind_of(type, &tar->kind) || !parse_mode(mode, &tar->mode))
+    if (!cx_index_kind_of(type, &tar->kind) || !parse_mode(mode, &tar->mode))
         return cx_fail(err, CX_INVALID, "entry: type or mode is wrong");
     tar->mtime_seconds = mtime_ms / 1000 - (mtime_ms % 1000 < 0);
     if (tar->kind == CX_TAR_FILE &&

@@ -1,4 +1,4 @@
-/* The index of a backup: one JSON object a line for each entry, in the order of the tar streams.
+/* The index of a backup of format 1, and what cx-backup ls prints of any: one JSON object a line for each entry.
  *
  * {"component","path","type":"file|folder|link|hard_link|pipe|character_device|block_device","mode":"0640","uid","gid",
  *  "user","group","size","mtime","mtime_ns","sparse","sha256","target","device":"MAJOR:MINOR","segments":["…"]}
@@ -20,6 +20,10 @@ typedef struct cx_index_entry {
     const uint8_t (*segments)[CX_SEGMENT_ID_SIZE];
     size_t segment_count;
 } cx_index_entry;
+
+/* The word of a kind, and back. */
+const char *cx_index_kind_word(cx_tar_kind kind);
+bool cx_index_kind_of(const char *word, cx_tar_kind *kind);
 
 /* Appends one line. */
 void cx_index_add(const cx_index_entry *entry, cx_buffer *lines);

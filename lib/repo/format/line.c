@@ -73,6 +73,16 @@ void cx_scan_text(cx_scan *scan, const char *text)
     scan->failed |= *text != '\0';
 }
 
+bool cx_scan_if(cx_scan *scan, const char *text)
+{
+    cx_scan ahead = *scan;
+
+    cx_scan_text(&ahead, text);
+    if (!ahead.failed)
+        *scan = ahead;
+    return !ahead.failed;
+}
+
 uint64_t cx_scan_number(cx_scan *scan, const char *before)
 {
     uint64_t number = 0;

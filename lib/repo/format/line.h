@@ -1,5 +1,5 @@
-/* Lines of JSON, written and read without a tree of objects and without printf: the index and the
- * caches have a line for each file or segment, so there are millions.
+/* Lines of JSON, written and read without a tree of objects and without printf: listings and
+ * indexes have a line for each file or pack, so there are millions.
  *
  * Pure: no I/O. */
 #pragma once
@@ -19,6 +19,8 @@ typedef struct cx_scan {
 } cx_scan;
 
 void cx_scan_text(cx_scan *scan, const char *text);
+/* Takes the text if it is next, and nothing has failed. */
+bool cx_scan_if(cx_scan *scan, const char *text);
 /* Each expects the text `before`, then the value. A negative number comes as its two's complement. */
 uint64_t cx_scan_number(cx_scan *scan, const char *before);
 void cx_scan_hex(cx_scan *scan, const char *before, uint8_t *bytes, size_t size);

@@ -83,8 +83,11 @@ void cx_manifest_free(cx_manifest **owner)
     for (size_t i = 0; i < manifest->component_count; i++) {
         cx_free(&manifest->components[i].name);
         cx_free(&manifest->components[i].segments);
+        cx_buffer_free(&manifest->components[i].lists);
+        cx_buffer_free(&manifest->components[i].uses);
     }
     cx_free(&manifest->components);
+    cx_free(&manifest->indexes);
     cx_free(&manifest->id);
     cx_free(&manifest->type);
     cx_free(&manifest->parent);
@@ -112,15 +115,25 @@ static json_t *segment_to_json(const cx_segment *segment)
                      hex_to_json(segment->sha256, sizeof segment->sha256));
 }
 
-static json_t *component_to_json(const cx_manifest_component *component, bool with_segments)
+static json_t *component_to_json(const cx_manifest_component *component, bool as_shown)
 {
-    json_t *segments = json_array();
+    json_t *list = json_array();
+    json_t *json = json_pack("{s:s, s:I, s:I, s:o}", "name", component->name, "files",
+                             (json_int_t)component->files, "bytes", (json_int_t)component->bytes,
+                             as_shown ? "segments" : "lists", list);
+    CX_AUTO(cx_free) char *uses = NULL;
 
-    for (size_t i = 0; with_segments && i < component->segment_count; i++)
-        json_array_append_new(segments, segment_to_json(&component->segments[i]));
-    return json_pack("{s:s, s:I, s:I, s:o}", "name", component->name, "files",
-                     (json_int_t)component->files, "bytes", (json_int_t)component->bytes,
-                     "segments", segments);
+    for (size_t i = 0; as_shown && i < component->segment_count; i++)
+        json_array_append_new(list, segment_to_json(&component->segments[i]));
+    if (as_shown)
+        return json;
+    for (size_t at = 0; at < component->lists.size; at += sizeof(cx_piece_id))
+        json_array_append_new(list, hex_to_json(component->lists.data + at, sizeof(cx_piece_id)));
+    uses = cx_base64(cx_buffer_bytes(&component->uses));
+    json_object_set_new(json, "packs", json_integer(component->object_count));
+    json_object_set_new(json, "stored_bytes", json_integer(component->stored_bytes));
+    json_object_set_new(json, "uses", json_string(uses));
+    return json;
 }
 
 json_t *cx_recipients_to_json(const cx_age_recipients *recipients)
@@ -135,58 +148,32 @@ json_t *cx_recipients_to_json(const cx_age_recipients *recipients)
     return list;
 }
 
-static json_t *manifest_to_json(const cx_manifest *manifest, bool with_segments)
+json_t *cx_manifest_to_json(const cx_manifest *manifest, bool as_shown)
 {
-    json_t *components = json_array();
+    json_t *components = json_array(), *indexes = manifest->format > 1 ? json_array() : NULL;
+    json_t *index = NULL;
 
     for (size_t i = 0; i < manifest->component_count; i++)
-        json_array_append_new(components,
-                              component_to_json(&manifest->components[i], with_segments));
-    return json_pack("{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:{s:I, "
-                     "s:I, s:o}, s:s*}",
-                     "format", CX_MANIFEST_FORMAT, "id", manifest->id, "type", manifest->type,
-                     "parent", manifest->parent, "cluster", manifest->cluster, "node_id",
-                     manifest->node_id, "version", manifest->version, "created_at",
-                     cx_json_time(manifest->created_ms), "files", (json_int_t)manifest->files,
-                     "bytes", (json_int_t)manifest->bytes, "missing", (json_int_t)manifest->missing,
-                     "recipients", cx_recipients_to_json(&manifest->recipients), "components",
-                     components, "index", "size", (json_int_t)manifest->index.size, "stored_bytes",
-                     (json_int_t)manifest->index.stored_bytes, "sha256",
-                     hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256),
-                     "sealed_paths", manifest->sealed_paths);
-}
-
-json_t *cx_manifest_to_json(const cx_manifest *manifest)
-{
-    return manifest_to_json(manifest, true);
-}
-
-char *cx_manifest_text(const cx_manifest *manifest)
-{
-    CX_AUTO(cx_json_free) json_t *json = manifest_to_json(manifest, false);
-    CX_AUTO(cx_free) char *outline = cx_json_line(json);
-    const char *rest = outline;
-    cx_buffer text = {0};
-
-    for (size_t i = 0; i < manifest->component_count; i++) {
-        const char *list = strstr(rest, segments_key) + strlen(segments_key);
-
-        cx_buffer_add(&text, rest, (size_t)(list - rest));
-        rest = list;
-        for (size_t j = 0; j < manifest->components[i].segment_count; j++) {
-            const cx_segment *segment = &manifest->components[i].segments[j];
-
-            cx_line_add_hex(&text, j == 0 ? "{\"id\":" : ",{\"id\":",
-                            (cx_bytes){segment->id, sizeof segment->id});
-            cx_line_add_int(&text, ",\"size\":", segment->size);
-            cx_line_add_int(&text, ",\"stored_bytes\":", segment->stored_bytes);
-            cx_line_add_hex(&text,
-                            ",\"sha256\":", (cx_bytes){segment->sha256, sizeof segment->sha256});
-            cx_buffer_add_text(&text, "}");
-        }
-    }
-    cx_buffer_addf(&text, "%s\n", rest);
-    return cx_buffer_take_text(&text);
+        json_array_append_new(components, component_to_json(&manifest->components[i], as_shown));
+    for (size_t i = 0; i < manifest->index_count; i++)
+        json_array_append_new(
+            indexes, json_pack("{s:o, s:I, s:I}", "sha256",
+                               hex_to_json(manifest->indexes[i].name, CX_PACK_NAME_SIZE),
+                               "stored_bytes", (json_int_t)manifest->indexes[i].stored_bytes,
+                               "pieces", (json_int_t)manifest->indexes[i].piece_count));
+    if (as_shown)
+        index = json_pack("{s:I, s:I, s:o}", "size", (json_int_t)manifest->index.size,
+                          "stored_bytes", (json_int_t)manifest->index.stored_bytes, "sha256",
+                          hex_to_json(manifest->index.sha256, sizeof manifest->index.sha256));
+    return json_pack(
+        "{s:i, s:s, s:s, s:s?, s:s, s:s, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:s*}",
+        "format", manifest->format, "id", manifest->id, "type", manifest->type, "parent",
+        manifest->parent, "cluster", manifest->cluster, "node_id", manifest->node_id, "version",
+        manifest->version, "created_at", cx_json_time(manifest->created_ms), "files",
+        (json_int_t)manifest->files, "bytes", (json_int_t)manifest->bytes, "missing",
+        (json_int_t)manifest->missing, "recipients", cx_recipients_to_json(&manifest->recipients),
+        "components", components, "index", index, "indexes", indexes, "sealed_paths",
+        manifest->sealed_paths);
 }
 
 /* ---- reading */
@@ -216,7 +203,7 @@ static bool parse_segment(const json_t *json, const char *where, cx_segment *seg
                             &segment->stored_bytes, err);
 }
 
-/* Lists of segments that are exactly as cx_manifest_text writes them are taken out of the text before it is parsed: as a
+/* Lists of segments that are exactly as releases wrote them are taken out of the text before it is parsed: as a
  * tree they would need ten times the memory and time. The list's number stands in for it. */
 struct lists {
     cx_manifest_component items[CX_MANIFEST_COMPONENTS_MAX]; /* only their segments */
@@ -304,7 +291,32 @@ static bool need_id(const json_t *object, const char *where, const char *key, ch
     return true;
 }
 
-static bool parse_component(const json_t *json, size_t number, struct lists *lists,
+static bool parse_pieces(const json_t *json, const char *where, cx_manifest_component *component,
+                         cx_err *err)
+{
+    const json_t *lists = json_object_get(json, "lists"), *list;
+    const char *uses = NULL;
+    size_t at;
+
+    if (!json_is_array(lists))
+        return cx_fail(err, CX_INVALID, "%s.lists: not a list", where);
+    json_array_foreach (lists, at, list) {
+        cx_piece_id id;
+
+        if (!json_is_string(list) ||
+            !cx_from_hex(json_string_value(list), id.bytes, sizeof id.bytes, err))
+            return cx_fail(err, CX_INVALID, "%s.lists[%zu]: not an id", where, at);
+        cx_buffer_add(&component->lists, &id, sizeof id);
+    }
+    return cx_json_need_int(json, where, "packs", 0, CX_MANIFEST_PIECES_MAX,
+                            &component->object_count, err) &&
+           cx_json_need_int(json, where, "stored_bytes", 0, bytes_max, &component->stored_bytes,
+                            err) &&
+           cx_json_need_text(json, where, "uses", &uses, err) &&
+           cx_from_base64(uses, CX_JSON_DOCUMENT_MAX, &component->uses, err);
+}
+
+static bool parse_component(const json_t *json, size_t number, int format, struct lists *lists,
                             cx_manifest_component *component, cx_err *err)
 {
     CX_AUTO(cx_free) char *where = cx_format("components[%zu]", number);
@@ -315,6 +327,8 @@ static bool parse_component(const json_t *json, size_t number, struct lists *lis
         !cx_json_need_int(json, where, "files", 0, bytes_max, &component->files, err) ||
         !cx_json_need_int(json, where, "bytes", 0, bytes_max, &component->bytes, err))
         return false;
+    if (format > 1)
+        return parse_pieces(json, where, component, err);
     if (json_is_integer(segments) && list < lists->count && lists->items[list].segments != NULL) {
         component->segments = CX_TAKE(lists->items[list].segments);
         component->segment_count = lists->items[list].segment_count;
@@ -342,10 +356,10 @@ static bool parse_components(const json_t *json, struct lists *lists, cx_manifes
     manifest->components = cx_alloc(count + 1, sizeof *manifest->components);
     for (size_t i = 0; i < count; i++) {
         manifest->component_count++;
-        if (!parse_component(json_array_get(components, i), i, lists, &manifest->components[i],
-                             err))
+        if (!parse_component(json_array_get(components, i), i, manifest->format, lists,
+                             &manifest->components[i], err))
             return false;
-        manifest->components[i].object_count = (int64_t)manifest->components[i].segment_count;
+        manifest->components[i].object_count += (int64_t)manifest->components[i].segment_count;
         for (size_t j = 0; j < manifest->components[i].segment_count; j++)
             manifest->components[i].stored_bytes +=
                 manifest->components[i].segments[j].stored_bytes;
@@ -367,6 +381,28 @@ static bool parse_index(const json_t *json, cx_segment *index, cx_err *err)
            cx_json_need_int(object, "index", "size", 0, bytes_max, &index->size, err) &&
            cx_json_need_int(object, "index", "stored_bytes", 0, bytes_max, &index->stored_bytes,
                             err);
+}
+
+static bool parse_indexes(const json_t *json, cx_manifest *manifest, cx_err *err)
+{
+    const json_t *indexes = json_object_get(json, "indexes");
+    int64_t room = CX_MANIFEST_PIECES_MAX;
+
+    if (!json_is_array(indexes))
+        return cx_fail(err, CX_INVALID, "indexes: not a list");
+    manifest->index_count = json_array_size(indexes);
+    manifest->indexes = cx_alloc(manifest->index_count + 1, sizeof *manifest->indexes);
+    for (size_t i = 0; i < manifest->index_count; room -= manifest->indexes[i++].piece_count) {
+        const json_t *object = json_array_get(indexes, i);
+        cx_manifest_index *index = &manifest->indexes[i];
+
+        if (!need_hex(object, "indexes", "sha256", index->name, sizeof index->name, err) ||
+            !cx_json_need_int(object, "indexes", "stored_bytes", 1, CX_PACK_STORED_MAX,
+                              &index->stored_bytes, err) ||
+            !cx_json_need_int(object, "indexes", "pieces", 1, room, &index->piece_count, err))
+            return false;
+    }
+    return true;
 }
 
 bool cx_recipients_parse(const json_t *document, cx_age_recipients *recipients, cx_err *err)
@@ -401,6 +437,7 @@ static bool parse_head(const json_t *json, cx_manifest *manifest, cx_err *err)
         !cx_json_need_text(json, "manifest", "created_at", &created_at, err) ||
         !cx_time_parse(created_at, &manifest->created_ms, err))
         return false;
+    manifest->format = (int)format;
     manifest->id = cx_strdup(id);
     manifest->parent = cx_strdup(parent);
     manifest->sealed_paths = cx_strdup(json_string_value(json_object_get(json, "sealed_paths")));
@@ -428,7 +465,8 @@ bool cx_manifest_parse(cx_bytes text, const char *name, cx_manifest **manifest, 
         return false;
     if (!parse_head(json, new_manifest, err) ||
         !parse_components(json, &lists, new_manifest, err) ||
-        !parse_index(json, &new_manifest->index, err))
+        !(new_manifest->format == 1 ? parse_index(json, &new_manifest->index, err)
+                                    : parse_indexes(json, new_manifest, err)))
         return cx_wrap(err, "%s", name);
     if (strcmp(new_manifest->type, "full") != 0 && strcmp(new_manifest->type, "incremental") != 0)
         return cx_fail(err, CX_INVALID, "%s: type is neither full nor incremental", name);

@@ -1,4 +1,4 @@
-/* The manifest of a backup: what it is, and the segments of each component in order.
+/* The manifest of a backup: what it is, and where its content is (doc/backup-format.md).
  *
  * A document from outside until its signature was checked, and hostile even then (a node can be
  * stolen): everything is bounded and validated when it is parsed.
@@ -7,11 +7,13 @@
 #pragma once
 
 #include "base/json.h"
-#include "repo/format/segment.h"
+#include "repo/format/pack.h"
+#include "seal/minisign.h"
 
 enum {
-    CX_MANIFEST_FORMAT = 1,
-    CX_MANIFEST_SEGMENTS_MAX = 10 * 1000 * 1000, /* of all components: 5 TB of content at least */
+    CX_MANIFEST_FORMAT = 2,
+    CX_MANIFEST_PIECES_MAX = 1000 * 1000 * 1000,      /* of all its indexes */
+    CX_MANIFEST_SEGMENTS_MAX = 10 * 1000 * 1000,      /* of format 1 */
     CX_MANIFEST_MAX = 200 * CX_MANIFEST_SEGMENTS_MAX, /* bytes */
     CX_MANIFEST_COMPONENTS_MAX = 64,
     CX_BACKUP_ID_MAX = 200, /* a node's id and the name of a service have up to 64 each */
@@ -23,13 +25,21 @@ extern const char cx_manifest_files[], cx_manifest_streams[], cx_manifest_descri
 
 typedef struct cx_manifest_component {
     char *name;
-    int64_t files, bytes; /* regular files and their content */
-    cx_segment *segments; /* in the order of the stream */
-    size_t segment_count;
+    int64_t files, bytes;               /* regular files and their content */
     int64_t object_count, stored_bytes; /* of the segments or packs that it needs */
+    cx_segment *segments;               /* format 1: in the order of the stream */
+    size_t segment_count;
+    cx_buffer lists; /* format 2: of cx_piece_id */
+    cx_buffer uses;  /* a bit for each piece of the indexes, compressed */
 } cx_manifest_component;
 
+typedef struct cx_manifest_index {
+    uint8_t name[CX_PACK_NAME_SIZE];
+    int64_t stored_bytes, piece_count;
+} cx_manifest_index;
+
 typedef struct cx_manifest {
+    int format;
     char *id, *type; /* full, incremental */
     char *parent;    /* the backup that unchanged files were taken over from, or NULL */
     char *cluster, *node_id, *version;
@@ -40,7 +50,11 @@ typedef struct cx_manifest {
     char *sealed_paths; /* what the component `files` is of, encrypted, in hex; NULL: not said */
     cx_manifest_component *components;
     size_t component_count;
-    cx_segment index; /* the id is not used */
+    cx_segment index;           /* format 1; the id is not used */
+    cx_manifest_index *indexes; /* format 2 */
+    size_t index_count;
+    bool has_signer; /* its signature was checked, with this key */
+    cx_minisign_public signer;
 } cx_manifest;
 
 /* 1 to CX_BACKUP_ID_MAX of A-Z a-z 0-9 . _ -, first a digit. INVALID else. */
@@ -56,9 +70,8 @@ bool cx_backup_is_full(const char *id);
 bool cx_backup_id_time(const char *id, int64_t *wall_ms);
 
 void cx_manifest_free(cx_manifest **owner);
-json_t *cx_manifest_to_json(const cx_manifest *manifest); /* new reference */
-/* The same as the line that is stored, without the memory that a tree of millions of segments takes. Caller owns. */
-char *cx_manifest_text(const cx_manifest *manifest);
+/* As it is stored; new reference. With as_shown, each component has `segments` and the whole an `index`, as in format 1. */
+json_t *cx_manifest_to_json(const cx_manifest *manifest, bool as_shown);
 /* The list `recipients` of a document, and back; none when it has no such list. */
 json_t *cx_recipients_to_json(const cx_age_recipients *recipients);
 CX_MUST_CHECK bool cx_recipients_parse(const json_t *document, cx_age_recipients *recipients,

@@ -109,50 +109,22 @@ bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err
     return cx_age_seal(sealer->recipients, (cx_bytes){sealer->compressed.data, size}, stored, err);
 }
 
-void cx_seal_begin(cx_sealer *sealer, size_t size)
+void cx_compress(cx_bytes content, cx_buffer *frame)
 {
-    cx_buffer_clear(&sealer->compressed);
-    ZSTD_CCtx_reset(sealer->context, ZSTD_reset_session_only);
-    ZSTD_CCtx_setPledgedSrcSize(sealer->context, size);
+    size_t bound = ZSTD_compressBound(content.size);
+    size_t size = ZSTD_compress(cx_buffer_reserve_raw(frame, bound), bound, content.data,
+                                content.size, LEVEL);
+
+    if (ZSTD_isError(size))
+        abort(); /* only out of memory */
+    frame->size += size;
 }
 
-static bool compress_more(cx_sealer *sealer, cx_bytes content, ZSTD_EndDirective how, cx_err *err)
+/* A frame tells its size, so that nothing grows without a bound. */
+static bool read_frame_size(cx_bytes frame, size_t size_max, size_t *content_size, cx_err *err)
 {
-    ZSTD_inBuffer in = {content.data, content.size, 0};
-    size_t left;
+    unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size);
 
-    do {
-        size_t room = ZSTD_CStreamOutSize();
-        ZSTD_outBuffer out = {cx_buffer_reserve_raw(&sealer->compressed, room), room, 0};
-
-        left = ZSTD_compressStream2(sealer->context, &out, &in, how);
-        if (ZSTD_isError(left))
-            return cx_fail(err, CX_INTERNAL, "zstd: %s", ZSTD_getErrorName(left));
-        sealer->compressed.size += out.pos;
-    } while (how == ZSTD_e_end ? left > 0 : in.pos < in.size);
-    return true;
-}
-
-bool cx_seal_add(cx_sealer *sealer, cx_bytes content, cx_err *err)
-{
-    return compress_more(sealer, content, ZSTD_e_continue, err);
-}
-
-bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err)
-{
-    return compress_more(sealer, (cx_bytes){0}, ZSTD_e_end, err) &&
-           cx_age_seal(sealer->recipients, cx_buffer_bytes(&sealer->compressed), stored, err);
-}
-
-/* Decrypts. There is one frame that tells its size, so that nothing grows without a bound. */
-static bool open_frame(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
-                       cx_buffer *frame, size_t *content_size, cx_err *err)
-{
-    unsigned long long size;
-
-    if (!cx_age_open(identities, stored, ZSTD_compressBound(size_max), frame, err))
-        return false;
-    size = ZSTD_getFrameContentSize(frame->data, frame->size);
     if (size == ZSTD_CONTENTSIZE_ERROR || size == ZSTD_CONTENTSIZE_UNKNOWN)
         return cx_fail(err, CX_CORRUPT, "it is not a zstd frame of a known size");
     if (size > size_max)
@@ -162,13 +134,11 @@ static bool open_frame(const cx_age_identities *identities, cx_bytes stored, siz
     return true;
 }
 
-bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
-               cx_buffer *content, cx_err *err)
+bool cx_decompress(cx_bytes frame, size_t size_max, cx_buffer *content, cx_err *err)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer frame = {0};
     size_t size = 0;
 
-    if (!open_frame(identities, stored, size_max, &frame, &size, err))
+    if (!read_frame_size(frame, size_max, &size, err))
         return false;
     size = ZSTD_decompress(cx_buffer_reserve_raw(content, size), size, frame.data, frame.size);
     if (ZSTD_isError(size))
@@ -176,6 +146,15 @@ bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size
     content->size += size;
     content->data[content->size] = '\0';
     return true;
+}
+
+bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
+               cx_buffer *content, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer frame = {0};
+
+    return cx_age_open(identities, stored, ZSTD_compressBound(size_max), &frame, err) &&
+           cx_decompress(cx_buffer_bytes(&frame), size_max, content, err);
 }
 
 static void free_decompressor(ZSTD_DCtx **owner)
@@ -191,7 +170,8 @@ bool cx_unseal_blocks(const cx_age_identities *identities, cx_bytes stored, size
     CX_AUTO(cx_free) uint8_t *block = cx_alloc(ZSTD_DStreamOutSize(), 1);
     size_t left = 0; /* of the content */
 
-    if (!open_frame(identities, stored, size_max, &frame, &left, err))
+    if (!cx_age_open(identities, stored, ZSTD_compressBound(size_max), &frame, err) ||
+        !read_frame_size(cx_buffer_bytes(&frame), size_max, &left, err))
         return false;
     for (ZSTD_inBuffer in = {frame.data, frame.size, 0};;) {
         ZSTD_outBuffer out = {block, ZSTD_DStreamOutSize(), 0};

@@ -1,8 +1,7 @@
-/* Segments: pieces of a tar stream, compressed by zstd, encrypted by age, named by a keyed hash.
+/* What both formats share: the key that names content, and sealing, which is zstd and then age. Also the segments of format 1,
+ * which are sealed parts of a tar stream.
  *
- * The name is HMAC-SHA256 of the content under the naming key: the same content is stored once, and
- * who sees the repository can't tell whether it holds a file that he has. A node that has the key
- * and the recipients, but no identity, writes what it can't read. */
+ * A node that has the naming key and the recipients, but no identity, writes what it can't read. */
 #pragma once
 
 #include "seal/age.h"
@@ -38,17 +37,16 @@ char *cx_segment_object(const uint8_t id[CX_SEGMENT_ID_SIZE]);
 /* The id of such a name; false if it is none. */
 bool cx_segment_of_object(const char *name, uint8_t id[CX_SEGMENT_ID_SIZE]);
 
+/* Appends one zstd frame, and back: at most size_max bytes and a NUL. CORRUPT, TOO_LARGE. */
+void cx_compress(cx_bytes content, cx_buffer *frame);
+CX_MUST_CHECK bool cx_decompress(cx_bytes frame, size_t size_max, cx_buffer *content, cx_err *err);
+
 /* Compresses and encrypts; one for each thread. */
 typedef struct cx_sealer cx_sealer;
 cx_sealer *cx_sealer_open(const cx_age_recipients *recipients); /* borrows them */
 void cx_sealer_close(cx_sealer **owner);
 /* Appends the stored form of any bytes. */
 CX_MUST_CHECK bool cx_seal(cx_sealer *sealer, cx_bytes content, cx_buffer *stored, cx_err *err);
-/* The same for content that is too large to be in memory: begin with its size, add exactly so many
- * bytes, end. */
-void cx_seal_begin(cx_sealer *sealer, size_t size);
-CX_MUST_CHECK bool cx_seal_add(cx_sealer *sealer, cx_bytes content, cx_err *err);
-CX_MUST_CHECK bool cx_seal_end(cx_sealer *sealer, cx_buffer *stored, cx_err *err);
 /* Appends the content of at most size_max bytes. As cx_age_open; CORRUPT also for what zstd refuses. */
 CX_MUST_CHECK bool cx_unseal(const cx_age_identities *identities, cx_bytes stored, size_t size_max,
                              cx_buffer *content, cx_err *err);

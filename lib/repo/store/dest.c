@@ -205,9 +205,9 @@ bool cx_dest_folders(cx_dest *dest, const char *prefix, cx_list *names, cx_err *
     return end_listing(dest, dest->kind->folders(dest->self, prefix, names, err), err);
 }
 
-bool cx_dest_sweep(cx_dest *dest, const char *prefix, cx_err *err)
+bool cx_dest_sweep(cx_dest *dest, const char *prefix, int64_t before_ms, cx_err *err)
 {
-    return name_failure(dest, dest->kind->sweep(dest->self, prefix, err), err);
+    return name_failure(dest, dest->kind->sweep(dest->self, prefix, before_ms, err), err);
 }
 
 bool cx_dest_now(cx_dest *dest, int64_t *wall_ms, cx_err *err)

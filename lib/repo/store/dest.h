@@ -88,8 +88,8 @@ CX_MUST_CHECK bool cx_dest_list(cx_dest *dest, const char *prefix, cx_object_eac
                                 cx_err *err);
 /* The names directly below the prefix that have objects below them. */
 CX_MUST_CHECK bool cx_dest_folders(cx_dest *dest, const char *prefix, cx_list *names, cx_err *err);
-/* Removes unfinished objects below the prefix that killed writers left. Only a process that
- * holds the locks of everything there may call this. */
-CX_MUST_CHECK bool cx_dest_sweep(cx_dest *dest, const char *prefix, cx_err *err);
+/* Removes unfinished objects below the prefix that are from before this time of the storage's clock. No writer from before then
+ * may be alive. */
+CX_MUST_CHECK bool cx_dest_sweep(cx_dest *dest, const char *prefix, int64_t before_ms, cx_err *err);
 /* The storage's own time, from a fresh object or answer. */
 CX_MUST_CHECK bool cx_dest_now(cx_dest *dest, int64_t *wall_ms, cx_err *err);

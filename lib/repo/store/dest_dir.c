@@ -263,6 +263,8 @@ static bool flush_locked(struct dir *dir, cx_err *err)
         cx_stage_close(&pending->stage);
     }
     dir->pending_count = dir->later_bytes = 0;
+    if (!done && err->code == CX_NOT_FOUND) /* no put may take this for its own, and try again */
+        err->code = CX_IO;
     return done;
 }
 
@@ -332,11 +334,11 @@ static bool put_once(struct dir *dir, const char *key, cx_bytes bytes, cx_put ho
                            &place, err);
 }
 
-/* New objects are written before a lock is held. Its holder may then sweep the temporary file, or remove the empty folder. */
+/* Writers hold no lock, so prune may remove an empty folder at this moment. */
 static bool put_object(void *self, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
 {
     for (int tries = 1; !put_once(self, key, bytes, how, err); tries++)
-        if (how != CX_PUT_NEW || err->code != CX_NOT_FOUND || tries == NEW_TRIES)
+        if (err->code != CX_NOT_FOUND || tries == NEW_TRIES)
             return explain_full(self, bytes.size, err);
     return true;
 }
@@ -494,7 +496,8 @@ static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err 
 }
 
 /* path: of the folder, for people. */
-static bool sweep_folder(DIR *directory, const char *path, int depth, cx_err *err)
+static bool sweep_folder(DIR *directory, const char *path, int depth, int64_t before_ms,
+                         cx_err *err)
 {
     CX_AUTO(cx_free) char *held = NULL;
     bool has_hidden = false; /* as temporary names are */
@@ -509,27 +512,28 @@ static bool sweep_folder(DIR *directory, const char *path, int depth, cx_err *er
             continue;
         below_path = cx_path_join(path, name);
         if (!open_below(directory, name, below_path, &below, err) ||
-            (below != NULL && !sweep_folder(below, below_path, depth + 1, err)))
+            (below != NULL && !sweep_folder(below, below_path, depth + 1, before_ms, err)))
             return false;
     }
     if (errno != 0)
         return cx_fail_errno(err, "read directory %s", path);
     held = cx_beneath_path(dirfd(directory), NULL);
-    if (!has_hidden || cx_sweep_stages(held, err))
+    if (!has_hidden || cx_sweep_stages_before(held, before_ms, err))
         return true;
     cx_beneath_explain(held, path, err);
     return false;
 }
 
 /* At the top there is at most the file that was made to ask for the time. */
-static bool sweep_leftovers(void *self, const char *prefix, cx_err *err)
+static bool sweep_leftovers(void *self, const char *prefix, int64_t before_ms, cx_err *err)
 {
     const struct dir *dir = self;
     CX_AUTO(cx_free) char *path = cx_path_join(dir->root, prefix);
     CX_AUTO(close_directory) DIR *directory = NULL;
 
-    return cx_sweep_stages(dir->root, err) && open_prefix(dir, prefix, &directory, err) &&
-           (directory == NULL || sweep_folder(directory, path, 1, err));
+    return cx_sweep_stages_before(dir->root, before_ms, err) &&
+           open_prefix(dir, prefix, &directory, err) &&
+           (directory == NULL || sweep_folder(directory, path, 1, before_ms, err));
 }
 
 /* Takes the time of a file that is made for this: the folder may be on another machine, whose

@@ -15,7 +15,7 @@ typedef struct cx_dest_kind {
     /* These two: NOT_FOUND only when the folder or bucket itself does not exist. */
     bool (*list)(void *self, const char *prefix, cx_object_each *each, void *arg, cx_err *err);
     bool (*folders)(void *self, const char *prefix, cx_list *names, cx_err *err);
-    bool (*sweep)(void *self, const char *prefix, cx_err *err);
+    bool (*sweep)(void *self, const char *prefix, int64_t before_ms, cx_err *err);
     bool (*now)(void *self, int64_t *wall_ms, cx_err *err);
     /* From then on it calls cx_pace_slow_down for the bytes that it moves. NULL: whole objects are counted for it. */
     void (*set_pace)(void *self, cx_pace *upload, cx_pace *download);

@@ -479,9 +479,9 @@ static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err 
 /* Nothing to do: an object is complete or does not exist. Parts of an unfinished upload are no
  * objects; the bucket's lifecycle rule removes them, because another node's upload may still be
  * under way. */
-static bool sweep_leftovers(void *self, const char *prefix, cx_err *err)
+static bool sweep_leftovers(void *self, const char *prefix, int64_t before_ms, cx_err *err)
 {
-    (void)self, (void)prefix, (void)err;
+    (void)self, (void)prefix, (void)before_ms, (void)err;
     return true;
 }
 

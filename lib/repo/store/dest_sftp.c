@@ -650,14 +650,23 @@ static bool list_folders(void *self, const char *prefix, cx_list *names, cx_err 
     return walk_folders(self, prefix, FOLDERS, add_name, names, err);
 }
 
-static bool remove_leftover(const cx_object *object, void *self, cx_err *err)
+struct sweeping {
+    void *self;
+    int64_t before_ms;
+};
+
+static bool remove_leftover(const cx_object *object, void *arg, cx_err *err)
 {
-    return remove_object(self, object->key, err) || err->code == CX_PERMISSION;
+    const struct sweeping *sweeping = arg;
+
+    return object->arrived_ms >= sweeping->before_ms ||
+           remove_object(sweeping->self, object->key, err) || err->code == CX_PERMISSION;
 }
 
-static bool sweep_leftovers(void *self, const char *prefix, cx_err *err)
+static bool sweep_leftovers(void *self, const char *prefix, int64_t before_ms, cx_err *err)
 {
-    return walk_folders(self, prefix, LEFTOVERS, remove_leftover, self, err);
+    return walk_folders(self, prefix, LEFTOVERS, remove_leftover,
+                        &(struct sweeping){self, before_ms}, err);
 }
 
 /* ---- the destination */

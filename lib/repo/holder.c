@@ -1,0 +1,107 @@
+#include "repo/holder.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "base/time.h"
+
+enum { MARK_MAX = 1024 * 1024, HOST_MAX = 64 };
+
+/* Processes of one machine may not see each other (containers): then a missing one proves nothing. */
+static void pid_namespace(char text[64])
+{
+    ssize_t size = readlink("/proc/self/ns/pid", text, 63);
+
+    text[size > 0 ? size : 0] = '\0';
+}
+
+static void host_name(char text[HOST_MAX + 1])
+{
+    if (gethostname(text, HOST_MAX) < 0)
+        text[0] = '\0';
+    text[HOST_MAX] = '\0';
+}
+
+json_t *cx_holder_describe(const char *owner, const char *reason, int64_t lease_ms)
+{
+    char boot_id[40], namespace[64], host[HOST_MAX + 1];
+
+    cx_boot_id(boot_id);
+    pid_namespace(namespace);
+    host_name(host);
+    return json_pack("{s:o, s:o, s:s, s:I, s:o, s:I, s:o, s:o, s:I}", "owner", cx_json_text(owner),
+                     "host", cx_json_text(host), "boot_id", boot_id, "pid", (json_int_t)getpid(),
+                     "pid_namespace", cx_json_text(namespace), "started",
+                     (json_int_t)cx_process_started(getpid()), "reason", cx_json_text(reason),
+                     "acquired_at", cx_json_time(cx_wall_ms()), "lease_seconds",
+                     (json_int_t)(lease_ms / 1000));
+}
+
+bool cx_holder_put(cx_repo *repo, const char *key, const json_t *holder, cx_put how, cx_err *err)
+{
+    CX_AUTO(cx_free) char *line = cx_json_line(holder);
+    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
+
+    return cx_dest_put(repo->dest, key, cx_bytes_of(text), how, err);
+}
+
+bool cx_holder_read(cx_repo *repo, const char *key, json_t **holder, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+    *holder = NULL;
+    if (!cx_dest_get(repo->dest, key, MARK_MAX, &text, err))
+        return err->code == CX_NOT_FOUND;
+    if (!cx_json_parse(cx_buffer_bytes(&text), MARK_MAX, key, holder, err) ||
+        !json_is_object(*holder)) {
+        cx_json_free(holder);
+        *holder = json_object();
+    }
+    return true;
+}
+
+static bool process_is_gone(const json_t *mark)
+{
+    char boot_id[40], namespace[64], host[HOST_MAX + 1];
+    int64_t pid = 0, started = 0;
+    cx_err ignored;
+
+    cx_boot_id(boot_id);
+    pid_namespace(namespace);
+    host_name(host);
+    if (strcmp(cx_json_text_or_empty(mark, "host"), host) != 0)
+        return false;
+    if (strcmp(cx_json_text_or_empty(mark, "boot_id"), boot_id) != 0)
+        return true; /* this host was started again since */
+    if (strcmp(cx_json_text_or_empty(mark, "pid_namespace"), namespace) != 0 ||
+        !cx_json_need_int(mark, "lock", "pid", 1, INT32_MAX, &pid, &ignored) ||
+        !cx_json_need_int(mark, "lock", "started", 0, INT64_MAX, &started, &ignored))
+        return false;
+    return cx_process_started((pid_t)pid) != (uint64_t)started;
+}
+
+/* Whether the host that this one has replaced left the mark. */
+static bool is_of_lost_host(const cx_repo *repo, const json_t *mark, int64_t arrived_ms)
+{
+    char namespace[64], host[HOST_MAX + 1];
+    bool is_older = false;
+
+    pid_namespace(namespace);
+    host_name(host);
+    for (size_t i = 0; i < repo->earlier_count; i++)
+        is_older |= arrived_ms <= repo->earlier_keys[i].replaced_ms;
+    return is_older && (strcmp(cx_json_text_or_empty(mark, "host"), host) != 0 ||
+                        strcmp(cx_json_text_or_empty(mark, "pid_namespace"), namespace) != 0);
+}
+
+bool cx_holder_is_dead(const cx_repo *repo, const json_t *holder, int64_t lease_ms,
+                       int64_t renewed_ms, int64_t now_ms)
+{
+    int64_t lease_seconds = cx_json_int_or_zero(holder, "lease_seconds");
+
+    if (lease_seconds >= 1 && lease_seconds <= 86400)
+        lease_ms = lease_seconds * 1000;
+    return process_is_gone(holder) || now_ms - renewed_ms > lease_ms ||
+           is_of_lost_host(repo, holder, renewed_ms);
+}
