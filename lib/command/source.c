@@ -244,7 +244,6 @@ void cx_source_close(cx_source *source)
 bool cx_source_list(cx_source *source, cx_err *err)
 {
     const cx_stored_backups *all = &source->backups;
-    bool is_listed = false;
 
     for (size_t i = 0; i < source->count; i++) {
         cx_source_place *place = &source->places[i];
@@ -254,13 +253,16 @@ bool cx_source_list(cx_source *source, cx_err *err)
         if (last == NULL || (last->has_manifest && !last->is_complete) ||
             cx_dest_folder(place->repo->dest) != NULL)
             list_place(source, place);
-        is_listed |= place->is_listed;
     }
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
-    if (!is_listed)
-        *err = source->places[0].failure;
-    return is_listed;
+    /* An empty destination does not tell that one which has failed has no backup. */
+    for (size_t i = 0; i < source->count && all->count == 0; i++)
+        if (source->places[i].failure.code != 0) {
+            *err = source->places[i].failure;
+            return false;
+        }
+    return true;
 }
 
 bool cx_source_list_more(cx_source *source)

@@ -85,7 +85,7 @@ CX_MUST_CHECK bool cx_source_open(const cx_run *run, const cx_config *config,
                                   const cx_source_options *options, cx_source_need need,
                                   cx_source *source, cx_err *err);
 void cx_source_close(cx_source *source);
-/* Fills source->backups. Fails when no destination can be listed. */
+/* Fills source->backups. Fails when there is none, and a destination has failed. */
 CX_MUST_CHECK bool cx_source_list(cx_source *source, cx_err *err);
 /* Adds the backups of the servers that were not asked yet. False: there is nothing new. */
 bool cx_source_list_more(cx_source *source);

@@ -99,6 +99,24 @@ names() {
     [[ $status -gt 1 && ${#lines[@]} == 3 && $stderr == *"${ids[1]}"* ]]
 }
 
+@test "a directory that can't be listed is reported, and no older backup stands in for it" {
+    local command spare
+    save >.first
+    rm -r "$stored/v2/spare"
+    echo second >src/a
+    save >.second
+    for spare in "$stored"/v2/spare/*.zst.age; do
+        rm "$spare" "$stored"/v2/packs/*/"${spare##*/}"
+    done
+    for command in dump 'ls --path' 'diff --path' find; do
+        # shellcheck disable=SC2086 # several words
+        run --separate-stderr cx-backup $command ./src/a --quiet
+        [[ $status == 65 && $stderr == *'"corrupt"'* && $output != first ]]
+    done
+    run -65 cx-restore run --path ./src/a
+    assert_equal "$(<src/a)" second
+}
+
 @test "ls, diff, find: for people the lines are short, and no name steers the terminal" {
     local command
     save >.first
