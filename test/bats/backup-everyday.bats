@@ -135,7 +135,7 @@ names() {
     cx-backup diff --path ./src --table | grep -xF "+ $W/src/link"
 }
 
-@test "a second destination stands in for a manifest, a backup, or all of the first; a server that is not needed is not asked" {
+@test "a second destination stands in for content, a manifest, a backup, or all of the first; a server that is not needed is not asked" {
     local id server="s3://bucket?endpoint=http://$(free_loopback):$(free_port)&region=r&path_style=1"
     export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret
     printf '%s\n' backup: "  destinations: [{type: local, path: $repo}, {type: local, path: $W/second}]" >etc/policies/backup.yaml
@@ -143,6 +143,8 @@ names() {
     run -0 --separate-stderr timeout 20 cx-backup dump ./src/a --repo repo --repo "$server"
     assert_equal "$output|$stderr" 'first|'
 
+    rm -r "$stored"/v2/{packs,spare}
+    assert_equal "$(cx-backup dump ./src/a)" first
     echo >>"$(find repo -path "*/$id/manifest.json")"
     run -0 --separate-stderr cx-backup dump ./src/a
     [[ $output == first && $stderr == *second* ]]
