@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 # Placeholders of values that no command lists.
-NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|TIME|TEXT|GLOB|PATTERN|URL|SHA256|DIGEST|RECIPIENT|CMD|(-- )?COMMAND|PROGRAM|ADDR|SHARE"
+NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|TIME|TEXT|GLOB|PATTERN|URL|SHA256|DIGEST|RECIPIENT|CMD|(-- )?COMMAND|PROGRAM|ADDR|SHARE"
                     r"|WORD|JSON|SPEC|HOST:PORT|https://|DNS:|K=V|OP,|EVENT,|PACKAGE|USER|RESTORED|[a-z]+\||(C|K|T|KEY|KIND)\b)")
 # They look like ids, but name something new, or a part of the settings. `*` is any command.
 TYPED = {

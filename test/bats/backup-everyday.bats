@@ -136,7 +136,8 @@ names() {
 }
 
 @test "a second destination stands in for content, a manifest, a backup, or all of the first; a server that is not needed is not asked" {
-    local id server="s3://bucket?endpoint=http://$(free_loopback):$(free_port)&region=r&path_style=1"
+    local id server
+    server="s3://bucket?endpoint=http://$(free_loopback):$(free_port)&region=r&path_style=1"
     export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret
     printf '%s\n' backup: "  destinations: [{type: local, path: $repo}, {type: local, path: $W/second}]" >etc/policies/backup.yaml
     id=$(cx-backup create --quiet --path src | jq -r .id)
