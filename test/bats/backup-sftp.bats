@@ -54,7 +54,7 @@ follow_hint() {
     run -0 cx-backup list --repo "$repo"
     assert_json '[.backups[-1].id, (.backups | length)]' "[\"$id\",2]"
     before=$(du -sb "$files" | cut -f1)
-    touch "$(dirname "$(find "$files" -name '*.zst.age' | head -n 1)")/.cx-upload-killed"
+    touch -d '2 days ago' "$(dirname "$(find "$files" -name '*.zst.age' | head -n 1)")/.cx-upload-killed"
     for _ in 1 2; do cx-backup prune --repo "$repo" --keep-last 1 --keep-full 0s --keep-incremental 0s --grace 0s >/dev/null; done
     (($(du -sb "$files" | cut -f1) < before - 8000000))
     assert_equal "$(find "$files" -name '.cx-upload-*' -o -type f -perm /077)" ""
@@ -124,6 +124,18 @@ follow_hint() {
         run ! --separate-stderr cx-config policy backup
         [[ $stderr == *'backup.destinations[0]'* ]]
     done
+}
+
+@test "sftp: an account that can't delete makes ten backups in a row" {
+    local i
+    start_sshd 'internal-sftp -P remove,rmdir'
+    for i in {1..10}; do
+        echo "$i" >"src/$i"
+        save
+    done
+    assert_equal "$(backup_count)" 10
+    restores
+    run ! cx-backup prune --repo "$repo" --keep-last 1 --keep-full 0s --keep-incremental 0s --grace 0s
 }
 
 # bats test_tags=long

@@ -563,7 +563,8 @@ static bool read_folders(cx_sftp *sftp, const cx_sftp_batch *opened, struct list
         for (size_t i = 0; i < batch.count; i++) {
             const cx_sftp_answer *answer = &batch.answers[i];
 
-            if (has_ended[asked[i]] |= answer->status == CX_SFTP_EOF)
+            has_ended[asked[i]] |= answer->status == CX_SFTP_EOF;
+            if (has_ended[asked[i]])
                 continue;
             if (!cx_sftp_expect(answer, CX_SFTP_NAME, "list", prefixes[asked[i]], err))
                 return false;

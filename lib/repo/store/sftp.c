@@ -293,6 +293,7 @@ bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err)
         sftp->heard_ms = began_ms;
     waiter.first_id = sftp->next_id;
     waiter.next = sftp->waiters;
+    // cppcheck-suppress autoVariables ; it leaves the list before this returns
     sftp->waiters = &waiter;
     if (sftp->failure.code == CX_OK)
         send_batch(sftp, batch);
