@@ -376,20 +376,20 @@ flip() {
     wait_until 10 nothing_is_lost
 }
 
-@test "backup-failure: a damaged segment and a dead writer's lock are mended; a destination that is away is told" {
+@test "backup-failure: a damaged pack is mended, beside a dead process's lock; a destination that is away is told" {
     make_backup node-1
-    local how=(--repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key" --trusted-key "$keys/sign.pub" --yes) segment
+    local how=(--repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key" --trusted-key "$keys/sign.pub" --yes) pack
     runbook nothing_wrong 0 backup-failure "${how[@]}"
-    segment=$(find "$repo" -name '*.zst.age' -path '*/segments/*' -print -quit)
-    dd if=/dev/urandom of="$segment" bs=1 seek=40 count=20 conv=notrunc 2>/dev/null
+    pack=$(find "$repo" -name '*.zst.age' -path '*/packs/*' -print -quit)
+    dd if=/dev/urandom of="$pack" bs=1 seek=40 count=20 conv=notrunc 2>/dev/null
     # The lock of a writer that is long gone.
     jq -nc --arg boot "$(cat /proc/sys/kernel/random/boot_id)" --arg host "$(uname -n)" '{owner: "cx-backup create", host: $host, boot_id: $boot, pid: 1999999,
         started: 1, reason: "test", acquired_at: "2026-01-01T00:00:00Z", lease_seconds: 600, token: "t"}' >"$repo/local/node-1/lock.json"
     touch -d '1 hour ago' "$repo/local/node-1/lock.json"
     runbook ended 0 backup-failure "${how[@]}"
     cause_is damaged
-    assert_equal "$(jq -c '[.changes[].step]' <<<"$incident")" '["set_aside","back_up"]'
-    [[ -e $segment.damaged ]]
+    assert_equal "$(jq -c '[.changes[].step]' <<<"$incident")" '["back_up"]'
+    cx-backup verify --latest --repo "$repo" --trusted-key "$keys/sign.pub" >/dev/null
 
     mv "$repo" "$repo.away"
     runbook not_ended 1 backup-failure "${how[@]}"
