@@ -8,7 +8,7 @@ load backup
 by_hand() {
     sed -n '/^```sh$/,/^```$/{/^```/d;p}' "$CX_ROOT/share/restore-by-hand.md" >"$BATS_TEST_TMPDIR/by-hand"
     REPO=$(here "$repo") IDENTITY=$identity TRUSTED=$trusted TARGET=$1 TMPDIR=$BATS_TEST_TMPDIR \
-        bash "$BATS_TEST_TMPDIR/by-hand"
+        env -C "$CX_ROOT/share" bash "$BATS_TEST_TMPDIR/by-hand"
 }
 
 # writer FILE SECONDS: a process that commits a message in each of its transactions and prints its number
@@ -50,7 +50,7 @@ END
     [[ -s $BATS_TEST_TMPDIR/etc/backup/recipients.txt ]]
 }
 
-@test "create: a full backup, which comes back by hand with age, zstd, tar, jq and minisign" {
+@test "create: a full backup, which comes back by hand with age, zstd, jq and minisign" {
     make_node
     run -0 create --type full
     validate_schema cx-backup-create

@@ -74,7 +74,9 @@ by_hand() {
     back_up 2
     run -0 check kit.age
     validate_schema cx-backup-kit-check
-    assert_json '[.verified, (.hosts | map(.verified))]' '[true,[true,true]]'
+    assert_json '[.verified, (.hosts | map(.verified)), .needs_new_kit]' '[true,[true,true],false]'
+    formats() { on 2 cx-node status | jq -e "[.. | .recovery? | objects | .kit.backup_format, .copies[].format] | unique == $1"; }
+    wait_until 20 formats '[2]'
 
     run -0 cx-backup kit open kit.age --passphrase-file passphrase --output open
     validate_schema cx-backup-kit-open
@@ -82,6 +84,10 @@ by_hand() {
     run -1 grep -rlF "$(head -n 1 open/identity.txt)" "$CX_CLUSTER_DIR"
     by_hand node-2
     cmp restored-node-2/config/config.yaml "$CX_CLUSTER_DIR/node-2/etc/config.yaml"
+
+    # As the kit of an earlier release has left the settings.
+    on 1 cx-config add-recipient "$(recovery 1 '.[0].recipient' | jq -r .)" --ca "$(recovery 1 '.[0].ca' | jq -r .)" >/dev/null
+    wait_until 20 formats '[1,2]'
 }
 
 @test "kit open: the kits of earlier releases" {

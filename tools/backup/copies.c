@@ -112,10 +112,11 @@ json_t *backup_add_copies(const json_t *note, const cx_create_spec *spec, const 
             continue;
         json_object_del(copies, name); /* the newest stands last */
         json_object_set_new(copies, name,
-                            json_pack("{s:o, s:b, s:o, s:O}", "at",
+                            json_pack("{s:o, s:b, s:o, s:O, s:i}", "at",
                                       cx_json_time(created->created_ms), "on_this_host",
                                       is_on_this_host(spec->repos[i]->dest), "recipients",
-                                      cx_recipients_to_json(spec->recipients), "lacks", lacks));
+                                      cx_recipients_to_json(spec->recipients), "lacks", lacks,
+                                      "format", CX_MANIFEST_FORMAT));
     }
     while (json_object_size(copies) > COPIES_MAX)
         json_object_del(copies, json_object_iter_key(json_object_iter(copies)));

@@ -69,6 +69,7 @@ struct kit {
     cx_buffer stream;
     const char *ca_dir;
     bool is_for_cluster;
+    int backup_format;
     kit_cluster cluster;
 };
 
@@ -140,7 +141,9 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
     add_root(kit, backup_key_path(run, backup_sign_file), "backup/sign.key", NULL);
     add_root(kit, backup_key_path(run, backup_naming_file), "backup/naming.key", NULL);
     add_root(kit, find_recipients(run, option), "backup/recipients.txt", NULL);
-    add_root(kit, cx_share_path("restore-by-hand.md"), "restore-by-hand.md", "restore_by_hand");
+    add_root(kit, cx_share_path("restore-by-hand.md"), "restore-by-hand.md", NULL);
+    add_root(kit, cx_share_path(KIT_SCRIPT), KIT_SCRIPT, "restore_by_hand");
+    kit->backup_format = cx_exists(kit->paths[kit->root_count - 1]) ? KIT_BACKUP_FORMAT : 1;
 }
 
 static bool add_content(struct kit *kit, cx_tar_entry *entry, cx_bytes content, cx_err *err)
@@ -241,6 +244,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
         config->node_id, "missing", kit->missing, "files", kit->files, "repos",
         kit->is_for_cluster ? cx_json_texts(&kit->cluster.repos) : NULL);
 
+    json_object_set_new(inventory, "backup_format", json_integer(kit->backup_format));
     put_cluster(kit, inventory);
 
     CX_AUTO(cx_free) char *line = cx_json_line(inventory);
@@ -250,7 +254,7 @@ static bool add_inventory(struct kit *kit, const cx_config *config, cx_err *err)
 }
 
 /* Notes the kit for the check backup_age, which warns until a kit can open the backups. */
-static bool write_note(const cx_config *config, const char *identity, const char *output,
+static bool write_note(const cx_config *config, const struct kit *kit, const char *output,
                        cx_err *err)
 {
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
@@ -260,14 +264,14 @@ static bool write_note(const cx_config *config, const char *identity, const char
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_fd_close) int fd = -1;
     CX_AUTO(cx_json_free)
-    json_t *note = json_pack("{s:o, s:o}", "made_at", cx_json_time(cx_wall_ms()), "output",
-                             cx_json_text(output));
+    json_t *note = json_pack("{s:o, s:o, s:i}", "made_at", cx_json_time(cx_wall_ms()), "output",
+                             cx_json_text(output), "backup_format", kit->backup_format);
     CX_AUTO(cx_free) char *line = NULL;
     CX_AUTO(cx_free) char *text = NULL;
 
     if (!cx_exists(config->data_dir))
         return true;
-    if (!cx_age_read_identities(identity, &identities, err))
+    if (!cx_age_read_identities(kit->paths[0], &identities, err))
         return false;
     cx_age_recipients_of(identities, &recipients);
     json_object_set_new(note, "recipients", cx_recipients_to_json(&recipients));
@@ -335,6 +339,7 @@ static bool prepare_for_cluster(const cx_run *run, const cx_config *config,
     if (!has_old)
         kit_content_free(&old);
     kit->cluster.retires_old = option->retire_old;
+    kit->cluster.backup_format = kit->backup_format;
     if (!kit_choose_identities(config, &old,
                                option->identity != NULL || cx_exists(identity) ? identity : NULL,
                                &kit->cluster, err) ||
@@ -390,8 +395,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
         !kit_read(option->output, passphrase, NULL, &opened, err))
         return false;
     if (!kit->is_for_cluster)
-        return kit_check_identity(&opened, err) &&
-               write_note(config, kit->paths[0], option->output, err);
+        return kit_check_identity(&opened, err) && write_note(config, kit, option->output, err);
     if (!kit_publish(run, &kit->cluster, kit->ca_dir, option->ca_passphrase_file, err))
         return cx_wrap(err, "%s is written, but the settings lack it, so run this again",
                        option->output);
@@ -452,7 +456,8 @@ const cx_command backup_kit = {
     .summary = "seal what recovery needs into one file, and open it as a test",
     .description =
         "The age identities, the CA's directory, the gossip key ring, configuration, policies, the "
-        "keys of the backups, and the page for restoring by hand, as a tar stream that age has "
+        "keys of the backups, and a page and a script for restoring without cx, as a tar stream "
+        "that age has "
         "sealed with the passphrase: age -d kit.age | tar -x. Keep it outside the cluster. On the "
         "CA's host, if that follows the settings, the kit is for the whole cluster: it also has "
         "the "

@@ -3,7 +3,10 @@
  * Format 1 has identity.txt, sign.pub, ca/, gossip.keys, config.yaml, policies/, cluster-settings/, backup/ and
  * restore-by-hand.md; a kit for one host has this format. Format 2 is for the cluster. It adds the recovery identity to
  * identity.txt, and has the keys of each bucket as storage/credentials-N. Its kit.json adds "recovery_recipient",
- * "destinations" (see cx_settings_destination) and "repos" (the same, with a credentials_file relative to the kit). */
+ * "destinations" (see cx_settings_destination) and "repos" (the same, with a credentials_file relative to the kit).
+ *
+ * In both, "backup_format" is the newest format of backups that the kit restores without cx; 1 where it is missing. With 2
+ * the kit has the script restore-by-hand. Earlier releases ignore both, so they still open the kit. */
 #pragma once
 
 #include <sys/types.h>
@@ -12,12 +15,13 @@
 #include "config/config.h"
 #include "repo/store/sftp.h"
 
-enum { KIT_MAX = 64 * 1024 * 1024, KIT_FORMAT = 2 };
+enum { KIT_MAX = 64 * 1024 * 1024, KIT_FORMAT = 2, KIT_BACKUP_FORMAT = 2 };
 
 extern const cx_command backup_kit_open;
 
 #define KIT_INVENTORY   "kit.json"
 #define KIT_IDENTITY    "identity.txt"
+#define KIT_SCRIPT      "restore-by-hand"
 #define KIT_CREDENTIALS "&credentials_file="
 
 typedef struct kit_file {
@@ -55,7 +59,8 @@ CX_MUST_CHECK bool kit_repos(const char *directory, cx_list *repos, cx_err *err)
 /* ---- the kit for the cluster */
 
 typedef struct kit_cluster {
-    bool retires_old; /* set by the caller */
+    bool retires_old;  /* set by the caller, */
+    int backup_format; /* like this */
     char *recipient;
     char *ca; /* fingerprint */
     cx_list destinations, repos;

@@ -65,9 +65,12 @@ static json_t *judge_host(const json_t *host)
     const json_t *backups = json_object_get(host, "backups"), *backup;
     const json_t *deciding = json_array_get(backups, 0);
     json_t *unopened = json_array();
+    json_int_t format = 0;
     size_t at;
 
     json_array_foreach (backups, at, backup) {
+        if (cx_json_int_or_zero(backup, "format") > format)
+            format = cx_json_int_or_zero(backup, "format");
         if (!json_is_string(json_object_get(backup, "name")))
             deciding = backup;
         else if (failure_of(backup) != NULL)
@@ -76,9 +79,10 @@ static json_t *judge_host(const json_t *host)
 
     const char *reason = deciding != NULL ? failure_of(deciding) : "it has no backup yet";
 
-    return json_pack("{s:O, s:b, s:b, s:o, s:o}", "node_id", json_object_get(host, "node_id"),
+    return json_pack("{s:O, s:b, s:b, s:o, s:o, s:o}", "node_id", json_object_get(host, "node_id"),
                      "verified", reason == NULL, "has_backup", deciding != NULL, "unopened",
-                     unopened, "reason", cx_json_text(reason));
+                     unopened, "reason", cx_json_text(reason), "backup_format",
+                     format > 0 ? json_integer(format) : json_null());
 }
 
 /* Returns whether the next backup of some host could change the answer. */
@@ -121,6 +125,25 @@ static bool try_backups(const backup_survey_spec *spec, json_t *document)
     return failed > 0;
 }
 
+/* An earlier kit opens newer backups for cx, but its way without cx finds only the old ones. */
+static void judge_script(const cx_run *run, const kit_content *kit, json_t *document)
+{
+    int64_t known = cx_json_int_or_zero(kit->inventory, "backup_format") ?: 1;
+    const json_t *host, *ahead = NULL;
+    size_t at;
+
+    json_array_foreach (json_object_get(document, "hosts"), at, host)
+        if (cx_json_int_or_zero(host, "backup_format") > known)
+            ahead = host;
+    json_object_set_new(document, "backup_format", json_integer(known));
+    json_object_set_new(document, "needs_new_kit", json_boolean(ahead != NULL));
+    if (ahead != NULL)
+        cx_remark(run,
+                  "the kit can't restore the newest backups of %s without cx, because they have a "
+                  "newer format: `sudo cx-backup kit` makes a new kit",
+                  cx_json_text_or_empty(ahead, "node_id"));
+}
+
 static bool check_run(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct check_options *option = parsed;
@@ -134,6 +157,7 @@ static bool check_run(cx_run *run, const void *parsed, cx_err *err)
         !kit_read(run->args[0], passphrase, untrimmed, &kit, err) ||
         !kit_check_identity(&kit, err) || !kit_verify(run, &kit, &option->repos, 0, document, err))
         return false;
+    judge_script(run, &kit, document);
     json_object_update_missing(document, kit.inventory);
     json_object_del(document, "repos");
     if (run->table)
@@ -207,7 +231,8 @@ const cx_command backup_kit_check = {
     .description =
         "It works on any machine that reaches the storage. Exit status 0 means that the kit "
         "is intact. `verified` is true if the kit has opened the newest backup of each host "
-        "that has one; else `reason` and `hosts` say why not.",
+        "that has one; else `reason` and `hosts` say why not. `needs_new_kit` is true if a host "
+        "has backups in a format that the kit restores only with cx.",
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = check_run,

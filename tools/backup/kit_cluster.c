@@ -146,6 +146,7 @@ static bool add_recipient(const cx_run *run, const kit_cluster *cluster, const c
     cx_list_add(&argv, "add-recipient");
     cx_list_add(&argv, cluster->recipient);
     cx_list_take(&argv, cx_format("--ca=%s", cluster->ca));
+    cx_list_take(&argv, cx_format("--backup-format=%d", cluster->backup_format));
     for (size_t i = 0; i < cluster->destinations.count; i++)
         cx_list_take(&argv, cx_format("--destination=%s", cluster->destinations.items[i]));
     for (size_t i = 0; i < cluster->storage_keys.count; i++)

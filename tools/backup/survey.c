@@ -441,6 +441,8 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
                       cx_json_text(repo->dest_text), "trusted_key", key_file, "opens", opens,
                       "reason", opens ? NULL : cx_json_text(why.message), "rank", (json_int_t)rank);
 
+        if (manifest != NULL)
+            json_object_set_new(entry, "format", json_integer(manifest->format));
         if (!opens && json_object_get(skipped, name) == NULL)
             json_object_set_new(skipped, name, json_array());
         if (!opens && json_array_size(json_object_get(skipped, name)) < SKIPPED_MAX)

@@ -11,6 +11,7 @@
 struct recipient_options {
     const char *ca;
     cx_list destinations, storage_keys;
+    int64_t backup_format;
     bool retire_old;
 };
 
@@ -21,6 +22,8 @@ static const cx_option options[] = {
      "a destination that the kit knows"},
     {"storage-key", CX_LIST(struct recipient_options, storage_keys), "DIGEST", NULL,
      "digest of an access key id in the kit"},
+    {"backup-format", CX_INT(struct recipient_options, backup_format), "N", "1",
+     "the newest format of backups that the kit restores without cx"},
     {"retire-old", CX_FLAG(struct recipient_options, retire_old), NULL, NULL,
      "drop the other recipients"},
     {0},
@@ -41,6 +44,8 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (option->ca == NULL || !cx_from_hex(option->ca, digest, sizeof digest, err))
         return cx_fail(err, CX_USAGE, "--ca needs a SHA-256 fingerprint: 64 hex digits");
+    if (option->backup_format < 1)
+        return cx_fail(err, CX_USAGE, "--backup-format must be 1 or more");
     if (!settings_survey_open(run, true, &survey, err) ||
         !settings_survey_ask(&survey, false, err) ||
         !settings_survey_fetch(&survey, survey.newest.id, &newest, err))
@@ -57,10 +62,11 @@ static bool run_add(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_TOO_LARGE, "the settings have %d recovery recipients already",
                        CX_SETTINGS_RECOVERY_MAX);
     json_array_append_new(recovery,
-                          json_pack("{s:s, s:o, s:s, s:o, s:o}", "recipient", recipient, "made_at",
-                                    cx_json_time(cx_wall_ms()), "ca", ca, "destinations",
+                          json_pack("{s:s, s:o, s:s, s:o, s:o, s:I}", "recipient", recipient,
+                                    "made_at", cx_json_time(cx_wall_ms()), "ca", ca, "destinations",
                                     cx_json_texts(&option->destinations), "storage_keys",
-                                    cx_json_texts(&option->storage_keys)));
+                                    cx_json_texts(&option->storage_keys), "backup_format",
+                                    (json_int_t)option->backup_format));
     return settings_publish(run, &survey,
                             &(settings_change){.files = &newest.files,
                                                .message = "a new recovery kit",

@@ -96,6 +96,8 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
     const json_t *copy = choose_copy(inquiry, copies, &destination, &is_off_host);
     const char *lacked = json_string_value(json_array_get(json_object_get(copy, "lacks"), 0));
     int64_t period = cx_json_int_or_zero(inquiry->backup, "period_seconds");
+    int64_t kit_format = cx_json_int_or_zero(kit, "backup_format");
+    bool is_of_cluster = json_is_true(json_object_get(kit, "of_cluster"));
 
     if (copy == NULL) {
         add_reason(inquiry, "no_backup",
@@ -124,9 +126,15 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
             inquiry, "not_for_kit",
             cx_format("the newest backup of %s is not encrypted for the recovery kit of %s: %s",
                       what, cx_json_text_or_empty(kit, "made_at"),
-                      json_is_true(json_object_get(kit, "of_cluster"))
-                          ? "`sudo cx-backup run`"
-                          : "`sudo cx-backup kit` makes a new kit"));
+                      is_of_cluster ? "`sudo cx-backup run`"
+                                    : "`sudo cx-backup kit` makes a new kit"));
+    /* A node that was not restarted after its upgrade says nothing about the kit's format. */
+    if (kit_format > 0 && cx_json_int_or_zero(copy, "format") > kit_format)
+        add_reason(inquiry, "old_kit",
+                   cx_format("the recovery kit can't restore the newest backup of %s without cx, "
+                             "because the backup has a newer format: %s",
+                             what,
+                             is_of_cluster ? MAKE_KIT : "`sudo cx-backup kit` makes a new kit"));
     if (lacked != NULL)
         add_reason(
             inquiry, "incomplete",

@@ -36,23 +36,30 @@ static bool is_signing_ca(const cx_config *config, const char *fingerprint)
     return strcmp(own, fingerprint) == 0;
 }
 
+static json_int_t read_backup_format(const json_t *kit)
+{
+    return cx_json_int_or_zero(kit, "backup_format") ?: 1;
+}
+
 /* A host that does not follow the settings can only have a kit of its own. newest: the cluster's kit, or NULL. */
 static json_t *describe_kit(const cx_config *config, const json_t *newest, const json_t *records)
 {
     CX_AUTO(cx_json_free) json_t *own = NULL;
 
     if (newest != NULL)
-        return json_pack("{s:b, s:s, s:[s], s:b, s:O*}", "of_cluster", true, "made_at",
+        return json_pack("{s:b, s:s, s:[s], s:b, s:O*, s:I}", "of_cluster", true, "made_at",
                          cx_json_text_or_empty(newest, "made_at"), "recipients",
                          cx_json_text_or_empty(newest, "recipient"), "has_ca",
                          is_signing_ca(config, cx_json_text_or_empty(newest, "ca")),
-                         "has_storage_keys", json_object_get(records, "kit_has_keys"));
+                         "has_storage_keys", json_object_get(records, "kit_has_keys"),
+                         "backup_format", read_backup_format(newest));
     if (!cx_settings_opted_in(config))
         own = read_note(cx_config_data(config, ".cx-backup/kit.json"));
     return own == NULL ? NULL
-                       : json_pack("{s:b, s:s, s:O*}", "of_cluster", false, "made_at",
+                       : json_pack("{s:b, s:s, s:O*, s:I}", "of_cluster", false, "made_at",
                                    cx_json_text_or_empty(own, "made_at"), "recipients",
-                                   json_object_get(own, "recipients"));
+                                   json_object_get(own, "recipients"), "backup_format",
+                                   read_backup_format(own));
 }
 
 static json_t *list_destinations(const cx_config *config, const json_t *kit)
