@@ -57,7 +57,7 @@ store_piece() {
     cx-backup kit open kit.age --passphrase-file passphrase --output kit >/dev/null
     script=kit/restore-by-hand identity=kit/identity.txt
     (($(wc -l <"$script") <= 40))
-    mkdir -p src/{empty,closed/inner,$'line\nend\n'} src/many
+    mkdir -p src/{empty,closed/inner,many} src/$'line\nend\n'
     for name in plain -rf ' a  b ' $'new\nline\n' $'\xff\xfe' 'ü "q" \ | * $(x)'; do
         echo "$name" >"src/$name"
         ln -s -- "$name" "src/closed/$name"
@@ -129,7 +129,7 @@ store_piece() {
     run -1 by_hand out bad
     diff before <(describe outside)
     assert_equal "$(grep -c '^lost: ' <<<"$output")" 16
-    assert_equal "$(ls out | xargs) $(stat -c %a out out/good | xargs)" 'good link to-file 700 777'
+    assert_equal "$(cd out && echo *) $(stat -c %a out out/good | xargs)" 'good link to-file 700 777'
 
     jq '.indexes |= .[:1]' "$stored/backups/bad/manifest.json" >"$stored/backups/foreign/manifest.json"
     run -1 by_hand other foreign
