@@ -5,7 +5,8 @@
  *   int32 steps   how many steps there have been
  *   char call[24] the call that a process was killed before; empty: none was
  *
- * CX_CRASH_CALLS lists the calls that count, each followed by a space. */
+ * CX_CRASH_CALLS lists the calls that count, each followed by a space. With CX_CRASH_STOPS the program is
+ * stopped instead, and takes the step after SIGCONT. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -49,6 +50,10 @@ static void step(const char *call)
     if (__atomic_add_fetch(&plan->steps, 1, __ATOMIC_SEQ_CST) != plan->at)
         return;
     snprintf(plan->call, sizeof plan->call, "%s", call);
+    if (getenv("CX_CRASH_STOPS") != NULL) {
+        raise(SIGSTOP);
+        return;
+    }
     kill(getpid(), SIGKILL);
     pause();
 }

@@ -129,10 +129,18 @@ uint32_t cx_catalog_add(cx_catalog *catalog, const uint8_t name[CX_PACK_NAME_SIZ
 cx_piece *cx_catalog_add_piece(cx_catalog *catalog, const cx_piece_id *id, uint32_t pack)
 {
     catalog->pieces = grow_array(catalog->pieces, catalog->piece_end, sizeof *catalog->pieces);
-    catalog->pieces[catalog->piece_end] = (cx_piece){
-        .id = *id, .pack = pack, .number = (uint16_t)catalog->objects[pack].piece_count++};
+    catalog->pieces[catalog->piece_end] =
+        (cx_piece){.id = *id,
+                   .pack = pack,
+                   .line = pack,
+                   .number = (uint16_t)catalog->objects[pack].piece_count++};
     add_slot(catalog, &catalog->by_id, catalog->piece_end);
     return &catalog->pieces[catalog->piece_end++];
+}
+
+uint32_t cx_catalog_index_of(const cx_catalog *catalog, const cx_piece *place)
+{
+    return catalog->objects[place->line].index;
 }
 
 cx_piece *cx_catalog_next_place(const cx_catalog *catalog, const cx_piece_id *id, size_t *cursor)

@@ -41,6 +41,9 @@ typedef struct cx_packed {
 typedef struct cx_piece {
     cx_piece_id id;
     uint32_t pack;
+    /* The object whose `index` and `first` count: the pack, or an unnamed one for each further index that has the pack. Copies
+     * between destinations that share packs bring such indexes. */
+    uint32_t line;
     uint16_t number; /* in the pack */
     uint16_t uses;   /* a bit for each component of the backup at hand */
 } cx_piece;
@@ -77,6 +80,8 @@ void cx_catalog_set_name(cx_catalog *catalog, uint32_t number,
                          const uint8_t name[CX_PACK_NAME_SIZE]);
 /* Adds a piece at the end of a pack. */
 cx_piece *cx_catalog_add_piece(cx_catalog *catalog, const cx_piece_id *id, uint32_t pack);
+/* The number of the index that has this place; 0: none yet. */
+uint32_t cx_catalog_index_of(const cx_catalog *catalog, const cx_piece *place);
 /* Each place of a piece in turn, then NULL; *cursor begins with 0. */
 cx_piece *cx_catalog_next_place(const cx_catalog *catalog, const cx_piece_id *id, size_t *cursor);
 

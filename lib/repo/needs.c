@@ -69,10 +69,12 @@ static bool add_pack(const cx_indexed_pack *indexed, void *arg)
     const struct loading *loading = arg;
     cx_catalog *catalog = loading->catalog;
     const uint32_t number = cx_catalog_add(catalog, indexed->name);
+    const uint32_t line =
+        catalog->objects[number].index == 0 ? number : cx_catalog_add_unnamed(catalog);
     cx_packed *pack = &catalog->objects[number], *index = &catalog->objects[loading->index];
 
-    if (pack->index != 0 || pack->is_loaded || number == loading->index ||
-        catalog->piece_end > CX_MANIFEST_PIECES_MAX)
+    if ((line != number && pack->piece_count != indexed->piece_count) || pack->is_loaded ||
+        number == loading->index || catalog->piece_end > CX_MANIFEST_PIECES_MAX)
         return false;
     if (pack->is_index) /* a stray object with its name */
         pack->copies[0].arrived_ms = pack->copies[1].arrived_ms = 0;
@@ -80,11 +82,11 @@ static bool add_pack(const cx_indexed_pack *indexed, void *arg)
     pack->has_spare |= indexed->has_spare;
     pack->size = indexed->size;
     pack->stored_bytes = indexed->stored_bytes;
-    pack->index = loading->index;
-    pack->first = index->piece_count;
+    catalog->objects[line].index = loading->index;
+    catalog->objects[line].first = index->piece_count;
     index->piece_count += (uint32_t)indexed->piece_count;
     for (size_t i = 0; i < indexed->piece_count; i++)
-        cx_catalog_add_piece(catalog, &indexed->pieces[i], number);
+        cx_catalog_add_piece(catalog, &indexed->pieces[i], line)->pack = number;
     return true;
 }
 
@@ -93,6 +95,8 @@ static void add_index(struct loading *loading, uint32_t number, cx_bytes stored)
     cx_err ignored;
     bool is_read;
 
+    if (loading->catalog->objects[number].piece_count > 0) /* it has a wrong line */
+        return;
     loading->index = number;
     is_read = cx_pack_index_read(stored, loading->key, add_pack, loading, &ignored);
     loading->catalog->objects[number].is_loaded = is_read;
@@ -175,9 +179,9 @@ bool cx_catalog_load_related(cx_catalog *catalog, const cx_manifest *manifest, c
 /* The number of a piece's bit, from 1; 0: it has none. `starts` has that of the first piece of each index. */
 static size_t find_bit(const cx_catalog *catalog, const uint32_t *starts, const cx_piece *piece)
 {
-    const cx_packed *pack = &catalog->objects[piece->pack];
+    const cx_packed *line = &catalog->objects[piece->line];
 
-    return starts[pack->index] == 0 ? 0 : (size_t)starts[pack->index] + pack->first + piece->number;
+    return starts[line->index] == 0 ? 0 : (size_t)starts[line->index] + line->first + piece->number;
 }
 
 /* Returns how many bytes the bits take. An index that is not what the manifest says gets no bits. */
@@ -250,7 +254,7 @@ void cx_catalog_fill_manifest(cx_catalog *catalog, cx_manifest *manifest)
         const cx_piece *piece = &catalog->pieces[i];
 
         uses[piece->pack] |= piece->uses;
-        uses[catalog->objects[piece->pack].index] |= piece->uses;
+        uses[cx_catalog_index_of(catalog, piece)] |= piece->uses;
     }
     add_indexes(catalog, uses, manifest);
     size = find_starts(catalog, manifest, starts);
@@ -296,7 +300,7 @@ static bool need_stand_ins(cx_catalog *catalog, const cx_piece_id *id, cx_needs 
     bool is_found = false;
 
     for (const cx_piece *place; (place = cx_catalog_next_place(catalog, id, &cursor)) != NULL;) {
-        const uint32_t index = catalog->objects[place->pack].index;
+        const uint32_t index = cx_catalog_index_of(catalog, place);
 
         if (index == 0 || cx_catalog_count_good(catalog, place->pack) == 0)
             continue;
@@ -357,6 +361,7 @@ bool cx_catalog_needs(cx_catalog *catalog, const cx_manifest *manifest, cx_needs
         if (cx_catalog_count_good(catalog, catalog->pieces[i].pack) == 0)
             cx_numbers_add(&homeless, i);
     }
+    needs->own_count = cx_numbers_count(&needs->objects);
     return find_stand_ins(catalog, manifest, &homeless, needs, err);
 }
 

@@ -29,6 +29,7 @@ void cx_catalog_fill_manifest(cx_catalog *catalog, cx_manifest *manifest);
 /* The buffers are of numbers (repo/fetch.h). */
 typedef struct cx_needs {
     cx_buffer objects; /* each once, whatever its state */
+    size_t own_count;  /* the stand-ins come after so many */
     cx_buffer
         faulty; /* those with a copy that is not good, unless other packs stand in for all that is needed of it */
     cx_buffer lost;  /* the pieces that are in no good pack */

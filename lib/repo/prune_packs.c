@@ -31,7 +31,9 @@ bool cx_prune_count_packs(struct prune *prune, const cx_manifest *manifest, int 
     for (size_t i = 0; i < cx_numbers_count(&needs.objects); i++) {
         cx_packed *object = &prune->catalog->objects[cx_numbers_items(&needs.objects)[i]];
 
-        object->tally += (uint32_t)step;
+        /* More indexes may be loaded by now, so a stand-in may be one that was never counted. It goes with the next run. */
+        if (step > 0 || i < needs.own_count)
+            object->tally += (uint32_t)step;
         object->is_chosen = true;
     }
     if (needs.lost.size > 0)
@@ -118,6 +120,7 @@ static bool count_latecomers(struct prune *prune, cx_err *err)
     cx_repo *repo = prune->spec->repo;
     CX_AUTO(cx_stored_backups_free) cx_stored_backups now = {0};
     CX_AUTO(cx_map_close) cx_map *known = cx_map_open();
+    bool is_listed = false; /* what the latecomers have stored */
 
     if (!cx_writers_read(repo, &prune->stored, prune->now_ms, &prune->writers, err) ||
         !cx_prune_check_lock(prune, 0, err) || !cx_writers_clear(repo, &prune->writers, err) ||
@@ -133,6 +136,8 @@ static bool count_latecomers(struct prune *prune, cx_err *err)
         if (now.items[i].format == 1 || !now.items[i].is_complete ||
             cx_map_get(known, now.items[i].id) != NULL)
             continue;
+        if (!is_listed && !(is_listed = cx_catalog_list(prune->catalog, err)))
+            return false;
         if (!cx_repo_manifest(repo, now.items[i].id, NULL, &manifest, NULL, err) ||
             !cx_prune_count_packs(prune, manifest, 1, &problem, err))
             return cx_wrap(err, "backup %s", now.items[i].id);

@@ -168,21 +168,23 @@ bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key, int64_t 
     CX_AUTO(cx_free) char *sign_text = cx_repo_key_line(sign_key);
     CX_AUTO(cx_free) char *line = NULL;
     CX_AUTO(cx_free) char *text = NULL;
+    cx_put how;
 
     if (!cx_dest_prepare(repo->dest, err))
         return false;
     if (read_repo_json(repo, &json, err))
         return true;
-    if (err->code != CX_NOT_FOUND)
+    /* A damaged one must not stop all backups. */
+    if (err->code == CX_PERMISSION || !cx_content_is_damage(err))
         return false;
+    how = err->code == CX_NOT_FOUND ? CX_PUT_NEW : CX_PUT_REPLACE;
     json = json_pack("{s:i, s:s, s:s, s:o, s:s}", "format", CX_REPO_FORMAT, "cluster",
                      repo->cluster, "node_id", repo->node_id, "created_at", cx_json_time(wall_ms),
                      "sign_key", sign_text);
     line = cx_json_line(json);
     text = cx_format("%s\n", line);
     /* Another first backup may have been faster. */
-    return cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_NEW, err) ||
-           err->code == CX_EXISTS;
+    return cx_dest_put(repo->dest, key, cx_bytes_of(text), how, err) || err->code == CX_EXISTS;
 }
 
 bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)
@@ -366,22 +368,6 @@ bool cx_repo_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
             free_backup(&backups->items[i]);
     backups->count = kept;
     return true;
-}
-
-bool cx_repo_newest_id(cx_repo *repo, char **id, cx_err *err)
-{
-    CX_AUTO(cx_stored_backups_free) cx_stored_backups stored = {0};
-
-    if (!cx_repo_backups(repo, &stored, err))
-        return false;
-    for (size_t i = stored.count; i-- > 0;)
-        if (stored.items[i].is_complete) {
-            *id = cx_strdup(stored.items[i].id);
-            return true;
-        }
-    return cx_fail(err, CX_NOT_FOUND, "%s has no backup of %s%snode %s", cx_dest_name(repo->dest),
-                   repo->name != NULL ? repo->name : "", repo->name != NULL ? " of " : "",
-                   repo->node_id);
 }
 
 void cx_stored_backups_free(cx_stored_backups *backups)

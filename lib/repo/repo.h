@@ -103,8 +103,6 @@ bool cx_stored_has_name(const cx_stored_backup *backup, const char *name);
 bool cx_repo_has_name(const cx_repo *repo, const cx_stored_backup *backup);
 /* With finds_name: whether no name was given, and there is no backup of the node that would be meant instead. */
 bool cx_repo_is_name_open(const cx_repo *repo, const cx_stored_backups *all);
-/* The newest complete one; caller owns the id. NOT_FOUND when there is none. */
-CX_MUST_CHECK bool cx_repo_newest_id(cx_repo *repo, char **id, cx_err *err);
 void cx_stored_backups_free(cx_stored_backups *backups);
 
 /* Reads a manifest. With a key its signature is checked first (as cx_minisign_verify fails); that it

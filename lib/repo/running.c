@@ -120,21 +120,24 @@ bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored, int64_t now
     if (!cx_dest_list(repo->dest, prefix, add_object,
                       &(struct listing){writers, strlen(prefix), numbers}, err))
         return false;
-    for (size_t i = 0; i < stored->count; i++) {
-        const size_t number = (size_t)cx_map_get(numbers, stored->items[i].id);
-
-        if (number != 0 && stored->items[i].is_complete)
-            writers->items[number - 1].is_alive = false;
-    }
     for (size_t i = 0; i < writers->count; i++) {
         cx_writer *writer = &writers->items[i];
         CX_AUTO(cx_free) char *key = make_first_key(repo, writer->id);
 
         if (writer->is_alive && !cx_holder_read(repo, key, &writer->holder, err))
             return false;
-        writer->is_alive =
-            writer->holder != NULL &&
-            !cx_holder_is_dead(repo, writer->holder, LEASE_MS, writer->renewed_ms, now_ms);
+        writer->is_gone =
+            writer->holder == NULL ||
+            cx_holder_is_dead(repo, writer->holder, LEASE_MS, writer->renewed_ms, now_ms);
+        writer->is_alive = !writer->is_gone;
+    }
+    for (size_t i = 0; i < stored->count; i++) {
+        const size_t number = (size_t)cx_map_get(numbers, stored->items[i].id);
+
+        if (number != 0 && stored->items[i].is_complete) {
+            writers->items[number - 1].is_alive = false;
+            cx_json_free(&writers->items[number - 1].holder);
+        }
     }
     return true;
 }
@@ -145,9 +148,9 @@ bool cx_writers_clear(cx_repo *repo, const cx_writers *writers, cx_err *err)
         const cx_writer *writer = &writers->items[i];
         CX_AUTO(cx_free) char *first = make_first_key(repo, writer->id);
 
-        if (!writer->is_alive && !cx_dest_remove(repo->dest, first, err))
+        if (writer->is_gone && !cx_dest_remove(repo->dest, first, err))
             return false;
-        for (size_t j = 0; !writer->is_alive && j < writer->keys.count; j++)
+        for (size_t j = 0; writer->is_gone && j < writer->keys.count; j++)
             if (strcmp(writer->keys.items[j], first) != 0 &&
                 !cx_dest_remove(repo->dest, writer->keys.items[j], err))
                 return false;

@@ -20,7 +20,8 @@ void cx_running_end(cx_running **owner, bool is_silent);
 typedef struct cx_writer {
     char *id;
     json_t *holder; /* as in repo/holder.h, with "seen"; NULL: it has ended */
-    bool is_alive;
+    bool is_alive;  /* it may still store a manifest */
+    bool is_gone;   /* else it may still look for its first object, also after its signature */
     int64_t began_ms, renewed_ms;
     cx_list keys; /* of its objects */
 } cx_writer;
@@ -33,7 +34,7 @@ typedef struct cx_writers {
 /* Every run that has left an object. `stored` are all backups, and now_ms is of the storage's clock. */
 CX_MUST_CHECK bool cx_writers_read(cx_repo *repo, const cx_stored_backups *stored, int64_t now_ms,
                                    cx_writers *writers, cx_err *err);
-/* Removes the objects of those that are not alive. None of these can finish a backup afterwards. */
+/* Removes the objects of those that are gone. None of these can finish a backup afterwards. */
 CX_MUST_CHECK bool cx_writers_clear(cx_repo *repo, const cx_writers *writers, cx_err *err);
 /* Whether all that are alive have seen this mark; NULL: whether none is alive. */
 bool cx_writers_have_seen(const cx_writers *writers, const char *mark);

@@ -115,12 +115,10 @@ static void choose_usable(cx_target *target, bool replaces_sparse)
     cx_catalog *catalog = target->catalog;
 
     for (uint32_t i = 1; i < catalog->object_end; i++) {
-        cx_packed *pack = &catalog->objects[i];
-        const cx_packed *index = &catalog->objects[pack->index];
+        cx_packed *object = &catalog->objects[i];
 
-        pack->is_chosen = index->is_loaded && !index->is_marked && !pack->is_marked &&
-                          cx_catalog_count_good(catalog, pack->index) > 0 &&
-                          cx_catalog_count_good(catalog, i) > 0;
+        object->is_chosen = (object->is_loaded || !object->is_index) && !object->is_marked &&
+                            cx_catalog_count_good(catalog, i) > 0;
     }
     for (uint32_t i = 1; i < catalog->piece_end; i++)
         catalog->pieces[i].uses = 0;
@@ -218,6 +216,7 @@ cx_piece *cx_target_find(const cx_target *target, const cx_piece_id *id)
 
     for (cx_piece *place; (place = cx_catalog_next_place(target->catalog, id, &cursor)) != NULL;)
         if (objects[place->pack].is_chosen &&
+            (objects[place->line].index == 0 || objects[objects[place->line].index].is_chosen) &&
             (found == NULL ||
              objects[place->pack].copies[0].arrived_ms > objects[found->pack].copies[0].arrived_ms))
             found = place;
@@ -240,6 +239,7 @@ static bool store_index(cx_target *target, const cx_minisign_secret *sign_key, c
     cx_sha256_bulk(cx_buffer_bytes(&stored), name);
     number = cx_catalog_add(catalog, name);
     catalog->objects[number].is_index = catalog->objects[number].is_loaded = true;
+    catalog->objects[number].is_chosen = true;
     for (size_t i = 0; i < cx_numbers_count(&target->unindexed); i++) {
         cx_packed *pack = &catalog->objects[cx_numbers_items(&target->unindexed)[i]];
 

@@ -21,8 +21,9 @@ typedef struct cx_target_state {
 } cx_target_state;
 
 typedef struct cx_target {
-    cx_repo *repo;       /* borrowed */
-    cx_catalog *catalog; /* `is_chosen`: the pack may be used; `tally`: so many of its bytes are */
+    cx_repo *repo; /* borrowed */
+    cx_catalog
+        *catalog; /* `is_chosen`: the object may be used; `tally`: so many of its bytes are */
     cx_running *running;
     cx_manifest *previous; /* the newest backup of this name that we signed; NULL: none */
     int64_t previous_arrived_ms;

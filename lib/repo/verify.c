@@ -251,6 +251,20 @@ static void forget_problems(cx_verified *verified, size_t count)
     verified->problems_total -= count;
 }
 
+/* Then the backup exists, though its manifest may be missing. */
+static bool has_signature(const cx_repo *repo, const char *id)
+{
+    for (int format = 1; format <= CX_MANIFEST_FORMAT; format++) {
+        CX_AUTO(cx_free) char *key = cx_repo_backup_key(repo, format, id, "manifest.json.minisig");
+        cx_object object;
+        cx_err ignored;
+
+        if (cx_dest_stat(repo->dest, key, &object, &ignored))
+            return true;
+    }
+    return false;
+}
+
 bool cx_verify_backup(const cx_verify_spec *spec, const char *id, cx_verified *verified,
                       cx_err *err)
 {
@@ -268,7 +282,9 @@ bool cx_verify_backup(const cx_verify_spec *spec, const char *id, cx_verified *v
             cx_free(&key);
             key = cx_repo_backup_key(spec->repo, CX_MANIFEST_FORMAT, id, "manifest.json");
         }
-        return err->code != CX_NOT_FOUND && note_damage(verified, key, err);
+        if (err->code == CX_NOT_FOUND && !has_signature(spec->repo, id))
+            return false;
+        return note_damage(verified, key, err);
     }
     verified->recipients = manifest->recipients;
     for (size_t i = 0; i < manifest->component_count; i++)

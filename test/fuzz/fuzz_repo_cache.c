@@ -1,33 +1,43 @@
-/* The cache of a node's last backup: whatever the file holds, an entry names only segments that exist. */
+/* The cache of a host's last backup: whatever the file holds, each of its records can be read, and is found by its path. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
+#include <unistd.h>
+#include <zlib.h>
 
-#include "repo/files/beneath.h"
 #include "repo/format/cache.h"
 
-static void check_entry(const cx_cache_entry *entry, void *arg)
+static void add_path(const cx_record *record, void *arg)
 {
-    const cx_cache_head *head = cx_cache_get_head(arg);
+    CX_AUTO(cx_buffer_free) cx_buffer copy = {0};
 
-    if (strlen(entry->path) > CX_TAR_PATH_MAX || entry->content_bytes < 0 ||
-        (size_t)entry->first_segment + entry->segment_count > head->segment_count)
+    cx_buffer_add(&copy, record->attributes.data, record->attributes.size);
+    cx_buffer_add(&copy, record->pieces.data, record->pieces.size);
+    if (record->content_bytes < 0 || record->pieces.size % sizeof(cx_piece_id) != 0)
         abort();
+    cx_list_add(arg, record->entry.path);
 }
 
+/* The input lacks the sum at the end, which no fuzzer would guess. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    CX_AUTO(cx_fd_close) int fd = memfd_create("cache", MFD_CLOEXEC);
-    CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
+    char path[] = "/tmp/cx-fuzz-cache-XXXXXX";
+    CX_AUTO(cx_fd_close) int fd = mkstemp(path);
     CX_AUTO(cx_cache_close) cx_cache *cache = NULL;
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+    const uint64_t crc = crc32_z(0, data, size);
+    cx_record record;
     cx_err err;
+    bool is_open;
 
-    if (!cx_write_all(fd, (cx_bytes){data, size}, path, &err))
+    if (!cx_write_all(fd, (cx_bytes){data, size}, path, &err) ||
+        !cx_write_all(fd, (cx_bytes){(const uint8_t *)&crc, sizeof crc}, path, &err))
         abort();
-    if (!cx_cache_open(path, &cache, &err))
-        return 0;
-    for (size_t i = 0; i < cx_cache_get_head(cache)->components.count; i++)
-        (void)!cx_cache_read(cache, cx_cache_get_head(cache)->components.items[i], check_entry,
-                             cache, &err);
+    is_open = cx_cache_open(path, (uint8_t[32]){0}, &cache, &err);
+    unlink(path);
+    if (is_open && !cx_cache_read(cache, "files", add_path, &paths, &err))
+        abort();
+    for (size_t i = paths.count; i-- > 0;)
+        if (!cx_cache_find(cache, "files", paths.items[i], &record))
+            abort();
     return 0;
 }

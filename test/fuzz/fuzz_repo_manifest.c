@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (!cx_manifest_parse((cx_bytes){data, size}, "fuzz", &manifest, &err))
         return 0;
-    json = cx_manifest_to_json(manifest);
+    json = cx_manifest_to_json(manifest, manifest->format == 1);
     if (json == NULL)
         abort();
     text = cx_json_line(json);

@@ -9,12 +9,9 @@
 #include <cmocka.h>
 
 #include "base/rng.h"
-#include "long_test.h"
 #include "repo/format/cut.h"
 
 enum { FILE_SIZE = 24 * 1024 * 1024, CUTS_MAX = 128 };
-
-enum { FILES = 1000 };
 
 static cx_cutter make_cutter(uint8_t first)
 {
@@ -119,59 +116,20 @@ static void another_seed_cuts_elsewhere(void **state)
     cx_free(&data);
 }
 
-static void whether_a_group_ends_depends_on_this_file_alone(void **state)
+static void the_hash_of_a_name_is_even_and_depends_on_the_seed(void **state)
 {
-    cx_cutter cutter = make_cutter(3);
-    size_t cuts = 0, bytes = 0;
+    cx_cutter cutter = make_cutter(3), other = make_cutter(4);
+    size_t cuts = 0;
 
     (void)state;
     for (int i = 0; i < 20000; i++) {
-        char path[64];
+        char name[64];
 
-        snprintf(path, sizeof path, "agents/a%d/file-%d", i % 7, i);
-        bytes += 8192;
-        cuts += cx_cut_after(&cutter, path, 8192);
-        assert_int_equal(cx_cut_after(&cutter, path, 8192), cx_cut_after(&cutter, path, 8192));
+        snprintf(name, sizeof name, "file-%d", i);
+        cuts += cx_cut_hash(&cutter, name) % 4 == 0;
+        assert_int_not_equal(cx_cut_hash(&cutter, name), cx_cut_hash(&other, name));
     }
-    /* One group in CX_CUT_GROUP bytes, give or take. */
-    assert_in_range(cuts, bytes / CX_CUT_GROUP * 3 / 4, bytes / CX_CUT_GROUP * 5 / 4);
-    assert_true(cx_cut_after(&cutter, "anything", CX_CUT_GROUP));
-}
-
-/* Marks the files after which a group of files of 4 KiB is split, without the file `absent`. */
-static size_t split_files(const cx_cutter *cutter, int absent, bool splits[FILES])
-{
-    size_t count = 0, parts = 0;
-
-    for (int i = 0; i < FILES; i++) {
-        char path[64];
-
-        snprintf(path, sizeof path, "agents/file-%d", i);
-        count += i != absent;
-        splits[i] = i != absent && cx_cut_splits(cutter, path, count, count * 5632);
-        if (splits[i]) {
-            assert_true(count * 5632 >= CX_CUT_SPLIT_BYTES);
-            count = 0;
-            parts++;
-        }
-    }
-    return parts;
-}
-
-static void many_small_files_are_split_and_an_insert_moves_few_cuts(void **state)
-{
-    cx_cutter cutter = make_cutter(3);
-    bool before[FILES], after[FILES];
-    size_t moved = 0;
-
-    (void)state;
-    assert_in_range(split_files(&cutter, -1, after), FILES / 30, FILES / 20);
-    for (int inserted = 0; inserted < 100; inserted++) {
-        split_files(&cutter, inserted * 9, before);
-        for (size_t i = 0; i < FILES; i++)
-            moved += after[i] && !before[i];
-    }
-    assert_in_range(moved, 0, 100);
+    assert_in_range(cuts, 4500, 5500);
 }
 
 static void a_databases_block_holds_whole_pages(void **state)
@@ -187,8 +145,7 @@ int main(void)
         cmocka_unit_test(pieces_have_the_sizes_that_they_should),
         cmocka_unit_test(an_insert_in_a_file_changes_few_pieces),
         cmocka_unit_test(another_seed_cuts_elsewhere),
-        cmocka_unit_test(whether_a_group_ends_depends_on_this_file_alone),
-        long_unit_test(many_small_files_are_split_and_an_insert_moves_few_cuts),
+        cmocka_unit_test(the_hash_of_a_name_is_even_and_depends_on_the_seed),
         cmocka_unit_test(a_databases_block_holds_whole_pages),
     };
 

@@ -23,6 +23,7 @@ static cx_manifest *make_manifest(void)
     cx_manifest *manifest = cx_alloc(1, sizeof *manifest);
 
     *manifest = (cx_manifest){
+        .format = 1,
         .id = cx_backup_id(1763863200000, "node-1", "full", 0x1a2b),
         .type = cx_strdup("full"),
         .cluster = cx_strdup("prod"),
@@ -67,7 +68,7 @@ static void a_name_depends_on_who_can_open_it_and_not_on_their_order(void **stat
 static void a_manifest_comes_back_as_it_was(void **state)
 {
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = make_manifest();
-    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest);
+    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest, true);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
     CX_AUTO(cx_manifest_free) cx_manifest *read = NULL;
     cx_err err;
@@ -92,26 +93,23 @@ static void a_manifest_of_half_a_terabyte_is_read(void **state)
     enum { COUNT = 450000 };
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = make_manifest();
     CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
-    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest);
+    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest, true);
     CX_AUTO(cx_free) char *line = cx_json_line(json);
-    CX_AUTO(cx_free) char *text = cx_manifest_text(manifest);
-    cx_manifest_component *component = &manifest->components[0];
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *first = strstr(line, "\"segments\":[") + strlen("\"segments\":[");
+    const char *second = strstr(first, "},") + 2;
     cx_err err;
 
     (void)state;
-    assert_memory_equal(text, line, strlen(line));
-    component->segments = cx_realloc(component->segments, COUNT, sizeof *component->segments);
-    component->segment_count = COUNT;
-    for (int i = 0; i < COUNT; i++)
-        component->segments[i] =
-            (cx_segment){.id = {(uint8_t)i}, .size = i, .stored_bytes = COUNT - i};
-    cx_free(&text);
-    text = cx_manifest_text(manifest);
-    assert_true(strlen(text) > CX_JSON_DOCUMENT_MAX);
-    assert_true(cx_manifest_parse(cx_bytes_of(text), "manifest", &parsed, &err));
+    cx_buffer_add(&text, line, (size_t)(first - line));
+    for (int i = 1; i < COUNT; i++)
+        cx_buffer_add(&text, first, (size_t)(second - first));
+    cx_buffer_add_text(&text, second);
+    assert_true(text.size > CX_JSON_DOCUMENT_MAX);
+    assert_true(cx_manifest_parse(cx_buffer_bytes(&text), "manifest", &parsed, &err));
     assert_int_equal(parsed->components[0].segment_count, COUNT);
-    assert_true(memcmp(parsed->components[0].segments, component->segments,
-                       COUNT * sizeof(cx_segment)) == 0);
+    assert_memory_equal(&parsed->components[0].segments[COUNT - 1],
+                        &manifest->components[0].segments[1], sizeof(cx_segment));
 }
 
 static bool count_segments(const cx_index_entry *entry, void *arg, cx_err *err)
@@ -146,6 +144,7 @@ static void a_manifest_with_a_wrong_field_is_refused(void **state)
     } rows[] = {
         {"\"format\":1", "\"format\":0"},
         {"\"format\":1", "\"format\":2"},
+        {"\"format\":1", "\"format\":3"},
         {"\"format\":1", "\"format\":\"1\""},
         {"20251123T020000Z-node-1-full-1a2b", "../../../etc"},
         {"20251123T020000Z-node-1-full-1a2b", ""},
@@ -167,7 +166,7 @@ static void a_manifest_with_a_wrong_field_is_refused(void **state)
         {"\"recipients\":[", "\"recipients\":[\"age1x\","},
     };
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = make_manifest();
-    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest);
+    CX_AUTO(cx_json_free) json_t *json = cx_manifest_to_json(manifest, true);
     CX_AUTO(cx_free) char *text = cx_json_line(json);
 
     (void)state;

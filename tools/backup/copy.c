@@ -107,7 +107,8 @@ static bool copy_backup(struct copying *copying, const char *id, json_t *documen
         return false;
     if (copied.there == NULL && !copying->dry_run &&
         (!copy_object(copying, manifest, "manifest.json", CX_MANIFEST_MAX, err) ||
-         !copy_object(copying, manifest, "manifest.json.minisig", CX_MINISIGN_FILE_MAX, err)))
+         !copy_object(copying, manifest, "manifest.json.minisig", CX_MINISIGN_FILE_MAX, err) ||
+         (copying->running != NULL && !cx_running_check(copying->running, err))))
         return false;
     if (copied.there == NULL || copying->stored_bytes > before)
         json_array_append_new(json_object_get(document, was_there ? "repaired" : "copied"),

@@ -126,7 +126,7 @@ static bool want_stand_ins(struct copying *copying, const cx_needs *needs, cx_bu
             ;
         if (place != NULL &&
             (!want_object(copying, introduce(to, &from->objects[place->pack]), wanted, err) ||
-             !want_object(copying, introduce(to, &from->objects[from->objects[place->pack].index]),
+             !want_object(copying, introduce(to, &from->objects[cx_catalog_index_of(from, place)]),
                           wanted, err)))
             return false;
     }

@@ -204,11 +204,6 @@ void cx_tar_add_padding(int64_t size, cx_buffer *stream)
         cx_buffer_add(stream, zeros, CX_TAR_BLOCK - over);
 }
 
-size_t cx_tar_size(int64_t size)
-{
-    return 3 * CX_TAR_BLOCK + ((size_t)size + CX_TAR_BLOCK - 1) / CX_TAR_BLOCK * CX_TAR_BLOCK;
-}
-
 void cx_tar_add_end(cx_buffer *stream)
 {
     static const uint8_t zeros[2 * CX_TAR_BLOCK];

@@ -1,9 +1,8 @@
 /* tar streams: pax headers over ustar (POSIX.1-2008, pax "Extended Header"), written and read.
  *
- * Our own and not libarchive's, for two reasons. A segment is named by the hash of its bytes and must
- * end exactly where files do: a header's bytes may not change with a library's version, or the next
- * backup would store everything again. And names must come back byte for byte; libarchive converts
- * them by the locale. What is written is read by tar(1), bsdtar and libarchive (the tests compare).
+ * Backups of format 1, the recovery kit and cx-backup dump have them. Our own and not libarchive's, because names must come back
+ * byte for byte; libarchive converts them by the locale. What is written is read by tar(1), bsdtar and libarchive (the tests
+ * compare).
  *
  * The reader takes what POSIX and GNU tar write of the kinds below, and refuses all others. */
 #pragma once
@@ -47,8 +46,6 @@ typedef struct cx_tar_entry {
 /* Pure. Appends the header of an entry; content of exactly entry->size bytes and the padding follow. */
 void cx_tar_add_header(const cx_tar_entry *entry, cx_buffer *stream);
 void cx_tar_add_padding(int64_t size, cx_buffer *stream);
-/* About what the entry will take of the stream, header and padding included. */
-size_t cx_tar_size(int64_t size);
 /* The two empty blocks that end a stream. */
 void cx_tar_add_end(cx_buffer *stream);
 

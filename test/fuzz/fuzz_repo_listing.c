@@ -1,0 +1,42 @@
+/* Listings and lists: what is taken stays in its folder, and can be written and taken again. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "repo/format/listing.h"
+
+static void write_again(const cx_listed *listed)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer attributes = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer line = {0};
+    CX_AUTO(cx_listed_free) cx_listed again = {0};
+    cx_err err;
+
+    cx_listing_add_attributes(&listed->attributes, &attributes);
+    cx_listing_begin(&listed->tar, listed->sha256, cx_buffer_bytes(&attributes), &line);
+    cx_listing_end(listed->tar.kind, (const void *)listed->ids.data,
+                   listed->ids.size / sizeof(cx_piece_id), listed->are_lists, &line);
+    if (!cx_listing_read(&(char *){(char *)line.data}, &again, &err) ||
+        strcmp(again.tar.path, listed->tar.path) != 0 ||
+        !cx_bytes_equal(cx_buffer_bytes(&again.ids), cx_buffer_bytes(&listed->ids)))
+        abort();
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    CX_AUTO(cx_free) char *text = memcpy(cx_alloc(size + 1, 1), data, size);
+    CX_AUTO(cx_listed_free) cx_listed listed = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer ids = {0};
+    cx_err err;
+
+    /* A list is a part of a pack: no NUL follows it. */
+    if (cx_listing_read_ids((cx_bytes){data, size}, &ids, &err) &&
+        ids.size / sizeof(cx_piece_id) * (2 * sizeof(cx_piece_id) + 1) != size)
+        abort();
+    for (char *at = text; cx_listing_read(&at, &listed, &err);) {
+        if (listed.tar.path[0] == '/' || strncmp(listed.tar.path, "../", 3) == 0 ||
+            strstr(listed.tar.path, "/../") != NULL)
+            abort();
+        write_again(&listed);
+    }
+    return 0;
+}
