@@ -138,3 +138,63 @@ takes_ms() {
     run -0 jq -s 'map(.received) | add' s3/requests
     assert_json '. < 200000' true
 }
+
+@test "s3: where nothing may be deleted, run backs up, says so, and leaves nothing in the way" {
+    use_bucket
+    fault DELETE / 403 AccessDenied
+    cx-backup create --quiet
+    cx-backup create --quiet
+    for _ in 1 2; do
+        run -0 --separate-stderr cx-backup run
+        validate_schema cx-backup-run
+        assert_json '[.ok, (.destinations[0].prune_refused | contains("pruned_elsewhere"))]' '[true,true]'
+        [[ $stderr == *pruned_elsewhere* ]]
+    done
+    run ! grep -E '"PUT".*/(lock.json|removed|marks/)' s3/requests
+
+    use_bucket 'pruned_elsewhere: true'
+    : >s3/requests
+    run -0 --separate-stderr cx-backup run
+    assert_equal "$stderr" ''
+    cx-backup create --quiet
+    run ! grep DELETE s3/requests
+    : >s3/faults
+    run -0 --separate-stderr cx-backup prune --keep-last 1 --grace 0s
+    assert_json '.removed | length > 0' true
+}
+
+@test "s3: a night without changes downloads about a thirtieth of the backup" {
+    need faketime
+    use_bucket
+    mkdir -p data/agents/photos
+    head -c 60M /dev/urandom | split -b 300k - data/agents/photos/
+    NO_FAKE_STAT=1 faketime -f -1d cx-backup run
+    : >s3/requests
+    run -0 cx-backup run --quiet
+    assert_json '[.type, .destinations[0].verified]' '["full",true]'
+    run -0 jq -sc '{up: map(.received) | add, down: map(.served) | add}' s3/requests
+    assert_json '.up < 200000 and .down > 500000 and .down < 3200000' true
+}
+
+@test "a directory that is append-only takes backups, and run says that it can't prune" {
+    repo=$PWD/repo
+    set_policy
+    cx-backup create --quiet
+    # The flag must be gone before bats removes the directory.
+    append_only() {
+        find repo -type d -exec chattr +a {} + || return 99
+        echo "$RANDOM" >>data/audit.log
+        "$@"
+        local status=$?
+        find repo -type d -exec chattr -a {} +
+        return $status
+    }
+    run append_only cx-backup create --quiet
+    ((status != 99)) || skip "no chattr +a here"
+    assert_success
+    run -0 append_only cx-backup run --quiet
+    assert_json '.destinations[0] | has("prune_refused")' true
+    run -0 append_only cx-backup status
+    run -0 cx-backup verify --all
+    assert_equal "$(find repo -name '.*')" ''
+}

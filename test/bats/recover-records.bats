@@ -154,6 +154,8 @@ has_version() {
     unset CX_CONFIG
     run -1 --separate-stderr cx-backup prune --all-nodes --repo "$copy" --keep-last 1 --dry-run
     assert_json '[.doubtful[] | select(.node_id == "node-2").reason]' '["other_key"]'
+    run -1 --separate-stderr cx-backup prune --all-nodes --ca-cert "$ca" --repo "$copy" --grace 0s
+    assert_json '[.doubtful, .removed, .segments_removed]' '[[],[],0]'
     run -1 --separate-stderr cx-backup prune --all-nodes --ca-cert "$ca" --repo "$copy" --keep-last 1
     validate_schema cx-backup-prune
     assert_json '[.doubtful, (.kept | map(.node_id) | sort), .removed[].node_id, .failed[].node_id]' \
