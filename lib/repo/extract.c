@@ -44,8 +44,9 @@ struct parent { /* the folder of a thread's last entry */
     gid_t gid;
 };
 
-struct batch { /* small files and links without extended attributes, for one thread */
+struct batch { /* folders, links, and small files without extended attributes, for one thread */
     struct small {
+        cx_tar_kind kind;
         struct folder attributes;
         char *target; /* of a link */
         size_t start; /* of its content, which ends where the next begins */
@@ -360,6 +361,16 @@ const cx_faults *cx_extract_withheld(const cx_extract *extract)
 
 /* ---- small entries, in threads */
 
+/* It may have been made before, as the way to something. */
+static bool make_folder(int parent, const char *name)
+{
+    struct stat info;
+
+    return mkdirat(parent, name, 0700) == 0 ||
+           (errno == EEXIST && fstatat(parent, name, &info, AT_SYMLINK_NOFOLLOW) == 0 &&
+            S_ISDIR(info.st_mode));
+}
+
 static bool make_link(const cx_extract *extract, int parent, const char *name,
                       const struct small *link)
 {
@@ -417,12 +428,15 @@ static bool make_batch(void *job, void *arg, cx_err *err)
         const size_t end = i + 1 < batch->count ? entry[1].start : batch->content.size;
         const char *path = entry->attributes.path, *name;
 
-        done = open_parent(extract, &parent, path, &name, err) &&
-               (entry->target != NULL
-                    ? make_link(extract, parent.fd, name, entry) || fail_entry(extract, path, err)
-                    : make_file(extract, &parent, name, &entry->attributes,
-                                (cx_bytes){batch->content.data + entry->start, end - entry->start},
-                                err));
+        if (!open_parent(extract, &parent, path, &name, err))
+            done = false;
+        else if (entry->kind == CX_TAR_FILE)
+            done =
+                make_file(extract, &parent, name, &entry->attributes,
+                          (cx_bytes){batch->content.data + entry->start, end - entry->start}, err);
+        else if (entry->kind == CX_TAR_LINK ? !make_link(extract, parent.fd, name, entry)
+                                            : !make_folder(parent.fd, name))
+            done = fail_entry(extract, path, err);
     }
     drop_batch(job);
     return done;
@@ -487,8 +501,8 @@ static bool begin_small(cx_extract *extract, const cx_tar_entry *entry, cx_err *
         cx_buffer_reserve_raw(&batch->content, BATCH_BYTES);
     }
     batch->entries[batch->count] = (struct small){
-        extract->attributes, entry->kind == CX_TAR_LINK ? cx_strdup(entry->target) : NULL,
-        batch->content.size};
+        entry->kind, extract->attributes,
+        entry->kind == CX_TAR_LINK ? cx_strdup(entry->target) : NULL, batch->content.size};
     batch->entries[batch->count].attributes.attributes = (cx_attributes){0};
     batch->entries[batch->count++].attributes.path = cx_strdup(entry->path);
     return true;
@@ -504,18 +518,8 @@ bool cx_extract_wait(cx_extract *extract, cx_err *err)
 
 /* ---- entries */
 
-static bool begin_folder(cx_extract *extract, const char *path, const char *name, cx_err *err)
+static void keep_folder(cx_extract *extract, const char *path)
 {
-    if (mkdirat(extract->parent.fd, name, 0700) < 0) {
-        struct stat info;
-
-        /* Made before as the way to something. */
-        if (errno != EEXIST || fstatat(extract->parent.fd, name, &info, AT_SYMLINK_NOFOLLOW) < 0 ||
-            !S_ISDIR(info.st_mode)) {
-            errno = EEXIST;
-            return fail_entry(extract, path, err);
-        }
-    }
     if (extract->folder_count == extract->folder_capacity) {
         extract->folder_capacity =
             extract->folder_capacity == 0 ? 64 : extract->folder_capacity * 2;
@@ -525,7 +529,6 @@ static bool begin_folder(cx_extract *extract, const char *path, const char *name
     extract->folders[extract->folder_count] = extract->attributes;
     extract->attributes.attributes = (cx_attributes){0}; /* the folder has them now */
     extract->folders[extract->folder_count++].path = cx_strdup(path);
-    return true;
 }
 
 /* The file is one that this restore has made: nobody else can put anything into the folder meanwhile. */
@@ -590,8 +593,10 @@ bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *er
                begin_hard_link(extract, entry, name, err);
     cx_attributes_free(&extract->attributes.attributes);
     extract->attributes = attributes_of(extract, entry);
+    if (entry->kind == CX_TAR_FOLDER)
+        keep_folder(extract, entry->path);
     /* An ACL stays with this thread, because names are looked up for it. */
-    extract->is_small = entry->kind == CX_TAR_LINK ||
+    extract->is_small = entry->kind == CX_TAR_FOLDER || entry->kind == CX_TAR_LINK ||
                         (entry->kind == CX_TAR_FILE && entry->size <= SMALL_MAX &&
                          !entry->is_sparse && extract->attributes.attributes.count == 0);
     if (extract->is_small)
@@ -600,8 +605,6 @@ bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *er
         return false;
     cx_free(&extract->path);
     extract->path = cx_strdup(entry->path);
-    if (entry->kind == CX_TAR_FOLDER)
-        return begin_folder(extract, entry->path, name, err);
     if (entry->kind != CX_TAR_FILE)
         return begin_special(extract, entry, name, err);
     extract->is_sparse = entry->is_sparse;

@@ -31,7 +31,7 @@ void cx_extract_open_parents(cx_extract *extract);
 void cx_extract_see_folder(cx_extract *extract, const cx_tar_entry *entry);
 /* False when nobody was named and no entry came. */
 bool cx_extract_owner(const cx_extract *extract, uid_t *uid, gid_t *gid);
-/* An entry, its content (no more than its size) piece by piece, its end. Threads make the small files and the links a little
+/* An entry, its content (no more than its size) piece by piece, its end. Threads make the folders, links and small files a little
  * later, so any later call can fail for one of them. */
 CX_MUST_CHECK bool cx_extract_begin(cx_extract *extract, const cx_tar_entry *entry, cx_err *err);
 CX_MUST_CHECK bool cx_extract_data(cx_extract *extract, cx_bytes piece, cx_err *err);
