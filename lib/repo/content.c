@@ -68,6 +68,10 @@ static bool list_format_1(cx_repo *repo, const cx_manifest *manifest,
         cx_buffer_clear(&stored);
         is_read = cx_content_stored_index(repo->others[i], manifest, &stored, &ignored);
     }
+    if (!is_read && err->code == CX_CORRUPT)
+        return cx_segments_list(repo, manifest, identities, each, arg, err) ||
+               cx_wrap(err, "the index of %s is lost, and its segments can't replace it",
+                       manifest->id);
     return is_read && ((cx_unseal_blocks(identities, cx_buffer_bytes(&stored), CX_INDEX_MAX,
                                          add_block, &reader, err) &&
                         cx_index_reader_end(&reader, err)) ||

@@ -42,7 +42,7 @@ assert_rest_is_back() {
     diff <(digests "$1" | grep -vFf <(jq -r '.lost[].path + " "' <<<"$output")) <(digests "$2")
 }
 
-@test "format 1: any one segment, damaged or missing, costs only the files that are named" {
+@test "format 1: any one segment or index, damaged or missing, costs only the files that are named" {
     local segment turn=0 most=0 count
     open_format_1
     while IFS= read -r segment; do
@@ -55,7 +55,7 @@ assert_rest_is_back() {
         [[ $(stat -c %a "out$turn/tmp/old/b") == 750 && -d out$turn/tmp/old/a/empty && -L out$turn/tmp/old/c/link ]]
         most=$((count > most ? count : most))
         mv good "$segment"
-    done < <(find repo -path '*/segments/*' -type f)
+    done < <(find repo -name '*.zst.age')
     ((turn > 8 && most > 2 && most < 32))
 
     cp -r repo second
@@ -155,4 +155,22 @@ END
     assert_json '[.loaded, (.lost | map(.path | split("/")[-1]) | sort)]' '[[],["dump","lost","single"]]'
     assert_equal "$(cat shop/{intact,lost} single)" $'saved\nnewer\nnewer'
     [[ ! -e loaded && ! -e shop/later ]]
+}
+
+# bats test_tags=long
+@test "a directory whose listing is lost is named, and nothing below it is moved away" {
+    make_node
+    mkdir -p shop/sub "$node/etc/services"
+    echo saved >shop/sub/only-here
+    echo "{user: $(id -un), backup: {paths: [$PWD/shop]}}" >"$node/etc/services/shop.yaml"
+    create --service shop >/dev/null
+    echo '"name":"only-here"' >listing
+    damage_object_of listing
+    echo newer | tee shop/sub/{only-here,later} >/dev/null
+    run --separate-stderr restore --service shop
+    assert_error corrupt
+    run -65 --separate-stderr restore --service shop --partial
+    assert_json '[.lost[].path as $lost | $lost == "." or ("'"${PWD#/}"'/shop/sub" | startswith($lost))]' '[true]'
+    run -65 --separate-stderr restore --path "$PWD/shop/sub/only-here"
+    assert_equal "$(cat shop/sub/{only-here,later})" $'newer\nnewer'
 }
