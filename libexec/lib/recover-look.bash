@@ -9,6 +9,7 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+declare -a all_repos
 
 declare kit_dir
 lost="" ca_node="" # of the plan

@@ -280,11 +280,11 @@ END
     mkdir "$BATS_TEST_TMPDIR/others"
     echo "not the agent's" >"$BATS_TEST_TMPDIR/others/seven"
     # It stops when it opens the first file; it has seen the whole tree then.
-    start_daemon restoring strace -f -qq -o /dev/null -P "$folder/large" -P large -e trace=openat \
+    start_daemon restoring strace -f -qq -o "$BATS_TEST_TMPDIR/trace" -P "$folder/large" -P large -e trace=openat \
         -e inject=openat:signal=SIGSTOP:when=1 -E "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0" \
         cx-restore run --repo "$repo" --identity "$identity" --trusted-key "$trusted" --component message_queues
     tracer=$daemon_pid
-    wait_until 20 compgen -G "$node/data.new-*/agents/echo"
+    wait_until 20 grep -qs "stopped by SIGSTOP" "$BATS_TEST_TMPDIR/trace"
     mv "$folder/notes" "$folder/moved"
     ln -s "$BATS_TEST_TMPDIR/others" "$folder/notes"
     goes_on() {
