@@ -7,6 +7,7 @@
 #include "base/time.h"
 #include "repo/create_private.h"
 #include "repo/files/beneath.h"
+#include "repo/format/old_cache.h"
 
 static const char scratch_folder[] = "scratch", cache_file[] = "files",
                   old_cache_file[] = "index.ndjson";
@@ -34,6 +35,7 @@ static void open_caches(struct create *create)
     CX_AUTO(cx_free) char *path = cx_path_join(create->cache_dir, cache_file);
     CX_AUTO(cx_free) char *old_path = cx_path_join(create->cache_dir, old_cache_file);
     CX_AUTO(cx_free) char *found_path = cx_path_join(create->scratch, "found");
+    CX_AUTO(cx_free) char *converted_path = cx_path_join(create->scratch, "converted");
     const bool is_incremental = strcmp(create->spec->type, "incremental") == 0;
     uint8_t naming[32];
     cx_err ignored;
@@ -42,7 +44,8 @@ static void open_caches(struct create *create)
     if (cx_cache_open(path, naming, &create->cache, &ignored))
         create->takes_over = is_incremental && cx_cache_has_naming(create->cache);
     create->created->cache_missing = is_incremental && create->cache == NULL;
-    create->has_old_cache = cx_exists(old_path);
+    if (create->cache == NULL && cx_old_cache_convert(old_path, converted_path, &ignored))
+        (void)!cx_cache_open(converted_path, naming, &create->cache, &ignored);
     create->found = cx_records_open(found_path);
     create->next_cache = cx_cache_begin(path, naming);
 }
@@ -56,7 +59,7 @@ static void save_cache(struct create *create)
     if ((create->cache == NULL || !cx_cache_is_same(create->cache, create->next_cache)) &&
         !cx_cache_commit(create->next_cache, &err))
         create->created->cache_error = err;
-    else if (create->has_old_cache)
+    else
         (void)unlink(old_path);
 }
 

@@ -32,7 +32,6 @@ struct create {
     cx_records *found;      /* by the walk */
     cx_records *next_cache; /* for the next backup */
     bool takes_over;        /* unchanged files are not read */
-    bool has_old_cache;     /* only that of a release up to 0.2 */
     struct part parts[CX_CREATE_COMPONENTS_MAX];
     size_t part_count;
     int cache_fd, scratch_fd;  /* folders that are held open, */

@@ -221,21 +221,6 @@ static bool add_streams(struct walking *walking, cx_err *err)
     return true;
 }
 
-static size_t count_earlier_files(const struct create *create, const char *name)
-{
-    if (create->cache != NULL)
-        return cx_cache_count_files(create->cache, name);
-    for (size_t i = 0; create->has_old_cache && i < create->targets.count; i++) {
-        const cx_manifest *previous = create->targets.items[i].previous;
-        const cx_manifest_component *component =
-            previous == NULL ? NULL : cx_manifest_find(previous, name);
-
-        if (component != NULL)
-            return (size_t)component->files;
-    }
-    return 0;
-}
-
 /* Files that can't be read do not count as lost. */
 static bool check_lost_files(const struct walking *walking, cx_err *err)
 {
@@ -243,15 +228,15 @@ static bool check_lost_files(const struct walking *walking, cx_err *err)
     struct part *part = walking->part;
     const char *name = part->component->name;
 
-    if (create->spec->allow_missing || walking->kept_files >= count_earlier_files(create, name))
+    if (create->spec->allow_missing || create->cache == NULL ||
+        walking->kept_files >= cx_cache_count_files(create->cache, name))
         return true;
     if (part->files == 0 && part->walk.faults.total == 0) {
         cx_fail(err, CX_CORRUPT, "component %s had files at the last backup and has none now",
                 name);
         return cx_hint(err, "if this is intended, use --allow-missing");
     }
-    return create->cache == NULL ||
-           cx_emptied_find(create->cache, name, walking->filled, &part->walk.faults,
+    return cx_emptied_find(create->cache, name, walking->filled, &part->walk.faults,
                            part->remounted, &create->created->emptied, &part->unmounted, err);
 }
 

@@ -43,23 +43,24 @@ setup() {
 }
 
 @test "create: a backup that would be too large to read is refused before the upload" {
-    truncate -s 900G src/disk{1..7}.img
+    truncate -s 900G src/disk{1..60}.img
     run --separate-stderr timeout 20 cx-backup create --path src --repo "$repo"
     assert_error too_large
-    [[ ! -e $stored/segments ]]
+    [[ ! -e $stored/v2/packs ]]
 }
 
 # bats test_tags=long
-@test "create, ls, restore: a file of more than 62,600 segments" {
+@test "create, ls, restore: a file of more than 62,600 pieces" {
     local id
-    # The last 64 bytes of a short segment cut a file wherever they stand, once the segment has its least size.
+    # The last 64 bytes of a short piece cut a file wherever they stand, once the piece has its least size.
     head -c 48M /dev/urandom >src/random
     id=$(save)
     cx-backup show "$id" --repo "$repo" >manifest
+    cx-backup ls "$id" --repo "$repo" --json | jq 'select(.size > 9).segments' >packs
     /usr/bin/python3 - <<'END'
 import json, os
-sizes = [segment["size"] for segment in json.load(open("manifest"))["components"][0]["segments"]]
-sizes = sizes[next(at for at, size in enumerate(sizes) if size >= 512 * 1024):-2]
+size_of = {segment["id"]: segment["size"] for segment in json.load(open("manifest"))["components"][0]["segments"]}
+sizes = [size_of[pack] for pack in json.load(open("packs"))][:-1]
 end = sum(sizes[:next(at for at, size in enumerate(sizes) if size < 1000000) + 1])
 mark = open("src/random", "rb").read()[end - 64:end]
 os.remove("src/random")
@@ -68,7 +69,9 @@ for number in range(1, 62701):
     os.pwrite(disk, mark, number * 528384 - 64)
 END
     run -0 cx-backup create --quiet --path src --repo "$repo"
-    assert_json '[.verified, .components[0].segments > 62700]' '[true,true]'
+    assert_json .verified true
+    # All its pieces are the same one. With other cuts there would be many different ones.
+    assert_json '.new_segments < 5' true
     run -0 bash -c 'cx-backup ls --repo "$0" --identity etc/backup/identity.txt --json | jq -c "select(.size > 9).size"' "$repo"
     assert_output $((62700 * 528384))
     cx-restore run --quiet --repo "$repo" --target out

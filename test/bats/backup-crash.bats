@@ -52,7 +52,7 @@ verifies() {
         echo first >"$node/data/agents/echo/file"
     }
     check() {
-        if [[ $1 == 'done' ]] || compgen -G "$(here "$repo")/backups/*/manifest.json.minisig" >/dev/null; then
+        if [[ $1 == 'done' ]] || compgen -G "$(here "$repo")/v2/backups/*/manifest.json.minisig" >/dev/null; then
             [[ $(verifies | jq .ok) == true ]]
         fi
         # Nothing half-written is left by a run that ended well.
@@ -88,7 +88,7 @@ verifies() {
     CRASH_CALLS="fsync renameat linkat unlink unlinkat rmdir"
     crash=()
     run_create >"$BATS_TEST_TMPDIR/.first"
-    touch -d '-40 days' "$(here "$repo")"/backups/*/*
+    touch -d '-40 days' "$(here "$repo")"/v2/backups/*/*
     echo second >"$node/data/agents/echo/file"
     run_create >"$BATS_TEST_TMPDIR/.second"
     cp -a "$repo" "$fast/repo.first"

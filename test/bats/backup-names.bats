@@ -56,7 +56,7 @@ end_dump() {
     run -0 cx-backup prune --quiet --repo "$repo" --keep-last 1
     assert_json '[(.kept, .removed) | map(.name) | unique | length]' '[2,2]'
     name=$(jq -r '.kept[1].name' <<<"$output")
-    touch -d '-2 days' "$stored"/backups/*"$name"*/*
+    touch -d '-2 days' "$stored"/v2/backups/*"$name"*/*
     cx-backup create --quiet --repo "$repo"
     run -1 cx-backup status --repo "$repo" --all-names
     assert_json '[.destinations[0].name, (.destinations[] | select(.ok | not).name)]' "[null,\"$name\"]"
@@ -78,20 +78,20 @@ end_dump() {
     assert_json '[.removed[].name]' '["site"]'
 }
 
-@test "backups of different names run at once, also of the same content; prune waits for each" {
+@test "backups of different names run at once, also of the same content; prune takes nothing from them" {
     start_dump first
     start_dump second
     save
-    run --separate-stderr cx-backup create --service second --repo "$repo" --cache-dir other
+    run --separate-stderr cx-backup create --service second --repo "$repo"
     assert_error busy
-    # The timer does not wait for a dump, and removes no segment meanwhile.
+    # The timer does not wait for a dump.
     set_policy
     mv etc/services services
     run -0 cx-backup run --quiet --grace 0s
     mv services etc/services
     end_dump first
-    run --separate-stderr cx-backup prune --repo "$repo" --grace 0s
-    assert_error busy
+    run -0 cx-backup prune --quiet --repo "$repo" --grace 0s
+    assert_json '[.removed, .segments_removed]' '[[],0]'
     save
     end_dump second
     run -0 cx-backup prune --quiet --repo "$repo" --grace 0s
@@ -122,18 +122,11 @@ end_dump() {
     done
 }
 
-@test "the lock of an older release stops prune and backups; a backup gives way to its prune" {
-    old_lock() {
-        jq -n --arg owner "cx-backup $1" '{owner: $owner, host: "elsewhere", lease_seconds: 600, token: "x"}' >"$stored/lock.json"
-    }
+@test "the lock of an older release stops prune, and no backup" {
     start_dump first
-    start_dump second
+    jq -n '{owner: "cx-backup create", host: "elsewhere", lease_seconds: 600, token: "x"}' >"$stored/lock.json"
     end_dump first
-    old_lock prune
-    end_dump second 75
-    old_lock create
+    save
     run --separate-stderr cx-backup prune --repo "$repo"
-    assert_error busy
-    run --separate-stderr cx-backup create --path src --repo "$repo"
     assert_error busy
 }

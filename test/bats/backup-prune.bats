@@ -17,7 +17,7 @@ save_at() {
     local id
     echo "$1" >src/a
     id=$(save)
-    touch -d "$1" "$stored/backups/$id"/*
+    touch -d "$1" "$stored/v2/backups/$id"/*
     echo "$id"
 }
 
@@ -70,7 +70,7 @@ save_at() {
     for old in 1 2; do
         old=$(cx-backup create --quiet --service shop --type full | jq -r .id)
     done
-    touch -d '-100 days' "$stored"/backups/*/*
+    touch -d '-100 days' "$stored"/v2/backups/*/*
     mv etc/backup lost
     rm -r cache
     cx-backup keygen --quiet
@@ -86,29 +86,31 @@ save_at() {
     assert_json '[.removed[].id]' "[\"$old\"]"
 }
 
-@test "prune: a backup that lacks a segment, its index or its signature stays, and counts for no rule" {
-    local ids=() number
+@test "prune: a backup that lacks a pack, its listings or its signature stays, and counts for no rule" {
+    local ids=() number listings
     head -c 1200K /dev/urandom >src/photo
     for number in 1 2 3 4 5; do
         ids+=("$(save_at "2024-01-0$number")")
         [[ $number != 1 ]] || rm src/photo
+        [[ $number != 4 ]] || ls "$stored/v2/spare" >spares
     done
+    listings=$(find "$stored/v2/spare" -name '*.age' -printf '%f\n' | grep -vxFf spares)
     find "$repo" -name '*.zst.age' -size +400k -delete
-    rm "$stored/backups/${ids[3]}/manifest.json.minisig" "$stored/backups/${ids[4]}/index.ndjson.zst.age"
+    rm "$stored/v2/backups/${ids[3]}/manifest.json.minisig" "$stored"/v2/{packs/*,spare}/"$listings"
     run -1 prune --keep-last 1 --grace 0s
     assert_json '[.removed[].id]' "[\"${ids[1]}\"]"
     assert_json '[.doubtful[].id] | join(" ")' "${ids[0]} ${ids[3]} ${ids[4]}"
-    assert_json '[.doubtful[].problem | match("segments|minisig|index").string]' '["segments","minisig","index"]'
+    assert_json '[.doubtful[].problem | match("packs|minisig").string]' '["packs","minisig","packs"]'
     run -1 prune --keep-full 0s --keep-incremental 0s --grace 0s
     assert_json '.doubtful | length' 3
 }
 
 @test "prune, list: segments without any backup, and a destination that is not there, are errors" {
     save
-    mv "$stored/backups" away
+    mv "$stored/v2/backups" away
     run --separate-stderr prune --grace 0s
     assert_error corrupt
-    [[ -n $(find "$stored/segments" -type f) ]]
+    [[ -n $(find "$stored/v2/packs" -type f) ]]
     run -0 prune --grace 0s --allow-missing
     assert_json '.segments_removed > 0' true
     mkdir unmounted

@@ -28,7 +28,7 @@ prune_fails_with() {
     : >s3/faults
     fault GET "prefix=prod/web-1/$1/" "$2" "$3"
     run ! cx-backup prune --repo "$repo" --grace 0s --keep-daily 30
-    run ! grep -E '"DELETE".*/(segments|backups)/.*/.*(age|json|minisig)"' <(grep -v lock.json s3/requests)
+    run -1 grep -E '"DELETE".*/v2/(packs|index|spare|backups)/' s3/requests
 }
 
 @test "s3: a listing that failed is not an empty one" {
@@ -37,13 +37,16 @@ prune_fails_with() {
     echo second >src/a
     save
     prune_fails_with backups 404 ''
-    prune_fails_with segments 404 NoSuchBucket
-    prune_fails_with backups 200 '<ListBucketResult></ListBucketResult>'
-    prune_fails_with backups 200 "$empty"
-    prune_fails_with segments 200 "$empty"
+    prune_fails_with v2/backups 404 ''
+    prune_fails_with v2/running 404 ''
+    prune_fails_with v2/packs 404 NoSuchBucket
+    prune_fails_with v2/backups 200 '<ListBucketResult></ListBucketResult>'
+    prune_fails_with v2/backups 200 "$empty"
+    prune_fails_with v2/packs 200 "$empty"
+    prune_fails_with v2/index 404 NoSuchBucket
     : >s3/faults
-    fault GET prefix=prod/web-1/backups/ 200 InternalError '{times: 1}'
-    fault GET prefix=prod/web-1/backups/ 200 '' '{times: 1}'
+    fault GET prefix=prod/web-1/v2/backups/ 200 InternalError '{times: 1}'
+    fault GET prefix=prod/web-1/v2/backups/ 200 '' '{times: 1}'
     assert_equal "$(backup_count)" 2
     run --separate-stderr cx-backup list --repo "s3://misspelt?endpoint=$endpoint"
     assert_error not_found
@@ -53,10 +56,10 @@ prune_fails_with() {
 # bats test_tags=long
 @test "s3: a listing that keeps failing with status 200 ends prune" {
     save
-    prune_fails_with backups 200 InternalError
-    prune_fails_with backups 200 ''
-    prune_fails_with segments 200 '<ListBucketResult><IsTruncated>false</IsTruncated>'
-    prune_fails_with segments 200 '<html></html>'
+    prune_fails_with v2/backups 200 InternalError
+    prune_fails_with v2/backups 200 ''
+    prune_fails_with v2/packs 200 '<ListBucketResult><IsTruncated>false</IsTruncated>'
+    prune_fails_with v2/packs 200 '<html></html>'
 }
 
 @test "s3: a backup whose manifest or signature can't be fetched once is not removed" {
@@ -72,10 +75,10 @@ prune_fails_with() {
 
 @test "s3: temporary errors are retried, Retry-After is waited for, new credentials are read" {
     fault PUT /repo.json 400 RequestTimeout '{times: 1}'
-    fault PUT /lock.json 409 OperationAborted '{times: 1}'
-    fault PUT /segments/ 522 '' '{times: 1}'
-    fault PUT /segments/ 200 InternalError '{times: 1}'
-    fault PUT /index.ndjson 307 TemporaryRedirect '{times: 1}'
+    fault PUT /running/ 409 OperationAborted '{times: 1}'
+    fault PUT /packs/ 522 '' '{times: 1}'
+    fault PUT /packs/ 200 InternalError '{times: 1}'
+    fault PUT /index/ 307 TemporaryRedirect '{times: 1}'
     fault GET /repo.json 307 TemporaryRedirect "{times: 1, headers: {Location: \"$endpoint/backups/prod/web-1/repo.json?moved\"}}"
     fault PUT /manifest.json 503 SlowDown '{times: 1, headers: {"Retry-After": "1"}}'
     fault PUT /manifest.json.minisig 0 '' '{times: 1, token: "second"}'
@@ -88,7 +91,7 @@ prune_fails_with() {
     run -0 cx-backup verify --repo "$repo" --identity etc/backup/identity.txt
     # A refusal is not retried.
     : >s3/requests
-    fault PUT /lock.json 403 AccessDenied
+    fault PUT /running/ 403 AccessDenied
     run --separate-stderr cx-backup create --path src --repo "$repo"
     assert_error permission
     assert_equal "$(grep -c '"status": 403' s3/requests)" 1

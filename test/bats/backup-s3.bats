@@ -31,8 +31,8 @@ at() {
     assert_json '[.verified, .destinations[0].verified]' '[true,true]'
     echo more >>"$node/data/agents/echo/notes/seven"
     run -0 create --type incremental
-    # Neither the large file nor the databases; what shares a group with the small one is chance.
-    assert_json '.read_bytes < 400000' true
+    # Neither the large file nor the databases.
+    assert_json '.read_bytes < 1000' true
     run -0 cx-backup list --repo "$repo"
     assert_json '[.backups[].type]' '["full","incremental"]'
     run -0 cx-backup verify --all --repo "$repo" --identity "$identity" --trusted-key "$trusted"
@@ -93,16 +93,17 @@ at() {
     assert_json .verified true
 }
 
-@test "s3: one writer at a time, by a lock that names its holder" {
+@test "s3: one prune at a time, by a lock that names its holder" {
     make_node
     repo=$(at backups-6)
     create >/dev/null
-    jq -n '{owner: "cx-backup create", host: "elsewhere", lease_seconds: 600, pid: 7, token: "x",
+    jq -n '{owner: "cx-backup prune", host: "elsewhere", lease_seconds: 600, pid: 7, token: "x",
         reason: "nightly"}' >"$BATS_TEST_TMPDIR/lock"
     curl -sS -f --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
         -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -T "$BATS_TEST_TMPDIR/lock" \
         "http://127.0.0.1:$S3_PORT/backups-6/prod/node-1/lock.json"
-    run --separate-stderr create
+    run -0 create
+    run --separate-stderr cx-backup prune --repo "$repo"
     assert_error busy
     [[ $stderr == *elsewhere* && $stderr == *nightly* ]]
 }

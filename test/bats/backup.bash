@@ -86,7 +86,13 @@ here() {
 
 # backup_ids REPO: the oldest first.
 backup_ids() {
-    find "$(here "$1")/backups" -mindepth 1 -maxdepth 1 -printf '%f\n' | sort
+    find "$(here "$1")/v2/backups" -mindepth 1 -maxdepth 1 -printf '%f\n' | sort
+}
+
+# packs_of ID: the files of the packs that a backup in $repo needs, the largest first; once for each component.
+packs_of() {
+    cx-backup show "$1" --repo "$repo" | jq -r --arg packs "$(here "$repo")/v2/packs" \
+        '[.components[].segments[]] | sort_by(-.stored_bytes)[] | "\($packs)/\(.id[:2])/\(.id).zst.age"'
 }
 
 # backdate REPO ID AGE: as if the backup had been made so long ago ("40 days"); what it holds and when it arrived
@@ -95,8 +101,8 @@ backdate() {
     local stamp id folder
     stamp=$(date -u -d "-$3" +%Y%m%dT%H%M%SZ)
     id=$stamp-${2#*-}
-    folder=$(here "$1")/backups/$id
-    mv "$(here "$1")/backups/$2" "$folder"
+    folder=$(here "$1")/v2/backups/$id
+    mv "$(here "$1")/v2/backups/$2" "$folder"
     jq -c --arg id "$id" --arg time "$(date -u -d "-$3" +%Y-%m-%dT%H:%M:%SZ)" '.id = $id | .created_at = $time' \
         "$folder/manifest.json" >"$BATS_TEST_TMPDIR/.manifest"
     cp "$BATS_TEST_TMPDIR/.manifest" "$folder/manifest.json"

@@ -118,7 +118,7 @@ END
     assert_json '[.type, (.parent | test("-full-"))]' '["incremental",true]'
     # Neither the large file nor the databases.
     assert_json '.read_bytes < 1000' true
-    rm -rf "$(here "$repo")"/backups/*-full-*
+    rm -rf "$(here "$repo")"/v2/backups/*-full-*
     restore --latest --target "$BATS_TEST_TMPDIR/out" >/dev/null
     rm -r "$BATS_TEST_TMPDIR/out/"{config,certs}
     diff <(content "$node/data") <(content "$BATS_TEST_TMPDIR/out")
@@ -134,54 +134,59 @@ END
 }
 
 # bats test_tags=long
-@test "create: among many small files a change costs a few of them, whatever came and went before it" {
+@test "create: among many small files only the changed ones are read, whatever came and went before it" {
     local many=$BATS_TEST_TMPDIR/node/data/agents/many
     mkdir -p "$many"
     openssl rand 2400000 | split -b 4000 -d -a 3 - "$many/"
     make_node
-    printf '%064d\n' 1 >"$keys/naming.key" # it decides where groups end
     create --type full >/dev/null
     rm "$many/001"
     echo new >"$many/102-new"
     echo changed | tee "$many/"{2,3,4,5}00 >/dev/null
     run -0 create --type incremental
-    assert_json '.read_bytes < 1200000' true
+    assert_json '.read_bytes < 1000' true
     restore --latest --target "$BATS_TEST_TMPDIR/out" >/dev/null
     diff -r "$many" "$BATS_TEST_TMPDIR/out/agents/many"
 }
 
-@test "create: when nothing changed the last index is copied, unless it is damaged" {
-    index_of() { echo "$(here "$repo")/backups/$(jq -r .id <<<"$1")/index.ndjson.zst.age"; }
-    local first second
+@test "create: when nothing changed no index is stored, unless it is damaged" {
+    local index
     make_node
-    first=$(create --type full)
-    second=$(create --type incremental)
-    cmp "$(index_of "$first")" "$(index_of "$second")"
-    printf damage | dd of="$(index_of "$second")" bs=1 seek=300 conv=notrunc status=none
+    create --type full >/dev/null
+    create --type incremental >/dev/null
+    index=$(find "$(here "$repo")/v2/index" -type f)
+    cp "$index" "$BATS_TEST_TMPDIR/right"
+    printf damage | dd of="$index" bs=1 seek=300 conv=notrunc status=none
     run -0 create --type incremental
     assert_json .read_bytes 0
+    cmp "$index" "$BATS_TEST_TMPDIR/right"
     restore "$(jq -r .id <<<"$output")" --target "$BATS_TEST_TMPDIR/out" >/dev/null
 }
 
-@test "create: a full backup stores damage anew that it finds in what is stored; an incremental one does not look" {
-    local objects first second
+@test "create: full backups read back all that is stored within a month, and repair it; an incremental one does not look" {
+    local first pack stored_bytes
     make_node
     run -0 create --type full
     assert_json '[.checked_bytes, .damaged_segments]' '[0,0]'
     first=$(jq -r .id <<<"$output")
-    mapfile -t objects < <(find "$repo" -path '*/segments/*' -name '*.age' -printf '%s %p\n' | sort -rn | cut -d' ' -f2-)
-    dd if=/dev/zero of="${objects[0]}" bs=1 seek=300 count=20 conv=notrunc 2>/dev/null
+    stored_bytes=$(find "$repo" -name '*.zst*' -exec cat {} + | wc -c)
+    run -0 create --type full
+    assert_json ".checked_bytes <= $stored_bytes / 30 + 1" true
+    # As a disk does it: size and time stay.
+    pack=$(packs_of "$first" | sed -n 1p)
+    cp -p "$pack" "$BATS_TEST_TMPDIR/right"
+    dd if=/dev/zero of="$pack" bs=1 seek=300 count=20 conv=notrunc status=none
+    touch -r "$BATS_TEST_TMPDIR/right" "$pack"
     run -0 create --type incremental
     assert_json '[.new_segments, .checked_bytes, .damaged_segments]' '[0,0,0]'
 
+    sed -i -E 's/"checked_ms":[0-9]+/"checked_ms":1/' "$node/data/.cx-backup/state-"* # over a month ago
     run -0 create --type full
     validate_schema cx-backup-create
     assert_json '[.new_segments, .damaged_segments, .destinations[0].damaged_segments, .verified]' '[1,1,1,true]'
     # Each object is read once, and no byte besides.
-    assert_json .checked_bytes "$(cat "${objects[@]}" | wc -c)"
-    second=$(jq -r .id <<<"$output")
-    run -0 cx-backup verify --repo "$repo" --identity "$identity" --trusted-key "$trusted" "$second"
-    run -1 cx-backup verify --repo "$repo" --identity "$identity" --trusted-key "$trusted" "$first"
+    assert_json .checked_bytes "$stored_bytes"
+    run -0 cx-backup verify --all --repo "$repo" --identity "$identity" --trusted-key "$trusted"
     run -0 create --type full
     assert_json '[.new_segments, .damaged_segments]' '[0,0]'
 }
@@ -209,7 +214,7 @@ END
 
 # bats test_tags=long
 @test "create: after a change of the recipients each of today's opens the next backup, and nobody else does" {
-    local step first=$BATS_TEST_TMPDIR/first second=$BATS_TEST_TMPDIR/second third=$BATS_TEST_TMPDIR/third name
+    local step first=$BATS_TEST_TMPDIR/first second=$BATS_TEST_TMPDIR/second third=$BATS_TEST_TMPDIR/third name pack
     make_node
     create --type full >/dev/null
     for name in first second third; do
@@ -229,6 +234,7 @@ END
         # The order says nothing.
         assert_json '[.verified, .recipients_changed, .new_segments > 0]' \
             "$([[ $step == "second first" ]] && echo '[true,false,false]' || echo '[true,true,true]')"
+        pack=$(packs_of "$(jq -r .id <<<"$output")" | sed -n 1p)
         for name in first second third; do
             rm -rf "$BATS_TEST_TMPDIR/out"
             if [[ " ${step%:*} " == *" $name "* ]]; then
@@ -236,8 +242,8 @@ END
                     --target "$BATS_TEST_TMPDIR/out"
                 cmp "$node/data/agents/echo/large" "$BATS_TEST_TMPDIR/out/agents/echo/large"
             else
-                run ! age -d -i "${!name}" -o /dev/null "$(here "$repo")/segments/"*/"$(jq -r '.components[1].segments[0].id' \
-                    "$(here "$repo")/backups/$(cx-backup list --repo "$repo" | jq -r '.backups[-1].id')/manifest.json").zst.age"
+                run -1 age -d -i "${!name}" -o /dev/null "$pack"
+                assert_output --partial 'no identity matched'
             fi
         done
     done
@@ -456,13 +462,13 @@ END
     [[ $stderr == *"every file is read"* ]]
     for damage in 'x' '{"format":1}' ''; do
         create >/dev/null
-        printf '%s' "$damage" >"$node/data/.cx-backup/index.ndjson"
+        printf '%s' "$damage" >"$node/data/.cx-backup/files"
         run -0 create --type incremental
         assert_json '[.new_segments, .read_bytes > 3000000]' '[0,true]'
     done
-    # The last line is lost; the last line is damaged, which is found after the others were used.
-    for damage in '$d' '$s/]$/,]/'; do
-        sed -i "$damage" "$node/data/.cx-backup/index.ndjson"
+    # Its end is lost; one of its last names is another.
+    for damage in 'truncate -s -8' 'sed -i s/node.key/node.kez/'; do
+        $damage "$node/data/.cx-backup/files"
         run -0 create --type incremental
         assert_json '[.new_segments, .parent, .read_bytes > 3000000]' '[0,null,true]'
     done
@@ -596,20 +602,20 @@ END
     [[ -z $(find "$repo" ! -user nobody) ]]
 
     mkdir "$others"
-    cp -a "$mine/segments/." "$others/"
+    cp -a "$mine/v2/packs/." "$others/"
     (cd "$others" && find . -type f | sort) >"$BATS_TEST_TMPDIR/before"
-    mv "$mine/segments" "$BATS_TEST_TMPDIR/moved"
-    ln -s "$others" "$mine/segments"
+    mv "$mine/v2/packs" "$BATS_TEST_TMPDIR/moved"
+    ln -s "$others" "$mine/v2/packs"
     seq 70000 80000 >"$node/data/agents/echo/more"
     run --separate-stderr create --type full
     assert_failure
-    [[ $stderr == *segments*"no links"* ]]
+    [[ $stderr == *packs*"no links"* ]]
     run --separate-stderr cx-backup prune --repo "$repo" --trusted-key "$trusted" --grace 0s --keep-full 0s
     assert_failure
     diff "$BATS_TEST_TMPDIR/before" <(cd "$others" && find . -type f | sort)
 
-    rm "$mine/segments"
-    mv "$BATS_TEST_TMPDIR/moved" "$mine/segments"
+    rm "$mine/v2/packs"
+    mv "$BATS_TEST_TMPDIR/moved" "$mine/v2/packs"
     echo '{"secret":"of root"}' >"$BATS_TEST_TMPDIR/secret"
     mv "$mine/repo.json" "$BATS_TEST_TMPDIR/repo.json"
     ln -s "$BATS_TEST_TMPDIR/secret" "$mine/repo.json"
@@ -689,7 +695,8 @@ END
     cmp "$node/data/agents/echo/large" "$BATS_TEST_TMPDIR/out/agents/echo/large"
 }
 
-@test "create: one writer at a time, by a lock that names its holder; a dead holder's is taken over" {
+@test "prune: one at a time, by a lock that names its holder and stops no backup; a dead holder's is taken over" {
+    prune() { cx-backup prune --quiet --repo "$repo"; }
     make_node
     create >/dev/null
     jq -n --arg host "$(hostname)" --arg boot "$(</proc/sys/kernel/random/boot_id)" \
@@ -698,32 +705,33 @@ END
         '{owner: "cx-backup prune", host: $host, boot_id: $boot, pid: $pid, pid_namespace: $namespace,
           started: $started, reason: "nightly", acquired_at: "2025-01-01T00:00:00Z", lease_seconds: 600,
           token: "x"}' >"$(here "$repo")/lock.json"
-    run --separate-stderr create
+    run --separate-stderr prune
     assert_error busy
     [[ $stderr == *"cx-backup prune"* && $stderr == *"nightly"* && $stderr == *$$* ]]
+    run -0 create
     run -0 --separate-stderr cx-backup status --repo "$repo"
     assert_json '.destinations[0].lock | [.owner, .alive]' '["cx-backup prune",true]'
     # Its lease is over; its process is another; its host was started again since.
     touch -d '-11 minutes' "$(here "$repo")/lock.json"
-    create >/dev/null
+    prune >/dev/null
     for change in '.started = 1' '.boot_id = "another"'; do
         jq -n --arg host "$(hostname)" --arg boot "$(</proc/sys/kernel/random/boot_id)" \
             --arg namespace "$(readlink /proc/self/ns/pid)" --argjson pid $$ \
             '{owner: "o", host: $host, boot_id: $boot, pid: $pid, pid_namespace: $namespace, started: 2,
               lease_seconds: 600, token: "x"}' | jq "$change" >"$(here "$repo")/lock.json"
-        create >/dev/null
+        prune >/dev/null
     done
     [[ ! -e $(here "$repo")/lock.json ]]
     # One that nobody can read counts as held until its lease is over.
     echo x >"$(here "$repo")/lock.json"
-    run --separate-stderr create
+    run --separate-stderr prune
     assert_error busy
 }
 
 @test "create --dry-run: says what would be stored and changes nothing" {
     make_node
     run -0 create --dry-run
-    assert_json '[.changed, .new_segments > 10, .verified]' '[false,true,false]'
+    assert_json '[.changed, .new_segments > 5, .verified]' '[false,true,false]'
     [[ ! -e $repo ]]
     create >/dev/null
     local before
@@ -739,7 +747,7 @@ END
     local victim
     victim=$(find "$repo" -name '*.zst.age' -size +200k | head -n 1)
     # As a run leaves it that died on a host that is gone: there, but named by nobody.
-    rm -r "$(here "$repo")/backups" "$node/data/.cx-backup"
+    rm -r "$(here "$repo")/v2/backups" "$node/data/.cx-backup"
     echo garbage >"$victim"
     run -0 create
     [[ $(<"$victim") == garbage ]]
@@ -751,8 +759,8 @@ END
     make_node
     create --type full >/dev/null
     create --type incremental >/dev/null
-    mkdir "$(here "$repo")/backups/20200101T000000Z-node-1-full-0000"
-    touch "$(here "$repo")/backups/20200101T000000Z-node-1-full-0000/manifest.json"
+    mkdir "$(here "$repo")/v2/backups/20200101T000000Z-node-1-full-0000"
+    touch "$(here "$repo")/v2/backups/20200101T000000Z-node-1-full-0000/manifest.json"
     run -0 cx-backup list --repo "$repo"
     validate_schema cx-backup-list
     assert_json '[.count, [.backups[] | select(.state == "complete").type]]' '[3,["full","incremental"]]'
@@ -761,7 +769,7 @@ END
     id=$(jq -r '.backups[] | select(.type == "full").id' <<<"$output")
     run -0 cx-backup show "$id" --repo "$repo"
     validate_schema cx-backup-show
-    assert_json '[.id == "'"$id"'", .node_id, .format]' '[true,"node-1",1]'
+    assert_json '[.id == "'"$id"'", .node_id, .format]' '[true,"node-1",2]'
     run --separate-stderr cx-backup show 2020-nothing --repo "$repo"
     assert_error not_found
     run --separate-stderr cx-backup show ../../etc --repo "$repo"
@@ -813,13 +821,12 @@ END
     assert_json '[.ok, .trusted, .backups[0].content]' '[true,false,false]'
     run -0 cx-backup verify --latest --repo "$repo" --identity "$identity" --trusted-key "$trusted"
     assert_json '[.ok, .trusted, .backups[0].content, .backups[0].files]' '[true,true,true,12]'
-    # The segment that is used most often too: it serves many files, and is one object.
-    local file name often
-    often=$(jq -r '[.components[].segments[].id] | group_by(.) | max_by(length) | "\(length) \(.[0])"' \
-        "$(here "$repo")"/backups/*/manifest.json)
-    ((${often% *} > 1)) # or this test shows less than it says
-    for file in $(find "$(here "$repo")" -name '*.zst.age' | sort | sed -n '1p;$p') \
-        "$(here "$repo")"/segments/*/"${often#* }".zst.age "$(here "$repo")"/backups/*/manifest.json; do
+    # The pack that is used most often too: it serves several components, and is one object.
+    local file name uses often
+    read -r uses often < <(packs_of "$(backup_ids "$repo")" | sort | uniq -c | sort -rn)
+    ((uses > 1)) # or this test shows less than it says
+    for file in $(find "$(here "$repo")" -name '*.zst.age' | sort | sed -n '1p;$p') "$often" \
+        "$(here "$repo")"/v2/{index/*,backups/*/manifest.json}; do
         name=${file#"$repo/"}
         cp "$file" "$BATS_TEST_TMPDIR/saved"
         # One bit.
@@ -864,7 +871,7 @@ open(sys.argv[1], "wb").write(data)' "$file"
         for id in $(backup_ids "$repo"); do
             [[ " ${ids[*]} " != *" $id "* ]] || continue
             ids+=("$id")
-            touch -d "-$age days" "$(here "$repo")/backups/$id/"*
+            touch -d "-$age days" "$(here "$repo")/v2/backups/$id/"*
         done
     done
     run -0 cx-backup prune --dry-run --repo "$repo"
@@ -877,11 +884,9 @@ open(sys.argv[1], "wb").write(data)' "$file"
     echo more >>"$node/data/agents/echo/large"
     local newest # by name it may be before one of the same second
     newest=$(create --type full | jq -r .id)
-    touch -d '-90 days' "$(here "$repo")/backups/$newest/"*
-    jq -r '.components[].segments[].id' "$(here "$repo")/backups/$newest/manifest.json" | sort >"$BATS_TEST_TMPDIR/new"
-    jq -r '.components[].segments[].id' "$(here "$repo")"/backups/*/manifest.json | sort | uniq -u |
-        comm -12 - "$BATS_TEST_TMPDIR/new" | head -n 1 >"$BATS_TEST_TMPDIR/lost"
-    rm "$(here "$repo")/segments/"*/"$(<"$BATS_TEST_TMPDIR/lost")".zst.age
+    touch -d '-90 days' "$(here "$repo")/v2/backups/$newest/"*
+    id=$(backup_ids "$repo" | grep -vxF "$newest")
+    rm "$(packs_of "$newest" | grep -vxFf <(packs_of "$id") | sed -n 1p)"
     run -1 cx-backup prune --quiet --repo "$repo"
     assert_json '[.kept[].reason]' '["last_full","damaged"]'
     run -0 cx-backup prune --quiet --repo "$repo" --discard "$newest"
@@ -896,16 +901,15 @@ open(sys.argv[1], "wb").write(data)' "$file"
     create --type full >/dev/null
     local old
     old=$(backup_ids "$repo" | head -n 1)
-    touch -d '-40 days' "$(here "$repo")/backups/$old/"*
+    touch -d '-40 days' "$(here "$repo")/v2/backups/$old/"*
     run -0 cx-backup prune --quiet --repo "$repo"
     assert_json '[(.removed | length), .segments_removed, .segments_pending > 0]' '[1,0,true]'
     run -0 cx-backup prune --quiet --repo "$repo"
     assert_json '[.changed, .segments_removed, .segments_pending > 0]' '[false,0,true]'
-    # One that a new backup names again stays.
+    # What a new backup has again stays.
     truncate -s 3000000 "$node/data/agents/echo/large"
     create --type full >/dev/null
-    jq '.unnamed_since_ms |= map_values(. - 25 * 3600 * 1000)' "$(here "$repo")/prune.json" >"$BATS_TEST_TMPDIR/p"
-    cp "$BATS_TEST_TMPDIR/p" "$(here "$repo")/prune.json"
+    touch -d '-25 hours' "$(here "$repo")"/v2/marks/*
     run -0 cx-backup prune --quiet --repo "$repo"
     assert_json '[.changed, .segments_removed > 0, .segments_pending]' '[true,true,0]'
     run -0 cx-backup verify --all --repo "$repo" --identity "$identity"
@@ -918,7 +922,7 @@ open(sys.argv[1], "wb").write(data)' "$file"
     create --type full >/dev/null
     local first
     first=$(backup_ids "$repo" | head -n 1)
-    echo x >"$(here "$repo")/backups/$first/manifest.json"
+    echo x >"$(here "$repo")/v2/backups/$first/manifest.json"
     run --separate-stderr cx-backup prune --repo "$repo" --grace 0s
     assert_error malformed
     run -0 cx-backup prune --quiet --repo "$repo" --grace 0s --discard "$first"
@@ -978,19 +982,19 @@ open(sys.argv[1], "wb").write(data)' "$file"
         validate_schema cx-backup-status
         assert_json '[.ok, (.destinations[0].last.age_seconds / 86400 | round)]' '[false,40]'
     done
-    rm "$node/data/.cx-backup/stored-"* # it knows the backup by its true name
+    rm "$node/data/.cx-backup/state-"* # it knows the backup by its true name
     run -0 create --dry-run
     assert_json .type full
     new=$(create --type full | jq -r .id)
     # What is old arrives last.
-    touch -d '+1 second' "$(here "$repo")/backups/$old"/*
+    touch -d '+1 second' "$(here "$repo")/v2/backups/$old"/*
     run -0 cx-backup list --repo "$repo"
     assert_json '[.backups[].id]' "[\"$old\",\"$new\"]"
     run -0 restore --latest --target "$BATS_TEST_TMPDIR/out"
     assert_json .id "$new"
     # How long a copy stays counts from its arrival; the newest data stays in any case.
     find "$repo" -name '*.minisig' -exec touch -d '-31 days' {} +
-    touch -d '-30 days -1 hour' "$(here "$repo")/backups/$old"/*.minisig
+    touch -d '-30 days -1 hour' "$(here "$repo")/v2/backups/$old"/*.minisig
     run -0 cx-backup prune --quiet --repo "$repo"
     assert_json '[.kept[].reason]' '["last_full","last_full"]'
 }

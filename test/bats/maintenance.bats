@@ -103,7 +103,7 @@ maintain() {
 @test "daily: a damaged backup fails its task by name; whole again, it is well" {
     local object verified
     rm -rf "$reports/verify_backups" # all of them are due
-    object=$(find "$dir/backups" -name '*.zst.age' -path '*segments*' -print -quit)
+    object=$(find "$dir/backups" -name '*.zst.age' -path '*/packs/*' -print -quit)
     cp "$object" "$BATS_TEST_TMPDIR/good"
     echo damaged >"$object"
     run --separate-stderr maintenance daily --task verify_backups

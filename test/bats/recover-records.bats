@@ -93,7 +93,7 @@ has_version() {
     mkfifo "$copy/local/node-2/recovery/crl-0-0.pem"
     cp -a "$copy/local/node-2" "$copy/local/node-9"
     newer=$(date -u +%Y%m%dT%H%M%SZ)-node-2-full-ffff
-    cp -r "$copy"/local/node-1/backups/*-full-* "$copy/local/node-2/backups/$newer"
+    cp -r "$copy"/local/node-1/v2/backups/*-full-* "$copy/local/node-2/v2/backups/$newer"
     run -0 survey --repo "$BATS_TEST_TMPDIR/missing" --repo "$copy"
     assert_json '.hosts | map([.node_id, (.trusted_keys | length), .backups[0].opens])' \
         '[["node-1",1,true],["node-2",1,true],["node-9",0,false]]'
@@ -113,10 +113,10 @@ has_version() {
     printf '%s\n' 'cluster: local' 'node_id: node-2' "data_dir: $home/data" "cert_dir: $home/certs" >"$home/config.yaml"
     export CX_CONFIG=$home/config.yaml
     cx-backup keygen --quiet
-    first=$(ls "$copy/local/node-2/backups")
+    first=$(ls "$copy/local/node-2/v2/backups")
     run -1 is_intact "$first"
     echo '{"host":"lost","token":"x","lease_seconds":600}' >"$copy/local/node-2/lock.json"
-    run --separate-stderr cx-backup create --repo "$copy" --quiet
+    run --separate-stderr cx-backup prune --repo "$copy" --quiet
     assert_error busy
     cp "$(survey | jq -r '.hosts[1].trusted_keys[0]')" "$home/backup/earlier-keys/"
     is_intact "$first"
@@ -174,7 +174,7 @@ has_version() {
     need faketime
     copy_storage
     local whole
-    whole=$(ls "$copy/local/node-2/backups")
+    whole=$(ls "$copy/local/node-2/v2/backups")
     on 2 faketime -f +1m cx-backup create --repo "$copy" --component agent_state --cache-dir "$BATS_TEST_TMPDIR/cache" --quiet
     run -0 survey --repo "$copy"
     assert_json '.hosts[1].backups[0].id' "$whole"
@@ -236,7 +236,7 @@ move_to() {
     need_right mount
     copy_host
     local settings=$home/data-settings
-    has_backup() { compgen -G "$home/storage/local/node-2/backups/*/*.minisig"; }
+    has_backup() { compgen -G "$home/storage/local/node-2/v2/backups/*/*.minisig"; }
     run_hook() {
         # shellcheck disable=SC2016 # expanded there
         unshare --mount sh -c 'mount --bind "$0/etc" /etc && mount -t tmpfs lib /var/lib && mount -t tmpfs run /run &&
@@ -260,7 +260,7 @@ move_to() {
 
 @test "a revoked host's key counts only for the backups that arrived before" {
     local before
-    before=$(ls "$STORAGE/local/node-2/backups")
+    before=$(ls "$STORAGE/local/node-2/v2/backups")
     on 1 cx-ca revoke --node-id node-2 --reason key_compromise --quiet
     on 1 cx-backup records
     cp "$CX_CLUSTER_DIR"/node-{1/certs/ca,2/certs}/crl.pem
@@ -269,7 +269,7 @@ move_to() {
         assert_error revoked
     done
     run -0 on 2 cx-backup create --repo "$STORAGE" --quiet
-    touch -d '2 seconds' "$STORAGE/local/node-2/backups/$(jq -r .id <<<"$output")"/*
+    touch -d '2 seconds' "$STORAGE/local/node-2/v2/backups/$(jq -r .id <<<"$output")"/*
     run -0 survey
     assert_json '.hosts[1] | [.revoked, .backups[0].id, (.backups[0].skipped[0].reason | contains("was revoked"))]' \
         "[true,\"$before\",true]"

@@ -203,7 +203,7 @@ revoke_eve() {
     assert_output --regexp "no answer from $CX_NETWORK.11:8080.*sign of life in the storage: node-1, at .*really lost"
     assert_refusal 77 "does not open the newest backups of node-1: .* not encrypted for this kit"
 
-    rm -r storage/*/node-1/backups/"$id"
+    rm -r storage/*/node-1/v2/backups/"$id"
     run -1 --separate-stderr recover_on new/node-1 21
     assert_result '[.missing[].what]' '["backup shop-1"]'
     run -73 recover_on new/node-1 21 --at 2001-01-01

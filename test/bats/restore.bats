@@ -143,26 +143,6 @@ setup_file() {
     [[ -z $(compgen -G "$node/data.*") ]]
 }
 
-@test "run: a file that is not what the signed index says fails the restore, be it the first or the last" {
-    local folder path
-    make_node
-    folder=$(here "$repo")/backups/$(create --type full --component agent_state | jq -r .id)
-    cd "$BATS_TEST_TMPDIR"
-    age -d -i "$identity" "$folder/index.ndjson.zst.age" | zstd -dc >right
-    cp "$folder/manifest.json" manifest
-    for path in agents/echo/large audit.log; do
-        jq -c --arg path "$path" 'if .path == $path then .sha256 = "0" * 64 else . end' right >wrong
-        zstd -c wrong | age -R "$keys/recipients.txt" >index
-        jq -c --arg sha256 "$(sha256sum <index)" --argjson size "$(stat -c %s index)" \
-            '.index += {sha256: $sha256[:64], stored_bytes: $size}' manifest >"$folder/manifest.json"
-        cp index "$folder/index.ndjson.zst.age"
-        minisign -S -W -s "$keys/sign.key" -m "$folder/manifest.json" >/dev/null
-        run --separate-stderr restore --latest --target "$BATS_TEST_TMPDIR/out"
-        assert_error corrupt
-        [[ $stderr == *"the content of $path is not what the index says"* && ! -e out ]]
-    done
-}
-
 @test "run: a node that runs is not touched; by commands it is stopped and started" {
     make_node
     create >/dev/null
@@ -260,16 +240,8 @@ END
         assert_equal "$(bytes_of "$name/$file")" "$(bytes_of "$node/data/$file")"
     done
     # A program that knows no ACLs gives the group what it had: nothing.
-    mkdir "$BATS_TEST_TMPDIR/tar"
-    jq -r '.components[] | select(.name == "agent_state").segments[].id' "$(here "$repo")"/backups/*/manifest.json |
-        while read -r name; do
-            age -d -i "$identity" "$(here "$repo")/segments/${name:0:2}/$name.zst.age" | zstd -dc
-        done >"$BATS_TEST_TMPDIR/stream"
-    tar -x -p -f "$BATS_TEST_TMPDIR/stream" -C "$BATS_TEST_TMPDIR/tar"
-    [[ $(stat -c %a "$BATS_TEST_TMPDIR/tar/$file") == 600 ]]
-    rm -r "$BATS_TEST_TMPDIR/tar" && mkdir "$BATS_TEST_TMPDIR/tar"
-    tar -x --acls --xattrs --xattrs-include='*' -f "$BATS_TEST_TMPDIR/stream" -C "$BATS_TEST_TMPDIR/tar"
-    assert_equal "$(access_list "$BATS_TEST_TMPDIR/tar/$file")" "$before"
+    find "$(here "$repo")/v2/spare" -name '*.age' -exec age -d -i "$identity" {} \; | zstd -dc >"$BATS_TEST_TMPDIR/listings"
+    grep -qF '{"name":"seven","type":"file","mode":"0600"' "$BATS_TEST_TMPDIR/listings"
 }
 
 @test "run: a folder that becomes a link while it is carried over leads to nobody else's files" {

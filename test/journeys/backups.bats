@@ -137,7 +137,7 @@ AGENT
     follow node-1 doc/recipes.md "$recipe" 2 "$endpoint"
 
     assert_equal "$(digest_of_orders)" "$before"
-    run -0 outside curl --silent --fail "http://10.0.0.254:9000$(jq -rs 'map(select(.method == "PUT").path | select(test("segments"))) | first' \
+    run -0 outside curl --silent --fail "http://10.0.0.254:9000$(jq -rs 'map(select(.method == "PUT").path | select(test("/packs/"))) | first' \
         "$BATS_TEST_TMPDIR/s3/requests")" --output "$BATS_TEST_TMPDIR/segment"
     assert_equal "$(head -n 1 "$BATS_TEST_TMPDIR/segment")" age-encryption.org/v1
 }

@@ -148,7 +148,7 @@ recover() {
 
 stored_backups() {
     outside curl --silent --fail --aws-sigv4 aws:amz:us-east-1:s3 --user testkey:testsecret --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
-        "$storage/my-backups?list-type=2&prefix=caxton%2F$1%2Fbackups%2F" | grep -oP '[^/]+(?=/manifest.json.minisig)'
+        "$storage/my-backups?list-type=2&prefix=caxton%2F$1%2Fv2%2Fbackups%2F" | grep -oP '[^/]+(?=/manifest.json.minisig)'
 }
 
 page_of() {

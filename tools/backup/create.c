@@ -273,19 +273,16 @@ const cx_command backup_create = {
     .summary = "back up this node, a service, any directories, or stdin",
     .description =
         "With --path or --stdin it needs no configuration and no node: on such a host, the first "
-        "backup "
-        "makes the keys. "
-        "Databases are captured as consistent snapshots while the node runs. What is "
-        "stored already is not stored again, and every backup can be restored without "
-        "any other. A full backup also reads back the stored parts that it uses again, "
-        "and replaces damaged ones; an incremental backup only checks that they exist. "
-        "With several --repo, the backup is written to all of them. Files that can't be "
-        "read are left out and named in `missing`. The files that settings name are backed up too; "
-        "`left_out` names those that are not. One backup holds about 5 TB or 3 million files, and "
-        "one "
-        "file up to 4 TB; more is refused before the upload. Backups of different names can run at "
-        "the same time. Exit status 1: something is missing, "
-        "or some destinations did not get the backup; everything else is backed up.",
+        "backup makes the keys. Databases are captured as consistent snapshots while the node "
+        "runs. What is stored already is not stored again, and every backup can be restored "
+        "without any other. A full backup also reads back a thirtieth of what is stored for each "
+        "day since the last one. What is missing or was found damaged is stored again. With "
+        "several --repo, the backup is written to all of them. Files that can't be read are left "
+        "out and named in `missing`. The files that settings name are backed up too; `left_out` "
+        "names those that are not. One backup holds 50 TB or 16 million files, and one file up to "
+        "16 TB; more is refused before the upload. Backups of different names can run at the same "
+        "time, also beside prune. Exit status 1: something is missing, or some destinations did "
+        "not get the backup; everything else is backed up.",
     .options = options,
     .options_size = sizeof(struct create_options),
     .changes = true,

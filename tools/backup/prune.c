@@ -33,7 +33,7 @@ static const cx_option options[] = {
      "the same for N months"},
     {"keep-yearly", CX_INT(struct prune_options, keep.yearly), "N", NULL, "the same for N years"},
     {"grace", CX_DURATION(struct prune_options, grace_ms), "DUR", "24h",
-     "remove segments after no backup has used them for this long"},
+     "remove stored data after no backup has used it for this long"},
     {"discard", CX_LIST(struct prune_options, discard), "BACKUP_ID", NULL,
      "remove this backup whatever its age (but never the node's last good full one); without a "
      "--keep option, no other"},

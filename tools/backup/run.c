@@ -35,7 +35,7 @@ static const cx_option options[] = {
     {"node-id", CX_TEXT(struct run_options, node_id), "NODE_ID", NULL,
      "default: the configuration's"},
     {"grace", CX_DURATION(struct run_options, grace_ms), "DUR", "24h",
-     "remove segments after no backup has used them for this long"},
+     "remove stored data after no backup has used it for this long"},
     {"services", CX_FLAG(struct run_options, services), NULL, NULL,
      "only the services of this host, not the node"},
     CX_DEST_UPLOAD_OPTION(struct run_options, limits),
@@ -526,12 +526,11 @@ const cx_command backup_run = {
     .description =
         "Backs up the node, and as root its services too, each in a separate backup. Full or "
         "incremental is decided for each destination by the policy's schedule and by what is "
-        "there. A new full backup is read back completely. If a destination fails, the others go "
-        "on, and its old backups are kept. Exit status 1: a destination failed, or some files "
-        "could not be read: these are in `missing`, everything else is backed up. Or an older "
-        "backup is damaged, "
-        "unreadable or signed by another key: it is in `doubtful`, and stays until cx-backup prune "
-        "--discard names it.",
+        "there. A full backup reads back a share of what is stored: all of it in 30 days. If a "
+        "destination fails, the others go on, and its old backups are kept. Exit status 1: a "
+        "destination failed, or some files could not be read: these are in `missing`, everything "
+        "else is backed up. Or an older backup is damaged, unreadable or signed by another key: it "
+        "is in `doubtful`, and stays until cx-backup prune --discard names it.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

@@ -71,7 +71,7 @@ const cx_command backup_show = {
     .arguments_min = 1,
     .arguments_max = 1,
     .ids = {.kind = "backup"},
-    .summary = "the manifest of a backup: its components and their segments",
+    .summary = "the manifest of a backup: its components, and the objects that they need",
     .options = options,
     .options_size = sizeof(struct show_options),
     .run = show_backup,

@@ -413,8 +413,9 @@ static bool has_backups(const char *folder, bool *has, cx_err *err)
         path[size - strlen(mark)] = '\0';
 
         CX_AUTO(cx_free) char *backups = cx_path_join(path, "backups");
+        CX_AUTO(cx_free) char *format_2 = cx_path_join(path, "v2");
 
-        *has = cx_exists(backups);
+        *has = cx_exists(backups) || cx_exists(format_2);
     }
     return true;
 }
