@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """s3-mock.py ADDRESS PORT FOLDER: a small S3 in memory that fails when it is told to.
 
-FOLDER/faults has one JSON object a line: {"method", "match" (in path and query), "status", "body", "headers", "times"}.
+FOLDER/faults has one JSON object a line: {"method", "match" (in path and query; $ is their end), "status", "body", "headers", "times"}.
 FOLDER/token, if it exists, has the only session token that is accepted. Requests are logged in FOLDER/requests, with the
 bytes of both bodies. A PUT of an object needs a right Content-MD5, as in a bucket of Amazon's with Object Lock.
 """
@@ -30,7 +30,7 @@ def find_fault(method: str, target: str) -> Answer | None:
     faults = folder / "faults"
     for line in faults.read_text().splitlines() if faults.exists() else []:
         fault = json.loads(line)
-        if fault["method"] == method and fault["match"] in target and used.get(line, 0) < fault.get("times", 1e9):
+        if fault["method"] == method and fault["match"] in target + "$" and used.get(line, 0) < fault.get("times", 1e9):
             used[line] = used.get(line, 0) + 1
             if "token" in fault:  # it expires, and the credentials file gets the next one
                 (folder / "token").write_text(fault["token"])

@@ -26,7 +26,7 @@ fault() {
 # prune_fails_with FOLDER STATUS BODY: and removes nothing, when that is the answer to the listing of the folder.
 prune_fails_with() {
     : >s3/faults
-    fault GET "prefix=prod/web-1/$1/" "$2" "$3"
+    fault GET "prefix=prod/web-1/$1/\$" "$2" "$3"
     run ! cx-backup prune --repo "$repo" --grace 0s --keep-daily 30
     run -1 grep -E '"DELETE".*/v2/(packs|index|spare|backups)/' s3/requests
 }
@@ -39,11 +39,10 @@ prune_fails_with() {
     prune_fails_with backups 404 ''
     prune_fails_with v2/backups 404 ''
     prune_fails_with v2/running 404 ''
-    prune_fails_with v2/packs 404 NoSuchBucket
+    prune_fails_with v2 404 NoSuchBucket
     prune_fails_with v2/backups 200 '<ListBucketResult></ListBucketResult>'
     prune_fails_with v2/backups 200 "$empty"
-    prune_fails_with v2/packs 200 "$empty"
-    prune_fails_with v2/index 404 NoSuchBucket
+    prune_fails_with v2 200 "$empty"
     : >s3/faults
     fault GET prefix=prod/web-1/v2/backups/ 200 InternalError '{times: 1}'
     fault GET prefix=prod/web-1/v2/backups/ 200 '' '{times: 1}'
@@ -58,8 +57,8 @@ prune_fails_with() {
     save
     prune_fails_with v2/backups 200 InternalError
     prune_fails_with v2/backups 200 ''
-    prune_fails_with v2/packs 200 '<ListBucketResult><IsTruncated>false</IsTruncated>'
-    prune_fails_with v2/packs 200 '<html></html>'
+    prune_fails_with v2 200 '<ListBucketResult><IsTruncated>false</IsTruncated>'
+    prune_fails_with v2 200 '<html></html>'
 }
 
 @test "s3: a backup whose manifest or signature can't be fetched once is not removed" {
@@ -87,7 +86,7 @@ prune_fails_with() {
     run -0 jq -sc . s3/requests
     assert_json 'map(select(.method == "PUT" and (.path | endswith("manifest.json"))).at) | .[1] - .[0] >= 1' true
     assert_json 'any(.path | endswith("?moved"))' true
-    assert_json 'map(select(.method == "PUT") | [(.path | endswith(".age")), .class]) | unique' '[[false,null],[true,"STANDARD_IA"]]'
+    assert_json 'map(select(.method == "PUT") | [(.path | contains(".zst")), .class]) | unique' '[[false,null],[true,"STANDARD_IA"]]'
     run -0 cx-backup verify --repo "$repo" --identity etc/backup/identity.txt
     # A refusal is not retried.
     : >s3/requests

@@ -368,7 +368,7 @@ END
     make_node
     touch -d 2300-01-01 "$node/data/agents/echo/late"
     touch -d 1960-01-01T00:00:00.5 "$node/data/agents/echo/early"
-    truncate -s 4T "$node/data/agents/echo/huge"
+    truncate -s 15T "$node/data/agents/echo/huge"
     printf -v long '%0250d' 0
     mkdir "$deep"
     (cd "$deep" && for _ in {1..17}; do mkdir "$long" && cd "$long"; done)
