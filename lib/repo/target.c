@@ -52,6 +52,15 @@ static bool check_place(const cx_repo *repo, const char *const *replaced, cx_err
     return true;
 }
 
+/* Whether it is of this name and was made after those that are known: a copy, or that of a run that was killed at its end. */
+static bool is_successor(const cx_target *target, const cx_stored_backup *backup)
+{
+    for (size_t i = 0; i < target->state.backups.count; i++)
+        if (strncmp(backup->id, target->state.backups.items[i], strlen("20251123T020000Z")) < 0)
+            return false;
+    return backup->is_complete && cx_repo_has_name(target->repo, backup);
+}
+
 /* A disk that is not mounted looks like an empty destination. So a new repository is not begun
  * where there was one before, unless an operator allows it. */
 static bool check_history(const cx_target *target, const cx_stored_backups *stored, cx_err *err)
@@ -59,7 +68,7 @@ static bool check_history(const cx_target *target, const cx_stored_backups *stor
     const cx_list *known = &target->state.backups;
 
     for (size_t i = stored->count; i-- > 0;)
-        if (cx_list_has(known, stored->items[i].id))
+        if (cx_list_has(known, stored->items[i].id) || is_successor(target, &stored->items[i]))
             return true;
     if (known->count == 0)
         return true;
@@ -352,8 +361,11 @@ void cx_targets_close(cx_targets *targets)
         cx_target *target = &targets->items[i];
         cx_err ignored;
 
-        if (target->running != NULL && !target->finished && !target->failed)
-            (void)!store_index(target, targets->spec.sign_key, &ignored);
+        /* With a limit of bandwidth, an interrupted put has stored its object all the same. */
+        if (target->running != NULL && !target->finished && !target->failed &&
+            !store_index(target, targets->spec.sign_key, &ignored) &&
+            ignored.code == CX_INTERRUPTED)
+            (void)!cx_dest_flush(target->repo->dest, &ignored);
         /* No time is spent on a destination that is out of reach. */
         cx_running_end(&target->running,
                        target->finished ||
