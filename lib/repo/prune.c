@@ -279,22 +279,32 @@ static bool remove_backups(struct prune *prune, cx_err *err)
     return true;
 }
 
-/* On a disk that is full there is no room for the lock either. The list of unused segments of format 1 can go: it only
- * tells since when, so the grace period begins anew. */
+/* The list of unused segments of format 1 can go too: it only tells since when, so the grace period begins anew. */
+bool cx_prune_make_room(struct prune *prune)
+{
+    cx_repo *repo = prune->spec->repo;
+    CX_AUTO(cx_free) char *reserve = cx_repo_key(repo, "v2/reserve");
+    CX_AUTO(cx_free) char *list = cx_repo_key(repo, "prune.json");
+    cx_err ignored;
+
+    if (prune->has_made_room)
+        return false;
+    prune->has_made_room = true;
+    return cx_dest_remove(repo->dest, reserve, &ignored) &&
+           (prune->lock != NULL || cx_dest_remove(repo->dest, list, &ignored));
+}
+
 static bool take_lock(struct prune *prune, cx_err *err)
 {
     const cx_prune_spec *spec = prune->spec;
-    CX_AUTO(cx_free) char *key = cx_repo_key(spec->repo, "prune.json");
-    cx_err ignored;
 
     if (cx_repo_lock_take(spec->repo, "cx-backup prune", "prune", spec->lock_wait_ms, &prune->lock,
                           err))
         return true;
     if (err->code != CX_IO)
         return false;
-    if (cx_dest_remove(spec->repo->dest, key, &ignored) &&
-        cx_repo_lock_take(spec->repo, "cx-backup prune", "prune", spec->lock_wait_ms, &prune->lock,
-                          err))
+    if (cx_prune_make_room(prune) && cx_repo_lock_take(spec->repo, "cx-backup prune", "prune",
+                                                       spec->lock_wait_ms, &prune->lock, err))
         return true;
     return cx_hint(err, "if the disk is full: remove any small file there first, since the lock "
                         "needs room too");

@@ -89,6 +89,8 @@ static bool add_marks(struct prune *prune, const cx_buffer *objects, int64_t sin
         if (cx_marks_add(prune->catalog, cx_numbers_items(objects) + at, count, since_ms,
                          prune->spec->dry_run, &prune->marks, err))
             at += count;
+        else if (err->code == CX_IO && cx_prune_make_room(prune))
+            continue;
         else if (err->code != CX_IO || count <= MARK_OBJECTS_MIN)
             return err->code == CX_IO && prune->marks.count > 0;
         else

@@ -21,11 +21,14 @@ struct prune {
     json_t *pending; /* id in hex -> since when, in milliseconds of the storage's clock */
     /* Format 2. `tally` counts the same; `is_chosen`: some backup used it when this run began. */
     cx_catalog *catalog;
+    bool has_made_room;
     cx_marks marks;
 };
 
 /* Before the removal of this number: fails when the run was interrupted or has lost its lock. */
 CX_MUST_CHECK bool cx_prune_check_lock(struct prune *prune, size_t number, cx_err *err);
+/* On a full disk there is no room for lock and marks. Removes what is kept for that case. False the second time. */
+bool cx_prune_make_room(struct prune *prune);
 
 /* Of each format:
  * open: learns what is stored.

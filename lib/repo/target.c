@@ -14,6 +14,7 @@ enum {
     INDEX_LINES_MAX = 4 * 1024 * 1024,
     BACKUPS_SPARE = 1000, /* for those that are under way */
     BACKUPS_REMEMBERED = 1000,
+    RESERVE_BYTES = 32 * 1024,
     /* Sparse packs are replaced when they waste so much, and a twentieth of the backup. */
     WASTE_BYTES_MIN = 4 * 1024 * 1024,
 };
@@ -104,6 +105,20 @@ static bool learn_backups(cx_target *target, const cx_stored_backups *stored,
     return true;
 }
 
+/* Room for prune, should the disk become full. It is random, since a file system may compress. */
+static void keep_reserve(cx_repo *repo)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "v2/reserve");
+    uint8_t bytes[RESERVE_BYTES];
+    cx_object object;
+    cx_err err;
+
+    if (cx_dest_folder(repo->dest) == NULL || cx_dest_stat(repo->dest, key, &object, &err))
+        return;
+    cx_random(bytes, sizeof bytes);
+    (void)!cx_dest_put(repo->dest, key, (cx_bytes){bytes, sizeof bytes}, CX_PUT_LATER, &err);
+}
+
 /* The run names the marks that were there before it. It reads them again afterwards: a prune that has stored one in between may
  * not have seen the run. */
 static bool begin_run(cx_target *target, const cx_targets_spec *spec, const cx_minisign_public *key,
@@ -161,6 +176,8 @@ static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
         !cx_catalog_load_signed(target->catalog, &key, err) ||
         (!spec->dry_run && !cx_target_check(targets, target, err)))
         return false;
+    if (!spec->dry_run)
+        keep_reserve(target->repo);
     choose_usable(target, spec->is_full);
     return true;
 }

@@ -55,8 +55,8 @@ verifies() {
         if [[ $1 == 'done' ]] || compgen -G "$(here "$repo")/v2/backups/*/manifest.json.minisig" >/dev/null; then
             [[ $(verifies | jq .ok) == true ]]
         fi
-        # A backup deletes nothing. What was left half-written goes with the next prune.
-        [[ $1 != 'done' ]] || cx-backup prune --quiet --repo "$repo" >/dev/null
+        # A backup deletes nothing. What was left half-written goes with the next prune; a manifest without signature it names.
+        [[ $1 != 'done' ]] || cx-backup prune --quiet --repo "$repo" >/dev/null || (($? == 1))
         [[ $1 != 'done' || -z $(find "$repo" -name '*.cxtmp-*') ]]
     }
     crash_at_every_step prepare run_create check

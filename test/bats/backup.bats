@@ -373,7 +373,7 @@ END
     mkdir "$deep"
     (cd "$deep" && for _ in {1..17}; do mkdir "$long" && cd "$long"; done)
     run -1 create
-    assert_json '[.missing_count, (.missing[].path | length)]' '[2,4283,16]'
+    assert_json '[.missing_count, ([.missing[].path | length] | sort[])]' '[2,16,4283]'
     # What is carried over has its time too.
     restore --component message_queues >/dev/null
     for name in "$node/data/agents/echo" "$BATS_TEST_TMPDIR/out/agents/echo"; do
@@ -544,35 +544,43 @@ END
     done
 }
 
-@test "create: a folder that becomes a link while it is read leads to nobody else's files" {
-    local folder=$BATS_TEST_TMPDIR/node/data/agents/echo
+# swap_while_waiting DATABASE SNAPSHOTS: the folder `notes` becomes a link when a backup waits for that database.
+swap_while_waiting() {
+    local folder=$BATS_TEST_TMPDIR/node/data/agents/echo name
+    rm -rf "$BATS_TEST_TMPDIR"/{node,repo,others,out}
     make_node
     mkdir "$BATS_TEST_TMPDIR/others"
     echo "not the agent's" | tee "$BATS_TEST_TMPDIR/others/"{seven,empty} >/dev/null
-    for name in "$folder/busy.db" "$folder/notes/state.db" "$BATS_TEST_TMPDIR/others/state.db"; do
+    for name in "$folder/$1" "$folder/notes/state.db" "$BATS_TEST_TMPDIR/others/state.db"; do
         sqlite3 "$name" "CREATE TABLE t (x); INSERT INTO t VALUES ('of $(dirname "$name")')"
     done
-    # The backup has seen the whole tree when it waits for this lock.
     cat >"$BATS_TEST_TMPDIR/agent.py" <<'END'
 import glob, os, sqlite3, sys, time
-folder, others = sys.argv[1:]
-db = sqlite3.connect(folder + "/busy.db", isolation_level=None)
+folder, others, name, snapshots = sys.argv[1:]
+db = sqlite3.connect(f"{folder}/{name}", isolation_level=None)
 db.execute("BEGIN EXCLUSIVE")
 print("locked", flush=True)
-while not glob.glob(folder + "/../../.cx-backup/scratch/snapshot-*"):
+while len(glob.glob(folder + "/../../.cx-backup/scratch/snapshot-*[0-9]")) < int(snapshots):
     time.sleep(0.01)
 os.rename(folder + "/notes", folder + "/moved")
 os.symlink(others, folder + "/notes")
 db.execute("ROLLBACK")
 END
-    start_daemon agent /usr/bin/python3 "$BATS_TEST_TMPDIR/agent.py" "$folder" "$BATS_TEST_TMPDIR/others"
-    wait_until 10 grep -q locked "$BATS_TEST_TMPDIR/agent.log"
+    start_daemon "$1" /usr/bin/python3 "$BATS_TEST_TMPDIR/agent.py" "$folder" "$BATS_TEST_TMPDIR/others" "$@"
+    wait_until 10 grep -q locked "$BATS_TEST_TMPDIR/$1.log"
     run -0 create --component agent_state
-    assert_json '.changed_while_read >= 3' true
+    changed=$(jq .changed_while_read <<<"$output")
     [[ -L $folder/notes ]]
     restore --target "$BATS_TEST_TMPDIR/out" >/dev/null
-    [[ $(sqlite3 "$BATS_TEST_TMPDIR/out/agents/echo/busy.db" 'SELECT * FROM t') == "of $folder" ]]
+    [[ $(sqlite3 "$BATS_TEST_TMPDIR/out/agents/echo/$1" 'SELECT * FROM t') == "of $folder" ]]
     run -1 grep -r -e "not the agent's" -e 'of .*/others' "$BATS_TEST_TMPDIR/out"
+}
+
+@test "create: a folder that becomes a link while it is read leads to nobody else's files" {
+    local changed
+    swap_while_waiting before.db 1 # the walk has seen only its name
+    swap_while_waiting past.db 2   # it has seen its files
+    ((changed >= 3))
     # As root, not by a link in the place of a whole component either.
     ((EUID == 0)) || return 0
     chown nobody "$node/data"

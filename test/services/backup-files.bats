@@ -176,18 +176,20 @@ differences() {
         set -e
         mount -t tmpfs -o size=4m none "${repo%/*}"
         create() {
-            cx-backup create --path "$1" --repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key"
+            cx-backup create --path "$1" --repo "$repo" --recipients-file "$keys/recipients.txt" --sign-key "$keys/sign.key" --type full
         }
-        head -c 1M /dev/urandom >"$1/a"
-        create "$1" >/dev/null
+        for _ in 1 2; do
+            head -c 1M /dev/urandom >"$1/a"
+            create "$1" >/dev/null
+        done
         head -c 6M /dev/urandom >"$1/b"
         create "$1" >/dev/null 2>"$1.error" && exit 90
         grep -q 'prune --grace 0s' "$1.error" || exit 91
         name=$(cx-backup list --repo "$repo" | jq -r '.backups[0].name')
         cx-backup prune --repo "$repo" --name "$name" >"$1.pruned" 2>&1 # which waits for the grace period
         cat /dev/zero >"${repo%/*}/fill" 2>/dev/null || true
-        rm "$1/b"
-        cx-backup prune --grace 0s --repo "$repo" --name "$name"
+        head -c 500K /dev/urandom >"$1/b"
+        cx-backup prune --keep-last 1 --grace 0s --repo "$repo" --name "$name"
         create "$1" >/dev/null
     }
     export -f small_disk
