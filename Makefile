@@ -123,11 +123,11 @@ $(LIBCX): $(call objects,lib/*/*.c lib/*/*/*.c)
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-$(TOOLS:%=$(BUILD)/tools/%.a): $(BUILD)/tools/%.a: $$(call tool_parts,$$*,$(BUILD))
+$(TOOLS:%=$(BUILD)/tools/%.a): $(BUILD)/tools/%.a: $$(call tool_parts,$$*,$$(BUILD))
 	@rm -f $@
 	$(AR) rcs $@ $^
 
-$(BINARIES): $(BUILD)/cx-%: $(BUILD)/tools/%/main.o $$(call tool_parts,$$*,$(BUILD)) $(LIBCX)
+$(BINARIES): $(BUILD)/cx-%: $(BUILD)/tools/%/main.o $$(call tool_parts,$$*,$$(BUILD)) $(LIBCX)
 	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
 # A unit test takes longer to optimise than to run, unless it is a simulation.
@@ -146,7 +146,7 @@ all_included = $(call included,$(1)) \
 archives_for = $(sort $(foreach header,$(wildcard $(addprefix tools/,$(call all_included,$(1)))), \
                  $(2)/tools/$(word 2,$(subst /, ,$(header))).a))
 
-$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call archives_for,test/unit/$$*.c,$(BUILD)) $(LIBCX)
+$(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call archives_for,test/unit/$$*.c,$$(BUILD)) $(LIBCX)
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(LDFLAGS) $(TEST_LINKER) -o $@ $^ $(LDLIBS) -lcmocka
 

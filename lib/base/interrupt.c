@@ -5,7 +5,7 @@
 #include "base/mem.h"
 
 /* The only state of lib that is not passed on: a signal handler can reach nothing else. */
-static volatile sig_atomic_t signal_arrived;
+static _Atomic int signal_arrived; /* other threads read it */
 
 static void on_signal(int number)
 {
