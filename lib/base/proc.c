@@ -109,9 +109,7 @@ static char **build_environment(const char *const *additions)
 
 /* A group of its own, so that its children end with it; signals as a shell would give them, since
  * ours may be ignored (SIGPIPE) or blocked (in a worker thread). */
-static void describe_start(const cx_proc_spec *spec, const struct pair *in, const struct pair *out,
-                           const struct pair *errors, posix_spawnattr_t *attributes,
-                           posix_spawn_file_actions_t *actions)
+static void describe_process(posix_spawnattr_t *attributes)
 {
     sigset_t none, defaults;
 
@@ -125,6 +123,13 @@ static void describe_start(const cx_proc_spec *spec, const struct pair *in, cons
     posix_spawnattr_setsigdefault(attributes, &defaults);
     posix_spawnattr_setflags(attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK |
                                              POSIX_SPAWN_SETSIGDEF);
+}
+
+static void describe_start(const cx_proc_spec *spec, const struct pair *in, const struct pair *out,
+                           const struct pair *errors, posix_spawnattr_t *attributes,
+                           posix_spawn_file_actions_t *actions)
+{
+    describe_process(attributes);
     if (spec->folder)
         posix_spawn_file_actions_addchdir_np(actions, spec->folder);
     if (in->theirs >= 0)
@@ -377,11 +382,28 @@ void cx_proc_result_free(cx_proc_result *result)
 }
 
 /* kill(-1) would reach every process of the host, and kill(0) our own group. */
-bool cx_proc_start(const char *const *argv, int socket_fd, int errors_fd, pid_t *pid, cx_err *err)
+bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid, cx_err *err)
 {
-    const struct pair both = {-1, socket_fd}, errors = {-1, errors_fd};
+    posix_spawnattr_t attributes;
+    posix_spawn_file_actions_t actions;
+    int spare = fd_count, fault;
 
-    return spawn_process(&(cx_proc_spec){.argv = argv}, &both, &both, &errors, pid, err);
+    posix_spawnattr_init(&attributes);
+    posix_spawn_file_actions_init(&actions);
+    describe_process(&attributes);
+    /* By way of higher numbers, since one may have the number that another is to get. */
+    for (int i = 0; i < fd_count; i++)
+        spare = fds[i] >= spare ? fds[i] + 1 : spare;
+    for (int i = 0; i < fd_count; i++)
+        posix_spawn_file_actions_adddup2(&actions, fds[i], spare + i);
+    for (int i = 0; i < fd_count; i++)
+        posix_spawn_file_actions_adddup2(&actions, spare + i, i);
+    posix_spawn_file_actions_addclosefrom_np(&actions, fd_count);
+    fault = posix_spawnp(pid, argv[0], &actions, &attributes, (char *const *)argv, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    posix_spawnattr_destroy(&attributes);
+    errno = fault;
+    return fault == 0 || cx_fail_errno(err, "run %s", argv[0]);
 }
 
 bool cx_proc_signal_group(pid_t leader, int leader_fd, int number)

@@ -37,8 +37,8 @@ typedef struct cx_proc_result {
 CX_MUST_CHECK bool cx_proc_run(const cx_proc_spec *spec, cx_proc_result *result, cx_err *err);
 void cx_proc_result_free(cx_proc_result *result);
 
-/* Starts a command in a process group of its own, with a socket as its stdin and stdout. The caller ends and reaps it. */
-CX_MUST_CHECK bool cx_proc_start(const char *const *argv, int socket_fd, int errors_fd, pid_t *pid,
+/* Starts a command in a process group of its own; `fds` become its descriptors 0, 1, 2 and so on. The caller ends and reaps it. */
+CX_MUST_CHECK bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid,
                                  cx_err *err);
 
 /* Signals the process group that `leader` leads, if leader_fd, the leader's pidfd, proves that the number is still its

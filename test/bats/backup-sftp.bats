@@ -63,6 +63,8 @@ follow_hint() {
 
     run --separate-stderr cx-backup list --repo "$(sftp_url "$PWD/nothing")"
     assert_error not_found
+    run --separate-stderr env PATH=/nonexistent "$(type -P cx-backup)" list --repo "$repo"
+    assert_error config
 }
 
 @test "sftp: an unknown or changed host key is refused, and the hints work" {

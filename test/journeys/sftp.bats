@@ -33,6 +33,7 @@ is_recoverable() {
     on node-1 systemctl start cx-backup.service cx-backup-services.service
     on node-1 systemctl start cx-backup-drill.service
     compgen -G "$MACHINES/node-2/home/backups/caxton/*/node-1/repo.json"
+    as_user node-1 'sudo cx-backup records' >&2 # it changes its user before it connects
     wait_until 60 is_recoverable
 
     power_off node-1

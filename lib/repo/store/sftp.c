@@ -60,21 +60,23 @@ struct cx_sftp {
 
 /* ---- ssh */
 
-/* Gives ssh a file that is on no disk. ssh would refuse the file of a secret of the settings, which has an access list.
- * It closes the descriptors that it inherits, so it gets a path to ours. */
-static bool add_memory_file(const char *option, cx_buffer *content, int *fd, cx_list *argv,
-                            cx_err *err)
-{
-    CX_AUTO(cx_free) char *self = realpath("/proc/self", NULL);
-    bool is_made = (self != NULL && (*fd = memfd_create(option, MFD_CLOEXEC)) >= 0 &&
-                    fchmod(*fd, 0600) == 0) ||
-                   cx_fail(err, CX_IO, "make a file for ssh in /proc/self: %s", strerror(errno));
+/* ssh would refuse the file of a secret of the settings, which has an access list. So it gets its key and the known hosts as
+ * files that are on no disk. It closes the descriptors that it inherits, and may not open ours if this process has changed
+ * its user. So a shell holds them: the known hosts as 3, and the key, which may be empty, as 4. */
+static const char holder[] =
+    "read -r pid rest </proc/self/stat || exit; "
+    "[ ! -s /proc/$pid/fd/4 ] || set -- -oIdentityFile=/proc/$pid/fd/4 \"$@\"; "
+    "ssh -oUserKnownHostsFile=/proc/$pid/fd/3 \"$@\"; exit";
 
-    is_made = is_made && cx_write_all(*fd, cx_buffer_bytes(content), option, err);
+/* Wipes the content. */
+static bool make_memory_file(cx_buffer *content, int *fd, cx_err *err)
+{
+    bool is_made = ((*fd = memfd_create("ssh", MFD_CLOEXEC)) >= 0 && fchmod(*fd, 0600) == 0) ||
+                   cx_fail_errno(err, "make a file for ssh");
+
+    is_made = is_made && cx_write_all(*fd, cx_buffer_bytes(content), "a file for ssh", err);
     if (content->size > 0)
         explicit_bzero(content->data, content->size);
-    if (is_made)
-        cx_list_take(argv, cx_format("-o%s=%s/fd/%d", option, self, *fd));
     return is_made;
 }
 
@@ -95,19 +97,19 @@ static bool add_login(const cx_sftp_place *place, int *key_fd, cx_list *argv, cx
     if (place->credentials_file != NULL) {
         cx_list_add(argv, "-oIdentitiesOnly=yes");
         return cx_sftp_read_key(place->credentials_file, &key, err) &&
-               add_memory_file("IdentityFile", &key, key_fd, argv, err);
+               make_memory_file(&key, key_fd, err);
     }
     cx_sftp_add_usual_keys(getenv("HOME"), &files);
     for (size_t i = 0; i < files.count; i++)
         cx_list_take(argv, cx_format("-i%s", files.items[i]));
-    return true;
+    return make_memory_file(&key, key_fd, err);
 }
 
-static bool start_ssh(cx_sftp *sftp, int *key_fd, int *hosts_fd, cx_err *err)
+static bool start_ssh(cx_sftp *sftp, cx_err *err)
 {
     /* These win over ssh's configuration. Most of them close a way around the check of the host key. */
     static const char words[] =
-        "ssh -saxT -oBatchMode=yes -oLogLevel=ERROR -oClearAllForwardings=yes -oRemoteCommand=none "
+        "sh -saxT -oBatchMode=yes -oLogLevel=ERROR -oClearAllForwardings=yes -oRemoteCommand=none "
         "-oPermitLocalCommand=no -oServerAliveInterval=30 -oUpdateHostKeys=no "
         "-oStrictHostKeyChecking=yes -oGlobalKnownHostsFile=/dev/null -oKnownHostsCommand=none "
         "-oControlPath=none -oVerifyHostKeyDNS=no -oNoHostAuthenticationForLocalhost=no";
@@ -115,13 +117,18 @@ static bool start_ssh(cx_sftp *sftp, int *key_fd, int *hosts_fd, cx_err *err)
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_buffer_free) cx_buffer hosts = {0};
     CX_AUTO(cx_fd_close) int theirs = -1;
+    CX_AUTO(cx_fd_close) int key_fd = -1;
+    CX_AUTO(cx_fd_close) int hosts_fd = -1;
     int pair[2];
 
+    cx_list_add(&argv, "/bin/sh");
+    cx_list_add(&argv, "-c");
+    cx_list_add(&argv, holder);
     for (char *rest = copy; rest != NULL;)
         cx_list_add(&argv, strsep(&rest, " "));
-    if (!add_login(sftp->place, key_fd, &argv, err) ||
+    if (!add_login(sftp->place, &key_fd, &argv, err) ||
         !cx_sftp_read_known_hosts(sftp->place, getenv("HOME"), &hosts, err) ||
-        !add_memory_file("UserKnownHostsFile", &hosts, hosts_fd, &argv, err))
+        !make_memory_file(&hosts, &hosts_fd, err))
         return false;
     cx_list_add(&argv, sftp->place->host);
     cx_list_add(&argv, "sftp");
@@ -133,10 +140,9 @@ static bool start_ssh(cx_sftp *sftp, int *key_fd, int *hosts_fd, cx_err *err)
         return cx_fail_errno(err, "start ssh");
     sftp->fd = pair[0];
     theirs = pair[1];
-    if (cx_proc_start((const char *const *)argv.items, theirs, sftp->errors_fd, &sftp->pid, err))
-        return true;
-    err->code = CX_CONFIG;
-    return cx_hint(err, "SFTP needs the package openssh-client");
+    return cx_proc_start((const char *const *)argv.items,
+                         (int[]){theirs, theirs, sftp->errors_fd, hosts_fd, key_fd}, 5, &sftp->pid,
+                         err);
 }
 
 static bool refuse_host_key(const cx_sftp_place *place, const char *errors, cx_err *err)
@@ -191,6 +197,10 @@ static bool explain_end(const cx_sftp *sftp, cx_err *err)
                        "and the key no passphrase",
                        sftp->place->credentials_file ?: "a key in ~/.ssh");
     }
+    if (strstr(errors, "ssh: not found") != NULL ||
+        strstr(errors, "ssh: command not found") != NULL)
+        return cx_fail(err, CX_CONFIG, "there is no program ssh") ||
+               cx_hint(err, "SFTP needs the package openssh-client");
     if (strstr(errors, "subsystem request failed") != NULL)
         err->code = CX_PROTOCOL;
     return false;
@@ -330,8 +340,6 @@ bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_ms, cx_sftp **c
                      cx_err *err)
 {
     CX_AUTO(cx_sftp_close) cx_sftp *sftp = cx_alloc(1, sizeof *sftp);
-    CX_AUTO(cx_fd_close) int key_fd = -1;
-    CX_AUTO(cx_fd_close) int hosts_fd = -1;
 
     sftp->owners = 1;
     sftp->place = place;
@@ -342,8 +350,7 @@ bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_ms, cx_sftp **c
     pthread_mutex_init(&sftp->mutex, NULL);
     pthread_cond_init(&sftp->moved, NULL);
     cx_sftp_ask(&sftp->greeting, CX_SFTP_INIT, "");
-    if (!start_ssh(sftp, &key_fd, &hosts_fd, err) ||
-        !cx_sftp_exchange(sftp, &sftp->greeting, err) ||
+    if (!start_ssh(sftp, err) || !cx_sftp_exchange(sftp, &sftp->greeting, err) ||
         !cx_sftp_expect(sftp->greeting.answers, CX_SFTP_VERSION, "greet", place->host, err))
         return false;
     *connected = CX_TAKE(sftp);
