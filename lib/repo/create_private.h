@@ -71,6 +71,14 @@ void cx_item_reader_close(cx_item_reader **owner);
  * `is_known` stands for; that lives until the next call. `is_known` stays false if it changed meanwhile. */
 CX_MUST_CHECK bool cx_item_read(cx_item_reader *reader, cx_record *item, cx_err *err);
 
+/* ---- create_ahead.c */
+
+typedef struct cx_ahead cx_ahead;
+cx_ahead *cx_ahead_open(cx_records *found, const struct part *part);
+void cx_ahead_close(cx_ahead **owner);
+/* Before the record at this place is read. It reads later records, so none that was read before lives on. */
+CX_MUST_CHECK bool cx_ahead_advance(cx_ahead *ahead, int64_t at, cx_err *err);
+
 /* ---- create_write.c */
 
 /* Gives what the walk has found to the packer, and to the next cache. */

@@ -181,13 +181,15 @@ bool cx_create_write_part(struct create *create, struct part *part, cx_created_c
                               .reader = cx_item_reader_open(create, part),
                               .tree = cx_tree_open(create->packer, &create->cutter),
                               .stand_ins = cx_map_open()};
+    CX_AUTO(cx_ahead_close) cx_ahead *ahead = cx_ahead_open(create->found, part);
 
     *counted = (cx_created_component){.name = part->component->name};
     for (int64_t at = part->start; at < part->end;) {
         const char *component;
         cx_record item;
 
-        if (!cx_records_read(create->found, &at, &component, &item, err) ||
+        if (!cx_ahead_advance(ahead, at, err) ||
+            !cx_records_read(create->found, &at, &component, &item, err) ||
             !write_item(&writing, &item, err))
             return false;
         if (item.vanished || item.entry.kind != CX_TAR_FILE)
