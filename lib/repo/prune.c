@@ -61,7 +61,7 @@ static bool count_uses(struct prune *prune, const cx_stored_backup *stored, cx_m
             cx_prune_count_segments(prune, stored, *manifest, step, problem);
         return true;
     }
-    cx_wrap(err, "nothing was removed, since backup %s is unreadable and may need any segment",
+    cx_wrap(err, "nothing was removed, since backup %s is unreadable and may need any data",
             stored->id);
     return cx_hint(err, "if it stays so, cx-backup prune --discard %s gives this backup up",
                    stored->id);
@@ -88,6 +88,9 @@ static bool judge_backup(struct prune *prune, const cx_stored_backup *stored,
         return is_discarded(prune, stored->id);
     pruned->reason = is_signed ? "damaged" : word_for_unsigned(&failure);
     if (!is_signed) {
+        /* Nothing in the storage tells these apart: a run that has finished leaves the same objects in v2/running/. */
+        if (!stored->is_complete)
+            cx_wrap(&failure, "it has lost its signature, or was killed just before it");
         cx_free(&pruned->problem);
         pruned->problem = cx_strdup(failure.message);
     }
@@ -228,10 +231,11 @@ static bool check_has_backups(const struct prune *prune, cx_err *err)
     count = cx_prune_count_unexplained_segments(prune) + cx_prune_count_unexplained_packs(prune);
     if (count == 0 || prune->spec->allow_missing)
         return true;
-    cx_fail(err, CX_CORRUPT, "nothing was removed: %s has %zu segments, but lists no backup",
+    cx_fail(err, CX_CORRUPT,
+            "nothing was removed: %s has %zu objects with data, but lists no backup",
             cx_dest_name(prune->spec->repo->dest), count);
     return cx_hint(err, "if no backup was ever finished there, or all are gone for good, "
-                        "--allow-missing removes the segments");
+                        "--allow-missing removes the data");
 }
 
 /* ---- backups */

@@ -16,7 +16,7 @@ typedef struct cx_prune_spec {
     cx_retention_policy retention;
     bool all_names;     /* else those of the repository's name; all, too, if cx_repo_is_name_open */
     bool is_timed;      /* the timer takes each name in turn */
-    bool allow_missing; /* remove segments although there is no backup at all */
+    bool allow_missing; /* remove data although there is no backup at all */
     int64_t grace_ms;
     const cx_list *discard; /* ids that go whatever their age; not the node's last good full one */
     int64_t lock_wait_ms;
@@ -30,7 +30,7 @@ typedef struct cx_pruned_backup {
     bool is_full;
     int64_t arrived_ms;
     bool kept;
-    bool is_counted; /* its manifest could be read, so its segments are known */
+    bool is_counted; /* its manifest could be read, so it is known what it needs */
     /* Of cx_retention_word, or "incomplete", "discarded"; with a problem "damaged", "unreadable", "other_key". */
     const char *reason;
     char *problem; /* why it is not known to be good; NULL: it is good, or was never finished */

@@ -100,7 +100,7 @@ save_at() {
     run -1 prune --keep-last 1 --grace 0s
     assert_json '[.removed[].id]' "[\"${ids[1]}\"]"
     assert_json '[.doubtful[].id] | join(" ")' "${ids[0]} ${ids[3]} ${ids[4]}"
-    assert_json '[.doubtful[].problem | match("packs|minisig").string]' '["packs","minisig","packs"]'
+    assert_json '[.doubtful[].problem | match("packs|lost its signature").string]' '["packs","lost its signature","packs"]'
     run -1 prune --keep-full 0s --keep-incremental 0s --grace 0s
     assert_json '.doubtful | length' 3
 }

@@ -29,7 +29,7 @@ static const cx_option options[] = {
     {"progress", CX_CHOICE(struct copy_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct copy_options, wait_ms), "DUR", "0s",
-     "wait this long for another writer to end"},
+     "wait this long for a prune at the destination to end"},
     {0},
 };
 

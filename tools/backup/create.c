@@ -61,7 +61,7 @@ static const cx_option options[] = {
     {"progress", CX_CHOICE(struct create_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct create_options, wait_ms), "DUR", "0s",
-     "wait this long for another writer to end"},
+     "wait this long for another backup of the same name to end"},
     {"allow-missing", CX_FLAG(struct create_options, allow_missing), NULL, NULL,
      "go on even if all files of a component or directory, or all backups of a destination, are "
      "missing since the last backup, or if a first backup has no file"},

@@ -43,8 +43,7 @@ static const cx_option options[] = {
      "ca.crt of the cluster: trust the keys that the node has proved with its certificate"},
     {"all-nodes", CX_FLAG(struct prune_options, all_nodes), NULL, NULL,
      "each name of each host of the cluster; without --ca-cert or --trusted-key, by the key in "
-     "each "
-     "host's repository"},
+     "each host's repository"},
     {"all-names", CX_FLAG(struct prune_options, all_names), NULL, NULL,
      "each name in turn; default: the node's own backups, or each name where --repo has none of "
      "these"},
@@ -52,7 +51,7 @@ static const cx_option options[] = {
      "remove stored data even if the repository lists no backup"},
     BACKUP_PLACE_OPTIONS(struct prune_options, place),
     {"wait", CX_DURATION(struct prune_options, wait_ms), "DUR", "0s",
-     "wait this long for another writer to end"},
+     "wait this long for another prune to end"},
     {0},
 };
 
@@ -300,11 +299,10 @@ static bool prune_backups(cx_run *run, const void *parsed, cx_err *err)
                      json_array_size(json_object_get(document, "failed")) > 0;
     pending = cx_json_int_or_zero(document, "segments_pending");
     if (pending > 0 && !run->dry_run)
-        cx_remark(
-            run,
-            "%lld stored segments that no backup needs stay until their grace period is over; "
-            "--grace 0s removes them at once",
-            (long long)pending);
+        cx_remark(run,
+                  "%lld stored objects that no backup needs stay until their grace period is over; "
+                  "--grace 0s removes them at once",
+                  (long long)pending);
     return cx_emit(run, document, err);
 }
 
@@ -315,14 +313,12 @@ const cx_command backup_prune = {
         "The backups of each name are judged on their own. A backup stays when one of the --keep "
         "options keeps it; without any, when the defaults or the policy keep it. Its age counts "
         "from its arrival, by the storage's clock; days, weeks, months and years are those in "
-        "which it "
-        "was made. The last good full backup is always kept. Stored data is removed when no backup "
-        "has used it for "
-        "the grace period. If this command is killed, the repository stays intact, and the next "
-        "run goes on. Exit status 1: some backups are damaged, unreadable or signed by another "
-        "key. They are in "
-        "`doubtful`, count for no rule, and stay until --discard names them. Or, with --all-nodes, "
-        "some nodes could not be pruned: they are in `failed`.",
+        "which it was made. The last good full backup is always kept. Stored data is removed when "
+        "no backup has used it for the grace period. Backups can be made meanwhile. If this "
+        "command is killed, the repository stays intact, and the next run goes on. Exit status 1: "
+        "some backups are damaged, unreadable or signed by another key. They are in `doubtful`, "
+        "count for no rule, and stay until --discard names them. Or, with --all-nodes, some nodes "
+        "could not be pruned: they are in `failed`.",
     .options = options,
     .options_size = sizeof(struct prune_options),
     .changes = true,

@@ -143,8 +143,8 @@ const cx_command backup_verify = {
         "whether each recipient in the node's recipients.txt can open the backup (with --all: the "
         "newest one). With an identity it also decrypts the backup and compares every file with "
         "its SHA-256, and `lost` names the paths that a restore would lack. Damage is noted in the "
-        "storage, so that the next backup "
-        "stores again what the host still has. Exit status 1: something is wrong.",
+        "storage, so that the next backup stores again what the host still has. Exit status 1: "
+        "something is wrong.",
     .options = options,
     .options_size = sizeof(struct verify_options),
     .run = verify_backups,
