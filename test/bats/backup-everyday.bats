@@ -193,6 +193,23 @@ names() {
     assert_equal "$(backup_count)" 3
 }
 
+@test "restore of a service: what one_file_system or a lost exclude file left out is never discarded" {
+    mkdir src/disk
+    echo '*.tmp' >skip
+    touch src/b.tmp
+    echo "backup: {paths: [$W/src], exclude_file: $W/skip, one_file_system: true}" >etc/services/shop.yaml
+    run -0 with_mounts bash -ec 'mount -t tmpfs none src/disk; touch src/disk/b
+        cx-backup create --quiet --service shop
+        touch src/newer
+        cx-restore run --quiet --service shop --discard-old
+        test -e src/disk/b; test -e src/b.tmp; test ! -e src/newer'
+
+    rm skip
+    run -0 --separate-stderr cx-restore run --service shop --discard-old
+    [[ $stderr == *'old data is kept'*exclude_file* ]]
+    compgen -G 'src.old-*/b.tmp'
+}
+
 @test "create --stdin: it has a name of its own, and comes back by dump and by a restore; empty input is no backup" {
     openssl rand 5000001 >dump
     run -0 bash -c '{ sleep 0.2; cat dump; } | cx-backup create --quiet --stdin --stdin-filename /db/shop.sql'

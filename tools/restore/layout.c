@@ -205,19 +205,20 @@ static bool check_kind(const restore_job *job, const cx_content_entry *entry, cx
  * has on purpose. */
 static bool lay_out_service(restore_job *job, cx_err *err)
 {
-    CX_AUTO(cx_list_free) cx_list paths = {0};
+    cx_list *paths = &job->paths;
     cx_err ignored; /* the file of patterns may be among what was lost */
 
-    (void)!cx_exclude_describe(&job->exclude, json_object_get(job->service, "backup"), &ignored);
-    list_service_paths(job->service, &paths);
-    for (size_t at = 0; at < paths.count; at++) {
-        const char *path = paths.items[at];
+    job->lacks_patterns =
+        !cx_exclude_describe(&job->exclude, json_object_get(job->service, "backup"), &ignored);
+    list_service_paths(job->service, paths);
+    for (size_t at = 0; at < paths->count; at++) {
+        const char *path = paths->items[at];
         const cx_content_entry *entry = restore_find_entry(job, cx_manifest_files, path + 1);
         bool is_within = false;
 
         for (size_t i = 0; i < at && !is_within; i++)
-            is_within = restore_below(path, paths.items[i]) != NULL &&
-                        !cx_list_has(&job->absent, paths.items[i]);
+            is_within = restore_below(path, paths->items[i]) != NULL &&
+                        !cx_list_has(&job->absent, paths->items[i]);
         if (is_within)
             continue;
         if (job->place_count == RESTORE_PLACES_MAX)

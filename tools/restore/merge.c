@@ -215,6 +215,19 @@ static bool merge_folder(struct level *level, const char *name, const struct sta
     return true;
 }
 
+/* With one_file_system, a backup has such a directory, but nothing of what is in it. The innermost path of the service decides. */
+static bool is_other_file_system(const struct level *level)
+{
+    const cx_list *paths = &level->job->paths;
+    struct stat top, here;
+
+    for (size_t i = paths->count; level->job->exclude.mounts && i-- > 0;)
+        if (restore_below(level->path, paths->items[i] + 1) != NULL)
+            return stat(paths->items[i], &top) < 0 || fstat(level->live, &here) < 0 ||
+                   here.st_dev != top.st_dev;
+    return false;
+}
+
 /* What no backup has, on purpose, what this one has lost, and what belongs to a restore or to the file system. */
 static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
 {
@@ -235,6 +248,8 @@ static bool move_newer_files(struct level *level, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
 
+    if (is_other_file_system(level))
+        return true;
     if (!list_names(level, level->live, &names, err))
         return false;
     for (size_t i = 0; i < names.count; i++) {

@@ -76,6 +76,7 @@ void restore_job_close(restore_job *job)
     }
     cx_list_free(&job->components);
     cx_list_free(&job->databases);
+    cx_list_free(&job->paths);
     cx_list_free(&job->absent);
     cx_exclude_free(&job->exclude);
     cx_map_close(&job->stand_ins);
@@ -463,6 +464,11 @@ bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *coun
         cx_remark(
             run,
             "the old data is kept, because some of it could not be copied to the new directory");
+        return true;
+    }
+    if (job->lacks_patterns) {
+        cx_remark(run, "the old data is kept: backup.exclude_file could not be read, so it may "
+                       "have files that no backup has");
         return true;
     }
     if (job->backup != NULL && job->backup->manifest != NULL &&

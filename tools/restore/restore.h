@@ -90,6 +90,8 @@ typedef struct restore_job {
     bool is_plan;          /* it may have no place yet */
     const json_t *service; /* its description: its folders are restored; NULL: the node's */
     cx_exclude exclude;    /* by that description */
+    bool lacks_patterns;   /* its exclude_file can't be read */
+    cx_list paths;         /* that it names, sorted */
     cx_list absent;        /* paths of the service that the backup does not have */
     /* Set-uid programs and the like come back too. Only for files that are not the node's. */
     bool gives_rights;
