@@ -361,11 +361,13 @@ def damage(rng, rounds):
         for how in kinds:
             load_state()
             damage_object(rng, path, how)
+            assert_same(made[newest], restore(["A"], newest)[1])
             if verify("A", (0, 1))["status"] == 0:  # minisign does not sign its first line
-                assert path.suffix == ".minisig"
+                assert path.name != "manifest.json"
             run(prune("A", keep=9), range(100))
             run(copy("B", "A"))
             assert_whole("A", made, made)
+            verify("A")
     load_state()
     damage_object(rng, Path("A/c/n/repo.json"), "cut")
     assert_whole("A", made, [back_up(made, ["A"])])

@@ -130,7 +130,9 @@ def main():
     manifest = {"format": FORMAT, "id": ID, "type": "full", "parent": None, "version": "0"} | host | counts | rest
     put("repo.json", line({"format": 1, "sign_key": (KEYS / "sign.pub").read_text().split()[-1]} | host))
     manifest["components"] = [{"name": "agent_state"} | counts | component]
-    sign(f"{'v2/' * (FORMAT - 1)}backups/{ID}/manifest.json", line(manifest))
+    signature = sign(f"{'v2/' * (FORMAT - 1)}backups/{ID}/manifest.json", line(manifest))
+    if FORMAT == 2:
+        put(f"v2/backups/{ID}/spare", line(manifest) + signature)
 
 
 main()

@@ -183,6 +183,9 @@ static size_t list_place(cx_source *source, cx_source_place *place)
     for (size_t i = 0; i < found.count; i++) {
         cx_stored_backup *known = cx_map_get(by_id, found.items[i].id);
 
+        /* It has lost its signature, or never got it; the spare has one. */
+        found.items[i].is_complete |=
+            found.items[i].has_spare && found.items[i].has_manifest && !found.items[i].is_removed;
         added += found.items[i].is_complete && (known == NULL || !known->is_complete);
         if (known != NULL) {
             known->is_complete |= found.items[i].is_complete;
@@ -274,6 +277,24 @@ bool cx_source_list_more(cx_source *source)
     return added > 0;
 }
 
+static bool read_spare(cx_source *source, const char *id, const cx_err *damage,
+                       cx_manifest **manifest)
+{
+    for (cx_source_place *place = source->places; place < source->places + source->count; place++) {
+        cx_minisign_public key = source->key;
+        cx_err ignored;
+
+        if (place->failure.code != 0 ||
+            !(source->is_trusted || cx_repo_sign_key(place->repo, &key, &ignored)) ||
+            !cx_repo_spare_manifest(place->repo, id, &key, manifest, &ignored))
+            continue;
+        cx_remark(source->run, "the spare of the manifest is used: %s", damage->message);
+        use_repo(source, place->repo);
+        return true;
+    }
+    return false;
+}
+
 bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifest, cx_err *err)
 {
     cx_err first = {0}, why;
@@ -297,6 +318,8 @@ bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifes
         if (first.code == 0 || (first.code == CX_NOT_FOUND && why.code != CX_NOT_FOUND))
             first = why;
     }
+    if (first.code != 0 && read_spare(source, id, &first, manifest))
+        return true;
     *err = first.code != 0 ? first : source->places[0].failure;
     return cx_interrupted() && cx_fail(err, CX_INTERRUPTED, "interrupted");
 }

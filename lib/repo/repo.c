@@ -248,6 +248,7 @@ static bool add_object(const cx_object *object, void *arg, cx_err *err)
         backup->arrived_ms = object->arrived_ms;
     backup->is_complete |= is_signature;
     backup->has_manifest |= strcmp(slash, "/manifest.json") == 0;
+    backup->has_spare |= strcmp(slash, "/spare") == 0;
     backup->is_removed |= strcmp(slash, "/removed") == 0;
     if (strcmp(slash, "/index.ndjson.zst.age") == 0)
         backup->index_bytes = object->size;
@@ -392,22 +393,18 @@ static bool is_from_before(cx_repo *repo, const char *id, const char *key, int64
 }
 
 /* *sign_key becomes the earlier key that has signed it, if there is one. */
-static bool check_signature(cx_repo *repo, const char *id, const char *key,
-                            const cx_minisign_public **sign_key, cx_bytes text, cx_err *err)
+static bool check_signature(cx_repo *repo, const char *id, const char *signature_key,
+                            const cx_minisign_public **sign_key, cx_bytes text, cx_bytes signature,
+                            cx_err *err)
 {
-    CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
-    CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
-
-    if (!cx_dest_get(repo->dest, signature_key, CX_MINISIGN_FILE_MAX, &signature, err))
-        return false;
     repo->has_used_earlier_key = false;
-    if (cx_minisign_verify(*sign_key, text, cx_buffer_bytes(&signature), NULL, err))
+    if (cx_minisign_verify(*sign_key, text, signature, NULL, err))
         return true;
     for (size_t i = 0; repo->accepts_earlier_keys && i < repo->earlier_count; i++) {
         const cx_earlier_key *earlier = &repo->earlier_keys[i];
         cx_err why;
 
-        if (cx_minisign_verify(&earlier->key, text, cx_buffer_bytes(&signature), NULL, &why)) {
+        if (cx_minisign_verify(&earlier->key, text, signature, NULL, &why)) {
             *sign_key = &earlier->key;
             if (is_from_before(repo, id, signature_key, earlier->replaced_ms))
                 return repo->has_used_earlier_key = true;
@@ -422,12 +419,36 @@ static bool check_signature(cx_repo *repo, const char *id, const char *key,
     return cx_wrap(err, "%s", signature_key);
 }
 
+/* sign_key: that has signed it; NULL: not checked. */
+static bool parse_manifest(const cx_repo *repo, const char *id, const char *key, int format,
+                           const cx_minisign_public *sign_key, cx_bytes text,
+                           cx_manifest **manifest, cx_err *err)
+{
+    CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
+
+    if (!cx_manifest_parse(text, key, &parsed, err))
+        return false;
+    if (strcmp(parsed->id, id) != 0 || strcmp(parsed->node_id, repo->node_id) != 0 ||
+        strcmp(parsed->cluster, repo->cluster) != 0)
+        return cx_fail(err, CX_CORRUPT, "%s is the manifest of %s of node %s of cluster %s", key,
+                       parsed->id, parsed->node_id, parsed->cluster);
+    if (parsed->format != format)
+        return cx_fail(err, CX_CORRUPT, "%s has format %d, which does not belong there", key,
+                       parsed->format);
+    parsed->has_signer = sign_key != NULL;
+    if (sign_key != NULL)
+        parsed->signer = *sign_key;
+    *manifest = CX_TAKE(parsed);
+    return true;
+}
+
 bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *sign_key,
                       cx_manifest **manifest, cx_buffer *text, cx_err *err)
 {
     CX_AUTO(cx_free) char *key = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer read = {0};
-    CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
+    CX_AUTO(cx_free) char *signature_key = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
     int format = CX_MANIFEST_FORMAT;
 
     if (!cx_check_backup_id(id, err) || !check_format(repo, err))
@@ -443,25 +464,68 @@ bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *s
             return cx_fail(err, CX_NOT_FOUND, "%s has no backup %s of node %s",
                            cx_dest_name(repo->dest), id, repo->node_id);
     }
+    signature_key = cx_format("%s.minisig", key);
     /* The signature is checked before anything of the document is parsed. */
     if ((sign_key != NULL &&
-         !check_signature(repo, id, key, &sign_key, cx_buffer_bytes(&read), err)) ||
-        !cx_manifest_parse(cx_buffer_bytes(&read), key, &parsed, err))
+         (!cx_dest_get(repo->dest, signature_key, CX_MINISIGN_FILE_MAX, &signature, err) ||
+          !check_signature(repo, id, signature_key, &sign_key, cx_buffer_bytes(&read),
+                           cx_buffer_bytes(&signature), err))) ||
+        !parse_manifest(repo, id, key, format, sign_key, cx_buffer_bytes(&read), manifest, err))
         return false;
-    if (strcmp(parsed->id, id) != 0 || strcmp(parsed->node_id, repo->node_id) != 0 ||
-        strcmp(parsed->cluster, repo->cluster) != 0)
-        return cx_fail(err, CX_CORRUPT, "%s is the manifest of %s of node %s of cluster %s", key,
-                       parsed->id, parsed->node_id, parsed->cluster);
-    if (parsed->format != format)
-        return cx_fail(err, CX_CORRUPT, "%s has format %d, which does not belong there", key,
-                       parsed->format);
-    parsed->has_signer = sign_key != NULL;
-    if (sign_key != NULL)
-        parsed->signer = *sign_key;
     if (text != NULL)
         cx_buffer_add(text, read.data, read.size);
-    *manifest = CX_TAKE(parsed);
     return true;
+}
+
+/* A manifest is one line, and its signature follows. *text is the part of `read` that is the manifest. */
+static bool read_spare(cx_repo *repo, const char *id, const cx_minisign_public **sign_key,
+                       cx_buffer *read, cx_bytes *text, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_backup_key(repo, CX_MANIFEST_FORMAT, id, "spare");
+    const uint8_t *end;
+
+    if (!cx_dest_get(repo->dest, key, CX_JSON_DOCUMENT_MAX + CX_MINISIGN_FILE_MAX, read, err))
+        return false;
+    end = read->size > 0 ? memchr(read->data, '\n', read->size) : NULL;
+    if (end == NULL)
+        return cx_fail(err, CX_CORRUPT, "%s: it has no signature", key);
+    *text = (cx_bytes){read->data, (size_t)(end + 1 - read->data)};
+    return check_signature(repo, id, key, sign_key, *text,
+                           (cx_bytes){end + 1, read->size - text->size}, err);
+}
+
+bool cx_repo_spare_manifest(cx_repo *repo, const char *id, const cx_minisign_public *key,
+                            cx_manifest **manifest, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer read = {0};
+    cx_bytes text = {0};
+
+    return cx_check_backup_id(id, err) && read_spare(repo, id, &key, &read, &text, err) &&
+           parse_manifest(repo, id, "the spare manifest", CX_MANIFEST_FORMAT, key, text, manifest,
+                          err);
+}
+
+bool cx_repo_check_spare(cx_repo *repo, const char *id, const cx_minisign_public *key, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer read = {0};
+    cx_bytes text;
+
+    return read_spare(repo, id, &key, &read, &text, err);
+}
+
+bool cx_repo_copy_spare(cx_repo *from, cx_repo *to, const char *id, cx_err *err)
+{
+    CX_AUTO(cx_free) char *key = cx_repo_backup_key(from, CX_MANIFEST_FORMAT, id, "manifest.json");
+    CX_AUTO(cx_free) char *signature_key = cx_format("%s.minisig", key);
+    CX_AUTO(cx_free) char *spare_key = cx_repo_backup_key(to, CX_MANIFEST_FORMAT, id, "spare");
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
+
+    if (!cx_dest_get(from->dest, key, CX_JSON_DOCUMENT_MAX, &text, err) ||
+        !cx_dest_get(from->dest, signature_key, CX_MINISIGN_FILE_MAX, &signature, err))
+        return false;
+    cx_buffer_add(&text, signature.data, signature.size);
+    return cx_dest_put(to->dest, spare_key, cx_buffer_bytes(&text), CX_PUT_REPLACE, err);
 }
 
 /* Where arrivals can't order the backups of one second, the next backup must begin in the next second. */
@@ -485,12 +549,16 @@ bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
     CX_AUTO(cx_free) char *line = cx_json_line(json);
     CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
     CX_AUTO(cx_free) char *signature = cx_minisign_sign(sign_key, cx_bytes_of(text), comment);
+    CX_AUTO(cx_free)
+    char *spare_key = cx_repo_backup_key(repo, manifest->format, manifest->id, "spare");
+    CX_AUTO(cx_free) char *spare = cx_format("%s%s", text, signature);
     CX_AUTO(cx_manifest_free) cx_manifest *parsed = NULL;
     cx_err ignored;
 
     if (!cx_manifest_parse(cx_bytes_of(text), key, &parsed, err))
         return cx_wrap(err, "no restore could read this backup");
-    if (!cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err))
+    if (!cx_dest_put(repo->dest, spare_key, cx_bytes_of(spare), CX_PUT_REPLACE, err) ||
+        !cx_dest_put(repo->dest, key, cx_bytes_of(text), CX_PUT_REPLACE, err))
         return false;
     if (cx_dest_put(repo->dest, signature_key, cx_bytes_of(signature), CX_PUT_REPLACE, err)) {
         keep_order(repo, manifest->id);

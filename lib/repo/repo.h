@@ -52,7 +52,7 @@ typedef struct cx_stored_backup {
     char *name; /* as in cx_repo */
     int format;
     bool is_complete; /* its signature is there */
-    bool has_manifest, is_removed;
+    bool has_manifest, has_spare, is_removed;
     int64_t index_bytes; /* of format 1; 0: there is no index */
     int64_t created_ms;  /* when it was made, to the second: by its id, which is signed with it, and
                            never later than it arrived. The age of the data */
@@ -109,6 +109,14 @@ void cx_stored_backups_free(cx_stored_backups *backups);
  * is the one of this id, node and cluster always (CORRUPT). text (may be NULL) gets its bytes. */
 CX_MUST_CHECK bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_minisign_public *key,
                                     cx_manifest **manifest, cx_buffer *text, cx_err *err);
+/* Format 2 has both the manifest and its signature once more, in the object `spare`. These read that as cx_repo_manifest would,
+ * check its signature alone, and store it at `to` as made from the two objects of `from`. */
+CX_MUST_CHECK bool cx_repo_spare_manifest(cx_repo *repo, const char *id,
+                                          const cx_minisign_public *key, cx_manifest **manifest,
+                                          cx_err *err);
+CX_MUST_CHECK bool cx_repo_check_spare(cx_repo *repo, const char *id, const cx_minisign_public *key,
+                                       cx_err *err);
+CX_MUST_CHECK bool cx_repo_copy_spare(cx_repo *from, cx_repo *to, const char *id, cx_err *err);
 /* Stores a manifest and, last, its signature; but only what cx_repo_manifest will be able to read. */
 CX_MUST_CHECK bool cx_repo_put_manifest(cx_repo *repo, const cx_manifest *manifest,
                                         const cx_minisign_secret *sign_key, cx_err *err);

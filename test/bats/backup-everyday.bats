@@ -95,6 +95,7 @@ names() {
 
     # A backup that can't be read is no proof that the file is not in it.
     echo >>"$(find repo -path "*/${ids[1]}/manifest.json")"
+    rm "$(find repo -path "*/${ids[1]}/spare")"
     run --separate-stderr cx-backup find ./src/a
     [[ $status -gt 1 && ${#lines[@]} == 3 && $stderr == *"${ids[1]}"* ]]
 }
@@ -150,7 +151,7 @@ names() {
     run -0 --separate-stderr cx-backup dump ./src/a
     [[ $output == first && $stderr == *second* ]]
     run --separate-stderr cx-backup dump ./src/a --repo repo
-    ((status > 1))
+    [[ $status -gt 1 && $stderr == *'spare of the manifest'* ]]
     run --separate-stderr cx-restore drill "$id" --no-start --scratch "$W"
     ((status > 1))
 

@@ -91,6 +91,7 @@ static bool copy_backup(struct copying *copying, const char *id, json_t *documen
     struct copied copied = {.there = find_backup(&copying->there, id)};
     const bool was_there = copied.there != NULL;
     const int64_t before = copying->stored_bytes;
+    bool lacks_spare;
 
     if (was_there && !cx_repo_manifest(copying->to, id, &copying->key, &manifest, NULL, err)) {
         if (!cx_content_is_damage(err))
@@ -105,12 +106,19 @@ static bool copy_backup(struct copying *copying, const char *id, json_t *documen
     copied.manifest = manifest;
     if (!(manifest->format == 1 ? copy_segments : copy_packs)(copying, &copied, err))
         return false;
+    lacks_spare =
+        manifest->format > 1 &&
+        (copied.there == NULL || !cx_repo_check_spare(copying->to, id, &copying->key, err));
+    if (lacks_spare && !copying->dry_run &&
+        !cx_repo_copy_spare(copied.there == NULL ? copying->from : copying->to, copying->to, id,
+                            err))
+        return false;
     if (copied.there == NULL && !copying->dry_run &&
         (!copy_object(copying, manifest, "manifest.json", CX_MANIFEST_MAX, err) ||
          !copy_object(copying, manifest, "manifest.json.minisig", CX_MINISIGN_FILE_MAX, err) ||
          (copying->running != NULL && !cx_running_check(copying->running, err))))
         return false;
-    if (copied.there == NULL || copying->stored_bytes > before)
+    if (copied.there == NULL || lacks_spare || copying->stored_bytes > before)
         json_array_append_new(json_object_get(document, was_there ? "repaired" : "copied"),
                               json_string(id));
     *damage = copied.damage;
