@@ -231,13 +231,34 @@ static bool copy_unshared(const char *path, const char *copy, sqlite3 *to, cx_er
            cx_db_connect(files, CX_DB_WRITE, &from, err) && copy_pages(from, to, path, err);
 }
 
+/* A database in WAL mode that nobody has open, and that has no journal, is whole as it stands. Copying its bytes is
+ * faster than copying its pages. False: it has to be done by SQLite, which also says what is wrong with a damaged one. */
+static bool copy_idle(const char *path, const char *copy)
+{
+    CX_AUTO(cx_db_disconnect) sqlite3 *copied = NULL;
+    const struct state before = read_state(path);
+    cx_err ignored;
+
+    if (before.has_journal || !is_wal_mode(path) || is_wal_in_use(path))
+        return false;
+    if (copy_file(path, copy, "", &ignored) && check_unchanged(path, &before, &ignored) &&
+        cx_db_connect(copy, CX_DB_READ_ALONE, &copied, &ignored) &&
+        sqlite3_exec(copied, "PRAGMA schema_version", NULL, NULL, NULL) == SQLITE_OK)
+        return true;
+    (void)unlink(copy);
+    return false;
+}
+
 /* The copy is read once and thrown away: it needs neither journal nor fsync. */
 bool cx_snapshot_take(const char *path, const char *copy, cx_err *err)
 {
     CX_AUTO(cx_db_disconnect) sqlite3 *to = NULL;
-    CX_AUTO(cx_fd_close) int fd = open(copy, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    CX_AUTO(cx_fd_close) int fd = -1;
     const int64_t deadline_ms = cx_now_ms() + BUSY_TIMEOUT_MS;
 
+    if (!cx_exists(copy) && copy_idle(path, copy))
+        return true;
+    fd = open(copy, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return cx_fail_errno(err, "create %s", copy);
     if (!has_room(path, fd, err) || !cx_db_connect(copy, CX_DB_WRITE, &to, err))

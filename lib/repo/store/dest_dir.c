@@ -13,8 +13,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include <openssl/evp.h>
-
 #include "base/io.h"
 #include "base/text.h"
 #include "repo/files/beneath.h"
@@ -22,31 +20,17 @@
 
 enum {
     LATER_MAX = 128, /* files: two descriptors each */
-    LATER_BYTES_MAX =
-        128 * 1024 * 1024, /* of which the checksums are compared while they are cached */
+    CHECK_SIZE = 64 * 1024,
     NEW_TRIES = 10,
     FOLDER_DEPTH_MAX = 8, /* below a repository there are 5 levels */
     ROOM_MIN = 64 * 1024, /* with less beside the object, the disk counts as full */
 };
 
-/* What was written to a file, for comparing when it is read back. Poly1305 with a random key misses
- * a difference once in 2^80 times, and is ten times as fast as SHA-256. */
-struct checksum {
-    size_t size;
-    uint8_t key[32], tag[16];
-};
-
-struct pending {
-    cx_stage *stage;
-    struct checksum checksum;
-};
-
 struct dir {
     char *root;
     pthread_mutex_t mutex; /* of what waits for a flush */
-    struct pending pending[LATER_MAX];
+    cx_stage *pending[LATER_MAX];
     size_t pending_count;
-    size_t later_bytes;
 };
 
 static void close_directory(DIR **owner)
@@ -190,7 +174,7 @@ static void close_dir(void *self)
     struct dir *dir = self;
 
     for (size_t i = 0; i < dir->pending_count; i++)
-        cx_stage_close(&dir->pending[i].stage);
+        cx_stage_close(&dir->pending[i]);
     pthread_mutex_destroy(&dir->mutex);
     cx_free(&dir->root);
     cx_free(&dir);
@@ -212,57 +196,31 @@ static bool open_stage(const struct place *place, cx_stage **stage, cx_err *err)
     return true;
 }
 
-static void compute_tag(const uint8_t key[32], cx_bytes bytes, uint8_t tag[16])
+/* Reads the file back and compares it, so that a bad file system or bad memory is found now and not at the restore. */
+static bool write_checked(const cx_stage *stage, cx_bytes bytes, cx_err *err)
 {
-    if (EVP_Q_mac(NULL, "POLY1305", NULL, NULL, NULL, key, 32, bytes.data, bytes.size, tag, 16,
-                  NULL) == NULL)
-        abort(); /* only out of memory: all sizes are constants */
-}
+    uint8_t block[CHECK_SIZE];
+    size_t at = 0;
+    ssize_t size;
 
-static struct checksum make_checksum(cx_bytes bytes)
-{
-    struct checksum checksum = {.size = bytes.size};
-
-    cx_random(checksum.key, sizeof checksum.key);
-    compute_tag(checksum.key, bytes, checksum.tag);
-    return checksum;
-}
-
-/* Reads the file back and compares it, so that a bad disk or bad memory is found now and not at
- * the restore. */
-static bool check_file(const char *path, const struct checksum *written, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer read = {0};
-    uint8_t tag[sizeof written->tag];
-
-    if (!cx_read_file(path, written->size, &read, err))
+    if (!cx_write_all(stage->fd, bytes, stage->path, err))
         return false;
-    compute_tag(written->key, cx_buffer_bytes(&read), tag);
-    if (read.size != written->size || memcmp(tag, written->tag, sizeof tag) != 0)
-        return cx_fail(err, CX_CORRUPT, "%s: the storage returns other data than was written",
-                       path);
-    return true;
+    while ((size = pread(stage->fd, block, sizeof block, (off_t)at)) > 0 &&
+           (size_t)size <= bytes.size - at && memcmp(block, bytes.data + at, (size_t)size) == 0)
+        at += (size_t)size;
+    if (size < 0)
+        return cx_fail_errno(err, "read %s", stage->path);
+    return (size == 0 && at == bytes.size) ||
+           cx_fail(err, CX_CORRUPT, "%s: the storage returns other data than was written",
+                   stage->path);
 }
 
 static bool flush_locked(struct dir *dir, cx_err *err)
 {
-    cx_stage *stages[LATER_MAX];
-    bool done;
+    const bool done = cx_stage_commit_all(dir->pending, dir->pending_count, err);
 
-    for (size_t i = 0; i < dir->pending_count; i++)
-        stages[i] = dir->pending[i].stage;
-    done = cx_stage_commit_all(stages, dir->pending_count, err);
-    for (size_t i = 0; i < dir->pending_count; i++) {
-        struct pending *pending = &dir->pending[i];
-        CX_AUTO(cx_free) char *path = cx_beneath_path(pending->stage->dir_fd, pending->stage->name);
-
-        if (done && !check_file(path, &pending->checksum, err)) {
-            cx_beneath_explain(path, pending->stage->path, err);
-            done = false;
-        }
-        cx_stage_close(&pending->stage);
-    }
-    dir->pending_count = dir->later_bytes = 0;
+    while (dir->pending_count > 0)
+        cx_stage_close(&dir->pending[--dir->pending_count]);
     if (!done && err->code == CX_NOT_FOUND) /* no put may take this for its own, and try again */
         err->code = CX_IO;
     return done;
@@ -280,34 +238,27 @@ static bool flush_objects(void *self, cx_err *err)
 static bool put_later(struct dir *dir, const struct place *place, cx_bytes bytes, cx_err *err)
 {
     CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
-    struct pending pending = {.checksum = make_checksum(bytes)};
 
-    if (!open_stage(place, &stage, err) || !cx_write_all(stage->fd, bytes, place->name, err))
+    if (!open_stage(place, &stage, err) || !write_checked(stage, bytes, err))
         return false;
     /* Starts the writing now, so that the flush has less to wait for. */
     (void)sync_file_range(stage->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
-    pending.stage = CX_TAKE(stage);
 
     CX_AUTO(unlock_mutex) pthread_mutex_t *locked = &dir->mutex;
 
     pthread_mutex_lock(locked);
-    dir->pending[dir->pending_count++] = pending;
-    dir->later_bytes += bytes.size;
-    if (dir->pending_count < LATER_MAX && dir->later_bytes < LATER_BYTES_MAX)
-        return true;
-    return flush_locked(dir, err);
+    dir->pending[dir->pending_count++] = CX_TAKE(stage);
+    return dir->pending_count < LATER_MAX || flush_locked(dir, err);
 }
 
 static bool put_now(const struct place *place, cx_bytes bytes, cx_put how, cx_err *err)
 {
     CX_AUTO(cx_stage_close) cx_stage *stage = NULL;
-    struct checksum checksum;
 
     if (how == CX_PUT_NEW)
         return cx_create(place->path, 0600, bytes, err);
-    checksum = make_checksum(bytes);
-    return open_stage(place, &stage, err) && cx_write_all(stage->fd, bytes, place->name, err) &&
-           cx_stage_commit(stage, err) && check_file(place->path, &checksum, err);
+    return open_stage(place, &stage, err) && write_checked(stage, bytes, err) &&
+           cx_stage_commit(stage, err);
 }
 
 /* What is to be done when there is no room. */
