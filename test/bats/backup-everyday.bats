@@ -153,7 +153,7 @@ names() {
     run --separate-stderr cx-backup dump ./src/a --repo repo
     [[ $status -gt 1 && $stderr == *'spare of the manifest'* ]]
     run --separate-stderr cx-restore drill "$id" --no-start --scratch "$W"
-    ((status > 1))
+    assert_json '[.ok, .lost_count]' '[false,1]'
 
     echo newest >src/a
     cx-backup create --quiet --path src --repo second >.newest
