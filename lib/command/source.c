@@ -106,10 +106,11 @@ static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
     source->places = cx_alloc(count, sizeof *source->places);
     source->others = cx_alloc(count, sizeof(cx_repo *));
     for (size_t i = 0; i < count; i++) {
+        CX_AUTO(cx_free) char *whole = cx_policy_complete_dest(config, dests->items[i]);
         cx_repo *repo = NULL;
         cx_err later, *why = i == 0 ? err : &later;
 
-        if (!cx_repo_open(dests->items[i], &owner, &repo, why)) {
+        if (!cx_repo_open(whole, &owner, &repo, why)) {
             if (count == 1 || (i == 0 && why->code == CX_USAGE))
                 return false;
             cx_remark(source->run, "a destination is skipped: %s", why->message);

@@ -202,6 +202,20 @@ json_t *cx_policy_destination(const cx_config *config, const char *dest)
     return NULL;
 }
 
+char *cx_policy_complete_dest(const cx_config *config, const char *typed)
+{
+    CX_AUTO(cx_free) char *start = cx_format("%s?", typed);
+    CX_AUTO(cx_list_free) cx_list dests = {0};
+    cx_err ignored;
+
+    if (strncmp(typed, "sftp://", strlen("sftp://")) == 0 && strchr(typed, '?') == NULL &&
+        cx_policy_destinations(config, &dests, &ignored))
+        for (size_t i = 0; i < dests.count; i++)
+            if (strncmp(dests.items[i], start, strlen(start)) == 0)
+                return cx_strdup(dests.items[i]);
+    return cx_strdup(typed);
+}
+
 bool cx_policy_check(const char *name, const char *file, cx_conf_errors *errors, cx_err *err)
 {
     CX_AUTO(cx_conf_close) cx_conf *conf = NULL;

@@ -114,8 +114,9 @@ static bool open_repo(const cx_config *config, const backup_place *place, const 
         .own_cluster = config->cluster,
         .own_node_id = config->node_id,
     };
+    CX_AUTO(cx_free) char *whole = cx_policy_complete_dest(config, dest);
 
-    if (!cx_repo_open(dest, &owner, repo, err))
+    if (!cx_repo_open(whole, &owner, repo, err))
         return false;
     backup_read_earlier_keys(config, *repo);
     (*repo)->name = cx_strdup(place->name);

@@ -145,12 +145,13 @@ static bool prepare_copy(const cx_config *config, struct copying *copying, cx_er
 static bool open_copying(const cx_run *run, const struct copy_options *option,
                          const cx_config *config, struct copying *copying, cx_err *err)
 {
+    CX_AUTO(cx_free) char *to = cx_policy_complete_dest(config, option->to);
     bool is_trusted = false;
 
     return backup_open_repo(config, &option->place, &copying->from, err) &&
            backup_trusted_key(run, option->trusted_key, copying->from, &copying->key, &is_trusted,
                               err) &&
-           cx_repo_open(option->to,
+           cx_repo_open(to,
                         &(cx_repo_owner){.cluster = copying->from->cluster,
                                          .node_id = copying->from->node_id},
                         &copying->to, err) &&
