@@ -186,3 +186,19 @@ follow_hint() {
     run --separate-stderr timeout 90 cx-backup list --repo "$repo"
     assert_error timeout
 }
+
+@test "sftp: a destination of the policy is reached by the name that results show, and repairs a directory" {
+    local name
+    printf '%s\n' backup: "  destinations:" "    - {type: local, path: $PWD/near}" \
+        "    - {type: sftp, host: $sshd_host, port: $sshd_port, user: $(id -un), path: far, host_key: $host_key, credentials_file: $sshd_key}" \
+        >etc/policies/backup.yaml
+    head -c 900000 /dev/urandom >src/large
+    name=$(cx-backup create --quiet --path src | jq -r '.destinations[1].repo | sub("[?].*"; "")')
+    find near -name '*.zst.age' -size +100k -delete
+    run -1 --separate-stderr cx-backup verify --all --table
+    [[ $stderr == *".zst.age is missing"*"copy --all --repo OTHER --to $PWD/near"* ]]
+    cx-backup copy --all --repo "$name" --to "$PWD/near"
+    cx-backup verify --all
+    cx-backup copy --all --to "$name"
+    repo=$name restores --latest
+}

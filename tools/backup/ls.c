@@ -99,6 +99,9 @@ static bool list_content(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(close_listing) struct listing listing = {0};
     cx_source *source = &listing.look.source;
 
+    if (run->arg_count > 0 && strchr(run->args[0], '/') != NULL)
+        return cx_fail(err, CX_INVALID, "no backup has an id like \"%.40s\"", run->args[0]) ||
+               cx_hint(err, "for a path, write --path before it");
     if (!look_open(run, parsed, NULL, &listing.look, err))
         return false;
     if (!cx_source_choose(source, run->arg_count > 0 ? run->args[0] : NULL, &listing.manifest,

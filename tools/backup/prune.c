@@ -135,10 +135,11 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
         if (pruned.backups[i].problem != NULL && pruned.backups[i].kept && doubts++ < REMARKS_MAX)
             cx_remark(run, "%s stays: %s", pruned.backups[i].id, pruned.backups[i].problem);
     if (doubts > 0)
-        cx_remark(run,
-                  "%zu backups are not known to be good, see `doubtful`: only cx-backup prune "
-                  "--discard ID removes them",
-                  doubts);
+        cx_remark(
+            run,
+            "%zu backups are not known to be good, see `doubtful`: only cx-backup prune "
+            "--discard ID removes them; cx-backup verify --all says how to repair damaged ones",
+            doubts);
     if (!spec->is_timed)
         backup_remark_other_names(run, spec->repo, &pruned.other_names);
     *document = pruned_to_json(&pruned, spec->dry_run);

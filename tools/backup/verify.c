@@ -7,6 +7,8 @@
 #include "base/text.h"
 #include "base/time.h"
 
+enum { DAMAGED_SHOWN = 5 };
+
 struct verify_options {
     backup_place place;
     const char *identity;
@@ -69,6 +71,27 @@ static json_t *verified_to_json(const char *id, const cx_verified *verified,
                      "lost", verified->has_content ? cx_json_texts(&verified->lost) : json_null());
 }
 
+/* A table has no room for the reasons. */
+static void remark_problems(const cx_run *run, const cx_repo *repo, const json_t *backups)
+{
+    const json_t *backup;
+    size_t at, damaged = 0;
+
+    json_array_foreach (backups, at, backup) {
+        const json_t *first = json_array_get(json_object_get(backup, "problems"), 0);
+
+        if (first != NULL && damaged++ < DAMAGED_SHOWN)
+            cx_remark(run, "%s: %s", cx_json_text_or_empty(backup, "id"),
+                      cx_json_text_or_empty(first, "reason"));
+    }
+    if (damaged > 0)
+        cx_remark(run,
+                  "--json names every problem, and --identity the files that are lost. The next "
+                  "backup stores again what this host still has; a good copy repairs all of it: "
+                  "cx-backup copy --all --repo OTHER --to %s",
+                  cx_dest_name(repo->dest));
+}
+
 static int64_t stored_bytes(cx_repo *repo, const char *id)
 {
     CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
@@ -125,6 +148,8 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
                      !json_is_false(backup_opens_for_all(&verified.recipients, &today)));
     }
     cx_progress_end(&progress, cx_now_ms());
+    if (run->table)
+        remark_problems(run, repo, backups);
     json_object_set_new(document, "ok", json_boolean(all_right));
     json_object_set_new(document, "trusted", json_boolean(is_trusted));
     json_object_set_new(document, "duration_seconds",

@@ -198,7 +198,7 @@ static bool restore_folders(cx_run *run, const struct run_options *option, resto
     const cx_manifest *manifest = job->backup->manifest;
 
     job->progress = cx_progress_start(run->quiet ? "none" : option->progress, "restoring",
-                                      stored_bytes(job), cx_now_ms());
+                                      job->glob == NULL ? stored_bytes(job) : 0, cx_now_ms());
     if (!restore_make_stages(job, err) || !restore_fill_stages(job, err))
         return false;
     cx_progress_end(&job->progress, cx_now_ms());
