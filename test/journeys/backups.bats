@@ -67,6 +67,7 @@ AGENT
 }
 
 @test "backups: any directory comes back elsewhere, and a file in its place" {
+    local node
     as_user node-1 'echo first >notes.txt; echo scratch >notes.tmp; rm cx_new.deb'
     follow node-1 "$page" "Any directory"
     assert_equal "$(on node-1 bash -c 'cd /srv/restored/home/ops && stat -c "%U %n" notes.*')" "ops notes.txt"
@@ -76,9 +77,11 @@ AGENT
     assert_equal "$(as_user node-1 'sudo caxton backup dump ./notes.txt --repo /srv/folders')" first
 
     as_user node-1 'echo broken >notes.txt; echo new >new.txt'
+    node=$(on node-1 systemctl show -P MainPID cx-node)
     as_user node-1 "$(grep -o 'sudo cx-restore run --path /home/ops/notes.txt[^`]*' "$CX_ROOT/$page")"
 
     assert_equal "$(as_user node-1 'cat notes.txt new.txt; stat -c %U notes.txt')" $'first\nnew\nops'
+    assert_equal "$(on node-1 systemctl show -P MainPID cx-node)" "$node"
 }
 
 @test "backups: the timer saves PostgreSQL, nginx and Redis by their shipped descriptions" {

@@ -89,6 +89,24 @@ static void start_node_again(const cx_run *run, const struct run_options *option
         remark_stopped(run, "the node is", &err);
 }
 
+/* Files that go back in their place by --path are seldom the node's. */
+static bool needs_stop(const struct run_options *option, const restore_job *job)
+{
+    if (option->target != NULL)
+        return false;
+    if (job->target == NULL || option->services.stop_command != NULL ||
+        option->services.start_command != NULL)
+        return true;
+    for (size_t i = 0; i < job->place_count; i++) {
+        const char *path = job->places[i].merged_into ?: job->places[i].path;
+
+        if (cx_path_is_within(path, job->config->data_dir) ||
+            cx_path_is_within(job->config->data_dir, path))
+            return true;
+    }
+    return false;
+}
+
 /* If the node was stopped here, it is started again in every case, with the old data or with the
  * new. */
 static bool swap_data(cx_run *run, const struct run_options *option, restore_job *job,
@@ -97,7 +115,7 @@ static bool swap_data(cx_run *run, const struct run_options *option, restore_job
     bool stopped = false, swapped;
 
     *started = false;
-    if (option->target != NULL)
+    if (!needs_stop(option, job))
         return restore_swap(job, err);
     if (job->service != NULL)
         return swap_service(run, option, job, started, err);
