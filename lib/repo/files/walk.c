@@ -329,14 +329,16 @@ static bool note_hard_link(cx_walk *walk, const struct stat *info, const char *p
     return true;
 }
 
-/* names: those of the folder; NULL when no -wal or -journal can be among them. */
+/* names: those of the folder; NULL when no -wal or -journal can be among them. known: what stat(2) says of it; NULL: not asked yet. */
 static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_list *names,
-                       const char *name, const char *path, cx_err *err)
+                       const char *name, const char *path, const struct stat *known, cx_err *err)
 {
     struct stat info;
     CX_AUTO(free_entry) cx_walk_entry entry = {.root = place.number};
 
-    if (fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
+    if (known != NULL)
+        info = *known;
+    else if (fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT || cx_fail_errno(err, "stat %s", path) ||
                leave_out(walk, place, path, err);
     if (strcmp(path, place.root->name) != 0 && is_no_part(walk, place, path, &info))
@@ -379,6 +381,7 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
     CX_AUTO(cx_list_free) cx_list names = {0};
     CX_AUTO(cx_buffer_free) cx_buffer path = {0};
     const char *const *except = place.depth == 1 ? place.root->except : NULL;
+    CX_AUTO(cx_stat_job_close) cx_stat_job *ahead = NULL;
     size_t folder_size;
 
     if (place.depth > CX_WALK_DEPTH_MAX) {
@@ -397,10 +400,17 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
         char *database = place.root->raw ? NULL : database_of(fd, &names, names.items[i]);
         const cx_list *beside = begins_next_name(&names, i) ? &names : NULL;
 
+        if (i % CX_STAT_AHEAD_MAX == 0) {
+            cx_stat_job_close(&ahead);
+            ahead = cx_stat_ahead(&walk->helper, fd, names.items + i,
+                                  names.count - i < CX_STAT_AHEAD_MAX ? names.count - i
+                                                                      : CX_STAT_AHEAD_MAX);
+        }
         path.size = folder_size;
         cx_buffer_add_text(&path, names.items[i]);
         if (database == NULL &&
-            !walk_entry(walk, place, fd, beside, names.items[i], (const char *)path.data, err))
+            !walk_entry(walk, place, fd, beside, names.items[i], (const char *)path.data,
+                        cx_stat_take(ahead, i % CX_STAT_AHEAD_MAX), err))
             return false;
     }
     return true;
@@ -416,7 +426,7 @@ static bool walk_file(cx_walk *walk, const cx_walk_root *root, uint32_t number, 
     walk->tops[number].file = cx_strdup(name);
     return read_names(folder, root->path, NULL, &names, err) &&
            walk_entry(walk, (struct place){root, number, 1, 0}, folder, &names, name, root->name,
-                      err);
+                      NULL, err);
 }
 
 static bool walk_root(cx_walk *walk, const cx_walk_root *root, uint32_t number, cx_err *err)
@@ -483,6 +493,7 @@ bool cx_walk_run(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err 
         cx_faults_add(&walk->faults, NULL, roots[i].name, err);
     }
     forget_names(walk);
+    cx_stat_thread_close(&walk->helper);
     return true;
 }
 
@@ -531,6 +542,7 @@ void cx_walk_free(cx_walk *walk)
     }
     cx_free(&walk->tops);
     forget_names(walk);
+    cx_stat_thread_close(&walk->helper);
     *walk = (cx_walk){0};
 }
 

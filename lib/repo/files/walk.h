@@ -18,6 +18,7 @@
 #include "base/map.h"
 #include "repo/files/exclude.h"
 #include "repo/files/fault.h"
+#include "repo/files/stat_ahead.h"
 #include "repo/files/tar.h"
 
 enum {
@@ -83,10 +84,11 @@ typedef struct cx_walk {
     size_t top_count;
     cx_walk_entry *entries;
     size_t count, capacity;
-    size_t total;     /* taken or collected */
-    size_t skipped;   /* sockets, pipes, devices */
-    cx_faults faults; /* a folder stands for all that is in it */
-    cx_map *names;    /* of files that have several: the first one, while a root is walked */
+    size_t total;           /* taken or collected */
+    size_t skipped;         /* sockets, pipes, devices */
+    cx_faults faults;       /* a folder stands for all that is in it */
+    cx_stat_thread *helper; /* while it runs */
+    cx_map *names;          /* of files that have several: the first one, while a root is walked */
 } cx_walk;
 
 /* Fails when a root can't be read that may not be closed; NOT_FOUND when one that is not optional is missing. What
