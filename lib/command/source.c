@@ -108,7 +108,7 @@ static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
     for (size_t i = 0; i < count; i++) {
         CX_AUTO(cx_free) char *whole = cx_policy_complete_dest(config, dests->items[i]);
         cx_repo *repo = NULL;
-        cx_err later, *why = i == 0 ? err : &later;
+        cx_err later = {0}, *why = i == 0 ? err : &later;
 
         if (!cx_repo_open(whole, &owner, &repo, why)) {
             if (count == 1 || (i == 0 && why->code == CX_USAGE))

@@ -79,7 +79,7 @@ static bool list_entry(struct listing *listing, const cx_listed *listed, cx_err 
     CX_AUTO(cx_buffer_free) cx_buffer from_lists = {0};
     const bool is_folder = listed->tar.kind == CX_TAR_FOLDER;
     cx_index_entry entry = {.component = listing->component, .tar = listed->tar};
-    cx_bytes ids = cx_buffer_bytes(&listed->ids);
+    cx_bytes ids = cx_buffer_bytes(&listed->ids), pieces = {0};
 
     if (++listing->entries > CX_WALK_ENTRIES_MAX + CX_MANIFEST_COMPONENTS_MAX)
         return cx_fail(err, CX_TOO_LARGE, "component %s has more than %d entries",
@@ -88,12 +88,13 @@ static bool list_entry(struct listing *listing, const cx_listed *listed, cx_err 
         return false;
     if (listed->are_lists)
         ids = cx_buffer_bytes(&from_lists);
+    if (!is_folder)
+        pieces = ids;
     entry.tar.path = current_path(listing);
     memcpy(entry.sha256, listed->sha256, sizeof entry.sha256);
     if (listing->lister->names_packs)
         name_packs(listing, ids, &entry);
-    return listing->lister->entry(&entry, is_folder ? (cx_bytes){0} : ids, listing->lister->arg,
-                                  err) &&
+    return listing->lister->entry(&entry, pieces, listing->lister->arg, err) &&
            (!is_folder || list_folder(listing, ids, err));
 }
 

@@ -20,8 +20,7 @@ static char *replace(const char *text, const char *const row[2])
 {
     const char *at = strstr(text, row[0]);
 
-    if (at == NULL)
-        fail_msg("%s is not there", row[0]);
+    assert_non_null(at);
     return cx_format("%.*s%s%s", (int)(at - text), text, row[1], at + strlen(row[0]));
 }
 
