@@ -45,6 +45,8 @@ def groups_of(path):
         return ("build", "runtime", "test", "services")
     if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/in-debian", "scripts/shell-files"):
         return ("build", "runtime", "test")
+    if path == "share/restore-by-hand":  # it is for machines without cx, and its page names what to install
+        return ("build", "runtime", "test")
     if path in ("scripts/demo", "scripts/manual", "libexec/release", "scripts/setup"):
         return ("build", "runtime")
     return ("runtime",)

@@ -146,7 +146,7 @@ store_piece() {
         cx-backup kit open kit --passphrase-file passphrase --output open >/dev/null
         place=$(echo "$PWD"/repo/*/*)
         sed -n '/^```sh$/,/^```$/{/^```/d;p}' "$script.md" >page
-        REPO=$place TARGET=$PWD/restored TMPDIR=$PWD env -C open bash "$PWD/page"
+        REPO=$place TARGET=$PWD/restored TMPDIR=$PWD env --chdir=open bash "$PWD/page"
         [[ -s restored/queues.db && -s restored/config/config.yaml ]]
 
         run -0 cx-backup kit check kit --passphrase-file passphrase --repo "$PWD/repo" --quiet
