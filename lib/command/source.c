@@ -151,17 +151,6 @@ static void use_repo(cx_source *source, cx_repo *repo)
             repo->others[repo->other_count++] = source->places[i].repo;
 }
 
-static int compare_backups(const void *a, const void *b)
-{
-    const cx_stored_backup *left = a, *right = b;
-
-    if (left->created_ms != right->created_ms)
-        return left->created_ms < right->created_ms ? -1 : 1;
-    if (left->arrived_ms != right->arrived_ms)
-        return left->arrived_ms < right->arrived_ms ? -1 : 1;
-    return strcmp(left->id, right->id);
-}
-
 /* Returns how many complete backups are new. */
 static size_t list_place(cx_source *source, cx_source_place *place)
 {
@@ -195,7 +184,7 @@ static size_t list_place(cx_source *source, cx_source_place *place)
         all->items[all->count++] = found.items[i];
         found.items[i] = (cx_stored_backup){0};
     }
-    qsort(all->items, all->count, sizeof *all->items, compare_backups);
+    cx_stored_backups_sort(all);
     return added;
 }
 

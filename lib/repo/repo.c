@@ -267,6 +267,12 @@ static int compare_backups(const void *a, const void *b)
     return strcmp(left->id, right->id);
 }
 
+void cx_stored_backups_sort(cx_stored_backups *backups)
+{
+    if (backups->count > 1)
+        qsort(backups->items, backups->count, sizeof *backups->items, compare_backups);
+}
+
 bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
 {
     if (!check_format(repo, err))
@@ -286,8 +292,7 @@ bool cx_repo_all_backups(cx_repo *repo, cx_stored_backups *backups, cx_err *err)
             backup->created_ms = backup->arrived_ms;
         backup->name = cx_backup_name(backup->id, repo->node_id);
     }
-    if (backups->count > 1)
-        qsort(backups->items, backups->count, sizeof *backups->items, compare_backups);
+    cx_stored_backups_sort(backups);
     return true;
 }
 

@@ -103,6 +103,8 @@ bool cx_stored_has_name(const cx_stored_backup *backup, const char *name);
 bool cx_repo_has_name(const cx_repo *repo, const cx_stored_backup *backup);
 /* With finds_name: whether no name was given, and there is no backup of the node that would be meant instead. */
 bool cx_repo_is_name_open(const cx_repo *repo, const cx_stored_backups *all);
+/* The newest last. */
+void cx_stored_backups_sort(cx_stored_backups *backups);
 void cx_stored_backups_free(cx_stored_backups *backups);
 
 /* Reads a manifest. With a key its signature is checked first (as cx_minisign_verify fails); that it
