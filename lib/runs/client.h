@@ -1,0 +1,31 @@
+/* The cluster's runs (run.h) from the client's side. Each node keeps them all. A writer sends to every node and a reader merges
+ * what the nodes answer, so a reader who hears a majority sees every run that a majority has taken. A call returns soon after
+ * a majority has answered: a host that hangs costs little, and its node catches up later. */
+#pragma once
+
+#include "api/client.h"
+#include "runs/run.h"
+
+enum { CX_RUNS_CALL_MS = 3000 };
+
+/* Who has answered a call. */
+typedef struct cx_runs_reach {
+    size_t nodes;
+    bool is_majority;
+    bool has_old_node; /* a member is of a release that keeps no runs */
+} cx_runs_reach;
+
+/* These fail when no node answers. Nodes of earlier releases answer, but do not count in `reach`. */
+CX_MUST_CHECK bool cx_runs_save(cx_api *api, const json_t *run, int64_t timeout_ms,
+                                cx_runs_reach *reach, cx_err *err);
+/* query: of GET /api/v1/runs. The runs are settled, and without details. New reference. */
+CX_MUST_CHECK bool cx_runs_list(cx_api *api, const char *query, int64_t timeout_ms, json_t **runs,
+                                cx_runs_reach *reach, cx_err *err);
+/* One run with its details, settled. NOT_FOUND when no node that answers has it. New reference. */
+CX_MUST_CHECK bool cx_runs_get(cx_api *api, const char *id, int64_t timeout_ms, json_t **run,
+                               cx_err *err);
+
+/* Saves a run as this host's node, if that is possible. For work that must not fail or wait because of its record. */
+void cx_runs_report(const cx_config *config, const json_t *run);
+/* USER@HOST of the caller; with sudo, of who called that. Caller owns. */
+char *cx_runs_caller(void);

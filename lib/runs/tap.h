@@ -1,0 +1,18 @@
+/* Tap: passes a command's stdout and stderr on to ours, and keeps the end of both for its run.
+ *
+ * A process of its own does the copying. So a reader who is slow can't keep us from renewing a lease, and what the command
+ * leaves running can still write after we have ended. A terminal is not tapped. */
+#pragma once
+
+#include "base/mem.h"
+
+typedef struct cx_tap cx_tap;
+
+/* NULL when there is nothing to tap, or no process can be started: the command then writes to our descriptors. All
+ * functions accept NULL. */
+cx_tap *cx_tap_open(void);
+void cx_tap_close(cx_tap **owner);
+/* In the command's process, before exec. */
+void cx_tap_attach(const cx_tap *tap);
+/* After the command has ended: waits up to a second for its output, and returns the end of it. Lives until the close. */
+cx_bytes cx_tap_finish(cx_tap *tap);
