@@ -1,4 +1,5 @@
-# boot.bash: tells whether this host reboots; sourced by service-step, and sent with common.sh to other hosts by rolling-run.
+# boot.bash: tells whether this host reboots, and continues a procedure afterwards; sourced by service-step, and sent with
+# common.sh to other hosts by rolling-run.
 # shellcheck shell=bash
 
 # boot_name: prints a word that changes with each boot. A container shares the boot id of its host, so the start of the first
@@ -19,4 +20,41 @@ is_going_down() {
         # Late in a shutdown, systemd does not answer any more. Others than root never get an answer without D-Bus.
         *) ((EUID == 0)) ;;
     esac
+}
+
+# unit_words WORD…: prints the words as a unit file needs them. In a command line, each $ must be doubled, too.
+unit_words() {
+    local word
+    for word; do
+        word=${word//\\/\\\\} word=${word//\"/\\\"} word=${word//%/%%}
+        printf '"%s" ' "${word//$'\n'/\\n}"
+    done
+}
+
+# run_after_boot NAME SECONDS UID COMMAND…: as root. At the next boot, the unit NAME runs the command once as that user, when
+# the node has started, and is removed. A boot that comes more than SECONDS from now only removes it: nobody expects the
+# command by then.
+run_after_boot() {
+    local file=/etc/systemd/system/$1.service link=/etc/systemd/system/multi-user.target.wants/$1.service command
+    command=$(unit_words "${@:4}")
+    mkdir -p "${link%/*}" && cat >"$file.new" <<END && mv "$file.new" "$file" && ln -sfn "$file" "$link" && sync "$file" "${file%/*}" "${link%/*}"
+[Unit]
+Description=Continue a change of Caxton after the reboot
+After=caxton.service network-online.target remote-fs.target
+Wants=network-online.target
+
+[Service]
+Type=exec
+User=$3
+SyslogIdentifier=$1
+ExecCondition=+/bin/sh -c 'rm -f $link $file; [ \$\$(date +%%s) -le $((EPOCHSECONDS + $2)) ]'
+ExecStartPre=-/usr/bin/timeout 60 /bin/sh -c 'until cx-lock list >/dev/null 2>&1; do sleep 1; done'
+Environment=PATH=/opt/caxton/current/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+ExecStart=/usr/bin/env ${command//\$/\$\$}
+END
+}
+
+# cancel_after_boot NAME: as root.
+cancel_after_boot() {
+    rm -f "/etc/systemd/system/multi-user.target.wants/$1.service" "/etc/systemd/system/$1.service"
 }
