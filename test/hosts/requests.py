@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""requests.py HOST RATE FILE: asks HOST for its page RATE times a second, each time on a new connection and without a second
+"""requests.py HOST[:PORT] RATE FILE: asks for the page RATE times a second, each time on a new connection and without a second
 try, until SIGTERM. Then writes {"sent", "failed", "seconds", "answers": {TEXT: COUNT}} to FILE. A slow answer delays no request.
 """
 import asyncio
@@ -11,7 +11,8 @@ import time
 
 
 async def fetch(host):
-    reader, writer = await asyncio.open_connection(host, 80)
+    name, _, port = host.partition(":")
+    reader, writer = await asyncio.open_connection(name, int(port or 80))
     try:
         writer.write(b"GET / HTTP/1.0\r\n\r\n")
         head, _, body = (await reader.read()).decode().partition("\r\n\r\n")
