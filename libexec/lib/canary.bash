@@ -12,6 +12,7 @@ unknown_limit=3         # how many times in a row the state of the canary may be
 monitor_canary() {
     local canary_ms watched_ms last_ms current_ms recorded_ms record_interval_ms unknown=0 problem_since="" busy_since=""
     ! is_planned || return 0
+    release_host
     canary_ms=$(duration_ms "${option[canary_duration]}")
     watched_ms=$(jq -r '.watched_ms? // 0' <<<"${step_detail["$phase/$step/$node"]:-null}" 2>/dev/null) ||
         watched_ms=0

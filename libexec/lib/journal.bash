@@ -312,6 +312,7 @@ on_exit() {
     trap '' INT TERM HUP
     trap - EXIT
     if [[ -n ${ended-} || $status == 0 ]]; then
+        release_host
         rm -rf "$scratch"
         exit "$status"
     fi
@@ -324,9 +325,11 @@ on_exit() {
         note_step_change
         record "$phase" "$step" failed "${reason:-exit status $status}"
     fi
+    [[ -n ${caught-} || $(type -t show_unit_logs) != function ]] || show_unit_logs || true
     if [[ -z ${caught-} && $(type -t on_failure) == function ]] && ((${#dry[@]} == 0)); then
         on_failure "$reason"
     fi
+    release_host
     rm -rf "$scratch"
     end_run failed "${reason:-exit status $status}"
     next_step="run it again"

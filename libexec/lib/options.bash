@@ -61,6 +61,8 @@ read_words() {
                 take_option "$1"
                 if is_flag "$key"; then
                     option[$key]=true
+                elif [[ -n ${bare_value[$key]-} && ${2---} == --* ]]; then
+                    option[$key]=${bare_value[$key]}
                 else
                     (($# > 1)) || give_up usage "$1 needs a value" "${0##*/} --help"
                     option[$key]=$2 words+=("$2")

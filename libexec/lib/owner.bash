@@ -66,7 +66,7 @@ belongs_to_others() {
 # The environment variables that tools and scripts read. Another user gets no others of root's: among them may be tokens
 # and the socket of an ssh agent.
 kept_variables="PATH LANG LANGUAGE LC_ALL LC_CTYPE TZ TERM SUDO_USER CX_BACKUP_IDENTITY CX_BUILD CX_CERT_DIR CX_CLUSTER_DIR
-    CX_CONFIG CX_LOCK_HELD CX_REMOTE CX_REMOTE_TIMEOUT CX_REPORTS CX_RESTART CX_RUNS CX_SHARE CX_SSH CX_STOP_TIMEOUT"
+    CX_CONFIG CX_HOST_HELD CX_LOCK_HELD CX_REMOTE CX_REMOTE_TIMEOUT CX_REPORTS CX_RESTART CX_RUNS CX_SHARE CX_SSH CX_STOP_TIMEOUT"
 
 # set_run_as_user UID:GID: sets run_as, the words to put before a command that runs as this user.
 set_run_as_user() {

@@ -44,6 +44,10 @@ on_node() {
             no_order="the node, which carries orders, has to stay stopped"
         else
             order_command "$@" || return
+            if [[ -n $no_order ]] && outlast_restart "$target"; then
+                no_order=""
+                order_command "$@" || return
+            fi
             [[ -n $no_order ]] || return 0
         fi
     fi

@@ -47,6 +47,16 @@ load_subject() {
     source "$lib/copies-$kind.bash"
 }
 
+# accept_wait: gives the script the option --wait [DUR].
+accept_wait() {
+    option[wait]="" bare_value[wait]=365d
+}
+
+# hold_run_lock PROCEDURE SERVICE [WAIT [FOLDER]]: hold_lock with the lock that such a run needs.
+hold_run_lock() {
+    if [[ -n $2 || $1 == rolling-@(upgrade|restart) ]]; then hold_change_lock "${@:2}"; else hold_lock cluster "${@:3}"; fi
+}
+
 # describe_order: prints the subject and the nodes of the planned run, for a question.
 describe_order() {
     echo "${option[service]:+${option[service]} on }$(jq -r '.order | join(", ")' <<<"$parameters")"
@@ -67,7 +77,7 @@ load_order() {
 # comes last, because we watch the others through it.
 upgrade_order() {
     local nodes own_node
-    nodes=$(cluster_nodes)
+    nodes=$({ cluster_nodes && list_changing_hosts; } | LC_ALL=C sort -u) # a node that restarts has left for a moment
     own_node=$(cx-config get node_id --raw)
     jq -Rnc --arg here "$own_node" '[inputs | select(. != "")] | map(select(. != $here)) + map(select(. == $here))' \
         <<<"$nodes"
@@ -124,7 +134,7 @@ check_options() {
 # resume_last_run [PROCEDURE]: continues the last run, or the one named on the command line, by the script's continue_run.
 resume_last_run() {
     find_run_to_resume "${1-}"
-    hold_lock cluster 60s "$run_dir"
+    hold_run_lock "$(parameter procedure)" "$(parameter service)" 60s "$run_dir"
     resume_run
     continue_run
 }
@@ -137,7 +147,17 @@ load_timeouts() {
 
 # ---- steps on $node
 
+# take_host: begins the turn of $node, or continues it in a resumed run. release_host ends it.
+take_host() {
+    awaits_turn=true
+    hold_host "$node"
+    awaits_turn=false
+}
+
+while_host_is_busy() { watch_changed_copies; }
+
 wait_for_turn() {
+    take_host
     awaits_turn=true
     await_turn "$node"
     awaits_turn=false
@@ -155,18 +175,22 @@ check_still_drained() {
 }
 
 checkpoint_state() {
+    hold_host "$node"
     checkpoint_copy "$node"
 }
 
 # health_check: the copy is well, while it is still out of service.
 health_check() {
+    hold_host "$node"
     await_copy_ready "$node"
 }
 
 # restore_traffic: puts the copy back to work. The next copy must wait until all are well.
 restore_traffic() {
+    hold_host "$node"
     changed=true
     restore_copy "$node"
+    release_host
     await_copies
 }
 
@@ -181,6 +205,7 @@ verify_cluster_health() {
 # pause_for MS: waits, without holding locks. Every ten seconds it looks at the changed copies.
 pause_for() {
     local until_ms watched=$SECONDS
+    release_host
     until_ms=$(($(now_ms) + $1))
     while (($(now_ms) < until_ms)); do
         nap $((until_ms - $(now_ms) > 1000 ? 1 : 0)).2

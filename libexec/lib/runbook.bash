@@ -242,7 +242,7 @@ recover_messages() {
 take_lock() {
     local status=0 code wait=0s
     [[ -z ${1-} ]] || wait=40s # until the lock of the interrupted run has expired
-    if [[ ${CX_LOCK_HELD-} != "cluster "* ]]; then
+    if ! holds_lock cluster; then
         [[ -z ${1-} ]] || clear_dead_lease cluster "$1"
         cx-lock run cluster --ttl 10s --wait "$wait" --reason "runbook" -- true 2>"$scratch/lock" || status=$?
         if ((status != 0)); then

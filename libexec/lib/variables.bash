@@ -19,6 +19,7 @@ export -n script=""              # path of the running script; it may be a copy,
 script_arguments=()              # as the script got them, for starting it again under a lock or as another user
 declare -A option=()             # value of each option, by its name with underscores: a script adds its own with their defaults
 declare -A given=()              # option names that stand on the command line
+declare -A bare_value=()         # of options whose value may be left out: what they then have
 arguments=()                     # what is no option
 dry=()                           # (--dry-run) or nothing: every command that changes something gets it
 export -n has_parsed=false       # parse_options has run
@@ -30,7 +31,7 @@ export -n deadline_option=""     # --timeout, unless the script keeps that time 
 export -n dash_at="" dash_key="" # where in script_arguments a `-` stands for ids, and of which option; see take_ids
 export -n reply=""               # see ask
 declare -A id_kind_of=()         # see again.bash
-export -n script_arguments option given arguments dry id_form id_kind_of
+export -n script_arguments option given bare_value arguments dry id_form id_kind_of
 
 # ---- the run and the step under way (journal.bash)
 
