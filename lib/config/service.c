@@ -47,23 +47,32 @@ static bool fail_unsafe(const char *path, const char *part, const struct stat *a
 
 /* ---- the descriptions of this host */
 
+static bool check_program(const json_t *map, const char *key, cx_err *err)
+{
+    const char *program = json_string_value(json_array_get(json_object_get(map, key), 0));
+    CX_AUTO(cx_free) char *path = NULL;
+
+    return program == NULL ||
+           (cx_service_program(program, &path, err) && cx_service_check_safe(path, err));
+}
+
 /* What root runs for the service: nobody else may have a say in it. */
 static bool check_programs(const json_t *service, cx_err *err)
 {
-    static const char *const commands[] = {"upgrade", "drain", "resume", "reload"};
-    const json_t *certificate = json_object_get(service, "certificate");
+    static const char *const commands[] = {"prepare", "migrate", "upgrade", "drain", "resume"};
+    const char *name;
+    json_t *job;
 
-    for (size_t i = 0; i < CX_COUNT(commands); i++) {
-        const json_t *map = strcmp(commands[i], "reload") == 0 ? certificate : service;
-        const char *program =
-            json_string_value(json_array_get(json_object_get(map, commands[i]), 0));
-        CX_AUTO(cx_free) char *path = NULL;
-
-        if (program == NULL)
-            continue;
-        if (!cx_service_program(program, &path, err) || !cx_service_check_safe(path, err))
+    for (size_t i = 0; i < CX_COUNT(commands); i++)
+        if (!check_program(service, commands[i], err))
             return cx_wrap(err, "%s", commands[i]);
-    }
+    if (!check_program(json_object_get(service, "certificate"), "reload", err))
+        return cx_wrap(err, "reload");
+    if (strcmp(cx_json_text_or_empty(service, "user"), "root") != 0)
+        return true;
+    json_object_foreach (json_object_get(service, "jobs"), name, job)
+        if (!check_program(job, "run", err))
+            return cx_wrap(err, "jobs.%s.run", name);
     return true;
 }
 

@@ -7,12 +7,15 @@
 enum {
     CX_SERVICES_MAX = 200,      /* of a host */
     CX_SERVICE_CHECKS_MAX = 50, /* of a service */
+    CX_SERVICE_JOBS_MAX = 50,   /* of a service */
 };
 
 /* Reads one description. It is complete, with defaults and with durations also as `_seconds`:
  * {"service","source","unit":[…],"user","ready_within","checks":{NAME:{"kind","interval","timeout",…}},
+ *  "jobs":{NAME:{"schedule","run","timeout","retries", maybe "timezone"}} (cron.h),
  *  "backup":{"paths","exclude","streams":{FILE:{"save","load"}}},"logs":[…]}, and where the file has them "package",
- * "upgrade", "version", "primary", "drain", "resume", "certificate" and "hosts" (settings.h). "steps_by" is owner or admin.
+ * "prepare", "migrate", "upgrade", "version", "primary", "drain", "resume", "certificate" and "hosts" (settings.h).
+ * "steps_by" is owner or admin.
  * Commands are lists of words. In them secrets/NAME and files/NAME have become paths on the host of `config` (may be
  * NULL), which "references" lists as {"secrets/NAME":PATH}.
  *

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "config/cron.h"
 #include "config/policy_rules.h"
 #include "config/service.h"
 
@@ -13,6 +14,7 @@ enum {
     MINUTE_MS = 60 * SECOND_MS,
     WORDS_MAX = 64, /* of a command */
     ITEMS_MAX = 100,
+    RETRIES_MAX = 10,
 };
 
 static const int64_t day_ms = 24 * 60 * MINUTE_MS, year_ms = 366 * day_ms;
@@ -252,6 +254,61 @@ static bool is_check_name(const char *name)
            strcmp(name, "backup_age") != 0;
 }
 
+/* ---- jobs */
+
+static void put_schedule(const cx_rule_map *map, json_t *job)
+{
+    cx_cron cron;
+    cx_err err = {0};
+
+    cx_rule_put_text(map, "schedule", true, NULL, job);
+    cx_rule_put_text(map, "timezone", false, NULL, job);
+
+    const char *schedule = json_string_value(json_object_get(job, "schedule"));
+    const char *timezone = json_string_value(json_object_get(job, "timezone"));
+    const char *wrong_key = NULL;
+
+    if (!cx_zone_load(timezone, &cron.zone, &err))
+        wrong_key = "timezone";
+    else if (schedule != NULL && !cx_cron_parse(schedule, timezone, &cron, &err))
+        wrong_key = "schedule";
+    if (wrong_key == NULL)
+        return;
+
+    CX_AUTO(cx_free) char *where = cx_rule_path(map, wrong_key);
+
+    cx_rule_blame(map->rules, cx_conf_at(map->node, wrong_key), where, err.hint, "%s", err.message);
+}
+
+static json_t *read_job(const cx_rules *rules, const cx_conf_node *node, const char *where)
+{
+    static const char *const known[] = {"schedule", "run", "timeout", "retries", "timezone", NULL};
+    cx_rule_map map = cx_rule_enter(rules, node, where, known);
+    json_t *job = json_object();
+
+    put_schedule(&map, job);
+    put_command(&map, "run", true, job);
+    cx_rule_put_duration(&map, "timeout", "1h", SECOND_MS, 7 * day_ms, job);
+    cx_rule_put_count(&map, "retries", 0, 0, RETRIES_MAX, job);
+    return job;
+}
+
+/* Each job is a check too, SERVICE.JOB. */
+static void check_job_names(const cx_rules *rules, const cx_conf_node *root, const json_t *service)
+{
+    const char *name;
+    json_t *ignored;
+
+    json_object_foreach (json_object_get(service, "jobs"), name, ignored) {
+        CX_AUTO(cx_free) char *where = cx_format("jobs.%s", name);
+
+        if (json_object_get(json_object_get(service, "checks"), name) != NULL)
+            cx_rule_blame(rules, cx_conf_at(cx_conf_at(root, "jobs"), name), where,
+                          "a job is a check by itself: remove that check, or rename one of them",
+                          "a check has the name %s too", name);
+    }
+}
+
 /* ---- backups, certificate */
 
 static json_t *read_stream(const cx_rules *rules, const cx_conf_node *node, const char *where)
@@ -290,20 +347,21 @@ static json_t *read_backup(const cx_rule_map *service)
 }
 
 /* SERVICE.CHECK is an id as well: in alerts, and in the path of a beat. The dot ends the service's name. */
-static void check_lengths(const cx_rules *rules, const cx_conf_node *root, const char *name,
-                          const json_t *checks)
+static void check_lengths(const cx_rules *rules, const cx_conf_node *root, const json_t *service,
+                          const char *group, const char *noun)
 {
+    CX_AUTO(cx_free) char *hint = cx_format("shorten the name of the file or of the %s", noun);
     const char *key;
     json_t *ignored;
 
-    json_object_foreach ((json_t *)checks, key, ignored) {
-        CX_AUTO(cx_free) char *full = cx_format("%s.%s", name, key);
-        CX_AUTO(cx_free) char *where = cx_format("checks.%s", key);
+    json_object_foreach (json_object_get(service, group), key, ignored) {
+        CX_AUTO(cx_free)
+        char *full = cx_format("%s.%s", cx_json_text_or_empty(service, "service"), key);
+        CX_AUTO(cx_free) char *where = cx_format("%s.%s", group, key);
 
         if (!is_id(full))
-            cx_rule_blame(rules, cx_conf_at(cx_conf_at(root, "checks"), key), where,
-                          "shorten the name of the file or of the check",
-                          "the check's whole name, %s, is too long", full);
+            cx_rule_blame(rules, cx_conf_at(cx_conf_at(root, group), key), where, hint,
+                          "the %s's whole name, %s, is too long", noun, full);
     }
 }
 
@@ -400,9 +458,13 @@ json_t *cx_service_read(const cx_rules *given)
     static const char *const known[] = {"unit",         "user",    "package",     "upgrade",
                                         "ready_within", "primary", "drain",       "resume",
                                         "checks",       "backup",  "certificate", "logs",
-                                        "version",      "hosts",   "steps_by",    NULL};
+                                        "version",      "hosts",   "steps_by",    "prepare",
+                                        "migrate",      "jobs",    NULL};
+    static const char check_names[] = "letters, digits, _ and -, first a letter or digit; `unit`, "
+                                      "`backup_age` and `in_service` are taken";
     static const char *const roles[] = {"owner", "admin", NULL};
-    static const char *const commands[] = {"upgrade", "version", "primary", "drain", "resume"};
+    static const char *const commands[] = {"prepare", "migrate", "upgrade", "version",
+                                           "primary", "drain",   "resume"};
     CX_AUTO(cx_json_free) json_t *references = json_object();
     const cx_conf *conf = given->conf;
     cx_rules rules = *given;
@@ -429,12 +491,15 @@ json_t *cx_service_read(const cx_rules *given)
     cx_rule_put_duration(&map, "ready_within", "1m", 0, day_ms, service);
     for (size_t i = 0; i < CX_COUNT(commands); i++)
         put_command(&map, commands[i], false, service);
-    json_object_set_new(service, "checks",
-                        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX,
-                                   "letters, digits, _ and -, first a letter or digit; `unit`, "
-                                   "`backup_age` and `in_service` are taken",
-                                   is_check_name, read_check));
-    check_lengths(&rules, cx_conf_root(conf), name, json_object_get(service, "checks"));
+    json_object_set_new(
+        service, "checks",
+        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX, check_names, is_check_name, read_check));
+    check_lengths(&rules, cx_conf_root(conf), service, "checks", "check");
+    json_object_set_new(
+        service, "jobs",
+        read_named(&map, "jobs", CX_SERVICE_JOBS_MAX, check_names, is_check_name, read_job));
+    check_lengths(&rules, cx_conf_root(conf), service, "jobs", "job");
+    check_job_names(&rules, cx_conf_root(conf), service);
     json_object_set_new(service, "backup", read_backup(&map));
     put_certificate(&map, service);
     put_texts(&map, "logs", service);

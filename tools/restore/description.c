@@ -54,7 +54,8 @@ static bool is_directory_of(const char *name, const char *path)
 /* Whether root runs nothing of the description, and writes only plain data or the service's own directories for it. */
 static bool is_harmless(const char *name, const json_t *service)
 {
-    static const char *const of_root[] = {"upgrade", "drain", "resume", "certificate"};
+    static const char *const of_root[] = {"prepare", "migrate", "upgrade",
+                                          "drain",   "resume",  "certificate"};
     const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
     const json_t *path;
     size_t at;
