@@ -204,6 +204,10 @@ CX_MUST_CHECK bool backup_describe(const cx_config *config, const json_t *servic
 void backup_content_free(backup_content *content);
 /* Why a backup is not complete, by a result that has "error" or "missing"; NULL: it is complete. The text is the result's. */
 const char *backup_failure_of(const json_t *result);
+/* Saves a run in the cluster, if that takes less than a second; it never fails. results: [{"name","id","error","missing"}]. */
+void backup_report(const cx_run *run, const cx_config *config, const json_t *results, bool is_ok);
+/* The same for a backup that could not be made at all. */
+void backup_report_error(const cx_run *run, const cx_config *config, const cx_err *err);
 /* Notes for the alerts how the backup of a service went. failure: the reason; NULL: it is complete. */
 void backup_note_service(const cx_run *run, const cx_config *config, const char *service,
                          const char *failure, bool with_streams);

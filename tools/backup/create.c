@@ -242,6 +242,20 @@ static void note_error(const cx_run *run, const cx_config *config, const char *s
         backup_note_service(run, config, service, err->message, false);
 }
 
+static void report_created(const cx_run *run, const cx_config *config, const char *service,
+                           const json_t *document)
+{
+    CX_AUTO(cx_json_free)
+    json_t *result = json_pack("{s:o, s:o}", "name", cx_json_text_or_null(service), "id",
+                               cx_json_text(cx_json_text_or_empty(document, "id")));
+    CX_AUTO(cx_json_free) json_t *results = json_pack("[O]", result);
+
+    if (find_failure(document) != NULL)
+        json_object_set_new(result, "error",
+                            json_pack("{s:o}", "message", cx_json_text(find_failure(document))));
+    backup_report(run, config, results, !run->answer_no);
+}
+
 static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct create_options *option = parsed;
@@ -249,6 +263,8 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(backup_content_free) backup_content content = {0};
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    /* A backup of some paths, or of stdin, is a person's own. */
+    bool is_of_cluster = option->paths.count == 0 && !option->from_stdin;
 
     if (!check_options(option, err) || !backup_config(run, &config, err) ||
         (option->service != NULL && !cx_service_find(config, option->service, &service, err)))
@@ -257,6 +273,8 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
         !store_content(run, config, option, &content, &document, err)) {
         if (service != NULL)
             note_error(run, config, option->service, &content, err);
+        if (is_of_cluster && !(content.is_elsewhere && content.paths.count == 0))
+            backup_report_error(run, config, err);
         return false;
     }
     if (service != NULL)
@@ -265,6 +283,8 @@ static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
     /* A backup that some destinations don't have, or that lacks files, must not count as a
      * success. */
     run->answer_no = !run->dry_run && !json_is_true(json_object_get(document, "verified"));
+    if (is_of_cluster)
+        report_created(run, config, option->service, document);
     return cx_emit(run, document, err);
 }
 

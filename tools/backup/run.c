@@ -482,10 +482,9 @@ static void store_records(const struct session *session)
     backup_store_records(session->run, session->config, &dests);
 }
 
-static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
+static bool follow_policy(cx_run *run, const struct run_options *option, const cx_config *config,
+                          cx_err *err)
 {
-    const struct run_options *option = parsed;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *policy = NULL;
     CX_AUTO(cx_list_free) cx_list dests = {0};
     CX_AUTO(backup_close_keys) backup_keys keys = {0};
@@ -495,9 +494,7 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     json_t *document = json_pack("{s:b, s:b, s:n, s:o}", "ok", false, "changed", false, "type",
                                  "destinations", outcome.destinations);
 
-    if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
-        !backup_config(run, &config, err) || !await_settings(run, config, err) ||
-        !backup_check_not_replaced(config, err) ||
+    if (!await_settings(run, config, err) || !backup_check_not_replaced(config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         (option->policy == NULL && !cx_policy_destinations(config, &dests, err)) ||
         !backup_open_keys(run, &option->keys, &keys, err))
@@ -517,7 +514,23 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "duration_seconds",
                         cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
     run->answer_no = !outcome.ok;
+    if (outcome.changed || !outcome.ok)
+        backup_report(run, config, outcome.destinations, outcome.ok);
     return cx_emit(run, document, err);
+}
+
+static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct run_options *option = parsed;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+
+    if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
+        !backup_config(run, &config, err))
+        return false;
+    if (follow_policy(run, option, config, err))
+        return true;
+    backup_report_error(run, config, err);
+    return false;
 }
 
 const cx_command backup_run = {
