@@ -276,6 +276,7 @@ static const struct {
     {"recoverable", "caxton runbook backup-failure"},
     {"renewal", "caxton runbook certificate-expiry {subject}"},
     {"settings", "cx-config status"},
+    {"patching", "caxton runs patch"},
     {"service_critical", "caxton runbook service-down {subject}"},
     {"service_warning", "caxton runbook service-down {subject}"},
     {"service_backup", "cx-backup create --service {subject}"},
@@ -479,6 +480,8 @@ static const struct built_in {
     /* The first day is for setting up the storage, the kit and the first drill. */
     {"not_recoverable", "warning", "recoverable", 26 * 3600000,
      "the cluster has a recovery kit, but this host could not be recovered with it"},
+    {"patching_failed", "critical", "patching", 0,
+     "the patching of the hosts has stopped at a failure, and no further host is patched"},
 };
 
 static bool has_name(const json_t *names, const char *name)

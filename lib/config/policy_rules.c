@@ -34,6 +34,7 @@ static const struct subject {
     {"partition_detection", CX_SUBJECT_CLUSTER, "", true},
     {"version_consistency", CX_SUBJECT_CLUSTER, "versions", true},
     {"policy_consistency", CX_SUBJECT_EVENT, "", true},
+    {"patching", CX_SUBJECT_EVENT, "", true},
     {"cpu_usage", CX_SUBJECT_NODE, "percent", false},
     {"memory_usage", CX_SUBJECT_NODE, "percent", false},
     {"disk_usage", CX_SUBJECT_NODE, "percent", false},

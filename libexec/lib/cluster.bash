@@ -95,8 +95,8 @@ find_problems() {
         def bad($name; $what): {check: "node", node_id: $name, status: "critical", message: $what};
         ([$nodes[0].nodes[]? | {key: (.node_id // ""), value: .}] | from_entries) as $seen
         | [.checks[] | select(.name | is_in(["version_consistency", "cert_expiry", "ca_expiry", "backup_age", "recoverable"]) | not)
-           | select(.status == "critical" or .status == "unknown"
-                    or (.status == "warning" and (.scope // "cluster") == "cluster" and (.advisory | not)))
+           | select(.advisory | not)
+           | select(.status == "critical" or .status == "unknown" or (.status == "warning" and (.scope // "cluster") == "cluster"))
            | select("\(.name)/\(.node_id // "")" | is_in($known) | not)] as $bad
         | {problems: ([$bad[] | select(.name | is_in($load) | not) | {check: .name, node_id, status, message}]
                + [$wanted[] | select(. != $except) | . as $name | $seen[$name]

@@ -178,6 +178,13 @@ groups:
           summary: "not_recoverable on {{ $labels.node_id }}"
           description: "the cluster has a recovery kit, but this host could not be recovered with it"
           runbook: "caxton runbook backup-failure"
+      - alert: patching_failed
+        expr: "max by (job) ((cx_check_status{name=\"patching\"} > 0) < 3)"
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "patching_failed on {{ $labels.job }}"
+          description: "the patching of the hosts has stopped at a failure, and no further host is patched"
+          runbook: "caxton runs patch"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

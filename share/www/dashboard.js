@@ -322,7 +322,7 @@ function drawHistory(changes) {
   });
 }
 
-// ---- services, agents, certificates, backups
+// ---- services, runs, agents, certificates, backups
 
 function drawServices() {
   const weight = { critical: 0, unknown: 1, warning: 2, ok: 3 };
@@ -335,9 +335,27 @@ function drawServices() {
   });
 }
 
-function cells(count) {
+const RUN_TONES = { ok: 'ok', running: 'ok', rolled_back: 'warning' };
+
+function drawRuns() {
+  const runs = listOf(state.runs);
+  byId('runs-part').hidden = runs.length === 0;
+  draw(byId('runs'), runs, (run) => `${run.kind} ${run.name}`, () => cells(7), (element, run) => {
+    const status = textOf(run.status);
+    const tookMs = Date.parse(textOf(run.ended_at)) - Date.parse(textOf(run.started_at));
+    [run.name, run.kind, `${status.replaceAll('_', ' ')}${numberOf(run.exit) ? `, exit ${run.exit}` : ''}`, run.node_id, run.by,
+      `${ago(run.started_at)} ago`, isNaN(tookMs) || status === 'missed' || status === 'lost' ? '' : span(tookMs),
+    ].forEach((text, index) => setText(element.children[index], textOf(text)));
+    setTone(element.children[2], Object.hasOwn(RUN_TONES, status) ? RUN_TONES[status] : 'critical');
+    element.children[5].title = stamp(run.started_at);
+    element.title = `caxton runs show ${textOf(run.id)}`;
+  });
+}
+
+// A row whose cells after the first `texts` are numbers.
+function cells(count, texts = count) {
   const row = make('tr');
-  for (let i = 0; i < count; i++) row.append(make('td', i > 2 && count > 4 ? 'number' : ''));
+  for (let i = 0; i < count; i++) row.append(make('td', i >= texts ? 'number' : ''));
   return row;
 }
 
@@ -354,7 +372,7 @@ function drawAgents() {
   byId('no-agents').hidden = shown.length > 0;
   byId('agents-table').hidden = shown.length === 0;
   setText(byId('agents-count'), total ? `${total}${shown.length < total ? `, ${shown.length} shown: trouble and the busiest first` : ''}` : '');
-  draw(byId('agents'), shown, (row) => `${row.node} ${row.agent.id}`, () => cells(8), (element, { node, agent }) => {
+  draw(byId('agents'), shown, (row) => `${row.node} ${row.agent.id}`, () => cells(8, 3), (element, { node, agent }) => {
     const [id, where, word, ...numbers] = element.children;
     const failed = agent.state === 'failed';
     setText(id, textOf(agent.id));
@@ -424,6 +442,7 @@ function render() {
   drawChoice(rows);
   drawCharts();
   drawServices();
+  drawRuns();
   drawAgents();
   drawTimes('certificates', rows, 'cert_expiry', (node) => (node.certificate || {}).not_after, (ms) => `${span(ms - nowMs())} left`);
   drawTimes('backups', rows, 'backup_age', (node) => (node.backup || {}).last_success_at, (ms) => `${span(nowMs() - ms)} old`);

@@ -114,7 +114,8 @@ teardown() {
 ["timer_failed","warning","30s",">0"]
 ["settings_not_in_force","warning","2m",">0"]
 ["ca_unreachable","warning","10m",">0"]
-["not_recoverable","warning","26h",">0"]'
+["not_recoverable","warning","26h",">0"]
+["patching_failed","critical","0s",">0"]'
     policy=$(cx-config policy alerts --file share/policies/alerts.yaml |
         jq -c '.alerts | (.critical[] | [.name, "critical"]), (.warning[] | [.name, "warning"]), (.built_in[] | [.name, .severity])')
     assert_equal "$(jq -c '.[0:2]' <<<"$rules")" "$policy"

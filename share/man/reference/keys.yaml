@@ -273,6 +273,7 @@ checks:
   node_unreachable: How long a node has been down.
   partition_detected: The network is split.
   policy_consistency: The hosts have different policies.
+  patching: Critical when the newest patching has failed, or has been lost for {{time CX_PATCH_REBOOT_MS}}. Only in clusters that have been patched.
   service_critical: A check of a service is critical.
   service_warning: A check of a service warns, or has no result.
   service_backup: The last backup of a service has failed, or is too old.

@@ -47,6 +47,7 @@ typedef enum cx_check_kind {
     CX_CHECK_SETTINGS, /* these two: settings_checks.h */
     CX_CHECK_CA_REACHABLE,
     CX_CHECK_RECOVERABLE, /* recoverable.h */
+    CX_CHECK_PATCHING,    /* jobs.h */
     CX_CHECK_CONFIGURATION,
     CX_CHECK_WATCHER,  /* of a host, by the watchers of others */
     CX_CHECK_DELIVERY, /* of a host's watcher, which judges it itself */

@@ -41,6 +41,7 @@ static const struct {
     [CX_CHECK_SETTINGS] = {"settings", NULL, NULL, false},
     [CX_CHECK_CA_REACHABLE] = {"ca_reachable", NULL, NULL, false},
     [CX_CHECK_RECOVERABLE] = {"recoverable", NULL, NULL, false},
+    [CX_CHECK_PATCHING] = {"patching", NULL, NULL, false},
     [CX_CHECK_CONFIGURATION] = {"configuration", NULL, NULL, false},
     [CX_CHECK_WATCHER] = {"watcher", NULL, NULL, false},
     [CX_CHECK_DELIVERY] = {"alert_delivery", NULL, NULL, false},

@@ -5,6 +5,7 @@
 #include "commands.h"
 #include "config/workstation.h"
 #include "health/checks/collect.h"
+#include "health/checks/jobs.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
 #include "health/checks/timer_checks.h"
@@ -94,11 +95,12 @@ static bool find_nodes(struct session *session, const cx_run *run,
 
 /* ---- the checks */
 
-/* A beat is known to every node, and any node may have the newest settings. */
+/* A beat or a run is known to every node, and any node may have the newest settings. */
 static void check_together(struct session *session, const health_answers *answers, size_t count,
                            health_parts parts, int64_t wall_ms)
 {
     CX_AUTO(cx_free) cx_health_node *nodes = cx_alloc(count, sizeof *nodes);
+    CX_AUTO(cx_json_free) json_t *jobs = json_object(), *runs = NULL;
 
     for (size_t i = 0; i < count; i++)
         nodes[i] = health_answer(answers, i);
@@ -106,6 +108,11 @@ static void check_together(struct session *session, const health_answers *answer
         cx_health_check_settings(&session->policy, nodes, count, session->cluster, wall_ms,
                                  session->checks, NULL);
     cx_health_check_services(nodes, count, wall_ms, session->checks);
+    runs = cx_health_runs(nodes, count);
+    cx_health_note_jobs(nodes, count, jobs);
+    cx_health_check_jobs(jobs, runs, wall_ms, session->checks);
+    if (parts.cluster)
+        cx_health_check_patching(&session->policy, runs, wall_ms, session->checks);
 }
 
 static bool check_nodes(struct session *session, const cx_api_nodes *nodes, health_parts parts,
@@ -155,7 +162,23 @@ static bool keep_service(json_t *checks, const char *service, cx_err *err)
 
 /* ---- printing */
 
-/* The table cuts long messages, and those of `recoverable` and `setup` end with the commands to run. */
+/* The table cuts long messages, and some end with the commands to run. These are printed whole below it. */
+static void add_reason(const json_t *check, cx_buffer *text)
+{
+    const char *name = cx_json_text_or_empty(check, "name");
+    const char *message = cx_json_text_or_empty(check, "message");
+    bool is_setup = strcmp(name, "setup") == 0;
+    bool is_of_runs = strcmp(cx_json_text_or_empty(check, "kind"), "job") == 0 ||
+                      strcmp(name, cx_check_name(CX_CHECK_PATCHING)) == 0;
+
+    if (is_of_runs && strcmp(cx_json_text_or_empty(check, "status"), "ok") != 0)
+        cx_buffer_addf(text, "\n%s: %s\n", name, message);
+    else if ((is_setup || strcmp(name, cx_check_name(CX_CHECK_RECOVERABLE)) == 0) &&
+             json_object_get(check, "parts") != NULL)
+        cx_buffer_addf(text, "\n%s is not %s: %s\n", cx_json_text_or_empty(check, "node_id"),
+                       is_setup ? "complete" : "recoverable", message);
+}
+
 static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
@@ -164,15 +187,8 @@ static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
 
     json_array_foreach (checks, at, check) {
         size_t start = text.size + 1;
-        const char *name = cx_json_text_or_empty(check, "name");
-        bool is_setup = strcmp(name, "setup") == 0;
 
-        if ((!is_setup && strcmp(name, cx_check_name(CX_CHECK_RECOVERABLE)) != 0) ||
-            json_object_get(check, "parts") == NULL)
-            continue;
-        cx_buffer_addf(&text, "\n%s is not %s: %s\n", cx_json_text_or_empty(check, "node_id"),
-                       is_setup ? "complete" : "recoverable",
-                       cx_json_text_or_empty(check, "message"));
+        add_reason(check, &text);
         /* The text comes from another host, which must not control this terminal. */
         for (size_t i = start; i + 1 < text.size; i++)
             if (text.data[i] < ' ' || text.data[i] > '~')

@@ -20,6 +20,7 @@ typedef struct watch_view {
     const cx_alerts *alerts;
     const cx_alert_rules *rules;
     const json_t *services; /* {"SERVICE":{"NODE":true}} */
+    const json_t *runs;     /* newest first; NULL: not known */
     const cx_list *watchers;
     const json_t *members;  /* of the gossip agent; NULL: not known */
     const json_t *silences; /* documents; some may be over */

@@ -3,6 +3,8 @@
 #include "dashboard_private.h"
 #include "health/checks/print.h"
 
+enum { RUNS_MAX = 50 };
+
 static void free_view(watch_view *view)
 {
     cx_json_free(&view->checks);
@@ -61,6 +63,36 @@ static json_t *silences_in_force(const json_t *silences, const cx_alerts *alerts
     return list;
 }
 
+/* The newest run of each name and kind. Their output is for `caxton runs show`. */
+static json_t *runs_json(const json_t *runs)
+{
+    static const char *const keys[] = {"id",         "name",     "kind",   "node_id", "by",
+                                       "started_at", "ended_at", "status", "exit"};
+    CX_AUTO(cx_list_free) cx_list seen = {0};
+    json_t *list = json_array();
+    const json_t *run;
+    size_t at;
+
+    json_array_foreach (runs, at, run) {
+        CX_AUTO(cx_free)
+        char *key = cx_format("%s %s", cx_json_text_or_empty(run, "kind"),
+                              cx_json_text_or_empty(run, "name"));
+        json_t *shown;
+
+        if (seen.count == RUNS_MAX || cx_list_has(&seen, key))
+            continue;
+        cx_list_add(&seen, key);
+        shown = json_object();
+        for (size_t i = 0; i < CX_COUNT(keys); i++) {
+            json_t *value = json_object_get(run, keys[i]);
+
+            json_object_set(shown, keys[i], value != NULL ? value : json_null());
+        }
+        json_array_append_new(list, shown);
+    }
+    return list;
+}
+
 json_t *watch_dashboard_state(const watch_dashboard *dashboard)
 {
     CX_AUTO(free_view) watch_view view = {0};
@@ -71,14 +103,16 @@ json_t *watch_dashboard_state(const watch_dashboard *dashboard)
     if (json_array_size(view.errors) > 0 && health < CX_HEALTH_UNKNOWN)
         health = CX_HEALTH_UNKNOWN;
     return json_pack(
-        "{s:s, s:s, s:o, s:o, s:s, s:o, s:o, s:O, s:o, s:o, s:O, s:O, s:o, s:s, s:O}", "cluster",
-        view.cluster, "watcher", view.watcher, "started_at", cx_json_time(view.started_ms), "time",
-        cx_json_time(cx_wall_ms()), "status", cx_health_word(health), "members",
+        "{s:s, s:s, s:o, s:o, s:s, s:o, s:o, s:O, s:o, s:o, s:O, s:O, s:o, s:s, s:O, s:o}",
+        "cluster", view.cluster, "watcher", view.watcher, "started_at",
+        cx_json_time(view.started_ms), "time", cx_json_time(cx_wall_ms()), "status",
+        cx_health_word(health), "members",
         view.members != NULL ? json_incref((json_t *)view.members) : json_array(), "alerts",
         alerts_json(&view), "checks", view.checks, "silences",
         silences_in_force(view.silences, view.alerts), "watchers", cx_json_texts(view.watchers),
         "actions", view.actions, "errors", view.errors, "nodes", health_board_nodes(view.board),
-        "silencing", health_guard_word(&dashboard->guard), "services", view.services);
+        "silencing", health_guard_word(&dashboard->guard), "services", view.services, "runs",
+        runs_json(view.runs));
 }
 
 json_t *watch_dashboard_samples(const watch_dashboard *dashboard)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/io.h"
 #include "base/time.h"
 #include "config/service.h"
 #include "outcome.h"
@@ -39,6 +40,20 @@ bool service_excuse_drained(const cx_config *config, const char *check_key, json
         outcome, "message",
         json_sprintf("out of service on purpose: %s", cx_json_text_or_empty(outcome, "message")));
     return true;
+}
+
+json_t *service_state(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *path = path_of_note(config, service, "state");
+    CX_AUTO(cx_buffer_free) cx_buffer note = {0};
+    cx_err ignored;
+
+    if (!cx_exists(path))
+        return json_string("active");
+    if (!cx_read_file(path, NOTE_MAX, &note, &ignored) || note.size == 0)
+        return json_string("draining");
+    cx_buffer_add_text(&note, "");
+    return cx_json_text_n((const char *)note.data, strcspn((const char *)note.data, "\n"));
 }
 
 void service_warn_drained(const cx_config *config, const char *service, json_t *outcomes)

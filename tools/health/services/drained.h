@@ -10,5 +10,7 @@
 /* During the quiet time, turns an outcome that is not ok into one that is, and says why in its message. True when it did.
  * check_key is "SERVICE CHECK". */
 bool service_excuse_drained(const cx_config *config, const char *check_key, json_t *outcome);
+/* "draining", "drained" or "resuming"; "active" for a copy that is in service. New reference. */
+json_t *service_state(const cx_config *config, const char *service);
 /* Adds the warning `in_service` to the outcomes of a copy that is still out of service after its quiet time. */
 void service_warn_drained(const cx_config *config, const char *service, json_t *outcomes);

@@ -1,17 +1,23 @@
-/* The outline of a service, its beats and the state of its backups. */
+/* The outline of a service, its beats, its jobs and the state of its backups. */
 #include "facts.h"
 
+#include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/time.h"
+#include "config/cron.h"
 #include "config/policy.h"
 #include "config/service_backup.h"
 #include "config/settings.h"
+#include "health/checks/jobs.h"
 #include "health/timers.h"
 
 enum { SLACK_SECONDS = 2 * 3600 }; /* the delay that is allowed, as for the node's backup */
+/* Of a job. If this host dies, the watchers need a planned time after that, even for a job that runs every minute. */
+enum { PLANNED_TIMES = 10 };
 
 /* Since when the file is as it is now. What it asks for has been expected for at least that long. */
 static int64_t changed_ms(const char *path)
@@ -72,6 +78,55 @@ static json_t *list_beats(const json_t *service, service_expected *expected)
     return beats;
 }
 
+/* A name for people; caller owns. */
+static char *host_zone(void)
+{
+    static const char folder[] = "zoneinfo/";
+    char link[PATH_MAX] = "";
+    const char *name =
+        readlink("/etc/localtime", link, sizeof link - 1) > 0 ? strstr(link, folder) : NULL;
+
+    return cx_strdup(name != NULL ? name + strlen(folder) : "/etc/localtime");
+}
+
+static json_t *list_planned(const cx_cron *cron, int64_t wall_ms)
+{
+    json_t *times = json_array();
+    int64_t ms = cx_cron_previous(cron, wall_ms - CX_JOB_OVERDUE_MS);
+
+    for (int i = 0; i < PLANNED_TIMES && ms != INT64_MAX; i++, ms = cx_cron_next(cron, ms))
+        json_array_append_new(times, cx_json_time(ms));
+    return times;
+}
+
+/* The timer's own notes are not used: a timer that has never run must be noticed, too. */
+static json_t *list_jobs(const json_t *service, service_expected *expected)
+{
+    int64_t wall_ms = cx_wall_ms();
+    json_t *jobs = json_object(), *job;
+    const char *name;
+
+    json_object_foreach (json_object_get(service, "jobs"), name, job) {
+        const char *schedule = cx_json_text_or_empty(job, "schedule");
+        const char *given = json_string_value(json_object_get(job, "timezone"));
+        CX_AUTO(cx_free) char *zone = given != NULL ? cx_strdup(given) : host_zone();
+        /* Nothing is expected of a new schedule for the time before it. */
+        CX_AUTO(cx_free) char *what = cx_format("job %s %s %s", name, zone, schedule);
+        int64_t since_ms = service_expected_since(
+            expected, cx_json_text_or_empty(service, "service"), what, wall_ms);
+        cx_cron cron;
+        cx_err ignored; /* the description was loaded with the same call */
+
+        json_object_set_new(
+            jobs, name,
+            json_pack("{s:o, s:o, s:o, s:o}", "schedule", cx_json_text(schedule), "timezone",
+                      cx_json_text(zone), "since", cx_json_time(since_ms), "planned",
+                      cx_cron_parse(schedule, given, &cron, &ignored) ? list_planned(&cron, wall_ms)
+                                                                      : json_array()));
+    }
+    return jobs;
+}
+
 static int64_t backup_period_seconds(const cx_config *config)
 {
     CX_AUTO(cx_json_free) json_t *policy = NULL;
@@ -117,6 +172,7 @@ void service_add_facts(const cx_config *config, const json_t *service, service_e
                        json_t *entry)
 {
     json_object_set_new(entry, "beats", list_beats(service, expected));
+    json_object_set_new(entry, "jobs", list_jobs(service, expected));
     json_object_set_new(entry, "outline", make_outline(service));
     add_backup(config, service, expected, entry);
 }

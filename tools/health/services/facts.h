@@ -10,6 +10,7 @@ int64_t service_expects_since(service_expected *expected, const json_t *service,
 /* Adds to the service's entry in the results (share/schemas/cx-health-run-checks.json):
  * - "outline": the names of its units, checks and streams, and its paths;
  * - "beats": the reports that are expected;
+ * - "jobs": the runs that are expected, as planned times: only this host knows its time zone;
  * - "backup": how its backups went, and how old one may be. Only if the service has something to back up, and the host
  *   has a backup policy of its own or has tried such a backup. */
 void service_add_facts(const cx_config *config, const json_t *service, service_expected *expected,

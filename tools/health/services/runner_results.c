@@ -126,7 +126,8 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
     add_last_failures(runner, name, checks);
     if (!runner->is_once)
         service_warn_drained(runner->config, name, checks);
-    entry = json_pack("{s:s, s:o}", "service", name, "checks", checks);
+    entry = json_pack("{s:s, s:o, s:o}", "service", name, "state",
+                      service_state(runner->config, name), "checks", checks);
     service_add_facts(runner->config, service, &runner->expected, entry);
     return entry;
 }

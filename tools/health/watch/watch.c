@@ -181,6 +181,7 @@ static json_t *state_of(void *arg)
 
     json_object_set_new(state, "held_ms", json_integer(watch->version.hold.used_ms));
     json_object_set_new(state, "services", json_deep_copy(watch->services));
+    json_object_set_new(state, "jobs", json_deep_copy(watch->jobs));
     json_object_set_new(
         state, "abilities",
         json_deep_copy(json_object_get(watch->alerts->abilities, watch->alerts->self)));
@@ -260,6 +261,7 @@ static bool open_folder(watch_self *watch, cx_err *err)
     watch_members_from_state(&watch->members, watch->saved);
     json_array_extend(watch->quiet, json_object_get(watch->saved, "quiet"));
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
+    json_object_update(watch->jobs, json_object_get(watch->saved, "jobs"));
     health_board_from_json(watch->board, json_object_get(watch->saved, "agents"));
     watch->figures = watch_figures_open(watch->folder, &watch->log);
     watch->silences = watch_silences_open(&(watch_silences_options){
@@ -310,6 +312,7 @@ static void view_of(watch_view *view, void *arg)
         .alerts = watch->alerts,
         .rules = &watch->policies.rules,
         .services = watch->services,
+        .runs = watch->runs,
         .watchers = &watch->members.watchers,
         .members = json_object_get(watch->members.cluster, "members"),
         .silences = watch_silences_list(watch->silences),
@@ -433,6 +436,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .quiet = json_array(),
         .handovers_due = json_object(),
         .services = json_object(),
+        .jobs = json_object(),
         .board = health_board_open(),
     };
     watch->log_place = cx_log_place(&watch->log);
@@ -508,6 +512,9 @@ void watch_close(watch_self **owner)
     cx_json_free(&watch->node_bad);
     cx_json_free(&watch->quiet);
     cx_json_free(&watch->services);
+    cx_json_free(&watch->jobs);
+    cx_json_free(&watch->runs);
+    cx_json_free(&watch->patching);
     cx_json_free(&watch->service_checks);
     cx_config_free(&watch->config);
     cx_free(&watch->log_place);

@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "health/checks/jobs.h"
+#include "health/checks/judge.h"
 #include "health/checks/settings_checks.h"
 #include "own_checks.h"
 #include "quiet.h"
@@ -34,6 +36,8 @@ json_t *watch_checks(const watch_self *watch)
     watch_rounds_add_checks(watch->rounds, checks);
     if (watch->version.checks != NULL)
         json_array_extend(checks, watch->version.checks);
+    if (watch->patching != NULL)
+        json_array_extend(checks, watch->patching);
     if (watch->service_checks != NULL)
         json_array_extend(checks, watch->service_checks);
     return checks;
@@ -112,6 +116,57 @@ static void take_settings(watch_self *watch, const cx_health_node *nodes, size_t
     cx_alerts_look(watch->alerts, &watch->policies.rules, looks, 0, wall_ms, changes);
 }
 
+/* A host that does not answer keeps its jobs, unless the settings have taken the service from it. */
+static void note_jobs(watch_self *watch, const cx_health_node *nodes, size_t count)
+{
+    const char *node_id, *service;
+    json_t *services, *jobs;
+    void *next;
+
+    cx_health_note_jobs(nodes, count, watch->jobs);
+    json_object_foreach (watch->jobs, node_id, services)
+        json_object_foreach_safe(services, next, service, jobs)
+        {
+            if (json_object_get(json_object_get(watch->services, service), node_id) == NULL)
+                json_object_del(services, service);
+        }
+}
+
+static void take_patching(watch_self *watch, int64_t wall_ms, json_t *changes)
+{
+    const cx_health_policy *policy = &watch->policies.policy;
+    CX_AUTO(cx_json_free) json_t *looks = json_array();
+
+    cx_json_free(&watch->patching);
+    if (cx_health_check_patching(policy, watch->runs, wall_ms, looks))
+        watch->patching = json_incref(looks);
+    else
+        cx_judge_as(policy, (cx_judged){"cluster", NULL, CX_CHECK_PATCHING}, NULL, "", CX_HEALTH_OK,
+                    "the cluster has no run of the patching any more", looks);
+    cx_alerts_look(watch->alerts, &watch->policies.rules, looks, 0, wall_ms, changes);
+}
+
+static bool has_answer(const cx_health_node *nodes, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (json_is_array(json_object_get(nodes[i].node, "runs")))
+            return true;
+    return false;
+}
+
+/* Appends to the checks of the services. When no node tells of runs, nothing is known of them: that does not mean there are none. */
+static void take_runs(watch_self *watch, const cx_health_node *nodes, size_t count, int64_t wall_ms,
+                      json_t *changes)
+{
+    note_jobs(watch, nodes, count);
+    if (!has_answer(nodes, count))
+        return;
+    cx_json_free(&watch->runs);
+    watch->runs = cx_health_runs(nodes, count);
+    cx_health_check_jobs(watch->jobs, watch->runs, wall_ms, watch->service_checks);
+    take_patching(watch, wall_ms, changes);
+}
+
 /* The checks that need the answers of all nodes. */
 static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_ms, json_t *changes)
 {
@@ -129,6 +184,7 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     cx_json_free(&watch->service_checks);
     watch->service_checks = json_array();
     cx_health_check_services(nodes, found->node_count, wall_ms, watch->service_checks);
+    take_runs(watch, nodes, found->node_count, wall_ms, changes);
     cx_alerts_look_at_services(watch->alerts, &watch->policies.rules, watch->service_checks,
                                wall_ms, changes);
 }

@@ -1,0 +1,389 @@
+#include "jobs.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/time.h"
+#include "judge.h"
+#include "runs/run.h"
+
+enum {
+    /* The timer learns of a new job at its next tick, and may not start what was planned before. */
+    NEW_JOB_MS = 90 * 1000,
+    SUMMARY_MAX = 200, /* bytes; the command after it must fit into an alert */
+};
+
+/* 0: there is none. */
+static int64_t time_of(const json_t *text)
+{
+    int64_t ms = 0;
+    cx_err ignored;
+
+    return json_is_string(text) && cx_time_parse(json_string_value(text), &ms, &ignored) ? ms : 0;
+}
+
+static bool has_text(const json_t *run, const char *key, const char *text)
+{
+    return strcmp(cx_json_text_or_empty(run, key), text) == 0;
+}
+
+/* "failed on node-2 with exit status 3: LAST LINE" */
+static void add_outcome(cx_buffer *text, const json_t *run)
+{
+    static const char *const words[][2] = {
+        {"ok", "worked"},
+        {"running", "is running"},
+        {"timeout", "was ended at its time limit (timeout)"},
+        {"lost", "was lost"},
+        {"missed", "was missed"},
+        {"rolled_back", "was rolled back"},
+    };
+    const char *word = "failed", *summary = cx_json_text_or_empty(run, "summary");
+    const char *node_id = cx_json_text_or_empty(run, "node_id");
+    int64_t status = cx_json_int_or_zero(run, "exit");
+
+    for (size_t i = 0; i < CX_COUNT(words); i++)
+        if (cx_run_has_status(run, words[i][0]))
+            word = words[i][1];
+    cx_buffer_add_text(text, word);
+    if (node_id[0] != '\0')
+        cx_buffer_addf(text, " on %s", node_id);
+    if (status != 0)
+        cx_buffer_addf(text, " with exit status %" PRId64, status);
+    if (cx_run_is_bad(run) && summary[0] != '\0')
+        cx_buffer_addf(text, ": %.*s", SUMMARY_MAX, summary);
+}
+
+/* ---- what the hosts expect */
+
+static void note_node(const cx_health_node *node, json_t *jobs)
+{
+    const json_t *results = json_object_get(node->node, "services"), *service;
+    const json_t *before = json_object_get(jobs, node->node_id);
+    CX_AUTO(cx_json_free) json_t *now = json_object();
+    size_t at;
+
+    if (node->node == NULL || json_object_get(results, "error") != NULL)
+        return;
+    json_array_foreach (json_object_get(results, "services"), at, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+        json_t *own = json_object_get(service, "error") != NULL ? json_object_get(before, name)
+                                                                : json_object_get(service, "jobs");
+
+        if (json_object_size(own) > 0)
+            json_object_set(now, name, own);
+    }
+    if (json_object_size(now) > 0)
+        json_object_set(jobs, node->node_id, now);
+    else
+        json_object_del(jobs, node->node_id);
+}
+
+/* {"SERVICE.JOB":{"NODE":{…}}}. New reference. */
+static json_t *group_by_job(const json_t *jobs)
+{
+    json_t *grouped = json_object(), *services, *own, *job;
+    const char *node_id, *service, *key;
+
+    json_object_foreach ((json_t *)jobs, node_id, services)
+        json_object_foreach (services, service, own)
+            json_object_foreach (own, key, job) {
+                CX_AUTO(cx_free) char *name = cx_format("%s.%s", service, key);
+
+                if (json_object_get(grouped, name) == NULL)
+                    json_object_set_new(grouped, name, json_object());
+                json_object_set(json_object_get(grouped, name), node_id, job);
+            }
+    return grouped;
+}
+
+struct plan {
+    int64_t due_ms;  /* the newest planned time that must have a run by now; 0: none */
+    int64_t next_ms; /* 0: not known */
+};
+
+static struct plan read_plan(const json_t *hosts, int64_t wall_ms)
+{
+    struct plan plan = {0};
+    const char *node_id;
+    json_t *job, *time;
+    size_t at;
+
+    json_object_foreach ((json_t *)hosts, node_id, job) {
+        int64_t first_ms = time_of(json_object_get(job, "since")) + NEW_JOB_MS;
+
+        json_array_foreach (json_object_get(job, "planned"), at, time) {
+            int64_t ms = time_of(time);
+
+            if (ms > first_ms && ms < wall_ms - CX_JOB_OVERDUE_MS && ms > plan.due_ms)
+                plan.due_ms = ms;
+            if (ms > wall_ms && (plan.next_ms == 0 || ms < plan.next_ms))
+                plan.next_ms = ms;
+        }
+    }
+    return plan;
+}
+
+/* Whether `one` has a time that `other` lacks, although its list covers that time. */
+static bool has_other_time(const json_t *one, const json_t *other)
+{
+    const json_t *times = json_object_get(other, "planned"), *time, *known;
+    int64_t first_ms = time_of(json_array_get(times, 0));
+    int64_t last_ms = time_of(json_array_get(times, json_array_size(times) - 1));
+    size_t i, j;
+
+    json_array_foreach (json_object_get(one, "planned"), i, time) {
+        int64_t ms = time_of(time);
+        bool is_known = ms < first_ms || ms > last_ms;
+
+        json_array_foreach (times, j, known)
+            is_known |= json_equal(known, time);
+        if (!is_known)
+            return true;
+    }
+    return false;
+}
+
+/* The times are compared, not the names of the zones: UTC and Etc/UTC are the same, and every zone has the same minutes. */
+static bool add_disagreement(cx_buffer *text, const json_t *hosts)
+{
+    const char *node_id, *first_id = NULL;
+    json_t *job, *first = NULL;
+
+    json_object_foreach ((json_t *)hosts, node_id, job) {
+        if (first == NULL) {
+            first = job;
+            first_id = node_id;
+        }
+        if (job == first || !(has_other_time(first, job) || has_other_time(job, first)))
+            continue;
+
+        bool is_zone = has_text(job, "schedule", cx_json_text_or_empty(first, "schedule"));
+        const char *key = is_zone ? "timezone" : "schedule";
+
+        cx_buffer_addf(text, "its hosts have different %s, so it runs at the times of each: ",
+                       is_zone ? "time zones" : "schedules");
+        cx_buffer_addf(text, "%s on %s, %s on %s. %s", cx_json_text_or_empty(first, key), first_id,
+                       cx_json_text_or_empty(job, key), node_id,
+                       is_zone ? "Give the job a `timezone`" : "Give them the same description");
+        return true;
+    }
+    return false;
+}
+
+/* ---- a job */
+
+static bool has_retry(const json_t *run)
+{
+    return !cx_run_has_status(run, "missed") && cx_run_has_retries(run);
+}
+
+struct history {
+    const json_t *newest;
+    const json_t *failure; /* one that has just ended badly for good */
+    int64_t covered_ms;    /* the latest planned time that has a run */
+};
+
+static struct history read_history(const json_t *runs, const char *name, int64_t wall_ms)
+{
+    struct history history = {0};
+    const json_t *run;
+    size_t at;
+
+    json_array_foreach (runs, at, run) {
+        int64_t ago_ms = wall_ms - cx_run_time(run, "ended_at");
+
+        /* A line of cron may use the same name for its lock. */
+        if (!has_text(run, "name", name) || !has_text(run, "kind", "job") ||
+            has_text(run, "service", ""))
+            continue;
+        if (history.newest == NULL)
+            history.newest = run;
+        if (cx_run_order_ms(run) > history.covered_ms)
+            history.covered_ms = cx_run_order_ms(run);
+        if (history.failure == NULL && cx_run_is_bad(run) && !has_retry(run) &&
+            ago_ms < CX_JOB_FAILURE_SHOWN_MS && ago_ms > -CX_JOB_OVERDUE_MS)
+            history.failure = run;
+    }
+    return history;
+}
+
+static void add_run(cx_buffer *text, const json_t *run)
+{
+    char time[CX_TIME_TEXT_SIZE];
+
+    cx_buffer_addf(text, "the run of %s ", cx_time_text(cx_run_order_ms(run) / 1000 * 1000, time));
+    if (cx_json_int_or_zero(run, "attempts") > 1 && !cx_run_has_status(run, "missed"))
+        cx_buffer_addf(text, "(attempt %" PRId64 " of %" PRId64 ") ",
+                       cx_json_int_or_zero(run, "attempt"), cx_json_int_or_zero(run, "attempts"));
+    add_outcome(text, run);
+    if (cx_run_is_bad(run) && !cx_run_has_status(run, "missed"))
+        cx_buffer_addf(text, " (caxton runs show %s)", cx_json_text_or_empty(run, "id"));
+}
+
+static void add_absence(cx_buffer *text, const json_t *hosts, int64_t due_ms, const json_t *newest)
+{
+    char time[CX_TIME_TEXT_SIZE];
+    const char *node_id, *separator = " on ";
+    json_t *job;
+
+    cx_buffer_addf(text, "the run of %s has not started", cx_time_text(due_ms, time));
+    json_object_foreach ((json_t *)hosts, node_id, job) {
+        cx_buffer_addf(text, "%s%s", separator, node_id);
+        separator = " or ";
+    }
+    if (newest != NULL && !cx_run_has_status(newest, "ok")) {
+        cx_buffer_add_text(text, "; ");
+        add_run(text, newest);
+    } else {
+        cx_buffer_add_text(text, ": a job needs its host, cx-jobs.timer there, and a majority of "
+                                 "the nodes");
+    }
+}
+
+/* Nobody knows when a lost run ended, until a host of the job notes it down, just before the retry. */
+static bool awaits_retry(const json_t *run, bool has_live_host, int64_t wall_ms)
+{
+    int64_t ended_ms = cx_run_time(run, "ended_at");
+
+    return has_retry(run) && (ended_ms != 0 ? wall_ms - ended_ms < CX_JOB_RETRY_MS : has_live_host);
+}
+
+/* A host that tells nothing any more has left its list of times behind. */
+static bool has_host_besides(const json_t *hosts, const char *node_id, int64_t wall_ms)
+{
+    const char *other;
+    json_t *job;
+
+    json_object_foreach ((json_t *)hosts, other, job) {
+        const json_t *times = json_object_get(job, "planned");
+
+        if (strcmp(other, node_id) != 0 &&
+            time_of(json_array_get(times, json_array_size(times) - 1)) > wall_ms)
+            return true;
+    }
+    return false;
+}
+
+static cx_health judge_job(const json_t *hosts, struct history history, int64_t wall_ms,
+                           cx_buffer *text)
+{
+    struct plan plan = read_plan(hosts, wall_ms);
+    const json_t *newest = history.newest;
+    bool has_failed = newest != NULL && cx_run_is_bad(newest);
+    char time[CX_TIME_TEXT_SIZE];
+
+    if (plan.due_ms > history.covered_ms) {
+        add_absence(text, hosts, plan.due_ms, newest);
+        return CX_HEALTH_CRITICAL;
+    }
+    if (has_failed &&
+        !awaits_retry(newest,
+                      has_host_besides(hosts, cx_json_text_or_empty(newest, "node_id"), wall_ms),
+                      wall_ms)) {
+        add_run(text, newest);
+        return CX_HEALTH_CRITICAL;
+    }
+    if (history.failure != NULL) {
+        add_run(text, history.failure);
+        return CX_HEALTH_CRITICAL;
+    }
+    if (has_failed) {
+        add_run(text, newest);
+        cx_buffer_add_text(text, "; it will be tried again");
+        return CX_HEALTH_WARNING;
+    }
+    if (add_disagreement(text, hosts))
+        return CX_HEALTH_WARNING;
+    if (newest != NULL)
+        add_run(text, newest);
+    else
+        cx_buffer_add_text(text, "no run yet");
+    if (plan.next_ms != 0)
+        cx_buffer_addf(text, "; next at %s", cx_time_text(plan.next_ms, time));
+    return CX_HEALTH_OK;
+}
+
+/* ---- public */
+
+json_t *cx_health_runs(const cx_health_node *nodes, size_t count)
+{
+    json_t *runs = json_array();
+
+    for (size_t i = 0; i < count; i++)
+        cx_runs_merge(runs, json_object_get(nodes[i].node, "runs"));
+    cx_runs_settle(runs);
+    return runs;
+}
+
+void cx_health_note_jobs(const cx_health_node *nodes, size_t count, json_t *jobs)
+{
+    CX_AUTO(cx_list_free) cx_list members = {0};
+    const char *node_id;
+    json_t *services;
+    void *next;
+
+    for (size_t i = 0; i < count; i++) {
+        cx_list_add(&members, nodes[i].node_id);
+        note_node(&nodes[i], jobs);
+    }
+    json_object_foreach_safe(jobs, next, node_id, services)
+    {
+        if (!cx_list_has(&members, node_id))
+            json_object_del(jobs, node_id);
+    }
+}
+
+void cx_health_check_jobs(const json_t *jobs, const json_t *runs, int64_t wall_ms, json_t *checks)
+{
+    CX_AUTO(cx_json_free) json_t *grouped = group_by_job(jobs);
+    const char *name;
+    json_t *hosts;
+
+    json_object_foreach (grouped, name, hosts) {
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+        cx_health health = judge_job(hosts, read_history(runs, name, wall_ms), wall_ms, &text);
+
+        json_array_append_new(checks,
+                              json_pack("{s:s, s:n, s:o, s:s, s:n, s:s, s:s, s:s, s:o, s:b}",
+                                        "scope", "service", "node_id", "name", cx_json_text(name),
+                                        "kind", "job", "value", "unit", "", "threshold", "",
+                                        "status", cx_health_word(health), "message",
+                                        cx_json_text((const char *)text.data), "advisory", true));
+    }
+}
+
+bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs, int64_t wall_ms,
+                              json_t *checks)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    char time[CX_TIME_TEXT_SIZE];
+    const json_t *run;
+    size_t at = 0, place = json_array_size(checks);
+
+    while ((run = json_array_get(runs, at)) != NULL && !has_text(run, "kind", "patch"))
+        at++;
+    if (run == NULL)
+        return false;
+
+    const char *node_id = cx_json_text_or_empty(run, "node_id");
+    bool may_reboot = cx_run_has_status(run, "lost") &&
+                      wall_ms - cx_run_time(run, "updated_at") <= CX_PATCH_REBOOT_MS;
+    bool has_stopped = cx_run_is_bad(run) && !may_reboot;
+
+    cx_buffer_addf(&text, "the patching of %s ",
+                   cx_time_text(cx_run_order_ms(run) / 1000 * 1000, time));
+    if (may_reboot)
+        cx_buffer_addf(&text, "waits for %s, which may be rebooting", node_id);
+    else
+        add_outcome(&text, run);
+    if (has_stopped)
+        cx_buffer_addf(&text,
+                       ". No host is patched until `sudo caxton maintenance patch --resume` on %s, "
+                       "or `--dismiss` on any host",
+                       node_id);
+    cx_judge_as(policy, (cx_judged){"cluster", NULL, CX_CHECK_PATCHING}, NULL, "",
+                has_stopped ? CX_HEALTH_CRITICAL : CX_HEALTH_OK, (const char *)text.data, checks);
+    json_object_set_new(json_array_get(checks, place), "advisory", json_true());
+    return true;
+}
