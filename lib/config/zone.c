@@ -231,8 +231,14 @@ int32_t cx_zone_offset(const cx_zone *zone, int64_t at)
 {
     size_t passed = 0;
 
-    while (passed < zone->count && zone->changes_at[passed] <= at)
-        passed++;
+    for (size_t end = zone->count; passed < end;) {
+        size_t middle = (passed + end) / 2;
+
+        if (zone->changes_at[middle] <= at)
+            passed = middle + 1;
+        else
+            end = middle;
+    }
     if (passed == zone->count && zone->has_rule)
         return offset_by_rule(zone, at);
     return passed == 0 ? zone->first_offset : zone->offsets[passed - 1];

@@ -54,6 +54,15 @@ static void a_mistake_is_named_with_its_place(void **state)
          "1:8 drain: must be a list of 1 to 64 words [as in [/usr/bin/program, argument]]\n"},
         {"resume: [\"\"]\n", "1:9 resume: the program has no name\n"},
         {"upgrade: [{apt: install}]\n", "1:11 upgrade: must be text, not a group of keys\n"},
+        {"migrate: up\n",
+         "1:10 migrate: must be a list of 1 to 64 words [as in [/usr/bin/program, argument]]\n"},
+        {"jobs: {a: {schedule: '@daily', run: [x], timezone: UTC, retries: 10}}\n", ""},
+        {"jobs: {a: {run: [x]}}\n", "1:11 jobs.a.schedule: \"schedule\" is missing\n"},
+        {"jobs: {a: {schedule: '@daily', run: [x], retries: 11}}\n",
+         "1:51 jobs.a.retries: must be from 0 to 10\n"},
+        {"checks: {a: {beat: 1h}}\njobs: {a: {schedule: '@daily', run: [x]}}\n",
+         "2:11 jobs.a: a check has the name a too [a job is a check by itself: remove that check, "
+         "or rename one of them]\n"},
         {"logs: app.log\n", "1:7 logs: \"app.log\" is no absolute path\n"},
         {"checks: {port: {}}\n", "1:16 checks.port: must have one of exec, tcp, http and beat [as "
                                  "in {tcp: 127.0.0.1:5432}]\n"},

@@ -166,12 +166,13 @@ service:
     checks: {port: {tcp: "127.0.0.1:1"}}
     backup: {streams: {dump: {save: [/bin/true]}}}
     certificate: {certificate: /certificate, key: /key}
-  same: {'^checks\.\w+': checks.NAME, '^backup\.streams\.\w+': backup.streams.FILE}
+    jobs: {import: {schedule: "0 3 * * *", run: [/bin/true]}}
+  same: {'^checks\.\w+': checks.NAME, '^jobs\.\w+': jobs.NAME, '^backup\.streams\.\w+': backup.streams.FILE}
   keys:
     hosts: {type: "node ids, or `{tag: KEY=VALUE}`", default: every host, is: "The hosts that have this service; `[]` is none. A host gets its tags from `tags` in config.yaml."}
     steps_by: Who may order the steps of a rolling change of this service without ssh.
     unit: {type: text or list, is: The systemd units that must run; `nginx` means `nginx.service`.}
-    user: The user who runs the checks and the commands that don't need root.
+    user: The user who runs the checks, the jobs and the commands that don't need root.
     ready_within: For so long after a start a failing check does not count, and a rolling restart waits for the checks.
     checks: The checks, by name. Each has exactly one of `exec`, `tcp`, `http` and `beat`.
     checks.NAME.exec: {type: command, is: "A monitoring plugin: exit status 0 is ok, 1 warning, 2 critical, 3 unknown."}
@@ -180,10 +181,18 @@ service:
     checks.NAME.beat: {type: duration, is: A job must report by `cx-health beat` within this time; such a check has no other key.}
     checks.NAME.interval: The time between two runs.
     checks.NAME.timeout: A check that takes longer is critical.
+    jobs: Regular jobs, by name. Each runs once for each planned time, on one of the service's hosts, and is a check too.
+    jobs.NAME.schedule: {type: "five fields of crontab(5), or `@daily` and its like", is: The planned times.}
+    jobs.NAME.run: {type: command, is: What is run; any exit status but 0 is a failure.}
+    jobs.NAME.timeout: An attempt that takes longer is stopped, and has failed.
+    jobs.NAME.retries: How often a run that failed, timed out or was lost is tried again.
+    jobs.NAME.timezone: {type: "AREA/CITY or `UTC`", default: the host's, is: The time zone of the schedule.}
     primary: {type: command, is: "Exits with 0 when this host has the primary, and with 1 when another host has it."}
     drain: {type: command, is: Takes this host out of service and returns when no traffic comes any more; root runs it.}
     resume: {type: command, is: Lets the traffic come again; root runs it.}
     package: The Debian package that a rolling upgrade installs by apt.
+    prepare: {type: command, is: "Fetches or builds `$CX_TO_VERSION` on each host while it still serves; root runs it."}
+    migrate: {type: command, is: "Runs once in an upgrade, before the first host changes; root runs it."}
     upgrade: {type: command, is: Installs `$CX_TO_VERSION` instead of apt; root runs it.}
     version: {type: command, is: Prints the installed version.}
     logs: {type: absolute path or list, is: "Log files beside the journal, for support bundles; patterns such as `*.log` work."}
