@@ -6,6 +6,8 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=waits.bash
 source "${BASH_SOURCE[0]%/*}/waits.bash"
+# shellcheck source=deploy.bash
+source "${BASH_SOURCE[0]%/*}/deploy.bash"
 
 service=${option[service]}
 answers='[]'     # see ask_copies
@@ -54,7 +56,7 @@ take_step() {
     fi
     answer=$(CX_REMOTE_TIMEOUT=$((3 * $3 + margin_seconds)) "${relay[@]}" on_node "$1" caxton service "$2" "$service" --timeout "$3s" \
         "${@:4}" "${dry[@]}") || return
-    detail=$(jq -c '{changed, state, version, can_roll_back} | with_entries(select(.value != null))' <<<"$answer")
+    detail=$(jq -c '{changed, state, version, can_roll_back, resolved} | with_entries(select(.value != null))' <<<"$answer")
 }
 
 # ---- looking
@@ -107,7 +109,11 @@ refresh_order() {
 
 # all_copies_serve VERSION: as plan_copies has found them.
 all_copies_serve() {
-    jq -e --arg version "$1" 'all(.[]; .version == $version and .upgrading_to == null and .state == "active")' <<<"$answers" >/dev/null
+    local version
+    while read -r version; do
+        same_version "$version" "$1" || return 1
+    done < <(jq -r '.[] | if .upgrading_to == null and .state == "active" then .version // "" else "" end' <<<"$answers")
+    [[ $(version_kind "$1") != name ]] || say "if $1 is a branch, cx can't see that it has moved: let \`version\` print the commit"
 }
 
 copy_versions() {
@@ -120,9 +126,11 @@ copy_state() {
 }
 
 copy_runs_version() {
-    blocker=$(ask_copy status "$1" | jq -r --arg version "$2" '.problem
-        // if .upgrading_to then "its upgrade to \(.upgrading_to) is not finished"
-           elif .version != $version then "its version is \(.version // "unknown")" else "" end') || blocker="no answer"
+    local version
+    blocker="no answer"
+    { read -r version && read -r blocker; } < <(ask_copy status "$1" | jq -r '.version // "",
+        .problem // if .upgrading_to then "its upgrade to \(.upgrading_to) is not finished" else "" end') || return 1
+    [[ -n $blocker ]] || is_wanted_version "$1" "$version" "$2" || blocker="its version is ${version:-unknown}"
     [[ -z $blocker ]]
 }
 
@@ -213,21 +221,7 @@ check_restart() {
 # ---- upgrades
 
 check_versions() {
-    is_service_version "${option[to]}" || give_up usage "not a version: ${option[to]}" "letters, digits and .+~:_-"
-}
-
-# verify_version_compatibility: every host has the new version at hand before any copy goes out.
-verify_version_compatibility() {
-    local name no_rollback=()
-    for name in "${order[@]}"; do
-        take_step "$name" fetch "$command_timeout" --to "${option[to]}"
-        [[ $(jq .can_roll_back <<<"$detail") != false ]] || no_rollback+=("$name")
-    done
-    if ((${#no_rollback[@]})); then
-        say "no rollback is possible on ${no_rollback[*]}: the installed version is unknown, or apt does not offer it any more"
-        confirm "a copy that fails would stay out of service; go on?"
-    fi
-    detail=$(jq -c '{from, to, no_rollback: $ARGS.positional}' --args "${no_rollback[@]}" <"$run_dir/run.json")
+    is_service_version "${option[to]}" || give_up usage "not a version: ${option[to]}" "${version_form-}"
 }
 
 back_up_copy() {
@@ -240,7 +234,6 @@ choose_canary() {
     jq -r '. as $run | first((.order[] | select($run.from[.] != $run.to)), .order[0])' "$run_dir/run.json"
 }
 
-install_version() { take_step "$1" upgrade "$command_timeout" --to "$2"; }
 await_consistency() { :; } # the checks of the description say all that is known
 test_copy() { await_copy_ready "$1"; }
 

@@ -1,10 +1,71 @@
-# version.bash: compares versions by the rules of semver.org; sourced by release, rolling-upgrade and service-step.
+# version.bash: tells versions of services apart, and compares those of cx by the rules of semver.org;
+# sourced by release, rolling-upgrade and service-step.
 # shellcheck shell=bash
 
-# is_service_version TEXT: other software has its own rules, so its versions are only told apart, never compared.
+# ---- services: other software has its own rules, so its versions are only told apart, never ordered
+
+# shellcheck disable=SC2034 # for hints
+version_form="up to 128 letters, digits and .+~:_-/; no .., and a letter or digit at the start and after each /"
+
+# is_service_version TEXT: a number, branch, tag or hash. Commands put it into paths and arguments, so it is never an option,
+# and leads out of no directory. tools/config/steps/step.c has the same rule.
 is_service_version() {
-    [[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9.+~:_-]{0,127}$ ]]
+    local LC_ALL=C part='[A-Za-z0-9][A-Za-z0-9.+~:_-]*'
+    [[ $1 =~ ^$part(/$part)*$ && $1 != *..* ]] && ((${#1} <= 128))
 }
+
+# is_hash VERSION: of a commit or an image, short or long. Digits alone may also be a date or the number of a build.
+is_hash() {
+    [[ $1 =~ ^(sha256:)?[0-9a-f]{7,64}$ && $1 == *[a-f]* ]]
+}
+
+# same_version A B: also v1.4 and 1.4, and a hash and its beginning.
+same_version() {
+    local a=${1#sha256:} b=${2#sha256:}
+    [[ $a != v[0-9]* ]] || a=${a#v}
+    [[ $b != v[0-9]* ]] || b=${b#v}
+    [[ $a != "$b" ]] || return 0
+    ((${#a} <= ${#b})) || set -- "$b" "$a"
+    ((${#a} > ${#b})) || set -- "$a" "$b"
+    ((${#1} >= 7)) && is_hash "$2" && [[ $2 == "$1"* ]]
+}
+
+version_kind() {
+    if is_hash "$1"; then
+        echo hash
+    elif [[ $1 =~ ^[0-9]{7,12}$ ]]; then
+        echo digits # one short hash in thirty
+    elif [[ $1 == *[0-9]* && $1 != */* ]]; then
+        echo number
+    else
+        echo name
+    fi
+}
+
+# may_stand_for ASKED REPORTED: `main` or `v1.4` may turn out as 9f3c2ab, but 2.0 not as 1.0, and no hash as another.
+may_stand_for() {
+    [[ -n $2 && $(version_kind "$1") != "$(version_kind "$2")" ]]
+}
+
+# version_in_line LINE: prints its only word, or the first that looks like a version, as in `shop 1.4 (built on Monday)`.
+version_in_line() {
+    local word line_words LC_ALL=C
+    set -- "${1#$'\xef\xbb\xbf'}"
+    IFS=$' \t\r' read -ra line_words <<<"$1"
+    if ((${#line_words[@]} == 1)) && is_service_version "${line_words[0]}"; then
+        echo "${line_words[0]}"
+        return
+    fi
+    IFS=$' \t\r,;()="' read -ra line_words <<<"$1"
+    for word in "${line_words[@]}"; do
+        if is_service_version "$word" && { [[ ${word##*/} == ?(v)[0-9]* ]] || is_hash "$word"; }; then
+            echo "$word"
+            return
+        fi
+    done
+}
+
+# ---- cx itself
 
 # split_version TEXT: sets version_parts: major, minor, patch, and the pre-release after a hyphen. False when TEXT is not a
 # version.

@@ -99,6 +99,15 @@ static void an_admin_may_order_only_described_steps(void **state)
     assert_false(admin_may("caxton service upgrade shop --to $(id)"));
     assert_false(admin_may("caxton service upgrade shop --to 1\n;id"));
     assert_false(admin_may("caxton service upgrade shop --to -o"));
+    assert_true(admin_may("caxton service fetch shop --to release/1.4"));
+    assert_true(admin_may("caxton service migrate shop --to 9f3c2ab --run 20260131T235959Z-a-01"));
+    assert_true(admin_may("caxton service log shop"));
+    assert_false(admin_may("caxton service log db"));
+    assert_false(admin_may("caxton service migrate shop --to 1 --run --config"));
+    assert_false(admin_may("caxton service fetch shop --to a/../b"));
+    assert_false(admin_may("caxton service fetch shop --to a..b"));
+    assert_false(admin_may("caxton service fetch shop --to /etc"));
+    assert_false(admin_may("caxton service fetch shop --to a/"));
 }
 
 /* "new", "known", or the code of the error. The listener is closed, unless `kept` is given. */

@@ -124,6 +124,18 @@ bool step_check_target(const config_step *step, const char *cluster, const char 
 }
 
 /* The form of a version is that of libexec/lib/version.bash. */
+static bool is_option_value(const char *option, const char *value)
+{
+    cx_err ignored;
+
+    if (strcmp(option, "--to") == 0)
+        return strlen(value) <= 128 && strstr(value, "..") == NULL &&
+               matches(value, "^[A-Za-z0-9][A-Za-z0-9.+~:_-]*(/[A-Za-z0-9][A-Za-z0-9.+~:_-]*)*$");
+    if (strcmp(option, "--run") == 0)
+        return value[0] != '-' && cx_check_id("run", value, &ignored);
+    return strcmp(option, "--timeout") == 0 && matches(value, "^[0-9]{1,9}(ms|s|m|h|d)?$");
+}
+
 bool step_is_of_service(const config_step *step)
 {
     char *const *word = step->command.items;
@@ -131,17 +143,16 @@ bool step_is_of_service(const config_step *step)
 
     if (step->command.count < 4 || strcmp(word[0], "caxton") != 0 ||
         strcmp(word[1], "service") != 0 ||
-        !matches(word[2], "^(status|check|drain|restart|backup|fetch|upgrade|wait|resume)$") ||
+        !matches(word[2],
+                 "^(status|check|drain|restart|backup|fetch|migrate|upgrade|wait|resume|log)$") ||
         !cx_check_id("service", word[3], &ignored))
         return false;
     for (word += 4; *word != NULL; word++) {
-        const char *form = strcmp(*word, "--to") == 0 ? "^[A-Za-z0-9][A-Za-z0-9.+~:_-]{0,127}$"
-                           : strcmp(*word, "--timeout") == 0 ? "^[0-9]{1,9}(ms|s|m|h|d)?$"
-                                                             : NULL;
-
-        if (form == NULL ? !matches(*word, "^--(dry-run|json)$")
-                         : *++word == NULL || !matches(*word, form))
+        if (matches(*word, "^--(dry-run|json)$"))
+            continue;
+        if (word[1] == NULL || !is_option_value(word[0], word[1]))
             return false;
+        word++;
     }
     return true;
 }
