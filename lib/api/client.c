@@ -317,6 +317,11 @@ bool cx_api_identity(const cx_api *api, cx_identity *who, cx_err *err)
     return cx_cert_read(api->credentials.cert, &cert, err) && cx_cert_identity(cert, who, err);
 }
 
+bool cx_api_trust(const cx_api *api, cx_trust **trust, cx_err *err)
+{
+    return cx_trust_open(api->credentials.ca, api->credentials.crl, NULL, trust, err);
+}
+
 bool cx_api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err)
 {
     return cx_order_sign(text, api->credentials.cert, api->credentials.key, order, err);

@@ -66,6 +66,8 @@ CX_MUST_CHECK bool cx_api_call(cx_api *api, const cx_api_node *node, const char 
 
 /* Whom the certificate speaks for that the client uses for TLS. */
 CX_MUST_CHECK bool cx_api_identity(const cx_api *api, cx_identity *who, cx_err *err);
+/* The CA and the revocation list by which the client judges nodes. */
+CX_MUST_CHECK bool cx_api_trust(const cx_api *api, cx_trust **trust, cx_err *err);
 /* Signs an order (pki/order.h) with the certificate that the client uses for TLS. */
 CX_MUST_CHECK bool cx_api_sign(const cx_api *api, const char *text, json_t **order, cx_err *err);
 

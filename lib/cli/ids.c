@@ -26,6 +26,7 @@ const cx_id_kind cx_id_kinds[] = {
     {"version", "cx-config history", "versions", "version", "changes", "", "^([0-9]+|[0-9a-f]{64})$", true},
     {"release", "caxton release list", "versions", "version", "built_at folder", "", "^[0-9]+[.][0-9]+[.][0-9A-Za-z.+~-]+$", true},
     {"key", "cx-gossip keys list", "", "key_id", "key_id", "", "^[0-9a-f]{16}$", true},
+    {"run", "caxton runs", "runs", "id run_id", "ended_at run_id", "", "^[0-9]{8}T[A-Za-z0-9._-]+$", true},
     {"check", "cx-health all", "checks", "name", "scope", "", NULL, false},
     {0},
 };

@@ -101,6 +101,27 @@ static void extend_lease(cx_lease *lease, const cx_lease_event *event, int64_t n
     lease->ttl_ms = larger_of(ttl_ms, lease->expires_ms - now_ms);
 }
 
+static bool is_change(const char *name)
+{
+    return strncmp(name, CX_LEASE_CHANGE, strlen(CX_LEASE_CHANGE)) == 0;
+}
+
+/* A lease of another name that keeps this one from being granted; NULL: none. */
+static const cx_lease *find_rival(const cx_granter *granter, const char *name, int64_t now_ms)
+{
+    const cx_lease *lease = NULL;
+    size_t cursor = 0;
+
+    if (is_change(name))
+        lease = cx_map_get(granter->leases, CX_LEASE_CLUSTER);
+    if (!is_same(name, CX_LEASE_CLUSTER))
+        return lease != NULL && cx_lease_is_held(lease, now_ms) ? lease : NULL;
+    while ((lease = cx_granter_next(granter, &cursor)) != NULL)
+        if (is_change(lease->name) && cx_lease_is_held(lease, now_ms))
+            return lease;
+    return NULL;
+}
+
 static void claim_lease(cx_granter *granter, const cx_lease_event *event, int64_t now_ms,
                         cx_lease_answer *answer)
 {
@@ -111,6 +132,12 @@ static void claim_lease(cx_granter *granter, const cx_lease_event *event, int64_
         return;
     }
     if (cx_lease_is_held(lease, now_ms) && !is_same(lease->owner, event->owner)) {
+        answer->outcome = CX_LEASE_HELD;
+        return;
+    }
+    if (!cx_lease_is_held(lease, now_ms))
+        answer->lease = find_rival(granter, event->name, now_ms);
+    if (answer->lease != NULL) {
         answer->outcome = CX_LEASE_HELD;
         return;
     }
@@ -328,14 +355,17 @@ void cx_granter_raise(cx_granter *granter, int64_t fence, int64_t now_ms)
 cx_lease_answer cx_granter_input(cx_granter *granter, const cx_lease_event *event, int64_t now_ms)
 {
     cx_lease_answer answer = {0};
+    const cx_lease *named;
 
     switch (event->kind) {
     case CX_LEASE_CLAIM: claim_lease(granter, event, now_ms, &answer); break;
     case CX_LEASE_RELEASE:
     case CX_LEASE_CLEAR: end_lease(granter, event, now_ms, &answer); break;
     }
-    answer.lease = cx_map_get(granter->leases, event->name);
-    answer.last_fence = answer.lease != NULL ? answer.lease->last_fence : granter->floor;
+    named = cx_map_get(granter->leases, event->name);
+    answer.last_fence = named != NULL ? named->last_fence : granter->floor;
+    if (answer.lease == NULL)
+        answer.lease = named;
     if (answer.lease != NULL && cx_lease_is_held(answer.lease, now_ms))
         answer.expires_in_ms = answer.lease->expires_ms - now_ms;
     return answer;

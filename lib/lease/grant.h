@@ -50,6 +50,11 @@ enum {
     CX_LEASE_REASON_MAX = 500, /* bytes, within `about`: clients cut it, nodes refuse more */
 };
 
+/* The lease of a procedure that changes the whole cluster excludes all leases whose names begin with CX_LEASE_CHANGE, and each of
+ * those excludes it. A granter answers as if the other one's holder had the name. */
+#define CX_LEASE_CLUSTER "cluster"
+#define CX_LEASE_CHANGE  "cx-change."
+
 /* JSON numbers are exact up to here in every language. */
 #define CX_LEASE_FENCE_MAX (INT64_C(1) << 53)
 

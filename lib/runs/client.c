@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/time.h"
 #include "http/client.h"
 #include "lease/client.h"
 #include "loop/timer.h"
@@ -23,7 +24,7 @@ struct round {
     struct question {
         struct round *round;
         const cx_api_node *node;
-    } *questions;
+    } * questions;
     size_t open, open_alive; /* questions without an answer yet */
     size_t not_found;
     int64_t expected;
@@ -181,6 +182,20 @@ void cx_runs_report(const cx_config *config, const json_t *run)
 
     if (cx_api_open(config, &api, &ignored))
         (void)!cx_runs_save(api, run, REPORT_MS, &reach, &ignored);
+}
+
+void cx_run_end_supervised(json_t *run, const cx_supervision *outcome, const cx_err *problem,
+                           cx_bytes output)
+{
+    if (outcome->timed_out) {
+        cx_run_end(run, "timeout", outcome->exit_status, output, cx_wall_ms());
+    } else if (problem != NULL) {
+        cx_run_end(run, "failed", -1, output, cx_wall_ms());
+        cx_run_set_summary(run, cx_bytes_of(problem->message));
+    } else {
+        cx_run_end(run, outcome->exit_status == 0 ? "ok" : "failed", outcome->exit_status, output,
+                   cx_wall_ms());
+    }
 }
 
 char *cx_runs_caller(void)

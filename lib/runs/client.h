@@ -4,6 +4,7 @@
 #pragma once
 
 #include "api/client.h"
+#include "lease/supervise.h"
 #include "runs/run.h"
 
 enum { CX_RUNS_CALL_MS = 3000 };
@@ -27,5 +28,8 @@ CX_MUST_CHECK bool cx_runs_get(cx_api *api, const char *id, int64_t timeout_ms, 
 
 /* Saves a run as this host's node, if that is possible. For work that must not fail or wait because of its record. */
 void cx_runs_report(const cx_config *config, const json_t *run);
+/* Ends the run of a command now, by what cx_supervise has returned. problem: NULL if it has succeeded. */
+void cx_run_end_supervised(json_t *run, const cx_supervision *outcome, const cx_err *problem,
+                           cx_bytes output);
 /* USER@HOST of the caller; with sudo, of who called that. Caller owns. */
 char *cx_runs_caller(void);

@@ -132,20 +132,31 @@ char *cx_run_id(int64_t at_ms, const char *name, const char *suffix)
 
 void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes output, int64_t now_ms)
 {
-    size_t size = output.size < CX_RUN_OUTPUT_MAX ? output.size : CX_RUN_OUTPUT_MAX;
-
     json_object_set_new(run, "status", json_string(status));
     json_object_set_new(run, "exit", exit_status >= 0 ? json_integer(exit_status) : json_null());
     json_object_set_new(run, "ended_at", cx_json_time(now_ms));
     json_object_set_new(run, "updated_at", cx_json_time(now_ms));
     json_object_set_new(run, "rev", json_integer(CX_RUN_ENDED));
     json_object_del(run, "alive");
-    if (size == 0)
-        return;
-    json_object_set_new(run, "output",
-                        cx_json_text_n((const char *)output.data + output.size - size, size));
+    cx_run_set_output(run, output);
     if (cx_run_is_bad(run))
         cx_run_set_summary(run, last_line(output));
+}
+
+void cx_run_set_output(json_t *run, cx_bytes output)
+{
+    size_t size = output.size < CX_RUN_OUTPUT_MAX ? output.size : CX_RUN_OUTPUT_MAX;
+
+    if (size > 0)
+        json_object_set_new(run, "output",
+                            cx_json_text_n((const char *)output.data + output.size - size, size));
+}
+
+void cx_run_set_lease(json_t *run, const char *name, int64_t fence)
+{
+    json_object_set_new(
+        run, "lease",
+        json_pack("{s:o, s:I}", "name", cx_json_text(name), "fence", (json_int_t)fence));
 }
 
 void cx_run_set_summary(json_t *run, cx_bytes text)

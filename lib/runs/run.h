@@ -9,7 +9,7 @@
  *
  * The status is running, ok, failed, timeout, missed, lost or rolled_back. A node adds `alive` to a run that is running.
  *
- * Pure: no clock, no I/O. */
+ * Nothing here reads a clock or a file. */
 #pragma once
 
 #include "base/json.h"
@@ -33,6 +33,8 @@ json_t *cx_run_new(const char *kind, const char *name, const char *node_id, cons
 char *cx_run_id(int64_t at_ms, const char *name, const char *suffix);
 /* Ends the run. exit_status -1: there is none. A run that is not ok gets the last line of the output as its summary. */
 void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes output, int64_t now_ms);
+void cx_run_set_output(json_t *run, cx_bytes output); /* keeps its end */
+void cx_run_set_lease(json_t *run, const char *name, int64_t fence);
 /* Sets the summary: one line without control characters, cut to CX_RUN_SUMMARY_MAX. */
 void cx_run_set_summary(json_t *run, cx_bytes text);
 

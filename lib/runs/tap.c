@@ -134,8 +134,8 @@ cx_tap *cx_tap_open(void)
     bool is_started;
 
     tap->writers[0] = tap->writers[1] = tap->ended = -1;
-    tap->shared = mmap(NULL, sizeof *tap->shared, PROT_READ | PROT_WRITE,
-                       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    tap->shared =
+        mmap(NULL, sizeof *tap->shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     is_started = tap->shared != MAP_FAILED && open_pipes(tap, readers) &&
                  open_pipe(&tap->ended, &ending) && start_copier(readers, ending, tap->shared);
     cx_fd_close(&readers[0]);

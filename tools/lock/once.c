@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "runs/client.h"
 
 enum {
     MINUTE_MS = 60 * 1000,
@@ -226,6 +227,30 @@ void lock_once_note_busy(lock_once *once, const cx_err *busy)
     log_event(once, is_missed ? LOG_WARNING : LOG_INFO,
               is_missed ? "skipped, because an earlier run has not ended" : "skipped",
               busy->message);
+}
+
+json_t *lock_once_begin_run(const lock_once *once, int64_t fence)
+{
+    CX_AUTO(cx_free) char *caller = cx_runs_caller();
+    const cx_lease_request *request = once->request;
+    json_t *record =
+        cx_run_new("job", request->name, once->scope->config->node_id, caller, cx_wall_ms());
+    int64_t spare_ms = request->ttl_ms / 4; /* nothing renews the lease meanwhile */
+
+    if (once->tick.planned_ms > 0)
+        json_object_set_new(record, "planned_at", cx_json_time(once->tick.planned_ms));
+    cx_run_set_lease(record, request->name, fence);
+    lock_once_save_run(once, record, spare_ms < CX_RUNS_CALL_MS ? spare_ms : CX_RUNS_CALL_MS);
+    return record;
+}
+
+void lock_once_save_run(const lock_once *once, const json_t *record, int64_t timeout_ms)
+{
+    cx_runs_reach reach;
+    cx_err err;
+
+    if (!cx_runs_save(once->scope->api, record, timeout_ms, &reach, &err))
+        log_event(once, LOG_INFO, "not recorded", err.message);
 }
 
 bool lock_has_old_member(lock_scope *scope)

@@ -36,5 +36,10 @@ void lock_once_forget(lock_once *once);
  * this one, which is also said on stderr. */
 void lock_once_note_busy(lock_once *once, const cx_err *busy);
 
+/* Tells the cluster that a run starts under this fence of the lease NAME. New reference. */
+json_t *lock_once_begin_run(const lock_once *once, int64_t fence);
+/* The job does not depend on its record, so a failure is only logged. */
+void lock_once_save_run(const lock_once *once, const json_t *record, int64_t timeout_ms);
+
 /* True while a member has release 0.2.0 or 0.1.0. Their cx-lock reads no records. */
 bool lock_has_old_member(lock_scope *scope);

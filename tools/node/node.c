@@ -104,6 +104,7 @@ static void on_members(const json_t *answer, void *arg)
         node_held_leases_members(node->held_leases, members);
         node_starts_members(node->starts, members);
         node_hosting_members(node->hosting, members);
+        node_runs_members(node->runs, json_object_get(answer, "members"));
         node_settings_members(node->settings, json_object_get(answer, "members"));
     }
     node_outbox_wake(node->outbox);
@@ -542,6 +543,18 @@ static void raise_open_files(void)
     }
 }
 
+static bool open_runs(node_self *node, cx_err *err)
+{
+    const node_runs_options options = {.loop = node->loop,
+                                       .log = &node->log,
+                                       .router = node->router,
+                                       .leases = node->leases,
+                                       .data_dir = node->data_dir,
+                                       .node_id = node->config->node_id};
+
+    return node_runs_open(&options, &node->runs, err);
+}
+
 bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_err *err)
 {
     *node = (node_self){.lock_fd = -1,
@@ -570,7 +583,7 @@ bool node_self_open(const char *config_path, bool verbose, node_self *node, cx_e
         return false;
     open_outside(node);
     node->sampler = node_sampler_open(node->loop);
-    if (!node_drain_open(node, err))
+    if (!open_runs(node, err) || !node_drain_open(node, err))
         return false;
     node_sharing_admit(node);
     if (!open_settings(node, err))
@@ -699,6 +712,7 @@ void node_self_close(node_self *node)
     if (node->held_leases != NULL)
         node_held_leases_stop(node->held_leases);
     cx_pool_close(&node->errands);
+    node_runs_close(&node->runs);
     node_gossip_close(&node->gossip);
     node_settings_close(&node->settings);
     node_members_close(&node->members);

@@ -111,3 +111,12 @@ json_t *node_hide_agent(const node_call *call, json_t *agent)
     }
     return agent;
 }
+
+void node_hide_run(const node_call *call, json_t *run)
+{
+    if (!hides_words(call))
+        return;
+    node_hide(run, "output");
+    json_object_del(run, "files");
+    json_object_del(run, "order");
+}

@@ -39,3 +39,5 @@ void node_answer_by_follower(node_call *call, json_t *request, int64_t timeout_m
  * say either, but for those that are sent to them. Both return the object. */
 json_t *node_hide_message(const node_call *call, json_t *message);
 json_t *node_hide_agent(const node_call *call, json_t *agent);
+/* The same for the output and the journal of a run. */
+void node_hide_run(const node_call *call, json_t *run);

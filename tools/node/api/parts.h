@@ -27,6 +27,7 @@
 #include "node/host/window.h"
 #include "node/leases/held_leases.h"
 #include "node/leases/leases.h"
+#include "node/runs/runs.h"
 #include "node/store/audit.h"
 #include "node/store/registry.h"
 #include "pki/tls.h"
@@ -61,6 +62,7 @@ typedef struct node_self {
     node_held_leases *held_leases;
     node_starts *starts;
     node_hosting *hosting;
+    node_runs *runs;
     node_waiters *waiters;
     node_gossip *gossip;
     node_members *members;

@@ -173,6 +173,7 @@ static json_t *node_figures(const node_self *node)
         json_object_set_new(json, "store", node_shared_to_json(node->shared));
     json_object_set_new(json, "services", node_services_results(node->services));
     json_object_set_new(json, "beats", node_services_beats(node->services));
+    json_object_set_new(json, "runs", node_runs_watched(node->runs));
     json_object_set(json, "file_warnings", node_files_warnings(node->files));
     json_object_set_new(json, "settings", node_settings_summary(node->settings));
     add_backups(node, json);

@@ -46,6 +46,10 @@ const node_route node_routes[] = {
     {"POST", "/api/v1/leases", CX_ROLE_ADMIN, true, NULL, node_post_claims},
     {"POST", "/api/v1/starts", NODE_NO_OPERATOR, true, NULL, node_post_starts},
     {"POST", "/api/v1/beats/{id}", CX_ROLE_OPERATOR, true, "beat", node_post_beat},
+    {"GET", "/api/v1/runs", CX_ROLE_VIEWER, true, NULL, node_get_runs},
+    {"GET", "/api/v1/runs/{id}", CX_ROLE_VIEWER, true, NULL, node_get_run},
+    /* Not audited: a run is a record itself, and its lease is in the audit log. */
+    {"PUT", "/api/v1/runs/{id}", CX_ROLE_OPERATOR, true, NULL, node_put_run},
     {"POST", "/api/v1/steps", CX_ROLE_ADMIN, false, "step", node_post_step},
     {"POST", "/api/v1/steps/{id}", CX_ROLE_ADMIN, false, NULL, node_post_step_message},
     {"GET", "/api/v1/debug/state", CX_ROLE_VIEWER, true, NULL, node_get_state},

@@ -52,3 +52,6 @@ void node_post_resume(node_call *call);
 void node_post_step(node_call *call);
 void node_post_step_message(node_call *call);
 void node_post_beat(node_call *call);
+void node_get_runs(node_call *call);
+void node_get_run(node_call *call);
+void node_put_run(node_call *call);

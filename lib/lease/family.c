@@ -1,4 +1,4 @@
-#include "family.h"
+#include "lease/family.h"
 
 #include <dirent.h>
 #include <signal.h>
@@ -20,7 +20,7 @@ struct family {
     size_t count;
 };
 
-static void family_free(struct family *family)
+static void cx_family_free(struct family *family)
 {
     cx_free(&family->items);
 }
@@ -97,18 +97,18 @@ static void signal_child(const struct child *child, pid_t ancestor, int signal_n
         pidfd_send_signal(fd, signal_number, NULL, 0);
 }
 
-void family_signal(pid_t pid, pid_t except, int signal_number)
+void cx_family_signal(pid_t pid, pid_t except, int signal_number)
 {
-    CX_AUTO(family_free) struct family family = {0};
+    CX_AUTO(cx_family_free) struct family family = {0};
 
     add_descendants(pid, except, &family);
     for (size_t i = 0; i < family.count; i++)
         signal_child(&family.items[i], pid, signal_number);
 }
 
-bool family_has_children(pid_t pid, pid_t except)
+bool cx_family_has_children(pid_t pid, pid_t except)
 {
-    CX_AUTO(family_free) struct family family = {0};
+    CX_AUTO(cx_family_free) struct family family = {0};
 
     add_children(pid, except, &family);
     return family.count > 0;

@@ -1,0 +1,38 @@
+/* runs.db: the runs (runs/run.h) that this node knows, bounded in number and size. The functions block.
+ *
+ * Runs of one name and kind are a series, and the bad ones among them another, so that successes don't push failures out. A
+ * series keeps its newest NODE_RUNS_SERIES_MAX runs. When all together are too many or too large, the largest series loses its
+ * oldest. */
+#pragma once
+
+#include "base/db.h"
+
+enum {
+    NODE_RUNS_SERIES_MAX = 500,
+    NODE_RUNS_MAX = 10000,
+    NODE_RUNS_BYTES_MAX = 32 * 1024 * 1024,
+    NODE_RUNS_WATCHED_MAX = 2000, /* names in node_runs_db_watched */
+};
+
+CX_MUST_CHECK bool node_runs_db_open(const char *path, cx_db **db, cx_err *err);
+/* Stores checked runs durably, each unless it is known with the same or a higher rev. `cursor` (may be NULL) is
+ * {"node_id","store","seq"}: how far that node's changes have been taken. */
+CX_MUST_CHECK bool node_runs_db_put(cx_db *db, const json_t *runs, const json_t *cursor,
+                                    bool *changed, cx_err *err);
+
+/* The following functions append to the array `runs`. */
+CX_MUST_CHECK bool node_runs_db_get(cx_db *db, const char *id, json_t *runs, cx_err *err);
+/* The newest, without details. `name` matches the name, the service, the kind, or a job's name without its service. NULL: all. */
+CX_MUST_CHECK bool node_runs_db_list(cx_db *db, const char *name, const char *kind, int64_t limit,
+                                     json_t *runs, cx_err *err);
+/* What was stored after the change `seq` of `store`, with details, as much as fits an answer. From the beginning if this is
+ * another store. Sets "store", "seq" and "more" of `cursor`. */
+CX_MUST_CHECK bool node_runs_db_changes(cx_db *db, json_t *cursor, json_t *runs, cx_err *err);
+/* Sets "store" and "seq" of the cursor, which has "node_id", as they were stored. */
+CX_MUST_CHECK bool node_runs_db_cursor(cx_db *db, json_t *cursor, cx_err *err);
+
+/* Checks watch the runs of described jobs, and of patching. */
+bool node_runs_is_watched(const json_t *run);
+/* Sets watched[NAME] to the newest run, the newest planned one, and the newest that is bad with no retry to come; each once.
+ * name NULL: for every name. */
+CX_MUST_CHECK bool node_runs_db_watched(cx_db *db, const char *name, json_t *watched, cx_err *err);

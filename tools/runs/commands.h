@@ -1,0 +1,7 @@
+/* The commands of cx-runs. */
+#pragma once
+
+#include "cli/cli.h"
+
+extern const cx_command runs_list, runs_show, runs_start, runs_tick, runs_job, runs_save,
+    runs_fetch;

@@ -1,0 +1,194 @@
+/* job: do what is due for one job. Each of its hosts tries; the lease decides. */
+#include <string.h>
+
+#include "attempt.h"
+#include "base/io.h"
+#include "base/text.h"
+#include "base/time.h"
+#include "commands.h"
+#include "config/service.h"
+#include "config/settings.h"
+
+enum {
+    PATIENCE_MS = 50 * 1000, /* longer than the lease of a dead host; then the next tick comes */
+    GIVE_WAY_MS = 30 * 1000,
+    PAUSE_MS = 1000,
+};
+
+/* The hosts of a job start at the same moment, and would split the votes. */
+static bool pause_a_little(cx_err *err)
+{
+    uint16_t random;
+
+    cx_random(&random, sizeof random);
+    return cx_api_pause(random % PAUSE_MS, err);
+}
+
+/* A host that has just come back must not run a job that the settings have dropped meanwhile. */
+static bool await_settings(const cx_config *config, cx_err *err)
+{
+    int64_t until_ms = cx_now_ms() + GIVE_WAY_MS;
+
+    while (cx_settings_opted_in(config) && !cx_settings_has_synced(config) &&
+           cx_now_ms() < until_ms)
+        if (!cx_api_pause(PAUSE_MS, err))
+            return false;
+    return true;
+}
+
+static bool is_drained(cx_api *api, const described_job *job)
+{
+    CX_AUTO(cx_free) char *notes = cx_service_notes(cx_api_config(api));
+    CX_AUTO(cx_free)
+    char *note = cx_format("%s/%s/state", notes, cx_json_text_or_empty(job->service, "service"));
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes own = {0};
+    CX_AUTO(cx_json_free) json_t *drain = NULL;
+    cx_err ignored;
+
+    return cx_exists(note) || !cx_api_targets(api, &(cx_target){0}, NULL, &own, &ignored) ||
+           !cx_api_call(api, &own.items[0], "GET", "/api/v1/node/drain", NULL, CX_RUNS_CALL_MS,
+                        &drain, &ignored) ||
+           strcmp(cx_json_text_or_empty(drain, "state"), "active") != 0;
+}
+
+/* *newest stays NULL if the job has no run yet. */
+static bool read_newest(cx_api *api, const described_job *job, json_t **newest, cx_err *err)
+{
+    CX_AUTO(cx_free) char *query = cx_format("name=%s&kind=job&limit=50", job->name);
+    CX_AUTO(cx_json_free) json_t *runs = NULL;
+    cx_runs_reach reach;
+
+    if (!cx_runs_list(api, query, CX_RUNS_CALL_MS, &runs, &reach, err))
+        return false;
+    *newest = json_copy((json_t *)plan_newest(runs, job->name));
+    return reach.is_majority ||
+           cx_fail(err, CX_NO_MAJORITY, "job %s: only %zu of the nodes say whether it has run",
+                   job->name, reach.nodes);
+}
+
+static void give_up(json_t *record, const char *status, const char *reason)
+{
+    json_object_del(record, "alive");
+    json_object_set_new(record, "status", json_string(status));
+    json_object_set_new(record, "rev", json_integer(CX_RUN_GIVEN_UP));
+    json_object_set_new(record, "updated_at", cx_json_time(cx_wall_ms()));
+    cx_run_set_summary(record, cx_bytes_of(reason));
+}
+
+/* Replaces *newest by the run that the step has made. */
+static bool take_step(job_holder *holder, plan_step step, json_t **newest, cx_err *err)
+{
+    bool was_busy = cx_run_time(*newest, "ended_at") > step.planned_ms;
+
+    if (step.action == PLAN_GIVE_UP) {
+        give_up(*newest, "lost", "its host has stopped, or was cut off, before the run had ended");
+        return job_save_run(holder, *newest, err);
+    }
+    cx_json_free(newest);
+    *newest = job_new_run(holder, step);
+    if (step.action == PLAN_START)
+        return job_attempt(holder, *newest, err);
+    json_object_set_new(*newest, "node_id", json_null());
+    json_object_set_new(*newest, "started_at", cx_json_time(step.planned_ms));
+    json_object_set_new(*newest, "ended_at", cx_json_time(cx_wall_ms()));
+    give_up(*newest, "missed",
+            was_busy ? "an earlier run had not ended, or no host could start it in time"
+                     : "its hosts were down, or had no majority");
+    return job_save_run(holder, *newest, err);
+}
+
+/* Where the work for a job stands. */
+struct progress {
+    size_t steps;
+    bool is_over;
+};
+
+static bool work_under_lease(const cx_run *run, cx_api *api, const described_job *job,
+                             struct progress *progress, cx_err *err)
+{
+    CX_AUTO(job_holder_close) job_holder holder = {0};
+    CX_AUTO(cx_json_free) json_t *newest = NULL;
+    plan_step step;
+
+    if (!job_holder_open(run, api, job, &holder, err) || !read_newest(api, job, &newest, err))
+        return false;
+    /* We hold the lease, whatever a node that has missed its release still believes. */
+    if (cx_run_has_status(newest, "running"))
+        json_object_set_new(newest, "status", json_string("lost"));
+    do {
+        step = plan_next(&job->plan, newest, cx_wall_ms());
+        if (step.action == PLAN_NOTHING || step.action == PLAN_WAIT)
+            break;
+        if (!take_step(&holder, step, &newest, err))
+            return false;
+        progress->steps++;
+    } while (step.action != PLAN_START);
+    progress->is_over = holder.was_signalled;
+    return true;
+}
+
+/* The description is read anew each time: it may have changed while a run took hours. */
+static bool look_and_work(const cx_run *run, cx_api *api, bool gives_way, struct progress *progress,
+                          cx_err *err)
+{
+    CX_AUTO(described_jobs_free) described_jobs jobs = {0};
+    CX_AUTO(cx_json_free) json_t *newest = NULL;
+    const described_job *job = NULL;
+    plan_step step;
+
+    if (!described_jobs_load(cx_api_config(api), cx_wall_ms(), &jobs, err) ||
+        !described_jobs_find(&jobs, run->args[0], &job, err)) {
+        progress->is_over = true;
+        return progress->steps > 0;
+    }
+    if (!read_newest(api, job, &newest, err))
+        return false;
+    step = plan_next(&job->plan, newest, cx_wall_ms());
+    progress->is_over = step.action == PLAN_NOTHING || run->dry_run;
+    progress->steps += run->dry_run && step.action != PLAN_NOTHING;
+    if (progress->is_over || step.action == PLAN_WAIT || (gives_way && is_drained(api, job)))
+        return true;
+    return work_under_lease(run, api, job, progress, err) || err->code == CX_BUSY;
+}
+
+static bool run_job(cx_run *run, const void *parsed, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_api_close) cx_api *api = NULL;
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+    struct progress progress = {0};
+    int64_t since_ms;
+    bool ok = true;
+
+    (void)parsed;
+    if (!cx_config_load(run->config_path, false, &config, err) || !cx_api_open(config, &api, err) ||
+        !await_settings(config, err))
+        return false;
+    for (since_ms = cx_now_ms(); !progress.is_over && cx_now_ms() - since_ms < PATIENCE_MS;) {
+        size_t steps = progress.steps;
+
+        if (!pause_a_little(err))
+            return false;
+        ok = look_and_work(run, api, cx_now_ms() - since_ms < GIVE_WAY_MS, &progress, err);
+        if (progress.steps > steps)
+            since_ms = cx_now_ms();
+    }
+    document =
+        json_pack("{s:b, s:o}", "changed", progress.steps > 0, "job", cx_json_text(run->args[0]));
+    return ok && cx_emit(run, document, err);
+}
+
+const cx_command runs_job = {
+    .name = "job",
+    .arguments = "SERVICE.JOB",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .summary = "do what is due for one job of this host; `tick` calls it",
+    .description =
+        "It starts the run for the newest planned time, unless another host does. It also starts "
+        "retries, and records runs that were lost or missed. A host that is drained lets the "
+        "others "
+        "go first. The exit status says nothing about the job's command: its run does.",
+    .changes = true,
+    .run = run_job,
+};

@@ -1,0 +1,14 @@
+/* cx-runs: what the cluster remembers of jobs, backups and changes; and the jobs themselves. */
+#include "command/guard.h"
+#include "commands.h"
+
+static const cx_command *const commands[] = {
+    &runs_list, &runs_show,  &runs_start,       &runs_tick, &runs_job,
+    &runs_save, &runs_fetch, &cx_guard_command, NULL,
+};
+
+int main(int argc, char **argv)
+{
+    return cx_tool_main("the runs of jobs, backups and rolling changes, on all hosts", commands,
+                        argc, argv);
+}

@@ -1,0 +1,69 @@
+#include "plan.h"
+
+#include <string.h>
+
+#include "runs/run.h"
+
+enum { RETRY_PAUSE_MS = 10 * 1000, RETRY_PAUSES_MAX = 4 };
+
+/* A run is not repeated once two later planned times have come. */
+static bool is_to_retry(const plan_job *job, const json_t *run, int64_t due_ms)
+{
+    return cx_run_is_bad(run) && !cx_run_has_status(run, "missed") && cx_run_has_retries(run) &&
+           cx_json_int_or_zero(run, "attempt") < job->attempts &&
+           due_ms <= cx_cron_next(&job->cron, cx_run_order_ms(run));
+}
+
+static plan_step plan_retry(const json_t *run, int64_t now_ms)
+{
+    int64_t attempt = cx_json_int_or_zero(run, "attempt");
+    int64_t pause_ms = RETRY_PAUSE_MS * (attempt < RETRY_PAUSES_MAX ? attempt : RETRY_PAUSES_MAX);
+    int64_t ended_ms = cx_run_time(run, "ended_at"); /* a lost run has no end, and needs no pause */
+
+    return (plan_step){now_ms < ended_ms + pause_ms ? PLAN_WAIT : PLAN_START, cx_run_order_ms(run),
+                       attempt + 1};
+}
+
+static int64_t oldest_to_record(const plan_job *job, int64_t covered_ms, int64_t due_ms)
+{
+    for (int i = 0; i < PLAN_MISSED_MAX; i++) {
+        int64_t before_ms = cx_cron_previous(&job->cron, due_ms - 1);
+
+        if (before_ms <= covered_ms)
+            break;
+        due_ms = before_ms;
+    }
+    return due_ms;
+}
+
+const json_t *plan_newest(const json_t *runs, const char *name)
+{
+    const json_t *run;
+    size_t at;
+
+    json_array_foreach (runs, at, run)
+        if (strcmp(cx_json_text_or_empty(run, "name"), name) == 0 &&
+            json_is_string(json_object_get(run, "service")) && cx_run_time(run, "planned_at") != 0)
+            return run;
+    return NULL;
+}
+
+plan_step plan_next(const plan_job *job, const json_t *newest, int64_t now_ms)
+{
+    int64_t due_ms = cx_cron_previous(&job->cron, now_ms);
+    int64_t newest_ms = cx_run_time(newest, "planned_at");
+    int64_t covered_ms = newest_ms >= job->since_ms ? newest_ms : job->since_ms - 1;
+    int64_t first_ms;
+
+    if (cx_run_has_status(newest, "lost") && cx_json_int_or_zero(newest, "rev") < CX_RUN_GIVEN_UP)
+        return (plan_step){.action = PLAN_GIVE_UP};
+    if (newest != NULL && is_to_retry(job, newest, due_ms))
+        return plan_retry(newest, now_ms);
+    if (due_ms <= covered_ms)
+        return (plan_step){.action = PLAN_NOTHING};
+    if (cx_run_has_status(newest, "running"))
+        return (plan_step){.action = PLAN_WAIT};
+    first_ms = oldest_to_record(job, covered_ms, due_ms);
+    return (plan_step){first_ms < due_ms || now_ms - due_ms > PLAN_LATE_MS ? PLAN_MISS : PLAN_START,
+                       first_ms, 1};
+}

@@ -1,0 +1,68 @@
+/* start: run a job now, by hand. */
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "attempt.h"
+#include "base/io.h"
+#include "base/time.h"
+#include "commands.h"
+#include "view.h"
+
+/* Our stdout is for the document, so the command writes to stderr. */
+static bool attempt_on_stderr(job_holder *holder, json_t *record, cx_err *err)
+{
+    CX_AUTO(cx_fd_close) int out = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    bool ok;
+
+    if (out < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
+        return cx_fail_errno(err, "redirect stdout");
+    ok = job_attempt(holder, record, err);
+    dup2(out, STDOUT_FILENO);
+    return ok;
+}
+
+static bool start_job(cx_run *run, const void *parsed, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_api_close) cx_api *api = NULL;
+    CX_AUTO(described_jobs_free) described_jobs jobs = {0};
+    CX_AUTO(job_holder_close) job_holder holder = {0};
+    CX_AUTO(cx_json_free) json_t *record = NULL;
+    const described_job *job = NULL;
+
+    (void)parsed;
+    if (!cx_api_start(run->config_path, &config, &api, err) ||
+        !described_jobs_load(config, cx_wall_ms(), &jobs, err) ||
+        !described_jobs_find(&jobs, run->args[0], &job, err))
+        return false;
+    if (geteuid() != 0 && run->config_is_default)
+        return cx_fail(err, CX_PERMISSION, "only root can run %s as its user", job->name) ||
+               cx_hint(err, "use sudo");
+    if (run->dry_run) {
+        record = json_pack("{s:b, s:s}", "changed", true, "name", job->name);
+        return cx_emit(run, record, err);
+    }
+    if (!job_holder_open(run, api, job, &holder, err))
+        return err->code == CX_BUSY && cx_hint(err, "it is running: caxton runs %s", job->name);
+    record = job_new_run(&holder, (plan_step){.action = PLAN_START, .attempt = 1});
+    if (!attempt_on_stderr(&holder, record, err))
+        return false;
+    run->answer_no = cx_run_is_bad(record);
+    json_object_del(record, "output"); /* the caller has seen it */
+    json_object_set_new(record, "changed", json_true());
+    return view_emit_run(run, record, err);
+}
+
+const cx_command runs_start = {
+    .name = "start",
+    .arguments = "SERVICE.JOB",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .summary = "run a job of this host now",
+    .description =
+        "For trying a job, and for making up for a run that has failed. It runs as planned runs "
+        "do, but without retries, and not while another run of the job is under way. Its output "
+        "goes to stderr. The exit status is 1 when the run is not ok.",
+    .changes = true,
+    .run = start_job,
+};

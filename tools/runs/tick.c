@@ -1,0 +1,164 @@
+/* tick: start `cx-runs job` for each job of this host that has something due. */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "base/proc.h"
+#include "base/time.h"
+#include "commands.h"
+#include "described.h"
+#include "runs/client.h"
+
+enum { MINUTE_MS = 60 * 1000, LAUNCH_MS = 20 * 1000, OUTPUT_MAX = 4096 };
+
+struct tick_options {
+    bool follow;
+};
+
+static const cx_option options[] = {
+    {"follow", CX_FLAG(struct tick_options, follow), NULL, NULL,
+     "stay in the foreground, and do so each minute; for hosts without a timer"},
+    {0},
+};
+
+/* A unit of its own outlasts the tick, has the job's output in the journal, and is stopped before the node is. */
+static bool launch_unit(const char *program, const char *name, cx_err *err)
+{
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_free) char *unit = cx_format("--unit=cx-job-%s-%ld.service", name, (long)getpid());
+    CX_AUTO(cx_free) char *description = cx_format("--description=cx job %s", name);
+    CX_AUTO(cx_free) char *identifier = cx_format("--property=SyslogIdentifier=%s", name);
+    const char *const argv[] = {
+        "systemd-run",
+        "--quiet",
+        "--collect",
+        unit,
+        description,
+        identifier,
+        "--property=KillMode=mixed",
+        "--property=OOMPolicy=continue",
+        "--property=After=cx-node.service cx-gossip.service network-online.target",
+        program,
+        "job",
+        "--quiet-on-success",
+        "--",
+        name,
+        NULL};
+    const cx_proc_spec spec = {.argv = argv, .timeout_ms = LAUNCH_MS, .output_max = OUTPUT_MAX};
+
+    return cx_proc_run(&spec, &result, err) &&
+           (result.status == 0 ||
+            cx_fail(err, CX_UNAVAILABLE, "systemd-run: %s",
+                    result.errors.size > 0 ? (const char *)result.errors.data : "no answer"));
+}
+
+/* The job writes to our stderr, so cron mails its output as it would that of a line of its own. */
+static bool launch_process(const cx_run *run, const char *program, const char *name, cx_err *err)
+{
+    CX_AUTO(cx_fd_close) int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    CX_AUTO(cx_free) char *config = cx_format("--config=%s", run->config_path);
+    const char *const argv[] = {program, "job", "--quiet-on-success", config, "--", name, NULL};
+    const int fds[] = {null, STDERR_FILENO, STDERR_FILENO};
+    pid_t pid;
+
+    return cx_proc_start(argv, fds, (int)CX_COUNT(fds), &pid, err);
+}
+
+static bool launch_job(const cx_run *run, const char *name, cx_err *err)
+{
+    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-runs");
+
+    if (run->dry_run)
+        return true;
+    if (run->config_is_default && geteuid() == 0 && cx_exists("/run/systemd/system"))
+        return launch_unit(program, name, err);
+    return launch_process(run, program, name, err);
+}
+
+/* NULL when no majority answers. */
+static json_t *read_watched(const cx_config *config)
+{
+    CX_AUTO(cx_api_close) cx_api *api = NULL;
+    CX_AUTO(cx_json_free) json_t *runs = NULL;
+    cx_runs_reach reach;
+    cx_err ignored; /* `job` tries for longer, and reports it */
+
+    if (!cx_api_open(config, &api, &ignored) ||
+        !cx_runs_list(api, "watched=true", CX_RUNS_CALL_MS, &runs, &reach, &ignored))
+        return NULL;
+    return reach.is_majority ? CX_TAKE(runs) : NULL;
+}
+
+static bool is_due(const described_job *job, const json_t *runs, int64_t now_ms)
+{
+    if (runs == NULL)
+        return now_ms - cx_cron_previous(&job->plan.cron, now_ms) <= PLAN_LATE_MS;
+    return plan_next(&job->plan, plan_newest(runs, job->name), now_ms).action != PLAN_NOTHING;
+}
+
+/* One failure, such as a full disk, keeps no other job from starting. */
+static bool launch_due_jobs(const cx_run *run, json_t *launched, cx_err *err)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(described_jobs_free) described_jobs jobs = {0};
+    CX_AUTO(cx_json_free) json_t *runs = NULL;
+    bool ok;
+
+    if (!cx_config_load(run->config_path, false, &config, err) ||
+        !described_jobs_load(config, cx_wall_ms(), &jobs, err))
+        return false;
+    ok = run->dry_run || described_jobs_note(config, &jobs, err);
+    if (jobs.count > 0)
+        runs = read_watched(config);
+    for (size_t i = 0; i < jobs.count; i++) {
+        if (!is_due(&jobs.items[i], runs, cx_wall_ms()))
+            continue;
+        if (launch_job(run, jobs.items[i].name, err))
+            json_array_append_new(launched, json_string(jobs.items[i].name));
+        else
+            ok = cx_wrap(err, "job %s", jobs.items[i].name);
+    }
+    return ok;
+}
+
+static bool follow_minutes(const cx_run *run, cx_err *err)
+{
+    for (;;) {
+        CX_AUTO(cx_json_free) json_t *launched = json_array();
+        int64_t minute = cx_wall_ms() / MINUTE_MS;
+
+        if (!launch_due_jobs(run, launched, err))
+            cx_remark(run, "%s", err->message);
+        while (cx_wall_ms() / MINUTE_MS == minute)
+            if (!cx_api_pause(MINUTE_MS - cx_wall_ms() % MINUTE_MS, err))
+                return false;
+        while (waitpid(-1, NULL, WNOHANG) > 0)
+            continue;
+    }
+}
+
+static bool run_tick(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct tick_options *option = parsed;
+    CX_AUTO(cx_json_free) json_t *launched = json_array();
+    CX_AUTO(cx_json_free) json_t *document = NULL;
+
+    if (option->follow)
+        return follow_minutes(run, err);
+    if (!launch_due_jobs(run, launched, err))
+        return false;
+    document = json_pack("{s:b, s:O}", "changed", json_array_size(launched) > 0, "jobs", launched);
+    return cx_emit(run, document, err);
+}
+
+const cx_command runs_tick = {
+    .name = "tick",
+    .summary = "start the jobs of this host that are due; a timer calls it each minute",
+    .description = "It does not wait for them. With systemd, each gets a unit cx-job-NAME-NUMBER.",
+    .options = options,
+    .options_size = sizeof(struct tick_options),
+    .changes = true,
+    .run = run_tick,
+};
