@@ -41,6 +41,7 @@ installed() {
     # user of each, and must not keep it from what that user may do.
     for unit in "$TREE"/lib/systemd/system/{cx-*,caxton-agents}.service; do
         [[ $unit != */cx-settings.service ]] || continue # it runs an owner's steps, which may do all that root may
+        [[ $unit != */cx-jobs.service ]] || continue     # it asks systemd to run any job, so a sandbox would protect nothing
         exposure=$(systemd-analyze security --offline=yes --no-pager "$unit" | sed -n 's/.*Overall.*: \([0-9.]*\) .*/\1/p')
         [[ ${exposure/./} -lt 20 || $unit == */@(caxton-agents|cx-service-checks).service && ${exposure/./} -lt 32 ]] || fail "$unit: exposure $exposure"
     done

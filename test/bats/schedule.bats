@@ -71,6 +71,7 @@ END
     grep -qE '^[0-9]+ \* \* \* \* nobody /.*/cx-backup run ' "$units/cx-timers"
     grep -qE '^[0-9]+ \* \* \* \* root /.*/cx-backup run --services ' "$units/cx-timers"
     grep -qE ' root /.*/cx-backup run --services .* && \{ /.*/dr-drill --if-due ' "$units/cx-timers"
+    grep -qE '^\* \* \* \* \* root /.*/cx-runs tick ' "$units/cx-timers"
     run ! grep -q flock "$units/cx-timers"
     run --separate-stderr schedule --cron --output "$units" --user nobody
     assert_json .changed false

@@ -14,7 +14,7 @@ make_older_package() {
     local tree=$BATS_FILE_TMPDIR/older
     dpkg-deb --raw-extract "$PACKAGE" "$tree"
     sed -i 's/^Version: .*/Version: 0.1.0/' "$tree/DEBIAN/control"
-    find "$tree" \( -name cx-service-checks.service -o -name 'caxton-certificates.*' \) -delete
+    find "$tree" \( -name cx-service-checks.service -o -name 'caxton-certificates.*' -o -name 'cx-jobs.*' \) -delete
     find "$tree" -name caxton.service -exec sed -i 's/ cx-service-checks.service//' {} +
     dpkg-deb --root-owner-group -Znone --build "$tree" "$1" >/dev/null
 }
@@ -72,8 +72,8 @@ renews() {
     assert_line --regexp '^cx: .*cx-node.*systemctl restart caxton'
     assert_line --regexp '^cx: .*keys for backups, but no backup.yaml.*nowhere'
     assert_equal "$(on node-2 systemctl show --property MainPID cx-node)" "$pid"
-    run on node-2 systemctl is-active cx-service-checks caxton-certificates.timer cx-maintenance-{weekly,monthly}.timer cx-backup.timer
-    assert_equal "${lines[*]}" "active active active inactive inactive"
+    run on node-2 systemctl is-active cx-service-checks caxton-certificates.timer cx-jobs.timer cx-maintenance-{weekly,monthly}.timer cx-backup.timer
+    assert_equal "${lines[*]}" "active active active active inactive inactive"
     rm "$MACHINES/node-2/etc/caxton/policies/alerts.yaml"
     run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /apt/d
     assert_output "" # systemctl warns of units that it has not read again
