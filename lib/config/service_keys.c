@@ -306,6 +306,9 @@ static void check_job_names(const cx_rules *rules, const cx_conf_node *root, con
             cx_rule_blame(rules, cx_conf_at(cx_conf_at(root, "jobs"), name), where,
                           "a job is a check by itself: remove that check, or rename one of them",
                           "a check has the name %s too", name);
+        else if (strcmp(name, "certificate") == 0)
+            cx_rule_blame(rules, cx_conf_at(cx_conf_at(root, "jobs"), name), where,
+                          "rename the job", "the check of a service's certificate has this name");
     }
 }
 

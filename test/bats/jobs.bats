@@ -1,199 +1,196 @@
 #!/usr/bin/env bats
-# A job runs once, and its data stays as it is: stops by cx, answers that can't be read, numbers, long lists.
-# With CX_TEST_STORE=postgresql the same holds for the shared store.
+# Jobs of descriptions on a cluster of three. No timer runs: each test calls `cx-runs tick` at the minutes that it chooses.
+# shellcheck disable=SC2016 # scripts of the jobs
 
 load common
-load real
 
 setup_file() {
-    make_real_certs
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster
+    need faketime
+    local-cluster up --nodes 3 --no-watch --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up" 3>&-
+}
+
+teardown_file() {
+    local-cluster down --purge >/dev/null
 }
 
 setup() {
-    write_real_config 'drain_timeout: 300ms'
-    write_worker
-    start_node
+    service=s$BATS_TEST_NUMBER first=$((EPOCHSECONDS / 60 * 60 + 60))
+    work=$(mktemp -d /tmp/cx-jobs.XXXXXX) # the job's user must reach it
+    chmod 777 "$work"
+    install -m 666 /dev/null "$work/ledger"
+    eval "$(local-cluster env 1)"
 }
 
-# write_worker: notes each delivery as "ID ATTEMPT VERSION". {"until": FILE} waits for that file, {"print": TEXT} answers with that
-# text, where ID and HUGE stand for the message's id and 3 MB, and {"size": N} fails.
-write_worker() {
-    WORK=$BATS_TEST_TMPDIR/work
-    mkdir -m 777 "$WORK"
-    install -m 755 /dev/stdin "$BATS_TEST_TMPDIR/worker" <<END
-#!/usr/bin/python3 -S
-import json, os, sys, time
-for line in sys.stdin:
-    message = json.loads(line)
-    name, content = message["message_id"], message["content"]
-    with open("$WORK/ledger", "a") as ledger:
-        print(name, message["attempt"], os.environ.get("VERSION", 1), file=ledger)
-    while "until" in content and not os.path.exists("$WORK/" + content["until"]):
-        time.sleep(0.02)
-    answer = json.dumps({"in_reply_to": name, "performative": "failure" if "size" in content else "inform"})
-    print(content.get("print", answer).replace("ID", name).replace("HUGE", "x" * 3000000), flush=True)
-END
+teardown() {
+    workers | xargs -r kill 2>/dev/null || true
+    wait_until 30 is_idle
+    rm -rf "$work" "$CX_CLUSTER_DIR"/node-*/etc/services
+    end_daemons
+    local-cluster up >/dev/null 3>&-
 }
 
-deploy_worker() {
-    deploy worker "{write: [\"$WORK\"], max_attempts: 1} + ${1:-{\}}"
+# at MINUTE NODE CMD…: on that node, whose clock shows two seconds after this minute of the test.
+at() {
+    local-cluster exec "$2" -- env FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 \
+        faketime -f "$(printf %+d $((first + $1 * 60 + 2 - EPOCHSECONDS)))" "${@:3}" 3>&-
 }
 
-ledger_is() {
-    [[ $(paste -sd, "$WORK/ledger") == "$1" ]]
+# tick MINUTE NODE…: all at the same time.
+tick() {
+    local number pids=()
+    for number in "${@:2}"; do
+        at "$1" "$number" cx-runs tick >>"$BATS_TEST_TMPDIR/ticks" 2>&1 &
+        pids+=($!)
+    done
+    wait "${pids[@]}" || true
 }
 
-message_is() {
-    [[ $(cx-queue messages show "$1" | jq -r '"\(.state) \(.attempts)"') == "$2" ]]
+planned() {
+    date -u -d "@$((first + $1 * 60))" +%FT%R
 }
 
-is_finishing() {
-    cx-agents show worker | jq -e .finishing
-}
-
-@test "a restart and a deploy let the running job end, and the next job gets the new process" {
-    local changing
-    deploy_worker
-    cx-queue send --to worker --id a --content '{"until":"a"}'
-    cx-queue send --to worker --id b --content '{"until":"b"}'
-    cx-queue send --to worker --id c --content '{}'
-    wait_until 10 ledger_is 'a 1 1'
-
-    cx-agents restart worker >"$WORK/restarted" 3>&- &
-    changing=$!
-    wait_until 10 is_finishing
-    run cx-agents show worker
-    validate_schema cx-agents-show
-    touch "$WORK/a"
-    wait "$changing"
-    assert_equal "$(jq -c '.agents[0] | [.state, .restarts]' "$WORK/restarted")" '["running",1]'
-
-    wait_until 10 ledger_is 'a 1 1,b 1 1'
-    deploy_worker '{env: {VERSION: "2"}}' 3>&- &
-    changing=$!
-    wait_until 10 is_finishing
-    touch "$WORK/b"
-    wait "$changing"
-    wait_until 10 message_is c 'done 1'
-    message_is a 'done 1'
-    message_is b 'done 1'
-    ledger_is 'a 1 1,b 1 1,c 1 2'
-}
-
-@test "a job that cx stops costs no attempt, and the agent is told that it had begun" {
-    deploy_worker
-    cx-queue send --to worker --id a --content '{"until":"a"}'
-    wait_until 10 ledger_is 'a 1 1'
-
-    cx-agents restart worker --now
-    wait_until 10 ledger_is 'a 1 1,a 2 1'
-    stop_daemon node
-    start_node
-    wait_until 10 ledger_is 'a 1 1,a 2 1,a 3 1'
-    touch "$WORK/a"
-
-    wait_until 10 message_is a 'done 1'
-}
-
-# bats test_tags=long
-@test "a job that hangs ends a restart's wait by its time-out, and costs its neighbour no attempt" {
-    deploy_worker '{limits: {in_flight: 2, message_timeout: "6s"}}'
-    cx-queue send --to worker --id hangs --content '{"until":"never"}'
-    is_old() { cx-agents show worker | jq -e '.oldest_in_flight_seconds > 1'; }
-    wait_until 10 is_old
-    cx-queue send --to worker --id next --content '{}'
-
-    cx-agents restart worker
-
-    wait_until 10 message_is next 'done 1'
-    message_is hangs 'failed 1'
-}
-
-@test "an answer that can't be read fails its job at once, with the reason" {
-    local number=0 line reason
-    deploy_worker '{max_attempts: 5, limits: {in_flight: 4}}'
-    while IFS='|' read -r line reason; do
-        run --separate-stderr cx-queue send --to worker --id "m$((++number))" --wait 20s \
-            --content "$(jq -nc --arg line "$line" '{print: $line}')"
-        assert_json .status failed
-        assert_output --partial "$reason"
-    done <<'END'
-{"in_reply_to":"ID","content":18446744073709551615}|too big integer
-{"content":"a\u0000b", "in_reply_to": "ID"}|u0000
-{"in_reply_to":"ID","content":NaN}|NaN
-{"in_reply_to":"ID","content":{"a":1,"a":2}}|duplicate
-{"in_reply_to":"ID","performative":"Done"}|performative
-{'in_reply_to': 'ID', 'content': None}|refused
-{"in_reply_to":"ID","content":"HUGE"}|1 MiB
-{"content":"HUGE","in_reply_to":"ID"}|1 MiB
-END
-    ledger_is "$(seq -s, -f 'm%g 1 1' 8)"
-
-    # Chatter that quotes an answer is no answer.
-    run cx-queue send --to worker --wait 20s --content '{"print":"sending {\"in_reply_to\":\"ID\"}\n{\"in_reply_to\":\"ID\"}"}'
-    assert_json .status 'done'
-}
-
-@test "numbers reach the agent, and come back, digit for digit" {
-    local numbers='[1766755200.123456,0.1,0.12345678901234567890123,1.10,1E3,-0,9223372036854775807]'
-    echo '{"id":"cat","command":["cat"],"protocol":"lines"}' | cx-agents deploy -
-
-    run cx-queue send --to cat --id one --content "$numbers" --wait 20s
-    assert_output --partial "\"reply\":$numbers"
-    echo "{\"receiver\":\"cat\",\"message_id\":\"two\",\"content\":$numbers}" | cx-queue send -
-    wait_until 10 message_is two 'done 1'
-
-    for command in 'show one' 'show two' list; do
-        # shellcheck disable=SC2086 # words
-        run cx-queue messages $command
-        assert_output --partial "\"content\":$numbers,\"reply\":$numbers"
+# describe_job SCHEDULE SCRIPT [KEYS]: the job writes a line to its ledger, and then runs SCRIPT.
+describe_job() {
+    local number
+    printf '%s\n' "cd $work" 'echo "${CX_PLANNED_AT%:*} $CX_ATTEMPT $CX_NODE $(id -un)" >>ledger' "$2" >"$work/script"
+    chmod 644 "$work/script"
+    for number in 1 2 3; do
+        install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-$number/etc/services/$service.yaml" \
+            <<<"jobs: {job: {schedule: '$1', timezone: UTC, run: [sh, $work/script]${3:+, $3}}}"
     done
 }
 
-@test "a viewer is told that content and reply are hidden" {
-    echo '{"id":"cat","command":["cat"],"protocol":"lines"}' | cx-agents deploy -
-    cx-queue send --to cat --id one --text secret --wait 20s
-
-    CX_CERT_DIR=$CERTS/viewer run cx-queue messages show one
-
-    assert_json '.hidden, .reply' $'["content","reply"]\n(hidden)'
+# only_at MINUTE: prints a schedule for that minute of the test.
+only_at() {
+    date -u -d "@$((first + $1 * 60))" '+%M %H * * *'
 }
 
-# fail_large COUNT: so many messages of 200 kB.
-fail_large() {
-    deploy_worker '{limits: {in_flight: 4}}'
-    /usr/bin/python3 -Sc 'for n in range('"$1"'): print(f"""{{"receiver":"worker","message_id":"m{n}","content":{{"size":"{"x" * 200000}"}}}}""")' |
-        cx-queue send - --timeout 5m >/dev/null
-    cx-queue drain --agent worker --timeout 5m
+# workers: prints the pids of this cluster's `cx-runs job`.
+workers() {
+    pgrep -f "cx-runs job .*--config=$CX_CLUSTER_DIR/"
 }
 
-@test "a list of large messages is bounded on the node, and whole in cx-queue" {
-    fail_large 30
+is_idle() {
+    ! workers
+}
 
-    run curl -sk --cert "$CERTS/operator.crt" --key "$CERTS/operator.key" -o "$WORK/list" "https://$ADDRESS:8080/api/v1/messages"
-    assert_equal "$(jq -c '[.count, ([.messages[] | select(.omitted)] | length), .messages[0].message_id]' "$WORK/list")" '[30,10,"m29"]'
-    cx-queue messages list --state failed >"$WORK/list"
-    assert_equal "$(jq -c '[.messages[] | [(.content.size | length), .omitted]] | [length, unique]' "$WORK/list")" '[30,[[200000,null]]]'
+# has_runs NAME STATUSES: oldest first.
+has_runs() {
+    local statuses
+    statuses=$(caxton runs "$1" --json | jq -r '[.runs[].status] | reverse | join(" ")')
+    echo "$statuses"
+    [[ $statuses == "$2" ]]
+}
+
+ledger() {
+    cut -d' ' -f"$1" "$work/ledger" | xargs
+}
+
+@test "each planned time runs once, as the description's user, also when a slow clock reaches it later" {
+    describe_job '* * * * *' 'echo "imported for $CX_SERVICE"'
+    tick 0 1 2 3
+    wait_until 20 has_runs "$service.job" ok
+    wait_until 20 is_idle
+    tick 1 1
+    wait_until 20 has_runs "$service.job" "ok ok"
+    tick 0 2
+    tick 1 2 3
+    wait_until 20 is_idle
+
+    assert_equal "$(ledger 1)" "$(planned 0) $(planned 1)"
+    ((EUID != 0)) || assert_equal "$(ledger 4)" "nobody nobody"
+    run -0 --separate-stderr caxton runs show "$(caxton runs "$service" --json | jq -r '.runs[0].id')" --json
+    assert_json '[.kind, .node_id, .exit]' '["job","node-1",0]'
+    assert_output --partial "imported for $service"
+}
+
+@test "a failed job is tried again as often as retries says, also by another host" {
+    describe_job "$(only_at 0)" 'echo "no luck"; exit 3' 'retries: 2'
+    tick 0 1
+    wait_until 20 has_runs "$service.job" failed
+    tick 1 2
+    wait_until 20 has_runs "$service.job" "failed failed"
+    tick 2 3
+    wait_until 20 has_runs "$service.job" "failed failed failed"
+    tick 3 1 2 3
+    wait_until 20 is_idle
+
+    assert_equal "$(ledger 1,2)" "$(planned 0) 1 $(planned 0) 2 $(planned 0) 3"
+    run -0 --separate-stderr caxton runs "$service.job" --json
+    assert_json '.runs[0] | [.exit, .attempt, .summary]' '[3,3,"no luck"]'
+}
+
+@test "at its time limit a job ends, with the processes that it has left behind" {
+    describe_job "$(only_at 0)" '(setsid sleep 600 & echo $! >daemon); echo waiting; sleep 600' 'timeout: 1s'
+
+    tick 0 1
+
+    wait_until 30 has_runs "$service.job" timeout
+    wait_until 5 is_gone "$(<"$work/daemon")"
+}
+
+@test "without a majority nothing runs, and the time counts as missed afterwards" {
+    describe_job "$(only_at 0)" true
+    local-cluster kill 2 node
+    local-cluster kill 3 node
+    tick 0 1
+    run --separate-stderr at 0 1 timeout 3 cx-runs job "$service.job"
+    assert_failure
+    workers | xargs -r kill
+    wait_until 20 is_idle
+    local-cluster up >/dev/null 3>&-
+
+    tick 3 1
+
+    wait_until 60 has_runs "$service.job" missed
+    assert_equal "$(ledger 1)" ""
+}
+
+@test "cx-lock run --once leaves a run, and kill -9 of all nodes loses none" {
+    local number
+    run -4 cx-lock run "$service" --once 1m -- sh -c 'echo "disk full"; exit 4'
+    for number in 1 2 3; do local-cluster kill "$number" node; done
+    for number in 2 3; do local-cluster start "$number" node 3>&-; done
+    eval "$(local-cluster env 3)"
+
+    wait_until 20 has_runs "$service" failed
+    run -0 --separate-stderr caxton runs "$service" --json
+    assert_json '.runs[0] | [.kind, .node_id, .exit, .summary]' '["job","node-1",4,"disk full"]'
 }
 
 # bats test_tags=long
-@test "400 failed messages of 200 kB are retried together, in bounded memory" {
-    fail_large 400
-    cx-agents suspend worker
+@test "a run whose host dies is lost, and repeats only with retries" {
+    local keys expected
+    for keys in "retries: 0" "retries: 1"; do
+        service+=x
+        describe_job "$(only_at 0)" '[ "$CX_ATTEMPT" = 2 ] || exec sleep 600' "$keys"
+        tick 0 1
+        wait_until 60 has_runs "$service.job" running
+        wait_until 10 test -s "$work/ledger"
+        local-cluster kill 1
+        workers | xargs kill -KILL
+        eval "$(local-cluster env 2)"
+        wait_until 60 has_runs "$service.job" lost
 
-    run --separate-stderr cx-queue messages retry --failed --agent worker --timeout 90s
+        tick 1 2 3
+        wait_until 60 is_idle
 
-    assert_success
-    assert_json .count 400
-    (($(awk '/VmHWM/ {print $2}' "/proc/$(pid_of node)/status") < 150000))
+        expected=("lost" "1 node-1")
+        [[ $keys == *0 ]] || expected=("lost ok" "1 node-1 2 node-[23]")
+        has_runs "$service.job" "${expected[0]}"
+        assert_regex "$(ledger 2,3)" "^${expected[1]}$"
+        : >"$work/ledger"
+        local-cluster up >/dev/null 3>&-
+    done
 }
 
-@test "a file that the command names stays writable when the spec says so" {
-    install -m 666 /dev/null "$WORK/ledger"
-    jq -n --arg work "$WORK" '{id: "tee", command: ["tee", "-a", "\($work)/ledger"], protocol: "lines", write: [$work]}' |
-        cx-agents deploy -
+# bats test_tags=long
+@test "the jobs part of local-cluster starts jobs by the real clock" {
+    describe_job '* * * * *' true
 
-    cx-queue send --to tee --text kept --wait 20s
+    local-cluster start 2 jobs 3>&-
 
-    wait_until 5 ledger_is kept
+    wait_until 130 has_runs "$service.job" "ok ok"
+    local-cluster stop 2 jobs
 }

@@ -2,11 +2,12 @@
 # PostgreSQL, nginx and Redis: copy them here, and add `hosts`.
 hosts: []                       # no host yet. Write [web-1, web-2], or {tag: role=web}. Without `hosts`: every host
 unit: example.service
-user: nobody                    # who runs the checks
+user: nobody                    # who runs the checks and jobs
 checks:
   page: {http: "http://127.0.0.1:3000/"}
   data: {exec: [files/check-example, /var/lib/example], interval: 5m}
-  # nightly: {beat: 25h}        # a job reports by `cx-health beat example.nightly`
+# jobs:                         # each runs on one of the hosts; `caxton runs` shows how it went
+#   import: {schedule: "0 3 * * *", run: [/usr/local/bin/import], timeout: 1h, retries: 2}
 backup:
   paths: [/var/lib/example]
   exclude: ["*.tmp"]
