@@ -4,7 +4,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-declare -gA fetched=() # the answer of the host that resolve_version has asked
+declare -gA fetched # the answer of the host that resolve_version has asked; it outlasts another load_subject
 
 # ---- which version
 
