@@ -22,6 +22,7 @@ TYPED = {
     "cx-gossip agent --node-id", "cx-health beat", "cx-health test-action", "cx-health watch --allow-host",
     "cx-join csr --node-id", "cx-join enroll --node-id", "cx-join init --node-id", "cx-join install --node-id",
     "cx-join join --node-id", "cx-queue send", "cx-queue send --id", "cx-queue send --sender",
+    "cx-runs list", "cx-runs start", "cx-runs job", "cx-runs fetch",
 }
 # Of each kind: its list, its id, the object that is tried, and the options that say where that is.
 KINDS = {
@@ -38,6 +39,7 @@ KINDS = {
     "lock": ("leases", "name", {"name": "job"}, {}),
     "service": ("services", "name", {"name": "shop"}, {}),
     "version": ("versions", "version", {}, {}),
+    "run": ("runs", "id", {"name": "nightly"}, {}),
     "key": (None, "key_id", {}, {}),
 }
 LISTING_OPTIONS = {"agent": "--node node-2", "message": "--node node-2", "conversation": "--node node-2", "backup": "--repo repo"}

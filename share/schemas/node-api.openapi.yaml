@@ -453,6 +453,72 @@ paths:
                   node_id: {type: string}
                   beat: {type: string}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/runs:
+    get:
+      summary: The runs that this node knows, the newest first. `caxton runs` merges those of all nodes.
+      parameters:
+        - {name: name, in: query, schema: {type: string}, description: "a name, a service or a kind"}
+        - {name: kind, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, default: 200, maximum: 10000}}
+        - {name: watched, in: query, schema: {type: boolean}, description: "instead: the `runs` of /api/v1/node"}
+        - {name: after, in: query, schema: {type: integer}, description: "instead: what was stored after this `seq`, with details"}
+        - {name: store, in: query, schema: {type: string}, description: the `store` that has given that `seq`}
+      responses:
+        "200":
+          description: The runs.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [runs, node_id, expected]
+                properties:
+                  runs: {type: array, items: {$ref: cx-run.json}}
+                  store: {type: string}
+                  seq: {type: integer}
+                  more: {type: boolean}
+                  node_id: {type: string}
+                  expected: {type: integer, description: nodes of the cluster}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/runs/{id}:
+    get:
+      summary: One run with the end of its output, and its journal. A viewer gets neither.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The run, or an empty list.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [runs, node_id, expected]
+                properties:
+                  runs: {type: array, items: {$ref: cx-run.json}}
+                  node_id: {type: string}
+                  expected: {type: integer, description: nodes of the cluster}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Store a run, unless the node has it with the same or a higher `rev`.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: cx-run.json}
+      responses:
+        "200":
+          description: It is on disk here.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, node_id, expected]
+                properties:
+                  changed: {type: boolean}
+                  node_id: {type: string}
+                  expected: {type: integer, description: nodes of the cluster}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/alerts:
     get:
       summary: What the watcher of this host has saved, for `cx-health alerts` on a workstation.

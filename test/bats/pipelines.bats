@@ -37,6 +37,7 @@ make_things() {
     cx-ca issue --operator ann --role viewer --output ann >certificate.json
     cx-ca token create --node-id node-9 --url https://127.0.0.1:8443 >token.json
     cx-lock acquire job --owner me --ttl 1h >lock.json
+    cx-lock run --once 1m nightly -- true
     echo "backup: {paths: [$PWD/shop]}" >"$etc/services/shop.yaml"
     mkdir -p settings/policies
     echo 'alerts: {disabled: [high_cpu_usage]}' >settings/policies/alerts.yaml

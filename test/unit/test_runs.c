@@ -1,0 +1,199 @@
+/* lib/runs/run, the plan of a job, and the bounds of runs.db. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/io.h"
+#include "base/time.h"
+#include "node/runs/runs_db.h"
+#include "runs/plan.h"
+#include "runs/run.h"
+
+enum { SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE };
+
+static const int64_t noon = INT64_C(1798372800000);
+
+static plan_job job_of(const char *schedule, const char *zone, int64_t since_ms, int64_t retries)
+{
+    plan_job job = {.since_ms = since_ms, .attempts = 1 + retries};
+    cx_err err;
+
+    assert_true(cx_cron_parse(schedule, zone, &job.cron, &err));
+    return job;
+}
+
+static json_t *run_of(const char *name, int64_t planned_ms, const char *status, int rev)
+{
+    CX_AUTO(cx_free) char *id = cx_run_id(planned_ms, name, NULL);
+
+    return json_pack("{s:s, s:s, s:s, s:s, s:o, s:o, s:s, s:i, s:i, s:i}", "id", id, "name", name,
+                     "kind", "job", "service", "shop", "planned_at", cx_json_time(planned_ms),
+                     "started_at", cx_json_time(planned_ms), "status", status, "rev", rev,
+                     "attempt", 1, "attempts", 1);
+}
+
+static void assert_step(plan_step step, unsigned action, int64_t planned_ms, int64_t attempt)
+{
+    assert_int_equal(step.action, action);
+    assert_int_equal(step.planned_ms, planned_ms);
+    assert_int_equal(step.attempt, attempt);
+}
+
+static void a_job_starts_once_and_not_for_its_past(void **state)
+{
+    plan_job job = job_of("0 * * * *", "UTC", noon + MINUTE, 0);
+    CX_AUTO(cx_json_free) json_t *ran = run_of("shop.a", noon + HOUR, "running", CX_RUN_STARTED);
+
+    (void)state;
+    assert_step(plan_next(&job, NULL, noon + MINUTE), PLAN_NOTHING, 0, 0);
+    assert_step(plan_next(&job, NULL, noon + HOUR), PLAN_START, noon + HOUR, 1);
+    assert_step(plan_next(&job, ran, noon + HOUR + 20 * SECOND), PLAN_NOTHING, 0, 0);
+    assert_step(plan_next(&job, ran, noon + HOUR - 20 * SECOND), PLAN_NOTHING, 0, 0);
+    assert_step(plan_next(&job, ran, noon + 2 * HOUR), PLAN_WAIT, 0, 0);
+}
+
+static void old_planned_times_are_missed(void **state)
+{
+    plan_job job = job_of("0 * * * *", "UTC", noon, 0);
+    CX_AUTO(cx_json_free) json_t *ran = run_of("shop.a", noon, "ok", CX_RUN_ENDED);
+    int64_t much_later = noon + INT64_C(5000) * HOUR;
+
+    (void)state;
+    assert_step(plan_next(&job, ran, noon + HOUR + PLAN_LATE_MS), PLAN_START, noon + HOUR, 1);
+    assert_step(plan_next(&job, ran, noon + HOUR + PLAN_LATE_MS + 1), PLAN_MISS, noon + HOUR, 1);
+    assert_step(plan_next(&job, ran, noon + 3 * HOUR), PLAN_MISS, noon + HOUR, 1);
+    assert_step(plan_next(&job, ran, much_later), PLAN_MISS, much_later - PLAN_MISSED_MAX * HOUR,
+                1);
+}
+
+static void a_lost_run_repeats_only_with_retries(void **state)
+{
+    plan_job job = job_of("0 * * * *", "UTC", noon, 1);
+    CX_AUTO(cx_json_free) json_t *ran = run_of("shop.a", noon, "lost", CX_RUN_STARTED);
+
+    (void)state;
+    assert_step(plan_next(&job, ran, noon + MINUTE), PLAN_GIVE_UP, 0, 0);
+    json_object_set_new(ran, "rev", json_integer(CX_RUN_GIVEN_UP));
+    assert_step(plan_next(&job, ran, noon + MINUTE), PLAN_NOTHING, 0, 0);
+    json_object_set_new(ran, "attempts", json_integer(2));
+    assert_step(plan_next(&job, ran, noon + MINUTE), PLAN_START, noon, 2);
+    assert_step(plan_next(&job, ran, noon + 2 * HOUR), PLAN_MISS, noon + HOUR, 1);
+    cx_run_end(ran, "failed", 1, cx_bytes_of("one\ntwo \x1b\n\n"), noon + MINUTE);
+    assert_string_equal(cx_json_text_or_empty(ran, "summary"), "two");
+    assert_step(plan_next(&job, ran, noon + MINUTE + SECOND), PLAN_WAIT, noon, 2);
+    assert_step(plan_next(&job, ran, noon + 2 * MINUTE), PLAN_START, noon, 2);
+}
+
+/* Ticks each minute of the day, as the timer does. */
+static int count_starts(const char *day)
+{
+    CX_AUTO(cx_json_free) json_t *newest = NULL;
+    int64_t from_ms;
+    int starts = 0;
+    cx_err err;
+
+    assert_true(cx_time_parse(day, &from_ms, &err));
+
+    plan_job job = job_of("30 2 * * *", "Europe/Berlin", from_ms, 0);
+
+    for (int64_t now_ms = from_ms; now_ms < from_ms + 24 * HOUR; now_ms += MINUTE) {
+        plan_step step = plan_next(&job, newest, now_ms);
+
+        if (step.action == PLAN_NOTHING)
+            continue;
+        assert_int_equal(step.action, PLAN_START);
+        cx_json_free(&newest);
+        newest = run_of("shop.a", step.planned_ms, "ok", CX_RUN_ENDED);
+        starts++;
+    }
+    return starts;
+}
+
+static void a_job_at_half_past_two_runs_once_when_the_clocks_change(void **state)
+{
+    (void)state;
+    assert_int_equal(count_starts("2027-03-27T12:00:00Z"), 1);
+    assert_int_equal(count_starts("2027-10-30T12:00:00Z"), 1);
+}
+
+static void the_copy_that_knows_most_counts(void **state)
+{
+    CX_AUTO(cx_json_free) json_t *runs = json_array();
+    CX_AUTO(cx_json_free)
+    json_t *stale = json_pack("[o, o, o]", run_of("shop.a", noon, "running", CX_RUN_STARTED),
+                              run_of("shop.b", noon + 1 * SECOND, "running", CX_RUN_STARTED),
+                              run_of("shop.c", noon + 2 * SECOND, "running", CX_RUN_STARTED));
+    CX_AUTO(cx_json_free) json_t *fresh = json_deep_copy(stale);
+
+    (void)state;
+    cx_run_end(json_array_get(fresh, 0), "ok", 0, cx_bytes_of(""), noon);
+    json_object_set_new(json_array_get(fresh, 1), "alive", json_true());
+    cx_runs_merge(runs, stale);
+    cx_runs_merge(runs, fresh);
+    cx_runs_merge(runs, stale);
+    cx_runs_settle(runs);
+    assert_int_equal(json_array_size(runs), 3);
+    assert_true(cx_run_has_status(json_array_get(runs, 0), "lost"));
+    assert_true(cx_run_has_status(json_array_get(runs, 1), "running"));
+    assert_true(cx_run_has_status(json_array_get(runs, 2), "ok"));
+}
+
+static void put_series(cx_db *db, const char *name, int count, const char *status, int64_t from_ms)
+{
+    CX_AUTO(cx_json_free) json_t *runs = json_array();
+    bool changed;
+    cx_err err;
+
+    for (int i = 0; i < count; i++)
+        json_array_append_new(runs, run_of(name, from_ms + i * SECOND, status, CX_RUN_ENDED));
+    assert_true(node_runs_db_put(db, runs, NULL, &changed, &err));
+}
+
+static size_t count_runs(cx_db *db, const char *name)
+{
+    CX_AUTO(cx_json_free) json_t *runs = json_array();
+    cx_err err;
+
+    assert_true(node_runs_db_list(db, name, NULL, 2 * NODE_RUNS_MAX, runs, &err));
+    return json_array_size(runs);
+}
+
+static void frequent_jobs_push_out_neither_failures_nor_rare_runs(void **state)
+{
+    char directory[] = "/tmp/cx-runs-XXXXXX";
+    CX_AUTO(cx_free) char *path = cx_path_join(mkdtemp(directory), "runs.db");
+    CX_AUTO(cx_db_close) cx_db *db = NULL;
+    cx_err err;
+
+    (void)state;
+    assert_true(node_runs_db_open(path, &db, &err));
+    put_series(db, "shop.rare", 3, "ok", noon - HOUR);
+    put_series(db, "shop.often", 1, "failed", noon - HOUR);
+    put_series(db, "shop.often", NODE_RUNS_SERIES_MAX + 10, "ok", noon);
+    assert_int_equal(count_runs(db, "often"), NODE_RUNS_SERIES_MAX + 1);
+    for (int i = 0; i < 22; i++) {
+        CX_AUTO(cx_free) char *name = cx_format("shop.job-%d", i);
+
+        put_series(db, name, NODE_RUNS_SERIES_MAX, "ok", noon);
+    }
+    assert_in_range(count_runs(db, NULL), NODE_RUNS_MAX - 100, NODE_RUNS_MAX + 100);
+    assert_int_equal(count_runs(db, "shop.rare"), 3);
+    assert_true(cx_remove_tree(directory, &err));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_job_starts_once_and_not_for_its_past),
+        cmocka_unit_test(old_planned_times_are_missed),
+        cmocka_unit_test(a_lost_run_repeats_only_with_retries),
+        cmocka_unit_test(a_job_at_half_past_two_runs_once_when_the_clocks_change),
+        cmocka_unit_test(the_copy_that_knows_most_counts),
+        cmocka_unit_test(frequent_jobs_push_out_neither_failures_nor_rare_runs),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
