@@ -19,7 +19,10 @@ static const char *const tasks[] = {
     NULL,
 };
 
-enum { MINUTE_MS = 60000, DAY_MS = 86400000, COPIES_MAX = 1000 };
+static const char *const days[] = {"monday", "tuesday",  "wednesday", "thursday",
+                                   "friday", "saturday", "sunday",    NULL};
+
+enum { MINUTE_MS = 60000, HOUR_MS = 3600000, DAY_MS = 86400000, COPIES_MAX = 1000 };
 
 static const int64_t year_ms = INT64_C(366) * DAY_MS;
 
@@ -27,8 +30,6 @@ static const int64_t year_ms = INT64_C(366) * DAY_MS;
 static void read_schedule(const cx_rule_map *maintenance, json_t *out)
 {
     static const char *const known[] = {"time", "weekday", "day", NULL};
-    static const char *const days[] = {"monday", "tuesday",  "wednesday", "thursday",
-                                       "friday", "saturday", "sunday",    NULL};
     json_t *schedule = json_object();
     cx_rule_map map = cx_rule_enter(maintenance->rules, cx_rule_at(maintenance, "schedule", false),
                                     "maintenance.schedule", known);
@@ -90,6 +91,32 @@ static void read_goals(const cx_rule_map *maintenance, json_t *out)
     json_object_set_new(out, "goals", goals);
 }
 
+/* The window of scripts/patch. Without the key, nothing is patched. */
+static void read_patching(const cx_rule_map *maintenance, json_t *out)
+{
+    static const char *const known[] = {"days", "time", "duration", "reboot", "watch", NULL};
+    static const char *const reboots[] = {"when_needed", "never", NULL};
+    const cx_conf_node *node = cx_rule_at(maintenance, "patching", false), *listed;
+    cx_rule_map map;
+    json_t *patching;
+
+    if (node == NULL)
+        return;
+    map = cx_rule_enter(maintenance->rules, node, "maintenance.patching", known);
+    patching = json_object();
+    cx_rule_put_words(&map, "days", "day", days, true, patching);
+    listed = cx_rule_at(&map, "days", false);
+    if (listed != NULL && listed->kind == CX_CONF_LIST && listed->count == 0)
+        cx_rule_blame(map.rules, listed, "maintenance.patching.days",
+                      "name a day; without `patching`, nothing is patched", "is empty");
+    if (cx_rule_at(&map, "time", true) != NULL)
+        cx_rule_put_time(&map, "time", "", patching);
+    cx_rule_put_duration(&map, "duration", "3h", MINUTE_MS, DAY_MS, patching);
+    cx_rule_put_word(&map, "reboot", false, "when_needed", reboots, patching);
+    cx_rule_put_duration(&map, "watch", "2m", 0, HOUR_MS, patching);
+    json_object_set_new(out, "patching", patching);
+}
+
 /* A file that only changes a setting keeps the installed tasks. One that lists tasks lists all of them. */
 static void read_periods(const cx_rule_map *maintenance, json_t *out)
 {
@@ -119,7 +146,7 @@ json_t *cx_policy_read_maintenance(const cx_rules *rules, const cx_conf_node *no
 {
     static const char *const known[] = {
         "daily",     "weekly",       "monthly", "quarterly",        "schedule", "logs",
-        "leftovers", "certificates", "goals",   "report_retention", NULL};
+        "leftovers", "certificates", "goals",   "report_retention", "patching", NULL};
     json_t *maintenance = json_object();
     cx_rule_map map = cx_rule_enter(rules, node, "maintenance", known);
 
@@ -130,6 +157,7 @@ json_t *cx_policy_read_maintenance(const cx_rules *rules, const cx_conf_node *no
     read_leftovers(&map, maintenance);
     read_certificates(&map, maintenance);
     read_goals(&map, maintenance);
+    read_patching(&map, maintenance);
     cx_rule_put_duration(&map, "report_retention", "400d", DAY_MS, 10 * year_ms, maintenance);
     return maintenance;
 }

@@ -15,6 +15,7 @@ declare -gA run_elsewhere=(
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/hosts/hosts.bats
     ["doc/jobs.md"]=test/journeys/jobs.bats
+    ["doc/patching.md"]=test/journeys/patching.bats
     ["doc/pipelines.md"]=test/bats/pipelines.bats
     ["doc/programs.md"]=test/journeys/alerts.bats
     ["doc/recipes.md"]=test/services/recipes.bats

@@ -136,7 +136,7 @@ upgrade:
     phases[].steps[].batch_delay: The pause between two batches.
 
 maintenance:
-  sample: {maintenance: {}}
+  sample: {maintenance: {patching: {time: "03:00"}}}
   keys:
     daily: {type: list of tasks, is: The tasks of each day.}
     weekly: {type: list of tasks, is: The tasks of each week.}
@@ -160,6 +160,12 @@ maintenance:
     goals.rpo: "The recovery point objective: how much of the latest data a disaster may cost."
     goals.rto: "The recovery time objective: how long it may take until a node works again."
     report_retention: How long the tasks' reports are kept.
+    patching: "A window in which the hosts install updates, one at a time: [patching.md](patching.md). Without this key, they don't."
+    patching.days: {type: list of weekdays, is: The days on which the window opens.}
+    patching.time: When it opens, in each host's time zone.
+    patching.duration: For how long a host may begin its turn.
+    patching.reboot: Whether a host reboots when an update needs that.
+    patching.watch: How long a patched host must stay healthy in service before the next one goes.
 
 service:
   sample:

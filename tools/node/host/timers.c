@@ -194,6 +194,8 @@ static void expect_jobs(const cx_config *config, const char *cron, json_t *timer
         return;
     policy = json_object_get(document, "maintenance");
     expect_renewal(config, policy, cron, timers);
+    if (json_object_get(policy, "patching") != NULL)
+        expect(items, "cx-patch", cron, "/patch --");
     for (size_t i = 0; i < CX_COUNT(periods); i++) {
         CX_AUTO(cx_free) char *name = cx_format("cx-maintenance-%s", periods[i]);
         CX_AUTO(cx_free) char *command = cx_format("maintenance %s", periods[i]);

@@ -1,0 +1,140 @@
+#!/usr/bin/env bats
+# patch: the window, what is due, and who may go. apt has a directory of its own here; test/journeys/patching.bats installs.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # scripts for other shells; each test is a subshell; bats sets stderr
+
+load common
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true dir=$BATS_FILE_TMPDIR/cluster
+    local-cluster up --no-watch --nodes 1 --dir "$dir" --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+    mkdir -p "$dir/node-1/etc/policies"
+}
+
+teardown_file() {
+    local-cluster down --dir "$dir" --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    apt=$BATS_TEST_TMPDIR/apt
+    export APT_CONFIG=$apt/config
+    mkdir -p "$apt"/{repository,etc/apt/{apt.conf,preferences}.d,var/lib/{dpkg,apt/lists/partial},var/cache/apt/archives/partial}
+    printf 'Dir "%s";\nDir::State::status "%s/var/lib/dpkg/status";\nAPT::Sandbox::User "%s";\n' "$apt" "$apt" "$(id -un)" >"$APT_CONFIG"
+    echo "deb [trusted=yes] file:$apt/repository ./" >"$apt/etc/apt/sources.list"
+    touch "$apt"/{repository/Packages,var/lib/dpkg/status}
+    rm -rf "$dir/node-1/etc/policies/maintenance.yaml" "$dir/node-1/data-services/.patch"
+}
+
+policy() {
+    echo "maintenance: {patching: $1}" >"$dir/node-1/etc/policies/maintenance.yaml"
+}
+
+# offer NAME [install|hold]: version 1 is installed, and the repository has version 2.
+offer() {
+    printf 'Package: %s\nStatus: %s ok installed\nVersion: 1\nArchitecture: all\n\n' "$1" "${2:-install}" >>"$apt/var/lib/dpkg/status"
+    printf 'Package: %s\nVersion: 2\nArchitecture: all\nFilename: ./%s.deb\nSize: 1\n\n' "$1" "$1" >>"$apt/repository/Packages"
+}
+
+@test "patching is off without a window, and has a timer only with one" {
+    offer shop
+    run --separate-stderr caxton maintenance patch
+    assert_json '[.status, .changed]' '["skipped",false]'
+    caxton maintenance schedule --cron --output "$apt" >/dev/null
+    run -1 grep '/patch ' "$apt/cx-timers"
+
+    policy '{time: "03:00"}'
+    caxton maintenance schedule --cron --output "$apt" >/dev/null
+    grep '^\* \* \* \* \* root .*/patch ' "$apt/cx-timers"
+    run --separate-stderr cx-config policy maintenance --json
+    validate_schema cx-config-policy-maintenance
+    assert_json '.maintenance.patching | [(.days | length), .duration, .reboot, .watch]' '[7,"3h","when_needed","2m"]'
+}
+
+@test "a wrong window is refused, with its key" {
+    local row
+    for row in 'time {}' 'time {time: "25:00"}' 'days {time: "03:00", days: []}' 'days {time: "03:00", days: [sun]}' \
+        'duration {time: "03:00", duration: 25h}' 'reboot {time: "03:00", reboot: always}' 'patching yes'; do
+        policy "${row#* }"
+        run --separate-stderr -78 caxton maintenance patch
+        assert_regex "$stderr" "maintenance.yaml:1.*${row%% *}"
+    done
+}
+
+@test "the updates leave out cx, and what is held or pinned" {
+    offer shop && offer cx && offer held hold && offer pinned
+    printf 'Package: pinned\nPin: version 1\nPin-Priority: 1001\n' >"$apt/etc/apt/preferences"
+    apt-get update -qq
+    policy '{time: "03:00", reboot: never}'
+
+    run --separate-stderr caxton maintenance patch --now --dry-run
+    assert_json '[.status, .detail.updates, .detail.waits_for]' '["planned",["shop=2"],null]'
+    cx-drain enter node-1 >/dev/null
+    run --separate-stderr caxton maintenance patch --now --dry-run
+    cx-drain exit node-1 >/dev/null || true
+    assert_json .detail.waits_for "node-1 is drained"
+}
+
+@test "a host without updates has no turn; one that was off for a window with updates fails until it has them" {
+    need faketime
+    policy "{time: \"$(date +%R)\", duration: 1h, reboot: never}"
+    run --separate-stderr -0 caxton maintenance patch
+    assert_json '[.status, .changed]' '["skipped",false]'
+    offer shop
+    run -0 faketime -f +3h caxton maintenance patch
+
+    run -1 faketime -f +27h caxton maintenance patch
+    assert_output --regexp "was off.*shop=2"
+    run -1 faketime -f +28h caxton maintenance patch
+    sed -i 's/Version: 1/Version: 2/' "$apt/var/lib/dpkg/status"
+    run -0 faketime -f +29h caxton maintenance patch
+    run --separate-stderr caxton runs patch
+    assert_json .runs '[]'
+}
+
+@test "a source that can't be read, and a download that fails, are reported when the window has ended" {
+    need faketime
+    policy "{time: \"$(date +%R)\", duration: 1h, reboot: never}"
+    offer shop
+    run -0 caxton maintenance patch
+    run -1 faketime -f +2h caxton maintenance patch
+    assert_output --partial "the download"
+
+    : >"$apt/var/lib/dpkg/status"
+    rm -r "$apt/repository"
+    run -1 faketime -f +3h caxton maintenance patch
+    assert_output --partial "apt-get update"
+}
+
+@test "the last window is found across midnight, a week and both changes of summer time" {
+    local now window expected
+    need faketime
+    while IFS='|' read -r now window expected; do
+        run env TZ='CET-1CEST,M3.5.0,M10.5.0/3' faketime "$now" bash -c 'source "$0"; date -d "@$(window_start $1)" "+%F %R"' \
+            "$CX_ROOT/libexec/lib/window.bash" "$window"
+        assert_output "$expected"
+    done <<'END'
+2026-06-08 00:30|23:00 sunday|2026-06-07 23:00
+2026-06-07 22:59|23:00 sunday|2026-05-31 23:00
+2026-06-07 23:00|23:00 monday sunday|2026-06-07 23:00
+2026-03-29 04:00|02:30 sunday|2026-03-29 03:30
+2026-10-25 23:30|04:00 sunday|2026-10-25 04:00
+END
+}
+
+@test "a newer kernel of the same flavour needs a reboot" {
+    local running installed expected
+    need_right mount
+    while IFS='|' read -r running installed expected; do
+        run unshare --mount bash -c 'set -euo pipefail; shopt -s nullglob; mount -t tmpfs boot /boot
+            for name in $2; do touch "/boot/vmlinuz-$name"; done
+            uname() { echo "$0"; }; source "$1"; waiting_kernel' "$running" "$CX_ROOT/libexec/lib/updates.bash" "$installed"
+        assert_success
+        assert_output "$expected"
+    done <<'END'
+6.1.0-9-amd64|6.1.0-9-amd64 6.1.0-10-amd64 6.1.0-11-rt-amd64|6.1.0-10-amd64
+6.12.9+deb13-cloud-amd64|6.12.43+deb13-cloud-amd64 6.12.48+deb13-amd64|6.12.43+deb13-cloud-amd64
+6.1.0-10-amd64|6.1.0-9-amd64|
+6.1.0-10-amd64|6.1.0-10-amd64|6.1.0-10-amd64
+6.1.0-10-amd64||
+END
+}
