@@ -22,6 +22,15 @@ is_going_down() {
     esac
 }
 
+# plainly_reboots WORD…: true when this command, or a shell script in its words, calls for a reboot. Not for `grep reboot`.
+plainly_reboots() {
+    local IFS=' ' path='(/[^ ]*/)?' options='( +-[^ ;&|]+)*' start wrapper reboot
+    start="(^|[;&|({"$'\n'"]|sh$options +-[a-z]*c | (then|do|else) )[[:space:]\"']*"
+    wrapper="($path(sudo|doas|env|exec|nohup|setsid|nice|systemd-run)$options +|[A-Za-z_]+=[^ ]* +)*"
+    reboot="reboot|systemctl$options +(reboot|soft-reboot|kexec)|shutdown( +[^ ;&|]+)* +(-r|--reboot)|(tel)?init +6"
+    [[ "$*" =~ $start$wrapper$path($reboot)($|[[:space:]\;\&\|\)\"\'\>]) ]]
+}
+
 # unit_words WORD…: prints the words as a unit file needs them. In a command line, each $ must be doubled, too.
 unit_words() {
     local word

@@ -26,6 +26,9 @@ batch_delay() {
     ((${#dry[@]})) || pause_for "$(duration_ms "${option[batch_delay]}")"
 }
 
+# load_copies: defines the functions for the subject of the run in $run_dir. A script may have its own.
+load_copies() { load_subject; }
+
 # after_copy: is called when the copy on $node is back in service, or has failed. A script may have its own.
 after_copy() { :; }
 
@@ -54,7 +57,7 @@ change_each_copy() {
     turn_phase=$1
     load_options
     check_options
-    load_subject
+    load_copies
     load_order
     load_timeouts
     ! ${option[resume]} || refresh_order

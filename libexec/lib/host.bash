@@ -91,6 +91,15 @@ host_drain() {
     host_each drain "$@"
 }
 
+# host_drain_again SECONDS NAME…: after a reboot, which may have undone the drains. A drain may fail while its service starts,
+# so each is tried. The watch for incidents begins again.
+host_drain_again() {
+    local name
+    for name in "${@:2}"; do
+        host_ask drain "$name" --timeout "$1s"
+    done | host_report
+}
+
 # host_await_jobs SECONDS: waits until no job runs on this host, except the one that we may be a part of.
 host_await_jobs() {
     local deadline=$((SECONDS + $1)) jobs
@@ -100,7 +109,7 @@ host_await_jobs() {
         [[ -n $jobs && $SECONDS -lt $deadline ]] || break
         sleep 0.5
     done
-    jq -nc --arg jobs "$jobs" --arg seconds "$1" 'select($jobs != "") | {service: $jobs, problem: "still running after \($seconds) s"}' |
+    jq -nc --arg jobs "$jobs" --arg seconds "$1" 'select($jobs != "") | {service: "jobs", problem: "\($jobs) still runs after \($seconds) s"}' |
         host_report
 }
 
@@ -113,9 +122,8 @@ host_resume() {
         host_each resume "$1" "${names[@]}"
         return
     fi
-    for name in $(jq -r '.services[] | select(.state != "active").service' <<<"$document"); do
-        host_ask drain "$name" --timeout "$1s" >/dev/null
-    done
+    mapfile -t names < <(jq -r '.services[] | select(.state != "active").service' <<<"$document")
+    host_drain_again "$1" "${names[@]}" >/dev/null || true
     for name in $(jq -r '.services[] | select(.problem != null).service' <<<"$document"); do
         host_ask resume "$name" --timeout "$1s" >/dev/null # it refuses, and ends the quiet time
     done

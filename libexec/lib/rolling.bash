@@ -2,7 +2,7 @@
 # rolling-run and rotate-certs. $node is the node whose turn it is.
 #
 # The subject of a run is the node itself, or a service (--service). Each host has a copy of it. The procedures are the same
-# for both; copies-node.bash and copies-service.bash each have these functions:
+# for both; copies-node.bash and copies-service.bash each have these functions, and copies-host.bash those of rolling-run:
 #
 #   plan_copies                         sets order_json and known_problems
 #   refresh_order                       sorts order again, after time has passed
@@ -54,6 +54,7 @@ accept_wait() {
 
 # hold_run_lock PROCEDURE SERVICE [WAIT [FOLDER]]: hold_lock with the lock that such a run needs.
 hold_run_lock() {
+    [[ -z ${4-} || $(run_dir=$4 parameter whole_host) != true ]] || set -- "$1" "" "${@:3}" # it reboots hosts
     if [[ -n $2 || $1 == rolling-@(upgrade|restart) ]]; then hold_change_lock "${@:2}"; else hold_lock cluster "${@:3}"; fi
 }
 

@@ -251,6 +251,7 @@ has_rebooted() { # NODE PID_BEFORE
     [[ $(<"$MACHINES/$1.pid") != "$2" ]] && is_up "$1"
 }
 
+# bats test_tags=long
 @test "recipes: the web servers reboot one after another, the operator's own last; no request fails, nobody is paged" {
     local before
     mapfile -t before < <(boots)
@@ -263,10 +264,10 @@ has_rebooted() { # NODE PID_BEFORE
     has_rebooted node-2 "${before[1]}"
     has_rebooted node-3 "${before[2]}"
     wait_until 60 on node-1 cx-lock list
-    run --separate-stderr typed node-1 sudo caxton rolling-run --resume
+    run --separate-stderr typed node-1 sudo caxton rolling-run --resume # beside the run that continues by itself
 
     assert_success
-    assert_json 'select(.step == "perform_command" and .status == "ok") | [.node_id, .detail.rebooted]' '["node-1",true]'
+    output=${lines[-1]} assert_json '[.phase, .status]' '["run","done"]'
     wait_until 20 all_are_balanced
     assert_nobody_noticed
 }

@@ -1,0 +1,104 @@
+#!/usr/bin/env bats
+# A rolling reboot of three hosts with two services each, behind HAProxy, typed by the sudo user on one of those hosts.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+
+load journey
+load balancer
+
+setup_file() {
+    local name
+    begin_journey 3
+    start_hook
+    make_cluster 3
+    start_balancer shop:8001 search:8002
+    add_server shop 8001
+    add_server search 8002 "ready_within: 90s"
+    for name in node-{1,2,3}; do
+        echo "alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK'}}}" >"$MACHINES/$name/etc/caxton/policies/alerts.yaml"
+    done
+}
+
+# delay_search SECONDS: from its next start on.
+delay_search() {
+    echo "$1" | tee "$MACHINES"/node-{1,2,3}/etc/search.delay
+}
+
+# start_typing COMMAND: on node-1. A machine can't end while a process of it has its parent outside.
+start_typing() {
+    : >"$HOOKED/received"
+    mapfile -t boots < <(cat "$MACHINES"/node-{1,2,3}.pid)
+    on node-1 systemd-run --quiet --uid ops --property StandardOutput=truncate:/var/log/typed bash -ec "$1"
+}
+
+has_rebooted() { # NUMBER
+    [[ $(<"$MACHINES/node-$1.pid") != "${boots[$1 - 1]}" ]] && is_up "node-$1"
+}
+
+# journal: of the newest run.
+journal() {
+    local files=("$MACHINES"/node-1/{root,home/ops}/.local/state/cx/runs/*/rolling-run/*/journal.ndjson)
+    cat "$(realpath -se -q "${files[@]}" | awk -F/ '{print $(NF - 1) "\t" $0}' | sort | tail -n 1 | cut -f 2)"
+}
+
+has_ended_after_boot() {
+    has_rebooted 1 && journal | jq -se 'map(select(.phase == "run").status) | index("resumed") and last != "resumed"'
+}
+
+# reboot_all COMMAND: under load. Nobody types --resume.
+reboot_all() {
+    start_load 8001 50
+    start_load 8002 50
+
+    start_typing "$1"
+    wait_until 600 has_ended_after_boot || fail "$(on node-1 sh -c 'tail -n 30 /var/log/typed; journalctl -u cx-resume')"
+
+    run journal
+    jq -se 'last.status == "done"' <<<"$output" || fail "$(tail <<<"$output")"
+    has_rebooted 2
+    has_rebooted 3
+    is_balanced shop
+    is_balanced search
+    assert_no_request_failed 8001
+    assert_no_request_failed 8002
+    grep "the run continues by itself" "$MACHINES/node-1/var/log/typed"
+    assert_equal "$(find "$MACHINES/node-1/etc/systemd/" -name 'cx-resume*')" ""
+    run -1 grep -E 'service_down|node_down' "$HOOKED/received"
+}
+
+@test "a rolling reboot, the caller's own host included: no request fails, nobody is paged, nobody resumes it" {
+    delay_search 5
+    reboot_all "sudo caxton rolling-run -- systemctl reboot"
+}
+
+# bats test_tags=long
+@test "the same with a service that needs 40 s to start, without sudo, and with --service for the other service" {
+    delay_search 40
+    reboot_all "caxton rolling-run --service shop -- sh -c 'sync && systemctl reboot'"
+}
+
+# bats test_tags=long
+@test "a reboot that nobody could foresee: the other service is awaited, and drained on the next host" {
+    delay_search 15
+    install -m 755 /dev/stdin "$MACHINES/node-2/usr/local/bin/update" <<<$'#!/bin/sh\nsystemctl reboot'
+    cp -p "$MACHINES"/node-{2,3}/usr/local/bin/update
+
+    run --separate-stderr as_user node-1 "sudo caxton rolling-run --service shop --nodes node-2,node-3 -- update"
+
+    assert_success
+    assert_json 'select(.step == "drain_traffic" and .status == "progress") | [.node_id, .detail.services]' '["node-3",["search","shop"]]'
+    on node-3 caxton service check search
+}
+
+# bats test_tags=long
+@test "a running job is awaited; one that outlasts the drain deadline stops the run, and the host serves again" {
+    on node-2 systemd-run --quiet --unit cx-job-shop.import sleep infinity
+
+    run -1 as_user node-1 "sudo caxton rolling-run --nodes node-2 --drain-deadline 5s -- touch /run/changed"
+
+    assert_output --partial "cx-job-shop.import.service still runs"
+    on node-2 test ! -e /run/changed
+    is_balanced shop
+    on node-2 systemctl stop cx-job-shop.import
+    as_user node-1 "sudo caxton rolling-run --resume"
+    on node-2 test -e /run/changed
+}

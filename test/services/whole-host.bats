@@ -1,0 +1,139 @@
+#!/usr/bin/env bats
+# rolling-run on whole hosts, with three real nodes: order, gates, failures. The services are a few files;
+# test/journeys/reboot.bats has real ones, and real reboots.
+# shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+
+load ../bats/common
+
+setup() {
+    [[ $BATS_TEST_DESCRIPTION != "a reboot is"* ]] || return 0
+    export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
+    state=$BATS_TEST_TMPDIR/state
+    mkdir -p "$state"/{bin,node-{1,2,3}}
+    write_programs
+    PATH=$state/bin:$PATH
+    local-cluster up --nodes 3 >/dev/null
+    eval "$(local-cluster env node-1)"
+    describe db 2 3
+    describe web 1 2
+    : >"$state/log"
+}
+
+teardown() {
+    [[ -z ${CX_CLUSTER_DIR-} ]] || local-cluster down --timeout 5
+}
+
+# write_programs: a file SERVICE.down, .primary or .restarts in a node's directory changes that copy. `change` is the command
+# of a run; it also runs the node's file `effect`.
+write_programs() {
+    cat >"$state/bin/copy" <<'END'
+#!/bin/bash
+cd "${0%/bin/*}/$CX_NODE" || exit 3
+case $1 in
+    check) [[ ! -e $CX_SERVICE.down ]] || exit 2 ;;
+    primary) [[ -e $CX_SERVICE.primary ]] ;;
+    *) echo "$1:$CX_SERVICE@${CX_NODE#node-}" >>../log ;;
+esac
+END
+    cat >"$state/bin/change" <<'END'
+#!/bin/bash
+cd "${0%/bin/*}/$CX_NODE" && echo "change@${CX_NODE#node-}" >>../log
+[[ ! -e effect ]] || . ./effect
+END
+    cat >"$state/bin/systemctl" <<'END'
+#!/bin/bash
+[[ $1 == show ]] || exit 0
+unit=${*: -1}
+if [[ $2 == --property=After ]]; then
+    [[ $unit != web.service ]] || echo basic.target db.service
+else
+    restarts=${0%/bin/*}/$(cx-config get node_id --raw)/${unit%.service}.restarts
+    printf '%s\n' "Id=$unit" LoadState=loaded ActiveState=active "NRestarts=$(cat "$restarts" 2>/dev/null)"
+fi
+END
+    chmod 755 "$state"/bin/*
+}
+
+describe() { # SERVICE NUMBER…
+    local number
+    for number in "${@:2}"; do
+        install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-$number/etc/services/$1.yaml" <<END
+unit: $1
+user: $(id -un)
+ready_within: 1s
+checks: {page: {exec: [$state/bin/copy, check], interval: 1s}}
+$(for key in primary drain resume; do echo "$key: [$state/bin/copy, $key]"; done)
+END
+    done
+}
+
+assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
+
+@test "all services go out, the one in front first, and come back in reverse; the host of a primary goes last" {
+    touch "$state/node-2/db.primary"
+
+    run --separate-stderr caxton rolling-run -- change
+
+    assert_success
+    validate_schema --lines procedure-record
+    assert_log drain:db@3 change@3 resume:db@3 drain:web@1 change@1 resume:web@1 drain:{web,db}@2 change@2 resume:{db,web}@2
+}
+
+# bats test_tags=long
+@test "a command that breaks one service leaves its host out and reaches no other host; --resume repairs that host first" {
+    echo 'touch db.down' >"$state/node-2/effect"
+    caxton rolling-run --dry-run -- change
+    assert_log
+
+    run -1 caxton rolling-run -- change
+
+    assert_output --partial "node-2 is not healthy"
+    assert_output --partial "still out of service: db web"
+    assert_log drain:{web,db}@2 change@2
+    echo 'rm db.down' >"$state/node-2/effect"
+    caxton rolling-run --resume
+    assert_log drain:{web,db}@2 change@2 change@2 resume:{db,web}@2 drain:db@3 change@3 resume:db@3 drain:web@1 change@1 resume:web@1
+}
+
+# bats test_tags=long
+@test "no host goes while another copy of one of its services is down; a crash on a changed host stops the run" {
+    touch "$state/node-3/db.down"
+    run -1 caxton rolling-run --nodes node-2 --health-timeout 1s -- change
+    assert_output --partial "node-3: db: page"
+    assert_log
+    rm "$state/node-3/db.down"
+
+    echo 'echo 1 >../node-2/web.restarts' >"$state/node-3/effect"
+    run -1 caxton rolling-run -- change
+
+    assert_output --partial "node-2, since its change: web: web.service has ended"
+    run -1 grep @1 "$state/log"
+}
+
+# bats test_tags=long
+@test "a copy that a person has drained stays out, and keeps the other copies in" {
+    local-cluster exec node-3 -- caxton service drain db
+
+    run --separate-stderr caxton rolling-run -- change
+    assert_error unavailable
+    caxton rolling-run --nodes node-3 -- change
+
+    assert_log drain:db@3 change@3
+    run -0 caxton rolling-run --without node-3 -- change
+    assert_output --partial "only one host has db"
+    run -1 grep resume:db@3 "$state/log"
+}
+
+@test "a reboot is told from a command that only names one" {
+    local line
+    # shellcheck source=../../libexec/lib/boot.bash
+    source "$CX_ROOT/libexec/lib/boot.bash"
+    for line in reboot '/sbin/reboot -f' 'sudo -n systemctl --no-wall kexec' 'shutdown -r now' 'shutdown +1 --reboot' \
+        'sh -c apt-get -y upgrade&&reboot' 'bash -e -c if test -e x; then systemctl reboot; fi' $'sh -ec true\n  reboot'; do
+        plainly_reboots "$line" || fail "$line"
+    done
+    for line in 'grep -c reboot /var/log/syslog' 'last reboot' 'test -e /run/reboot-required' 'sh -c echo reboot' 'shutdown -c' \
+        'systemctl restart reboot-notifier' 'sh -c shutdown -c; ls -r'; do
+        ! plainly_reboots "$line" || fail "$line"
+    done
+}
