@@ -53,7 +53,7 @@ look_at_host() {
 # ask_hosts NODES: sets hosts, a JSON array with look_at_host of each, except those of --without.
 ask_hosts() {
     local name names pids=() files=()
-    mapfile -t names < <(jq -r --arg without "${option[without]}" '(. - ($without / ","))[]' <<<"$1")
+    mapfile -t names < <(jq -r --arg without "${option[without]-}" '(. - ($without / ","))[]' <<<"$1")
     for name in "${names[@]}"; do
         files+=("$scratch/host-$name")
         look_at_host "$name" >"${files[-1]}" 7>&- 8>&- &
@@ -75,9 +75,10 @@ list_hosts() {
 # change_host NODE SECONDS FUNCTION NAMES: a step of host.bash with the services in the JSON array NAMES. Each has SECONDS.
 # When it fails, blocker says why.
 change_host() {
-    local names answer
+    local names answer seconds
     read -ra names < <(jq -r 'join(" ")' <<<"$4")
-    answer=$(tell_host "$1" $(((3 * ${#names[@]} + 1) * $2)) "$3 $2 ${names[*]}")
+    seconds=$(((3 * ${#names[@]} + 1) * $2))
+    answer=$(tell_host "$1" $((seconds < 86400 ? seconds : 86400)) "$3 $2 ${names[*]}")
     blocker=$(jq -r '.problem // ""' <<<"$answer")
     [[ -z $blocker ]]
 }
@@ -86,7 +87,7 @@ change_host() {
 
 # list_drained: prints {NODE: {services, node}}: what the run has taken out of service, also in a turn that has failed since.
 list_drained() {
-    records "$run_dir" | jq -sc --arg service "${option[service]}" --argjson order "$order_json" '
+    records "$run_dir" | jq -sc --arg service "${option[service]-}" --argjson order "$order_json" '
         map(select(.step == "drain_traffic" and .status == "progress" and .detail.services?)) as $notes
         | reduce $order[] as $name ({}; .[$name] = ($notes | map(select(.node_id == $name).detail)
             | {services: ([.[].services[], $service] - [""] | unique), node: ($service == "" or any(.[]; .node))}))'
@@ -127,7 +128,7 @@ check_left_out() {
         [[ -z $other ]] || give_up unavailable "$service is out of service on $name, so its copy on $other may not go" \
             "nothing was changed; run \`caxton service resume $service\` on $name, or leave that host out with --without $name"
         say "$service is out of service on $name, and stays so"
-    done < <(jq -r --argjson order "$(only_nodes "$order_json" "${option[nodes]}")" --arg service "${option[service]}" "$host_terms"'
+    done < <(jq -r --argjson order "$(only_nodes "$order_json" "${option[nodes]}")" --arg service "${option[service]-}" "$host_terms"'
         [.[] | .node_id as $node | .services[]? | .node_id = $node] as $copies
         | $copies[] | select(is_left_out([$service])) | . as $out
         | (first($copies[] | select(.service == $out.service and (is_out | not)).node_id | select(IN($order[]))) // "") as $other
@@ -138,9 +139,9 @@ check_left_out() {
 plan_copies() {
     local nodes single
     nodes=$(upgrade_order)
-    if [[ -z ${option[service]} ]]; then
-        only_nodes "$nodes" "${option[without]}" >/dev/null
-        order_json=$(jq -c --arg without "${option[without]}" '. - ($without / ",")' <<<"$nodes")
+    if [[ -z ${option[service]-} ]]; then
+        only_nodes "$nodes" "${option[without]-}" >/dev/null
+        order_json=$(jq -c --arg without "${option[without]-}" '. - ($without / ",")' <<<"$nodes")
         read_health
         known_problems=$(jq -c '[.checks[] | select(.status == "critical" or .status == "unknown")
             | select(.name | IN("disk_usage", "memory_usage", "agent_count") or contains(".")) | "\(.name)/\(.node_id // "")"]' "$scratch/health")
@@ -148,7 +149,7 @@ plan_copies() {
     ask_hosts "$nodes"
     order_hosts
     check_left_out
-    single=$(jq -r --argjson order "$(only_nodes "$order_json" "${option[nodes]}")" --arg service "${option[service]}" '
+    single=$(jq -r --argjson order "$(only_nodes "$order_json" "${option[nodes]}")" --arg service "${option[service]-}" '
         [.[] | .node_id as $node | .services[]? | .node_id = $node] | group_by(.service)
         | map(select(length == 1)[0] | select(.service != $service and (.node_id | IN($order[]))).service) | join(", ")' <<<"$hosts")
     [[ -z $single ]] || say "only one host has $single: nobody serves while that copy is out"
@@ -172,7 +173,7 @@ copy_state() {
     local current
     current=$(node_state "$1")
     [[ -n $current ]] && has_answered "$1" || return 0
-    [[ -z ${option[service]} ]] || current=drained
+    [[ -z ${option[service]-} ]] || current=drained
     [[ $(pick_copies "$1" '.state != "drained" and (is_left_out($ours) | not)') == "[]" ]] || current=active
     echo "$current"
 }
@@ -198,7 +199,7 @@ find_incidents() {
 
 # cluster_is_healthy [EXCEPT]: the published checks of the services on EXCEPT do not count. They are old, and that host is asked.
 cluster_is_healthy() {
-    [[ -z ${option[service]} ]] || return 0
+    [[ -z ${option[service]-} ]] || return 0
     find_problems "$order_json" "${1-}" "$known_problems"
     problems=$(jq -c --arg except "${1-}" 'map(select(.node_id != $except or (.check | contains(".") | not)))' <<<"$problems")
     blocker=$(problems_text)
@@ -245,8 +246,17 @@ await_copies() {
     ((${#dry[@]})) || await "$health_timeout" "the changed hosts to be healthy" is_safe
 }
 
+# await_services NODE NAMES: fails the step unless all become healthy. `hosts` has the answer of this host, before and after.
+await_services() {
+    local seconds
+    [[ $2 != "[]" ]] || return 0
+    seconds=$(jq '[.[0].services[].ready_within_seconds | numbers | floor] | [add // 0, 86400] | min' <<<"$hosts")
+    hosts="[$(tell_host "$1" $((seconds + command_timeout)) "host_wait $(jq -r 'join(" ")' <<<"$2")")]"
+    blocker=$(jq -r '.[0].problem // ""' <<<"$hosts")
+    [[ -z $blocker ]] || fail_step "$1 is not healthy within the ready_within of its services: $blocker"
+}
+
 await_copy_ready() {
-    local names seconds
     ! is_planned || return 0
     look_or_fail "$1"
     read_host_incidents
@@ -255,15 +265,9 @@ await_copy_ready() {
         change_host "$1" "$(seconds_of "${option[drain_deadline]}")" host_drain_again "$(pick_copies "$1" is_out)" ||
             say "$1: a copy may get traffic before the host is healthy: $blocker"
     fi
-    names=$(pick_copies "$1" 'is_left_out($ours) | not' | jq -r 'join(" ")')
-    if [[ -n $names ]]; then
-        seconds=$(jq '[.[0].services[].ready_within_seconds | numbers | floor] | [add // 0, 86400] | min' <<<"$hosts")
-        hosts="[$(tell_host "$1" $((seconds + command_timeout)) "host_wait $names")]"
-        blocker=$(jq -r '.[0].problem // ""' <<<"$hosts")
-        [[ -z $blocker ]] || fail_step "$1 is not healthy within the ready_within of its services: $blocker"
-        read_host_incidents
-        fail_on_incidents
-    fi
+    await_services "$1" "$(pick_copies "$1" 'is_left_out($ours) | not')"
+    read_host_incidents
+    fail_on_incidents
     await "$health_timeout" "the cluster to be healthy" cluster_is_healthy "$1"
 }
 
@@ -285,9 +289,9 @@ drain_services() {
 drain_copy() {
     local names takes_node=true
     names=$(pick_copies "$1" 'is_left_out($ours) | not')
-    [[ -z ${option[service]} || $(node_state "$1") == active ]] || takes_node=false
+    [[ -z ${option[service]-} || $(node_state "$1") == active ]] || takes_node=false
     ((${#dry[@]})) || record "$phase" "$step" progress "{\"services\":$names,\"node\":$takes_node}"
-    if [[ -z ${option[service]} ]]; then
+    if [[ -z ${option[service]-} ]]; then
         drain "$1"
     elif $takes_node && ! (drain "$1") 2>/dev/null; then
         say "the node $1 is not drained, only its services: $(sed 's/ (.*//' "$scratch/reason")"
@@ -307,7 +311,7 @@ keep_drained() {
 }
 
 checkpoint_copy() {
-    if [[ -z ${option[service]} ]]; then checkpoint "$1"; else outcome=skipped; fi
+    if [[ -z ${option[service]-} ]]; then checkpoint "$1"; else outcome=skipped; fi
 }
 
 has_drained_node() {

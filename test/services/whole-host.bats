@@ -6,6 +6,7 @@
 load ../bats/common
 
 setup() {
+    local name
     [[ $BATS_TEST_DESCRIPTION != "a reboot is"* ]] || return 0
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
     state=$BATS_TEST_TMPDIR/state
@@ -17,9 +18,13 @@ setup() {
     describe db 2 3
     describe web 1 2
     : >"$state/log"
+    for name in node-{1,2,3}; do
+        start_daemon "checks-$name" cx-health run-checks --config "$CX_CLUSTER_DIR/$name/etc/config.yaml"
+    done
 }
 
 teardown() {
+    end_daemons
     [[ -z ${CX_CLUSTER_DIR-} ]] || local-cluster down --timeout 5
 }
 
@@ -61,7 +66,7 @@ describe() { # SERVICE NUMBER…
 unit: $1
 user: $(id -un)
 ready_within: 1s
-checks: {page: {exec: [$state/bin/copy, check], interval: 1s}}
+checks: {page: {exec: [$state/bin/copy, check], interval: 5s}}
 $(for key in primary drain resume; do echo "$key: [$state/bin/copy, $key]"; done)
 END
     done
@@ -122,6 +127,21 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     run -0 caxton rolling-run --without node-3 -- change
     assert_output --partial "only one host has db"
     run -1 grep resume:db@3 "$state/log"
+}
+
+# bats test_tags=long
+@test "maintenance mode drains the services only with --services, and not while another copy is down" {
+    caxton maintenance mode enter node-2
+    caxton maintenance mode exit node-2
+    touch "$state/node-3/db.down"
+    run -1 caxton maintenance mode enter node-2 --services --health-timeout 1s
+    assert_log
+    rm "$state/node-3/db.down"
+
+    caxton maintenance mode enter node-2 --services
+    assert_log drain:{web,db}@2
+    caxton maintenance mode exit node-2 --services
+    assert_log drain:{web,db}@2 resume:{db,web}@2
 }
 
 @test "a reboot is told from a command that only names one" {
