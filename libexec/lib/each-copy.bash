@@ -18,8 +18,11 @@ plan_run() {
         --argjson options "$(options_json)" '{order: $order, copies: $copies, known: $known} + $options')
 }
 
+# has_changed_copy: true when an interrupted action has had its effect on $node. A script may have its own.
+has_changed_copy() { false; }
+
 drain_traffic_holds() {
-    step_is_done "$phase" "$action" "$node" || [[ -z $(copy_state "$node") ]] || check_still_drained
+    step_is_done "$phase" "$action" "$node" || has_changed_copy || [[ -z $(copy_state "$node") ]] || check_still_drained
 }
 
 batch_delay() {
