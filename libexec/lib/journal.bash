@@ -9,9 +9,12 @@
 #
 # RUNS is $CX_RUNS, or runs/ in log_dir. It is a folder in the user's home on a workstation, and if log_dir can't be written
 # or is full. Root also uses its home if others may write to log_dir: --resume runs commands from run.json.
+# The cluster has a copy of the runs of rolling changes: see cluster-runs.bash.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=cluster-runs.bash
+source "${BASH_SOURCE[0]%/*}/cluster-runs.bash"
 
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/cx-procedure-XXXXXX")
 # This process holds a lock on the file pid until it ends: remove_dead_scratch removes folders without a lock. The file is
@@ -49,6 +52,7 @@ record() {
     if [[ -n $journal ]]; then
         printf '%s\n' "$line" >>"$journal"
         sync "$journal"
+        [[ $3 == @(ok|skipped) && $2 != node ]] || save_run # those go with the start of the next step
     fi
     step_status["$1/$2/$node"]=$3
     [[ -z $text ]] || step_detail["$1/$2/$node"]=$text
@@ -77,7 +81,7 @@ show_record() {
                   elif type == "array" or . == null then "" else tostring end
                 | if length > 100 then .[:99] + "…" else . end) as $detail
             | "\(.time[11:19])  \(if .dry_run then "dry run: " else "" end)\(.phase) \(.step)\(if .node_id then " " + .node_id else "" end): \(.status)"
-              + if $detail == "" then "" else "  " + $detail end' <<<"$1" || true
+              + if $detail == "" then "" else "  " + $detail end | gsub("[[:cntrl:]]"; " ")' <<<"$1" || true
     else
         printf '%s\n' "$1" 2>/dev/null || true # whoever read stdout may have ended; the journal has the record
     fi
@@ -141,6 +145,7 @@ new_run() {
         echo "$2" >"$run_dir/run.json"
         return
     fi
+    follow_last_run "$1" "${option[service]-}"
     find_runs_folder
     (umask 077 && mkdir -p "$runs/$1" && mkdir "$runs/$1/$run_id.new")
     remove_dead_scratch
@@ -161,19 +166,26 @@ current_user() {
     echo "${SUDO_USER:-$(id -un)}@$(</proc/sys/kernel/hostname)"
 }
 
-# find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run, or to the one with this id; empty when there is none.
-# With --service, only runs for that service count.
+# find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run of this host or the cluster, or to the one with this id; empty
+# when there is none. With --service, only runs for that service count.
 find_last_run() {
-    local path LC_ALL=C # some languages sort the letters of an id in another order
+    local path id=${2-} service=${option[service]-}
     find_runs_folder
     run_dir=""
-    for path in "$runs/$1"/*/run.json ${other_runs:+"$other_runs/$1"/*/run.json}; do
-        [[ -e $path && $path != *.new/run.json ]] || continue
-        path=${path%/run.json}
-        [[ -n ${2-} && ${path##*/} != "$2" ]] && continue
-        [[ -z ${option[service]-} || $(run_dir=$path parameter service) == "${option[service]}" ]] || continue
-        [[ ${path##*/} < ${run_dir##*/} ]] || run_dir=$path # a name begins with the time
-    done
+    if [[ -z $id ]]; then
+        ! is_cluster_procedure "$1" || id=$(list_cluster_runs "$1" "$service" | sed -n 1p)
+        for path in "$runs/$1"/*/run.json ${other_runs:+"$other_runs/$1"/*/run.json}; do
+            [[ -e $path && $path != *.new/run.json ]] || continue
+            path=${path%/run.json}
+            is_later_run "${path##*/}" "$id" || continue
+            [[ -n $service && $(run_dir=$path parameter service) != "$service" ]] || id=${path##*/}
+        done
+    fi
+    is_id "$id" && [[ $id == *-"$1"-???? ]] || return 0
+    fetch_run "$1" "$id"
+    # An older run of this host must not stand in for the newest.
+    [[ -n $run_dir || -n ${2-} ]] || give_up unavailable "the cluster lists the run $id, but can't hand it out" "try again"
+    [[ -z $run_dir || -z $service || $(parameter service) == "$service" ]] || run_dir=""
 }
 
 # parameter NAME: prints this parameter of the run in $run_dir; empty when there is none.
@@ -190,7 +202,7 @@ read_run_state() {
         done | failed | rolled_back) state=$last ;;
         *)
             state=running
-            if ! read_pid "$1/pid" >/dev/null; then
+            if [[ $fetched_status != running ]] && ! read_pid "$1/pid" >/dev/null; then
                 state=failed
                 interrupted=true
             fi
@@ -208,12 +220,14 @@ begin_run() {
 
 # resume_run: continues the run in $run_dir.
 resume_run() {
+    need_trusted_run
     run_id=${run_dir##*/}
     if ((${#dry[@]})); then # a dry run must not mark steps as done
         mkdir "$scratch/run"
         cp "$run_dir"/{run.json,journal.ndjson} "$scratch/run"
         run_dir=$scratch/run
     else
+        adopt_run
         journal=$run_dir/journal.ndjson
     fi
     # If a crash has cut off the last line, the next record must begin on a new one.
@@ -290,13 +304,12 @@ forget_steps() {
 
 # end_run STATE [DETAIL]: writes the last record of the run. STATE: done, failed or rolled_back.
 end_run() {
-    phase="" step="" node=""
+    phase="" step="" node="" ended=yes
     if ((${#dry[@]})) && [[ $1 != failed ]]; then
         record run "$(procedure_name)" planned "${2-}" "$changed"
     else
         record run "$(procedure_name)" "$1" "${2-}" "$changed"
     fi
-    ended=yes
 }
 
 # end_without_run STATE [DETAIL]: prints the last record of a call that has begun no run of its own.

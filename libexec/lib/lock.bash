@@ -120,7 +120,8 @@ await_lock() {
     rivals=$(list_rivals "$1")
     earlier=$(jq -c 'map(.name)' <<<"$rivals")
     while [[ $rivals != "[]" ]]; do
-        (($(now_ms) < $2)) || give_up busy "$(describe_lease <<<"$rivals")" "$hint"
+        (($(now_ms) < $2)) || { [[ $(type -t is_wait_worthwhile) == function ]] && is_wait_worthwhile; } ||
+            give_up busy "$(describe_lease <<<"$rivals")" "$hint"
         [[ -n $holder ]] || start_holder "cx-waiting.$$-$SRANDOM" "$1 for $(lock_reason)"
         if ((SECONDS - said >= lock_message_seconds)); then
             said=$SECONDS

@@ -29,6 +29,8 @@
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=changed.bash
 source "${BASH_SOURCE[0]%/*}/changed.bash"
+# shellcheck source=resume.bash
+source "${BASH_SOURCE[0]%/*}/resume.bash"
 
 # load_subject: defines those functions, as --service says.
 load_subject() {
@@ -128,16 +130,6 @@ check_options() {
                 ;;
         esac
     done
-}
-
-# ---- --resume
-
-# resume_last_run [PROCEDURE]: continues the last run, or the one named on the command line, by the script's continue_run.
-resume_last_run() {
-    find_run_to_resume "${1-}"
-    hold_run_lock "$(parameter procedure)" "$(parameter service)" 60s "$run_dir"
-    resume_run
-    continue_run
 }
 
 load_timeouts() {

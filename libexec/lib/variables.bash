@@ -39,6 +39,10 @@ export -n runs=""           # folder of all runs
 export -n other_runs=""     # second folder that may have runs
 export -n run_id=""         # of this run
 export -n run_dir=""        # its folder
+export -n runs_listed=100   # how many runs of one kind or subject are read from the cluster
+export -n run_home=""       # see fetch_run
+export -n fetched_status="" # of a run that the cluster knows better than this host
+export -n distrust=""       # why that run must not be acted on; empty: it may
 export -n journal=""        # its journal; empty in a dry run
 export -n scratch=""        # temporary folder of this process, removed when it ends
 export -n phase="" step=""  # the step under way; empty between two steps
