@@ -347,7 +347,7 @@ is_published() { # CHECK STATUS TEXT
 # bats test_tags=long
 @test "doc/rolling.md works as it stands" {
     rm "$(description_of node-3)"
-    bash -euc "sudo() { \"\$@\"; }; $(awk '/^## / {is_left_out = /ssh/} /^```/ {inside = /sh$/; next} inside && !is_left_out' "$CX_ROOT/doc/rolling.md")"
+    bash -euc "sudo() { \"\$@\"; }; $(awk '/^## / {is_left_out = /ssh|Take over/} /^```/ {inside = /sh$/; next} inside && !is_left_out' "$CX_ROOT/doc/rolling.md")"
     assert_equal "$(grep ^upgrade "$shop/log" | xargs)" "$(echo upgrade:1.0:2.0@{2,1} upgrade:2.0:1.0@{1,2})"
     assert_running 1.0 1.0 1.0
 }

@@ -1,0 +1,208 @@
+#!/usr/bin/env bats
+# Several people change several services: ops works on node-1, and the owner eve on node-2. Each host logs what is installed there.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+
+load journey
+
+setup_file() {
+    begin_journey 3
+    make_cluster 3
+    add_service shop
+    add_service blog
+    give_certificate node-2 eve owner
+}
+
+# give_certificate NODE NAME ROLE: ops of that host is this person from now on.
+give_certificate() {
+    as_user node-1 "sudo cx-ca issue --operator $2 --role $3 --output /tmp/$2 >&2; sudo tar -cC /tmp/$2 ." |
+        as_user "$1" 'mkdir -p .config/caxton; tar -xC .config/caxton'
+}
+
+# add_service NAME: its upgrade waits while there is a file /run/hold-NAME.
+add_service() {
+    local name
+    for name in node-{1,2,3}; do
+        echo 1 >"$MACHINES/$name/srv/$1.version"
+        printf '%s\n' '[Service]' 'ExecStart=/bin/sleep infinity' '[Install]' WantedBy=multi-user.target \
+            >"$MACHINES/$name/etc/systemd/system/$1.service"
+        install /dev/stdin "$MACHINES/$name/usr/local/bin/install-version" <<'END'
+#!/bin/sh
+echo "$CX_SERVICE:$CX_TO_VERSION" >>/srv/installed
+while [ -e "/run/hold-$CX_SERVICE" ]; do sleep 0.2; done
+echo "$CX_TO_VERSION" >"/srv/$CX_SERVICE.version"
+END
+        on "$name" systemctl enable --quiet --now "$1"
+    done
+    printf '%s\n' "unit: $1.service" 'upgrade: [/usr/local/bin/install-version]' "version: [/bin/cat, /srv/$1.version]" 'steps_by: admin' |
+        as_user node-1 "sudo caxton edit services/$1 --from -" >&2
+}
+
+setup() {
+    local name
+    for name in node-{1,2,3}; do : >"$MACHINES/$name/srv/installed"; done
+    quick="--canary-duration 0s --batch-delay 0s"
+}
+
+upgrade() { # NODE WORD…
+    as_user "$1" "sudo caxton rolling-upgrade ${*:2}"
+}
+
+# start_typing DAEMON NODE COMMAND
+start_typing() {
+    start_daemon "$1" bash -c "$(declare -f on as_user); as_user \"\$@\"" - "${@:2}"
+}
+
+await_line() { # DAEMON PATTERN
+    wait_until 180 grep -q "$2" "$BATS_TEST_TMPDIR/$1.log" || fail "$(tail "$BATS_TEST_TMPDIR/$1.log")"
+}
+
+await_success() { # DAEMON
+    wait "$(pid_of "$1")" || fail "$(tail "$BATS_TEST_TMPDIR/$1.log")"
+}
+
+await_install() { # NODE SERVICE:VERSION
+    wait_until 180 grep -qx "$2" "$MACHINES/$1/srv/installed"
+}
+
+assert_versions() { # SERVICE VERSION…
+    assert_equal "$(cat "$MACHINES"/node-{1,2,3}/srv/"$1".version | xargs)" "${*:2}"
+}
+
+assert_installed() { # NODE SERVICE:VERSION…
+    assert_equal "$(xargs <"$MACHINES/$1/srv/installed")" "${*:2}"
+}
+
+# kill_run NODE: as when a terminal's processes are killed.
+kill_run() {
+    on "$1" pkill -KILL -u root -f 'rolling-upgrade --service'
+}
+
+last_run() { # SERVICE
+    as_user node-2 "caxton runs $1" | jq -r '.runs[0].id'
+}
+
+@test "rolling: an upgrade is killed on node-1, which is powered off; another owner resumes it on node-2, later also for node-1" {
+    on node-3 touch /run/hold-shop
+    start_typing terminal node-1 "sudo caxton rolling-upgrade --service shop --to 2 $quick"
+    await_install node-3 shop:2
+    kill_run node-1
+    power_off node-1
+    on node-3 rm /run/hold-shop
+
+    run --separate-stderr upgrade node-2 --resume
+    assert_failure 69
+    [[ $stderr == *"--without node-1"* ]]
+    follow node-2 doc/rolling.md "Take over" 1 >&2
+    assert_versions shop 1 2 2
+
+    power_on node-1
+    wait_until 60 as_user node-2 'caxton on-node node-1 -- true'
+    follow node-2 doc/rolling.md "Take over" 2 >&2
+    assert_versions shop 2 2 2
+    assert_installed node-1 shop:2
+    assert_installed node-2 shop:2
+    run --separate-stderr upgrade node-1 --status
+    assert_json '[.state, .to, .nodes[].version]' '["done","2","2","2","2"]'
+}
+
+# bats test_tags=long
+@test "rolling: --rollback undoes a colleague's newer upgrade, only once; the older run is stale" {
+    local first
+    upgrade node-1 --service blog --to 2 "$quick" >&2
+    first=$(last_run blog)
+    upgrade node-2 --service blog --to 3 "$quick" >&2
+
+    run --separate-stderr upgrade node-1 --rollback "$first"
+    assert_error invalid
+    [[ $stderr == *"$(last_run blog)"* ]]
+    assert_versions blog 3 3 3
+
+    upgrade node-1 --service blog --rollback >&2
+    run --separate-stderr upgrade node-2 --service blog --rollback
+    assert_success
+    assert_json '[.status, .changed]' '["rolled_back",false]'
+    assert_versions blog 2 2 2
+    assert_installed node-3 blog:2 blog:3 blog:2
+}
+
+# bats test_tags=long
+@test "rolling: --resume is refused after a version was installed by hand, and after a later upgrade" {
+    local killed
+    start_typing terminal node-1 "sudo caxton rolling-upgrade --service blog --to 4"
+    await_line terminal monitor_canary
+    run --separate-stderr upgrade node-2 --service blog --status
+    assert_json .state running
+    kill_run node-1
+    killed=$(last_run blog)
+    assert_equal "$(as_user node-2 "caxton runs show $killed" | jq -r .parameters.canary_duration)" 120s
+
+    echo 9 >"$MACHINES/node-3/srv/blog.version"
+    run --separate-stderr upgrade node-1 --service blog --resume
+    assert_error invalid
+    [[ $stderr == *"node-3 has the version 9"* ]]
+
+    upgrade node-2 --service blog --to 5 "$quick" >&2
+    run --separate-stderr upgrade node-1 --resume "$killed"
+    assert_error invalid
+    [[ $stderr == *"a later run"* ]]
+    assert_versions blog 5 5 5
+}
+
+# bats test_tags=long
+@test "rolling: two services change at once, but not on one host; --wait queues in order; --resume waits for a live run" {
+    on node-2 touch /run/hold-shop
+    start_typing first node-1 "sudo caxton rolling-upgrade --service shop --to 6 $quick"
+    await_install node-2 shop:6
+    run --separate-stderr upgrade node-2 --service shop --to 7
+    assert_error busy
+    [[ $stderr == *"--to 6"*"by ops@node-1"* ]]
+    start_typing watcher node-2 "sudo caxton rolling-upgrade --service shop --resume"
+    await_line watcher "under way"
+
+    start_typing blog node-1 "sudo caxton rolling-upgrade --service blog --to 6 --canary node-3 $quick"
+    await_line blog "waiting: the lock of the host node-2"
+    assert_installed node-3 blog:6
+    assert_installed node-2 shop:6
+    start_typing second node-2 "sudo caxton rolling-upgrade --service shop --to 7 --wait $quick"
+    await_line second waiting
+    start_typing third node-1 "sudo caxton rolling-upgrade --service shop --to 8 --wait 10m $quick"
+    await_line third waiting
+    on node-2 rm /run/hold-shop
+
+    for name in first watcher blog second third; do await_success "$name"; done
+    assert_installed node-3 blog:6 shop:6 shop:7 shop:8
+    assert_versions shop 8 8 8
+    assert_versions blog 6 6 6
+}
+
+# bats test_tags=long
+@test "rolling: the lock of earlier releases excludes both ways; a service's run outlasts a restart of all nodes" {
+    start_typing old node-2 "cx-lock run cluster --reason 'an earlier release' -- sh -c 'echo held; until [ -e /run/enough ]; do sleep 0.2; done'"
+    await_line old held
+    run --separate-stderr upgrade node-1 --service shop --to 9
+    assert_error busy
+    [[ $stderr == *"an earlier release"* ]]
+    on node-2 touch /run/enough
+    await_success old
+
+    start_typing shop node-1 "sudo caxton rolling-upgrade --service shop --to 9 --canary-duration 20s --batch-delay 0s"
+    await_line shop verify_cluster_health
+    run --separate-stderr as_user node-2 "cx-lock run cluster -- true"
+    assert_error busy
+    as_user node-2 "sudo caxton rolling-restart --restart-command 'on-node \$CX_NODE -- sh -c \"systemctl stop caxton; sleep 8; systemctl start caxton\"'" >&2
+    await_success shop
+    assert_versions shop 9 9 9
+}
+
+# bats test_tags=long
+@test "rolling: an owner takes over an admin's upgrade, but not one that has a command" {
+    give_certificate node-3 ada admin
+    upgrade node-3 --service blog --to 10 "$quick" >&2
+    upgrade node-1 --service blog --rollback >&2
+    assert_installed node-2 blog:10 blog:6
+
+    upgrade node-3 --service blog --to 11 --backup-command true "$quick" >&2
+    run --separate-stderr upgrade node-1 --service blog --rollback
+    assert_error permission
+    assert_versions blog 11 11 11
+}
