@@ -461,6 +461,7 @@ paths:
         - {name: kind, in: query, schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, default: 200, maximum: 10000}}
         - {name: watched, in: query, schema: {type: boolean}, description: "instead: the `runs` of /api/v1/node"}
+        - {name: newest, in: query, schema: {type: boolean}, description: "instead: the newest run of each name and kind"}
         - {name: after, in: query, schema: {type: integer}, description: "instead: what was stored after this `seq`, with details"}
         - {name: store, in: query, schema: {type: string}, description: the `store` that has given that `seq`}
       responses:

@@ -173,6 +173,16 @@ static bool add_disagreement(cx_buffer *text, const json_t *hosts)
 
 /* ---- a job */
 
+/* A lost run has no end. It counts as over from when a host of the job has noted it down; 0 until then. */
+static int64_t over_ms(const json_t *run)
+{
+    int64_t ms = cx_run_time(run, "ended_at");
+
+    return ms == 0 && cx_json_int_or_zero(run, "rev") >= CX_RUN_GIVEN_UP
+               ? cx_run_time(run, "updated_at")
+               : ms;
+}
+
 static bool has_retry(const json_t *run)
 {
     return !cx_run_has_status(run, "missed") && cx_run_has_retries(run);
@@ -191,7 +201,7 @@ static struct history read_history(const json_t *runs, const char *name, int64_t
     size_t at;
 
     json_array_foreach (runs, at, run) {
-        int64_t ago_ms = wall_ms - cx_run_time(run, "ended_at");
+        int64_t ago_ms = wall_ms - over_ms(run);
 
         /* A line of cron may use the same name for its lock. */
         if (!has_text(run, "name", name) || !has_text(run, "kind", "job") ||
@@ -241,10 +251,9 @@ static void add_absence(cx_buffer *text, const json_t *hosts, int64_t due_ms, co
     }
 }
 
-/* Nobody knows when a lost run ended, until a host of the job notes it down, just before the retry. */
 static bool awaits_retry(const json_t *run, bool has_live_host, int64_t wall_ms)
 {
-    int64_t ended_ms = cx_run_time(run, "ended_at");
+    int64_t ended_ms = over_ms(run);
 
     return has_retry(run) && (ended_ms != 0 ? wall_ms - ended_ms < CX_JOB_RETRY_MS : has_live_host);
 }

@@ -214,6 +214,19 @@ static void see_node(struct round_job *job, health_session *session, const healt
     seen->why = cx_format(node.node != NULL ? "it answers" : "%s", error->message);
 }
 
+/* For the dashboard. Every node has all runs, so one answer is enough. */
+static void ask_for_runs(struct round_job *job, const health_answers *answers)
+{
+    cx_err ignored;
+
+    for (size_t i = 0; i < job->nodes.count; i++)
+        if (strcmp(job->nodes.items[i].node_id, job->config->node_id) == 0 &&
+            json_object_get(answers->node_documents[i], "runs") != NULL)
+            (void)!cx_api_call(job->round->api, &job->nodes.items[i], "GET",
+                               "/api/v1/runs?newest=1", NULL, job->round->timeout_ms,
+                               &job->found.runs, &ignored);
+}
+
 static bool ask_nodes(struct round_job *job, health_session *session, cx_err *err)
 {
     CX_AUTO(health_answers_free) health_answers answers = {0};
@@ -234,6 +247,8 @@ static bool ask_nodes(struct round_job *job, health_session *session, cx_err *er
     job->found.node_count = job->nodes.count;
     for (size_t i = 0; i < job->nodes.count; i++)
         see_node(job, session, &answers, i);
+    if (job->round->group == WATCH_NODES)
+        ask_for_runs(job, &answers);
     return true;
 }
 
@@ -275,6 +290,7 @@ static void job_free(struct round_job *job)
     cx_free(&job->found.nodes);
     cx_json_free(&job->found.cluster);
     cx_json_free(&job->found.checks);
+    cx_json_free(&job->found.runs);
     cx_api_nodes_free(&job->nodes);
     cx_free(&job);
 }

@@ -57,7 +57,7 @@ struct watch_self {
     json_t *service_checks; /* of all hosts, of the last round; NULL: none yet */
     json_t *services;       /* {"SERVICE":{"NODE":true or "settings"}}: where each was seen last */
     json_t *jobs;           /* as cx_health_note_jobs */
-    json_t *runs;           /* as cx_health_runs; NULL: not known yet */
+    json_t *runs;           /* newest first; NULL: not known yet */
     json_t *patching;       /* a list with that check; NULL: there is none */
 
     watch_folder *folder;

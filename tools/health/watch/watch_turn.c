@@ -7,6 +7,7 @@
 #include "health/checks/settings_checks.h"
 #include "own_checks.h"
 #include "quiet.h"
+#include "runs/run.h"
 #include "watch_private.h"
 
 enum { REFRESH_MS = 58 * 1000 }; /* with the time between two ticks: a minute */
@@ -187,6 +188,10 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     take_runs(watch, nodes, found->node_count, wall_ms, changes);
     cx_alerts_look_at_services(watch->alerts, &watch->policies.rules, watch->service_checks,
                                wall_ms, changes);
+    if (watch->runs != NULL) { /* the other kinds of runs, which are only shown */
+        cx_runs_merge(watch->runs, json_object_get(found->runs, "runs"));
+        cx_runs_settle(watch->runs);
+    }
 }
 
 /* Members and services: alerts about anything else are over. */

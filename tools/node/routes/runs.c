@@ -56,6 +56,9 @@ void node_get_runs(node_call *call)
         node_answer_error(call, &err);
     else if (cx_exchange_query(call->exchange, "watched") != NULL)
         on_answer(json_pack("{s:o}", "runs", node_runs_watched(runs)), NULL, call);
+    else if (cx_exchange_query(call->exchange, "newest") != NULL)
+        node_runs_ask(runs, NODE_RUNS_NEWEST, json_pack("{s:I}", "limit", (json_int_t)limit),
+                      on_answer, call);
     else if (after >= 0)
         node_runs_ask(
             runs, NODE_RUNS_CHANGES,

@@ -77,6 +77,8 @@ static bool answer_request(cx_db *db, struct runs_job *job, cx_err *err)
         return node_runs_db_list(db, json_string_value(json_object_get(request, "name")),
                                  json_string_value(json_object_get(request, "kind")),
                                  cx_json_int_or_zero(request, "limit"), found, err);
+    case NODE_RUNS_NEWEST:
+        return node_runs_db_newest(db, cx_json_int_or_zero(request, "limit"), found, err);
     case NODE_RUNS_CHANGES:
         json_object_update(job->answer, request);
         return node_runs_db_changes(db, job->answer, found, err);

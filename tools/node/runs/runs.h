@@ -27,6 +27,7 @@ typedef enum node_runs_verb {
     NODE_RUNS_PUT,     /* {"runs":[checked runs]} → {"changed"} */
     NODE_RUNS_GET,     /* {"id"} → {"runs"}, with details; empty when it is unknown */
     NODE_RUNS_LIST,    /* {"name"?,"kind"?,"limit"} → {"runs"} */
+    NODE_RUNS_NEWEST,  /* {"limit"} → {"runs"} */
     NODE_RUNS_CHANGES, /* {"store","seq"} → {"runs","store","seq","more"}: see runs_db.h */
     NODE_RUNS_CURSOR,  /* {"node_id"} → {"store","seq"} */
 } node_runs_verb;

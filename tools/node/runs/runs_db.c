@@ -249,6 +249,21 @@ bool node_runs_db_list(cx_db *db, const char *name, const char *kind, int64_t li
     return add_rows(rows, runs, err);
 }
 
+bool node_runs_db_newest(cx_db *db, int64_t limit, json_t *runs, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
+
+    /* Beside max(), SQLite takes seq from the row that has the maximum. */
+    if (!cx_db_prepare(db,
+                       "SELECT fields, NULL FROM (SELECT seq, max(order_ms) AS newest_ms FROM run"
+                       "  GROUP BY name, kind ORDER BY newest_ms DESC LIMIT ?)"
+                       " CROSS JOIN run USING (seq) ORDER BY newest_ms DESC",
+                       &rows, err))
+        return false;
+    cx_bind_int(rows, 1, limit);
+    return add_rows(rows, runs, err);
+}
+
 bool node_runs_db_changes(cx_db *db, json_t *cursor, json_t *runs, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;

@@ -25,6 +25,8 @@ CX_MUST_CHECK bool node_runs_db_get(cx_db *db, const char *id, json_t *runs, cx_
 /* The newest, without details. `name` matches the name, the service, the kind, or a job's name without its service. NULL: all. */
 CX_MUST_CHECK bool node_runs_db_list(cx_db *db, const char *name, const char *kind, int64_t limit,
                                      json_t *runs, cx_err *err);
+/* The newest of each name and kind, without details. */
+CX_MUST_CHECK bool node_runs_db_newest(cx_db *db, int64_t limit, json_t *runs, cx_err *err);
 /* What was stored after the change `seq` of `store`, with details, as much as fits an answer. From the beginning if this is
  * another store. Sets "store", "seq" and "more" of `cursor`. */
 CX_MUST_CHECK bool node_runs_db_changes(cx_db *db, json_t *cursor, json_t *runs, cx_err *err);
