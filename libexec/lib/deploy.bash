@@ -27,8 +27,9 @@ resolve_version() {
     parameters=$(jq -c --arg to "$exact" '.to = $to' <<<"$parameters")
 }
 
-# give_up_unprepared REASON: exit status 1, as when another host fails to prepare.
+# give_up_unprepared REASON: exit status 1, as when another host fails to prepare. No run keeps the output yet, so its end is shown.
 give_up_unprepared() {
+    tail -n 21 "$output_path.err" | jq -Rr 'select(startswith("{\"error\"") | not) | "    " + (.[:500] | gsub("[[:cntrl:]]"; " "))' >&2 || true
     complain "${option[to]} can't be prepared, and no copy was changed"
     end_without_run failed "$1"
     exit 1

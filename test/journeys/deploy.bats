@@ -116,8 +116,8 @@ deploy_crash() {
 }
 
 # bats test_tags=long
-@test "deploy: without a canary, such a version does not reach a second host either" {
-    deploy_crash four --canary none
+@test "deploy: without a canary, the pause after the first host stops such a version, too" {
+    deploy_crash four --canary none --batch-delay 1m
 }
 
 # bats test_tags=long
