@@ -164,8 +164,8 @@ add_blob() {
     local name
     for name in node-{1,2,3}; do
         printf '[[registry]]\nlocation = "10.0.0.254:8080"\ninsecure = true\n' >"$MACHINES/$name/etc/containers/registries.conf.d/test.conf"
-        printf '[containers]\nvolumes = ["/usr:/usr:ro"]\n' >"$MACHINES/$name/etc/containers/containers.conf"
-        # The machines' disks are overlays themselves.
+        printf '[containers]\npids_limit = 0\nvolumes = ["/usr:/usr:ro"]\n' >"$MACHINES/$name/etc/containers/containers.conf"
+        # The machines may lack the controller for pids, and their disks are overlays themselves.
         printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/containers"\n' >"$MACHINES/$name/etc/containers/storage.conf"
     done
     push_image six
