@@ -73,9 +73,11 @@ end_if_done() {
 
 # lock_run PROCEDURE: takes the lock of the run in $run_dir. The script then starts again, and reads the same run anew.
 lock_run() {
+    local service=""
     need_trusted_run
     ((${#arguments[@]})) || script_arguments+=("${run_dir##*/}")
-    hold_run_lock "$1" "$(parameter service)" 60s "$run_home"
+    [[ $(parameter whole_host) == true ]] || service=$(parameter service) # a reboot concerns all services
+    hold_run_lock "$1" "$service" 60s "$run_home"
 }
 
 # ---- stale runs

@@ -56,7 +56,6 @@ accept_wait() {
 
 # hold_run_lock PROCEDURE SERVICE [WAIT [FOLDER]]: hold_lock with the lock that such a run needs.
 hold_run_lock() {
-    [[ -z ${4-} || $(run_dir=$4 parameter whole_host) != true ]] || set -- "$1" "" "${@:3}" # it reboots hosts
     if [[ -n $2 || $1 == rolling-@(upgrade|restart) ]]; then hold_change_lock "${@:2}"; else hold_lock cluster "${@:3}"; fi
 }
 

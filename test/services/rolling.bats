@@ -351,3 +351,31 @@ is_published() { # CHECK STATUS TEXT
     assert_equal "$(grep ^upgrade "$shop/log" | xargs)" "$(echo upgrade:1.0:2.0@{2,1} upgrade:2.0:1.0@{1,2})"
     assert_running 1.0 1.0 1.0
 }
+
+# save_as_node FILTER RECORD: node-2 makes up an interrupted upgrade, newer than all before. FILTER changes its parameters.
+save_as_node() {
+    local folder=$BATS_TEST_TMPDIR/made-up id
+    id=$(date -u +%Y%m%dT%H%M%SZ)-rolling-upgrade-$(printf %04x $((++made_up)))
+    mkdir -p "$folder"
+    jq -n --arg id "$id" '{run_id: $id, procedure: "rolling-upgrade", started_at: (now | todate), by: "eve", service: "shop", to: "2.0",
+        from: {"node-2": "1.0"}, order: ["node-2"], canary: "none", canary_duration: "0s", batch_size: "1", batch_delay: "0s",
+        backup_command: "none", drain_deadline: "1m", start_timeout: "1m", health_timeout: "1m", command_timeout: "1m",
+        phases: [{name: "rolling_upgrade", steps: [{foreach_node: ["perform_upgrade"]}]}]} | '"$1" >"$folder/run.json"
+    jq -nc '{phase: "run", step: "rolling-upgrade", status: "started"} | ., . + '"$2" >"$folder/journal.ndjson"
+    env -u CX_CERT_DIR CX_CONFIG="$CX_CLUSTER_DIR/node-2/etc/config.yaml" cx-lock run made-up -- cx-runs save "$folder"
+}
+
+@test "upgrade: a run that only a node has signed is resumed when it is plain data, and refused when it has more" {
+    local made_up=0 change
+    for change in '.backup_command = "true" # {}' '.service = "" # {}' '.phases[0].steps = ["reboot"] # {}' '.to = "2 0" # {}' \
+        '.unknown = 1 # {}' '. # {step: "a b"}' '. # {detail: {watched_ms: "soon"}}'; do
+        save_as_node "${change%#*}" "${change#*#}"
+        run --separate-stderr rolling-upgrade --resume
+        assert_error permission
+    done
+    assert_log
+
+    save_as_node . {}
+    rolling-upgrade --resume
+    assert_running 1.0 2.0 1.0
+}
