@@ -115,20 +115,23 @@ hold_lock() {
 # await_lock NAME DEADLINE_MS: returns when the lock is free, and all who came earlier have had it: so of two queued deployments
 # the later one stays. Sets holder to our place in the queue, if we had to wait. Ends the script at the deadline.
 await_lock() {
-    local rivals earlier hint="try again when it has ended" said=$((SECONDS - lock_message_seconds))
+    local rivals earlier latest place=cx-waiting.$$-$SRANDOM hint="try again when it has ended" said=$((SECONDS - lock_message_seconds))
     [[ -z ${option[wait]+there} || -n ${option[wait]} ]] || hint="--wait DUR waits for it"
     rivals=$(list_rivals "$1")
     earlier=$(jq -c 'map(.name)' <<<"$rivals")
     while [[ $rivals != "[]" ]]; do
         (($(now_ms) < $2)) || { [[ $(type -t is_wait_worthwhile) == function ]] && is_wait_worthwhile; } ||
             give_up busy "$(describe_lease <<<"$rivals")" "$hint"
-        [[ -n $holder ]] || start_holder "cx-waiting.$$-$SRANDOM" "$1 for $(lock_reason)"
+        [[ -n $holder ]] || start_holder "$place" "$1 for $(lock_reason)"
         if ((SECONDS - said >= lock_message_seconds)); then
             said=$SECONDS
             say "waiting: $(describe_lease <<<"$rivals")"
         fi
         nap 1
-        rivals=$(list_rivals "$1" | jq -c --argjson earlier "$earlier" 'map(select(.name | (startswith("cx-waiting.") | not) or IN($earlier[])))')
+        latest=$(list_rivals "$1")
+        # shellcheck disable=SC2086 # two words
+        [[ $latest == *"\"$place\""* ]] || ! is_holder_alive $holder || continue # too few nodes have answered
+        rivals=$(jq -c --argjson earlier "$earlier" 'map(select(.name | (startswith("cx-waiting.") | not) or IN($earlier[])))' <<<"$latest")
     done
 }
 

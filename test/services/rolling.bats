@@ -355,7 +355,7 @@ is_published() { # CHECK STATUS TEXT
 # save_as_node FILTER RECORD: node-2 makes up an interrupted upgrade, newer than all before. FILTER changes its parameters.
 save_as_node() {
     local folder=$BATS_TEST_TMPDIR/made-up id
-    id=$(date -u +%Y%m%dT%H%M%SZ)-rolling-upgrade-$(printf %04x $((++made_up)))
+    printf -v id '%s-rolling-upgrade-%04x' "$(date -u +%Y%m%dT%H%M%SZ)" $((++made_up))
     mkdir -p "$folder"
     jq -n --arg id "$id" '{run_id: $id, procedure: "rolling-upgrade", started_at: (now | todate), by: "eve", service: "shop", to: "2.0",
         from: {"node-2": "1.0"}, order: ["node-2"], canary: "none", canary_duration: "0s", batch_size: "1", batch_delay: "0s",
