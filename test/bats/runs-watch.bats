@@ -7,7 +7,7 @@ load browser
 setup() {
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_WATCH=yes
     cd "$BATS_TEST_TMPDIR" || return
-    local-cluster up --nodes 3 --base "$CX_NETWORK" >up
+    local-cluster up --nodes 3 --base "$CX_NETWORK" >started
     eval "$(local-cluster env node-1)"
     mkdir -p team/policies
     echo 'health_checks: {node_health: {interval: 1s, timeout: 1s}}' >team/policies/health.yaml
