@@ -282,7 +282,7 @@ has_rebooted() {
 drain_services() {
     [[ $3 == "[]" ]] || change_host "$1" "$2" host_drain "$3" || fail_step "$1: $blocker"
     change_host "$1" "$(seconds_of "${option[drain_deadline]}")" host_await_jobs '[]' ||
-        fail_step "$1: $blocker (a longer --drain-deadline waits for it)"
+        fail_step "$1: $blocker (a longer deadline for the drain waits for it)"
 }
 
 # drain_copy: await_turn has just set `hosts`. What goes out is recorded first: afterwards it looks like the work of a person.
