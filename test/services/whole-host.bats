@@ -74,6 +74,7 @@ END
 
 assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 
+# bats test_tags=long
 @test "all services go out, the one in front first, and come back in reverse; the host of a primary goes last" {
     touch "$state/node-2/db.primary"
 
