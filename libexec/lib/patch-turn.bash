@@ -123,6 +123,9 @@ step_restart() {
 step_reboot() {
     local reason stale
     if [[ -n $rebooted_from && $rebooted_from != "$(boot_name)" ]]; then
+        reason=$(host_check "${services[@]}" | jq -r '.incident // ""') || true # they may still be starting
+        host_drain_again "$step_seconds" "${services[@]}" >/dev/null || true
+        [[ -z $reason ]] || fail_step "$reason"
         reason=$(reboot_reason)
         [[ $reason != kernel* ]] || write_file "$notes/failed-kernel" <<<"${reason#kernel }"
         [[ -z $reason ]] || fail_step "after the reboot another one is due for $reason; the host runs $(uname -r)"
@@ -163,7 +166,7 @@ on_failure() {
     [[ $step != download ]] || return 0
     [[ $step != reboot ]] || cancel_after_boot cx-patch-resume
     cx-drain exit "$own" --json >/dev/null 2>&1 || true
-    if [[ $step == @(resume|watch) || ($step == check && $(host_check "${services[@]}") != *'"incident":null}') ]]; then
+    if [[ $step == @(reboot|resume|watch) || ($step == check && $(host_check "${services[@]}") != *'"incident":null}') ]]; then
         host_drain "$step_seconds" "${services[@]}" >/dev/null || true # a copy that has crashed may look healthy now
     else
         host_resume "$step_seconds" "${services[@]}" >/dev/null || true
