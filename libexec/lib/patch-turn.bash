@@ -11,6 +11,7 @@ reboot=when_needed watch_seconds=120 # the script sets them from the policy
 command_timeout=3600                 # for each call of apt, the wait for its locks, and the wait for jobs
 step_seconds=600                     # for each command of a service
 boot_seconds=3600                    # a host that is back later waits for a person
+has_incident=false                   # a copy has crashed or failed a check in this turn
 
 # load_host: sets own, services, and notes, the directory of what outlasts a call.
 load_host() {
@@ -74,6 +75,7 @@ with_services() {
     local document problem
     document=$("$@" "${services[@]}") || [[ -n $document ]]
     problem=$(jq -r '.problem // .incident // "" | gsub("[[:cntrl:]]"; " ")' <<<"$document")
+    [[ $document == *'"incident":null}' ]] || has_incident=true
     [[ -z $problem ]] || fail_step "$problem"
 }
 
@@ -125,7 +127,7 @@ step_reboot() {
     if [[ -n $rebooted_from && $rebooted_from != "$(boot_name)" ]]; then
         reason=$(host_check "${services[@]}" | jq -r '.incident // ""') || true # they may still be starting
         host_drain_again "$step_seconds" "${services[@]}" >/dev/null || true
-        [[ -z $reason ]] || fail_step "$reason"
+        [[ -z $reason ]] || { has_incident=true && fail_step "$reason"; }
         reason=$(reboot_reason)
         [[ $reason != kernel* ]] || write_file "$notes/failed-kernel" <<<"${reason#kernel }"
         [[ -z $reason ]] || fail_step "after the reboot another one is due for $reason; the host runs $(uname -r)"
@@ -166,7 +168,7 @@ on_failure() {
     [[ $step != download ]] || return 0
     [[ $step != reboot ]] || cancel_after_boot cx-patch-resume
     cx-drain exit "$own" --json >/dev/null 2>&1 || true
-    if [[ $step == @(reboot|resume|watch) || ($step == check && $(host_check "${services[@]}") != *'"incident":null}') ]]; then
+    if [[ $step == @(resume|watch) ]] || $has_incident; then
         host_drain "$step_seconds" "${services[@]}" >/dev/null || true # a copy that has crashed may look healthy now
     else
         host_resume "$step_seconds" "${services[@]}" >/dev/null || true
@@ -188,5 +190,5 @@ take_turn() {
         done
         rm -f "$notes/left" "$notes/due"
     fi
-    end_run 'done' "$(jq -r .text <<<"${step_detail[patch / download / $own]:-null}")"
+    end_run 'done' "$(jq -r .text <<<"${step_detail["patch/download/$own"]:-null}")"
 }

@@ -138,3 +138,48 @@ END
 6.1.0-10-amd64||
 END
 }
+
+# publish VERSION TEXT: a real package, whose file decides the check of the service.
+publish() {
+    install -D -m 644 /dev/stdin "$apt/tree/shop" <<<"$2"
+    install -D -m 644 /dev/stdin "$apt/tree/DEBIAN/control" <<<$'Package: shop\nArchitecture: all\nMaintainer: ops\nDescription: shop\n'"Version: $1"
+    dpkg-deb -b "$apt/tree" "$apt/repository/$1.deb" >/dev/null
+    { dpkg-deb -f "$apt/repository/$1.deb" && printf 'Filename: ./%s.deb\nSize: %s\nSHA256: %s\n' "$1" "$(stat -c %s "$apt/repository/$1.deb")" \
+        "$(sha256sum <"$apt/repository/$1.deb" | cut -c-64)"; } >"$apt/repository/Packages"
+}
+
+is_free_to_go() {
+    caxton maintenance patch --now --dry-run | jq -e '.detail | debug | .waits_for == null'
+}
+
+# bats test_tags=long
+@test "a turn installs; a broken update stays out of service and stops later turns, until it is resumed or dismissed" {
+    mkdir -p "$apt"/var/{log/apt,lib/dpkg/{info,updates}} "$dir/node-1/etc/services"
+    echo "DPkg::Options {\"--root=$apt\"; \"--log=/dev/null\"; \"--force-not-root\";};" >>"$APT_CONFIG"
+    publish 1 good
+    apt-get update -qq && apt-get install -qq shop
+    echo "{user: $(id -un), ready_within: 1s, checks: {file: {exec: [/bin/sh, -c, 'grep good $apt/shop || exit 2'], interval: 1s}}}" >"$dir/node-1/etc/services/shop.yaml"
+    start_daemon checks cx-health run-checks
+    policy "{time: \"$(date +%R)\", reboot: never, watch: 0s}"
+    publish 2 "good, too" && apt-get update -qq
+    wait_until 30 is_free_to_go
+
+    run --separate-stderr -0 caxton maintenance patch
+    assert_json 'select(.phase == "run") | [.status, .detail]' $'["started",null]\n["done","shop=2"]'
+    validate_schema --lines procedure-record
+    assert_equal "$(<"$apt/shop") $(caxton service status shop | jq -r .state)" "good, too active"
+
+    publish 3 bad && apt-get update -qq
+    wait_until 30 is_free_to_go
+    run -1 caxton maintenance patch --now
+    assert_equal "$(caxton service status shop | jq -r .state) $(cx-drain status node-1 | jq -r .state)" "drained active"
+    publish 4 good
+    run -75 caxton maintenance patch --now
+    assert_output --partial "patching has failed on node-1"
+
+    run -0 caxton maintenance patch --dismiss
+    run --separate-stderr caxton runs patch
+    assert_json '.runs | map(.status)' '["ok","failed","ok"]'
+    run -0 caxton maintenance patch --resume
+    assert_equal "$(<"$apt/shop") $(caxton service status shop | jq -r .state)" "good active"
+}
