@@ -130,7 +130,7 @@ assert_log() {
     assert_log prepare:{a0,b1}@2 prepare:{a0,b1}@3 prepare:{a0,b1}@1 migrate:b1@2
 
     mv "$shop"/{fail,hold}-migrate
-    start_daemon terminal setsid rolling-upgrade --service shop --resume
+    start_daemon terminal rolling-upgrade --service shop --resume
     wait_until 60 grep -q migrate "$shop/log"
     kill -KILL -- "-$(pid_of terminal)"
     rm "$shop/hold-migrate"
