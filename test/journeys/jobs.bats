@@ -69,15 +69,15 @@ END
 
     wait_until 130 ledger hang
     read -r planned host _ < <(ledger hang)
-    wait_until 60 is_paged 'shop.stuck'
+    wait_until 60 is_paged "^shop .*stuck: "
 
-    run -0 is_paged 'shop.stuck'
+    run -0 is_paged "^shop .*stuck: "
     assert_output --partial "$host"
     assert_output --regexp 'time(d )?out|time limit'
     assert_output --partial "waiting for the database"
     assert_regex "$(ledger quick | grep "^$planned")" '^[^ ]+ node-[123] www-data$'
     assert_equal "$(ledger hang | grep -c "^$planned")" 1
-    run ! is_paged shop.quick
+    run ! is_paged "quick: "
     no_sleep_is_left() { ! on "$host" pgrep -f 'sleep 7777'; }
     wait_until 10 no_sleep_is_left
     run -0 on "$host" journalctl --unit 'cx-job-shop.stuck*'
@@ -158,7 +158,7 @@ is_accounted_for() {
         echo "# $minute $status $(ledger begun | grep "^$minute" | cut -d' ' -f2 | xargs)" >&3
         assert_equal "$minute $(ledger begun | grep -c "^$minute")" "$minute 1"
         if [[ $status == lost ]]; then
-            wait_until 120 is_paged "shop.ledger.*${minute#*T}" "$((first - 10))"
+            wait_until 120 is_paged "^shop .*ledger: .*${minute#*T}" "$((first - 10))"
             lost=$((lost + 1))
         else
             assert_equal "$minute $status $(has_ended_run "$minute" | wc -l)" "$minute ok 1"
