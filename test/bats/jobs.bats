@@ -99,6 +99,7 @@ ledger() {
     wait_until 20 is_idle
 
     assert_equal "$(ledger 1)" "$(planned 0) $(planned 1)"
+    assert_equal "$(grep -c "^imported for" "$BATS_TEST_TMPDIR/ticks")" 2
     ((EUID != 0)) || assert_equal "$(ledger 4)" "nobody nobody"
     run -0 --separate-stderr caxton runs show "$(caxton runs "$service" --json | jq -r '.runs[0].id')" --json
     assert_json '[.kind, .node_id, .exit]' '["job","node-1",0]'

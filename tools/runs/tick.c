@@ -37,12 +37,13 @@ static bool launch_unit(const char *program, const char *name, cx_err *err)
         unit,
         description,
         identifier,
+        "--property=StandardOutput=null",
+        "--property=StandardError=journal",
         "--property=KillMode=mixed",
         "--property=OOMPolicy=continue",
         "--property=After=cx-node.service cx-gossip.service network-online.target",
         program,
         "job",
-        "--quiet-on-success",
         "--",
         name,
         NULL};
@@ -57,10 +58,10 @@ static bool launch_unit(const char *program, const char *name, cx_err *err)
 /* The job writes to our stderr, so cron mails its output as it would that of a line of its own. */
 static bool launch_process(const cx_run *run, const char *program, const char *name, cx_err *err)
 {
-    CX_AUTO(cx_fd_close) int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    CX_AUTO(cx_fd_close) int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     CX_AUTO(cx_free) char *config = cx_format("--config=%s", run->config_path);
-    const char *const argv[] = {program, "job", "--quiet-on-success", config, "--", name, NULL};
-    const int fds[] = {null, STDERR_FILENO, STDERR_FILENO};
+    const char *const argv[] = {program, "job", config, "--", name, NULL};
+    const int fds[] = {null, null, STDERR_FILENO};
     pid_t pid;
 
     return cx_proc_start(argv, fds, (int)CX_COUNT(fds), &pid, err);
