@@ -146,9 +146,9 @@ hold_change_lock() {
     hold_lock "$name" "${@:2}"
 }
 
-# lease_name TEXT: prints it, shortened to the length of an id.
+# lease_name TEXT: prints it, shortened to the 64 characters that the name of a lease may have.
 lease_name() {
-    if is_id "$1"; then echo "$1"; else echo "${1:0:100}-$(sha256sum <<<"$1" | cut -c 1-16)"; fi
+    if ((${#1} <= 64)); then echo "$1"; else echo "${1:0:47}-$(sha256sum <<<"$1" | cut -c 1-16)"; fi
 }
 
 # clear_dead_lease NAME FOLDER: releases the lock of an interrupted run, if its process and all commands that it started have
@@ -204,7 +204,8 @@ release_host() {
 # list_changing_hosts: prints the nodes that have their turn in a change beside ours, one a line.
 list_changing_hosts() {
     [[ $(held_lock) == cx-change.* ]] || return 0
-    list_leases | jq -r '.[].name | select(startswith("cx-host."))[8:]' | ids_only
+    # A name of full length may have been shortened.
+    list_leases | jq -r '.[].name | select(startswith("cx-host.") and length < 64)[8:]' | ids_only
 }
 
 # outlast_restart NODE: after a step could not be sent. If cx itself is being changed beside our service, this node or our own
