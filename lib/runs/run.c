@@ -101,7 +101,7 @@ json_t *cx_run_new(const char *kind, const char *name, const char *node_id, cons
 
     cx_random(random, sizeof random);
 
-    CX_AUTO(cx_free) char *suffix = cx_hex((cx_bytes){random, sizeof random});
+    CX_AUTO(cx_free) char *suffix = cx_format("-%02x%02x%02x", random[0], random[1], random[2]);
     CX_AUTO(cx_free) char *id = cx_run_id(now_ms, name, suffix);
 
     return json_pack("{s:o, s:o, s:s, s:o, s:o, s:o, s:n, s:o, s:s, s:n, s:i}", "id",
@@ -126,7 +126,7 @@ char *cx_run_id(int64_t at_ms, const char *name, const char *suffix)
         cx_buffer_addf(&id, "-%02x%02x%02x%02x", digest[0], digest[1], digest[2], digest[3]);
     }
     if (suffix != NULL)
-        cx_buffer_addf(&id, "-%s", suffix);
+        cx_buffer_add_text(&id, suffix);
     return cx_buffer_take_text(&id);
 }
 

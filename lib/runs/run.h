@@ -29,7 +29,7 @@ enum { CX_RUN_STARTED = 1, CX_RUN_GIVEN_UP = 2, CX_RUN_ENDED = 3 };
 /* A run that starts now. Its id is made of the time, the name and a random part. New reference. */
 json_t *cx_run_new(const char *kind, const char *name, const char *node_id, const char *by,
                    int64_t now_ms);
-/* TIME-NAME, and -SUFFIX unless that is NULL. A long name is shortened by a hash. Caller owns. */
+/* TIME-NAME, and the suffix unless that is NULL. A long name is shortened by a hash. Caller owns. */
 char *cx_run_id(int64_t at_ms, const char *name, const char *suffix);
 /* Ends the run. exit_status -1: there is none. A run that is not ok gets the last line of the output as its summary. */
 void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes output, int64_t now_ms);

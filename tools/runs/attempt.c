@@ -190,7 +190,8 @@ json_t *job_new_run(const job_holder *holder, plan_step step)
 {
     const described_job *job = holder->job;
     CX_AUTO(cx_free) char *caller = cx_runs_caller();
-    CX_AUTO(cx_free) char *attempt = cx_format("%lld", (long long)step.attempt);
+    /* A dot, because the job NAME-2 may exist, too. */
+    CX_AUTO(cx_free) char *attempt = cx_format(".%lld", (long long)step.attempt);
     CX_AUTO(cx_free)
     char *id = cx_run_id(step.planned_ms, job->name, step.attempt > 1 ? attempt : NULL);
     json_t *record = cx_run_new("job", job->name, cx_api_config(holder->api)->node_id,
