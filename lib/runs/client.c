@@ -115,10 +115,14 @@ static bool ask_nodes(cx_api *api, const char *path, const json_t *body, int64_t
 
 static cx_runs_reach reach_of(const struct round *round)
 {
-    size_t count = json_array_size(round->answers);
+    size_t count = json_array_size(round->answers), in_time = 0, at;
+    const json_t *answer;
 
+    json_array_foreach (round->answers, at, answer)
+        in_time += llabs(cx_run_time(answer, "time") - cx_wall_ms()) <= CX_RUN_AHEAD_MS;
     return (cx_runs_reach){.nodes = count,
                            .is_majority = is_majority(round, count),
+                           .is_in_time = is_majority(round, in_time),
                            .has_old_node = round->not_found > 0};
 }
 

@@ -13,6 +13,7 @@ enum { CX_RUNS_CALL_MS = 3000 };
 typedef struct cx_runs_reach {
     size_t nodes;
     bool is_majority;
+    bool is_in_time;   /* the clocks of a majority are within CX_RUN_AHEAD_MS of ours */
     bool has_old_node; /* a member is of a release that keeps no runs */
 } cx_runs_reach;
 

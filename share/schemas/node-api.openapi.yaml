@@ -479,6 +479,7 @@ paths:
                   more: {type: boolean}
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
+                  time: {type: string, description: the node's clock}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/runs/{id}:
     get:
@@ -497,6 +498,7 @@ paths:
                   runs: {type: array, items: {$ref: cx-run.json}}
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
+                  time: {type: string, description: the node's clock}
         default: {$ref: "#/components/responses/Error"}
     put:
       summary: Store a run, unless the node has it with the same or a higher `rev`.
@@ -519,6 +521,7 @@ paths:
                   changed: {type: boolean}
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
+                  time: {type: string, description: the node's clock}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/alerts:
     get:

@@ -184,9 +184,20 @@ static void frequent_jobs_push_out_neither_failures_nor_rare_runs(void **state)
     assert_true(cx_remove_tree(directory, &err));
 }
 
+static void a_run_of_a_wrong_clock_is_not_the_newest(void **state)
+{
+    CX_AUTO(cx_json_free)
+    json_t *runs = json_pack("[o, o]", run_of("shop.import", noon + HOUR, "ok", CX_RUN_ENDED),
+                             run_of("shop.import", noon + MINUTE, "ok", CX_RUN_ENDED));
+
+    (void)state;
+    assert_ptr_equal(plan_newest(runs, "shop.import", noon), json_array_get(runs, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_run_of_a_wrong_clock_is_not_the_newest),
         cmocka_unit_test(a_job_starts_once_and_not_for_its_past),
         cmocka_unit_test(old_planned_times_are_missed),
         cmocka_unit_test(a_lost_run_repeats_only_with_retries),

@@ -15,6 +15,8 @@ enum {
     PATIENCE_MS = 50 * 1000, /* longer than the lease of a dead host; then the next tick comes */
     GIVE_WAY_MS = 30 * 1000,
     PAUSE_MS = 1000,
+    FEW_RUNS = 20,
+    ALL_RUNS = 2000, /* more than a node keeps of one name */
 };
 
 /* The hosts of a job start at the same moment, and would split the votes. */
@@ -53,19 +55,40 @@ static bool is_drained(cx_api *api, const described_job *job)
            strcmp(cx_json_text_or_empty(drain, "state"), "active") != 0;
 }
 
-/* *newest stays NULL if the job has no run yet. */
-static bool read_newest(cx_api *api, const described_job *job, json_t **newest, cx_err *err)
+/* A host with a wrong clock must record nothing: its own node would accept it. */
+static bool read_runs(cx_api *api, const described_job *job, int limit, json_t **runs, cx_err *err)
 {
-    CX_AUTO(cx_free) char *query = cx_format("name=%s&kind=job&limit=50", job->name);
-    CX_AUTO(cx_json_free) json_t *runs = NULL;
+    CX_AUTO(cx_free) char *query = cx_format("name=%s&kind=job&limit=%d", job->name, limit);
     cx_runs_reach reach;
 
-    if (!cx_runs_list(api, query, CX_RUNS_CALL_MS, &runs, &reach, err))
+    if (!cx_runs_list(api, query, CX_RUNS_CALL_MS, runs, &reach, err))
         return false;
-    *newest = json_copy((json_t *)plan_newest(runs, job->name));
-    return reach.is_majority ||
-           cx_fail(err, CX_NO_MAJORITY, "job %s: only %zu of the nodes say whether it has run",
-                   job->name, reach.nodes);
+    if (!reach.is_majority)
+        return cx_fail(err, CX_NO_MAJORITY, "job %s: only %zu of the nodes say whether it has run",
+                       job->name, reach.nodes);
+    return reach.is_in_time ||
+           cx_fail(err, CX_NO_MAJORITY,
+                   "job %s: no majority has a clock within %d minutes of this host's", job->name,
+                   CX_RUN_AHEAD_MS / 60000) ||
+           cx_hint(err, "check the clocks of the hosts");
+}
+
+/* *newest stays NULL if the job has no run yet. Starts by hand may fill the first list. */
+static bool read_newest(cx_api *api, const described_job *job, json_t **newest, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *runs = NULL;
+
+    if (!read_runs(api, job, FEW_RUNS, &runs, err))
+        return false;
+    while (json_array_size(runs) > FEW_RUNS) /* beyond that, a node's list may have been cut */
+        json_array_remove(runs, FEW_RUNS);
+    if (json_array_size(runs) == FEW_RUNS && plan_newest(runs, job->name, cx_wall_ms()) == NULL) {
+        cx_json_free(&runs);
+        if (!read_runs(api, job, ALL_RUNS, &runs, err))
+            return false;
+    }
+    *newest = json_copy((json_t *)plan_newest(runs, job->name, cx_wall_ms()));
+    return true;
 }
 
 static void give_up(json_t *record, const char *status, const char *reason)

@@ -36,14 +36,16 @@ static int64_t oldest_to_record(const plan_job *job, int64_t covered_ms, int64_t
     return due_ms;
 }
 
-const json_t *plan_newest(const json_t *runs, const char *name)
+const json_t *plan_newest(const json_t *runs, const char *name, int64_t now_ms)
 {
     const json_t *run;
     size_t at;
 
     json_array_foreach (runs, at, run)
         if (strcmp(cx_json_text_or_empty(run, "name"), name) == 0 &&
-            json_is_string(json_object_get(run, "service")) && cx_run_time(run, "planned_at") != 0)
+            json_is_string(json_object_get(run, "service")) &&
+            cx_run_time(run, "planned_at") != 0 &&
+            cx_run_time(run, "planned_at") <= now_ms + CX_RUN_AHEAD_MS)
             return run;
     return NULL;
 }

@@ -29,6 +29,7 @@ typedef struct plan_step {
     int64_t attempt;
 } plan_step;
 
-/* The newest run of this job that has a planned time, among settled runs; NULL: none. Borrowed. */
-const json_t *plan_newest(const json_t *runs, const char *name);
+/* The newest run of this job that has a planned time, among settled runs; NULL: none. Borrowed. A run that
+ * a wrong clock has put far into the future does not count: no other would start until then. */
+const json_t *plan_newest(const json_t *runs, const char *name, int64_t now_ms);
 plan_step plan_next(const plan_job *job, const json_t *newest, int64_t now_ms);

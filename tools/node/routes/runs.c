@@ -9,7 +9,7 @@
 
 enum { BODY_MAX = 4 * CX_RUN_FILE_MAX, LIMIT_DEFAULT = 200 };
 
-/* Takes the answer. `expected` lets a client count a majority. */
+/* Takes the answer. `expected` lets a client count a majority, and `time` check its clock. */
 static void on_answer(json_t *answer, const cx_err *err, void *arg)
 {
     node_call *call = arg;
@@ -24,6 +24,7 @@ static void on_answer(json_t *answer, const cx_err *err, void *arg)
         node_hide_run(call, run);
     json_object_set_new(answer, "node_id", json_string(call->node->config->node_id));
     json_object_set_new(answer, "expected", json_integer(node_leases_expected(call->node->leases)));
+    json_object_set_new(answer, "time", cx_json_time(cx_wall_ms()));
     node_answer(call, 200, answer);
 }
 

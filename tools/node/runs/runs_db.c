@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/time.h"
 #include "runs/run.h"
 
 enum {
@@ -87,8 +88,8 @@ static bool read_store_id(cx_db *db, char **id, cx_err *err)
 
 static bool read_watched(cx_db *db, const char *name, json_t *watched, cx_err *err)
 {
-#define NEWEST(condition)                                             \
-    "(SELECT seq FROM run WHERE watched AND name = ?1 AND " condition \
+#define NEWEST(condition)                                                                \
+    "(SELECT seq FROM run WHERE watched AND name = ?1 AND order_ms <= ?2 AND " condition \
     " ORDER BY order_ms DESC, attempt DESC LIMIT 1)"
     static const char sql[] = "SELECT fields, NULL FROM run WHERE seq IN (" NEWEST("1") ", " NEWEST(
         "planned") ", " NEWEST("bad AND last_attempt") ")";
@@ -99,6 +100,8 @@ static bool read_watched(cx_db *db, const char *name, json_t *watched, cx_err *e
     if (!cx_db_prepare(db, sql, &rows, err))
         return false;
     cx_bind_text(rows, 1, name);
+    cx_bind_int(rows, 2,
+                cx_wall_ms() + CX_RUN_AHEAD_MS); /* a run of a wrong clock must hide no other */
     if (!add_rows(rows, runs, err))
         return false;
     json_object_set(watched, name, runs);
