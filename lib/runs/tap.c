@@ -17,6 +17,7 @@
 enum { STREAMS = 2, FINISH_MS = 1000, PIECE_SIZE = 64 * 1024 };
 
 struct tail {
+    int write_errno; /* not 0: some output could not be passed on */
     size_t size;
     uint8_t data[CX_RUN_OUTPUT_MAX];
 };
@@ -39,17 +40,28 @@ static void add_to_tail(struct tail *tail, const uint8_t *data, size_t size)
     tail->size = kept + added;
 }
 
-/* False at the end, and when the reader is gone: the command must then get its SIGPIPE. */
+/* False at the end, and when the reader is gone: the command must then get its SIGPIPE. A full disk must not end it. */
 static bool copy_piece(int from, int to, struct tail *tail)
 {
     uint8_t piece[PIECE_SIZE];
     ssize_t size = read(from, piece, sizeof piece);
-    cx_err ignored;
 
     if (size <= 0)
         return size < 0 && errno == EINTR;
     add_to_tail(tail, piece, (size_t)size);
-    return cx_write_all(to, (cx_bytes){piece, (size_t)size}, "output", &ignored);
+    for (ssize_t done = 0, written; done<size; done += written> 0 ? written : 0) {
+        written = write(to, piece + done, (size_t)(size - done));
+        if (written >= 0 || errno == EINTR)
+            continue;
+        if (errno == EPIPE)
+            return false;
+        if (errno != EAGAIN) {
+            tail->write_errno = errno;
+            break;
+        }
+        poll(&(struct pollfd){.fd = to, .events = POLLOUT}, 1, -1);
+    }
+    return true;
 }
 
 /* The copier must not keep a lock or a connection of ours open. */
@@ -119,8 +131,8 @@ static bool open_pipes(cx_tap *tap, int readers[STREAMS])
 {
     struct stat out, errors;
 
-    if (isatty(STDOUT_FILENO) || isatty(STDERR_FILENO) || fstat(STDOUT_FILENO, &out) < 0 ||
-        fstat(STDERR_FILENO, &errors) < 0 || !open_pipe(&readers[0], &tap->writers[0]))
+    if (fstat(STDOUT_FILENO, &out) < 0 || fstat(STDERR_FILENO, &errors) < 0 ||
+        !open_pipe(&readers[0], &tap->writers[0]))
         return false;
     return (out.st_dev == errors.st_dev && out.st_ino == errors.st_ino) ||
            open_pipe(&readers[1], &tap->writers[1]);
@@ -174,4 +186,12 @@ cx_bytes cx_tap_finish(cx_tap *tap)
     poll(&(struct pollfd){.fd = tap->ended, .events = POLLIN}, 1, FINISH_MS);
     tap->kept = *tap->shared;
     return (cx_bytes){tap->kept.data, tap->kept.size};
+}
+
+bool cx_tap_check(const cx_tap *tap, cx_err *err)
+{
+    if (tap == NULL || tap->kept.write_errno == 0)
+        return true;
+    errno = tap->kept.write_errno;
+    return cx_fail_errno(err, "write the command's output");
 }

@@ -69,6 +69,12 @@ write_journal() {
     wait_until 10 grep -q late out
 }
 
+@test "--once: output that can't be written does not end the command, but fails the run" {
+    run bash -c 'cx-lock run --once 1m dump -- sh -ec "seq 100000; touch finished" >/dev/full'
+    [[ $status != 0 && $output == *"No space left"* && -e finished ]]
+    has_status dump failed
+}
+
 @test "a run whose process is killed is lost when its lease ends" {
     cx-lock run --once 1m --ttl 2s killed -- sleep 300 >/dev/null 2>&1 3>&- &
     wait_until 10 has_status killed running

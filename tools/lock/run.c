@@ -130,11 +130,14 @@ static bool keep_for_old_hosts(lock_once *once)
 static bool run_recorded(cx_run *run, cx_lease_client *lease, const struct run_options *option,
                          lock_once *once, cx_supervision *outcome, cx_err *err)
 {
-    CX_AUTO(cx_tap_close) cx_tap *tap = cx_tap_open();
+    bool has_terminal = isatty(STDOUT_FILENO) || isatty(STDERR_FILENO); /* the command keeps it */
+    CX_AUTO(cx_tap_close) cx_tap *tap = has_terminal ? NULL : cx_tap_open();
     CX_AUTO(cx_json_free) json_t *record = lock_once_begin_run(once, cx_lease_fence(lease));
     bool done = supervise_command((struct locked_command){run, tap}, lease, option, outcome, err);
+    cx_bytes output = cx_tap_finish(tap);
 
-    cx_run_end_supervised(record, outcome, done ? NULL : err, cx_tap_finish(tap));
+    done = done && (outcome->exit_status != 0 || cx_tap_check(tap, err));
+    cx_run_end_supervised(record, outcome, done ? NULL : err, output);
     lock_once_save_run(once, record, CX_RUNS_CALL_MS);
     return done;
 }
