@@ -1,6 +1,7 @@
 #include "attempt.h"
 
 #include <fcntl.h>
+#include <fcntl.h>
 #include <grp.h>
 #include <pwd.h>
 #include <signal.h>
@@ -236,12 +237,17 @@ bool job_save_run(job_holder *holder, const json_t *record, cx_err *err)
 
 bool job_attempt(job_holder *holder, json_t *record, cx_err *err)
 {
+    CX_AUTO(cx_fd_close) int out = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
     sigset_t signals;
 
+    if (out < 0)
+        return cx_fail_errno(err, "keep stdout");
     if (!job_save_run(holder, record, err))
         return false;
     sigprocmask(SIG_SETMASK, NULL, &signals);
+    dup2(STDERR_FILENO, STDOUT_FILENO);
     run_command(holder, record);
+    dup2(out, STDOUT_FILENO);
     save_end(holder, record);
     sigprocmask(SIG_SETMASK, &signals, NULL); /* the next command must get its signals */
     return true;

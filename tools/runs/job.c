@@ -1,7 +1,5 @@
 /* job: do what is due for one job. Each of its hosts tries; the lease decides. */
-#include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "attempt.h"
 #include "base/io.h"
@@ -181,7 +179,6 @@ static bool run_job(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_api_close) cx_api *api = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    CX_AUTO(cx_fd_close) int out = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
     struct progress progress = {0};
     int64_t since_ms;
     bool ok = true;
@@ -190,9 +187,6 @@ static bool run_job(cx_run *run, const void *parsed, cx_err *err)
     if (!cx_config_load(run->config_path, false, &config, err) || !cx_api_open(config, &api, err) ||
         !await_settings(config, err))
         return false;
-    /* Our stdout is for the document, so the command writes to stderr. */
-    if (out < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
-        return cx_fail_errno(err, "redirect stdout");
     for (since_ms = cx_now_ms(); !progress.is_over && cx_now_ms() - since_ms < PATIENCE_MS;) {
         size_t steps = progress.steps;
 
@@ -202,7 +196,6 @@ static bool run_job(cx_run *run, const void *parsed, cx_err *err)
         if (progress.steps > steps)
             since_ms = cx_now_ms();
     }
-    dup2(out, STDOUT_FILENO);
     document =
         json_pack("{s:b, s:o}", "changed", progress.steps > 0, "job", cx_json_text(run->args[0]));
     return ok && cx_emit(run, document, err);

@@ -1,25 +1,10 @@
 /* start: run a job now, by hand. */
-#include <fcntl.h>
 #include <unistd.h>
 
 #include "attempt.h"
-#include "base/io.h"
 #include "base/time.h"
 #include "commands.h"
 #include "view.h"
-
-/* Our stdout is for the document, so the command writes to stderr. */
-static bool attempt_on_stderr(job_holder *holder, json_t *record, cx_err *err)
-{
-    CX_AUTO(cx_fd_close) int out = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-    bool ok;
-
-    if (out < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
-        return cx_fail_errno(err, "redirect stdout");
-    ok = job_attempt(holder, record, err);
-    dup2(out, STDOUT_FILENO);
-    return ok;
-}
 
 static bool start_job(cx_run *run, const void *parsed, cx_err *err)
 {
@@ -45,7 +30,7 @@ static bool start_job(cx_run *run, const void *parsed, cx_err *err)
     if (!job_holder_open(run, api, job, &holder, err))
         return err->code == CX_BUSY && cx_hint(err, "it is running: caxton runs %s", job->name);
     record = job_new_run(&holder, (plan_step){.action = PLAN_START, .attempt = 1});
-    if (!attempt_on_stderr(&holder, record, err))
+    if (!job_attempt(&holder, record, err))
         return false;
     run->answer_no = cx_run_is_bad(record);
     json_object_del(record, "output"); /* the caller has seen it */
