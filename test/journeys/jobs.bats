@@ -100,6 +100,7 @@ END
     run -0 on node-3 systemctl show --property Transient,ActiveState cx-jobs.timer
     assert_line Transient=no
     assert_line ActiveState=active
+    run ! on node-3 systemctl is-active cx-jobs-interim.timer
 }
 
 # shift_clock NAME SECONDS: all units of the host get this clock, and its timer fires when that clock shows a full minute.
