@@ -72,6 +72,10 @@ END
     done
 }
 
+is_published_down() {
+    { cx-health all --all --json || true; } | jq -e 'any(.checks[]; .name == "db.page" and .status == "critical")'
+}
+
 assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 
 # bats test_tags=long
@@ -104,6 +108,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 # bats test_tags=long
 @test "no host goes while another copy of one of its services is down; a crash on a changed host stops the run" {
     touch "$state/node-3/db.down"
+    wait_until 30 is_published_down
     run -1 caxton rolling-run --nodes node-2 --health-timeout 1s -- change
     assert_output --partial "node-3: db: page"
     assert_log
