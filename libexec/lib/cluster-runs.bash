@@ -29,8 +29,12 @@ save_run() {
 # list_cluster_runs KIND NAME: prints the ids of the cluster's runs, the newest first. KIND: a regular expression. NAME: a
 # service, or the procedure for runs without one; empty: all of this kind.
 list_cluster_runs() {
-    ask_runs list "${2:-$1}" --limit "$runs_listed" | jq -r --arg kind "$1" --arg name "$2" '
-        [.runs[] | select($name == "" or .name == $name).id | select(test("\\A[0-9]{8}T[0-9]{6}Z-(\($kind))-[0-9a-f]{4}\\z"))]
+    local kind
+    # The nodes pick the kind: the runs of a service's jobs would soon fill a list of all kinds.
+    for kind in rolling-upgrade rolling-restart rolling-run patch; do
+        [[ ! $kind =~ ^($1)$ ]] || ask_runs list "${2:-$kind}" --kind "$kind" --limit "$runs_listed"
+    done | jq -sr --arg kind "$1" --arg name "$2" '
+        [.[].runs[] | select($name == "" or .name == $name).id | select(test("\\A[0-9]{8}T[0-9]{6}Z-(\($kind))-[0-9a-f]{4}\\z"))]
         | sort_by(.[:16], .[-4:]) | reverse[]'
 }
 

@@ -128,6 +128,7 @@ step_reboot() {
         reason=$(host_check "${services[@]}" | jq -r '.incident // ""') || true # they may still be starting
         host_drain_again "$step_seconds" "${services[@]}" >/dev/null || true
         [[ -z $reason ]] || { has_incident=true && fail_step "$reason"; }
+        host_drain_again "$step_seconds" "${services[@]}" >/dev/null || true # a drain may fail while its service starts
         reason=$(reboot_reason)
         [[ $reason != kernel* ]] || write_file "$notes/failed-kernel" <<<"${reason#kernel }"
         [[ -z $reason ]] || fail_step "after the reboot another one is due for $reason; the host runs $(uname -r)"

@@ -95,7 +95,7 @@ teardown() {
     is_balanced shop
     run -1 has_alert 'service_down|node_down|patch'
     run --separate-stderr follow node-2 doc/patching.md "Turn it on" 2
-    assert_json '.status // (.runs | map(.node_id) | sort)' $'skipped\n["node-1","node-2","node-3"]'
+    assert_json '.status // (.runs | map(.node_id) | sort)' $'planned\n["node-1","node-2","node-3"]'
 }
 
 # bats test_tags=long
