@@ -62,7 +62,8 @@ static bool list_runs(cx_run *run, const void *parsed, cx_err *err)
     if (!view_emit_list(run, document, err))
         return false;
     if (run->table && has_more)
-        cx_remark(run, "there are older runs: give a NAME, or --limit");
+        cx_remark(run, "there are older runs: give %s--limit",
+                  run->arg_count > 0 ? "a higher " : "a NAME, or ");
     if (run->table && !reach.is_majority)
         cx_remark(run, "no majority of the nodes has answered with its runs: some may be missing");
     return true;
