@@ -119,7 +119,7 @@ teardown() {
     publish shop-base 4
     follow "$broken" doc/patching.md "When a turn fails" 1
     set_window '30 minutes ago' 2h
-    wait_until 300 turns_are "ok ok ok"
+    wait_until 300 turns_are "ok ok ok ok ok ok"
     assert_equal "$(versions shop-base)" "4 4 4"
     assert_no_request_failed 8001
 }
