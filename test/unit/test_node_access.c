@@ -99,7 +99,7 @@ static bool audits_itself(const node_route *route)
 {
     return route->handle == node_post_lease || route->handle == node_delete_lease ||
            route->handle == node_post_claims || route->handle == node_post_starts ||
-           route->handle == node_post_step_message;
+           route->handle == node_post_step_message || route->handle == node_put_run;
 }
 
 static void a_change_has_a_word_for_the_audit_log(void **state)

@@ -106,6 +106,10 @@ bool view_emit_list(cx_run *run, json_t *document, cx_err *err)
             json_array_append_new(json_object_get(table, "runs"), row_of(record));
     }
     if (run->table && json_array_size(runs) == 0)
-        return cx_emit_text(run, "no runs\n", err);
+        return cx_emit_text(run,
+                            run->arg_count > 0
+                                ? "no run has that name; `caxton runs` lists those of all names\n"
+                                : "no runs\n",
+                            err);
     return cx_emit(run, run->table ? table : document, err);
 }
