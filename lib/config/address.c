@@ -123,6 +123,16 @@ char *cx_address_combine(const char *host_of, const char *port_of)
     return write_address(host, cx_address_port(port_of));
 }
 
+static void write_interface(const struct ifaddrs *interface, char text[INET6_ADDRSTRLEN])
+{
+    const void *any = interface->ifa_addr;
+
+    if (interface->ifa_addr->sa_family == AF_INET)
+        inet_ntop(AF_INET, &((const struct sockaddr_in *)any)->sin_addr, text, INET6_ADDRSTRLEN);
+    else
+        inet_ntop(AF_INET6, &((const struct sockaddr_in6 *)any)->sin6_addr, text, INET6_ADDRSTRLEN);
+}
+
 char *cx_address_own_host(void)
 {
     struct ifaddrs *interfaces = NULL;
@@ -132,17 +142,27 @@ char *cx_address_own_host(void)
     if (getifaddrs(&interfaces) < 0)
         return cx_strdup(best);
     for (const struct ifaddrs *each = interfaces; each != NULL; each = each->ifa_next) {
-        const void *address = NULL;
-
         if (rank_interface(each) <= best_rank)
             continue;
         best_rank = rank_interface(each);
-        if (each->ifa_addr->sa_family == AF_INET)
-            address = &((const struct sockaddr_in *)(const void *)each->ifa_addr)->sin_addr;
-        else
-            address = &((const struct sockaddr_in6 *)(const void *)each->ifa_addr)->sin6_addr;
-        inet_ntop(each->ifa_addr->sa_family, address, best, sizeof best);
+        write_interface(each, best);
     }
     freeifaddrs(interfaces);
     return cx_strdup(best);
+}
+
+void cx_address_list_own(cx_list *addresses)
+{
+    struct ifaddrs *interfaces = NULL;
+    char text[INET6_ADDRSTRLEN];
+
+    if (getifaddrs(&interfaces) < 0)
+        return;
+    for (const struct ifaddrs *each = interfaces; each != NULL; each = each->ifa_next) {
+        if (rank_interface(each) == 0)
+            continue;
+        write_interface(each, text);
+        cx_list_add(addresses, text);
+    }
+    freeifaddrs(interfaces);
 }

@@ -17,3 +17,5 @@ char *cx_address_combine(const char *host_of, const char *port_of);
  * loopback, a private IPv4 address before a public one before IPv6. "127.0.0.1" when there is none.
  * Caller owns. */
 char *cx_address_own_host(void);
+/* Appends the IP addresses of this host's interfaces that are up, but for loopback and link-local ones. */
+void cx_address_list_own(cx_list *addresses);

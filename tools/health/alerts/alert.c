@@ -90,6 +90,14 @@ const cx_alert_rule *cx_alert_rule_find(const cx_alert_rules *rules, const char 
     return NULL;
 }
 
+const cx_alert_rule *cx_alert_rule_about(const cx_alert_rules *rules, cx_alert_about about)
+{
+    for (size_t i = 0; i < rules->count; i++)
+        if (rules->items[i].about == about)
+            return &rules->items[i];
+    return NULL;
+}
+
 /* ---- the set */
 
 const char *cx_alert_state_word(cx_alert_state state)
@@ -144,6 +152,8 @@ static void free_alert(cx_alert *alert)
 {
     cx_free(&alert->message);
     cx_json_free(&alert->parts);
+    cx_json_free(&alert->failures);
+    cx_json_free(&alert->affected);
     cx_free(&alert);
 }
 
@@ -206,6 +216,8 @@ cx_alerts *cx_alerts_open(const char *cluster, const char *self)
     alerts->notices = cx_alloc(CX_ALERTS_MAX, sizeof(cx_alert_notice *));
     alerts->by_key = cx_map_open();
     alerts->notice_by_key = cx_map_open();
+    alerts->hosts = json_object();
+    alerts->probes = json_object();
     return alerts;
 }
 
@@ -222,6 +234,8 @@ void cx_alerts_close(cx_alerts **owner)
     cx_map_close(&alerts->by_key);
     cx_map_close(&alerts->notice_by_key);
     cx_json_free(&alerts->abilities);
+    cx_json_free(&alerts->hosts);
+    cx_json_free(&alerts->probes);
     cx_free(&alerts->items);
     cx_free(&alerts->notices);
     cx_free(owner);
@@ -340,6 +354,9 @@ static void update_trouble(cx_alerts *alerts, cx_alert *alert, const struct look
     if (began)
         begin_alert(alert, look);
     take_values(alert, look);
+    cx_json_free(&alert->failures);
+    alert->failures = json_deep_copy(json_object_get(look->check, "failures"));
+    cx_alert_describe(alerts, alert, look->rule, look->check);
     alert->clears = 0;
     if (alert->state != CX_ALERT_FIRING && look->wall_ms - alert->observed_ms > gap_ms(look->rule))
         alert->holds_ms = 0;
@@ -410,6 +427,8 @@ static void update_clear(cx_alerts *alerts, cx_alert *alert, const struct look *
         if (alert->clears >= CX_ALERT_CLEARS &&
             look->wall_ms - alert->clear_ms >= settle_ms(look->rule, alert, notice))
             resolve_alert(alert, look->message, look->wall_ms, changes);
+        else if (look->rule->about == CX_ALERT_OF_SERVICE)
+            cx_alert_say(alert, "it has recovered; the all-clear follows if it stays healthy");
         return;
     case CX_ALERT_RESOLVED: return;
     }

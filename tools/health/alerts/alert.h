@@ -10,7 +10,8 @@
  * What follows from another alert is inhibited, that is, kept and not told: from a split that one
  * side sees, all that is down on the other; from a node that is down (or about to be), its own
  * figures and the cluster's complaint about it. When the cause is over, what followed stays quiet
- * until it has been looked at again.
+ * until it has been looked at again. A failing check of a service follows from the host that runs it, and from the host
+ * that it is aimed at, while that host is lost or silenced, and until the check has run again after that.
  *
  * An alert may stand for several things, its parts: the failing checks of a service, the agents of a
  * node. It is told again when it gets a part that nobody was told of.
@@ -29,6 +30,7 @@
 enum {
     CX_ALERT_KEY_SIZE = 33,
     CX_ALERT_NAME_SIZE = 65, /* of rules, nodes and clusters: cx_check_id */
+    CX_ALERT_HEADLINE_SIZE = 200,
     CX_ALERT_CLEARS = 2,
     CX_ALERTS_MAX = 10000,              /* at the limit new ones are dropped */
     CX_ALERT_GAP_MS = 3 * 60 * 1000,    /* nobody saw anything for so long, and for two
@@ -121,6 +123,14 @@ typedef struct cx_alert {
     bool muted;       /* it was silenced when it was last looked through */
     char silence_id[CX_ALERT_NAME_SIZE];   /* by which it is silenced now, "" else */
     char inhibited_by[CX_ALERT_NAME_SIZE]; /* the name of the alert that it follows from, "" else */
+    /* The host that it follows from, "" else. If that host is only silenced, inhibited_by is no alert, but the host's
+     * state ("maintenance", "draining", "drained") or "silence". */
+    char cause_subject[CX_ALERT_NAME_SIZE];
+    char headline[CX_ALERT_HEADLINE_SIZE]; /* what is broken, and where */
+    /* Of a service, as last seen failing: [{"part","node_id","target","started_ms","message"}]. NULL else. */
+    json_t *failures;
+    json_t *
+        affected; /* of a node that is down: the names of the services that went with it. NULL else. */
 } cx_alert;
 
 typedef enum cx_alert_audience { /* the better one first */
@@ -160,6 +170,7 @@ typedef struct cx_alerts {
     /* Set by the caller: since when it holds its notifications; 0: it does not. An alert that has fired since then
      * keeps firing, so that it is not lost. */
     int64_t held_since_ms;
+    json_t *hosts, *probes; /* what cx_alerts_see_hosts has learnt */
 } cx_alerts;
 
 cx_alerts *cx_alerts_open(const char *cluster, const char *self);
@@ -176,6 +187,17 @@ const cx_alert *cx_alerts_find(const cx_alerts *alerts, const char *name, const 
  * takes any text for a node's name; one that is no id (cx_check_id) has no alerts of its own. */
 void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t *checks,
                     double max_agents, int64_t wall_ms, json_t *changes);
+typedef struct cx_alert_host {
+    const char *node_id;
+    const json_t *member; /* as gossip has it; NULL: not known */
+    const json_t *node;   /* GET /api/v1/node; NULL: it has not told */
+    bool is_down;         /* its node can't be reached */
+} cx_alert_host;
+
+/* All hosts of one look, before that look at their nodes and services. A host that does not answer keeps its addresses
+ * and services; one that is not listed is forgotten. */
+void cx_alerts_see_hosts(cx_alerts *alerts, const cx_alert_host *seen, size_t count,
+                         int64_t wall_ms);
 /* The checks of all services, as cx_health_check_services gives them, of one look. One alert is about a service, wherever
  * it runs: its subject is the service's name. A check that the policy names in a condition has an alert of its own. */
 void cx_alerts_look_at_services(cx_alerts *alerts, const cx_alert_rules *rules,
@@ -211,7 +233,7 @@ CX_MUST_CHECK bool cx_silence_from_json(const json_t *json, const char *where, c
 bool cx_alerts_uses_silence(const cx_alerts *alerts, const char *silence_id);
 /* Sets silence_id of each alert. */
 void cx_alerts_mute(cx_alerts *alerts, const cx_silence *silences, size_t count, int64_t wall_ms);
-/* Sets silence_id and inhibited_by of each alert, and drops what was resolved long ago. */
+/* Sets silence_id, inhibited_by, cause_subject and affected of each alert, and drops what was resolved long ago. */
 void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_silence *silences,
                     size_t count, int64_t wall_ms);
 
@@ -221,8 +243,8 @@ void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_sil
  * returned, a notice counts as told: the caller keeps it and the state in one transaction.
  * `watchers`: the node ids of all alive watchers; this one counts always. A notice:
  * {"id","key","name","severity","status":"firing|resolved","subject","cluster","watcher","since",
- * "at","value","unit","message","description","runbook","actions","again"}. The id names this notice
- * for ever, the key all of one alert; again: the same was told before. */
+ * "at","value","unit","message","description","runbook","actions","again","headline","affected"}.
+ * The id names this notice for ever, the key all of one alert; again: the same was told before. */
 void cx_alerts_tell(cx_alerts *alerts, const cx_alert_rules *rules, const cx_list *watchers,
                     int64_t wall_ms, json_t *notices);
 /* For receivers that forget what they don't hear again: a notice with "refresh": true for each alert that
@@ -246,7 +268,8 @@ const cx_alert_notice *cx_alerts_notice(const cx_alerts *alerts, const char *key
 /* ---- documents */
 
 /* {"name","severity","state":"pending|firing|resolved|silenced","subject","since","value","unit",
- * "message","key","fired_at","resolved_at","silence_id","inhibited_by"}. */
+ * "message","key","fired_at","resolved_at","silence_id","inhibited_by","cause_subject","headline",
+ * "affected","recovering"}. recovering: the trouble is over, and the all-clear waits. */
 json_t *cx_alert_to_json(const cx_alert *alert);
 json_t *cx_alert_notice_to_json(const cx_alert_notice *notice);
 CX_MUST_CHECK bool cx_alert_notice_from_json(const json_t *json, const char *where,

@@ -18,18 +18,24 @@ static const char *const audiences[] = {[CX_ALERT_TO_RECEIVER] = "receiver",
 json_t *cx_alert_to_json(const cx_alert *alert)
 {
     bool silenced = alert->state == CX_ALERT_FIRING && alert->silence_id[0] != '\0';
+    json_t *json = json_pack(
+        "{s:o, s:o, s:s, s:o, s:o, s:o, s:s, s:o, s:s, s:o, s:o, s:o, s:o}", "name",
+        cx_json_text(alert->name), "severity", cx_json_text(alert->severity), "state",
+        silenced ? "silenced" : cx_alert_state_word(alert->state), "subject",
+        cx_json_text(alert->subject), "since", cx_json_time(alert->since_ms), "value",
+        alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit", alert->unit,
+        "message", cx_json_text(alert->message != NULL ? alert->message : ""), "key", alert->key,
+        "fired_at", cx_json_time_or_null(alert->fired_ms), "resolved_at",
+        cx_json_time_or_null(alert->resolved_ms), "silence_id",
+        cx_json_text_or_null(alert->silence_id), "inhibited_by",
+        cx_json_text_or_null(alert->inhibited_by));
 
-    return json_pack("{s:o, s:o, s:s, s:o, s:o, s:o, s:s, s:o, s:s, s:o, s:o, s:o, s:o}", "name",
-                     cx_json_text(alert->name), "severity", cx_json_text(alert->severity), "state",
-                     silenced ? "silenced" : cx_alert_state_word(alert->state), "subject",
-                     cx_json_text(alert->subject), "since", cx_json_time(alert->since_ms), "value",
-                     alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit",
-                     alert->unit, "message",
-                     cx_json_text(alert->message != NULL ? alert->message : ""), "key", alert->key,
-                     "fired_at", cx_json_time_or_null(alert->fired_ms), "resolved_at",
-                     cx_json_time_or_null(alert->resolved_ms), "silence_id",
-                     cx_json_text_or_null(alert->silence_id), "inhibited_by",
-                     cx_json_text_or_null(alert->inhibited_by));
+    json_object_set_new(json, "cause_subject", cx_json_text_or_null(alert->cause_subject));
+    json_object_set_new(json, "headline", cx_alert_headline(alert));
+    json_object_set_new(json, "affected",
+                        alert->affected != NULL ? json_deep_copy(alert->affected) : json_array());
+    json_object_set_new(json, "recovering", json_boolean(cx_alert_is_recovering(alert)));
+    return json;
 }
 
 json_t *cx_alert_notice_to_json(const cx_alert_notice *notice)
@@ -178,6 +184,19 @@ static bool check_parts(const json_t *parts, const char *where, cx_err *err)
     return true;
 }
 
+/* What earlier releases have not saved. */
+static void read_folding(const json_t *json, cx_alert *alert)
+{
+    const json_t *failures = json_object_get(json, "failures");
+    const json_t *affected = json_object_get(json, "affected");
+
+    cx_alert_copy(alert->cause_subject, sizeof alert->cause_subject,
+                  cx_json_text_or_empty(json, "cause_subject"));
+    cx_alert_copy(alert->headline, sizeof alert->headline, cx_json_text_or_empty(json, "headline"));
+    alert->failures = json_is_array(failures) ? json_deep_copy(failures) : NULL;
+    alert->affected = json_is_array(affected) ? json_deep_copy(affected) : NULL;
+}
+
 static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where, cx_err *err)
 {
     char name[CX_ALERT_NAME_SIZE], subject[CX_ALERT_NAME_SIZE];
@@ -226,6 +245,7 @@ static bool read_alert(cx_alerts *alerts, const json_t *json, const char *where,
     cx_alert_copy(alert->unit, sizeof alert->unit, read.unit);
     cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, read.inhibited_by);
     cx_alert_say(alert, message);
+    read_folding(json, alert);
     return true;
 }
 
@@ -265,6 +285,7 @@ bool cx_alerts_from_json(cx_alerts *alerts, const json_t *json, cx_err *err)
         if (!read_alert(alerts, item, where, err))
             return false;
     }
+    json_object_update_new(alerts->hosts, json_deep_copy(json_object_get(json, "hosts")));
     return read_notices(alerts, json_object_get(json, "notices"), err);
 }
 
@@ -284,6 +305,12 @@ static json_t *alert_state(const cx_alert *alert)
     json_object_set_new(json, "clear_ms", json_integer((json_int_t)alert->clear_ms));
     json_object_set_new(json, "has_returned", json_boolean(alert->has_returned));
     json_object_set_new(json, "worse_ms", json_integer((json_int_t)alert->worse_ms));
+    json_object_set_new(json, "cause_subject", cx_json_text(alert->cause_subject));
+    json_object_set_new(json, "headline", cx_json_text(alert->headline));
+    if (alert->failures != NULL)
+        json_object_set_new(json, "failures", json_deep_copy(alert->failures));
+    if (alert->affected != NULL)
+        json_object_set_new(json, "affected", json_deep_copy(alert->affected));
     if (alert->parts != NULL)
         json_object_set_new(json, "parts", json_deep_copy(alert->parts));
     if (alert->has_value)
@@ -300,6 +327,6 @@ json_t *cx_alerts_to_json(const cx_alerts *alerts)
         json_array_append_new(items, alert_state(alerts->items[i]));
     for (size_t i = 0; i < alerts->notice_count; i++)
         json_array_append_new(notices, cx_alert_notice_to_json(alerts->notices[i]));
-    return json_pack("{s:i, s:o, s:o}", "version", STATE_VERSION, "alerts", items, "notices",
-                     notices);
+    return json_pack("{s:i, s:o, s:o, s:o}", "version", STATE_VERSION, "alerts", items, "notices",
+                     notices, "hosts", json_deep_copy(alerts->hosts));
 }

@@ -14,6 +14,11 @@ static bool holds(const json_t *part)
     return json_is_true(json_object_get(part, "holds"));
 }
 
+static bool is_folded_part(const json_t *part)
+{
+    return json_is_true(json_object_get(part, "is_folded"));
+}
+
 /* When a unit stops, its checks fail one after the other, in any order. That is one failure. */
 static bool is_implied(const cx_alert *alert, const json_t *check, const char *name,
                        int64_t wall_ms)
@@ -64,6 +69,7 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
     /* Else this is its first look, or 0.2.0 or older has saved it. */
     bool can_get_worse = alert->parts != NULL && alert->state == CX_ALERT_FIRING;
     const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
+    bool may_be_worse = false;
 
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
@@ -82,13 +88,17 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
             continue;
         if (is_implied(alert, check, name, wall_ms))
             json_object_set_new(part, "is_implied", json_true());
+        else if (can_get_worse && alert->failures != NULL) /* unless it follows from a host */
+            json_object_set_new(part, "worsens", json_true());
         else if (can_get_worse)
             alert->worse_ms = wall_ms;
+        may_be_worse |= json_object_get(part, "worsens") != NULL;
         json_object_set_new(part, "holds", json_true());
     }
     drop_gone_parts(alerts, alert, wall_ms);
     /* A notice of 0.2.0 or older names no parts: it was about those that there are. */
-    if (notice != NULL && notice->firing && notice->parts.count == 0 && alert->worse_ms == 0)
+    if (notice != NULL && notice->firing && notice->parts.count == 0 && alert->worse_ms == 0 &&
+        !may_be_worse)
         cx_alert_add_parts(alert, &cx_alerts_notice_of(alerts, alert->key)->parts);
 }
 
@@ -99,7 +109,7 @@ char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told)
     json_t *part;
 
     json_object_foreach (alert->parts, name, part)
-        if (holds(part) && json_object_get(part, "is_implied") == NULL &&
+        if (holds(part) && !is_folded_part(part) && json_object_get(part, "is_implied") == NULL &&
             cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
             !cx_fingerprints_have(told, cx_fingerprint(name)) && names.size < NAMES_MAX)
             cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "", name);
@@ -112,6 +122,18 @@ void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told)
     json_t *part;
 
     json_object_foreach (alert->parts, name, part)
-        if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms)
+        if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms && !is_folded_part(part))
             cx_fingerprints_add(told, cx_fingerprint(name));
+}
+
+bool cx_alert_fold_part(cx_alert *alert, const char *name, bool is_folded, int64_t wall_ms)
+{
+    json_t *part = json_object_get(alert->parts, name);
+
+    if (part == NULL) /* there are more parts than are kept */
+        return true;
+    json_object_set_new(part, "is_folded", json_boolean(is_folded));
+    if (!is_folded && json_object_del(part, "worsens") == 0)
+        alert->worse_ms = wall_ms;
+    return holds(part);
 }

@@ -3,6 +3,8 @@
 
 #include "alert.h"
 
+const cx_alert_rule *cx_alert_rule_about(const cx_alert_rules *rules,
+                                         cx_alert_about about);   /* the first; NULL: none */
 cx_alert *cx_alerts_at(const cx_alerts *alerts, const char *key); /* NULL: none */
 /* A new alert with this key, pending; NULL at the limit. */
 cx_alert *cx_alerts_add(cx_alerts *alerts, const char *name, const char *subject);
@@ -17,6 +19,26 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
 /* The names of the parts that hold now and are not among `told`, with commas; NULL: none. Caller owns. */
 char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told);
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told);
+/* Marks a part as following from a host, or not. Nobody is told of such a part. False: it does not hold yet. */
+bool cx_alert_fold_part(cx_alert *alert, const char *name, bool is_folded, int64_t wall_ms);
+/* alert_hosts.c. {"target","started_ms"} of a check object of a service: the host that it is aimed at, if that is
+ * another one of the cluster, and when it last began. NULL: not known. */
+const json_t *cx_alerts_probe(const cx_alerts *alerts, const json_t *check);
+/* The services of a host, and of a lost host also those that are checked there from elsewhere. New reference. */
+json_t *cx_alerts_affected(const cx_alerts *alerts, const char *node_id);
+/* alert_fold.c. Sets the cause of each alert that has failures, and what each node takes along. */
+void cx_alerts_fold(cx_alerts *alerts, const cx_alert_rules *rules, const cx_silence *silences,
+                    size_t count, int64_t wall_ms);
+/* The silence that keeps alerts of this name quiet on a host; NULL: none. */
+const cx_silence *cx_silence_of_host(const cx_silence *silences, size_t count, const char *name,
+                                     const char *node_id, int64_t wall_ms);
+/* alert_headline.c. Sets the headline of an alert whose condition holds; check may be NULL. */
+void cx_alert_describe(const cx_alerts *alerts, cx_alert *alert, const cx_alert_rule *rule,
+                       const json_t *check);
+/* Sets headline and message of an alert about a service to these of its failures. */
+void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, const json_t *failures);
+bool cx_alert_is_recovering(const cx_alert *alert);
+json_t *cx_alert_headline(const cx_alert *alert); /* new reference */
 /* alert_teller.c. Whether this watcher is the one to send the next notice of the alert. */
 bool cx_alerts_is_teller(const cx_alerts *alerts, const cx_alert_rule *rule, const cx_alert *alert,
                          const cx_list *watchers);

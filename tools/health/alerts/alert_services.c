@@ -1,10 +1,8 @@
 /* Alerts about services: the checks of all hosts become one look at each service. */
 #include <string.h>
 
-#include "alert.h"
+#include "alert_private.h"
 #include "health/checks/check.h"
-
-enum { MESSAGE_MAX = 400 }; /* bytes of one check; behind more than that, no other check is added */
 
 static json_t *check_of(const char *name, const char *service, const char *status,
                         const char *message)
@@ -16,7 +14,7 @@ static json_t *check_of(const char *name, const char *service, const char *statu
 
 /* The checks that make one alert. */
 struct failures {
-    cx_buffer lines;
+    json_t *list; /* as cx_alert.failures */
     json_t *parts;
     json_t *units; /* {"NODE":"PART"}: the first of its units that fails */
     json_t *hosts; /* {"PART":"NODE"}: the other checks that run on a host */
@@ -24,7 +22,7 @@ struct failures {
 
 static void failures_free(struct failures *failures)
 {
-    cx_buffer_free(&failures->lines);
+    cx_json_free(&failures->list);
     cx_json_free(&failures->parts);
     cx_json_free(&failures->units);
     cx_json_free(&failures->hosts);
@@ -38,25 +36,38 @@ static char *part_name(const json_t *check, const char *name)
     return cx_format("%s%s%s", name, node_id[0] != '\0' ? " on " : "", node_id);
 }
 
-static void add_failure(struct failures *failures, const json_t *check, const char *name)
+/* An entry of cx_alert.failures. New reference. */
+static json_t *failure_of(const cx_alerts *alerts, const json_t *check, const char *part,
+                          int64_t wall_ms)
+{
+    json_t *failure = json_pack("{s:o, s:o, s:I, s:o}", "part", cx_json_text(part), "node_id",
+                                cx_json_text(cx_json_text_or_empty(check, "node_id")), "started_ms",
+                                (json_int_t)wall_ms, "message",
+                                cx_json_text(cx_json_text_or_empty(check, "message")));
+
+    json_object_update(failure, (json_t *)cx_alerts_probe(alerts, check));
+    return failure;
+}
+
+static void add_failure(const cx_alerts *alerts, struct failures *failures, const json_t *check,
+                        const char *name, int64_t wall_ms)
 {
     CX_AUTO(cx_free) char *part = part_name(check, name);
     const char *node_id = cx_json_text_or_empty(check, "node_id");
     /* Of several units, each check has its unit's name. No other check has a dot. */
     bool is_unit = strcmp(name, "unit") == 0 || strchr(name, '.') != NULL;
-    cx_buffer *lines = &failures->lines;
 
     if (failures->parts == NULL)
-        *failures = (struct failures){
-            .parts = json_array(), .units = json_object(), .hosts = json_object()};
+        *failures = (struct failures){.list = json_array(),
+                                      .parts = json_array(),
+                                      .units = json_object(),
+                                      .hosts = json_object()};
     if (!is_unit)
         json_object_set_new(failures->hosts, part, cx_json_text(node_id));
     else if (json_object_get(failures->units, node_id) == NULL)
         json_object_set_new(failures->units, node_id, cx_json_text(part));
     json_array_append_new(failures->parts, cx_json_text(part));
-    if (lines->size < MESSAGE_MAX)
-        cx_buffer_addf(lines, "%s%s: %.*s", lines->size > 0 ? "; " : "", part, MESSAGE_MAX,
-                       cx_json_text_or_empty(check, "message"));
+    json_array_append_new(failures->list, failure_of(alerts, check, part, wall_ms));
 }
 
 static json_t *look_of(const char *name, const char *service, const struct failures *failures,
@@ -67,7 +78,8 @@ static json_t *look_of(const char *name, const char *service, const struct failu
 
     if (failures->parts == NULL)
         return check_of(name, service, "ok", all_well);
-    look = check_of(name, service, status, (const char *)failures->lines.data);
+    look = check_of(name, service, status, "");
+    json_object_set(look, "failures", failures->list);
     json_object_set(look, "parts", failures->parts);
     causes = json_object();
     json_object_foreach (failures->hosts, part, host)
@@ -87,7 +99,8 @@ static bool has_own_rule(const cx_alert_rules *rules, const char *check)
 }
 
 /* Of all hosts, the worst outcome of a check is the one that counts. */
-static void add_worst(json_t *looks, const json_t *check, const char *service)
+static void add_worst(const cx_alerts *alerts, json_t *looks, const json_t *check,
+                      const char *service, int64_t wall_ms)
 {
     const char *name = cx_json_text_or_empty(check, "name");
     const char *status = cx_json_text_or_empty(check, "status");
@@ -101,6 +114,7 @@ static void add_worst(json_t *looks, const json_t *check, const char *service)
     if (look == NULL) {
         look = check_of(name, service, "ok", "");
         json_object_set_new(look, "parts", json_array());
+        json_object_set_new(look, "failures", json_array());
         json_array_append_new(looks, look);
     }
     if (strcmp(cx_json_text_or_empty(look, "status"), "ok") == 0 ||
@@ -108,8 +122,11 @@ static void add_worst(json_t *looks, const json_t *check, const char *service)
         json_object_set_new(look, "status", json_string(status));
         json_object_set_new(look, "message", cx_json_text(cx_json_text_or_empty(check, "message")));
     }
-    if (strcmp(status, "critical") == 0 || strcmp(status, "warning") == 0)
-        json_array_append_new(json_object_get(look, "parts"), cx_json_text(part));
+    if (strcmp(status, "critical") != 0 && strcmp(status, "warning") != 0)
+        return;
+    json_array_append_new(json_object_get(look, "parts"), cx_json_text(part));
+    json_array_append_new(json_object_get(look, "failures"),
+                          failure_of(alerts, check, part, wall_ms));
 }
 
 /* An alert about a check that was taken out of the description must end. */
@@ -133,7 +150,8 @@ static void clear_removed_checks(const cx_alert_rules *rules, const json_t *chec
     }
 }
 
-static void look_at_service(const cx_alert_rules *rules, const json_t *checks, const char *service,
+static void look_at_service(const cx_alerts *alerts, const cx_alert_rules *rules,
+                            const json_t *checks, const char *service, int64_t wall_ms,
                             json_t *looks)
 {
     CX_AUTO(failures_free) struct failures critical = {0}, backup = {0}, other = {0};
@@ -149,14 +167,15 @@ static void look_at_service(const cx_alert_rules *rules, const json_t *checks, c
             continue;
         own = name[size] == '.' ? name + size + 1 : "description";
         if (has_own_rule(rules, name)) {
-            add_worst(looks, check, service);
+            add_worst(alerts, looks, check, service, wall_ms);
             continue;
         }
         if (strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0)
-            add_failure(&critical, check, own);
+            add_failure(alerts, &critical, check, own, wall_ms);
         else if (strcmp(status, cx_health_word(CX_HEALTH_OK)) != 0)
-            add_failure(strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other,
-                        check, own);
+            add_failure(alerts,
+                        strcmp(own, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0 ? &backup : &other,
+                        check, own, wall_ms);
     }
     clear_removed_checks(rules, checks, service, looks);
     json_array_append_new(
@@ -182,7 +201,7 @@ void cx_alerts_look_at_services(cx_alerts *alerts, const cx_alert_rules *rules,
         if (cx_list_has(&seen, service))
             continue;
         cx_list_add(&seen, service);
-        look_at_service(rules, checks, service, looks);
+        look_at_service(alerts, rules, checks, service, wall_ms, looks);
     }
     cx_alerts_look(alerts, rules, looks, 0, wall_ms, changes);
 }

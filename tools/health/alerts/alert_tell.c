@@ -63,21 +63,16 @@ static bool is_in_force(const cx_alert *cause, const cx_alert *alert)
 
 static void find_cause(const cx_alerts *alerts, const cx_alert_rules *rules, cx_alert *alert)
 {
-    alert->inhibited_by[0] = '\0';
+    alert->inhibited_by[0] = alert->cause_subject[0] = '\0';
     for (size_t i = 0; i < alerts->count && alert->inhibited_by[0] == '\0'; i++) {
         const cx_alert *cause = alerts->items[i];
 
-        if (cause != alert && follows_from(rules, alert, cause) && is_in_force(cause, alert))
-            cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, cause->name);
+        if (cause == alert || !follows_from(rules, alert, cause) || !is_in_force(cause, alert))
+            continue;
+        cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, cause->name);
+        if (about_of(rules, cause) == CX_ALERT_OF_NODE)
+            cx_alert_copy(alert->cause_subject, sizeof alert->cause_subject, cause->subject);
     }
-}
-
-static const cx_alert_rule *rule_about(const cx_alert_rules *rules, cx_alert_about about)
-{
-    for (size_t i = 0; i < rules->count; i++)
-        if (rules->items[i].about == about)
-            return &rules->items[i];
-    return NULL;
 }
 
 /* Another alert may be the cause of this one, but not be noticed yet. So this one waits until
@@ -85,8 +80,8 @@ static const cx_alert_rule *rule_about(const cx_alert_rules *rules, cx_alert_abo
  * every consequence, but not the cause. */
 static void wait_for_cause(const cx_alerts *alerts, const cx_alert_rules *rules, cx_alert *alert)
 {
-    const cx_alert_rule *node = rule_about(rules, CX_ALERT_OF_NODE);
-    const cx_alert_rule *split = rule_about(rules, CX_ALERT_OF_SPLIT);
+    const cx_alert_rule *node = cx_alert_rule_about(rules, CX_ALERT_OF_NODE);
+    const cx_alert_rule *split = cx_alert_rule_about(rules, CX_ALERT_OF_SPLIT);
     bool members = is_about_members(rules, alert);
     const cx_alert_rule *cause = NULL;
 
@@ -101,10 +96,15 @@ static void wait_for_cause(const cx_alerts *alerts, const cx_alert_rules *rules,
 
 static void find_silence(cx_alert *alert, const cx_silence *silences, size_t count, int64_t wall_ms)
 {
+    const cx_silence *of_host =
+        cx_silence_of_host(silences, count, alert->name, alert->cause_subject, wall_ms);
+
     alert->silence_id[0] = '\0';
     for (size_t i = 0; i < count && alert->silence_id[0] == '\0'; i++)
         if (is_silenced_by(alert, &silences[i], wall_ms))
             cx_alert_copy(alert->silence_id, sizeof alert->silence_id, silences[i].id);
+    if (alert->silence_id[0] == '\0' && alert->failures != NULL && of_host != NULL)
+        cx_alert_copy(alert->silence_id, sizeof alert->silence_id, of_host->id);
 }
 
 /* Drops alerts that were resolved long ago, with their notices. Their end has been reported by
@@ -175,8 +175,11 @@ void cx_alerts_sift(cx_alerts *alerts, const cx_alert_rules *rules, const cx_sil
                     size_t count, int64_t wall_ms)
 {
     drop_old(alerts, wall_ms);
+    cx_alerts_fold(alerts, rules, silences, count, wall_ms);
     cx_alerts_mute(alerts, silences, count, wall_ms);
     for (size_t i = 0; i < alerts->count; i++) {
+        if (alerts->items[i]->failures != NULL)
+            continue;
         find_cause(alerts, rules, alerts->items[i]);
         if (alerts->items[i]->inhibited_by[0] == '\0')
             wait_for_cause(alerts, rules, alerts->items[i]);
@@ -282,7 +285,7 @@ static enum telling telling_of_firing(const cx_alerts *alerts, const cx_alert_ru
         return news;
     /* When a silence ends while the alert still fires, it is reported again, so that nobody
      * believes that it is over. */
-    if (was_muted ||
+    if ((was_muted && alert->clears == 0) ||
         (rule->repeat_ms > 0 && wall_ms - notice->at_ms >= rule->repeat_ms && alert->clears == 0) ||
         (notice->given_up && wall_ms - notice->at_ms >= CX_ALERT_AGAIN_MS))
         return TELL_AGAIN;
@@ -330,19 +333,23 @@ static json_t *make_notice(const cx_alerts *alerts, const cx_alert *alert,
     char *id = cx_format("%s-%" PRIx64 "-%c", alert->key, (uint64_t)wall_ms, resolved ? 'r' : 'f');
     CX_AUTO(cx_free) char *runbook = cx_alert_runbook(rule, alert->subject);
     json_t *actions = rule != NULL ? json_deep_copy(rule->actions) : json_array();
+    json_t *notice =
+        json_pack("{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
+                  "s:o, s:b}",
+                  "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
+                  cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing",
+                  "subject", cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher",
+                  alerts->self, "since", cx_json_time(alert->since_ms), "at", cx_json_time(wall_ms),
+                  "value", alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit",
+                  alert->unit, "message", cx_json_text(alert->message), "description",
+                  cx_json_text(rule != NULL ? rule->description : ""), "runbook",
+                  cx_json_text(runbook), "actions", actions != NULL ? actions : json_array(),
+                  "again", telling == TELL_AGAIN || telling == TELL_MISSED);
 
-    return json_pack("{s:s, s:s, s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:o, s:s, s:o, s:o, s:o, "
-                     "s:o, s:b}",
-                     "id", id, "key", alert->key, "name", cx_json_text(alert->name), "severity",
-                     cx_json_text(alert->severity), "status", resolved ? "resolved" : "firing",
-                     "subject", cx_json_text(alert->subject), "cluster", alerts->cluster, "watcher",
-                     alerts->self, "since", cx_json_time(alert->since_ms), "at",
-                     cx_json_time(wall_ms), "value",
-                     alert->has_value ? cx_json_figure(alert->value) : json_null(), "unit",
-                     alert->unit, "message", cx_json_text(alert->message), "description",
-                     cx_json_text(rule != NULL ? rule->description : ""), "runbook",
-                     cx_json_text(runbook), "actions", actions != NULL ? actions : json_array(),
-                     "again", telling == TELL_AGAIN || telling == TELL_MISSED);
+    json_object_set_new(notice, "headline", cx_alert_headline(alert));
+    json_object_set_new(notice, "affected",
+                        alert->affected != NULL ? json_deep_copy(alert->affected) : json_array());
+    return notice;
 }
 
 /* Adapts the document to what `before` says of who knows what. */

@@ -194,6 +194,25 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     }
 }
 
+static void take_hosts(watch_self *watch, const watch_found *found, int64_t wall_ms)
+{
+    CX_AUTO(cx_free) cx_alert_host *hosts = cx_alloc(found->node_count + 1, sizeof *hosts);
+
+    for (size_t i = 0; i < found->node_count; i++) {
+        const watch_node_found *node = &found->nodes[i];
+        const json_t *member;
+        size_t at;
+
+        hosts[i] = (cx_alert_host){.node_id = node->node_id,
+                                   .node = node->node,
+                                   .is_down = node->is_judged && node->is_down};
+        json_array_foreach (json_object_get(watch->members.cluster, "members"), at, member)
+            if (strcmp(cx_json_text_or_empty(member, "node_id"), node->node_id) == 0)
+                hosts[i].member = member;
+    }
+    cx_alerts_see_hosts(watch->alerts, hosts, found->node_count, wall_ms);
+}
+
 /* Members and services: alerts about anything else are over. */
 static void forget_subjects(watch_self *watch, int64_t wall_ms, json_t *changes)
 {
@@ -222,6 +241,8 @@ void watch_take_found(watch_self *watch, watch_found *found)
     CX_AUTO(cx_json_free) json_t *changes = json_array();
     int64_t wall_ms = cx_wall_ms();
 
+    if (found->for_nodes)
+        take_hosts(watch, found, wall_ms);
     if (found->checks != NULL)
         cx_alerts_look(watch->alerts, rules, found->checks, 0, wall_ms, changes);
     for (size_t i = 0; i < found->node_count; i++) {

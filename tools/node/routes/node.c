@@ -7,6 +7,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "cli/cli.h"
+#include "config/address.h"
 #include "node/cluster/hosting.h"
 #include "node/host/recoverable.h"
 #include "node/host/timers.h"
@@ -129,6 +130,15 @@ static void add_host_work(const node_self *node, json_t *json)
         json_boolean(node_is_of_host(node->config) && uptime_ms > WATCHER_STARTS_MS));
 }
 
+/* By these, watchers know which checks of other hosts are aimed at this one. */
+static json_t *list_addresses(void)
+{
+    CX_AUTO(cx_list_free) cx_list addresses = {0};
+
+    cx_address_list_own(&addresses);
+    return cx_json_texts(&addresses);
+}
+
 static json_t *node_figures(const node_self *node)
 {
     const cx_config *config = node->config;
@@ -176,6 +186,7 @@ static json_t *node_figures(const node_self *node)
     json_object_set_new(json, "runs", node_runs_watched(node->runs));
     json_object_set(json, "file_warnings", node_files_warnings(node->files));
     json_object_set_new(json, "settings", node_settings_summary(node->settings));
+    json_object_set_new(json, "addresses", list_addresses());
     add_backups(node, json);
     add_host_work(node, json);
     return json;

@@ -1,0 +1,240 @@
+/* What the alerts know of hosts: their addresses, what runs there, which checks are aimed at them, and whether they are
+ * lost. Each entry of cx_alerts.hosts:
+ *
+ *   addresses  what its node said last; names: its node id, and the hosts of its gossip and API addresses
+ *   services   that run there; sites: the services that other hosts check at one of these addresses
+ *   silent_ms  since when its node does not answer; 0: it answers
+ *   gone_ms    the last look at which gossip missed it, too; 0: not since it was last there
+ *   up_ms      the start of the newest check from elsewhere that it passed
+ *   is_lost    as far as anybody can tell, the whole host is away
+ *   back_ms    when it was no longer lost
+ *   quiet_by, is_quiet, quiet_ms: alert_fold.c */
+#include <string.h>
+#include <strings.h>
+
+#include "alert_private.h"
+#include "base/text.h"
+#include "base/time.h"
+
+enum {
+    ADDRESSES_MAX = 256,
+    /* Gossip misses a dead host within this time, and cx-node starts within it after gossip. */
+    DOUBT_MS = 30 * 1000,
+};
+
+static bool has_text(const json_t *list, const char *text)
+{
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (list, at, item)
+        if (json_is_string(item) && strcasecmp(json_string_value(item), text) == 0)
+            return true;
+    return false;
+}
+
+static void add_text(json_t *list, const char *text)
+{
+    if (text[0] != '\0' && !has_text(list, text))
+        json_array_append_new(list, cx_json_text(text));
+}
+
+static void add_texts(json_t *list, const json_t *texts, size_t count_max)
+{
+    for (size_t i = 0; i < json_array_size(texts) && i < count_max; i++)
+        if (json_is_string(json_array_get(texts, i)))
+            add_text(list, json_string_value(json_array_get(texts, i)));
+}
+
+static json_t *new_list(json_t *host, const char *key)
+{
+    json_t *list = json_array();
+
+    json_object_set_new(host, key, list);
+    return list;
+}
+
+static void set_ms(json_t *host, const char *key, int64_t ms)
+{
+    json_object_set_new(host, key, json_integer(ms));
+}
+
+/* ---- one host */
+
+static void add_host_of(json_t *names, const char *address)
+{
+    CX_AUTO(cx_free) char *name = NULL;
+    uint16_t port;
+    cx_err ignored;
+
+    if (cx_parse_host_port(address, 1, &name, &port, &ignored))
+        add_text(names, name);
+}
+
+static void note_facts(json_t *host, const cx_alert_host *seen)
+{
+    const json_t *results = json_object_get(seen->node, "services"), *service;
+    json_t *list;
+    size_t at;
+
+    if (seen->member != NULL) {
+        list = new_list(host, "names");
+        add_text(list, seen->node_id);
+        add_host_of(list, cx_json_text_or_empty(seen->member, "addr"));
+        add_host_of(list, cx_json_text_or_empty(json_object_get(seen->member, "tags"), "api"));
+    }
+    if (seen->node == NULL)
+        return;
+    list = new_list(host, "addresses");
+    add_texts(list, json_object_get(seen->node, "addresses"), ADDRESSES_MAX);
+    add_host_of(list, cx_json_text_or_empty(seen->node, "api_addr"));
+    if (json_object_get(results, "error") != NULL)
+        return;
+    list = new_list(host, "services");
+    json_array_foreach (json_object_get(results, "services"), at, service)
+        add_text(list, cx_json_text_or_empty(service, "service"));
+}
+
+static bool is_recent(int64_t ms, int64_t wall_ms)
+{
+    return ms > 0 && ms <= wall_ms && wall_ms - ms < DOUBT_MS;
+}
+
+static void judge_host(json_t *host, const cx_alert_host *seen, int64_t wall_ms)
+{
+    const char *status = cx_json_text_or_empty(seen->member, "status");
+    bool is_suspect = strcmp(status, "suspect") == 0;
+    int64_t silent_ms = cx_json_int_or_zero(host, "silent_ms");
+    int64_t gone_ms = cx_json_int_or_zero(host, "gone_ms");
+    bool is_lost = is_suspect;
+
+    if (!seen->is_down)
+        silent_ms = 0;
+    else if (silent_ms == 0 || silent_ms > wall_ms)
+        silent_ms = wall_ms;
+    /* A host that passes a check after its node fell silent is up, whatever gossip says. */
+    if (seen->is_down && cx_json_int_or_zero(host, "up_ms") <= silent_ms + CX_ALERT_LOOK_MS) {
+        if (is_suspect || strcmp(status, "failed") == 0)
+            gone_ms = wall_ms;
+        is_lost = is_recent(gone_ms, wall_ms) || is_recent(silent_ms, wall_ms);
+    }
+    if (!is_lost && gone_ms > 0) {
+        set_ms(host, "back_ms", wall_ms);
+        gone_ms = 0;
+    }
+    set_ms(host, "silent_ms", silent_ms);
+    set_ms(host, "gone_ms", gone_ms);
+    json_object_set_new(host, "is_lost", json_boolean(is_lost));
+}
+
+/* ---- checks that are aimed at a host */
+
+/* NULL also when several hosts have it, like the address of a container bridge, or one that has just moved. */
+static const char *find_owner(const cx_alerts *alerts, const char *address)
+{
+    const char *node_id, *owner = NULL;
+    json_t *host;
+
+    json_object_foreach (alerts->hosts, node_id, host) {
+        if (!has_text(json_object_get(host, "names"), address) &&
+            !has_text(json_object_get(host, "addresses"), address))
+            continue;
+        if (owner != NULL)
+            return NULL;
+        owner = node_id;
+    }
+    return owner;
+}
+
+static void note_check(cx_alerts *alerts, const char *node_id, const char *service,
+                       const json_t *check, int64_t wall_ms)
+{
+    const char *status = cx_json_text_or_empty(check, "status");
+    const char *address = cx_json_text_or_empty(check, "address");
+    const char *name = cx_json_text_or_empty(check, "target");
+    const char *target = address[0] != '\0' ? find_owner(alerts, address) : NULL;
+    double took_ms = json_number_value(json_object_get(check, "duration_ms"));
+    int64_t started_ms = wall_ms;
+    json_t *host;
+
+    if (target == NULL && name[0] != '\0')
+        target = find_owner(alerts, name);
+    if (target != NULL && strcmp(target, node_id) == 0)
+        target = NULL;
+    if (target == NULL && strcmp(status, "ok") == 0)
+        return;
+    if (!cx_time_parse(cx_json_text_or_empty(check, "checked_at"), &started_ms, &(cx_err){0}) ||
+        started_ms > wall_ms)
+        started_ms = wall_ms;
+    if (took_ms > 0 && took_ms < (double)started_ms)
+        started_ms -= (int64_t)took_ms;
+
+    CX_AUTO(cx_free)
+    char *key = cx_format("%s %s.%s", node_id, service, cx_json_text_or_empty(check, "name"));
+
+    json_object_set_new(
+        alerts->probes, key,
+        json_pack("{s:s*, s:I}", "target", target, "started_ms", (json_int_t)started_ms));
+    if (target == NULL)
+        return;
+    host = json_object_get(alerts->hosts, target);
+    add_text(json_object_get(host, "sites"), service);
+    if (strcmp(status, "ok") == 0 && json_object_get(check, "starting") == NULL &&
+        started_ms > cx_json_int_or_zero(host, "up_ms"))
+        set_ms(host, "up_ms", started_ms);
+}
+
+static void note_checks(cx_alerts *alerts, const cx_alert_host *seen, int64_t wall_ms)
+{
+    const json_t *results = json_object_get(seen->node, "services"), *service, *check;
+    size_t i, j;
+
+    json_array_foreach (json_object_get(results, "services"), i, service)
+        json_array_foreach (json_object_get(service, "checks"), j, check)
+            note_check(alerts, seen->node_id, cx_json_text_or_empty(service, "service"), check,
+                       wall_ms);
+}
+
+/* ---- public */
+
+void cx_alerts_see_hosts(cx_alerts *alerts, const cx_alert_host *seen, size_t count,
+                         int64_t wall_ms)
+{
+    CX_AUTO(cx_json_free) json_t *before = alerts->hosts;
+
+    alerts->hosts = json_object();
+    json_object_clear(alerts->probes);
+    for (size_t i = 0; i < count; i++) {
+        json_t *known = json_object_get(before, seen[i].node_id);
+        CX_AUTO(cx_json_free)
+        json_t *host = json_is_object(known) ? json_incref(known) : json_object();
+
+        note_facts(host, &seen[i]);
+        new_list(host, "sites");
+        json_object_set(alerts->hosts, seen[i].node_id, host);
+    }
+    for (size_t i = 0; i < count; i++)
+        note_checks(alerts, &seen[i], wall_ms);
+    for (size_t i = 0; i < count; i++)
+        judge_host(json_object_get(alerts->hosts, seen[i].node_id), &seen[i], wall_ms);
+}
+
+const json_t *cx_alerts_probe(const cx_alerts *alerts, const json_t *check)
+{
+    CX_AUTO(cx_free)
+    char *key = cx_format("%s %s", cx_json_text_or_empty(check, "node_id"),
+                          cx_json_text_or_empty(check, "name"));
+
+    return json_object_get(alerts->probes, key);
+}
+
+json_t *cx_alerts_affected(const cx_alerts *alerts, const char *node_id)
+{
+    const json_t *host = json_object_get(alerts->hosts, node_id);
+    json_t *names = json_array();
+
+    add_texts(names, json_object_get(host, "services"), CX_ALERTS_MAX);
+    if (json_is_true(json_object_get(host, "is_lost")))
+        add_texts(names, json_object_get(host, "sites"), CX_ALERTS_MAX);
+    return names;
+}
