@@ -129,6 +129,12 @@ has_ended_run() {
     ledger ended | grep "^$1"
 }
 
+# last_all_clear BEFORE: a service that fails again within 5 minutes keeps its alert, and pages only once.
+last_all_clear() {
+    jq -s --argjson before "$1" '[.[] | select(.at < $before and any(.body.alerts[]; .subject == "shop" and .status == "resolved")).at]
+        | max // 0' "$HOOKED/received"
+}
+
 is_accounted_for() {
     as_user node-1 'sudo caxton runs shop.ledger --limit 1000 --json' >"$BATS_TEST_TMPDIR/runs"
     jq -e --arg minute "$1" 'any(.runs[]; (.planned_at | startswith($minute)) and .status != "running")' "$BATS_TEST_TMPDIR/runs"
@@ -159,7 +165,7 @@ is_accounted_for() {
         echo "# $minute $status $(ledger begun | grep "^$minute" | cut -d' ' -f2 | xargs)" >&3
         assert_equal "$minute $(ledger begun | grep -c "^$minute")" "$minute 1"
         if [[ $status == lost ]]; then
-            wait_until 120 is_paged "^shop .*ledger: .*${minute#*T}" "$((first - 10))"
+            wait_until 120 is_paged "^shop .*ledger: .* lost" "$(last_all_clear $((first - 10)))"
             lost=$((lost + 1))
         else
             assert_equal "$minute $status $(has_ended_run "$minute" | wc -l)" "$minute ok 1"
