@@ -97,7 +97,7 @@ action() {
 
     assert_success
     assert_equal "$(received 'length, .[0].from, .[0].to[1]')" $'2\n"<cx@example.org>"\n"<bob@example.org>"'
-    [[ $(received '.[1].mail') == *'Subject: [test] 1 resolved: test node-1'* ]]
+    [[ $(received '.[1].mail') == *'Subject: Resolved: test on node-1, began '* ]]
 }
 
 @test "smtp: a recipient that is gone costs the others no mail, and is told" {
@@ -192,8 +192,9 @@ END
 
     assert_success
     validate_schema cx-health-test-action
-    assert_equal "$(received '.[0] | .path, .headers.title')" $'"/topic"\n"[test] 1 alert firing: test node-1"'
-    [[ $(received '.[0].body') == '"[FIRING] test node-1: this is a test'* ]]
+    assert_equal "$(received '.[0] | .path, .headers.title')" $'"/topic"\n"test on node-1 [test]"'
+    [[ $(received '.[0].body') == '"test on node-1, since '*' UTC: this is a test'* ]]
+    assert_equal "$(received '.[0].headers | .priority, .tags')" $'"default"\n"warning"'
 }
 
 @test "blanks, empty lines and a byte order mark around a secret are dropped, also behind a link" {

@@ -34,9 +34,9 @@ status_has() {
 @test "recipes: the phone gets a readable message when the shop is down" {
     follow node-1 doc/recipes.md "A message to your phone" 1 "s,https://ntfy.sh,$HOOK," >&2
 
-    wait_until 90 has_come /your-secret-topic "[FIRING] service_down shop: page on node-2"
+    wait_until 90 has_come /your-secret-topic "UTC: page on node-2"
 
-    jq -se 'map(select(.path == "/your-secret-topic"))[0] | (.body | startswith("[FIRING]")) and (.headers.title | contains("shop"))' "$HOOKED/received"
+    jq -se 'map(select(.path == "/your-secret-topic"))[0] | (.body | startswith("shop is failing on node-2")) and (.headers.title | contains("shop"))' "$HOOKED/received"
 }
 
 @test "cron: of the page's lines only the one that fails sends a mail, with all of its output" {

@@ -23,11 +23,14 @@ static json_t *two(void)
     json_t *notices = json_array();
 
     json_array_append_new(notices, notice("node_down", "node-3", "firing", "no answer"));
+    json_object_set_new(json_array_get(notices, 0), "headline", json_string("node-3 is down"));
+    json_object_set_new(json_array_get(notices, 0), "affected",
+                        json_pack("[s, s]", "shop", "wiki"));
     json_array_append_new(notices, notice("disk_full", "node-2", "resolved", "disk is 10%"));
     return notices;
 }
 
-static void a_group_has_a_title_that_counts(void **state)
+static void a_title_begins_with_what_is_broken(void **state)
 {
     CX_AUTO(cx_json_free) json_t *notices = two();
     CX_AUTO(cx_free) char *title = cx_notices_title(notices);
@@ -35,7 +38,7 @@ static void a_group_has_a_title_that_counts(void **state)
 
     (void)state;
     assert_string_equal(title,
-                        "[prod] 1 alert firing, 1 resolved: node_down node-3, disk_full node-2");
+                        "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+1 more) [prod]");
     assert_string_equal(cx_json_text_or_empty(document, "status"), "firing");
     assert_int_equal(json_array_size(json_object_get(document, "alerts")), 2);
 }
@@ -47,12 +50,66 @@ static void slack_sees_no_markup_of_a_message(void **state)
     const char *text;
 
     (void)state;
-    json_array_append_new(notices, notice("a", "n", "firing", "<!channel> & <http://x|y>"));
+    json_array_append_new(notices,
+                          notice("a", "n", "firing", "<!channel> & <http://x|y> @here a@b *c*"));
     document = cx_notices_slack(notices, "#ops");
     text = cx_json_text_or_empty(document, "text");
     assert_non_null(strstr(text, "&lt;!channel&gt; &amp; &lt;http://x|y&gt;"));
     assert_null(strchr(text, '<'));
+    assert_null(strstr(text, "@here"));
+    assert_non_null(strstr(text, "here a@b *c*"));
+    assert_true(json_is_false(json_object_get(document, "mrkdwn")));
     assert_string_equal(cx_json_text_or_empty(document, "channel"), "#ops");
+}
+
+static void ntfy_gets_a_short_title_and_the_urgent_alert_first(void **state)
+{
+    CX_AUTO(cx_json_free) json_t *notices = two();
+    CX_AUTO(cx_list_free) cx_list headers = {0};
+    CX_AUTO(cx_free) char *text = NULL;
+
+    (void)state;
+    json_array_append(notices, json_array_get(notices, 0));
+    json_array_remove(notices, 0);
+    text = cx_notices_ntfy(notices, &headers);
+    assert_string_equal(
+        text, "node-3 is down, since 2026-11-24 10:00 UTC: no answer\n"
+              "Affects: shop, wiki\nrunbook: node-failure\n"
+              "[FIRING] node_down node-3 (critical)\n\n"
+              "Resolved: disk_full on node-2, began 2026-11-24 10:00 UTC. Now: disk is 10%\n"
+              "[RESOLVED] disk_full node-2 (critical)");
+    assert_true(cx_list_has(&headers, "Title: node-3 is down (+1 more) [prod]"));
+    assert_true(cx_list_has(&headers, "Priority: high"));
+    assert_true(cx_list_has(&headers, "Tags: rotating_light"));
+}
+
+static void long_and_strange_text_stays_short_text(void **state)
+{
+    CX_AUTO(cx_free) char *message = cx_format("=?UTF-8?B?eA==?= \033[2J\r\nClick: x%02000d", 0);
+    CX_AUTO(cx_json_free) json_t *notices = json_pack("[o]", notice("a", "n", "firing", message));
+    CX_AUTO(cx_json_free) json_t *to = json_pack("[s]", "a@b");
+    CX_AUTO(cx_json_free) json_t *event = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer mail = {0};
+    CX_AUTO(cx_list_free) cx_list headers = {0};
+    CX_AUTO(cx_free) char *text = NULL;
+    json_t *first = json_array_get(notices, 0), *affected = json_array();
+
+    (void)state;
+    for (int i = 0; i < 200; i++)
+        json_array_append_new(affected, json_sprintf("%064d", i));
+    json_object_set_new(first, "affected", affected);
+    json_object_set_new(first, "headline", json_string(message));
+    text = cx_notices_ntfy(notices, &headers);
+    assert_in_range(strlen(text), 1, 1000);
+    assert_null(strpbrk(text, "\033\r"));
+    for (size_t i = 0; i < headers.count; i++)
+        assert_null(strpbrk(headers.items[i], "\033\r\n"));
+    event = cx_notice_pagerduty(first);
+    assert_in_range(strlen(cx_json_text_or_empty(json_object_get(event, "payload"), "summary")), 1,
+                    1024);
+    assert_true(cx_notices_mail(notices, "a@b", to, "now", &mail, &(cx_err){0}));
+    assert_null(strstr((const char *)mail.data, "eA==?="));
+    assert_null(strstr((const char *)mail.data, "Click:"));
 }
 
 static void pagerduty_is_triggered_and_resolved_by_the_key(void **state)
@@ -138,8 +195,10 @@ static void an_address_that_is_more_than_one_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_group_has_a_title_that_counts),
+        cmocka_unit_test(a_title_begins_with_what_is_broken),
         cmocka_unit_test(slack_sees_no_markup_of_a_message),
+        cmocka_unit_test(ntfy_gets_a_short_title_and_the_urgent_alert_first),
+        cmocka_unit_test(long_and_strange_text_stays_short_text),
         cmocka_unit_test(pagerduty_is_triggered_and_resolved_by_the_key),
         cmocka_unit_test(alertmanager_gets_labels_that_do_not_change),
         cmocka_unit_test(a_mail_is_one_mail_whatever_is_in_it),

@@ -3,6 +3,7 @@
  * It reads health.db and does not ask the watcher, so it works while the watcher is stopped. The keys
  * of `state` are those that watch/watch.c saves. Scripts read the output, whose keys are fixed by
  * share/schemas/cx-health-alerts.json. */
+#include "alerts_print.h"
 #include "api/entry.h"
 #include "base/time.h"
 #include "commands.h"
@@ -94,7 +95,12 @@ static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
                          json_object_get(report, "watched"), "evaluated_at",
                          cx_json_time_or_null(cx_json_int_or_zero(state, "saved_ms")), "outbox",
                          json_object_get(report, "outbox"));
-    return cx_emit(run, document, err);
+    if (!run->table || option->history_ms > 0)
+        return cx_emit(run, document, err);
+
+    CX_AUTO(cx_free) char *text = health_alerts_text(document);
+
+    return cx_emit_text(run, text, err);
 }
 
 const cx_command health_alerts = {

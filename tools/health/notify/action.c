@@ -90,7 +90,7 @@ static const char *url_of(const struct sending *sending)
                                         : text_of(sending->definition, "url");
 }
 
-/* `own_headers`: up to three, then NULL. */
+/* `own_headers`: up to four, then NULL. */
 static bool post_text(const struct sending *sending, const char *url,
                       const char *const *own_headers, const char *body, cx_err *err)
 {
@@ -100,7 +100,7 @@ static bool post_text(const struct sending *sending, const char *url,
     CX_AUTO(cx_free)
     char *key =
         cx_format("Idempotency-Key: %s", text_of(json_array_get(sending->notices, 0), "id"));
-    const char *headers[6] = {key};
+    const char *headers[7] = {key};
     size_t count = 1;
     cx_http_request request = {
         .method = "POST",
@@ -169,17 +169,12 @@ static bool send_alertmanager(const struct sending *sending, cx_err *err)
     return post_json(sending, url, list, err);
 }
 
-/* ntfy shows the body as the message (docs.ntfy.sh/publish). */
 static bool send_ntfy(const struct sending *sending, cx_err *err)
 {
-    CX_AUTO(cx_free) char *title = cx_notices_title(sending->notices);
-    CX_AUTO(cx_free) char *title_header = cx_format("Title: %s", title);
-    CX_AUTO(cx_free) char *text = cx_notices_text(sending->notices);
-    const char *headers[] = {
-        "Content-Type: text/plain; charset=utf-8", title_header,
-        cx_notices_are_urgent(sending->notices) ? "Priority: high" : "Priority: default", NULL};
+    CX_AUTO(cx_list_free) cx_list headers = {0};
+    CX_AUTO(cx_free) char *text = cx_notices_ntfy(sending->notices, &headers);
 
-    return post_text(sending, url_of(sending), headers, text, err);
+    return post_text(sending, url_of(sending), (const char *const *)headers.items, text, err);
 }
 
 /* ---- programs, mail, log */

@@ -1,10 +1,19 @@
 #include "action_words.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/text.h"
+#include "cli/cli.h"
 
-enum { TITLE_MAX = 200, SUMMARY_MAX = 1024 /* PagerDuty's own limit */ };
+/* In bytes. A short notice stays within NOTICE_MAX: PagerDuty takes 1024, and ntfy 4096 for four of them. */
+enum {
+    HEADLINE_MAX = 100,
+    WHY_MAX = 320,
+    TITLE_WHY_MAX = 80,
+    AFFECTED_MAX = 280,
+    NOTICE_MAX = 1000
+};
 
 static const char *text_of(const json_t *notice, const char *key)
 {
@@ -18,86 +27,180 @@ static bool is_firing(const json_t *notice)
 
 /* ---- for people */
 
-char *cx_notice_line(const json_t *notice)
+static const char *status_word(const json_t *notice)
 {
-    bool firing = is_firing(notice);
-    bool again = json_is_true(json_object_get(notice, "again"));
-
-    return cx_format("[%s] %s %s: %s (%s, since %s)",
-                     !firing ? "RESOLVED"
-                     : again ? "STILL FIRING"
-                             : "FIRING",
-                     text_of(notice, "name"), text_of(notice, "subject"),
-                     text_of(notice, "message"), text_of(notice, "severity"),
-                     text_of(notice, "since"));
+    if (!is_firing(notice))
+        return "RESOLVED";
+    return json_is_true(json_object_get(notice, "again")) ? "STILL FIRING" : "FIRING";
 }
 
-static void add_names(const json_t *notices, cx_buffer *text)
+char *cx_notice_line(const json_t *notice)
 {
+    return cx_format("[%s] %s %s: %s (%s, since %s)", status_word(notice), text_of(notice, "name"),
+                     text_of(notice, "subject"), text_of(notice, "message"),
+                     text_of(notice, "severity"), text_of(notice, "since"));
+}
+
+/* Appends a text as one line without control characters, cut at a whole character. */
+static void add_cut(cx_buffer *text, const char *from, size_t size_max)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
+    size_t size;
+
+    cx_add_for_people(&clean, from);
+    size = clean.size < size_max ? clean.size : size_max;
+    while (size > 0 && size < clean.size && (clean.data[size] & 0xC0) == 0x80)
+        size--;
+    cx_buffer_add(text, clean.data, size);
+    cx_buffer_add_text(text, size < clean.size ? "..." : "");
+}
+
+static void add_headline(cx_buffer *text, const json_t *notice)
+{
+    /* A test has none, nor has a notice that an earlier release has left in the outbox. */
+    CX_AUTO(cx_free)
+    char *plain = cx_format("%s on %s", text_of(notice, "name"), text_of(notice, "subject"));
+    const char *headline = text_of(notice, "headline");
+
+    cx_buffer_add_text(text, is_firing(notice) ? "" : "Resolved: ");
+    add_cut(text, headline[0] != '\0' ? headline : plain, HEADLINE_MAX);
+}
+
+/* "node-3 is down, since 2026-11-24 10:00 UTC: no answer" */
+static void add_lead(cx_buffer *text, const json_t *notice, size_t why_max)
+{
+    const char *since = text_of(notice, "since");
+
+    add_headline(text, notice);
+    if (strlen(since) > strlen("2026-11-24T10:00"))
+        cx_buffer_addf(text, ", %s %.10s %.5s UTC", is_firing(notice) ? "since" : "began", since,
+                       since + strlen("2026-11-24T"));
+    cx_buffer_add_text(text, is_firing(notice) ? ": " : ". Now: ");
+    add_cut(text, text_of(notice, "message"), why_max);
+}
+
+static void add_affected(cx_buffer *text, const json_t *notice, const char *separator,
+                         size_t size_max)
+{
+    const json_t *names = json_object_get(notice, "affected"), *name;
+    size_t start = text->size, at;
+
+    json_array_foreach (names, at, name) {
+        if (text->size - start > size_max) {
+            cx_buffer_addf(text, " and %zu more", json_array_size(names) - at);
+            return;
+        }
+        cx_buffer_addf(text, "%s%s", at == 0 ? separator : "", at == 0 ? "Affects: " : ", ");
+        add_cut(text, json_is_string(name) ? json_string_value(name) : "", HEADLINE_MAX);
+    }
+}
+
+/* One notice, with `separator` between its lines. The last line has what `cx-health ack` needs. A short one has at most
+ * NOTICE_MAX bytes. */
+static void add_notice(cx_buffer *text, const json_t *notice, const char *separator, bool is_short)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer end = {0};
+    CX_AUTO(cx_free)
+    char *label = cx_format("[%s] %s %s (%s)", status_word(notice), text_of(notice, "name"),
+                            text_of(notice, "subject"), text_of(notice, "severity"));
+    const char *runbook = text_of(notice, "runbook");
+    size_t start = text->size;
+
+    add_lead(text, notice, is_short ? WHY_MAX : SIZE_MAX);
+    add_affected(text, notice, separator, is_short ? AFFECTED_MAX : SIZE_MAX);
+    cx_buffer_add_text(&end, separator);
+    add_cut(&end, label, is_short ? HEADLINE_MAX : SIZE_MAX);
+    /* Half a command is worse than none. */
+    if (is_firing(notice) && runbook[0] != '\0' &&
+        (!is_short ||
+         text->size - start + end.size + strlen(runbook) + sizeof ". runbook: " <= NOTICE_MAX)) {
+        cx_buffer_addf(text, "%srunbook: ", separator);
+        add_cut(text, runbook, SIZE_MAX);
+    }
+    cx_buffer_add(text, end.data, end.size);
+}
+
+static int urgency_of(const json_t *notice)
+{
+    if (!is_firing(notice))
+        return 0;
+    return strcmp(text_of(notice, "severity"), "critical") == 0 ? 2 : 1;
+}
+
+/* The most urgent first, else in their order. New reference. */
+static json_t *sort_notices(const json_t *notices)
+{
+    json_t *sorted = json_array(), *notice;
+    size_t at;
+
+    for (int urgency = 2; urgency >= 0; urgency--)
+        json_array_foreach (notices, at, notice)
+            if (urgency_of(notice) == urgency)
+                json_array_append(sorted, notice);
+    return sorted;
+}
+
+static char *make_title(const json_t *notices, bool is_short)
+{
+    CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const json_t *first = json_array_get(sorted, 0);
+
+    if (is_short)
+        add_headline(&text, first);
+    else
+        add_lead(&text, first, TITLE_WHY_MAX);
+    if (json_array_size(sorted) > 1)
+        cx_buffer_addf(&text, " (+%zu more)", json_array_size(sorted) - 1);
+    cx_buffer_add_text(&text, " [");
+    add_cut(&text, text_of(first, "cluster"), HEADLINE_MAX);
+    cx_buffer_add_text(&text, "]");
+    return cx_buffer_take_text(&text);
+}
+
+static char *make_text(const json_t *notices, bool is_short)
+{
+    CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     size_t at;
     json_t *notice;
 
-    json_array_foreach (notices, at, notice) {
-        if (text->size > TITLE_MAX) {
-            cx_buffer_add_text(text, ", …");
-            return;
-        }
-        cx_buffer_addf(text, "%s%s %s", at > 0 ? ", " : "", text_of(notice, "name"),
-                       text_of(notice, "subject"));
+    json_array_foreach (sorted, at, notice) {
+        cx_buffer_add_text(&text, at > 0 ? "\n\n" : "");
+        add_notice(&text, notice, "\n", is_short);
     }
+    return cx_buffer_take_text(&text);
 }
 
 char *cx_notices_title(const json_t *notices)
 {
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    size_t firing = 0, at;
-    json_t *notice;
-
-    json_array_foreach (notices, at, notice)
-        firing += is_firing(notice);
-
-    size_t resolved = json_array_size(notices) - firing;
-
-    cx_buffer_addf(&text, "[%s] ", text_of(json_array_get(notices, 0), "cluster"));
-    if (firing > 0)
-        cx_buffer_addf(&text, "%zu %s firing", firing, firing == 1 ? "alert" : "alerts");
-    if (resolved > 0)
-        cx_buffer_addf(&text, "%s%zu resolved", firing > 0 ? ", " : "", resolved);
-    cx_buffer_add_text(&text, ": ");
-    add_names(notices, &text);
-    return cx_buffer_take_text(&text);
+    return make_title(notices, false);
 }
 
-char *cx_notices_text(const json_t *notices)
+/* Whether a header can have it as it is. "=?" would begin an encoded word (RFC 2047). */
+static bool is_plain_header(const char *text)
 {
-    enum { RUNBOOK_MAX = 150, NOTICE_MAX = 800 };
-    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    size_t at;
-    json_t *notice;
-
-    json_array_foreach (notices, at, notice) {
-        CX_AUTO(cx_free) char *line = cx_notice_line(notice);
-        const char *runbook = text_of(notice, "runbook");
-        size_t size = strnlen(line, NOTICE_MAX);
-
-        while (size > 0 && ((unsigned char)line[size] & 0xC0) == 0x80) /* whole characters */
-            size--;
-        cx_buffer_addf(&text, "%s%.*s", at > 0 ? "\n\n" : "", (int)size, line);
-        if (is_firing(notice) && runbook[0] != '\0' && strlen(runbook) <= RUNBOOK_MAX)
-            cx_buffer_addf(&text, "\nrunbook: %s", runbook);
-    }
-    return cx_buffer_take_text(&text);
+    for (const char *at = text; *at != '\0'; at++)
+        if (*at < ' ' || *at >= 0x7F)
+            return false;
+    return strstr(text, "=?") == NULL;
 }
 
-bool cx_notices_are_urgent(const json_t *notices)
+char *cx_notices_ntfy(const json_t *notices, cx_list *headers)
 {
-    size_t at;
-    json_t *notice;
+    static const char *const priorities[] = {"default", "default", "high"};
+    static const char *const tags[] = {"white_check_mark", "warning", "rotating_light"};
+    CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
+    CX_AUTO(cx_free) char *title = make_title(notices, true);
+    CX_AUTO(cx_free) char *encoded = cx_base64(cx_bytes_of(title));
+    int urgency = urgency_of(json_array_get(sorted, 0));
 
-    json_array_foreach (notices, at, notice)
-        if (is_firing(notice) && strcmp(text_of(notice, "severity"), "critical") == 0)
-            return true;
-    return false;
+    cx_list_add(headers, "Content-Type: text/plain; charset=utf-8");
+    cx_list_take(headers, is_plain_header(title) ? cx_format("Title: %s", title)
+                                                 : cx_format("Title: =?UTF-8?B?%s?=", encoded));
+    cx_list_take(headers, cx_format("Priority: %s", priorities[urgency]));
+    cx_list_take(headers, cx_format("Tags: %s", tags[urgency]));
+    return make_text(notices, true);
 }
 
 /* ---- for programs */
@@ -118,40 +221,34 @@ json_t *cx_notices_document(const json_t *notices)
                      notices);
 }
 
-/* Slack's three characters. */
+/* Slack's three characters. Other chats with its protocol notify everybody of a bare "@channel", so a space without width
+ * follows an @ that begins a word. */
 static void add_slack(cx_buffer *text, const char *from)
 {
-    for (; *from != '\0'; from++)
-        switch (*from) {
+    for (const char *at = from; *at != '\0'; at++)
+        switch (*at) {
+        case '@':
+            cx_buffer_add_text(text, at > from && isalnum((unsigned char)at[-1]) ? "@" : "@\u200B");
+            break;
         case '&': cx_buffer_add_text(text, "&amp;"); break;
         case '<': cx_buffer_add_text(text, "&lt;"); break;
         case '>': cx_buffer_add_text(text, "&gt;"); break;
-        default: cx_buffer_add(text, from, 1);
+        default: cx_buffer_add(text, at, 1);
         }
 }
 
 json_t *cx_notices_slack(const json_t *notices, const char *channel)
 {
-    CX_AUTO(cx_free) char *title = cx_notices_title(notices);
+    CX_AUTO(cx_free) char *plain = make_text(notices, true);
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     json_t *document;
-    size_t at;
-    json_t *notice;
 
-    cx_buffer_add_text(&text, "*");
-    add_slack(&text, title);
-    cx_buffer_add_text(&text, "*");
-    json_array_foreach (notices, at, notice) {
-        CX_AUTO(cx_free) char *line = cx_notice_line(notice);
-
-        cx_buffer_add_text(&text, "\n");
-        add_slack(&text, line);
-        if (text_of(notice, "runbook")[0] != '\0') {
-            cx_buffer_add_text(&text, " runbook: ");
-            add_slack(&text, text_of(notice, "runbook"));
-        }
-    }
-    document = json_pack("{s:o}", "text", cx_json_text_n((const char *)text.data, text.size));
+    add_slack(&text, plain);
+    cx_buffer_add_text(&text, "\ncluster ");
+    add_slack(&text, text_of(json_array_get(notices, 0), "cluster"));
+    document = json_pack("{s:o, s:b, s:s, s:b}", "text",
+                         cx_json_text_n((const char *)text.data, text.size), "mrkdwn", false,
+                         "parse", "none", "unfurl_links", false);
     if (channel[0] != '\0')
         json_object_set_new(document, "channel", cx_json_text(channel));
     return document;
@@ -159,13 +256,13 @@ json_t *cx_notices_slack(const json_t *notices, const char *channel)
 
 json_t *cx_notice_pagerduty(const json_t *notice)
 {
-    CX_AUTO(cx_free) char *line = cx_notice_line(notice);
+    CX_AUTO(cx_buffer_free) cx_buffer summary = {0};
     const char *severity = text_of(notice, "severity");
 
+    add_notice(&summary, notice, ". ", true);
     return json_pack("{s:s, s:s, s:s, s:{s:o, s:s, s:s, s:s, s:s, s:s, s:s, s:O}}", "event_action",
                      is_firing(notice) ? "trigger" : "resolve", "dedup_key", text_of(notice, "key"),
-                     "client", "cx", "payload", "summary",
-                     cx_json_text_n(line, strlen(line) < SUMMARY_MAX ? strlen(line) : SUMMARY_MAX),
+                     "client", "cx", "payload", "summary", cx_json_text((const char *)summary.data),
                      "source", text_of(notice, "subject"), "severity",
                      severity[0] != '\0' ? severity : "info", "timestamp", text_of(notice, "at"),
                      "component", text_of(notice, "subject"), "group", text_of(notice, "cluster"),
@@ -205,11 +302,8 @@ static bool check_address(const char *address, cx_err *err)
 static void add_header_text(cx_buffer *mail, const char *text)
 {
     enum { PIECE_MAX = 42 }; /* 75 characters with what stands around it */
-    bool plain = true;
 
-    for (const char *at = text; *at != '\0'; at++)
-        plain &= *at >= ' ' && *at < 0x7F;
-    if (plain) {
+    if (is_plain_header(text)) {
         cx_buffer_add_text(mail, text);
         return;
     }
@@ -263,6 +357,7 @@ bool cx_notices_mail(const json_t *notices, const char *from, const json_t *to, 
 {
     CX_AUTO(cx_free) char *title = cx_notices_title(notices);
     CX_AUTO(cx_buffer_free) cx_buffer body = {0};
+    CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
     const json_t *first = json_array_get(notices, 0);
     size_t at;
     json_t *notice;
@@ -278,16 +373,13 @@ bool cx_notices_mail(const json_t *notices, const char *from, const json_t *to, 
     add_header_text(mail, title);
     cx_buffer_add_text(mail, "\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n"
                              "Content-Transfer-Encoding: base64\r\n\r\n");
-    json_array_foreach (notices, at, notice) {
-        CX_AUTO(cx_free) char *line = cx_notice_line(notice);
-
-        cx_buffer_addf(&body, "%s\r\n", line);
+    json_array_foreach (sorted, at, notice) {
+        add_notice(&body, notice, "\r\n", false);
         if (text_of(notice, "description")[0] != '\0')
-            cx_buffer_addf(&body, "  %s\r\n", text_of(notice, "description"));
-        if (text_of(notice, "runbook")[0] != '\0')
-            cx_buffer_addf(&body, "  runbook: %s\r\n", text_of(notice, "runbook"));
+            cx_buffer_addf(&body, ": %s", text_of(notice, "description"));
+        cx_buffer_add_text(&body, "\r\n\r\n");
     }
-    cx_buffer_addf(&body, "\r\nsent by %s; key %s\r\n", text_of(first, "watcher"),
+    cx_buffer_addf(&body, "sent by %s; key %s\r\n", text_of(first, "watcher"),
                    text_of(first, "key"));
     add_body(mail, cx_buffer_bytes(&body));
     return true;

@@ -1,4 +1,5 @@
-/* Notices (health/alerts/alert.h) in the words of their receivers: one line for people, JSON for programs.
+/* Notices (health/alerts/alert.h) in the words of their receivers: text for people, JSON for programs. Text begins
+ * with what is broken, where, since when and why; of several notices, the most urgent comes first.
  *
  * Pure. Texts come from nodes and policies: each is put so that it can't be anything but text where
  * it stands (no markup for Slack, no second header line for mail). */
@@ -6,18 +7,18 @@
 
 #include "base/json.h"
 
-/* "[FIRING] node_down node-3: no answer (critical, since 2026-…)"; caller owns. */
+/* For the log: "[FIRING] node_down node-3: no answer (critical, since 2026-…)"; caller owns. */
 char *cx_notice_line(const json_t *notice);
-/* "[prod] 2 alerts firing, 1 resolved: node_down node-3, …", one line; caller owns. */
+/* "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+2 more) [prod]", one line; caller owns. */
 char *cx_notices_title(const json_t *notices);
-/* The lines of the notices, each with its runbook: under 1000 bytes for each. Caller owns. */
-char *cx_notices_text(const json_t *notices);
-bool cx_notices_are_urgent(const json_t *notices); /* a critical alert fires */
+/* The body of a message for ntfy (docs.ntfy.sh/publish), under 1000 bytes for each notice; caller owns. Appends its four
+ * header lines: type, a short title, priority and tags. */
+char *cx_notices_ntfy(const json_t *notices, cx_list *headers);
 
 /* {"version":1,"cluster","watcher","status":"firing|resolved","title","alerts":[notice…]}: of a webhook
  * and on an exec's stdin. status is firing when any of them is. New reference, as the next three. */
 json_t *cx_notices_document(const json_t *notices);
-/* {"text"} and, where it is given, "channel": Slack's incoming webhook. */
+/* {"text"} without markup and, where it is given, "channel": Slack's incoming webhook. */
 json_t *cx_notices_slack(const json_t *notices, const char *channel);
 /* PagerDuty Events API v2, one notice: trigger or resolve, with the alert's key as dedup_key. The
  * caller adds routing_key. */
