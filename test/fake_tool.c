@@ -3,7 +3,8 @@
  *
  * The files in the folder $FAKE:
  *   cluster.json      {"nodes": {"node-1": {"version", "state", "status", "started_at", "agents",
- *                     "critical": [check, …], "mute", "stuck", "addr"}}}
+ *                     "critical": [check, …], "mute", "stuck", "addr",
+ *                     "host": [the host's own checks], "host_after": [the same after an upgrade]}}}
  *   agents, messages  lists: what cx-agents list and cx-queue messages list answer
  *   backups           what the destinations answer; without it no node has keys for backups
  *   behaviour         how a version behaves once `fake-upgrade`, the operator's command, has
@@ -189,6 +190,11 @@ static void show_health(void)
             json_array_append(
                 checks,
                 with_name(new_check("node", json_string_value(check), "critical", "is bad"), name));
+        json_array_foreach (json_object_get(node, "host"), at, check) {
+            json_object_update_missing(check, json_pack("{s:s, s:b, s:s}", "scope", "node", "host",
+                                                        true, "message", "is bad"));
+            json_array_append(checks, with_name(check, name));
+        }
         all_alive &= has_text(node, "status", "alive");
         json_object_set(versions, text_or(node, "version", ""), json_true());
     }
@@ -303,11 +309,13 @@ static void upgrade_node(void)
         json_integer_value(json_object_get(json_object_get(nodes, name), "upgrades"));
     json_t *critical =
         strcmp(behaviour, "sick") == 0 ? json_pack("[s]", "error_rate") : json_array();
+    json_t *host = json_object_get(json_object_get(nodes, name), "host_after");
     bool gone = strcmp(behaviour, "gone") == 0;
 
-    change_node(name, json_pack("{s:s, s:s, s:o, s:b, s:s, s:I}", "version", version, "started_at",
-                                format("%f", now_seconds()), "critical", critical, "mute", gone,
-                                "status", gone ? "failed" : "alive", "upgrades", upgrades + 1));
+    change_node(name,
+                json_pack("{s:O*, s:s, s:s, s:o, s:b, s:s, s:I}", "host", host, "version", version,
+                          "started_at", format("%f", now_seconds()), "critical", critical, "mute",
+                          gone, "status", gone ? "failed" : "alive", "upgrades", upgrades + 1));
     if (strcmp(behaviour, "refused") == 0)
         refuse("invalid", 65, "the command says no");
 }
@@ -323,6 +331,7 @@ static const struct {
     {"cx-node status", show_status, NULL},
     {"cx-node checkpoint", reach_node, "{\"changed\":true}"},
     {"cx-health all", show_health, NULL},
+    {"cx-health node", show_health, NULL},
     {"cx-drain enter", enter_drain, NULL},
     {"cx-drain exit", exit_drain, NULL},
     {"cx-lock run", run_locked, NULL},

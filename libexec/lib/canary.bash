@@ -34,6 +34,7 @@ monitor_canary() {
         fi
         nap "$(printf '%d.%03d' $((watch_interval_ms / 1000)) $((watch_interval_ms < 200 ? 200 : watch_interval_ms % 1000)))"
     done
+    await_no_worse
     detail=$(jq -nc --argjson ms "$watched_ms" '{watched_ms: $ms}')
 }
 

@@ -83,22 +83,23 @@ load_checks='["cpu_usage", "message_processing_time", "queue_depth"]'
 # KNOWN   JSON array of CHECK/NODE that were critical before the procedure began. They are ignored: a full disk, for example,
 #         is not the fault of the new version
 #
-# Different versions are no problem here. Certificates and backups have alerts of their own.
+# Different versions are no problem here. Certificates and backups have alerts of their own. For the host's own checks see baseline.bash.
 find_problems() {
-    local status=0 found
+    local status=0 found worse='[]'
     read_health
+    [[ $baseline == "{}" ]] || worse=$(list_worse <"$scratch/health")
     cx-node status --all --json >"$scratch/nodes" 2>/dev/null || status=$?
     [[ -s $scratch/nodes ]] || echo '{}' >"$scratch/nodes"
     found=$(jq -c --slurpfile nodes "$scratch/nodes" --argjson wanted "$1" --arg except "$2" \
-        --argjson known "${3:-[]}" --argjson load "$load_checks" '
+        --argjson known "${3:-[]}" --argjson load "$load_checks" --argjson worse "$worse" '
         def is_in($list): . as $item | any($list[]; . == $item);
         def bad($name; $what): {check: "node", node_id: $name, status: "critical", message: $what};
         ([$nodes[0].nodes[]? | {key: (.node_id // ""), value: .}] | from_entries) as $seen
         | [.checks[] | select(.name | is_in(["version_consistency", "cert_expiry", "ca_expiry", "backup_age", "recoverable"]) | not)
-           | select(.advisory | not)
+           | select(.advisory or .host | not)
            | select(.status == "critical" or .status == "unknown" or (.status == "warning" and (.scope // "cluster") == "cluster"))
            | select("\(.name)/\(.node_id // "")" | is_in($known) | not)] as $bad
-        | {problems: ([$bad[] | select(.name | is_in($load) | not) | {check: .name, node_id, status, message}]
+        | {problems: ([$bad[] | select(.name | is_in($load) | not) | {check: .name, node_id, status, message}] + $worse
                + [$wanted[] | select(. != $except) | . as $name | $seen[$name]
                   | if . == null or .error then bad($name; .error.message? // "does not answer")
                     elif .state != "active" then bad($name; "is \(.state)") else empty end]),
@@ -119,6 +120,14 @@ read_health() {
         jq -nc --arg message "cx-health all: exit status $status" \
             '{checks: [{name: "health", status: "unknown", message: $message}]}' >"$scratch/health"
     fi
+}
+
+# list_known_problems: prints the checks of hosts that are critical before the run changes anything.
+list_known_problems() {
+    read_health
+    jq -c '[.checks[] | select(.status == "critical"
+            and (.name | . == "disk_usage" or . == "memory_usage" or . == "agent_count"))
+        | "\(.name)/\(.node_id // "")"]' "$scratch/health"
 }
 
 # problems_text: prints the problems for people, each once. Of a node that can't be reached, only that is printed.

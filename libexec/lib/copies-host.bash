@@ -199,7 +199,10 @@ find_incidents() {
 
 # cluster_is_healthy [EXCEPT]: the published checks of the services on EXCEPT do not count. They are old, and that host is asked.
 cluster_is_healthy() {
-    [[ -z ${option[service]-} ]] || return 0
+    if [[ -n ${option[service]-} ]]; then
+        is_no_worse
+        return
+    fi
     find_problems "$order_json" "${1-}" "$known_problems"
     problems=$(jq -c --arg except "${1-}" 'map(select(.node_id != $except or (.check | contains(".") | not)))' <<<"$problems")
     blocker=$(problems_text)

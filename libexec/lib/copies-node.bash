@@ -8,14 +8,6 @@ declare -gA first_start=() # of each changed node
 
 # ---- looking
 
-# list_known_problems: prints the checks of hosts that are critical before the run changes anything.
-list_known_problems() {
-    read_health
-    jq -c '[.checks[] | select(.status == "critical"
-            and (.name | . == "disk_usage" or . == "memory_usage" or . == "agent_count"))
-        | "\(.name)/\(.node_id // "")"]' "$scratch/health"
-}
-
 plan_copies() {
     order_json=$(upgrade_order)
     known_problems=$(list_known_problems)
@@ -53,7 +45,12 @@ await_copies() {
 }
 
 await_start_of_run() { await_copies; }
-await_turn() { watch_changed_copies; } # cx-drain refuses while another node is out
+
+# await_turn: cx-drain refuses while another node is out.
+await_turn() {
+    watch_changed_copies
+    await_no_worse
+}
 
 await_copy_ready() {
     ! is_watching || find_incidents "[\"$1\"]" # notes its start

@@ -157,7 +157,7 @@ find_incidents() {
 read_problems() { # [EXCEPT]
     find_incidents "$(jq -c --arg except "${1-}" '. - [$except]' <<<"$copies_json")"
     fail_on_incidents
-    problems=$(jq -c --arg service "$service" 'map(select(.well != true or .state != "active") | {check: $service, node_id,
+    problems=$(jq -c --arg service "$service" --argjson worse "$(ask_for_worse)" '$worse + map(select(.well != true or .state != "active") | {check: $service, node_id,
         status: (if .state then "critical" else "unknown" end), message: (.problem // "is \(.state)")})' <<<"$answers")
 }
 

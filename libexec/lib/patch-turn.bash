@@ -11,6 +11,8 @@ reboot=when_needed watch_seconds=120 # the script sets them from the policy
 command_timeout=3600                 # for each call of apt, the wait for its locks, and the wait for jobs
 step_seconds=600                     # for each command of a service
 boot_seconds=3600                    # a host that is back later waits for a person
+settle_seconds=30                    # for a check of the host that has got worse to recover
+is_host_worse=false                  # it has not
 has_incident=false                   # a copy has crashed or failed a check in this turn
 
 # load_host: sets own, services, and notes, the directory of what outlasts a call.
@@ -95,6 +97,7 @@ step_download() {
 
 step_drain() {
     local force=()
+    note_baseline
     tell_cluster
     changed=true
     case $(cluster_nodes | wc -l) in
@@ -148,7 +151,18 @@ step_reboot() {
     exit 0
 }
 
-step_check() { with_services host_wait; }
+# check_host: the failure is none of the services, see on_failure.
+check_host() {
+    is_host_worse=true
+    await "$settle_seconds" "$own to be as well as before" is_no_worse
+    is_host_worse=false
+}
+
+step_check() {
+    with_services host_wait
+    renew_host_checks
+    check_host
+}
 
 step_resume() {
     restore "$own"
@@ -162,6 +176,8 @@ step_watch() {
         ((SECONDS < deadline)) || break
         nap $((deadline - SECONDS < 5 ? 1 : 5))
     done
+    renew_host_checks
+    check_host
 }
 
 # on_failure: the node goes back to work. The services stay out, unless the failure was not theirs and all are healthy.
@@ -169,7 +185,7 @@ on_failure() {
     [[ $step != download ]] || return 0
     [[ $step != reboot ]] || cancel_after_boot cx-patch-resume
     cx-drain exit "$own" --json >/dev/null 2>&1 || true
-    if [[ $step == @(resume|watch) ]] || $has_incident; then
+    if [[ $step == @(resume|watch) && $is_host_worse == false ]] || $has_incident; then
         host_drain "$step_seconds" "${services[@]}" >/dev/null || true # a copy that has crashed may look healthy now
     else
         host_resume "$step_seconds" "${services[@]}" >/dev/null || true
@@ -186,6 +202,7 @@ take_turn() {
         undo_steps patch "$own"
     fi
     if ((${#dry[@]} == 0)); then
+        load_baseline
         for item in download drain install restart reboot check resume watch; do
             run_step patch "$item" "$own" "step_$item"
         done

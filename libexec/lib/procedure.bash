@@ -16,7 +16,7 @@
 
 # shellcheck source=options.bash
 source "${BASH_SOURCE[0]%/*}/options.bash"
-for file in owner files journal remote lock cluster; do
+for file in owner files journal remote lock cluster baseline; do
     # shellcheck source=/dev/null # shellcheck reads each of them by itself
     source "$lib/$file.bash"
 done

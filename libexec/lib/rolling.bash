@@ -64,7 +64,7 @@ describe_order() {
     echo "${option[service]:+${option[service]} on }$(jq -r '.order | join(", ")' <<<"$parameters")"
 }
 
-# load_order: sets order, copies_json and known_problems from run.json.
+# load_order: sets order, copies_json and known_problems from run.json, and baseline from the journal.
 load_order() {
     local lines
     lines=$(jq -r --arg without "${option[without]-}" '.order |= (. // []) - ($without / ",")
@@ -73,6 +73,7 @@ load_order() {
     order_json=${order[0]} known_problems=${order[1]} copies_json=${order[2]}
     order=("${order[@]:3}")
     [[ -z ${option[without]-} ]] || ((${#order[@]})) || give_up usage "--without leaves no host"
+    load_baseline
 }
 
 # upgrade_order: prints the names of the nodes as JSON. The node of this host, or that of a workstation's configuration,
@@ -157,6 +158,7 @@ wait_for_turn() {
 
 drain_traffic() {
     wait_for_turn
+    note_baseline
     changed=true
     drain_copy "$node"
 }
@@ -174,6 +176,7 @@ checkpoint_state() {
 # health_check: the copy is well, while it is still out of service.
 health_check() {
     hold_host "$node"
+    renew_host_checks
     await_copy_ready "$node"
 }
 

@@ -80,6 +80,7 @@ export -n command_timeout=600 # seconds that a command of the operator may take
 export -n health_timeout=120  # seconds until the cluster must be healthy after a change
 export -n problems='[]'       # JSON: what find_problems has found
 export -n busy='[]'           # JSON: checks that are critical for load only
+export -n baseline='{}'       # JSON: the checks of each changed host before its turn, see baseline.bash
 
 # ---- rolling procedures (rolling.bash)
 

@@ -199,6 +199,46 @@ journal() {
     assert_success
 }
 
+@test "upgrade: what was wrong with a host before stops nothing, nor does a due reboot, or a check that only the new version has" {
+    set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "warning", parts: ["a.service", "b.service"]},
+            {name: "filesystem_space", status: "critical", parts: ["/srv"]}, {name: "reboot_due", status: "ok"}]}
+        | .nodes["node-2"] |= (.host_after = (.host | .[0].parts = ["b.service"] | .[2].status = "warning"))
+        | .nodes["node-3"].host_after = [{name: "raid", status: "critical", parts: ["md0"]}]'
+
+    run -0 --separate-stderr upgrade
+
+    assert_equal "$(versions)" "0.1.1 0.1.1 0.1.1"
+    validate_schema --lines procedure-record
+}
+
+@test "upgrade: one more failed unit after the change, or a graver status, stops the run, but not the rollback" {
+    local change
+    for change in '.parts += ["new.service"]' '.status = "critical"'; do
+        cluster 0.1.0 0.1.0 0.1.0
+        set_node '.nodes["node-2"] |= (.host = [{name: "failed_units", status: "warning", parts: ["old.service"]}]
+            | .host_after = [.host[0] | '"$change"'])'
+
+        run -1 --separate-stderr upgrade 0.1.1 --health-timeout 1s
+
+        [[ $stderr == *"node-2: worse since its change"* ]]
+        assert_equal "$(jq -c '[.nodes["node-1", "node-3"].upgrades]' "$FAKE/cluster.json")" '[0,0]'
+        run -0 rolling-upgrade --rollback
+        assert_equal "$(versions) $(states)" "0.1.0 0.1.0 0.1.0 active"
+    done
+}
+
+@test "restart: --resume does not excuse the unit that the run has broken; a journal without a baseline resumes" {
+    set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "ok"}],
+        host_after: [{name: "failed_units", status: "warning", parts: ["new.service"]}]}'
+    run -1 rolling-restart --restart-command 'CX_TO_VERSION=0.1.0 fake-upgrade' --health-timeout 1s
+
+    run -1 rolling-restart --resume
+    assert_output --partial "node-2: worse since its change"
+
+    sed -i '/"step":"baseline"/d' "$CX_RUNS"/*/*/journal.ndjson
+    run -0 rolling-restart --resume
+}
+
 @test "upgrade: a held lock is a refusal that names the holder" {
     exec 6>"$FAKE/lock"
     flock 6
