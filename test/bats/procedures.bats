@@ -128,13 +128,40 @@ here_is_there() {
 }
 
 @test "disk-full: what is large is found among thousands of folders, too" {
+    need_right mount
     here_is_there
-    mkdir -p "$BATS_TEST_TMPDIR"/{log,data/agents}
-    (cd "$BATS_TEST_TMPDIR/data/agents" && seq -f "agent-with-a-long-name-%g" 4000 | xargs mkdir)
-    run --separate-stderr "$CX_ROOT/runbooks/disk-full" node-1 --threshold 1 --dry-run
+    mkdir -p "$BATS_TEST_TMPDIR"/{log,data}
+    run --separate-stderr unshare --mount --propagation private bash -c 'mount -t tmpfs -o size=1m data "$1" && cd "$1"
+        seq -f "agent-with-a-long-name-%g" 4000 | xargs mkdir && fallocate -l 1M agent-with-a-long-name-7/state
+        "$0" node-1 --threshold 99 --dry-run' "$CX_ROOT/runbooks/disk-full" "$BATS_TEST_TMPDIR/data"
     assert_success
     output=$(tail -n 1 <<<"$output")
-    assert_json .detail.outcome planned
+    assert_json '.detail | [.outcome, (.text | contains("name-7/state 1 MiB"))]' '["planned",true]'
+}
+
+@test "disk-full: on other disks it names blocks or inodes, the largest files and a deleted open one, and removes nothing" {
+    need_right mount
+    here_is_there
+    mkdir -p "$BATS_TEST_TMPDIR"/{log,data,"my disk",small}
+    cd "$BATS_TEST_TMPDIR"
+    touch -d "3 days ago" log/node.log.1
+    run --separate-stderr unshare --mount --propagation private bash -c '
+        mount -t tmpfs -o size=10m disk "my disk" && mount -t tmpfs -o size=1m,nr_inodes=50 small small
+        mkdir -p "my disk/shop/uploads" small/sessions
+        touch small/sessions/{1..48}
+        fallocate -l 6M "my disk/shop/uploads/video"
+        fallocate -l 3M "my disk/shop/old.log.1"
+        exec 5<"my disk/shop/old.log.1" && rm "my disk/shop/old.log.1"
+        "$0" node-1 --threshold 89 --yes | tail -n 1
+        test -s "my disk/shop/uploads/video" && test -e small/sessions/48' "$CX_ROOT/runbooks/disk-full"
+    assert_success
+    assert_json .detail.outcome not_ended
+    assert_output --partial "90 % of the blocks of $PWD/my disk is used"
+    assert_output --partial "100 % of the inodes of $PWD/small is used"
+    assert_output --partial "$PWD/my disk/shop/uploads/video 6 MiB"
+    assert_output --partial "most files: $PWD/small/sessions 49"
+    assert_output --partial "deleted, but still open: $PWD/my disk/shop/old.log.1 3 MiB by "
+    [[ -e log/node.log.1 ]]
 }
 
 # stand_in NAME FILTER: a tool that prints this as its document.
