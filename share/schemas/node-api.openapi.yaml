@@ -440,6 +440,8 @@ paths:
               properties:
                 at: {type: string, format: date-time, description: "when it ran; default: now"}
                 failed: {type: boolean, description: the job failed}
+                node_id: {type: string, description: where it failed}
+                exit_status: {type: integer, minimum: 0, maximum: 255}
       responses:
         "200":
           description: It is on disk here.

@@ -38,7 +38,8 @@ static void a_title_begins_with_what_is_broken(void **state)
 
     (void)state;
     assert_string_equal(title,
-                        "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+1 more) [prod]");
+                        "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+1 more) [prod] "
+                        "node_down node-3, disk_full node-2");
     assert_string_equal(cx_json_text_or_empty(document, "status"), "firing");
     assert_int_equal(json_array_size(json_object_get(document, "alerts")), 2);
 }

@@ -260,6 +260,23 @@ static void the_newest_beat_of_any_host_counts(void **state)
     }
 }
 
+static void a_failed_beat_names_host_and_exit_status(void **state)
+{
+    int64_t wall_ms = INT64_C(1770000000000);
+    CX_AUTO(cx_json_free) json_t *restarted = node_with(wall_ms, "2026-02-02T02:30:00Z", true);
+    CX_AUTO(cx_json_free) json_t *other = json_deep_copy(restarted);
+    CX_AUTO(cx_json_free) json_t *checks = json_array();
+    const cx_health_node nodes[] = {{.node_id = "a", .node = restarted},
+                                    {.node_id = "b", .node = other}};
+
+    (void)state;
+    json_object_update_new(json_array_get(json_object_get(other, "beats"), 0),
+                           json_pack("{s:s, s:i}", "node_id", "c", "exit_status", 3));
+    cx_health_check_services(nodes, CX_COUNT(nodes), wall_ms, checks);
+    assert_string_equal(cx_json_text_or_empty(json_array_get(checks, 0), "message"),
+                        "the job failed on c with exit status 3 at 2026-02-02T02:30:00Z");
+}
+
 static void checks_that_ended_are_unknown(void **state)
 {
     int64_t wall_ms = INT64_C(1770000000000);
@@ -281,6 +298,7 @@ int main(void)
         cmocka_unit_test(the_relatives_of_a_unit_are_named_as_systemctl_takes_them),
         cmocka_unit_test(a_certificate_warns_long_before_it_expires),
         cmocka_unit_test(the_newest_beat_of_any_host_counts),
+        cmocka_unit_test(a_failed_beat_names_host_and_exit_status),
         cmocka_unit_test(checks_that_ended_are_unknown),
     };
 

@@ -182,6 +182,7 @@ static void collect_expected(const json_t *results, json_t *expected)
 struct newest_beat {
     int64_t at_ms;
     bool failed;
+    const json_t *origin; /* a report of it that says where the job ran; NULL: none */
 };
 
 static struct newest_beat find_newest(const cx_health_node *nodes, size_t count, const char *name,
@@ -199,13 +200,30 @@ static struct newest_beat find_newest(const cx_health_node *nodes, size_t count,
 
             if (strcmp(cx_json_text_or_empty(beat, "name"), name) != 0 ||
                 !cx_time_parse(cx_json_text_or_empty(beat, "at"), &at_ms, &ignored) ||
-                at_ms <= newest.at_ms || at_ms > wall_ms + AHEAD_MAX_MS)
+                at_ms < newest.at_ms || at_ms > wall_ms + AHEAD_MAX_MS)
                 continue;
+            if (at_ms > newest.at_ms || newest.origin == NULL)
+                newest.origin = json_object_get(beat, "node_id") != NULL ? beat : NULL;
             newest.at_ms = at_ms;
             newest.failed = json_is_true(json_object_get(beat, "failed"));
         }
     }
     return newest;
+}
+
+/* "the job failed on node-2 with exit status 3"; caller owns. */
+static char *describe_beat(struct newest_beat newest)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *node_id = cx_json_text_or_empty(newest.origin, "node_id");
+    int64_t exit_status = cx_json_int_or_zero(newest.origin, "exit_status");
+
+    if (!newest.failed)
+        return cx_strdup("last report");
+    cx_buffer_addf(&text, "the job failed%s%s", node_id[0] != '\0' ? " on " : "", node_id);
+    if (exit_status != 0)
+        cx_buffer_addf(&text, " with exit status %lld", (long long)exit_status);
+    return cx_buffer_take_text(&text);
 }
 
 static void check_beat(const char *name, const json_t *beat, struct newest_beat newest,
@@ -215,6 +233,7 @@ static void check_beat(const char *name, const json_t *beat, struct newest_beat 
     int64_t since_ms = newest.at_ms;
     char every[CX_TIME_TEXT_SIZE], at[CX_TIME_TEXT_SIZE];
     CX_AUTO(cx_free) char *message = NULL;
+    CX_AUTO(cx_free) char *what = describe_beat(newest);
     cx_err ignored;
     bool is_late;
 
@@ -225,8 +244,8 @@ static void check_beat(const char *name, const json_t *beat, struct newest_beat 
     if (newest.at_ms == 0)
         message = cx_format("no report yet, expected every %s", cx_duration_text(every_ms, every));
     else
-        message = cx_format("%s at %s%s%s", newest.failed ? "the job failed" : "last report",
-                            cx_time_text(newest.at_ms, at), is_late ? ", expected every " : "",
+        message = cx_format("%s at %s%s%s", what, cx_time_text(newest.at_ms, at),
+                            is_late ? ", expected every " : "",
                             is_late ? cx_duration_text(every_ms, every) : "");
     add_check(NULL, name, NULL, is_late || newest.failed ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
               message, checks);

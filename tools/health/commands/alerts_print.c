@@ -138,7 +138,7 @@ static void add_silences(cx_buffer *out, const json_t *silences)
         add_wrapped(out, 2,
                     cx_format("%s%s%s until %s, by %s: %s (%s)",
                               cx_json_text_or_empty(silence, "name"), subject[0] != '\0' ? " " : "",
-                              subject, until, cx_json_text_or_empty(silence, "by"),
+                              subject, until, cx_json_text_or_empty(silence, "owner"),
                               cx_json_text_or_empty(silence, "reason"),
                               cx_json_text_or_empty(silence, "id")));
     }

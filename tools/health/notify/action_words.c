@@ -11,6 +11,7 @@ enum {
     HEADLINE_MAX = 100,
     WHY_MAX = 320,
     TITLE_WHY_MAX = 80,
+    TITLE_NAMES_MAX = 200,
     AFFECTED_MAX = 280,
     NOTICE_MAX = 1000
 };
@@ -140,6 +141,25 @@ static json_t *sort_notices(const json_t *notices)
     return sorted;
 }
 
+/* People filter their mail by the names of alerts. */
+static void add_names(cx_buffer *text, const json_t *notices)
+{
+    size_t start = text->size, at;
+    json_t *notice;
+
+    json_array_foreach (notices, at, notice) {
+        CX_AUTO(cx_free)
+        char *name = cx_format("%s %s", text_of(notice, "name"), text_of(notice, "subject"));
+
+        if (text->size - start > TITLE_NAMES_MAX) {
+            cx_buffer_add_text(text, ", ...");
+            return;
+        }
+        cx_buffer_add_text(text, at > 0 ? ", " : " ");
+        add_cut(text, name, TITLE_NAMES_MAX);
+    }
+}
+
 static char *make_title(const json_t *notices, bool is_short)
 {
     CX_AUTO(cx_json_free) json_t *sorted = sort_notices(notices);
@@ -155,6 +175,8 @@ static char *make_title(const json_t *notices, bool is_short)
     cx_buffer_add_text(&text, " [");
     add_cut(&text, text_of(first, "cluster"), HEADLINE_MAX);
     cx_buffer_add_text(&text, "]");
+    if (!is_short)
+        add_names(&text, sorted);
     return cx_buffer_take_text(&text);
 }
 

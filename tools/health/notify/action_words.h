@@ -9,7 +9,8 @@
 
 /* For the log: "[FIRING] node_down node-3: no answer (critical, since 2026-…)"; caller owns. */
 char *cx_notice_line(const json_t *notice);
-/* "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+2 more) [prod]", one line; caller owns. */
+/* "node-3 is down, since 2026-11-24 10:00 UTC: no answer (+2 more) [prod] node_down node-3, …", one line;
+ * caller owns. */
 char *cx_notices_title(const json_t *notices);
 /* The body of a message for ntfy (docs.ntfy.sh/publish), under 1000 bytes for each notice; caller owns. Appends its four
  * header lines: type, a short title, priority and tags. */

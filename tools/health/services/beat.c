@@ -165,8 +165,13 @@ static bool report(cx_run *run, bool has_failed, json_t *document, cx_err *err)
     CX_AUTO(cx_json_free)
     json_t *body = json_pack("{s:o, s:b}", "at", cx_json_time(cx_wall_ms()), "failed", has_failed);
 
-    return cx_api_start(run->config_path, &config, &api, err) &&
-           tell_nodes(run, config, api, path, body, document, err);
+    if (!cx_api_start(run->config_path, &config, &api, err))
+        return false;
+    if (has_failed && config->node_id != NULL && cx_check_id("node", config->node_id, &(cx_err){0}))
+        json_object_set_new(body, "node_id", cx_json_text(config->node_id));
+    if (has_failed)
+        json_object_set_new(body, "exit_status", json_integer(run->exit_status));
+    return tell_nodes(run, config, api, path, body, document, err);
 }
 
 /* An interrupted process makes no calls any more, so another one reports. */

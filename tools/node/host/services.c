@@ -145,9 +145,14 @@ json_t *node_services_beats(const node_services *services)
 
     while (cx_map_next(services->beats, &cursor, NULL, &value)) {
         const node_beat *beat = value;
+        json_t *json = json_pack("{s:s, s:o, s:b}", "name", beat->name, "at",
+                                 cx_json_time(beat->at_ms), "failed", beat->failed);
 
-        json_array_append_new(beats, json_pack("{s:s, s:o, s:b}", "name", beat->name, "at",
-                                               cx_json_time(beat->at_ms), "failed", beat->failed));
+        if (beat->node_id[0] != '\0')
+            json_object_set_new(json, "node_id", cx_json_text(beat->node_id));
+        if (beat->exit_status != 0)
+            json_object_set_new(json, "exit_status", json_integer(beat->exit_status));
+        json_array_append_new(beats, json);
     }
     return beats;
 }

@@ -24,13 +24,16 @@ void node_services_close(node_services **owner); /* after the storage */
 /* The file's document; null on a host without services; {"error"} when it can't be read, or nobody has written it. New
  * reference. */
 json_t *node_services_results(node_services *services);
-/* [{"name","at","failed"}], name is SERVICE.CHECK. New reference. */
+/* [{"name","at","failed"}], with "node_id" and "exit_status" where they are known, name is SERVICE.CHECK. New reference. */
 json_t *node_services_beats(const node_services *services);
 
 typedef struct node_beat {
     char name[CX_ID_SIZE];
     int64_t at_ms; /* wall time */
     bool failed;
+    /* Only for the message of an alert, so a restart may forget them. "" and 0: not known. */
+    char node_id[CX_ID_SIZE];
+    int exit_status;
 } node_beat;
 
 /* Keeps the newest beat of each name; one that is too far ahead gives way to any other. `done` is called from the loop when

@@ -20,14 +20,20 @@ static void on_kept(bool changed, const cx_err *err, void *arg)
                                       call->node->config->node_id, "beat", call->id));
 }
 
-/* {"at","failed"}; both may be missing. A beat from the future would hide that later ones are missing. */
+/* {"at","failed","node_id","exit_status"}; all may be missing. A beat from the future would hide that later ones are missing. */
 static bool read_beat(const node_call *call, node_beat *beat, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *body = NULL;
-    const char *at;
+    const char *at, *node_id = "";
+    int64_t exit_status = 0;
 
-    if (!cx_json_parse(cx_exchange_body(call->exchange), BODY_MAX, "beat", &body, err))
+    if (!cx_json_parse(cx_exchange_body(call->exchange), BODY_MAX, "beat", &body, err) ||
+        !cx_json_get_text(body, "beat", "node_id", &node_id, err) ||
+        !cx_json_get_int(body, "beat", "exit_status", 0, UINT8_MAX, &exit_status, err) ||
+        (node_id[0] != '\0' && !cx_check_id("node_id", node_id, err)))
         return false;
+    snprintf(beat->node_id, sizeof beat->node_id, "%s", node_id);
+    beat->exit_status = (int)exit_status;
     at = cx_json_text_or_empty(body, "at");
     beat->at_ms = cx_wall_ms();
     beat->failed = json_is_true(json_object_get(body, "failed"));
