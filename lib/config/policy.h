@@ -4,6 +4,10 @@
 
 #include "config/config.h"
 
+enum {
+    CX_POLICY_PATTERNS_BYTES_MAX = 2048
+}; /* of ignore_mounts or ignore_units, and one for each item */
+
 /* Names of the policies, NULL-terminated. */
 extern const char *const cx_policy_names[];
 

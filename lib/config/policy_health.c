@@ -17,6 +17,18 @@ static const struct group {
     {"agent_health", CX_SUBJECT_AGENT, "60s"},
 };
 
+/* They are on without being listed, and `disabled` switches them off. */
+static const char *const host_checks[] = {"filesystem_space",
+                                          "filesystem_forecast",
+                                          "filesystem_readonly",
+                                          "failed_units",
+                                          "memory_kills",
+                                          "memory_pressure",
+                                          "raid",
+                                          "clock",
+                                          "reboot_due",
+                                          "host_watch"};
+
 /* `critical: < 95%`, about the same subject as the check. */
 static json_t *read_critical(const cx_rule_map *map, const cx_condition *check,
                              cx_subjects subjects)
@@ -64,12 +76,45 @@ static json_t *read_check(const cx_rules *rules, const cx_conf_node *node, const
     return cx_conf_to_json(node);
 }
 
+/* A list of patterns of fnmatch(3); left out of the JSON when it is left out of the file. */
+static void put_patterns(const cx_rule_map *map, const char *key, bool are_paths, json_t *out)
+{
+    const cx_conf_node *list = cx_rule_list(map, key, false);
+    size_t total = 0;
+
+    if (list != NULL)
+        json_object_set_new(out, key, json_array());
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        CX_AUTO(cx_free) char *where = cx_format("%s.%s[%zu]", map->where, key, i);
+        const char *text = cx_rule_text_of(map->rules, &list->items[i], where);
+        size_t size = text != NULL ? strlen(text) : 0;
+
+        if (text == NULL)
+            continue;
+        if (are_paths && text[0] != '/')
+            cx_rule_blame(map->rules, &list->items[i], where, NULL,
+                          "must be a mount point, as in /srv/scratch or /media/*");
+        if (!are_paths && strpbrk(text, ".*") == NULL)
+            cx_rule_blame(map->rules, &list->items[i], where, NULL,
+                          "must be a unit's whole name, as in fwupd.service or fwupd*");
+        while (size > 1 && text[size - 1] == '/')
+            size--;
+        json_array_append_new(json_object_get(out, key), cx_json_text_n(text, size));
+        total += size + 1;
+    }
+    if (total > CX_POLICY_PATTERNS_BYTES_MAX)
+        cx_rule_blame(map->rules, list, map->where, "a * stands for many names",
+                      "%s has more than %d bytes", key, CX_POLICY_PATTERNS_BYTES_MAX);
+}
+
 static json_t *read_group(const cx_rule_map *health, const struct group *group)
 {
     static const char *const known_keys[] = {"interval", "timeout", "checks", "disabled", NULL};
+    static const char *const node_keys[] = {"interval",      "timeout",      "checks", "disabled",
+                                            "ignore_mounts", "ignore_units", NULL};
     CX_AUTO(cx_free) char *where = cx_rule_path(health, group->name);
-    cx_rule_map map =
-        cx_rule_enter(health->rules, cx_rule_at(health, group->name, false), where, known_keys);
+    cx_rule_map map = cx_rule_enter(health->rules, cx_rule_at(health, group->name, false), where,
+                                    group->subjects == CX_SUBJECT_NODE ? node_keys : known_keys);
     const cx_conf_node *list = cx_rule_list(&map, "checks", false);
     json_t *out = json_object();
     json_t *checks = json_array();
@@ -79,6 +124,8 @@ static json_t *read_group(const cx_rule_map *health, const struct group *group)
     cx_rule_put_duration(&map, "timeout", "5s", 100, DAY_MS, out);
     json_object_set_new(out, "checks", checks);
     json_object_set_new(out, "conditions", conditions);
+    put_patterns(&map, "ignore_mounts", true, out);
+    put_patterns(&map, "ignore_units", false, out);
     if (list != NULL && list->count > CHECKS_MAX)
         cx_rule_blame(health->rules, list, where, NULL, "more than %d checks", CHECKS_MAX);
     for (size_t i = 0; list != NULL && i < list->count && i < CHECKS_MAX; i++) {
@@ -113,12 +160,14 @@ static void add_installed(const cx_rule_map *health, const struct group *group,
     CX_AUTO(cx_free) char *where = cx_rule_path(health, group->name);
     cx_rule_map map = {health->rules, node != NULL && node->kind == CX_CONF_MAP ? node : NULL,
                        where};
-    const char *names[CHECKS_MAX + 1] = {0};
+    const char *names[CHECKS_MAX + CX_COUNT(host_checks) + 1] = {0};
     json_t *condition;
     size_t i;
 
     json_array_foreach (conditions, i, condition)
         names[i] = cx_json_text_or_empty(condition, "name");
+    for (i = 0; group->subjects == CX_SUBJECT_NODE && i < CX_COUNT(host_checks); i++)
+        names[json_array_size(conditions) + i] = host_checks[i];
     cx_rule_put_words(&map, "disabled", "check", names, false, out);
     json_array_foreach (conditions, i, condition) {
         if (!health->rules->is_of_host || has_check(out, json_object_get(condition, "name")))

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "alert_narrow.h"
 #include "alert_private.h"
 #include "base/map.h"
 #include "base/text.h"
@@ -511,32 +512,38 @@ static bool is_about(const cx_alert_rule *rule, const json_t *check)
                                                          : rule->condition.name) == 0;
 }
 
+static void look_at_check(cx_alerts *alerts, const cx_alert_rules *rules, const cx_alert_rule *rule,
+                          json_t *whole, double max_agents, int64_t wall_ms, json_t *changes)
+{
+    CX_AUTO(cx_json_free) json_t *check = cx_alert_narrow_check(alerts, rules, rule, whole);
+    const char *node_id = cx_json_text_or_empty(check, "node_id");
+    const json_t *value = json_object_get(check, "value");
+
+    take_look(alerts,
+              &(struct look){
+                  .rule = rule,
+                  .subject = node_id[0] != '\0' ? node_id : alerts->cluster,
+                  .message = cx_json_text_or_empty(check, "message"),
+                  .unit = cx_json_text_or_empty(check, "unit"),
+                  .seen = judge_check(rule, check, max_agents),
+                  .check = check,
+                  .has_value = json_is_number(value),
+                  .value = json_number_value(value),
+                  .wall_ms = wall_ms,
+              },
+              changes);
+}
+
 void cx_alerts_look(cx_alerts *alerts, const cx_alert_rules *rules, const json_t *checks,
                     double max_agents, int64_t wall_ms, json_t *changes)
 {
     size_t at;
     json_t *check;
 
-    json_array_foreach ((json_t *)checks, at, check) {
-        const char *node_id = cx_json_text_or_empty(check, "node_id");
-        const json_t *value = json_object_get(check, "value");
-
+    json_array_foreach ((json_t *)checks, at, check)
         for (size_t i = 0; i < rules->count; i++)
             if (is_about(&rules->items[i], check))
-                take_look(alerts,
-                          &(struct look){
-                              .rule = &rules->items[i],
-                              .subject = node_id[0] != '\0' ? node_id : alerts->cluster,
-                              .message = cx_json_text_or_empty(check, "message"),
-                              .unit = cx_json_text_or_empty(check, "unit"),
-                              .seen = judge_check(&rules->items[i], check, max_agents),
-                              .check = check,
-                              .has_value = json_is_number(value),
-                              .value = json_number_value(value),
-                              .wall_ms = wall_ms,
-                          },
-                          changes);
-    }
+                look_at_check(alerts, rules, &rules->items[i], check, max_agents, wall_ms, changes);
 }
 
 void cx_alerts_look_at_node(cx_alerts *alerts, const cx_alert_rules *rules, const char *node_id,

@@ -49,9 +49,19 @@ typedef enum cx_check_kind {
     CX_CHECK_RECOVERABLE, /* recoverable.h */
     CX_CHECK_PATCHING,    /* jobs.h */
     CX_CHECK_CONFIGURATION,
-    CX_CHECK_WATCHER,  /* of a host, by the watchers of others */
-    CX_CHECK_DELIVERY, /* of a host's watcher, which judges it itself */
-    CX_CHECKS,         /* how many there are */
+    CX_CHECK_WATCHER,          /* of a host, by the watchers of others */
+    CX_CHECK_DELIVERY,         /* of a host's watcher, which judges it itself */
+    CX_CHECK_FILESYSTEM_SPACE, /* from here on: host_checks.h */
+    CX_CHECK_FILESYSTEM_FORECAST,
+    CX_CHECK_FILESYSTEM_READONLY,
+    CX_CHECK_FAILED_UNITS,
+    CX_CHECK_MEMORY_KILLS,
+    CX_CHECK_MEMORY_PRESSURE,
+    CX_CHECK_RAID,
+    CX_CHECK_CLOCK,
+    CX_CHECK_REBOOT_DUE,
+    CX_CHECK_HOST_WATCH,
+    CX_CHECKS, /* how many there are */
 } cx_check_kind;
 const char *cx_check_name(cx_check_kind kind); /* "cpu_usage"; NULL after the last */
 
@@ -66,6 +76,9 @@ typedef struct cx_check_rule {
 typedef struct cx_health_policy {
     cx_check_rule rules[CX_CHECKS];
     double unreachable_seconds; /* a member that failed longer ago is critical (node_down) */
+    /* Patterns, each with its NUL; an empty one ends the list. */
+    char ignored_mounts[CX_POLICY_PATTERNS_BYTES_MAX + 1],
+        ignored_units[CX_POLICY_PATTERNS_BYTES_MAX + 1];
 } cx_health_policy;
 
 /* From the documents of cx_policy_load; alerts may be NULL. A check that the operators' policy

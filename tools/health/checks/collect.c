@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "host_checks.h"
 #include "recoverable.h"
 #include "timer_checks.h"
 
@@ -128,6 +129,8 @@ void health_check_one(const health_session *session, const cx_health_node *node,
         cx_health_check_node(session->policy, node, checks);
     else if (parts.services)
         cx_health_check_reachable(node, "service", checks);
+    if (parts.node)
+        cx_health_check_host(session->policy, node, wall_ms, checks);
     if (parts.agents)
         cx_health_check_agents(session->policy, node, checks);
     if (parts.certs)

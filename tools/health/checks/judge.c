@@ -45,6 +45,16 @@ static const struct {
     [CX_CHECK_CONFIGURATION] = {"configuration", NULL, NULL, false},
     [CX_CHECK_WATCHER] = {"watcher", NULL, NULL, false},
     [CX_CHECK_DELIVERY] = {"alert_delivery", NULL, NULL, false},
+    [CX_CHECK_FILESYSTEM_SPACE] = {"filesystem_space", "< 80%", "< 95%", false},
+    [CX_CHECK_FILESYSTEM_FORECAST] = {"filesystem_forecast", "> 12h", NULL, false},
+    [CX_CHECK_FILESYSTEM_READONLY] = {"filesystem_readonly", NULL, NULL, false},
+    [CX_CHECK_FAILED_UNITS] = {"failed_units", NULL, NULL, false},
+    [CX_CHECK_MEMORY_KILLS] = {"memory_kills", NULL, NULL, false},
+    [CX_CHECK_MEMORY_PRESSURE] = {"memory_pressure", "< 10%", NULL, false},
+    [CX_CHECK_RAID] = {"raid", NULL, NULL, false},
+    [CX_CHECK_CLOCK] = {"clock", NULL, NULL, false},
+    [CX_CHECK_REBOOT_DUE] = {"reboot_due", "< 3d", NULL, false},
+    [CX_CHECK_HOST_WATCH] = {"host_watch", NULL, NULL, false},
 };
 
 const char *cx_check_name(cx_check_kind kind)
@@ -83,10 +93,13 @@ static cx_check_kind kind_of(const char *name)
 static bool read_checks(const json_t *groups, cx_health_policy *policy, cx_err *err)
 {
     const char *group_name;
-    json_t *group, *condition;
+    json_t *group, *condition, *name;
     size_t at;
 
     json_object_foreach ((json_t *)groups, group_name, group) {
+        json_array_foreach (json_object_get(group, "disabled"), at, name)
+            if (json_is_string(name) && kind_of(json_string_value(name)) != CX_CHECKS)
+                policy->rules[kind_of(json_string_value(name))].wanted = false;
         json_array_foreach (json_object_get(group, "conditions"), at, condition) {
             cx_check_kind kind = kind_of(cx_json_text_or_empty(condition, "name"));
 
@@ -142,12 +155,30 @@ static bool read_alerts(const json_t *alerts, const char *severity, cx_health_po
     return true;
 }
 
+static void copy_patterns(const json_t *patterns, char *to)
+{
+    const json_t *pattern;
+    size_t used = 0, i;
+
+    json_array_foreach (patterns, i, pattern) {
+        size_t size = json_string_length(pattern) + 1;
+
+        if (size > 1 && used + size <= CX_POLICY_PATTERNS_BYTES_MAX) {
+            memcpy(to + used, json_string_value(pattern), size);
+            used += size;
+        }
+    }
+}
+
 bool cx_health_policy_read(const json_t *health, const json_t *alerts, cx_health_policy *policy,
                            cx_err *err)
 {
     const json_t *rules = json_object_get(alerts, "alerts");
+    const json_t *node = json_object_get(json_object_get(health, "health_checks"), "node_health");
 
     *policy = (cx_health_policy){.unreachable_seconds = INFINITY};
+    copy_patterns(json_object_get(node, "ignore_mounts"), policy->ignored_mounts);
+    copy_patterns(json_object_get(node, "ignore_units"), policy->ignored_units);
     for (size_t i = 0; i < CX_CHECKS; i++) {
         cx_check_rule *rule = &policy->rules[i];
 

@@ -463,6 +463,7 @@ static void runner_close(struct runner *runner)
     void *value = NULL;
 
     service_trials_close(&runner->trials);
+    host_watch_close(&runner->host);
     health_timers_close(&runner->timers);
     cx_pool_close(&runner->pool);
     while (runner->checks != NULL && cx_map_next(runner->checks, &cursor, NULL, &value))
@@ -561,6 +562,8 @@ static bool run_checks(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (option->once)
         return run_once(run, &runner, option->here, err);
+    if (!host_watch_open(runner.loop, runner.config, &runner.host, err))
+        return false;
     /* The checks matter more than the way to try them. */
     if (!service_trials_open(runner.loop, runner.config, runner.program, &runner.trials, &problem))
         cx_log_error(&runner.log, CX_ERROR, "socket_not_opened", &problem);
@@ -578,7 +581,9 @@ const cx_command health_run_checks = {
     .description =
         "The daemon of cx-service-checks.service. Each check runs as the user of the service's "
         "description. The results are shown by `cx-health services` on every node. --once tries "
-        "new descriptions: the daemon starts the checks, so they have its sandbox.",
+        "new descriptions: the daemon starts the checks, so they have its sandbox. The daemon also "
+        "watches the host's file systems, units and memory, if its configuration is "
+        "/etc/caxton/config.yaml or its stdin is the host's root directory.",
     .options = options,
     .options_size = sizeof(struct runner_options),
     .is_daemon = true,

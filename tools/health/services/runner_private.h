@@ -5,6 +5,7 @@
 #include "base/map.h"
 #include "expected.h"
 #include "health/checks/check.h"
+#include "health/host/host.h"
 #include "loop/pool.h"
 #include "timers.h"
 #include "trial.h"
@@ -33,6 +34,7 @@ struct runner {
     cx_log log;
     cx_pool *pool;
     health_timers *timers;
+    host_watch *host;
     service_trials *trials;
     service_expected expected;
     char *program; /* cx-health: an upgrade may replace the file that /proc/self/exe names */

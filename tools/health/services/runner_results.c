@@ -160,12 +160,15 @@ void runner_write_results(struct runner *runner)
     CX_AUTO(cx_free) char *text = NULL;
     cx_err err;
 
+    runner->is_changed |= host_watch_take_news(runner->host);
     if (runner->is_once || (!runner->is_changed && cx_now_ms() - runner->written_ms < ALIVE_MS))
         return;
     runner->is_changed = false;
     runner->written_ms = cx_now_ms();
     document = runner_describe(runner);
     json_object_set_new(document, "pid", json_integer(getpid())); /* for the node: it still runs */
+    if (host_watch_facts(runner->host) != NULL)
+        json_object_set(document, "host", host_watch_facts(runner->host));
     if (runner->settings_id != NULL && runner->read_error.code == CX_OK) {
         json_object_set_new(document, "settings_id", cx_json_text(runner->settings_id));
         json_object_set(document, "hosts", runner->hosts);
@@ -175,6 +178,7 @@ void runner_write_results(struct runner *runner)
         cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);
     if (cx_replace(runner->results_path, 0644, cx_bytes_of(text), &err)) {
         runner->write_error = (cx_err){0};
+        host_watch_note_published(runner->host);
         return;
     }
     if (strcmp(runner->write_error.message, err.message) != 0)

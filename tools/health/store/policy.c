@@ -16,6 +16,24 @@ static bool is_alerts_file(const char *file)
            cx_conf_at(cx_conf_root(conf), "alerts") != NULL;
 }
 
+/* The alerts of a host's check are built in. They go when health.yaml switches the check off. */
+static void drop_alerts_of_disabled(watch_policies *policies)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < policies->rules.count; i++) {
+        bool is_disabled = false;
+
+        for (cx_check_kind kind = CX_CHECK_FILESYSTEM_SPACE; kind <= CX_CHECK_HOST_WATCH; kind++)
+            is_disabled |=
+                !policies->policy.rules[kind].wanted &&
+                strcmp(cx_check_name(kind), policies->rules.items[i].condition.name) == 0;
+        if (!is_disabled)
+            policies->rules.items[kept++] = policies->rules.items[i];
+    }
+    policies->rules.count = kept;
+}
+
 /* Checks that an alert needs are made even if health.yaml does not name them. */
 static void want_what_alerts_need(watch_policies *policies)
 {
@@ -59,6 +77,7 @@ static bool parse_policies(watch_policies *policies, cx_err *err)
         !cx_alert_rules_read(policies->alerts, &policies->rules, err))
         return false;
     policies->rules.receivers = cx_action_receivers(policies->alerts);
+    drop_alerts_of_disabled(policies);
     want_what_alerts_need(policies);
     return true;
 }

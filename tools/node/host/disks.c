@@ -34,6 +34,7 @@ typedef struct finding {
     node_room rooms[4];
     size_t room_count;
     int64_t free_bytes;
+    dev_t device;
     cx_err problem; /* CX_OK: it can be written to */
 } finding;
 
@@ -91,7 +92,10 @@ static void add_quota(finding *found, int fd, int kind, unsigned id)
 static void measure_place(finding *found, int fd)
 {
     struct statvfs about;
+    struct stat directory;
 
+    if (fstat(fd, &directory) == 0)
+        found->device = directory.st_dev;
     if (fstatvfs(fd, &about) != 0)
         return;
     /* As df counts: what root alone may use is neither used nor free. */
@@ -362,10 +366,11 @@ json_t *node_disks_to_json(const node_disks *disks)
 
         if (sorted[i]->found.there || sorted[i]->trying)
             json_array_append_new(
-                list, json_pack("{s:o, s:o, s:s, s:I, s:o}", "path", cx_json_text(sorted[i]->path),
-                                "used_percent", cx_json_figure(percent), "full_by", limit,
-                                "free_bytes", (json_int_t)sorted[i]->found.free_bytes, "problem",
-                                problem_of(sorted[i])));
+                list,
+                json_pack("{s:o, s:o, s:s, s:I, s:o, s:I}", "path", cx_json_text(sorted[i]->path),
+                          "used_percent", cx_json_figure(percent), "full_by", limit, "free_bytes",
+                          (json_int_t)sorted[i]->found.free_bytes, "problem", problem_of(sorted[i]),
+                          "device_number", (json_int_t)sorted[i]->found.device));
     }
     return list;
 }

@@ -39,7 +39,7 @@ bool node_disks_can_store(const node_disks *disks);
 /* Of the fullest place. */
 double node_disks_used_percent(const node_disks *disks);
 int64_t node_disks_free_bytes(const node_disks *disks); /* of the data folder */
-/* [{"path","used_percent","full_by","free_bytes","problem"}], the fullest first; full_by: "blocks", "inodes" or
+/* [{"path","used_percent","full_by","free_bytes","problem","device_number"}], the fullest first; full_by: "blocks", "inodes" or
  * "quota", what used_percent is about; problem null: it can be written to. New reference. */
 json_t *node_disks_to_json(const node_disks *disks);
 

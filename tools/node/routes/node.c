@@ -128,6 +128,10 @@ static void add_host_work(const node_self *node, json_t *json)
     json_object_set_new(
         json, "expects_watcher",
         json_boolean(node_is_of_host(node->config) && uptime_ms > WATCHER_STARTS_MS));
+    json_object_set_new(json, "expects_host_checks",
+                        json_boolean(json_is_true(json_object_get(json, "expects_watcher")) &&
+                                     cx_exists("/run/systemd/system")));
+    json_object_set_new(json, "host_time", cx_json_time(cx_wall_ms()));
 }
 
 /* By these, watchers know which checks of other hosts are aimed at this one. */

@@ -1,0 +1,90 @@
+#include "alert_narrow.h"
+
+#include <string.h>
+
+static bool is_critical(const cx_alert_rule *rule)
+{
+    return strcmp(rule->severity, "critical") == 0;
+}
+
+static bool is_paged(const cx_alert_rules *rules, const char *check_name, double value)
+{
+    for (size_t i = 0; i < rules->count; i++) {
+        const cx_condition *condition = &rules->items[i].condition;
+
+        if (is_critical(&rules->items[i]) && strcmp(condition->name, check_name) == 0 &&
+            condition->compare != CX_BARE && cx_condition_holds(condition, value, 0))
+            return true;
+    }
+    return false;
+}
+
+/* Whether an alert of the covering check fires for the same trouble. */
+static bool is_covered(const cx_alert_rules *rules, const cx_alert_rule *rule, const json_t *check)
+{
+    const char *cover = cx_json_text_or_empty(check, "covered_by");
+    double percent = is_critical(rule) ? 100 : json_number_value(json_object_get(check, "value"));
+
+    if (strcmp(rule->name, "disk_space_low") != 0 && strcmp(rule->name, "disk_not_writable") != 0)
+        return false;
+    for (size_t i = 0; i < rules->count; i++) {
+        const cx_alert_rule *other = &rules->items[i];
+
+        if (strcmp(other->condition.name, cover) == 0 &&
+            (is_critical(other) || !is_critical(rule)) &&
+            (other->condition.compare == CX_BARE ||
+             cx_condition_holds(&other->condition, percent, 0)))
+            return true;
+    }
+    return false;
+}
+
+static void narrow_findings(const cx_alert *alert, const cx_alert_rules *rules,
+                            const cx_alert_rule *rule, json_t *check)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer message = {0};
+    bool is_firing = alert != NULL && alert->state == CX_ALERT_FIRING, has_paged_part = false;
+    json_t *parts = json_array(), *finding;
+    size_t i;
+
+    json_array_foreach (json_object_get(check, "findings"), i, finding) {
+        const char *part = cx_json_text_or_empty(finding, "part");
+        double value = json_number_value(json_object_get(finding, "value"));
+
+        if (!cx_condition_holds(&rule->condition, value, 0))
+            continue;
+        /* A warning that was sent stays: its end would read as good news. */
+        if (!is_critical(rule) && is_paged(rules, rule->condition.name, value) &&
+            !(is_firing &&
+              json_is_true(json_object_get(json_object_get(alert->parts, part), "holds")))) {
+            has_paged_part = true;
+            continue;
+        }
+        json_array_append_new(parts, cx_json_text(part));
+        cx_buffer_addf(&message, "%s%s", message.size > 0 ? "; " : "",
+                       cx_json_text_or_empty(finding, "message"));
+    }
+    if (message.size > 0)
+        json_object_set_new(check, "message", cx_json_text((const char *)message.data));
+    else if (has_paged_part)
+        json_object_set_new(check, "excused", json_true());
+    json_object_set_new(check, "parts", parts);
+}
+
+json_t *cx_alert_narrow_check(const cx_alerts *alerts, const cx_alert_rules *rules,
+                              const cx_alert_rule *rule, json_t *check)
+{
+    bool has_findings =
+        json_object_get(check, "findings") != NULL && rule->condition.compare != CX_BARE;
+    json_t *narrowed;
+
+    if (!has_findings && !is_covered(rules, rule, check))
+        return json_incref(check);
+    narrowed = json_copy(check);
+    if (has_findings)
+        narrow_findings(cx_alerts_find(alerts, rule->name, cx_json_text_or_empty(check, "node_id")),
+                        rules, rule, narrowed);
+    else
+        json_object_set_new(narrowed, "excused", json_true());
+    return narrowed;
+}

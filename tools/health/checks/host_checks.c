@@ -1,0 +1,474 @@
+#include "host_checks.h"
+
+#include <fnmatch.h>
+#include <math.h>
+#include <string.h>
+
+#include "base/time.h"
+#include "judge.h"
+
+enum {
+    FACTS_MAX_MS = 60 * 1000,      /* cx-health run-checks writes at least every 15 s */
+    CLOCK_GRACE_SECONDS = 30 * 60, /* after a boot */
+};
+/* A larger file system is judged as if it had this size: 5% of 40 TB is no emergency. */
+static const double SIZE_MAX_BYTES = 1e12;
+
+typedef struct host {
+    const cx_health_policy *policy;
+    const char *node_id;
+    const json_t *node, *facts;
+    int64_t wall_ms;
+    json_t *checks;
+} host;
+
+/* One check, while its parts are looked at. */
+typedef struct verdict {
+    cx_check_kind kind;
+    cx_health health;
+    cx_buffer message;
+    json_t *parts, *findings;
+} verdict;
+
+static verdict begin_verdict(cx_check_kind kind)
+{
+    return (verdict){.kind = kind, .parts = json_array(), .findings = json_array()};
+}
+
+/* Takes the message. */
+static void add_part(verdict *result, const char *part, cx_health health, char *message)
+{
+    if (health != CX_HEALTH_OK) {
+        cx_buffer_addf(&result->message, "%s%s", result->message.size > 0 ? "; " : "", message);
+        json_array_append_new(result->parts, cx_json_text(part));
+        result->health = health > result->health ? health : result->health;
+    }
+    cx_free(&message);
+}
+
+/* Without a line for critical, a threshold of the host only warns. Takes the message. */
+static void weigh_part(const host *subject, verdict *result, const char *part, double value,
+                       char *message)
+{
+    const cx_check_rule *rule = &subject->policy->rules[result->kind];
+    cx_health health = cx_weigh(rule, value, 0);
+
+    if (health != CX_HEALTH_OK && rule->critical.compare == CX_BARE &&
+        rule->alarm.compare == CX_BARE)
+        health = CX_HEALTH_WARNING;
+    json_array_append_new(result->findings,
+                          json_pack("{s:o, s:o, s:o}", "part", cx_json_text(part), "value",
+                                    cx_json_figure(value), "message", cx_json_text(message)));
+    add_part(result, part, health, message);
+}
+
+/* Appends the check, and frees the verdict. Takes `value` (NULL: none). */
+static void end_verdict(const host *subject, verdict *result, json_t *value, const char *if_healthy)
+{
+    size_t at = json_array_size(subject->checks);
+    json_t *check;
+
+    cx_judge_parts(subject->policy, (cx_judged){"node", subject->node_id, result->kind}, value,
+                   subject->policy->rules[result->kind].healthy.threshold, result->health,
+                   result->message.size > 0 ? (const char *)result->message.data : if_healthy,
+                   result->parts, subject->checks);
+    check = json_array_get(subject->checks, at);
+    json_object_set_new(check, "host", json_true());
+    if (json_array_size(result->findings) > 0)
+        json_object_set(check, "findings", result->findings);
+    cx_buffer_free(&result->message);
+    cx_json_free(&result->parts);
+    cx_json_free(&result->findings);
+}
+
+static json_t *count_parts(const verdict *result)
+{
+    return json_integer((json_int_t)json_array_size(result->parts));
+}
+
+static double number_of(const json_t *object, const char *key)
+{
+    return json_number_value(json_object_get(object, key));
+}
+
+static bool has_flag(const json_t *object, const char *key)
+{
+    return json_is_true(json_object_get(object, key));
+}
+
+/* A unit's name may have backslashes. */
+static bool is_ignored(const char *patterns, const char *name)
+{
+    for (; *patterns != '\0'; patterns += strlen(patterns) + 1)
+        if (fnmatch(patterns, name, FNM_NOESCAPE) == 0)
+            return true;
+    return false;
+}
+
+/* ---- file systems */
+
+static json_t *list_filesystems(const host *subject)
+{
+    json_t *list = json_array(), *entry;
+    size_t i;
+
+    json_array_foreach (json_object_get(subject->facts, "filesystems"), i, entry)
+        if (!is_ignored(subject->policy->ignored_mounts, cx_json_text_or_empty(entry, "path")))
+            json_array_append(list, entry);
+    return list;
+}
+
+static bool can_fill(const json_t *entry)
+{
+    return !has_flag(entry, "read_only") && json_object_get(entry, "percent") != NULL;
+}
+
+static bool has_turned_read_only(const json_t *entry)
+{
+    return has_flag(entry, "read_only") && has_flag(entry, "should_be_writable");
+}
+
+static double block_percent(const json_t *entry)
+{
+    return fmin(number_of(entry, "percent"),
+                fmax(0, 100 - 100 * number_of(entry, "available_bytes") / SIZE_MAX_BYTES));
+}
+
+static char *describe_space(const json_t *entry)
+{
+    static const char *const units[] = {"B", "kB", "MB", "GB", "TB"};
+    const char *path = cx_json_text_or_empty(entry, "path");
+    double left = number_of(entry, "available_bytes");
+    size_t unit = 0;
+
+    if (number_of(entry, "inodes_percent") > block_percent(entry))
+        return cx_format("%s has used %.0f%% of its inodes", path,
+                         number_of(entry, "inodes_percent"));
+    for (; left >= 1000 && unit + 1 < CX_COUNT(units); unit++)
+        left /= 1000;
+    return cx_format("%s is %.0f%% full (%.*f %s left)", path, number_of(entry, "percent"),
+                     unit > 0 && left < 10, left, units[unit]);
+}
+
+static char *describe_span(double seconds)
+{
+    if (seconds >= 2 * 86400)
+        return cx_format("%.0f days", seconds / 86400);
+    return seconds >= 2 * 3600 ? cx_format("%.0f hours", seconds / 3600)
+                               : cx_format("%.0f minutes", seconds / 60);
+}
+
+static void check_space(const host *subject, const json_t *filesystems)
+{
+    verdict result = begin_verdict(CX_CHECK_FILESYSTEM_SPACE);
+    CX_AUTO(cx_free) char *fullest = NULL;
+    const json_t *entry;
+    double most = 0;
+    size_t i;
+
+    json_array_foreach (filesystems, i, entry) {
+        double percent = fmax(block_percent(entry), number_of(entry, "inodes_percent"));
+
+        if (!can_fill(entry))
+            continue;
+        weigh_part(subject, &result, cx_json_text_or_empty(entry, "path"), percent,
+                   describe_space(entry));
+        if (fullest == NULL || percent > most) {
+            most = percent;
+            cx_free(&fullest);
+            fullest = describe_space(entry);
+        }
+    }
+    end_verdict(subject, &result, cx_json_figure(most),
+                fullest != NULL ? fullest : "no file system is watched");
+}
+
+static void check_forecast(const host *subject, const json_t *filesystems)
+{
+    verdict result = begin_verdict(CX_CHECK_FILESYSTEM_FORECAST);
+    double soonest = INFINITY;
+    const json_t *entry;
+    size_t i;
+
+    json_array_foreach (filesystems, i, entry) {
+        const char *path = cx_json_text_or_empty(entry, "path");
+        double seconds = number_of(entry, "full_in_seconds");
+        CX_AUTO(cx_free) char *span = describe_span(seconds);
+
+        if (!can_fill(entry) || json_object_get(entry, "full_in_seconds") == NULL)
+            continue;
+        soonest = fmin(soonest, seconds);
+        weigh_part(subject, &result, path, seconds,
+                   cx_format("%s will be full in %s at the present rate", path, span));
+    }
+    end_verdict(subject, &result, cx_json_figure(soonest), "no file system will be full soon");
+}
+
+static void check_read_only(const host *subject, const json_t *filesystems)
+{
+    verdict result = begin_verdict(CX_CHECK_FILESYSTEM_READONLY);
+    const json_t *entry;
+    size_t i;
+
+    json_array_foreach (filesystems, i, entry) {
+        const char *path = cx_json_text_or_empty(entry, "path");
+
+        if (has_turned_read_only(entry))
+            add_part(&result, path, CX_HEALTH_CRITICAL,
+                     cx_format("%s is read-only, and should be writable", path));
+    }
+    end_verdict(subject, &result, count_parts(&result), "no file system has turned read-only");
+}
+
+/* The check of the host that reports the trouble of one of the node's own directories; NULL: none. It goes by the node's
+ * figure, which may be some seconds ahead of the host's. */
+static const char *find_cover(const host *subject, const json_t *filesystems, const json_t *disk,
+                              cx_health at_least)
+{
+    const cx_check_rule *rules = subject->policy->rules;
+    const json_t *entry;
+    size_t i;
+
+    json_array_foreach (filesystems, i, entry) {
+        if (!json_equal(json_object_get(entry, "device_number"),
+                        json_object_get(disk, "device_number")))
+            continue;
+        if (has_turned_read_only(entry) && at_least == CX_HEALTH_CRITICAL &&
+            rules[CX_CHECK_FILESYSTEM_READONLY].wanted)
+            return cx_check_name(CX_CHECK_FILESYSTEM_READONLY);
+        if (can_fill(entry) && rules[CX_CHECK_FILESYSTEM_SPACE].wanted &&
+            strcmp(cx_json_text_or_empty(disk, "full_by"), "quota") != 0 &&
+            cx_weigh(&rules[CX_CHECK_FILESYSTEM_SPACE], number_of(disk, "used_percent"), 0) >=
+                at_least)
+            return cx_check_name(CX_CHECK_FILESYSTEM_SPACE);
+    }
+    return NULL;
+}
+
+static void mark_check(const host *subject, cx_check_kind kind, const char *cover)
+{
+    json_t *check;
+    size_t i;
+
+    json_array_foreach (subject->checks, i, check)
+        if (cover != NULL &&
+            strcmp(cx_json_text_or_empty(check, "name"), cx_check_name(kind)) == 0 &&
+            strcmp(cx_json_text_or_empty(check, "node_id"), subject->node_id) == 0)
+            json_object_set_new(check, "covered_by", json_string(cover));
+}
+
+static void mark_covered(const host *subject, const json_t *filesystems)
+{
+    const json_t *disks = json_object_get(subject->node, "disks"), *disk;
+    const char *cover = NULL;
+    size_t i;
+
+    mark_check(subject, CX_CHECK_DISK,
+               find_cover(subject, filesystems, json_array_get(disks, 0), CX_HEALTH_WARNING));
+    json_array_foreach (disks, i, disk)
+        if (cx_json_text_or_empty(disk, "problem")[0] != '\0' &&
+            (cover = find_cover(subject, filesystems, disk, CX_HEALTH_CRITICAL)) == NULL)
+            return;
+    mark_check(subject, CX_CHECK_DISK_FAILURES, cover);
+}
+
+/* ---- units */
+
+/* A description may leave out .service, and its timer stands for the timer's job. */
+static bool names_unit(const char *described, const char *unit, const char *stem)
+{
+    CX_AUTO(cx_free) char *timer = cx_format("%s.timer", stem);
+
+    return described != NULL && (strcmp(described, unit) == 0 || strcmp(described, stem) == 0 ||
+                                 strcmp(described, timer) == 0);
+}
+
+/* Whether another check reports this unit. The daemons, timers and jobs of cx have checks of their own. */
+static bool is_unit_covered(const host *subject, const char *unit)
+{
+    const json_t *results = json_object_get(subject->node, "services"), *service, *described;
+    const char *suffix = strrchr(unit, '.');
+    CX_AUTO(cx_free)
+    char *stem = suffix != NULL && strcmp(suffix, ".service") == 0
+                     ? cx_strndup(unit, (size_t)(suffix - unit))
+                     : cx_strdup(unit);
+    size_t i, at;
+
+    json_array_foreach (json_object_get(results, "services"), i, service)
+        json_array_foreach (json_object_get(json_object_get(service, "outline"), "unit"), at,
+                            described)
+            if (names_unit(json_string_value(described), unit, stem))
+                return true;
+    return fnmatch("cx-*", unit, 0) == 0 || fnmatch("caxton-*", unit, 0) == 0;
+}
+
+static void check_units(const host *subject)
+{
+    const json_t *units = json_object_get(subject->facts, "failed_units"), *item;
+    verdict result = begin_verdict(CX_CHECK_FAILED_UNITS);
+    size_t i;
+
+    json_array_foreach (units, i, item) {
+        const char *unit = json_string_value(item);
+
+        if (unit != NULL && !is_ignored(subject->policy->ignored_units, unit) &&
+            !is_unit_covered(subject, unit))
+            add_part(&result, unit, CX_HEALTH_WARNING, cx_format("%s has failed", unit));
+    }
+    if (result.health != CX_HEALTH_OK)
+        cx_buffer_add_text(&result.message, ": `systemctl status --failed` there shows why");
+    end_verdict(subject, &result, count_parts(&result),
+                json_is_array(units) ? "no unit has failed" : "no units are known");
+}
+
+/* ---- memory, RAID, clock, reboot */
+
+static void check_memory(const host *subject)
+{
+    json_t *kills = json_object_get(subject->facts, "memory_kills");
+    json_t *pressure = json_object_get(subject->facts, "memory_pressure_percent");
+    verdict result = begin_verdict(CX_CHECK_MEMORY_KILLS);
+
+    if (json_number_value(kills) > 0)
+        add_part(&result, "memory", CX_HEALTH_WARNING,
+                 cx_format("the kernel has killed %.0f %s for lack of memory: `sudo journalctl -k "
+                           "-g Killed` there shows which",
+                           json_number_value(kills),
+                           json_number_value(kills) > 1 ? "processes" : "process"));
+    end_verdict(subject, &result, json_is_number(kills) ? json_incref(kills) : NULL,
+                json_is_number(kills) ? "nothing was killed for lack of memory in the last hour"
+                                      : "the kernel does not count kills here");
+
+    result = begin_verdict(CX_CHECK_MEMORY_PRESSURE);
+    if (json_is_number(pressure))
+        weigh_part(subject, &result, "memory", json_number_value(pressure),
+                   cx_format("all processes waited for memory in %.0f%% of the last minute",
+                             json_number_value(pressure)));
+    end_verdict(subject, &result, json_is_number(pressure) ? json_incref(pressure) : NULL,
+                json_is_number(pressure) ? "processes hardly wait for memory"
+                                         : "the kernel does not measure memory pressure here");
+}
+
+static void check_raids(const host *subject)
+{
+    const json_t *raids = json_object_get(subject->facts, "raids"), *raid;
+    verdict result = begin_verdict(CX_CHECK_RAID);
+    size_t i;
+
+    json_array_foreach (raids, i, raid) {
+        const char *name = cx_json_text_or_empty(raid, "name");
+
+        if (has_flag(raid, "degraded"))
+            add_part(&result, name, CX_HEALTH_WARNING,
+                     cx_format("the RAID %s has a failed or missing disk %s", name,
+                               cx_json_text_or_empty(raid, "disks")));
+    }
+    end_verdict(subject, &result, count_parts(&result),
+                json_array_size(raids) > 0 ? "no RAID is degraded" : "there is no software RAID");
+}
+
+static void check_clock(const host *subject)
+{
+    const json_t *state = json_object_get(subject->facts, "clock_synchronised");
+    verdict result = begin_verdict(CX_CHECK_CLOCK);
+
+    if (json_is_false(state) && number_of(subject->facts, "uptime_seconds") > CLOCK_GRACE_SECONDS)
+        add_part(&result, "clock", CX_HEALTH_WARNING,
+                 cx_strdup("the clock is not synchronised: install or start systemd-timesyncd or "
+                           "chrony"));
+    end_verdict(subject, &result, NULL,
+                json_is_true(state)    ? "the clock is synchronised"
+                : json_is_false(state) ? "the clock is not synchronised yet after the boot"
+                                       : "the clock is not watched here");
+}
+
+static void check_reboot(const host *subject)
+{
+    const json_t *reboot = json_object_get(subject->facts, "reboot");
+    verdict result = begin_verdict(CX_CHECK_REBOOT_DUE);
+    int64_t since_ms = 0;
+    cx_err ignored;
+
+    if (!cx_time_parse(cx_json_text_or_empty(reboot, "since"), &since_ms, &ignored)) {
+        end_verdict(subject, &result, NULL, "no reboot is due");
+        return;
+    }
+    if (has_flag(reboot, "by_patching")) {
+        end_verdict(subject, &result, NULL, "a reboot is due, and is left to patching");
+        return;
+    }
+
+    double seconds = fmax(0, ((double)subject->wall_ms - (double)since_ms) / 1000);
+    CX_AUTO(cx_free) char *span = describe_span(seconds);
+    CX_AUTO(cx_free)
+    char *message = cx_format("a reboot has been due for %s: %s", span,
+                              cx_json_text_or_empty(reboot, "reason"));
+
+    weigh_part(subject, &result, "reboot", seconds, cx_strdup(message));
+    end_verdict(subject, &result, cx_json_figure(seconds), message);
+}
+
+/* ---- whether the host is watched at all */
+
+static void check_watch(const host *subject, const json_t *filesystems)
+{
+    const char *problem = cx_json_text_or_empty(subject->facts, "problem");
+    verdict result = begin_verdict(CX_CHECK_HOST_WATCH);
+    const json_t *entry;
+    size_t i;
+
+    if (subject->facts == NULL)
+        add_part(&result, "cx-service-checks", CX_HEALTH_WARNING,
+                 cx_strdup("disks, units and memory are not watched: `sudo systemctl restart "
+                           "cx-service-checks` there"));
+    if (problem[0] != '\0')
+        add_part(&result, "host", CX_HEALTH_WARNING, cx_strdup(problem));
+    json_array_foreach (filesystems, i, entry) {
+        const char *path = cx_json_text_or_empty(entry, "path");
+
+        problem = cx_json_text_or_empty(entry, "problem");
+        if (problem[0] != '\0')
+            add_part(&result, path, CX_HEALTH_WARNING,
+                     cx_format("%s can't be measured: %s", path, problem));
+    }
+    end_verdict(subject, &result, NULL, "disks, units and memory are watched");
+}
+
+/* ---- public */
+
+void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
+                          int64_t wall_ms, json_t *checks)
+{
+    const json_t *results = json_object_get(node->node, "services");
+    host subject = {policy,  node->node_id, node->node, json_object_get(results, "host"),
+                    wall_ms, checks};
+    CX_AUTO(cx_json_free) json_t *filesystems = NULL;
+    int64_t written_ms = 0, now_ms = wall_ms;
+    cx_err ignored;
+
+    /* By the node's own clock, which may be wrong. */
+    if (!cx_time_parse(cx_json_text_or_empty(node->node, "host_time"), &now_ms, &ignored))
+        now_ms = wall_ms;
+    if (!cx_time_parse(cx_json_text_or_empty(results, "written_at"), &written_ms, &ignored) ||
+        now_ms - written_ms > FACTS_MAX_MS) {
+        bool is_expected = subject.facts != NULL || has_flag(node->node, "expects_host_checks");
+
+        subject.facts = NULL;
+        if (is_expected)
+            check_watch(&subject, NULL);
+        return;
+    }
+    if (!json_is_object(subject.facts)) /* an earlier version, or a node of a local cluster */
+        return;
+    filesystems = list_filesystems(&subject);
+    mark_covered(&subject, filesystems);
+    check_space(&subject, filesystems);
+    check_forecast(&subject, filesystems);
+    check_read_only(&subject, filesystems);
+    check_units(&subject);
+    check_memory(&subject);
+    check_raids(&subject);
+    check_clock(&subject);
+    check_reboot(&subject);
+    check_watch(&subject, filesystems);
+}

@@ -1,0 +1,14 @@
+/* Checks of the host itself, from the facts that `cx-health run-checks` publishes (host/host.h).
+ *
+ * Each check has "host": true, and `parts` for what fails. One with a threshold also has `findings`:
+ * [{"part","value","message"}], so that an alert with another threshold can name the parts that meet it.
+ *
+ * Pure: no clock, no I/O. */
+#pragma once
+
+#include "check.h"
+
+/* Appends nothing for a node that does not watch its host. In `checks`, it marks this node's disk_usage and disk_failures
+ * with `covered_by` if a check of the host reports the same file system. */
+void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
+                          int64_t wall_ms, json_t *checks);

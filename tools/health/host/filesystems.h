@@ -1,0 +1,17 @@
+/* File systems: how full the local ones are. Each is measured in a worker, so one that hangs holds up no other. */
+#pragma once
+
+#include <event2/event.h>
+
+#include "base/json.h"
+
+typedef struct host_filesystems host_filesystems;
+
+/* root_fd (borrowed) is the host's root directory. */
+CX_MUST_CHECK bool host_filesystems_open(struct event_base *loop, int root_fd,
+                                         host_filesystems **owner, cx_err *err);
+void host_filesystems_close(host_filesystems **owner); /* before the loop */
+/* Begins to measure the file systems of host_parse_mounts, and forgets all others. */
+void host_filesystems_measure(host_filesystems *filesystems, json_t *mounts);
+/* `filesystems` of the host's facts, as last measured. New reference. */
+json_t *host_filesystems_describe(const host_filesystems *filesystems);

@@ -1,0 +1,133 @@
+#include "texts.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+cx_list host_split(const char *text, const char *separators)
+{
+    cx_list pieces = {0};
+
+    while (*(text += strspn(text, separators)) != '\0') {
+        size_t size = strcspn(text, separators);
+
+        cx_list_take(&pieces, cx_strndup(text, size));
+        text += size;
+    }
+    return pieces;
+}
+
+/* What follows `start` at the beginning of a line; NULL: no such line. */
+static const char *find_line(const char *text, const char *start)
+{
+    for (const char *at = text; (at = strstr(at, start)) != NULL; at++)
+        if (at == text || at[-1] == '\n')
+            return at + strlen(start);
+    return NULL;
+}
+
+void host_count_kills(host_kills *kills, const char *text, int64_t uptime_ms)
+{
+    const char *number = find_line(text, "oom_kill ");
+    int64_t total = number != NULL ? strtoll(number, NULL, 10) : -1;
+
+    if (total < 0 || total > INT32_MAX)
+        return;
+    if (!kills->is_known && uptime_ms >= HOST_KILLS_MS)
+        kills->total = total;
+    if (uptime_ms - kills->last_ms >= HOST_KILLS_MS)
+        kills->recent = 0;
+    if (total > kills->total) {
+        kills->recent += total - kills->total;
+        kills->last_ms = uptime_ms;
+    }
+    kills->total = total;
+    kills->is_known = true;
+}
+
+json_t *host_parse_pressure(const char *text)
+{
+    const char *line = find_line(text, "full ");
+    const char *average = line != NULL ? strstr(line, "avg60=") : NULL;
+
+    return average != NULL ? cx_json_figure(strtod(average + strlen("avg60="), NULL)) : json_null();
+}
+
+json_t *host_parse_raids(const char *text)
+{
+    CX_AUTO(cx_list_free) cx_list lines = host_split(text, "\n");
+    json_t *raids = json_array(), *raid = NULL;
+
+    for (size_t i = 0; i < lines.count; i++) {
+        CX_AUTO(cx_list_free) cx_list words = host_split(lines.items[i], " \t");
+
+        if (words.count > 2 && fnmatch("md*", words.items[0], 0) == 0 &&
+            strcmp(words.items[1], ":") == 0) {
+            raid = json_pack("{s:o, s:b, s:s}", "name", cx_json_text(words.items[0]), "degraded",
+                             strstr(lines.items[i], "(F)") != NULL ||
+                                 strcmp(words.items[2], "broken") == 0,
+                             "disks", "");
+            json_array_append_new(raids, raid);
+        }
+        for (size_t at = 0; raid != NULL && at < words.count; at++) {
+            const char *word = words.items[at];
+
+            if (word[0] != '[' || strcmp(word + 1 + strspn(word + 1, "U_"), "]") != 0)
+                continue;
+            json_object_set_new(raid, "disks", cx_json_text(word));
+            if (strchr(word, '_') != NULL)
+                json_object_set_new(raid, "degraded", json_true());
+        }
+    }
+    return raids;
+}
+
+static bool needs_real_host(const char *unit)
+{
+    static const char *const patterns[] = {"sys-*mount", "dev-*mount", "proc-*mount",
+                                           "systemd-modules-load.service",
+                                           "systemd-journald-audit.socket"};
+
+    for (size_t i = 0; i < CX_COUNT(patterns); i++)
+        if (fnmatch(patterns[i], unit, 0) == 0)
+            return true;
+    return false;
+}
+
+static bool has_name(const json_t *names, const char *name)
+{
+    const json_t *item;
+    size_t i;
+
+    json_array_foreach (names, i, item)
+        if (strcmp(json_string_value(item), name) == 0)
+            return true;
+    return false;
+}
+
+json_t *host_parse_failed_units(const char *text, const json_t *previous, bool is_container)
+{
+    CX_AUTO(cx_list_free) cx_list lines = host_split(text, "\n");
+    json_t *units = json_array();
+
+    for (size_t i = 0; i < lines.count && json_array_size(units) < HOST_UNITS_MAX; i++) {
+        CX_AUTO(cx_list_free) cx_list words = host_split(lines.items[i], " ");
+
+        if (words.count < 3 || (is_container && needs_real_host(words.items[0])))
+            continue;
+        if (strcmp(words.items[2], "failed") == 0 || has_name(previous, words.items[0]))
+            json_array_append_new(units, cx_json_text(words.items[0]));
+    }
+    return units;
+}
+
+bool host_is_clock_synchronised(int64_t max_error_us)
+{
+    return max_error_us < 16 * 1000 * 1000;
+}
+
+bool host_is_newer_kernel(const char *file, const char *release)
+{
+    return fnmatch("vmlinuz-*", file, 0) == 0 &&
+           strverscmp(file + strlen("vmlinuz-"), release) >= 0;
+}
