@@ -73,8 +73,11 @@ start_writer() {
     writer_pid=$!
 }
 
+# show_record RECORD: prints it. For people, a script may have a function show_step of its own, which takes the record.
 show_record() {
-    if is_for_people; then
+    if is_for_people && [[ $(type -t show_step) == function ]]; then
+        show_step "$1" || true
+    elif is_for_people; then
         # Of a document people get the plain values; the journal has all of it.
         jq -r '(.detail | if type == "object" then .text // .summary // . else . end
                 | if type == "object" then [to_entries[] | select(.value | scalars != null) | "\(.key) \(.value)"] | join(", ")
