@@ -423,6 +423,7 @@ static cx_run new_run(const struct line *line)
         .quiet = common->quiet,
         .verbose = common->verbose,
         .table = common->table || (!common->json && isatty(STDOUT_FILENO)),
+        .is_format_given = common->table || common->json,
         .timeout_ms = common->timeout_ms,
         .started_ms = cx_now_ms(),
     };

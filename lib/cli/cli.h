@@ -71,11 +71,12 @@ typedef struct cx_run {
     bool dry_run;
     bool quiet;
     bool verbose;
-    bool table;         /* print for people (stdout is a terminal, or --table) */
-    int64_t timeout_ms; /* --timeout, 0 when not given */
-    int64_t started_ms; /* monotonic */
-    bool answer_no;     /* set by the command: exit 1 */
-    int exit_status;    /* set by a command that has statuses of its own (--nagios), also for
+    bool table;           /* print for people (stdout is a terminal, or --table) */
+    bool is_format_given; /* --json or --table */
+    int64_t timeout_ms;   /* --timeout, 0 when not given */
+    int64_t started_ms;   /* monotonic */
+    bool answer_no;       /* set by the command: exit 1 */
+    int exit_status;      /* set by a command that has statuses of its own (--nagios), also for
                                     its failures; 0 else */
 } cx_run;
 

@@ -10,6 +10,7 @@
 #include "health/checks/settings_checks.h"
 #include "health/checks/timer_checks.h"
 #include "health/checks/watchers.h"
+#include "health/summary/summary.h"
 
 enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
 
@@ -17,6 +18,7 @@ struct check_options {
     cx_target target;
     const char *policy;
     const char *alerts;
+    bool full;
     bool nagios;
     bool prometheus;
     int64_t settle_ms;
@@ -30,6 +32,8 @@ static const cx_option options[] = {
      "warnings from this file instead of policies/alerts.yaml"},
     {"settle", CX_DURATION(struct check_options, settle_ms), "DUR", "2s",
      "members may differ in their view of the cluster for this long"},
+    {"full", CX_FLAG(struct check_options, full), NULL, NULL,
+     "a table of every check, also into a pipe"},
     {"nagios", CX_FLAG(struct check_options, nagios), NULL, NULL,
      "a Nagios plugin's lines and statuses"},
     {"prometheus", CX_FLAG(struct check_options, prometheus), NULL, NULL, "Prometheus text"},
@@ -44,12 +48,16 @@ struct session {
     health_session ask;
     json_t *checks;
     json_t *cluster; /* the membership, if it was checked */
+    json_t *nodes;   /* their answers, by node id; null: no answer */
+    json_t *alerts;  /* the policy */
 };
 
 static void session_close(struct session *session)
 {
     cx_json_free(&session->checks);
     cx_json_free(&session->cluster);
+    cx_json_free(&session->nodes);
+    cx_json_free(&session->alerts);
     cx_api_close(&session->api);
     cx_config_free(&session->config);
 }
@@ -57,12 +65,11 @@ static void session_close(struct session *session)
 static bool load_policy(struct session *session, const struct check_options *option, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *health = NULL;
-    CX_AUTO(cx_json_free) json_t *alerts = NULL;
     const cx_config *config = session->config;
 
     return cx_policy_load("health", option->policy, config, &health, err) &&
-           cx_policy_load("alerts", option->alerts, config, &alerts, err) &&
-           cx_health_policy_read(health, alerts, &session->policy, err);
+           cx_policy_load("alerts", option->alerts, config, &session->alerts, err) &&
+           cx_health_policy_read(health, session->alerts, &session->policy, err);
 }
 
 /* ---- which nodes */
@@ -126,6 +133,8 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
     for (size_t i = 0; i < nodes->count; i++) {
         cx_health_node node = health_answer(&answers, i);
 
+        json_object_set(session->nodes, node.node_id,
+                        node.node != NULL ? answers.node_documents[i] : json_null());
         health_check_one(&session->ask, &node, parts, wall_ms, session->checks);
         cx_health_check_watcher(&session->policy, &node, session->cluster, session->checks);
         if (parts.backups)
@@ -197,9 +206,23 @@ static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
     return text.size == 0 || cx_emit_text(run, (const char *)text.data, err);
 }
 
-static bool print_checks(cx_run *run, const struct check_options *option, json_t *checks,
-                         cx_err *err)
+static bool print_summary(cx_run *run, const struct session *session, cx_err *err)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    summary_facts facts = {.checks = session->checks,
+                           .cluster = session->cluster,
+                           .nodes = session->nodes,
+                           .alerts = session->alerts,
+                           .wall_ms = cx_wall_ms()};
+
+    summary_write(&facts, &text);
+    return cx_emit_text(run, (const char *)text.data, err);
+}
+
+static bool print_checks(cx_run *run, const struct check_options *option, health_parts parts,
+                         const struct session *session, cx_err *err)
+{
+    json_t *checks = session->checks;
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     cx_health health = cx_health_of(checks);
@@ -215,8 +238,13 @@ static bool print_checks(cx_run *run, const struct check_options *option, json_t
         cx_health_prometheus(checks, &text);
         return cx_emit_text(run, (const char *)text.data, err);
     }
-    document = json_pack("{s:s, s:O, s:I}", "status", cx_health_word(health), "checks", checks,
-                         "count", (json_int_t)json_array_size(checks));
+    if (option->full && !run->is_format_given)
+        run->table = true;
+    else if (run->table && !run->is_format_given && parts.node && parts.cluster)
+        return print_summary(run, session, err);
+    document = json_pack("{s:s, s:o, s:I}", "status", cx_health_word(health), "checks",
+                         run->table ? summary_rows(checks) : json_incref(checks), "count",
+                         (json_int_t)json_array_size(checks));
     return cx_emit(run, document, err) && (!run->table || print_reasons(run, checks, err));
 }
 
@@ -245,6 +273,7 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
     bool is_about_service = parts.services && !parts.node;
 
     session->checks = json_array();
+    session->nodes = json_object();
     if (!cx_config_load_client(run->config_path, false, &session->config, err))
         return false;
     /* Half of --timeout is left for the checks. */
@@ -283,7 +312,7 @@ static bool run_checks(cx_run *run, const struct check_options *option, health_p
     if (option->nagios && option->prometheus)
         return cx_fail(err, CX_USAGE, "--nagios and --prometheus exclude each other");
     if (check(run, option, parts, &session, err))
-        return print_checks(run, option, session.checks, err);
+        return print_checks(run, option, parts, &session, err);
     if (!option->nagios || err->code == CX_INTERRUPTED)
         return false;
 
@@ -399,7 +428,9 @@ const cx_command health_all = {
     .arguments = "[NODE…|-]",
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "all checks, including services, settings, timers and backups",
-    .description = DESCRIPTION,
+    .description = "A terminal gets a summary: the problems, each with the command that helps, "
+                   "then hosts, services, backups and who is paged. --full or --table shows "
+                   "every check. " DESCRIPTION,
     .options = options,
     .options_size = sizeof(struct check_options),
     .run = run_all,

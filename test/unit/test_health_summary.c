@@ -1,0 +1,259 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "health/checks/watchers.h"
+#include "health/summary/layout.h"
+#include "health/summary/summary.h"
+
+enum { NOW_MS = 12 * 3600 * 1000 }; /* 1970-01-01T12:00:00Z */
+
+struct scene {
+    json_t *checks, *cluster, *nodes, *alerts;
+    cx_buffer out;
+};
+
+static void scene_free(struct scene *scene)
+{
+    cx_json_free(&scene->checks);
+    cx_json_free(&scene->cluster);
+    cx_json_free(&scene->nodes);
+    cx_json_free(&scene->alerts);
+    cx_buffer_free(&scene->out);
+}
+
+/* JSON with ' for ". */
+static json_t *parse(const char *text)
+{
+    CX_AUTO(cx_free) char *copy = cx_strdup(text);
+    json_t *json;
+
+    for (char *at = copy; (at = strchr(at, '\'')) != NULL;)
+        *at = '"';
+    json = json_loads(copy, 0, NULL);
+    assert_non_null(json);
+    return json;
+}
+
+/* The hosts a and b are alive. c has failed 12 minutes ago, or is alive, too. */
+static struct scene new_scene(bool is_c_down)
+{
+    CX_AUTO(cx_free)
+    char *cluster = cx_format(
+        "{'members':[{'node_id':'a','status':'alive','addr':'10.0.0.1:7946','tags':{'%s':'0,0,0,0,"
+        "0,'}},"
+        "{'node_id':'b','status':'alive','addr':'10.0.0.2:7946'},"
+        "{'node_id':'c','status':'%s','addr':'10.0.0.33:7946','since':'1970-01-01T11:48:00Z'}]}",
+        CX_WATCHER_TAG, is_c_down ? "failed" : "alive");
+    struct scene scene = {
+        .checks = json_array(),
+        .cluster = parse(cluster),
+        .nodes = parse(
+            "{'a':{'settings':{'version':7},'backup':{'last_success_at':'1970-01-01T11:00:00Z'}},"
+            "'b':{'settings':{'version':7},'backup':{'last_success_at':'1970-01-01T09:00:00Z'}}}"),
+        .alerts =
+            parse("{'alerts':{'critical':[{'actions':['page']}],'warning':[{'actions':['chat']}],"
+                  "'actions':{'page':{'type':'ntfy','url':'https://ntfy.example/hunter2'},"
+                  "'chat':{'type':'slack'}}}}")};
+
+    json_object_set(scene.nodes, "c", is_c_down ? json_null() : json_object_get(scene.nodes, "a"));
+    return scene;
+}
+
+static void add_check(struct scene *scene, const char *scope, const char *node_id, const char *name,
+                      const char *status, const char *message)
+{
+    json_array_append_new(scene->checks,
+                          json_pack("{s:s, s:s?, s:s, s:s, s:s}", "scope", scope, "node_id",
+                                    node_id, "name", name, "status", status, "message", message));
+}
+
+static const char *summarize(struct scene *scene)
+{
+    cx_buffer_free(&scene->out);
+    summary_write(
+        &(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts, NOW_MS},
+        &scene->out);
+    return (const char *)scene->out.data;
+}
+
+static void assert_has(const char *text, const char *part)
+{
+    if (strstr(text, part) == NULL)
+        fail_msg("no \"%s\" in:\n%s", part, text);
+}
+
+static void assert_begins(const char *text, const char *start)
+{
+    if (strncmp(text, start, strlen(start)) != 0)
+        fail_msg("wanted:\n%s\ngot:\n%s", start, text);
+}
+
+static void a_healthy_cluster_takes_a_few_lines(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(&scene, "service", "a", "shop.page", "ok", "");
+    add_check(&scene, "service", "b", "shop.page", "ok", "");
+    add_check(&scene, "service", NULL, "shop.import", "ok", "");
+    add_check(&scene, "node", "a", "recoverable", "ok", "");
+    assert_string_equal(summarize(&scene),
+                        "OK        all is healthy; --full shows every check\n"
+                        "Hosts     3 of 3 up: a, b, c\n"
+                        "Services  1 of 1 healthy: shop\n"
+                        "Jobs      1 of 1 healthy: shop.import\n"
+                        "Backups   at most 3 hours old; 1 host recoverable\n"
+                        "Alerts    pages go to ntfy (page), warnings to slack (chat)\n"
+                        "Settings  version 7\n");
+}
+
+static void receivers_count_only_if_a_living_watcher_has_them(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+    json_t *tags =
+        json_object_get(json_array_get(json_object_get(scene.cluster, "members"), 0), "tags");
+
+    (void)state;
+    json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,L"));
+    assert_has(summarize(&scene), "nobody is paged: `caxton edit alerts`");
+    json_object_clear(tags);
+    assert_has(summarize(&scene), "nobody is paged: no watcher runs");
+}
+
+static void the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(&scene, "node", "a", "disk_usage", "warning", "81%");
+    add_check(&scene, "node", "b", "disk_usage", "warning", "82%");
+    add_check(&scene, "service", "b", "shop.page", "critical", "status 500");
+    add_check(&scene, "service", "c", "shop.page", "critical", "status 500");
+    assert_begins(summarize(&scene), "CRITICAL  shop.page on b, c\n"
+                                     "          status 500\n"
+                                     "          Run: caxton runbook service-down shop\n\n"
+                                     "WARNING   disk_usage on a, b\n"
+                                     "          a: 81%\n"
+                                     "          b: 82%\n"
+                                     "          Run for each: caxton runbook disk-full a\n\n"
+                                     "Hosts ");
+}
+
+static void what_follows_from_a_dead_host_is_folded_under_it(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(true);
+
+    (void)state;
+    json_object_set_new(
+        json_object_get(scene.nodes, "a"), "services",
+        parse("{'services':[{'service':'site','checks':[{'name':'c','address':'10.0.0.33'},"
+              "{'name':'other','address':'10.0.0.3','since':'1970-01-01T09:00:00Z'}]}]}"));
+    add_check(&scene, "cluster", NULL, "cluster_membership", "critical", "1 failed");
+    add_check(&scene, "service", "a", "site.c", "critical", "timed out");
+    add_check(&scene, "service", "a", "site.other", "critical", "refused");
+    add_check(&scene, "node", "c", "node_reachable", "critical", "no route");
+    add_check(&scene, "agents", "c", "node_reachable", "critical", "no route");
+    add_check(&scene, "node", "c", "cpu_usage", "unknown", "");
+    assert_begins(summarize(&scene), "CRITICAL  c is down, since 11:48 UTC (12 minutes)\n"
+                                     "          no route\n"
+                                     "          Failing because of that: site.c\n"
+                                     "          Run: caxton runbook node-failure c\n\n"
+                                     "CRITICAL  site.other on a, since 09:00 UTC (3 hours)\n"
+                                     "          refused\n"
+                                     "          Run: caxton runbook service-down site\n\n"
+                                     "Hosts     2 of 3 up; down: c\n");
+}
+
+static void a_long_list_is_cut_with_a_count(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    for (int i = 0; i < 200; i++) {
+        CX_AUTO(cx_free) char *name = cx_format("s%d.page", i);
+
+        add_check(&scene, "service", "a", name, i < 100 ? "warning" : "critical", "slow");
+    }
+    assert_has(summarize(&scene), "192 more problems, 92 critical: s108.page");
+    assert_has(summarize(&scene), "0 of 200 healthy; not healthy: s0, s1, s2, s3 and 196 more");
+}
+
+static void a_name_that_a_shell_would_read_is_not_put_into_a_command(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(&scene, "service", "a", "x;y.page", "critical", "down");
+    assert_has(summarize(&scene), "service-down NAME\n");
+}
+
+#define TEN    "0123456789"
+#define WIDE   "日本語の字"
+#define INDENT "          "
+
+static void paragraphs_fit_80_columns_and_stay_text(void **state)
+{
+    static const char *const rows[][2] = {
+        {"a\x1b[2J\r\n\tb\xc2\x9b\xff\xe2\x80\xa8 ", INDENT "a?[2J b?\xef\xbf\xbd?\n"},
+        {TEN TEN TEN TEN TEN TEN TEN " x", INDENT TEN TEN TEN TEN TEN TEN TEN "\n" INDENT "x\n"},
+        {WIDE WIDE WIDE WIDE WIDE WIDE WIDE WIDE,
+         INDENT WIDE WIDE WIDE WIDE WIDE WIDE WIDE "\n" INDENT WIDE "\n"},
+        {TEN TEN TEN TEN TEN TEN " `sudo cx-backup run`",
+         INDENT TEN TEN TEN TEN TEN TEN "\n" INDENT "`sudo cx-backup run`\n"},
+        {TEN TEN TEN TEN " " TEN TEN TEN TEN " " TEN TEN TEN TEN,
+         INDENT TEN TEN TEN TEN "\n" INDENT TEN TEN TEN TEN "…\n"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        CX_AUTO(cx_buffer_free) cx_buffer out = {0};
+
+        layout_paragraph(&out, "", rows[i][0], 2);
+        assert_string_equal((const char *)out.data, rows[i][1]);
+    }
+}
+
+static void a_long_command_can_be_pasted(void **state)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer out = {0};
+
+    (void)state;
+    layout_command(&out, "Run:", "caxton runs " TEN TEN TEN TEN TEN TEN);
+    assert_string_equal((const char *)out.data, INDENT
+                        "Run:\n" INDENT "caxton runs \\\n" INDENT TEN TEN TEN TEN TEN TEN "\n");
+}
+
+static void the_table_has_values_as_people_say_them(void **state)
+{
+    CX_AUTO(cx_json_free)
+    json_t *checks =
+        parse("[{'value':7775956.049,'unit':'seconds'},{'value':0.25,'unit':'seconds'},"
+              "{'value':12.54,'unit':'percent'},{'value':3,'unit':'agents'}]");
+    CX_AUTO(cx_json_free)
+    json_t *wanted =
+        parse("[{'value':'90 days'},{'value':'250 ms'},{'value':'12.5%'},{'value':3}]");
+    CX_AUTO(cx_json_free) json_t *rows = summary_rows(checks);
+
+    (void)state;
+    assert_true(json_equal(rows, wanted));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_healthy_cluster_takes_a_few_lines),
+        cmocka_unit_test(receivers_count_only_if_a_living_watcher_has_them),
+        cmocka_unit_test(the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry),
+        cmocka_unit_test(what_follows_from_a_dead_host_is_folded_under_it),
+        cmocka_unit_test(a_long_list_is_cut_with_a_count),
+        cmocka_unit_test(a_name_that_a_shell_would_read_is_not_put_into_a_command),
+        cmocka_unit_test(paragraphs_fit_80_columns_and_stay_text),
+        cmocka_unit_test(a_long_command_can_be_pasted),
+        cmocka_unit_test(the_table_has_values_as_people_say_them),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

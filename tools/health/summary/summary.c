@@ -1,0 +1,168 @@
+#include "base/time.h"
+#include "summary_private.h"
+
+enum {
+    PROBLEMS_MAX = 8, /* with the overview, about one tall screen */
+    MESSAGES_MAX = 3, /* different ones of a problem */
+    TITLE_LINES_MAX = 6,
+    PLUGIN_LINES_MAX = 3,
+    MESSAGE_LINES_MAX = 12, /* cx's own messages end with their command */
+};
+
+static const char *label_of(const summary_problem *problem)
+{
+    switch (problem->health) {
+    case CX_HEALTH_OK: break;
+    case CX_HEALTH_WARNING: return "WARNING";
+    case CX_HEALTH_UNKNOWN: return "UNKNOWN";
+    case CX_HEALTH_CRITICAL: return "CRITICAL";
+    }
+    return "Note";
+}
+
+/* Appends the text as a paragraph, and empties it. */
+static void flush_paragraph(cx_buffer *out, const char *label, cx_buffer *text, size_t lines_max)
+{
+    if (text->size > 0)
+        layout_paragraph(out, label, (const char *)text->data, lines_max);
+    cx_buffer_free(text);
+}
+
+static void add_title(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *name = cx_json_text_or_empty(problem->check, "name");
+    char time[CX_TIME_TEXT_SIZE];
+
+    if (problem->state == NULL)
+        cx_buffer_addf(&text, "%s%s%s", summary_has(problem->check, "kind", "job") ? "job " : "",
+                       strcmp(name, "recoverable") == 0 ? "not recoverable" : name,
+                       problem->hosts.count > 0 ? " on " : "");
+    layout_names(&text, &problem->hosts, NAMES_MAX);
+    if (problem->state != NULL)
+        cx_buffer_addf(&text, " %s %s", problem->hosts.count > 1 ? "are" : "is", problem->state);
+    if (problem->since_ms > 0) {
+        cx_time_text(problem->since_ms, time);
+        if (wall_ms - problem->since_ms < 86400 * 1000)
+            cx_buffer_addf(&text, ", since %.5s UTC (", time + strlen("2026-01-31T"));
+        else
+            cx_buffer_addf(&text, ", since %.10s (", time);
+        summary_add_age(&text, problem->since_ms, wall_ms);
+        cx_buffer_add_text(&text, ")");
+    }
+    flush_paragraph(out, label_of(problem), &text, TITLE_LINES_MAX);
+}
+
+/* Each different message once. If they differ, each is preceded by its hosts. */
+static void add_messages(const summary_problem *problem, cx_buffer *out)
+{
+    CX_AUTO(cx_list_free) cx_list different = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    size_t left = problem->messages.count;
+
+    for (size_t i = 0; i < problem->messages.count; i++)
+        summary_add_once(&different, problem->messages.items[i]);
+    for (size_t i = 0; i < different.count && i < MESSAGES_MAX; i++) {
+        CX_AUTO(cx_list_free) cx_list hosts = {0};
+
+        for (size_t at = 0; at < problem->hosts.count; at++)
+            if (strcmp(problem->messages.items[at], different.items[i]) == 0)
+                cx_list_add(&hosts, problem->hosts.items[at]);
+        left -= hosts.count;
+        if (different.count > 1) {
+            layout_names(&text, &hosts, 2);
+            cx_buffer_add_text(&text, ": ");
+        }
+        cx_buffer_add_text(&text, different.items[i]);
+        flush_paragraph(out, "", &text,
+                        summary_has(problem->check, "scope", "service") && hosts.count > 0
+                            ? PLUGIN_LINES_MAX
+                            : MESSAGE_LINES_MAX);
+    }
+    if (different.count > MESSAGES_MAX) {
+        cx_buffer_add_text(&text, "and ");
+        layout_count(&text, left, "more host");
+        flush_paragraph(out, "", &text, 1);
+    }
+}
+
+static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+    add_title(problem, wall_ms, out);
+    add_messages(problem, out);
+    if (problem->affected.count > 0) {
+        cx_buffer_add_text(&text, "Failing because of that: ");
+        layout_names(&text, &problem->affected, NAMES_MAX);
+        flush_paragraph(out, "", &text, TITLE_LINES_MAX);
+    }
+    summary_add_advice(problem, out);
+}
+
+/* `count` problems that are not shown. */
+static void add_rest(const summary_problem *problems, size_t count, cx_buffer *out)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    size_t critical = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        summary_add_once(&names, cx_json_text_or_empty(problems[i].check, "name"));
+        critical += problems[i].health == CX_HEALTH_CRITICAL;
+    }
+    layout_count(&text, count, "more problem");
+    if (critical > 0)
+        cx_buffer_addf(&text, ", %zu critical", critical);
+    cx_buffer_add_text(&text, ": ");
+    layout_names(&text, &names, NAMES_MAX);
+    flush_paragraph(out, "...", &text, TITLE_LINES_MAX);
+    layout_command(out, "Run:", "caxton status --full");
+    cx_buffer_add_text(out, "\n");
+}
+
+/* ---- public */
+
+void summary_write(const summary_facts *facts, cx_buffer *out)
+{
+    CX_AUTO(summary_problems_free) summary_problems problems = summary_find_problems(facts);
+    size_t count = 0;
+
+    while (count < problems.count && !problems.items[count].is_note)
+        count++;
+    if (count == 0)
+        layout_paragraph(out, "OK", "all is healthy; --full shows every check", 1);
+    for (size_t i = 0; i < count && i < PROBLEMS_MAX; i++) {
+        add_problem(&problems.items[i], facts->wall_ms, out);
+        cx_buffer_add_text(out, "\n");
+    }
+    if (count > PROBLEMS_MAX)
+        add_rest(problems.items + PROBLEMS_MAX, count - PROBLEMS_MAX, out);
+    summary_add_overview(facts, out);
+    for (size_t i = count; i < problems.count; i++) {
+        cx_buffer_add_text(out, "\n");
+        add_problem(&problems.items[i], facts->wall_ms, out);
+    }
+}
+
+json_t *summary_rows(const json_t *checks)
+{
+    json_t *rows = json_array(), *check;
+    size_t at;
+
+    json_array_foreach ((json_t *)checks, at, check) {
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+        const json_t *value = json_object_get(check, "value");
+        json_t *row = json_copy(check);
+
+        if (json_is_number(value) && summary_has(check, "unit", "seconds"))
+            layout_span(&text, json_number_value(value));
+        else if (json_is_number(value) && summary_has(check, "unit", "percent"))
+            cx_buffer_addf(&text, "%.1f%%", json_number_value(value));
+        if (text.size > 0)
+            json_object_set_new(row, "value", json_string((const char *)text.data));
+        json_object_del(row, "unit");
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}

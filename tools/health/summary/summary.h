@@ -1,0 +1,20 @@
+/* Summary: what `caxton status` shows a person. The problems come first, the gravest at the top, each with its command. A few lines
+ * on hosts, services, backups, receivers and settings follow.
+ *
+ * Pure: checks and documents in, text out. No line is wider than 80 columns, and no input steers the terminal. */
+#pragma once
+
+#include "health/checks/check.h"
+
+typedef struct summary_facts {
+    const json_t *checks;  /* as check.h makes them */
+    const json_t *cluster; /* GET /api/v1/cluster; NULL: not known */
+    const json_t *nodes;   /* {NODE_ID: GET /api/v1/node, or null}, of the nodes that were asked */
+    const json_t *alerts;  /* the alerts policy, from cx_policy_load */
+    int64_t wall_ms;
+} summary_facts;
+
+void summary_write(const summary_facts *facts, cx_buffer *out);
+
+/* The rows of the full table: the checks, with "90 days" or "12.5%" in place of value and unit. New reference. */
+json_t *summary_rows(const json_t *checks);
