@@ -381,9 +381,15 @@ void cx_proc_result_free(cx_proc_result *result)
     *result = (cx_proc_result){0};
 }
 
-/* kill(-1) would reach every process of the host, and kill(0) our own group. */
 bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid, cx_err *err)
 {
+    return cx_proc_start_with(argv, NULL, fds, fd_count, pid, err);
+}
+
+bool cx_proc_start_with(const char *const *argv, const char *const *env, const int *fds,
+                        int fd_count, pid_t *pid, cx_err *err)
+{
+    CX_AUTO(cx_free) char **environment = build_environment(env);
     posix_spawnattr_t attributes;
     posix_spawn_file_actions_t actions;
     int spare = fd_count, fault;
@@ -399,13 +405,14 @@ bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t 
     for (int i = 0; i < fd_count; i++)
         posix_spawn_file_actions_adddup2(&actions, spare + i, i);
     posix_spawn_file_actions_addclosefrom_np(&actions, fd_count);
-    fault = posix_spawnp(pid, argv[0], &actions, &attributes, (char *const *)argv, environ);
+    fault = posix_spawnp(pid, argv[0], &actions, &attributes, (char *const *)argv, environment);
     posix_spawn_file_actions_destroy(&actions);
     posix_spawnattr_destroy(&attributes);
     errno = fault;
     return fault == 0 || cx_fail_errno(err, "run %s", argv[0]);
 }
 
+/* kill(-1) would reach every process of the host, and kill(0) our own group. */
 bool cx_proc_signal_group(pid_t leader, int leader_fd, int number)
 {
     return leader > 1 && leader_fd >= 0 && pidfd_send_signal(leader_fd, 0, NULL, 0) == 0 &&

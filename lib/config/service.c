@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 
 #include "base/io.h"
 #include "base/text.h"
+#include "base/time.h"
 #include "config/policy_rules.h"
 #include "config/settings.h"
 
@@ -145,7 +147,61 @@ static bool is_for_host(const cx_config *config, const char *path)
            cx_settings_hosts_match(json_object_get(service, "hosts"), config->node_id, tags);
 }
 
+/* ---- whether they have changed */
+
+struct stamp {
+    uint64_t sum;
+    int64_t newest_ms;
+};
+
+static void stamp_file(int folder_fd, const char *path, struct stamp *stamp)
+{
+    struct stat about;
+
+    if (fstatat(folder_fd, path, &about, 0) < 0)
+        return;
+
+    int64_t changed_ms = (int64_t)about.st_ctim.tv_sec * 1000 + about.st_ctim.tv_nsec / 1000000;
+
+    /* The prime is that of FNV. */
+    stamp->sum = (stamp->sum ^ about.st_ino) * UINT64_C(0x100000001b3);
+    stamp->sum = (stamp->sum ^ (uint64_t)changed_ms) * UINT64_C(0x100000001b3);
+    if (changed_ms > stamp->newest_ms)
+        stamp->newest_ms = changed_ms;
+}
+
 /* ---- public */
+
+uint64_t cx_services_stamp(const cx_config *config)
+{
+    static const char *const beside[] = {"secrets", "files"};
+    static const char *const of_settings[] = {"current", "tags.json", "trust/ca.crt"};
+    CX_AUTO(cx_free) char *local = cx_config_beside(config, "services");
+    DIR *entries = opendir(local);
+    const struct dirent *entry;
+    struct stamp stamp = {.sum = 1};
+
+    if (entries == NULL && errno != ENOENT)
+        return 0;
+    while (entries != NULL && (entry = readdir(entries)) != NULL)
+        if (strcmp(entry->d_name, "..") != 0)
+            stamp_file(dirfd(entries), entry->d_name, &stamp);
+    if (entries != NULL)
+        closedir(entries);
+    for (size_t i = 0; i < CX_COUNT(beside); i++) {
+        CX_AUTO(cx_free) char *path = cx_config_beside(config, beside[i]);
+
+        stamp_file(AT_FDCWD, path, &stamp);
+    }
+    /* A version of the settings never changes. */
+    for (size_t i = 0; i < CX_COUNT(of_settings); i++) {
+        CX_AUTO(cx_free) char *path = cx_settings_path(config, of_settings[i]);
+
+        stamp_file(AT_FDCWD, path, &stamp);
+    }
+    /* The clock of files is coarse: a second change may get the same time. */
+    return cx_wall_ms() - stamp.newest_ms < 1000 ? 0 : stamp.sum;
+}
 
 bool cx_service_program(const char *word, char **path, cx_err *err)
 {

@@ -30,6 +30,11 @@ CX_MUST_CHECK bool cx_service_find(const cx_config *config, const char *name, js
  * leaves this host out. One that can't be used is {"service","source","error":{…}}, so that one
  * mistake does not hide the others. */
 CX_MUST_CHECK bool cx_services_load(const cx_config *config, json_t **services, cx_err *err);
+/* A number that changes when a description of this host, or what decides which ones it has, may have changed. Far cheaper
+ * than to load them. 0: can't tell, as just after a change. */
+uint64_t cx_services_stamp(const cx_config *config);
+/* A check as in a description's document, from its keys. USAGE names the key that is wrong. */
+CX_MUST_CHECK bool cx_service_check_of_options(const json_t *keys, json_t **check, cx_err *err);
 /* Whether this host has a description at all. */
 bool cx_services_exist(const cx_config *config);
 /* Where a command's program is: a path as it is written, a name in the system's folders for programs; never in the PATH of

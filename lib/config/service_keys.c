@@ -17,7 +17,7 @@ enum {
     RETRIES_MAX = 10,
 };
 
-static const int64_t day_ms = 24 * 60 * MINUTE_MS, year_ms = 366 * day_ms;
+static const int64_t day_ms = 24 * 60 * MINUTE_MS;
 
 /* ---- keys */
 
@@ -39,7 +39,7 @@ static json_t *read_words(const cx_rules *rules, const cx_conf_node *list, const
     return words;
 }
 
-static void put_command(const cx_rule_map *map, const char *key, bool required, json_t *out)
+void cx_service_put_command(const cx_rule_map *map, const char *key, bool required, json_t *out)
 {
     const cx_conf_node *node = cx_rule_at(map, key, required);
     CX_AUTO(cx_free) char *where = cx_rule_path(map, key);
@@ -76,8 +76,7 @@ static void put_package(const cx_rule_map *map, json_t *out)
                       "\"%s\" can't be the name of a package", name);
 }
 
-/* A list, or a single text where one is enough. */
-static void put_texts(const cx_rule_map *map, const char *key, json_t *out)
+void cx_service_put_texts(const cx_rule_map *map, const char *key, json_t *out)
 {
     const cx_conf_node *node = cx_rule_at(map, key, false);
     CX_AUTO(cx_free) char *where = cx_rule_path(map, key);
@@ -155,56 +154,6 @@ static bool is_absolute(const char *text)
 }
 
 /* ---- checks */
-
-static void put_address(const cx_rule_map *map, json_t *out)
-{
-    const cx_conf_node *node = cx_rule_at(map, "tcp", true);
-    CX_AUTO(cx_free) char *where = cx_rule_path(map, "tcp");
-    CX_AUTO(cx_free) char *host = NULL;
-    uint16_t port = 0;
-    cx_err err = {0};
-
-    cx_rule_put_text(map, "tcp", true, NULL, out);
-    if (!cx_parse_host_port(cx_json_text_or_empty(out, "tcp"), 0, &host, &port, &err))
-        cx_rule_blame(map->rules, node, where, "as in 127.0.0.1:5432", "%s", err.message);
-}
-
-static json_t *read_check(const cx_rules *rules, const cx_conf_node *node, const char *where)
-{
-    static const char *const known[] = {"exec", "tcp", "http", "beat", "interval", "timeout", NULL};
-    static const char *const beat_keys[] = {"beat", NULL};
-    static const char *const kinds[] = {"exec", "tcp", "http", "beat"};
-    bool is_beat = cx_conf_at(node, "beat") != NULL;
-    cx_rule_map map = cx_rule_enter(rules, node, where, is_beat ? beat_keys : known);
-    json_t *check = json_object();
-    size_t count = 0;
-
-    for (size_t i = 0; i < CX_COUNT(kinds); i++) {
-        if (cx_rule_at(&map, kinds[i], false) == NULL)
-            continue;
-        json_object_set_new(check, "kind", json_string(kinds[i]));
-        count++;
-    }
-    if (count != 1) {
-        if (node->kind == CX_CONF_MAP) /* else it is blamed already */
-            cx_rule_blame(rules, node, where, "as in {tcp: 127.0.0.1:5432}",
-                          "must have one of exec, tcp, http and beat");
-        return check;
-    }
-    if (is_beat) {
-        cx_rule_put_duration(&map, "beat", NULL, MINUTE_MS, year_ms, check);
-        return check;
-    }
-    if (strcmp(cx_json_text_or_empty(check, "kind"), "exec") == 0)
-        put_command(&map, "exec", true, check);
-    else if (strcmp(cx_json_text_or_empty(check, "kind"), "tcp") == 0)
-        put_address(&map, check);
-    else
-        cx_rule_put_url(&map, "http", true, check);
-    cx_rule_put_duration(&map, "interval", "1m", SECOND_MS, day_ms, check);
-    cx_rule_put_duration(&map, "timeout", "10s", 100, 10 * MINUTE_MS, check);
-    return check;
-}
 
 /* The entries of a map whose keys are names that the file chooses. */
 static json_t *read_named(const cx_rule_map *above, const char *key, size_t most, const char *names,
@@ -287,7 +236,7 @@ static json_t *read_job(const cx_rules *rules, const cx_conf_node *node, const c
     json_t *job = json_object();
 
     put_schedule(&map, job);
-    put_command(&map, "run", true, job);
+    cx_service_put_command(&map, "run", true, job);
     cx_rule_put_duration(&map, "timeout", "1h", SECOND_MS, 7 * day_ms, job);
     cx_rule_put_count(&map, "retries", 0, 0, RETRIES_MAX, job);
     return job;
@@ -320,8 +269,8 @@ static json_t *read_stream(const cx_rules *rules, const cx_conf_node *node, cons
     cx_rule_map map = cx_rule_enter(rules, node, where, known);
     json_t *stream = json_object();
 
-    put_command(&map, "save", true, stream);
-    put_command(&map, "load", false, stream);
+    cx_service_put_command(&map, "save", true, stream);
+    cx_service_put_command(&map, "load", false, stream);
     return stream;
 }
 
@@ -334,14 +283,14 @@ static json_t *read_backup(const cx_rule_map *service)
         cx_rule_enter(service->rules, cx_rule_at(service, "backup", false), "backup", known);
     json_t *backup = json_object();
 
-    put_texts(&map, "paths", backup);
+    cx_service_put_texts(&map, "paths", backup);
     check_each(&map, "paths", json_object_get(backup, "paths"), is_absolute, "absolute path");
-    put_texts(&map, "exclude", backup);
+    cx_service_put_texts(&map, "exclude", backup);
     cx_rule_put_path(&map, "exclude_file", false, backup);
     cx_rule_put_flag(&map, "exclude_caches", false, backup);
     cx_rule_put_flag(&map, "one_file_system", false, backup);
-    put_command(&map, "before", false, backup);
-    put_command(&map, "verify", false, backup);
+    cx_service_put_command(&map, "before", false, backup);
+    cx_service_put_command(&map, "verify", false, backup);
     json_object_set_new(backup, "streams",
                         read_named(&map, "streams", ITEMS_MAX,
                                    "letters, digits, . _ and -, first a letter or digit", is_id,
@@ -404,7 +353,7 @@ static void put_certificate(const cx_rule_map *service, json_t *out)
         cx_json_free(&certificate);
         return;
     }
-    put_texts(&map, "names", certificate);
+    cx_service_put_texts(&map, "names", certificate);
     cx_rule_put_path(&map, "certificate", true, certificate);
     cx_rule_put_path(&map, "key", true, certificate);
     cx_rule_put_text(&map, "owner", false, "root", certificate);
@@ -412,7 +361,7 @@ static void put_certificate(const cx_rule_map *service, json_t *out)
     put_key_mode(&map, certificate);
     put_trust_path(&map, "ca", certificate);
     put_trust_path(&map, "crl", certificate);
-    put_command(&map, "reload", false, certificate);
+    cx_service_put_command(&map, "reload", false, certificate);
     json_object_set_new(out, "certificate", certificate);
 }
 
@@ -441,7 +390,7 @@ void cx_service_put_hosts(const cx_rule_map *service, json_t *out)
         return;
     }
     if (node->kind != CX_CONF_MAP) {
-        put_texts(service, "hosts", out);
+        cx_service_put_texts(service, "hosts", out);
         check_each(service, "hosts", json_object_get(out, "hosts"), is_id,
                    "node id; a tag is written {tag: role=web}");
         return;
@@ -482,7 +431,7 @@ json_t *cx_service_read(const cx_rules *given)
         cx_conf_errors_add(rules.errors, cx_conf_name(conf), 0, 0, "",
                            "letters, digits, _ and -, first a letter or digit",
                            "the file's name can't be a service's name");
-    put_texts(&map, "unit", service);
+    cx_service_put_texts(&map, "unit", service);
     check_each(&map, "unit", json_object_get(service, "unit"), is_unit, "systemd unit");
     complete_units(json_object_get(service, "unit"));
     cx_rule_put_text(&map, "user", false, "nobody", service);
@@ -493,10 +442,10 @@ json_t *cx_service_read(const cx_rules *given)
     put_package(&map, service);
     cx_rule_put_duration(&map, "ready_within", "1m", 0, day_ms, service);
     for (size_t i = 0; i < CX_COUNT(commands); i++)
-        put_command(&map, commands[i], false, service);
-    json_object_set_new(
-        service, "checks",
-        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX, check_names, is_check_name, read_check));
+        cx_service_put_command(&map, commands[i], false, service);
+    json_object_set_new(service, "checks",
+                        read_named(&map, "checks", CX_SERVICE_CHECKS_MAX, check_names,
+                                   is_check_name, cx_service_read_check));
     check_lengths(&rules, cx_conf_root(conf), service, "checks", "check");
     json_object_set_new(
         service, "jobs",
@@ -505,7 +454,7 @@ json_t *cx_service_read(const cx_rules *given)
     check_job_names(&rules, cx_conf_root(conf), service);
     json_object_set_new(service, "backup", read_backup(&map));
     put_certificate(&map, service);
-    put_texts(&map, "logs", service);
+    cx_service_put_texts(&map, "logs", service);
     check_each(&map, "logs", json_object_get(service, "logs"), is_absolute, "absolute path");
     cx_service_put_hosts(&map, service);
     cx_rule_put_word(&map, "steps_by", false, "owner", roles, service);

@@ -51,7 +51,6 @@ typedef struct cx_http_request {
     bool verify_by_name;
     const char *ca_file;    /* with verify_by_name: this CA instead of the system's */
     const cx_http_aws *aws; /* NULL: not signed. Not with cx_http_loop_start. */
-    bool wants_certificate; /* sets certificate_ends_ms of the answer */
     /* Hears of the bytes of both bodies as they move, and may sleep to slow them. Not with cx_http_loop_start. */
     void (*moved)(size_t bytes, bool are_sent, void *arg);
     void *moved_arg;
@@ -66,7 +65,6 @@ typedef struct cx_http_answer {
     double seconds;
     int64_t peer_date_ms; /* wall time of the Date header, 0 when absent: clock skew is measured at
                              every contact */
-    int64_t certificate_ends_ms; /* of the peer; 0: not asked for, or without TLS */
     cx_err error;
 } cx_http_answer;
 

@@ -1,4 +1,4 @@
-/* The transport for the world outside the cluster (S3, webhooks, pages of services): libcurl on
+/* The transport for the world outside the cluster (S3, webhooks): libcurl on
  * the event loop. */
 #include <assert.h>
 #include <string.h>
@@ -240,24 +240,6 @@ static bool fail_transfer(const struct transfer *transfer, CURLcode result)
     }
 }
 
-/* When the peer's certificate expires. libcurl gives the chain as text, with that certificate first. */
-static int64_t certificate_ends_ms(CURL *handle)
-{
-    static const char name[] = "Expire date:";
-    struct curl_certinfo *chain = NULL;
-
-    cx_curl->easy_getinfo(handle, CURLINFO_CERTINFO, &chain);
-    if (chain == NULL || chain->num_of_certs < 1)
-        return 0;
-    for (struct curl_slist *field = chain->certinfo[0]; field != NULL; field = field->next)
-        if (strncmp(field->data, name, strlen(name)) == 0) {
-            time_t seconds = cx_curl->getdate(field->data + strlen(name), NULL);
-
-            return seconds > 0 ? (int64_t)seconds * 1000 : 0;
-        }
-    return 0;
-}
-
 static void fill_answer(const struct transfer *transfer, CURLcode result)
 {
     cx_http_answer *answer = transfer->answer;
@@ -272,8 +254,6 @@ static void fill_answer(const struct transfer *transfer, CURLcode result)
     }
     cx_curl->easy_getinfo(transfer->handle, CURLINFO_RESPONSE_CODE, &status);
     answer->status = (int)status;
-    if (transfer->request->wants_certificate)
-        answer->certificate_ends_ms = certificate_ends_ms(transfer->handle);
 }
 
 static void free_transfer(cx_http_web *web, struct transfer *transfer)
@@ -404,7 +384,6 @@ bool cx_http_web_start(cx_http_web *web, cx_http_call *call, cx_err *err)
     cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, transfer);
     cx_curl->easy_setopt(handle, CURLOPT_HEADERFUNCTION, on_header);
     cx_curl->easy_setopt(handle, CURLOPT_HEADERDATA, transfer);
-    cx_curl->easy_setopt(handle, CURLOPT_CERTINFO, (long)request->wants_certificate);
     set_limits(transfer);
     set_method(transfer);
     set_headers(transfer);

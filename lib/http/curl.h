@@ -16,6 +16,7 @@
     X(easy_perform)          \
     X(easy_setopt)           \
     X(easy_strerror)         \
+    X(free)                  \
     X(getdate)               \
     X(global_init)           \
     X(multi_add_handle)      \
@@ -27,7 +28,11 @@
     X(multi_setopt)          \
     X(multi_socket_action)   \
     X(slist_append)          \
-    X(slist_free_all)
+    X(slist_free_all)        \
+    X(url)                   \
+    X(url_cleanup)           \
+    X(url_get)               \
+    X(url_set)
 
 typedef struct cx_curl_functions {
 #define CX_CURL_FIELD(name) __typeof__(curl_##name) *name;

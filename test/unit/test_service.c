@@ -64,15 +64,16 @@ static void a_mistake_is_named_with_its_place(void **state)
          "2:11 jobs.a: a check has the name a too [a job is a check by itself: remove that check, "
          "or rename one of them]\n"},
         {"logs: app.log\n", "1:7 logs: \"app.log\" is no absolute path\n"},
-        {"checks: {port: {}}\n", "1:16 checks.port: must have one of exec, tcp, http and beat [as "
-                                 "in {tcp: 127.0.0.1:5432}]\n"},
+        {"checks: {port: {}}\n",
+         "1:16 checks.port: must have one of exec, tcp, http, dns and beat [as "
+         "in {tcp: 127.0.0.1:5432}]\n"},
         {"checks: {port: \"127.0.0.1:80\"}\n",
          "1:16 checks.port: must be a group of keys, not text\n"},
         {"checks: {port: {tpc: \"127.0.0.1:80\"}}\n",
-         "1:16 checks.port: must have one of exec, tcp, http and beat [as in {tcp: "
+         "1:16 checks.port: must have one of exec, tcp, http, dns and beat [as in {tcp: "
          "127.0.0.1:5432}]\n1:17 checks.port.tpc: unknown key \"tpc\" [did you mean \"tcp\"?]\n"},
         {"checks: {port: {tcp: \"127.0.0.1:80\", http: \"http://127.0.0.1/\"}}\n",
-         "1:16 checks.port: must have one of exec, tcp, http and beat [as in {tcp: "
+         "1:16 checks.port: must have one of exec, tcp, http, dns and beat [as in {tcp: "
          "127.0.0.1:5432}]\n"},
         {"checks: {port: {tcp: 127.0.0.1}}\n",
          "1:22 checks.port.tcp: '127.0.0.1' is not an address [as in 127.0.0.1:5432]\n"},

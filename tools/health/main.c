@@ -1,5 +1,6 @@
 /* cx-health: check the cluster's health, and send alerts. */
 #include "health/commands/commands.h"
+#include "health/probe/probe.h"
 #include "health/services/services.h"
 
 static const cx_command *const commands[] = {

@@ -169,7 +169,7 @@ maintenance:
 
 service:
   sample:
-    checks: {port: {tcp: "127.0.0.1:1"}}
+    checks: {plugin: {exec: [/bin/true]}, port: {tcp: "127.0.0.1:1"}, page: {http: "http://127.0.0.1/"}, name: {dns: example.org}, job: {beat: 1h}}
     backup: {streams: {dump: {save: [/bin/true]}}}
     certificate: {certificate: /certificate, key: /key}
     jobs: {import: {schedule: "0 3 * * *", run: [/bin/true]}}
@@ -180,10 +180,20 @@ service:
     unit: {type: text or list, is: The systemd units that must run; `nginx` means `nginx.service`.}
     user: The user who runs the checks, the jobs and the commands that don't need root.
     ready_within: For so long after a start a failing check does not count, and a rolling restart waits for the checks.
-    checks: The checks, by name. Each has exactly one of `exec`, `tcp`, `http` and `beat`.
-    checks.NAME.exec: {type: command, is: "A monitoring plugin: exit status 0 is ok, 1 warning, 2 critical, 3 unknown."}
+    checks: The checks, by name. Each has exactly one of `exec`, `tcp`, `http`, `dns` and `beat`.
+    checks.NAME.exec: {type: command, is: "A monitoring plugin: exit status 0 is ok, 1 warning, 2 critical, 3 unknown. Any other, or a signal, is critical."}
+    checks.NAME.any_failure: "With `exec`, for a command that is no plugin: every exit status but 0 is critical."
     checks.NAME.tcp: {type: "HOST:PORT", is: An address that must accept connections.}
-    checks.NAME.http: {type: URL, is: A page that must answer without an error.}
+    checks.NAME.http: {type: URL, is: A page that must answer without an error, after its redirects.}
+    checks.NAME.status: {type: number or list, default: below 400, is: "With `http`: the status that the page must have. A redirect with this status is not followed."}
+    checks.NAME.text: "With `http`: what the page must contain, letter for letter."
+    checks.NAME.headers_file: "With `http`: a file of lines `Name: value`, which are sent only to the URL's host and port."
+    checks.NAME.redirects: "With `http`: how many redirects are followed; one more is critical. With 0, a redirect is the answer."
+    checks.NAME.dns: {type: name, is: A name that must have a record in the DNS.}
+    checks.NAME.type: "With `dns`: the type of the record."
+    checks.NAME.expect: {type: text or list, is: "With `dns`: what must be among the records."}
+    checks.NAME.server: {type: "HOST or HOST:PORT", default: those of /etc/resolv.conf, is: "With `dns`: the name server that is asked."}
+    checks.NAME.response_time: "With `http`, `tcp` and `dns`: a right answer that takes longer is a warning."
     checks.NAME.beat: {type: duration, is: A job must report by `cx-health beat` within this time; such a check has no other key.}
     checks.NAME.interval: The time between two runs.
     checks.NAME.timeout: A check that takes longer is critical.

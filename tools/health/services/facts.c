@@ -139,14 +139,16 @@ static int64_t backup_period_seconds(const cx_config *config)
 static void add_backup(const cx_config *config, const json_t *service, service_expected *expected,
                        json_t *entry)
 {
-    int64_t since_ms = described_ms(service), max_age_seconds;
+    int64_t since_ms, max_age_seconds;
     const json_t *content = json_object_get(service, "backup");
-    CX_AUTO(cx_free) char *policy = cx_policy_own_file("backup", config);
+    CX_AUTO(cx_free) char *policy = NULL;
     CX_AUTO(cx_json_free) json_t *note = NULL;
 
     if (json_array_size(json_object_get(content, "paths")) == 0 &&
         json_object_size(json_object_get(content, "streams")) == 0)
         return;
+    since_ms = described_ms(service);
+    policy = cx_policy_own_file("backup", config);
     note = cx_service_backup_read(config, cx_json_text_or_empty(service, "service"));
     if (json_object_size(note) == 0 && policy == NULL)
         return;

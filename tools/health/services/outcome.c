@@ -20,6 +20,10 @@ enum {
     URGENT_PART = 30, /* 3 of 90 days */
 };
 
+/* By a plugin's exit status. */
+static const cx_health healths[] = {CX_HEALTH_OK, CX_HEALTH_WARNING, CX_HEALTH_CRITICAL,
+                                    CX_HEALTH_UNKNOWN};
+
 /* ---- text of plugins */
 
 static cx_bytes first_line(const cx_buffer *output)
@@ -42,16 +46,51 @@ static void trim_end(char *text)
         text[--size] = '\0';
 }
 
+/* Controls of ASCII and of Latin-1, and those of Unicode that end a line or turn the direction of writing. */
+static bool is_control(const uint8_t *at, size_t size)
+{
+    if (size == 1)
+        return at[0] < 0x20 || at[0] == 0x7f;
+    if (size == 2)
+        return at[0] == 0xc2 && at[1] < 0xa0;
+    return at[0] == 0xe2 && ((at[1] == 0x80 && at[2] >= 0xa8 && at[2] <= 0xae) ||
+                             (at[1] == 0x81 && at[2] >= 0xa6 && at[2] <= 0xa9));
+}
+
+/* The size of the sequence by which a program colours its output (ECMA-48, SGR); 0: the text begins with none. */
+static size_t colour_size(const uint8_t *at, size_t left)
+{
+    size_t size = 2;
+
+    if (left < 3 || at[0] != 0x1b || at[1] != '[')
+        return 0;
+    while (size < left && at[size] >= '0' && at[size] <= ';')
+        size++;
+    return size < left && at[size] == 'm' ? size + 1 : 0;
+}
+
 /* Without control characters, and not too long. */
 static char *clean_text(cx_bytes line)
 {
-    size_t size = line.size < SERVICE_MESSAGE_MAX ? line.size : SERVICE_MESSAGE_MAX;
-    char *text = size > 0 ? cx_strndup((const char *)line.data, size) : cx_strdup("");
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
-    for (char *at = text; *at != '\0'; at++)
-        if ((unsigned char)*at < 0x20 || *at == 0x7f)
-            *at = ' ';
-    return text;
+    cx_buffer_add_text(&text, "");
+    for (size_t at = 0, size; at < line.size; at += size) {
+        const uint8_t *here = line.data + at;
+
+        size = colour_size(here, line.size - at);
+        if (size > 0)
+            continue;
+        size = cx_json_character_size(here, line.size - at);
+        size += size == 0; /* cx_json_text replaces what is no UTF-8 */
+        if (text.size + size > SERVICE_MESSAGE_MAX)
+            break;
+        if (is_control(here, size))
+            cx_buffer_add_text(&text, " ");
+        else
+            cx_buffer_add(&text, here, size);
+    }
+    return cx_buffer_take_text(&text);
 }
 
 /* ---- figures: 'label'=value[UOM];warn;crit;min;max */
@@ -124,12 +163,13 @@ json_t *service_outcome_of(cx_health health, const char *message)
 
 json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms)
 {
-    static const cx_health healths[] = {CX_HEALTH_OK, CX_HEALTH_WARNING, CX_HEALTH_CRITICAL};
-    cx_bytes line = first_line(result->output.size > 0 ? &result->output : &result->errors);
+    bool is_plugin = result->status < (int)CX_COUNT(healths);
+    /* Other programs say on stderr what went wrong. */
+    bool has_errors = result->output.size == 0 || (!is_plugin && result->errors.size > 0);
+    cx_bytes line = first_line(has_errors ? &result->errors : &result->output);
     CX_AUTO(cx_free) char *text = clean_text(line);
     char *figures = strchr(text, '|'), duration[CX_TIME_TEXT_SIZE];
-    cx_health health =
-        result->status < (int)CX_COUNT(healths) ? healths[result->status] : CX_HEALTH_UNKNOWN;
+    cx_health health = is_plugin ? healths[result->status] : CX_HEALTH_CRITICAL;
 
     if (result->timed_out) {
         CX_AUTO(cx_free)
@@ -154,6 +194,40 @@ json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms)
 
     if (figures != NULL)
         json_object_set_new(outcome, "figures", read_figures(figures));
+    return outcome;
+}
+
+static void copy_clean(const json_t *result, const char *key, json_t *outcome)
+{
+    CX_AUTO(cx_free) char *text = clean_text(cx_bytes_of(cx_json_text_or_empty(result, key)));
+
+    if (text[0] != '\0')
+        json_object_set_new(outcome, key, cx_json_text(text));
+}
+
+json_t *service_probe_outcome(const json_t *result, int64_t timeout_ms)
+{
+    int64_t duration_ms = result != NULL ? cx_json_int_or_zero(result, "duration_ms") : timeout_ms;
+    cx_health health = CX_HEALTH_UNKNOWN;
+    json_t *outcome;
+
+    for (size_t i = 0; i < CX_COUNT(healths); i++)
+        if (strcmp(cx_json_text_or_empty(result, "status"), cx_health_word(healths[i])) == 0)
+            health = healths[i];
+    if (result != NULL)
+        outcome = service_outcome_of(health, "");
+    else
+        outcome = service_outcome(&(cx_proc_result){.timed_out = true}, timeout_ms);
+    copy_clean(result, "message", outcome);
+    copy_clean(result, "target", outcome);
+    copy_clean(result, "address", outcome);
+    json_object_set_new(
+        outcome, "duration_ms",
+        json_integer(duration_ms >= 0 && duration_ms <= INT32_MAX ? duration_ms : 0));
+    if (json_is_true(json_object_get(result, "answered")))
+        json_array_append_new(json_object_get(outcome, "figures"),
+                              json_pack("{s:s, s:f, s:s}", "name", "time", "value",
+                                        (double)duration_ms / 1000, "unit", "s"));
     return outcome;
 }
 

@@ -11,8 +11,12 @@
 enum { SERVICE_MESSAGE_MAX = 300, SERVICE_FIGURES_MAX = 20 };
 
 /* {"status","message","figures":[{"name","value","unit"}]}: of a check that ran until timeout_ms at most. One that ran
- * out of time is critical: to its users, a service that hangs is down. New reference. */
+ * out of time is critical: to its users, a service that hangs is down. So is one that ends as no plugin does: with a
+ * status above 3, or by a signal. New reference. */
 json_t *service_outcome(const cx_proc_result *result, int64_t timeout_ms);
+/* The same of a result of probe_run, which is not trusted; NULL: it ran out of time. With "duration_ms", and where they are
+ * known "target" and "address". */
+json_t *service_probe_outcome(const json_t *result, int64_t timeout_ms);
 /* The same of a check that says why it has none. */
 json_t *service_outcome_of(cx_health health, const char *message);
 

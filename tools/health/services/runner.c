@@ -1,6 +1,5 @@
 /* run-checks: runs the checks of this host's services, each on its own interval, and writes what came of them to a file that
  * the node publishes. It does not listen to the network, and runs only the commands of the descriptions. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -19,14 +18,16 @@
 #include "services.h"
 
 enum {
-    WORKERS = 32, /* checks at the same time: those that hang must not hold up the others */
+    WORKERS = 32,     /* commands at the same time: those that hang must not hold up the others */
+    PROBES_MAX = 256, /* the same for probes, which need up to three descriptors each */
+    PROBES_OF_TURN = 32, /* more at once could overrun a small server */
     TURN_MS = 250,
-    DESCRIPTIONS_MS = 5000, /* so often the descriptions are read again */
-    DOUBT_MS = 5000,        /* a check that begins to fail is run again after this time, */
-    FAILING_MS = 30000,     /* then so often, so that a repair is seen soon */
-    SELDOM_MS = 60000,      /* the default interval */
-    PROBE_GRACE_MS = 2000,  /* a built-in probe keeps its own time-out, and then says what hung */
-    STUCK_MS = 10000,       /* so long after its time-out, a check's process has survived SIGKILL */
+    DESCRIPTIONS_MS = 5000,     /* so often the descriptions are looked at */
+    REREAD_MS = 10 * 60 * 1000, /* so often they are read although they have not changed */
+    DOUBT_MS = 5000,            /* a check that begins to fail is run again after this time, */
+    FAILING_MS = 30000,         /* then so often, so that a repair is seen soon */
+    SELDOM_MS = 60000,          /* the default interval */
+    STUCK_MS = 10000, /* so long after its time-out, a check's process has survived SIGKILL */
     OUTPUT_MAX = 16 * 1024,
     RESULTS_MAX = 16 * 1024 * 1024,
     TRIAL_MS = 3600 * 1000, /* every check has its own time-out, too */
@@ -37,7 +38,9 @@ typedef struct check_job {
     service_check *check;
     cx_list argv, env;
     int64_t timeout_ms;
+    int64_t duration_ms;
     bool is_unit;
+    bool is_strict; /* any failure is critical */
     bool is_done;
     cx_proc_result result;
     cx_err err;
@@ -112,6 +115,8 @@ static void remember_failure(service_check *check, json_t *outcome)
 void runner_keep_outcome(struct runner *runner, service_check *check, json_t *outcome)
 {
     json_t *now = cx_json_time(cx_wall_ms()), *since = now;
+    bool was_ok = runner_has_status(check->outcome, CX_HEALTH_OK);
+    bool is_confirmed = was_ok && runner_has_status(outcome, CX_HEALTH_OK);
 
     if (!runner->is_once)
         remember_failure(check, outcome);
@@ -127,7 +132,8 @@ void runner_keep_outcome(struct runner *runner, service_check *check, json_t *ou
     json_object_set_new(outcome, "checked_at", now);
     cx_json_free(&check->outcome);
     check->outcome = outcome;
-    runner->is_changed = true;
+    runner->is_confirmed |= is_confirmed;
+    runner->is_changed |= !is_confirmed;
 }
 
 static bool run_command(const check_job *job, cx_proc_result *result, cx_err *err)
@@ -144,8 +150,10 @@ static void run_job(void *arg)
 {
     check_job *job = arg;
     size_t word_count = job->argv.count;
+    int64_t started_ms = cx_now_ms();
 
     job->is_done = run_command(job, &job->result, &job->err);
+    job->duration_ms = cx_now_ms() - started_ms;
     if (!job->is_done || !job->is_unit || job->result.output.size == 0)
         return;
     service_unit_relatives((const char *)job->result.output.data, &job->argv);
@@ -192,6 +200,18 @@ static json_t *outcome_of_unit(check_job *job)
     return outcome;
 }
 
+static json_t *outcome_of_command(const check_job *job)
+{
+    json_t *outcome = job->is_done ? service_outcome(&job->result, job->timeout_ms)
+                                   : service_outcome_of(CX_HEALTH_UNKNOWN, job->err.message);
+
+    /* A command that ends with the daemon has not failed. */
+    if (job->is_strict && !runner_has_status(outcome, CX_HEALTH_OK) && !cx_interrupted())
+        json_object_set_new(outcome, "status", json_string(cx_health_word(CX_HEALTH_CRITICAL)));
+    json_object_set_new(outcome, "duration_ms", json_integer(job->duration_ms));
+    return outcome;
+}
+
 static void end_job(void *arg)
 {
     check_job *job = arg;
@@ -200,12 +220,9 @@ static void end_job(void *arg)
 
     check->is_running = false;
     runner->running--;
-    if (!job->is_done)
-        runner_keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, job->err.message));
-    else if (job->is_unit)
-        runner_keep_outcome(runner, check, outcome_of_unit(job));
-    else
-        runner_keep_outcome(runner, check, service_outcome(&job->result, check->timeout_ms));
+    runner_keep_outcome(runner, check,
+                        job->is_unit && job->is_done ? outcome_of_unit(job)
+                                                     : outcome_of_command(job));
     cx_proc_result_free(&job->result);
     cx_list_free(&job->argv);
     cx_list_free(&job->env);
@@ -216,7 +233,7 @@ static void start_job(struct runner *runner, service_check *check, check_job *jo
 {
     job->runner = runner;
     job->check = check;
-    job->timeout_ms += check->timeout_ms;
+    job->timeout_ms = check->timeout_ms;
     if (!cx_pool_add(runner->pool, run_job, end_job, job)) {
         cx_list_free(&job->argv);
         cx_list_free(&job->env);
@@ -230,37 +247,44 @@ static void start_job(struct runner *runner, service_check *check, check_job *jo
 
 /* ---- what is run */
 
-/* The built-in probes speak with strangers: they, too, run as the service's user. */
-static bool build_command(const struct runner *runner, const json_t *service, const json_t *check,
-                          check_job *job, cx_err *err)
+static void end_probe(void *owner, void *arg, json_t *result)
 {
-    const char *kind = cx_json_text_or_empty(check, "kind");
-    CX_AUTO(cx_json_free) json_t *words = NULL;
+    struct runner *runner = owner;
+    service_check *check = arg;
 
-    if (strcmp(kind, "exec") == 0) {
-        words = json_incref(json_object_get(check, "exec"));
-    } else {
-        words = json_pack(
-            "[s, s, o, s, s]", runner->program, "probe",
-            json_sprintf("--timeout=%" PRId64 "ms", runner_ms_of(check, "timeout_seconds")), "--",
-            cx_json_text_or_empty(check, kind));
-        job->timeout_ms = PROBE_GRACE_MS;
-    }
-    return cx_service_command(service, words, runner->config->node_id, false, &job->argv, &job->env,
-                              err);
+    check->is_running = false;
+    runner->probing--;
+    runner_keep_outcome(runner, check, service_probe_outcome(result, check->timeout_ms));
+    json_decref(result);
 }
 
-static void start_check(struct runner *runner, const json_t *service, const json_t *spec,
+static void start_probe(struct runner *runner, const json_t *service, json_t *spec,
                         service_check *check)
 {
-    check_job *job = cx_alloc(1, sizeof *job);
     cx_err err;
 
-    if (build_command(runner, service, spec, job, &err)) {
+    if (!service_probers_add(runner->probers, service, spec, check->timeout_ms, check, &err)) {
+        runner_keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, err.message));
+        return;
+    }
+    check->is_running = true;
+    check->stuck_ms = INT64_MAX; /* the probers give up by themselves */
+    runner->probing++;
+    runner->probes_of_turn++;
+}
+
+static void start_command(struct runner *runner, const json_t *service, const json_t *spec,
+                          service_check *check)
+{
+    check_job *job = cx_alloc(1, sizeof *job);
+
+    job->is_strict = json_object_get(spec, "any_failure") != NULL;
+    if (cx_service_command(service, json_object_get(spec, "exec"), runner->config->node_id, false,
+                           &job->argv, &job->env, &job->err)) {
         start_job(runner, check, job);
         return;
     }
-    runner_keep_outcome(runner, check, service_outcome_of(CX_HEALTH_UNKNOWN, err.message));
+    runner_keep_outcome(runner, check, outcome_of_command(job));
     cx_list_free(&job->argv);
     cx_list_free(&job->env);
     cx_free(&job);
@@ -298,12 +322,20 @@ service_check *runner_find_check(struct runner *runner, const char *service, con
     return check;
 }
 
-static bool is_due(const struct runner *runner, service_check *check)
+static bool is_waiting(const struct runner *runner, const service_check *check, int64_t now_ms)
+{
+    return !check->is_running && now_ms >= check->due_ms &&
+           !(runner->is_once && check->due_ms != 0);
+}
+
+static bool is_due(const struct runner *runner, service_check *check, bool is_probe)
 {
     int64_t now_ms = cx_now_ms();
+    bool has_room = is_probe
+                        ? runner->probing < PROBES_MAX && runner->probes_of_turn < PROBES_OF_TURN
+                        : runner->running < WORKERS;
 
-    if (check->is_running || runner->running >= WORKERS || now_ms < check->due_ms ||
-        (runner->is_once && check->due_ms != 0))
+    if (!has_room || !is_waiting(runner, check, now_ms))
         return false;
     check->due_ms = now_ms + check->interval_ms;
     check->started_wall_ms = cx_wall_ms();
@@ -332,10 +364,11 @@ static void start_due_checks(struct runner *runner, const json_t *service)
             runner_find_check(runner, name, json_string_value(unit), UNITS_MS, UNITS_MS);
 
         check->ready_ms = runner_ms_of(service, "ready_within_seconds");
-        if (is_due(runner, check))
+        if (is_due(runner, check, false))
             start_unit_check(runner, json_string_value(unit), check);
     }
     json_object_foreach (json_object_get(service, "checks"), key, spec) {
+        bool is_probe = json_object_get(spec, "exec") == NULL;
         service_check *check;
 
         if (strcmp(cx_json_text_or_empty(spec, "kind"), "beat") == 0)
@@ -343,8 +376,12 @@ static void start_due_checks(struct runner *runner, const json_t *service)
         check = runner_find_check(runner, name, key, runner_ms_of(spec, "interval_seconds"),
                                   runner_ms_of(spec, "timeout_seconds"));
         report_if_stuck(runner, check);
-        if (is_due(runner, check))
-            start_check(runner, service, spec, check);
+        if (!is_due(runner, check, is_probe))
+            continue;
+        if (is_probe)
+            start_probe(runner, service, spec, check);
+        else
+            start_command(runner, service, spec, check);
     }
 }
 
@@ -375,6 +412,32 @@ static bool look_at_settings(struct runner *runner)
     return true;
 }
 
+/* What makes a description unusable may be repaired elsewhere: a program is installed, the owner of a folder changed. */
+static bool has_errors(const json_t *services)
+{
+    const json_t *service;
+    size_t i;
+
+    json_array_foreach (services, i, service)
+        if (json_object_get(service, "error") != NULL)
+            return true;
+    return false;
+}
+
+static bool should_read(struct runner *runner)
+{
+    bool has_new_settings = look_at_settings(runner);
+    uint64_t before = runner->stamp;
+
+    if (!has_new_settings && cx_now_ms() < runner->read_ms)
+        return false;
+    runner->read_ms = cx_now_ms() + DESCRIPTIONS_MS;
+    runner->stamp = cx_services_stamp(runner->config);
+    return has_new_settings || before == 0 || before != runner->stamp ||
+           cx_now_ms() >= runner->reread_ms || runner->read_error.code != CX_OK ||
+           has_errors(runner->services);
+}
+
 /* A description that changed may have changed each of its checks: all of them run again at once. */
 static void read_services(struct runner *runner)
 {
@@ -383,9 +446,9 @@ static void read_services(struct runner *runner)
     void *value = NULL;
     cx_err err;
 
-    if (!look_at_settings(runner) && cx_now_ms() < runner->read_ms)
+    if (!should_read(runner))
         return;
-    runner->read_ms = cx_now_ms() + DESCRIPTIONS_MS;
+    runner->reread_ms = cx_now_ms() + REREAD_MS;
     if (!load_services(runner, &services, &err)) {
         if (!runner->is_once && strcmp(runner->read_error.message, err.message) != 0)
             cx_log_error(&runner->log, CX_ERROR, "services_unreadable", &err);
@@ -400,6 +463,7 @@ static void read_services(struct runner *runner)
     cx_json_free(&runner->services);
     runner->services = services;
     runner->generation++;
+    service_probers_renew(runner->probers);
     runner->is_changed = true;
     while (cx_map_next(runner->checks, &cursor, NULL, &value))
         ((service_check *)value)->due_ms = 0;
@@ -423,21 +487,54 @@ static void forget_old_checks(struct runner *runner)
         free_check(cx_map_remove(runner->checks, old.items[i]));
 }
 
-static void on_turn(evutil_socket_t fd, short what, void *arg)
+/* Most turns have nothing to start, and should cost nothing. A certificate, which has no time-out, is read with the results. */
+static bool has_work(const struct runner *runner)
 {
-    struct runner *runner = arg;
+    int64_t now_ms = cx_now_ms();
+    size_t cursor = 0;
+    void *value = NULL;
+
+    while (cx_map_next(runner->checks, &cursor, NULL, &value)) {
+        const service_check *check = value;
+
+        if (check->is_running ? now_ms >= check->stuck_ms
+                              : check->timeout_ms > 0 && is_waiting(runner, check, now_ms))
+            return true;
+    }
+    return runner->scheduled != runner->generation;
+}
+
+static void start_checks(struct runner *runner)
+{
     const json_t *service;
     size_t i;
 
-    (void)fd;
-    (void)what;
-    read_services(runner);
+    runner->probes_of_turn = 0;
     json_array_foreach (runner->services, i, service)
         if (json_object_get(service, "error") == NULL)
             start_due_checks(runner, service);
     forget_old_checks(runner);
+    runner->scheduled = runner->generation;
+}
+
+static void on_turn(evutil_socket_t fd, short what, void *arg)
+{
+    struct runner *runner = arg;
+
+    (void)fd;
+    (void)what;
+    /* The signal that ends the daemon may have ended its checks, too. That says nothing about the services. */
+    if (cx_interrupted()) {
+        event_base_loopbreak(runner->loop);
+        return;
+    }
+    service_probers_collect(runner->probers);
+    read_services(runner);
+    if (has_work(runner))
+        start_checks(runner);
+    service_probers_send(runner->probers);
     runner_write_results(runner);
-    if (cx_interrupted() || (runner->is_once && runner->running == 0))
+    if (runner->is_once && runner->running + runner->probing == 0)
         event_base_loopbreak(runner->loop);
     cx_timer_set(runner->timer, TURN_MS);
 }
@@ -465,6 +562,7 @@ static void runner_close(struct runner *runner)
     service_trials_close(&runner->trials);
     host_watch_close(&runner->host);
     health_timers_close(&runner->timers);
+    service_probers_close(&runner->probers);
     cx_pool_close(&runner->pool);
     while (runner->checks != NULL && cx_map_next(runner->checks, &cursor, NULL, &value))
         free_check(value);
@@ -506,6 +604,8 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
         return cx_fail_errno(err, "/proc/self/exe");
     service_expected_open(runner->config, &runner->expected);
     runner->checks = cx_map_open();
+    runner->probers =
+        service_probers_open(runner->program, runner->config->node_id, end_probe, runner);
     runner->loop = event_base_new();
     if (runner->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");

@@ -7,6 +7,7 @@
 #include "health/checks/check.h"
 #include "health/host/host.h"
 #include "loop/pool.h"
+#include "probers.h"
 #include "timers.h"
 #include "trial.h"
 
@@ -33,6 +34,7 @@ struct runner {
     cx_config *config;
     cx_log log;
     cx_pool *pool;
+    service_probers *probers;
     health_timers *timers;
     host_watch *host;
     service_trials *trials;
@@ -45,11 +47,16 @@ struct runner {
     json_t *hosts;     /* cx_settings_hosts of that version */
     cx_map *checks;    /* service_check, by key */
     uint64_t generation;
-    int64_t read_ms, written_ms;
-    bool is_changed; /* since the file was written */
+    uint64_t scheduled; /* the generation whose checks are all in `checks` */
+    uint64_t stamp;     /* cx_services_stamp before they were read; 0: read them again */
+    int64_t read_ms, reread_ms, written_ms;
+    bool is_changed;   /* since the file was written */
+    bool is_confirmed; /* since then a check has run, and was ok as before */
     bool is_once;
     const char *only; /* with is_once: this service; NULL: all */
-    size_t running;
+    size_t running;   /* commands */
+    size_t probing;   /* checks in probers */
+    size_t probes_of_turn;
     cx_err read_error;  /* why the descriptions could not be read the last time */
     cx_err write_error; /* that the log knows */
 };

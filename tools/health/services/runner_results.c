@@ -12,6 +12,7 @@
 enum {
     CERTIFICATE_MS = 5000, /* so often a certificate is read, at most */
     ALIVE_MS = 15000,      /* the file is written at least so often: an older one is out of date */
+    PAUSE_OF_CHECK_MS = 100,
 };
 
 /* Whether all units of the service run or start, and one of them was started just now. */
@@ -153,6 +154,16 @@ json_t *runner_describe(struct runner *runner)
     return json_pack("{s:o, s:o}", "written_at", cx_json_time(cx_wall_ms()), "services", services);
 }
 
+/* News are written at once. That all is still well can wait, and the longer the more there is to write. */
+static bool is_write_due(const struct runner *runner)
+{
+    int64_t age_ms = cx_now_ms() - runner->written_ms;
+
+    return runner->is_changed || age_ms >= ALIVE_MS ||
+           (runner->is_confirmed &&
+            age_ms >= PAUSE_OF_CHECK_MS * (int64_t)cx_map_count(runner->checks));
+}
+
 /* The folder is in memory: what it holds is measured anew after a boot. */
 void runner_write_results(struct runner *runner)
 {
@@ -161,9 +172,9 @@ void runner_write_results(struct runner *runner)
     cx_err err;
 
     runner->is_changed |= host_watch_take_news(runner->host);
-    if (runner->is_once || (!runner->is_changed && cx_now_ms() - runner->written_ms < ALIVE_MS))
+    if (runner->is_once || !is_write_due(runner))
         return;
-    runner->is_changed = false;
+    runner->is_changed = runner->is_confirmed = false;
     runner->written_ms = cx_now_ms();
     document = runner_describe(runner);
     json_object_set_new(document, "pid", json_integer(getpid())); /* for the node: it still runs */

@@ -1,0 +1,408 @@
+/* The check `http`: what a visitor gets. Each run has new connections and no cookies, as a new visitor has.
+ *
+ * Redirects are followed here and not by libcurl, which would send all headers but two to any host. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/io.h"
+#include "base/secret.h"
+#include "base/time.h"
+#include "http/curl.h"
+#include "page_text.h"
+#include "probe.h"
+
+enum {
+    BODY_READ = 64 * 1024, /* so much of a page must arrive; more only in search of the text */
+    EXPIRY_DAYS = 14,      /* certificates that renew themselves do it earlier */
+};
+
+static const int64_t day_ms = INT64_C(24) * 60 * 60 * 1000;
+
+/* The parts of a URL that may be shown. A query or a user may be a secret, and every node shows the message. */
+struct place {
+    char *scheme, *host, *port, *shown;
+};
+
+struct visit {
+    struct probe *probe;
+    CURL *handle;
+    const char *text; /* that the page must have; or NULL */
+    int64_t redirects_max;
+    cx_list headers; /* secret */
+    struct curl_slist *header_list;
+    const char *cookie; /* the value of that header */
+    struct place first, place;
+    int64_t certificate_ends_ms; /* the earliest on the way; 0: no TLS */
+    /* Of the request under way. */
+    long status;
+    size_t body_size;
+    cx_buffer tail;
+    bool has_text, has_enough, is_late;
+    char detail[CURL_ERROR_SIZE];
+};
+
+/* ---- places */
+
+static void place_free(struct place *place)
+{
+    cx_free(&place->scheme);
+    cx_free(&place->host);
+    cx_free(&place->port);
+    cx_free(&place->shown);
+}
+
+static char *url_part(CURLU *url, CURLUPart part, unsigned flags)
+{
+    char *text = NULL, *copy;
+
+    cx_curl->url_get(url, part, &text, flags);
+    copy = cx_strdup(text != NULL ? text : "");
+    cx_curl->free(text);
+    return copy;
+}
+
+/* False: it is no URL of http or https. */
+static bool place_read(const char *text, struct place *place)
+{
+    CURLU *url = cx_curl->url();
+    bool is_url = cx_curl->url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK;
+    CX_AUTO(cx_free) char *port = url_part(url, CURLUPART_PORT, 0);
+    CX_AUTO(cx_free) char *path = url_part(url, CURLUPART_PATH, 0);
+
+    place_free(place);
+    place->scheme = url_part(url, CURLUPART_SCHEME, 0);
+    place->host = url_part(url, CURLUPART_HOST, 0);
+    place->port = url_part(url, CURLUPART_PORT, CURLU_DEFAULT_PORT);
+    /* After a semicolon, Java's servers put the session. */
+    path[strcspn(path, ";")] = '\0';
+    place->shown =
+        cx_format("%s://%s%s%s%s", place->scheme, place->host, port[0] ? ":" : "", port, path);
+    cx_curl->url_cleanup(url);
+    return is_url && (strcmp(place->scheme, "http") == 0 || strcmp(place->scheme, "https") == 0);
+}
+
+static bool is_at(const struct place *place, const char *scheme, const char *port)
+{
+    return strcmp(place->scheme, scheme) == 0 && strcmp(place->port, port) == 0;
+}
+
+/* Another port may be another program, and plain HTTP after HTTPS can be read on the way. */
+static bool may_get_headers(const struct place *first, const struct place *place)
+{
+    return strcasecmp(first->host, place->host) == 0 &&
+           (is_at(place, first->scheme, first->port) ||
+            (is_at(first, "http", "80") && is_at(place, "https", "443")));
+}
+
+/* ---- one request */
+
+static bool is_listed(const struct visit *visit)
+{
+    const json_t *status;
+    size_t i;
+
+    json_array_foreach (json_object_get(visit->probe->check, "status"), i, status)
+        if (json_integer_value(status) == visit->status)
+            return true;
+    return false;
+}
+
+/* One that the check expects is the answer itself. */
+static bool is_redirect_to_follow(const struct visit *visit)
+{
+    long status = visit->status;
+
+    return ((status >= 301 && status <= 303) || status == 307 || status == 308) &&
+           visit->redirects_max > 0 && !is_listed(visit);
+}
+
+static bool has_good_status(const struct visit *visit)
+{
+    return json_object_get(visit->probe->check, "status") != NULL
+               ? is_listed(visit)
+               : visit->status >= 200 && visit->status < 400;
+}
+
+static size_t on_body(char *data, size_t size, size_t count, void *arg)
+{
+    struct visit *visit = arg;
+
+    (void)size; /* always 1 */
+    cx_curl->easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
+    /* libcurl does not look at the clock while it unpacks, and a few bytes can unpack to gigabytes. */
+    visit->is_late = cx_now_ms() > visit->probe->until_ms;
+    if (is_redirect_to_follow(visit))
+        return visit->is_late ? 0 : count;
+    if (!visit->has_text)
+        visit->has_text =
+            page_search(visit->text, (cx_bytes){(uint8_t *)data, count}, &visit->tail);
+    visit->body_size += count;
+    visit->has_enough =
+        !has_good_status(visit) || (visit->has_text && visit->body_size > BODY_READ);
+    return visit->has_enough || visit->is_late ? 0 : count;
+}
+
+/* libcurl tells the address only of a connection that was made. */
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *to)
+{
+    (void)purpose;
+    probe_note_address(arg, &to->addr, to->addrlen);
+    return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+}
+
+static CURLcode perform(struct visit *visit)
+{
+    int64_t left_ms = visit->probe->until_ms - cx_now_ms();
+
+    if (left_ms <= 0)
+        return CURLE_OPERATION_TIMEDOUT;
+    cx_curl->easy_setopt(visit->handle, CURLOPT_TIMEOUT_MS, (long)left_ms);
+    return cx_curl->easy_perform(visit->handle);
+}
+
+/* To read the file of all CAs takes ten times as long as a handshake. Their directory gives the one that is needed, so
+ * the file is only asked before a certificate is refused. */
+static CURLcode perform_trusting(struct visit *visit)
+{
+    char *all_cas = NULL;
+    CURLcode result;
+
+    cx_curl->easy_setopt(visit->handle, CURLOPT_CAINFO, NULL);
+    result = perform(visit);
+    if (result != CURLE_PEER_FAILED_VERIFICATION && result != CURLE_SSL_CACERT_BADFILE)
+        return result;
+    cx_curl->easy_getinfo(visit->handle, CURLINFO_CAINFO, &all_cas);
+    cx_curl->easy_setopt(visit->handle, CURLOPT_CAINFO, all_cas);
+    return perform(visit);
+}
+
+/* When the peer's certificate expires; 0: there is none. libcurl gives the chain as text, with that certificate first. */
+static int64_t certificate_ends_ms(CURL *handle)
+{
+    static const char name[] = "Expire date:";
+    struct curl_certinfo *chain = NULL;
+
+    cx_curl->easy_getinfo(handle, CURLINFO_CERTINFO, &chain);
+    if (chain == NULL || chain->num_of_certs < 1)
+        return 0;
+    for (struct curl_slist *field = chain->certinfo[0]; field != NULL; field = field->next)
+        if (strncmp(field->data, name, strlen(name)) == 0) {
+            time_t seconds = cx_curl->getdate(field->data + strlen(name), NULL);
+
+            return seconds > 0 ? (int64_t)seconds * 1000 : 0;
+        }
+    return 0;
+}
+
+static CURLcode request(struct visit *visit, const char *url)
+{
+    bool is_trusted = may_get_headers(&visit->first, &visit->place);
+    const char *host = visit->place.host + (visit->place.host[0] == '[');
+    struct probe *probe = visit->probe;
+    char *address = NULL;
+    CURLcode result;
+
+    snprintf(probe->target, sizeof probe->target, "%.*s", (int)strcspn(host, "]"), host);
+    probe->address[0] = '\0';
+    cx_curl->easy_setopt(visit->handle, CURLOPT_URL, url);
+    cx_curl->easy_setopt(visit->handle, CURLOPT_HTTPHEADER, is_trusted ? visit->header_list : NULL);
+    cx_curl->easy_setopt(visit->handle, CURLOPT_COOKIE, is_trusted ? visit->cookie : NULL);
+    result = perform_trusting(visit);
+    cx_curl->easy_getinfo(visit->handle, CURLINFO_RESPONSE_CODE, &visit->status);
+    cx_curl->easy_getinfo(visit->handle, CURLINFO_PRIMARY_IP, &address);
+    /* After a failure, that may be the address of the request before. */
+    if (address != NULL && address[0] != '\0' &&
+        (visit->status != 0 || probe->address[0] == '\0') && result != CURLE_COULDNT_RESOLVE_HOST)
+        snprintf(probe->address, sizeof probe->address, "%s", address);
+
+    int64_t ends_ms = certificate_ends_ms(visit->handle);
+
+    if (ends_ms != 0 && (visit->certificate_ends_ms == 0 || ends_ms < visit->certificate_ends_ms))
+        visit->certificate_ends_ms = ends_ms;
+    if (visit->has_enough)
+        return CURLE_OK;
+    return visit->is_late ? CURLE_OPERATION_TIMEDOUT : result;
+}
+
+/* ---- the verdict */
+
+/* A server may repeat what it was sent. */
+static char *without_secrets(const struct visit *visit, char *text)
+{
+    for (size_t i = 0; i < visit->headers.count; i++)
+        if (strncasecmp(visit->headers.items[i], "Host:", strlen("Host:")) != 0)
+            cx_secret_hide(text, strchr(visit->headers.items[i], ' ') + 1);
+    return text;
+}
+
+/* Begins the message with the subject of a sentence. */
+static void say_place(struct visit *visit, int64_t redirects)
+{
+    cx_buffer_add_text(&visit->probe->message, visit->first.shown);
+    if (redirects > 0)
+        cx_buffer_addf(&visit->probe->message, " leads to %.100s, which",
+                       without_secrets(visit, visit->place.shown));
+}
+
+static void judge_failure(struct visit *visit, CURLcode result)
+{
+    const char *reason = visit->detail[0] != '\0' ? without_secrets(visit, visit->detail)
+                                                  : cx_curl->easy_strerror(result);
+    char limit[CX_TIME_TEXT_SIZE];
+    long number = 0;
+
+    cx_curl->easy_getinfo(visit->handle, CURLINFO_OS_ERRNO, &number);
+    if (result == CURLE_COULDNT_CONNECT && number != 0)
+        reason = strerrordesc_np((int)number);
+    if (result == CURLE_OPERATION_TIMEDOUT)
+        probe_say(visit->probe, CX_HEALTH_CRITICAL, " gives no %sanswer within %s",
+                  visit->status != 0 ? "complete " : "",
+                  cx_duration_text(visit->probe->timeout_ms, limit));
+    else
+        probe_say(visit->probe, CX_HEALTH_CRITICAL, " %s: %s",
+                  visit->status != 0 ? "breaks off its answer" : "can't be reached", reason);
+}
+
+static void judge_page(const struct visit *visit)
+{
+    int64_t left_ms = visit->certificate_ends_ms - cx_wall_ms();
+    struct probe *probe = visit->probe;
+    const json_t *status;
+    size_t i;
+
+    probe->has_answer = true;
+    probe_say(probe, CX_HEALTH_OK, " answers %ld", visit->status);
+    if (!has_good_status(visit)) {
+        probe->health = CX_HEALTH_CRITICAL;
+        json_array_foreach (json_object_get(probe->check, "status"), i, status)
+            cx_buffer_addf(&probe->message, "%s %d", i == 0 ? ", not" : " or",
+                           (int)json_integer_value(status));
+    } else if (!visit->has_text) {
+        probe_say(probe, CX_HEALTH_CRITICAL, ", but without the text \"%.80s\"", visit->text);
+    } else if (visit->certificate_ends_ms != 0 && left_ms <= EXPIRY_DAYS * day_ms) {
+        probe_say(probe, CX_HEALTH_WARNING, ", its certificate ends in %" PRId64 " days",
+                  left_ms / day_ms);
+    }
+}
+
+/* A URL may come twice on a way that ends, since a cookie was set in between. So only the count tells a loop. */
+static void follow(struct visit *visit, const char *first_url)
+{
+    CX_AUTO(cx_free) char *url = cx_strdup(first_url);
+
+    for (int64_t redirects = 0;; redirects++) {
+        CX_AUTO(place_free) struct place next = {0};
+        CURLcode result = request(visit, url);
+        char *location = NULL;
+
+        cx_curl->easy_getinfo(visit->handle, CURLINFO_REDIRECT_URL, &location);
+        if (result == CURLE_OK && is_redirect_to_follow(visit) && location != NULL &&
+            place_read(location, &next) && redirects < visit->redirects_max) {
+            cx_free(&url);
+            url = cx_strdup(location);
+            place_free(&visit->place);
+            visit->place = next;
+            next = (struct place){0};
+            continue;
+        }
+        say_place(visit, redirects);
+        if (result != CURLE_OK)
+            judge_failure(visit, result);
+        else if (!is_redirect_to_follow(visit))
+            judge_page(visit);
+        else if (location != NULL && redirects == visit->redirects_max)
+            probe_say(visit->probe, CX_HEALTH_CRITICAL,
+                      " redirects again: a loop, or more than %" PRId64 " redirects", redirects);
+        else
+            probe_say(visit->probe, CX_HEALTH_CRITICAL,
+                      " answers %ld, but names no URL of http or https", visit->status);
+        return;
+    }
+}
+
+/* ---- the visit */
+
+static void visit_close(struct visit *visit)
+{
+    if (visit->handle != NULL) {
+        cx_curl->easy_cleanup(visit->handle);
+        cx_curl->slist_free_all(visit->header_list);
+    }
+    cx_list_free(&visit->headers);
+    cx_buffer_free(&visit->tail);
+    place_free(&visit->first);
+    place_free(&visit->place);
+}
+
+/* At each run, so a new secret counts at once. */
+static bool read_headers(struct visit *visit, cx_err *err)
+{
+    const char *path = json_string_value(json_object_get(visit->probe->check, "headers_file"));
+    CX_AUTO(cx_buffer_free) cx_buffer file = {0};
+
+    if (path == NULL)
+        return true;
+    if (!cx_read_file(path, PAGE_HEADERS_MAX, &file, err))
+        return cx_wrap(err, "headers_file");
+    if (!page_read_headers(cx_buffer_bytes(&file), &visit->headers, err))
+        return cx_wrap(err, "headers_file: %s", path);
+    for (size_t i = 0; i < visit->headers.count; i++) {
+        const char *header = visit->headers.items[i];
+
+        /* libcurl joins it with the cookies that are set on the way. */
+        if (strncasecmp(header, "Cookie: ", strlen("Cookie: ")) == 0)
+            visit->cookie = header + strlen("Cookie: ");
+        else
+            visit->header_list = cx_curl->slist_append(visit->header_list, header);
+    }
+    return true;
+}
+
+static bool visit_open(struct visit *visit, const char *url, cx_err *err)
+{
+    CX_AUTO(cx_free) char *agent = cx_format("cx/%s", cx_version);
+    CURL *handle;
+
+    if (!cx_curl_load(err))
+        return false;
+    if (!place_read(url, &visit->first) || !place_read(url, &visit->place))
+        return cx_fail(err, CX_USAGE, "this is no URL of http or https");
+    handle = visit->handle = cx_curl->easy_init();
+    if (handle == NULL)
+        return cx_fail(err, CX_INTERNAL, "no memory for a transfer");
+    cx_curl->easy_setopt(handle, CURLOPT_USERAGENT, agent);
+    cx_curl->easy_setopt(handle, CURLOPT_ERRORBUFFER, visit->detail);
+    cx_curl->easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_body);
+    cx_curl->easy_setopt(handle, CURLOPT_WRITEDATA, visit);
+    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+    cx_curl->easy_setopt(handle, CURLOPT_OPENSOCKETDATA, visit->probe);
+    cx_curl->easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+    cx_curl->easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    cx_curl->easy_setopt(handle, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    cx_curl->easy_setopt(handle, CURLOPT_CERTINFO, 1L);
+    cx_curl->easy_setopt(handle, CURLOPT_COOKIEFILE, ""); /* keeps cookies, in memory */
+    cx_curl->easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
+    cx_curl->easy_setopt(handle, CURLOPT_QUICK_EXIT, 1L); /* never waits for the resolver */
+    if (visit->text != NULL)
+        cx_curl->easy_setopt(handle, CURLOPT_ACCEPT_ENCODING, ""); /* all that it can unpack */
+    return read_headers(visit, err);
+}
+
+void probe_page(struct probe *probe)
+{
+    const char *url = cx_json_text_or_empty(probe->check, "http");
+    const char *text = json_string_value(json_object_get(probe->check, "text"));
+    CX_AUTO(visit_close)
+    struct visit visit = {.probe = probe,
+                          .text = text,
+                          .has_text = text == NULL,
+                          .redirects_max = cx_json_int_or_zero(probe->check, "redirects")};
+    cx_err err;
+
+    if (visit_open(&visit, url, &err))
+        follow(&visit, url);
+    else
+        probe_say(probe, CX_HEALTH_UNKNOWN, "%s", err.message);
+}
