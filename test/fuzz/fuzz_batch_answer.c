@@ -6,6 +6,7 @@
 
 #include "agents/selection.h"
 #include "health/checks/check.h"
+#include "health/checks/host_checks.h"
 #include "health/checks/print.h"
 #include "health/checks/recoverable.h"
 #include "queue/batch.h"
@@ -30,6 +31,7 @@ static void judge(cx_bytes text)
         .node_id = "n", .node = document, .agents = document, .cluster = document};
 
     cx_health_check_node(&policy, &node, checks);
+    cx_health_check_host(&policy, &node, 0, checks);
     cx_health_check_agents(&policy, &node, checks);
     cx_health_check_certs(&policy, &node, 0, checks);
     cx_health_check_backups(&policy, &node, 0, checks);

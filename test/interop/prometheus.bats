@@ -115,7 +115,18 @@ teardown() {
 ["settings_not_in_force","warning","2m",">0"]
 ["ca_unreachable","warning","10m",">0"]
 ["not_recoverable","warning","26h",">0"]
-["patching_failed","critical","0s",">0"]'
+["patching_failed","critical","0s",">0"]
+["filesystem_full","critical","0s",">95"]
+["filesystem_filling","warning","30s",">80"]
+["filesystem_full_soon","warning","5m",">0"]
+["filesystem_readonly","critical","0s",">0"]
+["unit_failed","warning","10s",">0"]
+["out_of_memory","warning","0s",">0"]
+["memory_pressure_high","warning","5m",">0"]
+["raid_degraded","warning","0s",">0"]
+["clock_not_synchronised","warning","10m",">0"]
+["reboot_overdue","warning","0s",">0"]
+["host_not_watched","warning","1m",">0"]'
     policy=$(cx-config policy alerts --file share/policies/alerts.yaml |
         jq -c '.alerts | (.critical[] | [.name, "critical"]), (.warning[] | [.name, "warning"]), (.built_in[] | [.name, .severity])')
     assert_equal "$(jq -c '.[0:2]' <<<"$rules")" "$policy"

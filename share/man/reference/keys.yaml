@@ -75,7 +75,9 @@ health:
     GROUP.checks[].critical: {type: threshold, is: "A second threshold, as in `< 95%`: between the two the check only warns."}
     GROUP.checks[].interval: {default: that of the group, is: The time between two runs of this check.}
     GROUP.checks[].timeout: {default: that of the group, is: How long a node may take to answer this check.}
-    GROUP.disabled: Installed checks that are switched off.
+    GROUP.disabled: Installed checks, or checks of the host, that are switched off.
+    GROUP.ignore_mounts: {type: list of patterns, is: "Only in node_health: mount points that are not watched, as in `/media/*`: see [hosts.md](hosts.md)."}
+    GROUP.ignore_units: {type: list of patterns, is: "Only in node_health: units that may fail, as in `fwupd*`."}
 
 backup:
   sample:
@@ -290,6 +292,16 @@ checks:
   configuration: Whether the certificates, keys, configuration and policies on disk can be loaded.
   watcher: Whether the host runs its watcher.
   alert_delivery: Whether the receivers accept the alerts of the host's watcher.
+  filesystem_space: How much of its space or inodes the host's fullest file system has used, in percent.
+  filesystem_forecast: The time until a file system is full at the present rate.
+  filesystem_readonly: Critical when a file system is read-only that was writable, or should be by /etc/fstab.
+  failed_units: Warns of failed systemd units that no other check covers.
+  memory_kills: Warns for an hour after the kernel has killed a process for lack of memory.
+  memory_pressure: The share of the last minute in which all processes waited for memory, in percent.
+  raid: Warns when a software RAID has a failed or missing disk.
+  clock: Warns when the host's clock is not synchronised.
+  reboot_due: How long an update has waited for a reboot, unless patching is on.
+  host_watch: Warns when cx-service-checks does not run, or can't measure a file system or ask systemd.
   agent_responsiveness: How long an agent has left a message unanswered; warns when one has failed or does not respond, critical when none of several responds.
   message_processing_time: The 99th percentile of the time that a message takes.
   error_rate: The failed messages, in percent; fewer than {{count MESSAGES_MIN}} messages with fewer than {{count FAILURES_MIN}} failures count as healthy.

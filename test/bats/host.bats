@@ -1,0 +1,102 @@
+#!/usr/bin/env bats
+# The host is watched without a description: the daemon reads a root directory of the test, and a watcher judges its facts.
+
+load common
+load fake
+load receiver
+load watch
+
+setup_file() {
+    make_certs
+}
+
+setup() {
+    write_config
+    new_receiver
+    root=$BATS_TEST_TMPDIR/root
+    results=$BATS_TEST_TMPDIR/run-services
+}
+
+# look: the daemon looks at the host now, as it does for a procedure.
+look() {
+    touch "$results/look"
+    wait_until 20 test ! -e "$results/look"
+}
+
+# disks DATA_PERCENT LOGS_PERCENT: what a node says whose own directory is on /srv/data, as changes for node_says.
+disks() {
+    echo "def disk(\$path; \$percent): {path: \$path, percent: \$percent, available_bytes: 1000, device_number: (\$path | length)};
+        .system.disk_percent = $1
+        | .disks = [{path: \"/srv/data/cx\", used_percent: $1, full_by: \"blocks\", device_number: 9,
+            problem: (if $1 == 100 then \"No space left on device\" else null end)}]
+        | .services = {written_at: (now | todate), services: [], host: {filesystems: [disk(\"/srv/data\"; $1), disk(\"/logs\"; $2)]}}"
+}
+
+@test "the daemon finds what is mounted, fails and is killed after its start, and a stopped daemon is not ok" {
+    mkdir -p "$root"/{proc/1,etc,run/systemd/system,bin,"srv/my data"}
+    echo '1 0 8:1 / / rw - ext4 /dev/sda1 rw' >"$root/proc/1/mountinfo"
+    echo '90000.00 1.00' >"$root/proc/uptime"
+    echo 'oom_kill 7' >"$root/proc/vmstat"
+    printf '#!/bin/sh\ncat "%s"\n' "$root/units" >"$root/bin/systemctl"
+    chmod +x "$root/bin/systemctl"
+    touch "$root/units"
+    # shellcheck disable=SC2016 # the inner shell expands it
+    start_daemon checks env "PATH=$root/bin:$PATH" sh -c 'exec cx-health run-checks <"$0"' "$root"
+    wait_until 20 test -s "$results/results.json"
+    look
+    run jq -c . "$results/results.json"
+    assert_json '.host | [.filesystems[].path], .failed_units, .memory_kills' $'["/"]\n[]\n0'
+
+    echo '2 1 8:2 / /srv/my\040data ro - ext4 /dev/sda2 ro' >>"$root/proc/1/mountinfo"
+    echo '/dev/sda2 /srv/my\040data ext4 defaults 0 2' >"$root/etc/fstab"
+    echo 'oom_kill 8' >"$root/proc/vmstat"
+    printf '%s loaded failed failed Text\n' dump.service fwupd.service >"$root/units"
+    look
+    cp "$results/results.json" "$BATS_TEST_TMPDIR/seen.json"
+    run jq -c . "$BATS_TEST_TMPDIR/seen.json"
+    validate_schema cx-health-run-checks
+    start_fake "$(all_say ".services = $output")"
+    echo 'health_checks: {node_health: {disabled: [clock, filesystem_space], ignore_units: ["fwupd*"]}}' >"$BATS_TEST_TMPDIR/own.yaml"
+    run --separate-stderr cx-health node --policy "$BATS_TEST_TMPDIR/own.yaml"
+    assert_json '[.checks[] | select(.host and .status != "ok") | [.name, .status, .parts[]]]' \
+        '[["filesystem_readonly","critical","/srv/my data"],["failed_units","warning","dump.service"],["memory_kills","warning","memory"]]'
+    assert_json 'any(.checks[]; .name == "clock")' false
+    validate_schema cx-health
+
+    answers "$(all_say '.expects_host_checks = true')"
+    run -1 --separate-stderr cx-health node
+    assert_json '.checks[] | select(.host) | .name, .status' $'host_watch\nwarning'
+}
+
+@test "a disk that fills up at once makes one message, also with cx on it, and a second disk makes another" {
+    write_policies '  critical: [{name: filesystem_full, condition: filesystem_space > 95%, action: page}]
+  warning: [{name: filesystem_filling, condition: filesystem_space > 80%, action: page},
+    {name: disk_space_low, condition: disk_usage > 80%, action: page}]'
+    start_receiver
+    start_fake "$(all_say "$(disks 100 10)")"
+    start_watch
+    wait_until 20 paged 'firing filesystem_full node-1'
+    run --separate-stderr cx-health alerts
+    assert_json '.alerts[] | .name, .message' $'filesystem_full\n/srv/data is 100% full (1.0 kB left)'
+
+    answers "$(all_say "$(disks 100 85)")"
+    wait_until 20 paged $'firing filesystem_full node-1\nfiring filesystem_filling node-1'
+    run --separate-stderr cx-health alerts
+    assert_json '.alerts[] | select(.name == "filesystem_filling") | .message' '/logs is 85% full (1.0 kB left)'
+}
+
+@test "a check of the host that is switched off raises no alert, and cx's own disk is reported again" {
+    write_policies
+    sed -i 's/node_health: {/&disabled: [filesystem_space], /' "$HEALTH"
+    start_fake "$(all_say "$(disks 100 10)")"
+    start_watch
+    wait_until 20 alert_is disk_not_writable firing
+    assert_equal "$(alert_state filesystem_full)" ''
+}
+
+@test "a mount point or unit that can match nothing is refused, with its place" {
+    echo 'health_checks: {node_health: {ignore_mounts: [srv], ignore_units: [nginx]}}' >"$BATS_TEST_TMPDIR/health.yaml"
+    run --separate-stderr cx-config policy health --file "$BATS_TEST_TMPDIR/health.yaml"
+    assert_error config
+    [[ $stderr == *'ignore_mounts[0]'* ]]
+}
