@@ -185,6 +185,84 @@ groups:
           summary: "patching_failed on {{ $labels.job }}"
           description: "the patching of the hosts has stopped at a failure, and no further host is patched"
           runbook: "caxton runs patch"
+      - alert: filesystem_full
+        expr: "max by (job, node_id) (cx_check_value{name=\"filesystem_space\"} > 95) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "filesystem_full on {{ $labels.node_id }}"
+          description: "a file system has almost no space or inodes left"
+          runbook: "caxton runbook disk-full {{ $labels.node_id }}"
+      - alert: filesystem_filling
+        expr: "max by (job, node_id) (cx_check_value{name=\"filesystem_space\"} > 80) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 30s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "filesystem_filling on {{ $labels.node_id }}"
+          description: "a file system is running out of space or inodes"
+          runbook: "caxton runbook disk-full {{ $labels.node_id }}"
+      - alert: filesystem_full_soon
+        expr: "max by (job, node_id) ((cx_check_status{name=\"filesystem_forecast\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 5m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "filesystem_full_soon on {{ $labels.node_id }}"
+          description: "a file system will be full within hours at the present rate"
+          runbook: "caxton runbook disk-full {{ $labels.node_id }}"
+      - alert: filesystem_readonly
+        expr: "max by (job, node_id) ((cx_check_status{name=\"filesystem_readonly\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "filesystem_readonly on {{ $labels.node_id }}"
+          description: "a file system that was writable, or should be by /etc/fstab, is read-only"
+          runbook: "caxton runbook disk-full {{ $labels.node_id }}"
+      - alert: unit_failed
+        expr: "max by (job, node_id) ((cx_check_status{name=\"failed_units\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 10s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "unit_failed on {{ $labels.node_id }}"
+          description: "a systemd unit, or the job of a timer, has failed"
+      - alert: out_of_memory
+        expr: "max by (job, node_id) ((cx_check_status{name=\"memory_kills\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "out_of_memory on {{ $labels.node_id }}"
+          description: "the kernel has killed a process for lack of memory"
+          runbook: "caxton runbook memory-exhaustion {{ $labels.node_id }}"
+      - alert: memory_pressure_high
+        expr: "max by (job, node_id) ((cx_check_status{name=\"memory_pressure\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 5m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "memory_pressure_high on {{ $labels.node_id }}"
+          description: "the host's processes spend their time waiting for memory"
+          runbook: "caxton runbook memory-exhaustion {{ $labels.node_id }}"
+      - alert: raid_degraded
+        expr: "max by (job, node_id) ((cx_check_status{name=\"raid\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "raid_degraded on {{ $labels.node_id }}"
+          description: "a software RAID has a failed or missing disk"
+      - alert: clock_not_synchronised
+        expr: "max by (job, node_id) ((cx_check_status{name=\"clock\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 10m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "clock_not_synchronised on {{ $labels.node_id }}"
+          description: "nothing keeps the host's clock right"
+      - alert: reboot_overdue
+        expr: "max by (job, node_id) ((cx_check_status{name=\"reboot_due\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "reboot_overdue on {{ $labels.node_id }}"
+          description: "an update has waited for a reboot for days"
+      - alert: host_not_watched
+        expr: "max by (job, node_id) ((cx_check_status{name=\"host_watch\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 1m
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "host_not_watched on {{ $labels.node_id }}"
+          description: "cx-service-checks does not run, or can't measure a file system or ask systemd"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

@@ -32,7 +32,7 @@ disks() {
         | .services = {written_at: (now | todate), services: [], host: {filesystems: [disk(\"/srv/data\"; $1), disk(\"/logs\"; $2)]}}"
 }
 
-@test "the daemon finds what is mounted, fails and is killed after its start, and a stopped daemon is not ok" {
+@test "the daemon finds what is mounted, fails and is killed after its start, and a host without it is not ok" {
     mkdir -p "$root"/{proc/1,etc,run/systemd/system,bin,"srv/my data"}
     echo '1 0 8:1 / / rw - ext4 /dev/sda1 rw' >"$root/proc/1/mountinfo"
     echo '90000.00 1.00' >"$root/proc/uptime"
@@ -52,8 +52,7 @@ disks() {
     echo 'oom_kill 8' >"$root/proc/vmstat"
     printf '%s loaded failed failed Text\n' dump.service fwupd.service >"$root/units"
     look
-    cp "$results/results.json" "$BATS_TEST_TMPDIR/seen.json"
-    run jq -c . "$BATS_TEST_TMPDIR/seen.json"
+    run jq -c 'del(.pid)' "$results/results.json"
     validate_schema cx-health-run-checks
     start_fake "$(all_say ".services = $output")"
     echo 'health_checks: {node_health: {disabled: [clock, filesystem_space], ignore_units: ["fwupd*"]}}' >"$BATS_TEST_TMPDIR/own.yaml"

@@ -19,18 +19,20 @@ static bool is_paged(const cx_alert_rules *rules, const char *check_name, double
     return false;
 }
 
-/* Whether an alert of the covering check fires for the same trouble. */
+/* Whether an alert of the covering check fires for the same trouble, and goes to the same receivers. */
 static bool is_covered(const cx_alert_rules *rules, const cx_alert_rule *rule, const json_t *check)
 {
     const char *cover = cx_json_text_or_empty(check, "covered_by");
-    double percent = is_critical(rule) ? 100 : json_number_value(json_object_get(check, "value"));
+    bool is_full = strcmp(rule->name, "disk_not_writable") == 0;
+    double percent = is_full ? 100 : json_number_value(json_object_get(check, "value"));
 
-    if (strcmp(rule->name, "disk_space_low") != 0 && strcmp(rule->name, "disk_not_writable") != 0)
+    if (!is_full && strcmp(rule->name, "disk_space_low") != 0)
         return false;
     for (size_t i = 0; i < rules->count; i++) {
         const cx_alert_rule *other = &rules->items[i];
 
         if (strcmp(other->condition.name, cover) == 0 &&
+            json_equal(other->actions, rule->actions) &&
             (is_critical(other) || !is_critical(rule)) &&
             (other->condition.compare == CX_BARE ||
              cx_condition_holds(&other->condition, percent, 0)))

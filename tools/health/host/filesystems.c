@@ -23,6 +23,7 @@ typedef struct measurement {
     int error; /* errno; 0: the rest is valid */
     struct statvfs room;
     dev_t device;
+    size_t path_at; /* of the first path that is a directory and can be reached */
 } measurement;
 
 typedef struct filesystem {
@@ -92,8 +93,10 @@ static void measure(void *arg)
     filesystem *item = arg;
 
     item->next.error = ENOENT;
-    for (size_t i = 0; i < item->paths.count && item->next.error != 0; i++)
+    for (size_t i = 0; i < item->paths.count && item->next.error != 0; i++) {
         item->next = measure_path(item->root_fd, item->paths.items[i]);
+        item->next.path_at = item->next.error == 0 ? i : 0;
+    }
 }
 
 /* ---- in the loop */
@@ -199,7 +202,8 @@ static json_t *describe_filesystem(const filesystem *item)
         return NULL;
     entry = json_pack(
         "{s:o, s:O, s:O, s:O, s:b}", "path",
-        cx_json_text(json_string_value(json_array_get(json_object_get(item->mount, "paths"), 0))),
+        cx_json_text(
+            item->paths.items[item->last.path_at < item->paths.count ? item->last.path_at : 0]),
         "device", json_object_get(item->mount, "device"), "type",
         json_object_get(item->mount, "type"), "read_only",
         json_object_get(item->mount, "read_only"), "should_be_writable",
