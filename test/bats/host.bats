@@ -47,8 +47,8 @@ disks() {
     run jq -c . "$results/results.json"
     assert_json '.host | [.filesystems[].path], .failed_units, .memory_kills' $'["/"]\n[]\n0'
 
-    echo '2 1 8:2 / /srv/my\040data ro - ext4 /dev/sda2 ro' >>"$root/proc/1/mountinfo"
-    echo '/dev/sda2 /srv/my\040data ext4 defaults 0 2' >"$root/etc/fstab"
+    printf '%s\n' '2 1 8:2 / /srv/my\040data ro - ext4 /dev/sda2 ro' >>"$root/proc/1/mountinfo"
+    printf '%s\n' '/dev/sda2 /srv/my\040data ext4 defaults 0 2' >"$root/etc/fstab"
     echo 'oom_kill 8' >"$root/proc/vmstat"
     printf '%s loaded failed failed Text\n' dump.service fwupd.service >"$root/units"
     look
