@@ -149,7 +149,8 @@ static void what_follows_from_a_dead_host_is_folded_under_it(void **state)
     (void)state;
     json_object_set_new(
         json_object_get(scene.nodes, "a"), "services",
-        parse("{'services':[{'service':'site','checks':[{'name':'c','address':'10.0.0.33'},"
+        parse("{'hosts':{'db':['c'],'site':['a']},"
+              "'services':[{'service':'site','checks':[{'name':'c','address':'10.0.0.33'},"
               "{'name':'other','address':'10.0.0.3','since':'1970-01-01T09:00:00Z'}]}]}"));
     add_check(&scene, "cluster", NULL, "cluster_membership", "critical", "1 failed");
     add_check(&scene, "service", "a", "site.c", "critical", "timed out");
@@ -159,6 +160,7 @@ static void what_follows_from_a_dead_host_is_folded_under_it(void **state)
     add_check(&scene, "node", "c", "cpu_usage", "unknown", "");
     assert_begins(summarize(&scene), "CRITICAL  c is down, since 11:48 UTC (12 minutes)\n"
                                      "          no route\n"
+                                     "          Services there: db\n"
                                      "          Failing because of that: site.c\n"
                                      "          Run: caxton runbook node-failure c\n\n"
                                      "CRITICAL  site.other on a, since 09:00 UTC (3 hours)\n"

@@ -1,5 +1,6 @@
 /* Turns the checks that are not ok into problems: one for each cause. */
 #include "base/time.h"
+#include "health/checks/settings_checks.h"
 #include "summary_private.h"
 
 static const json_t *find_item(const json_t *list, const char *key, const char *text)
@@ -80,17 +81,37 @@ static summary_problem *add_check(summary_problems *problems, const json_t *chec
 
 /* ---- hosts that are out of reach */
 
+/* Every node that answers knows which hosts have the services of the settings. */
+static void add_services(const summary_facts *facts, const char *dead_id, cx_list *services)
+{
+    const char *node_id, *service;
+    json_t *node, *place;
+
+    json_object_foreach ((json_t *)facts->nodes, node_id, node) {
+        json_t *hosts = json_object_get(json_object_get(node, "services"), "hosts");
+
+        json_object_foreach (hosts, service, place)
+            if (cx_health_is_service_given(hosts, service, facts->cluster, dead_id))
+                summary_add_once(services, service);
+        if (json_object_size(hosts) > 0)
+            return;
+    }
+}
+
 static void add_unreachable(const summary_facts *facts, const json_t *check,
                             summary_problems *problems)
 {
     const json_t *member = find_member(facts, cx_json_text_or_empty(check, "node_id"));
     bool is_planned = summary_has(json_object_get(member, "tags"), "state", "maintenance");
+    summary_problem *problem;
 
-    if (is_down(member))
-        note_since(add_check(problems, check, is_planned ? "down for maintenance" : "down"),
-                   member);
-    else
+    if (!is_down(member)) {
         add_check(problems, check, "not answering");
+        return;
+    }
+    problem = add_check(problems, check, is_planned ? "down for maintenance" : "down");
+    note_since(problem, member);
+    add_services(facts, cx_json_text_or_empty(check, "node_id"), &problem->services);
 }
 
 static summary_problem *find_unreachable(const summary_problems *problems, const char *node_id)
@@ -225,6 +246,7 @@ void summary_problems_free(summary_problems *problems)
     for (size_t i = 0; i < problems->count; i++) {
         cx_list_free(&problems->items[i].hosts);
         cx_list_free(&problems->items[i].messages);
+        cx_list_free(&problems->items[i].services);
         cx_list_free(&problems->items[i].affected);
     }
     cx_free(&problems->items);

@@ -86,18 +86,41 @@ static void add_messages(const summary_problem *problem, cx_buffer *out)
     }
 }
 
-static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
+static void add_list(const char *lead, const cx_list *names, cx_buffer *out)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
+    if (names->count == 0)
+        return;
+    cx_buffer_add_text(&text, lead);
+    layout_names(&text, names, NAMES_MAX);
+    flush_paragraph(out, "", &text, TITLE_LINES_MAX);
+}
+
+static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
+{
     add_title(problem, wall_ms, out);
     add_messages(problem, out);
-    if (problem->affected.count > 0) {
-        cx_buffer_add_text(&text, "Failing because of that: ");
-        layout_names(&text, &problem->affected, NAMES_MAX);
-        flush_paragraph(out, "", &text, TITLE_LINES_MAX);
-    }
+    add_list("Services there: ", &problem->services, out);
+    add_list("Failing because of that: ", &problem->affected, out);
     summary_add_advice(problem, out);
+}
+
+/* A note does not make the cluster unhealthy, and may stay for months: only its first reason is shown. */
+static void add_note(const summary_problem *note, int64_t wall_ms, cx_buffer *out)
+{
+    const char *message = note->messages.items[0];
+    const char *end =
+        summary_has(note->check, "name", "recoverable") ? strstr(message, "; ") : NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+    add_title(note, wall_ms, out);
+    if (note->hosts.count > 1)
+        cx_buffer_addf(&text, "%s: ", note->hosts.items[0]);
+    cx_buffer_add(&text, message, end != NULL ? (size_t)(end - message) : strlen(message));
+    if (end != NULL || note->hosts.count > 1)
+        cx_buffer_add_text(&text, " (--full shows more)");
+    flush_paragraph(out, "", &text, MESSAGE_LINES_MAX);
 }
 
 /* `count` problems that are not shown. */
@@ -141,7 +164,7 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
     summary_add_overview(facts, out);
     for (size_t i = count; i < problems.count; i++) {
         cx_buffer_add_text(out, "\n");
-        add_problem(&problems.items[i], facts->wall_ms, out);
+        add_note(&problems.items[i], facts->wall_ms, out);
     }
 }
 

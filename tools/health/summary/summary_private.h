@@ -16,6 +16,7 @@ typedef struct summary_problem {
     const char *state; /* of hosts that are out of reach: "down", "not answering", …; else NULL */
     cx_list hosts;     /* empty for the cluster, jobs and beats */
     cx_list messages;  /* [i] is that of hosts.items[i]; one message if there are no hosts */
+    cx_list services;  /* those that the settings give to hosts that are down */
     cx_list affected;  /* checks on other hosts that fail because these hosts are down */
     int64_t since_ms;  /* the earliest; 0: not known */
 } summary_problem;
