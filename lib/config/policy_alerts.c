@@ -472,7 +472,8 @@ static const struct built_in {
      "same"},
     /* Somebody may be setting the timers up. */
     {"backup_failed", "warning", "backup", 30000,
-     "backups are set up, and the last one has failed or is overdue, or their timer is missing"},
+     "backups are set up, and the last one has failed, is overdue or damaged, or their timer is "
+     "missing"},
     {"renewal_failed", "warning", "renewal", 30000,
      "the renewal of the node's certificate has failed, or its timer is missing"},
     {"timer_failed", "warning", "timers", 30000,

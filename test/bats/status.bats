@@ -74,6 +74,26 @@ assert_fits() {
     refute_output --partial hunter2
 }
 
+@test "a backup that was found damaged is a problem until the next one is made" {
+    local pack
+    echo "backup: {destinations: [{type: local, path: $PWD/storage}]}" >team/policies/backup.yaml
+    cx-config apply team >applied
+    cx-backup keygen >keys
+    cx-backup create >created
+    wait_until 30 status_shows 'Backups +[0-9]+ seconds? old; none yet of node-2, node-3'
+    while read -r pack; do
+        dd if=/dev/zero of="$pack" bs=1 seek=300 count=20 conv=notrunc status=none
+    done < <(find storage -name '*.zst*')
+    run -1 cx-backup verify
+    wait_until 30 status_shows 'WARNING   backup on node-1.*damaged'
+    on_terminal "caxton status"
+    assert_failure 1
+    assert_fits
+
+    cx-backup create >created
+    wait_until 30 status_shows '^OK '
+}
+
 @test "a service that fails on two hosts is the first entry, and its plugin's text stays text" {
     local node
     printf '#!/bin/sh\nprintf "\\033[2Jno database %s"; exit 2\n' "$(printf '日本語%.0s' {1..20})" >plugin

@@ -239,6 +239,10 @@ extern const char *const backup_needed_components[];
  * left_out is as in config/named_files.h. New reference. */
 json_t *backup_add_copies(const json_t *note, const cx_create_spec *spec, const cx_created *created,
                           const json_t *left_out);
+/* If `id` is the node's last backup: notes whether it is damaged at this destination, for the check `backup`. The next backup
+ * replaces the note. A note that can't be written is a remark. */
+void backup_note_damage(const cx_run *run, const cx_config *config, const cx_repo *repo,
+                        const char *id, bool is_damaged);
 /* What a file in the node's folder says, or null. New reference. */
 json_t *backup_read_note(const char *path);
 /* Folder of what the node remembers of its backups; caller owns. */

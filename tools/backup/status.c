@@ -31,6 +31,7 @@ static const cx_option options[] = {
 
 struct judging {
     const cx_run *run;
+    const cx_config *config;
     int64_t max_age_ms;
     cx_age_recipients recipients; /* of today; none: not known */
 };
@@ -136,6 +137,9 @@ static bool describe_destination(const struct judging *judging, cx_repo *repo, j
         return false;
     for (size_t i = 0; i < stored.count; i++)
         complete += stored.items[i].is_complete;
+    /* Somebody else may have found it. No damage on record proves nothing: only `verify` and a new backup end the note. */
+    if (damaged > 0)
+        backup_note_damage(judging->run, judging->config, repo, newest.last->id, true);
     last = backup_to_json(judging, newest.last, &stored, now_ms);
     *good = newest.last_full != NULL && newest.last->missing == 0 && damaged == 0 &&
             now_ms - newest.last->created_ms < judging->max_age_ms &&
@@ -286,6 +290,7 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "status: --name or --all-names, not both");
     if (!backup_config(run, &config, err) || !backup_read_recipients(run, &judging.recipients, err))
         return false;
+    judging.config = config;
     all_good = backup_open_repos(config, &option->place, &repos, err);
     /* A node without a destination has no good backup: that is an answer. */
     if (!all_good && (err->code != CX_NOT_FOUND || repos.items != NULL || config->path[0] == '\0'))

@@ -140,6 +140,7 @@ static bool verify_backups(cx_run *run, const void *parsed, cx_err *err)
 
         if (!cx_verify_backup(&spec, ids.items[i], &verified, err))
             return false;
+        backup_note_damage(run, config, repo, ids.items[i], verified.problems_total > 0);
         json_array_append_new(backups, verified_to_json(ids.items[i], &verified, &today));
         backup_add_place(run, repo, json_array_get(backups, i));
         /* Of all of them the older ones may be for the recipients of their time. */

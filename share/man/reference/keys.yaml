@@ -283,7 +283,7 @@ checks:
   cert_expiry: The time until the node's certificate ends.
   ca_expiry: The time until the CA's certificate ends.
   backup_age: The age of the node's newest backup.
-  backup: Whether the last backup has worked and is not overdue, and its timer runs; only where backups are set up.
+  backup: Whether the last backup has worked, is not overdue and was not found damaged, and its timer runs; only where backups are set up.
   renewal: Whether the timer that renews the node's certificate runs, and its last run has worked.
   timers: The same for the other timers of cx.
   settings: "Warns when a host has another version of the cluster's settings than the newest ({{time SETTINGS_GRACE_MS}} after an apply or a start), could not apply it, has not opted in, does not run `cx-config follow`, or lacks a service that they give it; and when a name or tag in `hosts:` fits no node. It names the local files that override the settings, which are no fault. Only in clusters with settings."

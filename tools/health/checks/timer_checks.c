@@ -149,6 +149,25 @@ static void find_overdue_backup(const cx_health_policy *policy, const json_t *ba
             last[0] != '\0' ? last : since);
 }
 
+/* The note of a destination that has left the policy is never replaced, so it does not count. */
+static void find_damaged_backup(const json_t *recovery, struct findings *findings)
+{
+    const json_t *destination;
+    size_t at;
+
+    json_array_foreach (json_object_get(recovery, "destinations"), at, destination) {
+        const char *repo = cx_json_text_or_empty(destination, "repo");
+        const json_t *copy = json_object_get(json_object_get(recovery, "copies"), repo);
+
+        if (!json_is_true(json_object_get(copy, "damaged")))
+            continue;
+        cx_buffer_addf(add_finding(findings, "damaged"),
+                       "the last backup at %s is damaged: `sudo cx-backup create` makes a good one",
+                       repo);
+        return;
+    }
+}
+
 static void check_kind(const cx_health_policy *policy, const cx_health_node *node,
                        cx_check_kind kind, const char *healthy, int64_t wall_ms, json_t *checks)
 {
@@ -156,8 +175,10 @@ static void check_kind(const cx_health_policy *policy, const cx_health_node *nod
     const char *problem = cx_json_text_or_empty(json_object_get(node->node, "timers"), "problem");
 
     find_faults(node, kind, &findings);
-    if (kind == CX_CHECK_BACKUP)
+    if (kind == CX_CHECK_BACKUP) {
         find_overdue_backup(policy, json_object_get(node->node, "backup"), wall_ms, &findings);
+        find_damaged_backup(json_object_get(node->node, "recovery"), &findings);
+    }
     if (kind == CX_CHECK_TIMERS && problem[0] != '\0')
         cx_buffer_add_text(add_finding(&findings, "states"), problem);
 
