@@ -38,6 +38,7 @@ static const struct {
     {"recoverable", ON_HOST, "sudo cx-backup status"},
     {"configuration", ON_HOST, "sudo cx-config check"},
     {"services", ON_HOST, "sudo systemctl status cx-service-checks"},
+    {"host_watch", ON_HOST, "sudo systemctl status cx-service-checks"},
     {"filesystem_space", WITH_HOST, "caxton runbook disk-full"},
     {"filesystem_forecast", WITH_HOST, "caxton runbook disk-full"},
     {"filesystem_readonly", ON_HOST, "sudo journalctl -k -p warning"},
