@@ -42,6 +42,13 @@ bool service_excuse_drained(const cx_config *config, const char *check_key, json
     return true;
 }
 
+bool service_has_notes(const cx_config *config, const char *service)
+{
+    CX_AUTO(cx_free) char *path = path_of_note(config, service, "");
+
+    return cx_exists(path);
+}
+
 json_t *service_state(const cx_config *config, const char *service)
 {
     CX_AUTO(cx_free) char *path = path_of_note(config, service, "state");

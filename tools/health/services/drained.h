@@ -14,3 +14,5 @@ bool service_excuse_drained(const cx_config *config, const char *check_key, json
 json_t *service_state(const cx_config *config, const char *service);
 /* Adds the warning `in_service` to the outcomes of a copy that is still out of service after its quiet time. */
 void service_warn_drained(const cx_config *config, const char *service, json_t *outcomes);
+/* False: no procedure has ever drained this copy. */
+bool service_has_notes(const cx_config *config, const char *service);

@@ -22,6 +22,7 @@ enum {
     PROBES_MAX = 256, /* the same for probes, which need up to three descriptors each */
     PROBES_OF_TURN = 32, /* more at once could overrun a small server */
     TURN_MS = 250,
+    IDLE_TURN_MS = 1000,        /* to wake up is most of what an idle daemon costs */
     DESCRIPTIONS_MS = 5000,     /* so often the descriptions are looked at */
     REREAD_MS = 10 * 60 * 1000, /* so often they are read although they have not changed */
     DOUBT_MS = 5000,            /* a check that begins to fail is run again after this time, */
@@ -132,6 +133,7 @@ void runner_keep_outcome(struct runner *runner, service_check *check, json_t *ou
     json_object_set_new(outcome, "checked_at", now);
     cx_json_free(&check->outcome);
     check->outcome = outcome;
+    json_object_deln(runner->texts, check->key, strcspn(check->key, " "));
     runner->is_confirmed |= is_confirmed;
     runner->is_changed |= !is_confirmed;
 }
@@ -322,12 +324,6 @@ service_check *runner_find_check(struct runner *runner, const char *service, con
     return check;
 }
 
-static bool is_waiting(const struct runner *runner, const service_check *check, int64_t now_ms)
-{
-    return !check->is_running && now_ms >= check->due_ms &&
-           !(runner->is_once && check->due_ms != 0);
-}
-
 static bool is_due(const struct runner *runner, service_check *check, bool is_probe)
 {
     int64_t now_ms = cx_now_ms();
@@ -335,7 +331,8 @@ static bool is_due(const struct runner *runner, service_check *check, bool is_pr
                         ? runner->probing < PROBES_MAX && runner->probes_of_turn < PROBES_OF_TURN
                         : runner->running < WORKERS;
 
-    if (!has_room || !is_waiting(runner, check, now_ms))
+    if (!has_room || check->is_running || now_ms < check->due_ms ||
+        (runner->is_once && check->due_ms != 0))
         return false;
     check->due_ms = now_ms + check->interval_ms;
     check->started_wall_ms = cx_wall_ms();
@@ -463,6 +460,7 @@ static void read_services(struct runner *runner)
     cx_json_free(&runner->services);
     runner->services = services;
     runner->generation++;
+    json_object_clear(runner->texts);
     service_probers_renew(runner->probers);
     runner->is_changed = true;
     while (cx_map_next(runner->checks, &cursor, NULL, &value))
@@ -487,21 +485,30 @@ static void forget_old_checks(struct runner *runner)
         free_check(cx_map_remove(runner->checks, old.items[i]));
 }
 
-/* Most turns have nothing to start, and should cost nothing. A certificate, which has no time-out, is read with the results. */
-static bool has_work(const struct runner *runner)
+/* When a check is to be started or given up next. A certificate, which has no time-out, is read with the results. */
+static int64_t next_work_ms(const struct runner *runner)
 {
-    int64_t now_ms = cx_now_ms();
+    int64_t next_ms = runner->scheduled != runner->generation ? 0 : INT64_MAX;
     size_t cursor = 0;
     void *value = NULL;
 
     while (cx_map_next(runner->checks, &cursor, NULL, &value)) {
         const service_check *check = value;
+        int64_t at_ms = check->is_running ? check->stuck_ms : check->due_ms;
 
-        if (check->is_running ? now_ms >= check->stuck_ms
-                              : check->timeout_ms > 0 && is_waiting(runner, check, now_ms))
-            return true;
+        if (check->timeout_ms > 0 && at_ms < next_ms)
+            next_ms = at_ms;
     }
-    return runner->scheduled != runner->generation;
+    return next_ms;
+}
+
+static int64_t pause_ms(const struct runner *runner)
+{
+    int64_t left_ms = next_work_ms(runner) - cx_now_ms();
+
+    if (runner->running + runner->probing > 0 || left_ms < TURN_MS)
+        return TURN_MS;
+    return left_ms < IDLE_TURN_MS ? left_ms : IDLE_TURN_MS;
 }
 
 static void start_checks(struct runner *runner)
@@ -530,13 +537,13 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     }
     service_probers_collect(runner->probers);
     read_services(runner);
-    if (has_work(runner))
+    if (cx_now_ms() >= next_work_ms(runner))
         start_checks(runner);
     service_probers_send(runner->probers);
     runner_write_results(runner);
     if (runner->is_once && runner->running + runner->probing == 0)
         event_base_loopbreak(runner->loop);
-    cx_timer_set(runner->timer, TURN_MS);
+    cx_timer_set(runner->timer, pause_ms(runner));
 }
 
 /* ---- the command */
@@ -575,6 +582,7 @@ static void runner_close(struct runner *runner)
     service_expected_close(&runner->expected);
     cx_json_free(&runner->published);
     cx_json_free(&runner->hosts);
+    cx_json_free(&runner->texts);
     cx_free(&runner->settings_id);
     cx_free(&runner->program);
     cx_free(&runner->results_path);
@@ -604,6 +612,7 @@ static bool runner_open(const cx_run *run, bool is_once, struct runner *runner, 
         return cx_fail_errno(err, "/proc/self/exe");
     service_expected_open(runner->config, &runner->expected);
     runner->checks = cx_map_open();
+    runner->texts = json_object();
     runner->probers =
         service_probers_open(runner->program, runner->config->node_id, end_probe, runner);
     runner->loop = event_base_new();

@@ -44,6 +44,7 @@ struct runner {
     json_t *published; /* with is_once: the results of the daemon, if there are any */
     json_t *services;  /* as cx_services_load reads them */
     char *settings_id; /* of the version of the settings that they were read from; NULL: none */
+    json_t *texts;     /* by service: its results as they were written, while they hold */
     json_t *hosts;     /* cx_settings_hosts of that version */
     cx_map *checks;    /* service_check, by key */
     uint64_t generation;

@@ -133,25 +133,83 @@ static json_t *describe_service(struct runner *runner, const json_t *service)
     return entry;
 }
 
+static json_t *describe_entry(struct runner *runner, const json_t *service)
+{
+    json_t *error = json_object_get(service, "error");
+
+    if (error == NULL)
+        return describe_service(runner, service);
+    service_expected_keep(&runner->expected, cx_json_text_or_empty(service, "service"));
+    return json_pack("{s:O, s:O}", "service", json_object_get(service, "service"), "error", error);
+}
+
 json_t *runner_describe(struct runner *runner)
 {
     json_t *services = json_array();
     const json_t *service;
     size_t i;
 
-    json_array_foreach (runner->services, i, service) {
-        json_t *error = json_object_get(service, "error");
-
-        if (error == NULL) {
-            json_array_append_new(services, describe_service(runner, service));
-            continue;
-        }
-        service_expected_keep(&runner->expected, cx_json_text_or_empty(service, "service"));
-        json_array_append_new(services,
-                              json_pack("{s:O, s:O}", "service",
-                                        json_object_get(service, "service"), "error", error));
-    }
+    json_array_foreach (runner->services, i, service)
+        json_array_append_new(services, describe_entry(runner, service));
     return json_pack("{s:o, s:o}", "written_at", cx_json_time(cx_wall_ms()), "services", services);
+}
+
+/* Whether its results change only when one of its checks runs: not with the time, and not with files. */
+static bool has_only_outcomes(const struct runner *runner, const json_t *service)
+{
+    const json_t *backup = json_object_get(service, "backup");
+    const char *name;
+    json_t *check;
+
+    json_object_foreach (json_object_get(service, "checks"), name, check)
+        if (json_object_get(check, "beat") != NULL)
+            return false;
+    return json_object_get(service, "error") == NULL &&
+           json_object_get(service, "certificate") == NULL &&
+           json_object_size(json_object_get(service, "jobs")) == 0 &&
+           json_array_size(json_object_get(backup, "paths")) == 0 &&
+           json_object_size(json_object_get(backup, "streams")) == 0 &&
+           !service_has_notes(runner->config, cx_json_text_or_empty(service, "service"));
+}
+
+/* To describe all services anew for each write would cost more than to check them. */
+static void add_service(struct runner *runner, const json_t *service, cx_buffer *text)
+{
+    const char *name = cx_json_text_or_empty(service, "service");
+    const char *kept = json_string_value(json_object_get(runner->texts, name));
+    bool can_keep = has_only_outcomes(runner, service);
+
+    if (kept != NULL && can_keep) {
+        cx_buffer_add_text(text, kept);
+        return;
+    }
+
+    CX_AUTO(cx_json_free) json_t *entry = describe_entry(runner, service);
+    CX_AUTO(cx_free) char *line = cx_json_line(entry);
+
+    cx_buffer_add_text(text, line);
+    if (can_keep)
+        json_object_set_new(runner->texts, name, json_string_nocheck(line));
+    else
+        json_object_del(runner->texts, name);
+}
+
+/* The object `rest`, with "services" added. Caller owns. */
+static char *with_services(struct runner *runner, const json_t *rest)
+{
+    CX_AUTO(cx_free) char *line = cx_json_line(rest);
+    cx_buffer text = {0};
+    const json_t *service;
+    size_t i;
+
+    cx_buffer_add(&text, line, strlen(line) - 1);
+    cx_buffer_add_text(&text, ",\"services\":[");
+    json_array_foreach (runner->services, i, service) {
+        cx_buffer_add_text(&text, i > 0 ? "," : "");
+        add_service(runner, service, &text);
+    }
+    cx_buffer_add_text(&text, "]}");
+    return cx_buffer_take_text(&text);
 }
 
 /* News are written at once. That all is still well can wait, and the longer the more there is to write. */
@@ -176,7 +234,7 @@ void runner_write_results(struct runner *runner)
         return;
     runner->is_changed = runner->is_confirmed = false;
     runner->written_ms = cx_now_ms();
-    document = runner_describe(runner);
+    document = json_pack("{s:o}", "written_at", cx_json_time(cx_wall_ms()));
     json_object_set_new(document, "pid", json_integer(getpid())); /* for the node: it still runs */
     if (host_watch_facts(runner->host) != NULL)
         json_object_set(document, "host", host_watch_facts(runner->host));
@@ -184,7 +242,7 @@ void runner_write_results(struct runner *runner)
         json_object_set_new(document, "settings_id", cx_json_text(runner->settings_id));
         json_object_set(document, "hosts", runner->hosts);
     }
-    text = cx_json_line(document);
+    text = with_services(runner, document);
     if (runner->services != NULL && !service_expected_save(&runner->expected, &err))
         cx_log_error(&runner->log, CX_ERROR, "expected_not_saved", &err);
     if (cx_replace(runner->results_path, 0644, cx_bytes_of(text), &err)) {
