@@ -150,6 +150,10 @@ $(BUILD)/unit/%: $(BUILD)/test/unit/%.o $(FIXTURES) $$(call archives_for,test/un
 	@mkdir -p $(@D)
 	$(CC) $(CFLAGS) $(LDFLAGS) $(TEST_LINKER) -o $@ $^ $(LDLIBS) -lcmocka
 
+$(BUILD)/bench/%: $(BUILD)/test/bench/%.o $$(call archives_for,test/bench/$$*.c,$$(BUILD)) $(LIBCX)
+	@mkdir -p $(@D)
+	$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
 -include $(shell find $(BUILD) -name '*.d' -type f 2>/dev/null)
 
 # The assembler includes these files, and writes no dependencies for them.
@@ -237,10 +241,10 @@ unit: $(UNITS)
 	@for test in $(UNITS); do echo "$$test" && CX_SHARE=$(CURDIR)/share $(EMULATOR) "$$test" || exit 1; done
 
 # BENCH="backup gossip" runs only these.
-bench: all
+bench: all $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
 
-bench-doc: all
+bench-doc: all $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
 
 footprint: deb

@@ -107,78 +107,80 @@ function createNode(row) {
   const element = make('li');
   const top = make('div', 'top');
   top.append(make('span', 'id', row.id), make('span', 'state-word'));
-  const bars = make('div', 'bars');
-  for (const name of ['CPU', 'memory', 'disk']) {
-    const bar = make('div', 'bar');
-    bar.setAttribute('role', 'meter');
-    bar.setAttribute('aria-label', `${name} of ${row.id}`);
-    bar.setAttribute('aria-valuemin', '0');
-    bar.setAttribute('aria-valuemax', '100');
-    bar.append(make('i'));
-    bars.append(make('span', '', name), bar, make('span', 'value'));
-  }
-  element.append(top, make('p', 'why'), bars, make('p', 'facts'), make('p', 'facts'));
+  element.append(top, make('p', 'why'), make('div', 'bars'), make('p', 'facts'));
   element.dataset.node = row.id;
   return element;
 }
 
-function fillBar(bars, index, value, tone) {
-  const bar = bars.children[index * 3 + 1];
-  const width = value === null ? 0 : Math.min(100, Math.max(0, value));
+function createMeter(meter) {
+  const element = make('div');
+  const bar = make('div', 'bar');
+  bar.setAttribute('role', 'meter');
+  bar.setAttribute('aria-label', meter.name);
+  bar.append(make('i'));
+  element.append(make('span', 'label', meter.name), bar, make('span', 'value'));
+  return element;
+}
+
+function fillMeter(element, { name, percent, check, note }) {
+  const [, bar, value] = element.children;
+  const width = Math.min(100, Math.max(0, numberOf(percent) ?? 0));
   bar.firstElementChild.style.width = `${width}%`;
   bar.setAttribute('aria-valuenow', String(Math.round(width)));
-  setTone(bar, tone);
-  setText(bars.children[index * 3 + 2], value === null ? '–' : `${Math.round(value)}%`);
+  setTone(element, check ? CHECK_TONES[check.status] || 'unknown' : 'ok');
+  setText(value, numberOf(percent) === null ? '–' : `${Math.round(percent)}%`);
+  element.title = note ? `${name}: ${note}` : name;
+}
+
+const gigabytes = (bytes) => `${((numberOf(bytes) ?? 0) / 2 ** 30).toFixed(1)} GiB`;
+
+// A host that does not list its file systems has the one disk that cx uses.
+function metersOf(row) {
+  const system = row.figures?.system ?? {};
+  const usage = (name, key) => ({ name, percent: system[`${key}_percent`], check: row.checks.find((check) => check.name === `${key}_usage`) });
+  const disks = listOf(row.figures?.disks).map((disk) => ({
+    name: textOf(disk.path),
+    percent: disk.percent,
+    check: row.checks.find((check) => textOf(check.name).startsWith('filesystem_') && listOf(check.parts).includes(disk.path)),
+    note: `${gigabytes(disk.available_bytes)} free of ${gigabytes(disk.size_bytes)}${disk.read_only ? ', read-only' : ''}`,
+  }));
+  return [usage('CPU', 'cpu'), usage('memory', 'memory'), ...(disks.length ? disks : [usage('disk', 'disk')])];
 }
 
 function fillNode(element, row) {
   const [tone, word] = row.tone;
-  const figures = row.figures || {};
-  const system = figures.system || {};
-  const messages = figures.messages || {};
-  const agents = figures.agents || {};
-  const [top, why, bars, facts, more] = element.children;
+  const { agents, messages, version } = row.figures ?? {};
+  const [top, why, bars, facts] = element.children;
+  const gone = tone === 'left' || tone === 'failed'; // its last figures say nothing of now
+  const since = tone === 'ok' ? '' : `for ${ago(row.member.since)}`;
+  const bad = gone ? [] : row.checks.map((check) => textOf(check.message));
   setTone(element, tone);
   setText(top.lastElementChild, word);
-  const since = tone === 'ok' ? '' : `for ${ago(row.member.since)}`;
-  const bad = tone === 'failed' || tone === 'left' ? [] : row.checks.map((check) => textOf(check.message));
   setText(why, [since, ...bad.slice(0, 3)].filter((part) => part).join(' · '));
   setTone(why, tone !== 'ok' ? tone : row.checks.some((check) => check.status === 'critical') ? 'critical' : 'warning');
-  ['cpu', 'memory', 'disk'].forEach((name, index) => {
-    const check = row.checks.find((each) => each.name === `${name}_usage`);
-    const tones = check ? CHECK_TONES[check.status] || 'unknown' : 'ok';
-    fillBar(bars, index, numberOf(system[`${name}_percent`]), tones);
-  });
-  const gone = tone === 'left' || tone === 'failed'; // its last figures say nothing of now
-  for (const part of [bars, facts, more]) part.hidden = gone;
-  const queued = numberOf(messages.queued) || 0;
-  const flight = numberOf(messages.in_flight) || 0;
-  const failed = numberOf(agents.failed) || 0;
-  setText(facts, row.figures && numberOf(agents.total) !== null
-    ? `${many(agents.total, 'agent')}${failed ? `, ${failed} failed` : ''} · ${queued} queued, ${flight} in flight`
-    : '');
-  const latency = figures.latency_ms || {};
-  setText(more, row.figures
-    ? [textOf(figures.version) && `cx ${textOf(figures.version)}`,
-       numberOf(latency.p99) !== null && `p99 ${latencyWords(latency.p99)}`,
-       row.overrides.length && `local overrides: ${row.overrides.join(', ')}`].filter((part) => part).join(' · ')
-    : '');
-  element.title = textOf(row.member.addr);
+  draw(bars, gone ? [] : metersOf(row), (meter) => meter.name, createMeter, fillMeter);
+  setText(facts, gone ? '' : [
+    agents?.total && `${many(agents.total, 'agent')}${agents.failed ? `, ${agents.failed} failed` : ''}`,
+    messages?.queued && `${messages.queued} queued`,
+    row.overrides.length && `local overrides: ${row.overrides.join(', ')}`,
+  ].filter((part) => part).join(' · '));
+  element.title = [textOf(row.member.addr), textOf(version) && `cx ${version}`].filter((part) => part).join(', ');
 }
 
 function nodeRows() {
   const figures = new Map(listOf(state.nodes).map((node) => [textOf(node.node_id), node]));
   const checks = new Map();
+  const settingsChecks = new Map(listOf(state.checks).filter((check) => check.name === 'settings').map((check) => [check.node_id, check]));
   for (const check of listOf(state.checks)) {
-    if (check.status === 'ok' || check.scope === 'service' || check.name === 'recoverable' || textOf(check.node_id) === '') continue;
+    if (check.status === 'ok' || (check.scope === 'service' && check.name !== 'services') || check.name === 'recoverable' || textOf(check.node_id) === '') continue;
     checks.set(check.node_id, [...(checks.get(check.node_id) || []), check]);
   }
   return listOf(state.members).map((member) => {
     const id = textOf(member.node_id);
-    const settings = listOf(state.checks).find((check) => check.name === 'settings' && check.node_id === id) || {};
+    const settings = settingsChecks.get(id) || {};
     return { id, member, overrides: listOf(settings.overrides).map((path) => textOf(path).split('/').slice(-2).join('/')),
       figures: figures.get(id), tone: nodeTone(member, figures.get(id)),
-      checks: (checks.get(id) || []).filter((check) => check.status !== 'unknown') };
+      checks: (checks.get(id) || []).filter((check) => check.status !== 'unknown' || check.scope === 'service') };
   }).sort((a, b) => natural.compare(a.id, b.id));
 }
 
@@ -186,33 +188,64 @@ function drawNodes(rows) {
   const counts = new Map();
   for (const row of rows) counts.set(row.tone[1], (counts.get(row.tone[1]) || 0) + 1);
   setText(byId('nodes-count'), [...counts].map(([word, count]) => `${count} ${word}`).join(', '));
-  draw(byId('nodes'), rows, (row) => row.id, createNode, fillNode);
+  const weight = (row) => (row.tone[0] === 'failed' ? 0 : row.tone[0] === 'left' ? 3 : row.tone[0] !== 'ok' || row.checks.length ? 1 : 2);
+  draw(byId('nodes'), [...rows].sort((a, b) => weight(a) - weight(b)), (row) => row.id, createNode, fillNode);
 }
 
 // ---- alerts
 
 const SEVERITIES = { critical: 'critical', warning: 'warning', info: 'draining' };
-const ALERT_ORDER = { firing: 0, pending: 1, silenced: 2, resolved: 3 };
+const ALERT_ORDER = { firing: 0, pending: 1, silenced: 2 };
 
 function alertTone(alert) {
   if (alert.state === 'firing' && !alert.inhibited_by) return SEVERITIES[alert.severity] || 'warning';
-  if (alert.state === 'resolved') return 'ok';
   return alert.state === 'pending' ? 'unknown' : 'silenced';
 }
 
 const orderOf = (alert) => (alert.inhibited_by ? 2.5 : ALERT_ORDER[alert.state] ?? 9);
 
 function alertRows() {
-  return listOf(state.alerts).filter((alert) => alert.state !== 'resolved' || nowMs() - Date.parse(alert.resolved_at) < 300000)
+  return listOf(state.alerts).filter((alert) => alert.state !== 'resolved')
     .sort((a, b) => orderOf(a) - orderOf(b) ||
       (a.severity === 'critical' ? 0 : 1) - (b.severity === 'critical' ? 0 : 1) || natural.compare(`${a.name} ${a.subject}`, `${b.name} ${b.subject}`));
 }
 
-// What runs on the node that the alert is about.
+// The host that an alert follows from, if that host is down or in maintenance.
+function causeOf(alert) {
+  if (alert.cause_subject) return textOf(alert.cause_subject);
+  return alert.state === 'silenced' && Object.hasOwn(NODE_STATES, alert.silence_id) ? textOf(alert.subject) : '';
+}
+
+// The card of a host that has no alert of its own.
+function hostCard(id, rows) {
+  const [tone, word] = rows.find((row) => row.id === id)?.tone ?? ['unknown', 'unavailable'];
+  const headline = tone === 'maintenance' ? `${id} is in maintenance` : `${id}: ${tone === 'ok' ? 'its alerts are held back' : word}`;
+  return { key: `host ${id}`, subject: id, state: 'host', tone, headline, follows: [] };
+}
+
+// One card for each cause. `follows` has the alerts that are folded under it.
+function alertCards(alerts, rows) {
+  const isFolded = (alert) => alert.inhibited_by || causeOf(alert);
+  const cards = alerts.filter((alert) => !isFolded(alert)).map((alert) => ({ ...alert, follows: [] }));
+  for (const alert of alerts.filter(isFolded)) {
+    const host = causeOf(alert);
+    const named = cards.filter((each) => each.name === alert.inhibited_by || (host && (each.name === 'node_down' || each.state === 'host')));
+    let card = named.find((each) => each.subject === (host || alert.subject)) ?? (host ? undefined : named[0]);
+    if (!card) cards.push(card = host ? hostCard(host, rows) : { ...alert, follows: [] });
+    if (card.key !== alert.key) card.follows.push(alert);
+  }
+  return cards;
+}
+
+const headlineOf = (alert) => textOf(alert.headline) || `${textOf(alert.name)} on ${textOf(alert.subject)}`;
+
+// The services and agents that depend on the host that the card is about.
 function hitWords(alert) {
   const node = listOf(state.nodes).find((each) => each.node_id === alert.subject);
-  const services = Object.keys(state.services || {}).filter((name) => Object.hasOwn(state.services[name], alert.subject));
-  const agents = node ? numberOf(node.agent_count || (node.agents || {}).total) || 0 : 0; // the list comes later than the total
+  const isDown = node?.answers === false;
+  const services = Object.keys(state.services || {}).filter((name) =>
+    (isDown && Object.hasOwn(state.services[name], alert.subject)) || alert.follows.some((each) => each.subject === name)).sort(natural.compare);
+  const agents = isDown ? numberOf(node.agent_count || (node.agents || {}).total) || 0 : 0; // the list comes later than the total
   const names = listOf((node || {}).agent_list).slice(0, 5).map((agent) => textOf(agent.id));
   const which = names.length ? ` (${names.join(', ')}${agents > names.length ? ', …' : ''})` : '';
   return [services.join(', '), agents && `${many(agents, 'agent')}${which}`].filter((part) => part).join(' and ');
@@ -232,7 +265,9 @@ function toldWords(alert) {
 function createAlert() {
   const element = make('li');
   const line = make('div');
-  line.append(make('span', 'name'), document.createTextNode(' '), make('span', 'dim'), document.createTextNode(' '), make('span', 'word'));
+  const follows = make('details', 'follows');
+  line.append(make('span', 'name'), document.createTextNode(' '), make('span', 'word'));
+  follows.append(make('summary'), make('ul'));
   const buttons = make('div', 'does');
   for (const [text, ask] of [['Silence…', askSilence], ['Take it…', askTake]]) {
     const button = make('button', '', text);
@@ -240,34 +275,47 @@ function createAlert() {
     button.addEventListener('click', () => ask(element.shown));
     buttons.append(button);
   }
-  element.append(line, make('p', 'message'), make('p', 'since'), buttons, make('p', 'hit'), make('p', 'told'), make('code', 'runbook'));
+  element.append(line, make('p', 'message'), make('p', 'hit'), make('p', 'since'), buttons, follows, make('code', 'runbook'));
+  element.querySelector('.since').append(make('span'), make('span', 'told'));
   return element;
 }
 
+function stateWords(alert) {
+  if (alert.state === 'host') return '';
+  if (alert.inhibited_by) return `caused by ${alert.inhibited_by}`;
+  if (alert.recovering) return 'recovering';
+  return alert.state === 'firing' ? textOf(alert.severity) : `${textOf(alert.severity)}, ${textOf(alert.state)}`;
+}
+
 function fillAlert(element, alert) {
-  const [line, message, since, buttons, hit, told, runbook] = element.children;
-  const quiet = alert.state === 'silenced' && Object.hasOwn(NODE_STATES, alert.silence_id);
-  const word = alert.inhibited_by ? `caused by ${alert.inhibited_by}`
-    : `${textOf(alert.severity)}, ${quiet ? `quiet: the node is ${alert.silence_id === 'maintenance' ? 'in ' : ''}${alert.silence_id}` : textOf(alert.state)}`;
+  const [line, message, hit, since, buttons, follows, runbook] = element.children;
+  const isOpen = alert.state !== 'pending' && !alert.inhibited_by;
+  const affected = hitWords(alert);
   element.shown = alert;
   element.dataset.alert = textOf(alert.name);
   element.dataset.subject = textOf(alert.subject);
   element.dataset.state = textOf(alert.state);
-  setTone(element, alertTone(alert));
-  setText(line.children[0], textOf(alert.name));
-  setText(line.children[1], textOf(alert.subject));
-  setText(line.children[2], alert.state === 'pending' && !alert.inhibited_by ? `${word} for ${ago(alert.since)}` : word);
-  setText(message, textOf(alert.message));
-  setText(since, alert.state === 'resolved' ? `resolved ${ago(alert.resolved_at)} ago` : `for ${ago(alert.since)}, since ${stamp(alert.since)}${here(alert.since)}`);
-  since.hidden = alert.state === 'pending';
-  buttons.hidden = state.silencing === 'off' || alert.state !== 'firing' || Boolean(alert.inhibited_by);
+  setTone(element, alert.state === 'host' ? alert.tone : alertTone(alert));
+  setText(line.children[0], headlineOf(alert));
+  line.children[0].title = textOf(alert.name);
+  setText(line.children[1], stateWords(alert));
+  buttons.hidden = state.silencing === 'off' || !isActive(alert);
   ['Silence', 'Take'].forEach((verb, index) =>
     buttons.children[index].setAttribute('aria-label', `${verb} ${textOf(alert.name)} on ${textOf(alert.subject)}`));
-  const open = alert.state !== 'resolved' && alert.state !== 'pending' && !alert.inhibited_by;
-  for (const [part, words] of [[hit, hitWords(alert) && `on it: ${hitWords(alert)}`], [told, toldWords(alert)], [runbook, textOf(alert.runbook)]]) {
-    setText(part, open ? words : '');
-    part.hidden = part.textContent === '';
+  for (const [part, words] of [
+    [message, textOf(alert.message)],
+    [hit, affected && `Affects ${affected}`],
+    [since.children[0], alert.since ? `for ${ago(alert.since)}, since ${day(alert.since)} ${bothClocks(alert.since)}` : ''],
+    [since.children[1], isOpen ? toldWords(alert) : ''],
+    [runbook, isOpen ? textOf(alert.runbook) : ''],
+  ]) {
+    setText(part, words);
+    part.hidden = words === '';
   }
+  follows.hidden = alert.follows.length === 0;
+  setText(follows.firstElementChild, `${many(alert.follows.length, 'alert')} because of this`);
+  draw(follows.lastElementChild, alert.follows, (each) => textOf(each.key), () => make('li'),
+    (item, each) => setText(item, `${headlineOf(each)}: ${textOf(each.message)}`));
 }
 
 function createSilence() {
@@ -293,14 +341,13 @@ function fillSilence(element, silence) {
 
 const isActive = (alert) => alert.state === 'firing' && !alert.inhibited_by;
 
-function drawAlerts() {
-  const rows = alertRows();
+function drawAlerts(hosts) {
+  const cards = alertCards(alertRows(), hosts);
   const silences = listOf(state.silences);
-  const active = rows.filter(isActive).length;
-  const pending = rows.filter((alert) => alert.state === 'pending').length;
-  byId('no-alerts').hidden = rows.some((alert) => alert.state !== 'resolved');
-  setText(byId('alerts-count'), [active && `${active} firing`, pending && `${pending} pending`].filter((part) => part).join(', '));
-  draw(byId('alerts'), rows, (alert) => textOf(alert.key), createAlert, fillAlert);
+  const active = cards.filter(isActive).length;
+  const pending = cards.filter((alert) => alert.state === 'pending').length;
+  setText(byId('alerts-count'), cards.length ? [active && `${active} firing`, pending && `${pending} pending`].filter((part) => part).join(', ') : 'none is firing');
+  draw(byId('alerts'), cards, (alert) => textOf(alert.key), createAlert, fillAlert);
   byId('silences-part').hidden = silences.length === 0;
   draw(byId('silences'), silences, (silence) => textOf(silence.id), createSilence, fillSilence);
 }
@@ -318,39 +365,11 @@ function drawHistory(changes) {
     element.children[0].title = stamp(change.at);
     setTone(element.children[1], Object.hasOwn(words, change.state) ? words[change.state] : 'unknown');
     setText(element.children[1], textOf(change.state));
-    setText(element.children[2], `${textOf(change.name)} ${textOf(change.subject)}: ${textOf(change.message)}`);
+    setText(element.children[2], `${headlineOf(change)}: ${textOf(change.message)}`);
   });
 }
 
-// ---- services, runs, agents, certificates, backups
-
-function drawServices() {
-  const weight = { critical: 0, unknown: 1, warning: 2, ok: 3 };
-  const rows = listOf(state.checks).filter((check) => check.scope === 'service')
-    .sort((a, b) => weight[a.status] - weight[b.status] || natural.compare(`${a.name} ${a.node_id}`, `${b.name} ${b.node_id}`));
-  byId('services-part').hidden = rows.length === 0;
-  draw(byId('services'), rows.slice(0, 200), (check) => `${check.name} ${check.node_id}`, () => cells(4), (element, check) => {
-    [check.name, check.node_id, check.status, check.message].forEach((text, index) => setText(element.children[index], textOf(text)));
-    setTone(element.children[2], CHECK_TONES[check.status] || 'unknown');
-  });
-}
-
-const RUN_TONES = { ok: 'ok', running: 'ok', rolled_back: 'warning' };
-
-function drawRuns() {
-  const runs = listOf(state.runs);
-  byId('runs-part').hidden = runs.length === 0;
-  draw(byId('runs'), runs, (run) => `${run.kind} ${run.name}`, () => cells(7), (element, run) => {
-    const status = textOf(run.status);
-    const tookMs = Date.parse(textOf(run.ended_at)) - Date.parse(textOf(run.started_at));
-    [run.name, run.kind, `${status.replaceAll('_', ' ')}${numberOf(run.exit) ? `, exit ${run.exit}` : ''}`, run.node_id, run.by,
-      `${ago(run.started_at)} ago`, isNaN(tookMs) || status === 'missed' || status === 'lost' ? '' : span(tookMs),
-    ].forEach((text, index) => setText(element.children[index], textOf(text)));
-    setTone(element.children[2], Object.hasOwn(RUN_TONES, status) ? RUN_TONES[status] : 'critical');
-    element.children[5].title = stamp(run.started_at);
-    element.title = `caxton runs show ${textOf(run.id)}`;
-  });
-}
+// ---- agents
 
 // A row whose cells after the first `texts` are numbers.
 function cells(count, texts = count) {
@@ -386,44 +405,23 @@ function drawAgents() {
   });
 }
 
-// Each node's row, coloured by the check that judges it.
-function drawTimes(body, rows, checkName, timeOf, wordsOf) {
-  const status = new Map(listOf(state.checks).filter((check) => check.name === checkName)
-    .map((check) => [check.node_id, check.status]));
-  draw(byId(body), rows.filter((row) => row.figures), (row) => row.id, () => cells(3), (element, row) => {
-    const time = textOf(timeOf(row.figures));
-    const tone = CHECK_TONES[status.get(row.id)] || 'unknown';
-    setText(element.children[0], row.id);
-    setText(element.children[1], time ? wordsOf(Date.parse(time)) : 'none yet');
-    setTone(element.children[1], tone === 'unknown' ? 'ok' : tone);
-    setText(element.children[2], time ? (checkName === 'cert_expiry' ? day(time) : stamp(time) + here(time)) : '');
-  });
-}
-
-// The last result of a host that is down says nothing of now.
-function drawRecoverable(rows) {
-  const checks = new Map(listOf(state.checks).filter((check) => check.name === 'recoverable').map((check) => [check.node_id, check]));
-  draw(byId('recoverable'), rows.filter((row) => row.tone[0] !== 'left'), (row) => row.id, () => cells(3), (element, row) => {
-    const check = row.tone[0] === 'failed' ? { message: 'the host is down' } : checks.get(row.id) || { message: 'not checked yet' };
-    setText(element.children[0], row.id);
-    setText(element.children[1], { ok: 'yes', warning: 'no' }[check.status] || 'unknown');
-    setTone(element.children[1], CHECK_TONES[check.status] || 'unknown');
-    setText(element.children[2], textOf(check.message).replaceAll('; ', '\n'));
-  });
-}
-
 // ---- all of it
 
 function verdict(rows) {
   const active = alertRows().filter(isActive);
   const failed = rows.filter((row) => row.tone[0] === 'failed');
+  const down = Object.values(state.service_states || {}).filter((service) => service.state === 'down');
   const silenced = listOf(state.alerts).some((alert) => alert.state === 'silenced');
-  const parts = [failed.length && `${many(failed.length, 'node')} down`, active.length && `${many(active.length, 'alert')} firing`].filter((part) => part);
-  if (parts.length) return [failed.length || active.some((alert) => alert.severity === 'critical') ? 'critical' : 'warning', parts.join(', ')];
+  // Two parts fit a phone.
+  const parts = [failed.length && `${many(failed.length, 'host')} down`, down.length && `${many(down.length, 'service')} down`,
+    active.length && `${many(active.length, 'alert')} firing`].filter((part) => part).slice(0, 2);
+  if (parts.length) return [failed.length || down.length || active.some((alert) => alert.severity === 'critical') ? 'critical' : 'warning', parts.join(', ')];
   if (state.status === 'unknown') return ['unknown', 'some checks have no answer'];
   if (state.status === 'ok' || silenced) return ['ok', silenced ? 'all firing alerts are silenced' : 'all is healthy'];
   return state.status === 'critical' ? ['critical', 'a check is critical'] : ['warning', 'a check warns'];
 }
+
+const hasAgents = () => listOf(state.nodes).some((node) => node.agents?.total > 0 || node.agent_count > 0 || node.messages?.queued > 0);
 
 function render() {
   const rows = nodeRows();
@@ -437,16 +435,14 @@ function render() {
   document.title = `${tone === 'ok' ? '' : `${words} – `}${textOf(state.cluster)} – cx`;
   byId('errors').hidden = errors.length === 0;
   draw(byId('errors'), errors, (error) => error, (error) => make('li', '', error), () => {});
-  drawAlerts();
+  drawAlerts(rows);
+  drawServices();
+  drawPanels(rows);
   drawNodes(rows);
+  for (const part of document.querySelectorAll('.of-agents')) part.hidden = !hasAgents();
   drawChoice(rows);
   drawCharts();
-  drawServices();
-  drawRuns();
   drawAgents();
-  drawTimes('certificates', rows, 'cert_expiry', (node) => (node.certificate || {}).not_after, (ms) => `${span(ms - nowMs())} left`);
-  drawTimes('backups', rows, 'backup_age', (node) => (node.backup || {}).last_success_at, (ms) => `${span(nowMs() - ms)} old`);
-  drawRecoverable(rows);
   setText(byId('watcher'), textOf(state.watcher));
   const others = listOf(state.watchers).length;
   setText(byId('watchers'), others > 1 ? `and ${many(others - 1, 'other')}` : '');
@@ -487,6 +483,7 @@ function hear(event) {
   render();
   drawLink();
   fetchHistory();
+  fetchUptime();
 }
 
 function listen() {
@@ -569,8 +566,13 @@ window.addEventListener('hashchange', takeToken);
 byId('form').addEventListener('submit', submit);
 byId('cancel').addEventListener('click', () => byId('dialog').close());
 startCharts();
+startServices();
+startPanels();
 setInterval(() => {
   drawLink();
-  if (state && heardMs > 0) render(); // ages go on
+  if (state && heardMs > 0) {
+    render(); // ages go on
+    fetchUptime();
+  }
 }, 5000);
 listen();

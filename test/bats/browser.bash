@@ -1,13 +1,13 @@
 # browser: a headless Chromium on the dashboard of the watcher: `load browser` after common.
 # shellcheck shell=bash
 
-# open_page: a browser, which answers one line to each line that `browse` gives it.
+# open_page [URL]: a browser, which answers one line to each line that `browse` gives it.
 open_page() {
     need chromium chromedriver
     mkdir -p "$BATS_TEST_TMPDIR/browser"
     mkfifo "$BATS_TEST_TMPDIR/orders" "$BATS_TEST_TMPDIR/answers"
     start_daemon browser bash -c 'exec "$@" <"$0/orders" >"$0/answers"' "$BATS_TEST_TMPDIR" \
-        /usr/bin/python3 "$CX_ROOT/test/browser.py" "$(cx-health dashboard | jq -r .url)" "$BATS_TEST_TMPDIR/browser"
+        /usr/bin/python3 "$CX_ROOT/test/browser.py" "${1:-$(cx-health dashboard | jq -r .url)}" "$BATS_TEST_TMPDIR/browser"
     exec {orders}>"$BATS_TEST_TMPDIR/orders" {answers}<"$BATS_TEST_TMPDIR/answers"
     read -t 60 -r -u "$answers" answer
     [[ $answer == '{"ready": true}' ]]

@@ -4,7 +4,13 @@
 load common
 load browser
 
-setup() {
+start_watcher() {
+    start_daemon watch cx-health watch --policy "$BATS_TEST_TMPDIR/health.yaml" \
+        --alerts "$BATS_TEST_TMPDIR/alerts.yaml" --listen "$address"
+    wait_until 10 curl -sf "http://$address/healthz"
+}
+
+start_cluster() {
     dir=$BATS_TEST_TMPDIR/cluster
     local-cluster up --nodes 3 --dir "$dir" --base "$CX_NETWORK" >"$BATS_TEST_TMPDIR/up"
     eval "$(local-cluster env node-1 --dir "$dir")"
@@ -21,25 +27,39 @@ alerts:
   warning: [{name: memory_in_use, condition: memory_usage > 0%, action: send_alert}]
 END
     address=$CX_NETWORK.11:9180
-    start_daemon watch cx-health watch --policy "$BATS_TEST_TMPDIR/health.yaml" \
-        --alerts "$BATS_TEST_TMPDIR/alerts.yaml" --listen "$address"
-    wait_until 10 curl -sf "http://$address/healthz"
+    start_watcher
 }
 
 teardown() {
     end_daemons
-    local-cluster down --dir "$dir" --purge >"$BATS_TEST_TMPDIR/down"
+    [[ -z ${dir-} ]] || local-cluster down --dir "$dir" --purge >"$BATS_TEST_TMPDIR/down"
 }
 
 alert_is() {
     [[ $(cx-health alerts | jq -r '.alerts[] | select(.name == "memory_in_use" and .subject == "node-1").state') == "$1" ]]
 }
 
+# answers ROUTE FILTER
+answers() {
+    curl -sf "http://$address/api/v1/$1" | jq -e "$2"
+}
+
+# reads CSS TEXT: the first such element has this text.
+reads() {
+    # shellcheck disable=SC2016 # jq's variables
+    browse --arg css "$1" --arg text "$2" '{do: "wait", seconds: 30, is: $text,
+        script: "return document.querySelector(\($css | tojson))?.textContent"}'
+}
+
 @test "the page: three nodes green, one red within 5 s of kill -9 and green again, a silence by click, nothing from elsewhere" {
-    cx-agents deploy "$CX_ROOT/share/agents/echo.json" --node node-2
-    cx-queue send --to echo --content '"x"' --wait 10s --node node-1
+    local since seconds
+    start_cluster
     open_page
     shows 10 '#nodes > li[data-tone=ok]' 3
+    shows 1 '.of-agents:not([hidden])' 0
+    cx-agents deploy "$CX_ROOT/share/agents/echo.json" --node node-2
+    cx-queue send --to echo --content '"x"' --wait 10s --node node-1
+    shows 15 '.of-agents[hidden]' 0
     shows 15 '#agents tr' 1
     shows 15 '#certificates tr' 3
     shows 15 '#backups tr' 3
@@ -61,7 +81,7 @@ alert_is() {
     mkdir -p "$dir/node-1/etc/services"
     echo 'checks: {port: {tcp: "127.0.0.1:1"}}' >"$dir/node-1/etc/services/shop.yaml"
     start_daemon checks cx-health run-checks
-    shows 20 '#services td[data-tone=critical]' 1
+    shows 20 '#services > li[data-service=shop][data-tone=critical]' 1
     shows 5 '#alerts > li[data-alert=service_down][data-subject=shop] .told:not([hidden])' 1
     browse '{do: "run", script: "return document.querySelector(\"[data-alert=service_down] .runbook\").textContent"}'
     assert_equal "$(jq -r .value <<<"$answer")" "caxton runbook service-down shop"
@@ -93,4 +113,52 @@ alert_is() {
 
     browse '{do: "seen"}'
     assert_equal "$(jq -c '[.console, .hosts]' <<<"$answer")" "[[],[\"$address\"]]"
+
+    # The outage is in the history, and a killed watcher forgets neither that nor its beginning.
+    wait_until 20 answers uptime '[.services.shop[][2]] | add > 0'
+    shows 20 '[data-service=shop] .days > .down:last-child' 1
+    since=$(answers state .service_states.shop.since)
+    seconds=$(answers uptime '[.services.shop[][2]] | add')
+    stop_daemon watch KILL
+    start_watcher
+    answers uptime "[.services.shop[][2]] | add >= $seconds"
+    wait_until 20 answers state '.service_states.shop.state == "down"'
+    assert_equal "$(answers state .service_states.shop.since)" "$since"
+    validate_schema watch-uptime "$(answers uptime .)"
+    validate_schema watch-state "$(answers state .)"
+}
+
+@test "50 hosts and 200 services: every row, the broken ones first, and one card for a host with ten sites" {
+    local url
+    start_daemon sample "$CX_ROOT/test/sample_dashboard.py" "$CX_NETWORK.11" --hosts 50 --services 200 --markup
+    wait_until 10 grep -q '^http:' "$BATS_TEST_TMPDIR/sample.log"
+    url=$(grep '^http:' "$BATS_TEST_TMPDIR/sample.log")
+    validate_schema watch-state "$(curl -sf "${url}api/v1/state")"
+    validate_schema watch-uptime "$(curl -sf "${url}api/v1/uptime")"
+    open_page "$url"
+
+    shows 20 '#services > li:not([hidden])' 200
+    shows 1 '#nodes > li' 50
+    shows 1 '#services > li:nth-child(-n+10)[data-tone=critical]' 10
+    shows 1 '#alerts > li' 1
+    shows 1 '#alerts > li[data-subject=host-3] .follows li' 10
+    shows 1 '[data-node=host-2] .bars > [data-tone=warning]' 1
+
+    # Days without data are not up, and maintenance is no outage.
+    shows 10 '[data-service=git] .days > .up' 12
+    shows 1 '[data-service=git] .days > .none' 18
+    reads '[data-service=postgres]:has(.days > .maintenance) .uptime' 100%
+    reads '[data-service=mail] .uptime' 99.94%
+
+    # A row opens to its checks, whose text stays text.
+    browse '{do: "type", css: "#service-filter", text: "WIKI"}'
+    shows 5 '#services > li:not([hidden])' 1
+    browse '{do: "click", css: "[data-service=wiki] summary"}'
+    reads '[data-service=wiki] .more td:last-child' 'HTTP 200 <em>in italics</em>'
+    shows 1 em 0
+
+    browse '{do: "window", width: 390, height: 844, touch: true}'
+    browse '{do: "wait", seconds: 5, is: true, script: "return document.documentElement.scrollWidth <= 390"}'
+    browse '{do: "seen"}'
+    assert_equal "$(jq -c .console <<<"$answer")" '[]'
 }

@@ -98,6 +98,28 @@ static json_t *copy_fields(const json_t *object, const char *const *keys)
     return picked;
 }
 
+/* The fullest file systems, the fullest first. New reference. */
+static json_t *copy_disks(const json_t *node)
+{
+    static const char *const keys[] = {
+        "path", "percent", "inodes_percent", "available_bytes", "size_bytes", "read_only", NULL};
+    const json_t *host = json_object_get(json_object_get(node, "services"), "host"), *disk;
+    json_t *disks = json_array();
+    size_t i;
+
+    json_array_foreach (json_object_get(host, "filesystems"), i, disk) {
+        double percent = json_number_value(json_object_get(disk, "percent"));
+        size_t at = 0;
+
+        while (at < json_array_size(disks) &&
+               json_number_value(json_object_get(json_array_get(disks, at), "percent")) >= percent)
+            at++;
+        json_array_insert_new(disks, at, copy_fields(disk, keys));
+        json_array_remove(disks, HEALTH_BOARD_DISKS_MAX);
+    }
+    return disks;
+}
+
 static json_t *shown_of_node(const json_t *node)
 {
     static const char *const own[] = {"state", "version", "uptime_seconds", "error_rate_percent",
@@ -111,12 +133,14 @@ static json_t *shown_of_node(const json_t *node)
         {"system", {"cpu_percent", "memory_percent", "disk_percent", NULL}},
         {"certificate", {"not_after", NULL}},
         {"backup", {"last_success_at", NULL}},
+        {"settings", {"version", "at", NULL}},
     };
     json_t *shown = copy_fields(node, own);
 
     for (size_t i = 0; i < CX_COUNT(parts); i++)
         json_object_set_new(shown, parts[i].name,
                             copy_fields(json_object_get(node, parts[i].name), parts[i].keys));
+    json_object_set_new(shown, "disks", copy_disks(node));
     return shown;
 }
 

@@ -10,6 +10,7 @@
 enum {
     HEALTH_BOARD_NODES_MAX = 500,   /* more are left out */
     HEALTH_BOARD_AGENTS_MAX = 50,   /* a node: agents in trouble first, then the busiest */
+    HEALTH_BOARD_DISKS_MAX = 8,     /* a node: the fullest */
     HEALTH_BOARD_SAMPLES_MAX = 720, /* a node: an hour, if a sample comes every 5 seconds */
     HEALTH_BOARD_SAMPLE_MS = 5000,  /* at least so far apart */
 };
@@ -35,7 +36,7 @@ void health_board_from_json(health_board *board, const json_t *json);
 
 /* A list, in the order in which the nodes were first seen: {"node_id","at","answers","state",
  * "version","uptime_seconds","agents","messages","latency_ms","error_rate_percent","system",
- * "certificate","backup","agent_list","agent_count"}. A field that the node does not send is null.
+ * "certificate","backup","settings","disks","agent_list","agent_count"}. A field that the node does not send is null.
  * When a node does not answer, the state of its agents is "unknown", and agents that run elsewhere
  * by now are left out. New reference. */
 json_t *health_board_nodes(const health_board *board);

@@ -56,6 +56,7 @@ static const struct route {
     {"GET", "/api/v1/samples", false, answer_samples},
     {"GET", "/api/v1/history", false, watch_dashboard_history},
     {"GET", "/api/v1/figures", false, watch_dashboard_figures},
+    {"GET", "/api/v1/uptime", false, watch_dashboard_uptime},
     {"POST", "/api/v1/silence", false, watch_dashboard_silence},
     {"POST", "/api/v1/unsilence", false, watch_dashboard_unsilence},
 };

@@ -8,6 +8,7 @@
 #include "board.h"
 #include "config/config.h"
 #include "health/alerts/alert.h"
+#include "health/checks/uptime.h"
 #include "health/store/folder.h"
 
 typedef struct watch_dashboard watch_dashboard;
@@ -26,6 +27,7 @@ typedef struct watch_view {
     const json_t *silences; /* documents; some may be over */
     const json_t *quiet;    /* as health_quiet_list */
     const health_board *board;
+    const health_uptime *uptime;
     json_t *checks;
     json_t *actions; /* as watch_outbox_actions */
     json_t *errors;  /* texts: what is not known, not saved or not told, and why */

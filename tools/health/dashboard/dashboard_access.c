@@ -28,6 +28,8 @@ static const struct {
     {"/", "www/index.html", "text/html; charset=utf-8"},
     {"/dashboard.js", "www/dashboard.js", "text/javascript; charset=utf-8"},
     {"/charts.js", "www/charts.js", "text/javascript; charset=utf-8"},
+    {"/services.js", "www/services.js", "text/javascript; charset=utf-8"},
+    {"/panels.js", "www/panels.js", "text/javascript; charset=utf-8"},
     {"/dashboard.css", "www/dashboard.css", "text/css; charset=utf-8"},
     {"/icon.svg", "www/icon.svg", "image/svg+xml"},
 };

@@ -1,4 +1,4 @@
-/* What the dashboard reads from the watcher's file and writes to it: GET /api/v1/history and
+/* What the dashboard reads from the watcher's file and writes to it: GET /api/v1/history, /api/v1/uptime and
  * /api/v1/figures, POST /api/v1/silence and /api/v1/unsilence. The folder's thread does the work; the client may have
  * disconnected before it is done. */
 #include <string.h>
@@ -7,6 +7,7 @@
 #include "dashboard_private.h"
 #include "health/commands/silence.h"
 #include "health/store/figures.h"
+#include "health/store/service_days.h"
 
 enum {
     BODY_MAX = 4096,
@@ -101,6 +102,16 @@ static bool history_work(struct ask_job *job, cx_health_store *store, cx_err *er
 void watch_dashboard_history(watch_dashboard *dashboard, cx_exchange *exchange)
 {
     begin_job(dashboard, exchange, history_work, NULL, "");
+}
+
+static bool uptime_work(struct ask_job *job, cx_health_store *store, cx_err *err)
+{
+    return watch_service_days_read(store, cx_wall_ms(), &job->answer, err);
+}
+
+void watch_dashboard_uptime(watch_dashboard *dashboard, cx_exchange *exchange)
+{
+    begin_job(dashboard, exchange, uptime_work, NULL, "");
 }
 
 static bool figures_work(struct ask_job *job, cx_health_store *store, cx_err *err)

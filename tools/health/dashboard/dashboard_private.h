@@ -6,7 +6,7 @@
 #include "health/commands/guard.h"
 #include "http/server.h"
 
-enum { WATCH_DASHBOARD_FILES = 5 };
+enum { WATCH_DASHBOARD_FILES = 7 };
 
 struct watch_dashboard {
     watch_dashboard_options options;
@@ -46,5 +46,6 @@ bool watch_access_answer(const watch_dashboard *dashboard, cx_exchange *exchange
 void watch_dashboard_history(watch_dashboard *dashboard, cx_exchange *exchange);
 void watch_dashboard_figures(watch_dashboard *dashboard,
                              cx_exchange *exchange); /* ?node=ID; else of all nodes */
+void watch_dashboard_uptime(watch_dashboard *dashboard, cx_exchange *exchange);
 void watch_dashboard_silence(watch_dashboard *dashboard, cx_exchange *exchange);
 void watch_dashboard_unsilence(watch_dashboard *dashboard, cx_exchange *exchange);

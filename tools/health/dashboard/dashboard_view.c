@@ -103,7 +103,7 @@ json_t *watch_dashboard_state(const watch_dashboard *dashboard)
     if (json_array_size(view.errors) > 0 && health < CX_HEALTH_UNKNOWN)
         health = CX_HEALTH_UNKNOWN;
     return json_pack(
-        "{s:s, s:s, s:o, s:o, s:s, s:o, s:o, s:O, s:o, s:o, s:O, s:O, s:o, s:s, s:O, s:o}",
+        "{s:s, s:s, s:o, s:o, s:s, s:o, s:o, s:O, s:o, s:o, s:O, s:O, s:o, s:s, s:O, s:o, s:o}",
         "cluster", view.cluster, "watcher", view.watcher, "started_at",
         cx_json_time(view.started_ms), "time", cx_json_time(cx_wall_ms()), "status",
         cx_health_word(health), "members",
@@ -112,7 +112,7 @@ json_t *watch_dashboard_state(const watch_dashboard *dashboard)
         silences_in_force(view.silences, view.alerts), "watchers", cx_json_texts(view.watchers),
         "actions", view.actions, "errors", view.errors, "nodes", health_board_nodes(view.board),
         "silencing", health_guard_word(&dashboard->guard), "services", view.services, "runs",
-        runs_json(view.runs));
+        runs_json(view.runs), "service_states", health_uptime_states(view.uptime));
 }
 
 json_t *watch_dashboard_samples(const watch_dashboard *dashboard)

@@ -181,6 +181,7 @@ static json_t *state_of(void *arg)
 
     json_object_set_new(state, "held_ms", json_integer(watch->version.hold.used_ms));
     json_object_set_new(state, "services", json_deep_copy(watch->services));
+    json_object_set_new(state, "service_states", health_uptime_to_json(watch->uptime));
     json_object_set_new(state, "jobs", json_deep_copy(watch->jobs));
     json_object_set_new(
         state, "abilities",
@@ -263,6 +264,8 @@ static bool open_folder(watch_self *watch, cx_err *err)
     json_object_update(watch->services, json_object_get(watch->saved, "services"));
     json_object_update(watch->jobs, json_object_get(watch->saved, "jobs"));
     health_board_from_json(watch->board, json_object_get(watch->saved, "agents"));
+    health_uptime_from_json(watch->uptime, json_object_get(watch->saved, "service_states"));
+    watch->service_days = watch_service_days_open(watch->folder, &watch->log);
     watch->figures = watch_figures_open(watch->folder, &watch->log);
     watch->silences = watch_silences_open(&(watch_silences_options){
         .log = &watch->log, .folder = watch->folder, .changed = on_silences, .arg = watch});
@@ -318,6 +321,7 @@ static void view_of(watch_view *view, void *arg)
         .silences = watch_silences_list(watch->silences),
         .quiet = watch->quiet,
         .board = watch->board,
+        .uptime = watch->uptime,
         .checks = watch_checks(watch),
         .actions = watch_outbox_actions(watch->outbox),
         .errors = json_array(),
@@ -438,6 +442,7 @@ bool watch_open(const cx_run *run, const watch_options *options, watch_self **ow
         .services = json_object(),
         .jobs = json_object(),
         .board = health_board_open(),
+        .uptime = health_uptime_open(),
     };
     watch->log_place = cx_log_place(&watch->log);
     watch_members_open(&watch->members);
@@ -473,6 +478,8 @@ static void finish_watch(watch_self *watch)
         watch_rounds_finish(watch->rounds);
     if (watch->figures != NULL)
         watch_figures_flush(watch->figures);
+    if (watch->service_days != NULL)
+        watch_service_days_flush(watch->service_days);
     if (watch->folder != NULL)
         watch_folder_finish(watch->folder);
 }
@@ -491,6 +498,7 @@ void watch_close(watch_self **owner)
     watch_rounds_close(&watch->rounds);
     watch_silences_close(&watch->silences);
     watch_figures_close(&watch->figures);
+    watch_service_days_close(&watch->service_days);
     watch_folder_close(&watch->folder);
     watch_close_settings(watch);
     if (watch->files_timer != NULL)
@@ -498,6 +506,7 @@ void watch_close(watch_self **owner)
     if (watch->loop != NULL)
         event_base_free(watch->loop);
     health_board_close(&watch->board);
+    health_uptime_close(&watch->uptime);
     cx_alerts_close(&watch->alerts);
     watch_members_free(&watch->members);
     watch_policies_free(&watch->policies);

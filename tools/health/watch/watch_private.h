@@ -8,6 +8,7 @@
 #include "health/dashboard/dashboard.h"
 #include "health/notify/outbox.h"
 #include "health/store/figures.h"
+#include "health/store/service_days.h"
 #include "health/store/silences.h"
 #include "heartbeat.h"
 #include "hold.h"
@@ -52,6 +53,7 @@ struct watch_self {
     watch_members members;
     cx_alerts *alerts;
     health_board *board;
+    health_uptime *uptime;
     json_t *quiet;          /* as health_quiet_list, of the last turn */
     json_t *node_bad;       /* what this host's node says of bad files; NULL: nothing */
     json_t *service_checks; /* of all hosts, of the last round; NULL: none yet */
@@ -63,6 +65,7 @@ struct watch_self {
     watch_folder *folder;
     watch_silences *silences;
     watch_figures *figures;
+    watch_service_days *service_days;
     watch_outbox *outbox;
     watch_rounds *rounds;
     watch_peers *peers;
@@ -106,6 +109,12 @@ void watch_close_settings(watch_self *watch);
 void watch_announce(watch_self *watch);
 /* Brings what is known of the other watchers up to their tags. After watch_announce. */
 void watch_learn_abilities(watch_self *watch);
+
+/* ---- watch_uptime.c */
+
+/* After the checks of the services and their alerts. */
+void watch_note_uptime(watch_self *watch, const cx_health_node *nodes, size_t count,
+                       int64_t wall_ms);
 
 /* ---- watch_turn.c */
 

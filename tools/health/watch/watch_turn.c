@@ -188,6 +188,7 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     take_runs(watch, nodes, found->node_count, wall_ms, changes);
     cx_alerts_look_at_services(watch->alerts, &watch->policies.rules, watch->service_checks,
                                wall_ms, changes);
+    watch_note_uptime(watch, nodes, found->node_count, wall_ms);
     if (watch->runs != NULL) { /* the other kinds of runs, which are only shown */
         cx_runs_merge(watch->runs, json_object_get(found->runs, "runs"));
         cx_runs_settle(watch->runs);

@@ -1,0 +1,114 @@
+// The panels beside the services: backups, recoverable, runs, settings and certificates. Each says in one line how things
+// are, and lists what is wrong. Its other rows are one click away. dashboard.js calls this file, and has the state and the helpers.
+/* global state, byId, draw, setText, setTone, listOf, textOf, numberOf, span, ago, stamp, day, many, nowMs, cells, CHECK_TONES */
+/* exported drawPanels, startPanels */
+'use strict';
+
+const RUN_TONES = { ok: 'ok', running: 'draining', rolled_back: 'warning' };
+const RUNS_SHOWN = 4; // of those that went well
+
+const checksNamed = (name) => new Map(listOf(state.checks).filter((check) => check.name === name).map((check) => [check.node_id, check]));
+const isWrong = (row) => row.tone === 'warning' || row.tone === 'critical';
+
+// A row is {key, texts, tone, title, isShown}. The tone belongs to the text at toneAt.
+function drawPanel(id, rows, summary, toneAt = 1) {
+  const panel = byId(id).closest('section');
+  const isFolded = (row) => !row.isShown && !isWrong(row);
+  setText(panel.querySelector('.gist'), summary);
+  panel.querySelector('button').hidden = !rows.some(isFolded);
+  draw(byId(id), rows, (row) => row.key, (row) => cells(row.texts.length), (element, row) => {
+    row.texts.forEach((text, index) => setText(element.children[index], textOf(text)));
+    setTone(element.children[toneAt], row.tone);
+    element.classList.toggle('folded', isFolded(row));
+    element.title = row.title ?? '';
+  });
+}
+
+function drawBackups(hosts) {
+  const checks = checksNamed('backup_age');
+  const ofHosts = hosts.map((host) => {
+    const time = textOf(host.figures.backup?.last_success_at);
+    return { key: host.id, time, texts: [host.id, time ? `${ago(time)} old` : 'none yet', ''], title: time && stamp(time), tone: CHECK_TONES[checks.get(host.id)?.status] ?? 'unknown' };
+  });
+  const ofServices = listOf(state.checks).filter((check) => check.scope === 'service' && textOf(check.name).endsWith('.backup_age')).map((check) => {
+    const name = `${check.name.split('.')[0]} on ${check.node_id}`;
+    return { key: name, texts: [name, check.status === 'ok' ? 'in time' : 'not in time', check.message], tone: CHECK_TONES[check.status] ?? 'unknown' };
+  });
+  const times = ofHosts.map((row) => row.time).filter((time) => time).sort();
+  drawPanel('backups', [...ofServices, ...ofHosts], [
+    times.length ? `${times.length} of ${many(hosts.length, 'host')}, the oldest ${ago(times[0])} ago` : 'No host has a backup yet',
+    ofServices.length && `${ofServices.filter((row) => row.tone === 'ok').length} of ${ofServices.length} backups of services in time`,
+  ].filter((line) => line).join('\n'));
+}
+
+// The last result of a host that is down says nothing of now.
+function drawRecoverable(hosts) {
+  const checks = checksNamed('recoverable');
+  const rows = hosts.map((host) => {
+    const check = host.tone[0] === 'failed' ? { message: 'the host is down' } : checks.get(host.id) ?? { message: 'not checked yet' };
+    const word = { ok: 'yes', warning: 'no' }[check.status] ?? 'unknown';
+    return { key: host.id, word, texts: [host.id, word, textOf(check.message).replaceAll('; ', '\n')], tone: CHECK_TONES[check.status] ?? 'unknown' };
+  });
+  const count = (word) => rows.filter((row) => row.word === word).length;
+  drawPanel('recoverable', rows, `${count('yes')} of ${many(rows.length, 'host')}${count('unknown') ? `, ${count('unknown')} not known` : ''}`);
+}
+
+function drawRuns() {
+  const rows = listOf(state.runs).map((run, index) => {
+    const status = textOf(run.status);
+    const tookMs = Date.parse(textOf(run.ended_at)) - Date.parse(textOf(run.started_at));
+    const took = isNaN(tookMs) || status === 'missed' || status === 'lost' ? '' : `, took ${span(tookMs)}`;
+    return {
+      key: `${run.kind} ${run.name}`,
+      texts: [run.name, run.kind, `${status.replaceAll('_', ' ')}${numberOf(run.exit) ? `, exit ${run.exit}` : ''}`, run.node_id, `${ago(run.started_at)} ago${took}`],
+      tone: Object.hasOwn(RUN_TONES, status) ? RUN_TONES[status] : 'critical',
+      title: `started by ${textOf(run.by)} at ${stamp(run.started_at)}\ncaxton runs show ${textOf(run.id)}`,
+      isShown: index < RUNS_SHOWN,
+    };
+  });
+  drawPanel('runs', rows, rows.length ? '' : 'Nothing has run yet', 2);
+}
+
+function drawSettings(hosts) {
+  const checks = checksNamed('settings');
+  const versionOf = (host) => numberOf(host.figures.settings?.version) ?? 0;
+  const newest = Math.max(0, ...hosts.map(versionOf));
+  const current = hosts.filter((host) => versionOf(host) === newest);
+  const age = ago(current[0]?.figures.settings?.at);
+  const rows = hosts.filter((host) => checks.has(host.id)).map((host) => {
+    const check = checks.get(host.id);
+    return { key: host.id, texts: [host.id, `version ${versionOf(host)}`, check.status === 'ok' ? '' : check.message], tone: CHECK_TONES[check.status] ?? 'unknown' };
+  });
+  drawPanel('settings', rows, newest ? `Version ${newest} on ${current.length} of ${many(hosts.length, 'host')}${age && `, ${age} old`}` : 'The cluster has no settings');
+}
+
+function drawCertificates(hosts) {
+  const checks = checksNamed('cert_expiry');
+  const leftWords = (time) => `${span(Date.parse(time) - nowMs())} left`;
+  const rows = hosts.map((host) => {
+    const time = textOf(host.figures.certificate?.not_after);
+    return { key: host.id, time, texts: [host.id, time ? leftWords(time) : 'not known', ''], title: time && `ends ${day(time)}`, tone: CHECK_TONES[checks.get(host.id)?.status] ?? 'unknown' };
+  });
+  const first = rows.map((row) => row.time).filter((time) => time).sort()[0];
+  drawPanel('certificates', rows, first ? `The first to end has ${leftWords(first)}` : 'Not known yet');
+}
+
+function drawPanels(nodeRows) {
+  const members = nodeRows.filter((row) => row.tone[0] !== 'left');
+  const hosts = members.filter((row) => row.figures);
+  drawBackups(hosts);
+  drawRecoverable(members);
+  drawRuns();
+  drawSettings(hosts);
+  drawCertificates(hosts);
+}
+
+function startPanels() {
+  for (const button of document.querySelectorAll('aside button')) {
+    button.addEventListener('click', () => {
+      const isOpen = button.closest('section').classList.toggle('open');
+      button.setAttribute('aria-expanded', String(isOpen));
+      setText(button, isOpen ? 'Show less' : 'Show all');
+    });
+  }
+}

@@ -1,0 +1,395 @@
+#include "uptime.h"
+
+#include <string.h>
+
+#include "base/map.h"
+
+enum {
+    /* A restart of cx makes services unknown for a moment. That does not end "up for 12 days". */
+    BRIDGED_MS = 10 * 60 * 1000,
+    RESPONSE_MAX_MS = 3600 * 1000, /* nodes say it, and the sums must not overflow */
+};
+
+/* The first four are counted, in this order. */
+typedef enum service_state { UP, DEGRADED, DOWN, MAINTENANCE, UNKNOWN, STATES } service_state;
+
+struct service {
+    char *name;
+    service_state state, known_state; /* known_state: the last one that was not UNKNOWN */
+    int64_t since_ms, known_since_ms;
+    double response_ms; /* negative: not measured */
+    json_t *hosts;      /* {"NODE":STATE}; NULL: the last round did not find the service */
+};
+
+struct health_uptime {
+    struct service *services[HEALTH_UPTIME_SERVICES_MAX];
+    size_t count;
+    cx_map *by_name;
+    int64_t seen_ms; /* the last round; 0: none yet */
+};
+
+static const char *state_word(service_state state)
+{
+    switch (state) {
+    case UP: return "up";
+    case DEGRADED: return "degraded";
+    case DOWN: return "down";
+    case MAINTENANCE: return "maintenance";
+    case UNKNOWN: return "unknown";
+    case STATES: break;
+    }
+    return NULL;
+}
+
+static service_state parse_state(const char *word)
+{
+    for (service_state state = UP; state < STATES; state++)
+        if (strcmp(word, state_word(state)) == 0)
+            return state;
+    return UNKNOWN;
+}
+
+static bool has_text(const json_t *object, const char *key, const char *text)
+{
+    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
+}
+
+static const json_t *find_item(const json_t *list, const char *key, const char *text)
+{
+    const json_t *item;
+    size_t at;
+
+    json_array_foreach (list, at, item)
+        if (has_text(item, key, text))
+            return item;
+    return NULL;
+}
+
+/* NULL: there is no room for another one. */
+static struct service *find_or_add_service(health_uptime *uptime, const char *name, int64_t wall_ms)
+{
+    struct service *service = cx_map_get(uptime->by_name, name);
+
+    if (service != NULL || uptime->count == HEALTH_UPTIME_SERVICES_MAX)
+        return service;
+    service = cx_alloc(1, sizeof *service);
+    *service = (struct service){.name = cx_strdup(name),
+                                .state = UNKNOWN,
+                                .known_state = UNKNOWN,
+                                .since_ms = wall_ms,
+                                .response_ms = -1};
+    uptime->services[uptime->count++] = service;
+    cx_map_put(uptime->by_name, name, service);
+    return service;
+}
+
+static void free_service(struct service **owner)
+{
+    cx_free(&(*owner)->name);
+    cx_json_free(&(*owner)->hosts);
+    cx_free(owner);
+}
+
+/* ---- the time since the last round */
+
+static void count_time(const health_uptime *uptime, int64_t day, int64_t ms, json_t *rows)
+{
+    for (size_t i = 0; i < uptime->count; i++) {
+        const struct service *service = uptime->services[i];
+        bool has_response = service->response_ms >= 0;
+        json_int_t times[STATES] = {0};
+
+        if (service->state == UNKNOWN)
+            continue;
+        times[service->state] = ms;
+        json_array_append_new(
+            rows,
+            json_pack("[I, o, I, I, I, I, I, i]", (json_int_t)day, cx_json_text(service->name),
+                      times[UP], times[DEGRADED], times[DOWN], times[MAINTENANCE],
+                      (json_int_t)(has_response ? service->response_ms * 1000 : 0), has_response));
+    }
+}
+
+static json_t *count_gap(const health_uptime *uptime, const health_uptime_round *round)
+{
+    json_t *rows = json_array();
+    int64_t from_ms = uptime->seen_ms;
+
+    if (from_ms == 0 || round->wall_ms - from_ms > round->gap_max_ms)
+        return rows;
+    while (from_ms < round->wall_ms) {
+        int64_t day = from_ms / HEALTH_UPTIME_DAY_MS;
+        int64_t midnight_ms = (day + 1) * HEALTH_UPTIME_DAY_MS;
+        int64_t to_ms = midnight_ms < round->wall_ms ? midnight_ms : round->wall_ms;
+
+        count_time(uptime, day, to_ms - from_ms, rows);
+        from_ms = to_ms;
+    }
+    return rows;
+}
+
+/* ---- the states of this round */
+
+static json_t *find_or_add_object(json_t *parent, const char *key)
+{
+    if (json_object_get(parent, key) == NULL)
+        json_object_set_new(parent, key, json_object());
+    return json_object_get(parent, key);
+}
+
+static bool is_backup_check(const json_t *check)
+{
+    const char *dot = strchr(cx_json_text_or_empty(check, "name"), '.');
+
+    return dot != NULL && strcmp(dot + 1, cx_check_name(CX_CHECK_BACKUP_AGE)) == 0;
+}
+
+static void note_check(json_t *found, const json_t *check)
+{
+    const char *name = cx_json_text_or_empty(check, "name");
+    const char *node_id = cx_json_text_or_empty(check, "node_id");
+    CX_AUTO(cx_free) char *service = cx_strndup(name, strcspn(name, "."));
+    json_t *copies = json_object_get(found, service);
+    const json_t *worst = json_object_get(copies, node_id);
+    cx_health health = CX_HEALTH_OK;
+
+    if (copies == NULL || (is_backup_check(check) && json_is_integer(worst)))
+        return;
+    while (health < CX_HEALTH_CRITICAL && !has_text(check, "status", cx_health_word(health)))
+        health++;
+    if (health != CX_HEALTH_OK && json_is_true(json_object_get(check, "advisory")))
+        health = CX_HEALTH_WARNING;
+    if ((json_int_t)health >= json_integer_value(worst))
+        json_object_set_new(copies, node_id, json_integer(health));
+}
+
+/* {"SERVICE":{"NODE":HEALTH}}: the worst check of each copy; null: it has no result. Beats and jobs are on the node "". */
+static json_t *find_worst_checks(const health_uptime_round *round)
+{
+    json_t *found = json_object(), *hosts, *place;
+    const char *name, *node_id;
+    const json_t *check;
+    size_t at;
+
+    json_object_foreach ((json_t *)round->places, name, hosts)
+        json_object_foreach (hosts, node_id, place)
+            json_object_set_new(find_or_add_object(found, name), node_id, json_null());
+    json_array_foreach (round->checks, at, check)
+        if (!is_backup_check(check))
+            note_check(found, check);
+    /* A late backup says nothing of whether a service works. It only counts where there is no other check. */
+    json_array_foreach (round->checks, at, check)
+        if (is_backup_check(check))
+            note_check(found, check);
+    return found;
+}
+
+static service_state judge_copy(const health_uptime_round *round, const char *name,
+                                const char *node_id, const json_t *worst)
+{
+    bool is_quiet = find_item(round->quiet, "subject", node_id) != NULL;
+
+    if (json_is_null(worst) && is_quiet)
+        return MAINTENANCE;
+    /* A host that is there, and only does not answer, may well serve. */
+    if (json_is_null(worst))
+        return has_text(find_item(round->members, "node_id", node_id), "status", "failed")
+                   ? DOWN
+                   : UNKNOWN;
+    switch ((cx_health)json_integer_value(worst)) {
+    case CX_HEALTH_OK: return UP;
+    case CX_HEALTH_WARNING: return is_quiet ? MAINTENANCE : DEGRADED;
+    case CX_HEALTH_UNKNOWN: return is_quiet ? MAINTENANCE : UNKNOWN;
+    case CX_HEALTH_CRITICAL: break;
+    }
+    return is_quiet || json_object_get(round->planned, name) != NULL ? MAINTENANCE : DOWN;
+}
+
+/* Also fills service->hosts. */
+static service_state judge_service(const health_uptime_round *round, struct service *service,
+                                   json_t *copies)
+{
+    size_t counts[STATES] = {0};
+    const json_t *worst_job = json_object_get(copies, "");
+    service_state of_jobs =
+        worst_job != NULL ? judge_copy(round, service->name, "", worst_job) : UNKNOWN;
+    const char *node_id;
+    json_t *worst;
+
+    service->hosts = json_object();
+    json_object_foreach (copies, node_id, worst) {
+        service_state state = judge_copy(round, service->name, node_id, worst);
+
+        if (node_id[0] == '\0')
+            continue;
+        if (state == UNKNOWN && json_is_null(worst))
+            state = of_jobs; /* it has only beats and jobs */
+        counts[state]++;
+        json_object_set_new(service->hosts, node_id, json_string(state_word(state)));
+    }
+    if (of_jobs == DOWN)
+        return DOWN;
+    if (counts[UP] + counts[DEGRADED] > 0)
+        return counts[DEGRADED] + counts[DOWN] > 0 || of_jobs == DEGRADED ? DEGRADED : UP;
+    if (counts[DOWN] > 0)
+        return DOWN;
+    return counts[MAINTENANCE] > 0 ? MAINTENANCE : of_jobs;
+}
+
+static void set_state(struct service *service, service_state state, int64_t wall_ms)
+{
+    bool is_bridged = state == service->known_state && wall_ms - service->since_ms <= BRIDGED_MS;
+
+    if (state == service->state)
+        return;
+    service->state = state;
+    service->since_ms = is_bridged ? service->known_since_ms : wall_ms;
+    if (state == UNKNOWN)
+        return;
+    service->known_state = state;
+    service->known_since_ms = service->since_ms;
+}
+
+static void note_response(struct service *service, const json_t *check, const json_t *outline)
+{
+    const json_t *spec =
+        json_object_get(json_object_get(outline, "checks"), cx_json_text_or_empty(check, "name"));
+    const json_t *duration = json_object_get(check, "duration_ms");
+    double ms = json_number_value(duration);
+
+    if (json_is_number(duration) && ms > service->response_ms && ms <= RESPONSE_MAX_MS &&
+        !has_text(check, "status", "critical") &&
+        (has_text(spec, "kind", "http") || has_text(spec, "kind", "tcp") ||
+         has_text(spec, "kind", "dns")))
+        service->response_ms = ms;
+}
+
+static void note_responses(health_uptime *uptime, const json_t *node)
+{
+    const json_t *entry, *check;
+    size_t i, j;
+
+    json_array_foreach (json_object_get(json_object_get(node, "services"), "services"), i, entry) {
+        struct service *service =
+            cx_map_get(uptime->by_name, cx_json_text_or_empty(entry, "service"));
+
+        if (service == NULL || service->state == UNKNOWN)
+            continue;
+        json_array_foreach (json_object_get(entry, "checks"), j, check)
+            note_response(service, check, json_object_get(entry, "outline"));
+    }
+}
+
+static void forget_removed_services(health_uptime *uptime, int64_t wall_ms)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < uptime->count; i++) {
+        struct service *service = uptime->services[i];
+
+        if (service->hosts == NULL)
+            set_state(service, UNKNOWN, wall_ms);
+        if (service->hosts != NULL || wall_ms - service->since_ms <= BRIDGED_MS) {
+            uptime->services[kept++] = service;
+            continue;
+        }
+        cx_map_remove(uptime->by_name, service->name);
+        free_service(&service);
+    }
+    uptime->count = kept;
+}
+
+/* ---- public */
+
+health_uptime *health_uptime_open(void)
+{
+    health_uptime *uptime = cx_alloc(1, sizeof *uptime);
+
+    uptime->by_name = cx_map_open();
+    return uptime;
+}
+
+void health_uptime_close(health_uptime **owner)
+{
+    if (*owner == NULL)
+        return;
+    for (size_t i = 0; i < (*owner)->count; i++)
+        free_service(&(*owner)->services[i]);
+    cx_map_close(&(*owner)->by_name);
+    cx_free(owner);
+}
+
+json_t *health_uptime_see(health_uptime *uptime, const health_uptime_round *round)
+{
+    CX_AUTO(cx_json_free) json_t *found = find_worst_checks(round);
+    json_t *rows = count_gap(uptime, round), *copies;
+    const char *name;
+
+    uptime->seen_ms = round->wall_ms;
+    for (size_t i = 0; i < uptime->count; i++) {
+        cx_json_free(&uptime->services[i]->hosts);
+        uptime->services[i]->response_ms = -1;
+    }
+    json_object_foreach (found, name, copies) {
+        struct service *service = find_or_add_service(uptime, name, round->wall_ms);
+
+        if (service != NULL)
+            set_state(service, judge_service(round, service, copies), round->wall_ms);
+    }
+    forget_removed_services(uptime, round->wall_ms);
+    for (size_t i = 0; i < round->node_count; i++)
+        note_responses(uptime, round->nodes[i].node);
+    return rows;
+}
+
+json_t *health_uptime_states(const health_uptime *uptime)
+{
+    json_t *states = json_object();
+
+    for (size_t i = 0; i < uptime->count; i++) {
+        const struct service *service = uptime->services[i];
+
+        if (service->hosts == NULL)
+            continue;
+        json_object_set_new(
+            states, service->name,
+            json_pack("{s:s, s:o, s:o, s:O}", "state", state_word(service->state), "since",
+                      cx_json_time(service->since_ms), "response_ms",
+                      service->response_ms < 0 ? json_null() : cx_json_figure(service->response_ms),
+                      "hosts", service->hosts));
+    }
+    return states;
+}
+
+json_t *health_uptime_to_json(const health_uptime *uptime)
+{
+    json_t *json = json_object();
+
+    for (size_t i = 0; i < uptime->count; i++) {
+        const struct service *service = uptime->services[i];
+
+        json_object_set_new(json, service->name,
+                            json_pack("{s:s, s:I, s:s, s:I}", "state", state_word(service->state),
+                                      "since_ms", (json_int_t)service->since_ms, "known_state",
+                                      state_word(service->known_state), "known_since_ms",
+                                      (json_int_t)service->known_since_ms));
+    }
+    return json;
+}
+
+void health_uptime_from_json(health_uptime *uptime, const json_t *json)
+{
+    const char *name;
+    json_t *saved;
+
+    json_object_foreach ((json_t *)json, name, saved) {
+        struct service *service =
+            find_or_add_service(uptime, name, cx_json_int_or_zero(saved, "since_ms"));
+
+        if (service == NULL)
+            return;
+        service->state = parse_state(cx_json_text_or_empty(saved, "state"));
+        service->known_state = parse_state(cx_json_text_or_empty(saved, "known_state"));
+        service->known_since_ms = cx_json_int_or_zero(saved, "known_since_ms");
+    }
+}

@@ -1,0 +1,56 @@
+/* What a round of the watcher adds to the history of the services. */
+#include <string.h>
+
+#include "quiet.h"
+#include "watch_private.h"
+
+/* Rounds may be late. After a longer pause, nobody knows how the services were. */
+enum { LATE_MS = 60 * 1000 };
+
+static bool is_quiet(const json_t *quiet, const char *node_id)
+{
+    const json_t *silence;
+    size_t at;
+
+    json_array_foreach (quiet, at, silence)
+        if (strcmp(cx_json_text_or_empty(silence, "subject"), node_id) == 0)
+            return true;
+    return false;
+}
+
+/* The subjects of alerts that follow from a host in maintenance. New reference. */
+static json_t *find_planned(const cx_alerts *alerts, const json_t *quiet)
+{
+    json_t *planned = json_object();
+
+    for (size_t i = 0; i < alerts->count; i++) {
+        const cx_alert *alert = alerts->items[i];
+
+        if (alert->state != CX_ALERT_RESOLVED && is_quiet(quiet, alert->cause_subject))
+            json_object_set_new(planned, alert->subject, json_true());
+    }
+    return planned;
+}
+
+void watch_note_uptime(watch_self *watch, const cx_health_node *nodes, size_t count,
+                       int64_t wall_ms)
+{
+    const json_t *members = json_object_get(watch->members.cluster, "members");
+    const json_t *group =
+        json_object_get(json_object_get(watch->policies.health, "health_checks"), "node_health");
+    double interval_seconds = json_number_value(json_object_get(group, "interval_seconds"));
+    CX_AUTO(cx_json_free) json_t *quiet = health_quiet_list(members, wall_ms);
+    CX_AUTO(cx_json_free) json_t *planned = find_planned(watch->alerts, quiet);
+    health_uptime_round round = {.wall_ms = wall_ms,
+                                 .gap_max_ms = (int64_t)(2 * interval_seconds * 1000) + LATE_MS,
+                                 .nodes = nodes,
+                                 .node_count = count,
+                                 .checks = watch->service_checks,
+                                 .places = watch->services,
+                                 .members = members,
+                                 .quiet = quiet,
+                                 .planned = planned};
+    CX_AUTO(cx_json_free) json_t *rows = health_uptime_see(watch->uptime, &round);
+
+    watch_service_days_add(watch->service_days, rows);
+}
