@@ -95,7 +95,7 @@ function createService(row) {
   const element = byId('service-row').content.firstElementChild.cloneNode(true);
   element.dataset.service = row.name;
   setText(element.querySelector('.name'), row.name);
-  element.querySelector('.days').append(...Array.from({ length: HISTORY_DAYS }, () => make('i')));
+  element.querySelector('.days').append(...Array.from({ length: HISTORY_DAYS }, () => make('span')));
   element.firstElementChild.addEventListener('toggle', () => fillDetails(element));
   return element;
 }

@@ -80,6 +80,7 @@ reads() {
     # A service that is down: on which node, who was told, and what helps.
     mkdir -p "$dir/node-1/etc/services"
     echo 'checks: {port: {tcp: "127.0.0.1:1"}}' >"$dir/node-1/etc/services/shop.yaml"
+    echo "checks: {port: {tcp: \"$address\"}}" >"$dir/node-1/etc/services/blog.yaml"
     start_daemon checks cx-health run-checks
     shows 20 '#services > li[data-service=shop][data-tone=critical]' 1
     shows 5 '#alerts > li[data-alert=service_down][data-subject=shop] .told:not([hidden])' 1
@@ -119,6 +120,7 @@ reads() {
     shows 20 '[data-service=shop] .days > .down:last-child' 1
     since=$(answers state .service_states.shop.since)
     seconds=$(answers uptime '[.services.shop[][2]] | add')
+    wait_until 20 answers state '.service_states.blog | .state == "up" and .response_ms != null'
     stop_daemon watch KILL
     start_watcher
     answers uptime "[.services.shop[][2]] | add >= $seconds"
@@ -126,6 +128,12 @@ reads() {
     assert_equal "$(answers state .service_states.shop.since)" "$since"
     validate_schema watch-uptime "$(answers uptime .)"
     validate_schema watch-state "$(answers state .)"
+
+    # Maintenance is no outage, and all alerts of that host are one card.
+    cx-drain enter node-1 --mode maintenance
+    shows 20 '#services > li[data-service=shop][data-tone=maintenance]' 1
+    shows 10 '#alerts > li[data-subject=node-1][data-state=host]' 1
+    shows 10 '#alerts > li:is([data-subject=node-1], [data-subject=shop])' 1
 }
 
 @test "50 hosts and 200 services: every row, the broken ones first, and one card for a host with ten sites" {
