@@ -1,0 +1,95 @@
+#!/usr/bin/env bats
+# doc/hosts.md: three hosts without any description of a service. The receivers are a web server of the test's own.
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+
+load journey
+
+setup_file() {
+    begin_journey 3
+    start_hook
+    make_cluster 3
+    send_alerts_to_hook
+}
+
+# told: prints "RECEIVER SUBJECT TEXT" for each alert that has come as firing.
+told() {
+    jq -r '.path as $path | .body.alerts[] | select(.status == "firing") | "\($path[1:]) \(.subject) \(.headline): \(.message)"' "$HOOKED/received"
+}
+
+was_told() { # PATTERN
+    told | tee /dev/stderr | grep -E "$1"
+}
+
+assert_three_events_were_told_once() {
+    local pattern
+    for pattern in '^page node-1 .*node-1.*/srv/data' '^warn node-2 .*node-2.*importer.service' '^warn node-3 .*node-3.*sweep\.(timer|service)'; do
+        assert_equal "$(told | grep -cE "$pattern") of $pattern" "1 of $pattern"
+    done
+}
+
+@test "hosts: a second disk fills, a unit fails, a timer's job fails: each is told once, with its host and name" {
+    as_user node-1 'sudo mkdir /srv/data; sudo mount -t tmpfs -o size=16m data /srv/data; sudo mkdir /srv/data/uploads
+        sudo fallocate -l 16M /srv/data/uploads/video'
+    as_user node-2 'printf "[Service]\nExecStart=/bin/false\n" | sudo tee /etc/systemd/system/importer.service; sudo systemctl start importer' >&2
+    as_user node-3 'printf "[Service]\nType=oneshot\nExecStart=/bin/false\n" | sudo tee /etc/systemd/system/sweep.service
+        printf "[Timer]\nOnActiveSec=1s\nAccuracySec=1s\n" | sudo tee /etc/systemd/system/sweep.timer; sudo systemctl start sweep.timer' >&2
+
+    wait_until 120 was_told /srv/data
+    wait_until 120 was_told importer
+    wait_until 120 was_told sweep
+
+    assert_three_events_were_told_once
+    assert_equal "$(told | wc -l)" 3
+}
+
+@test "hosts: the command in that page names the disk and what fills it, and removes nothing" {
+    local command
+    command=$(jq -r 'select(.path == "/page").body.alerts[0].runbook' "$HOOKED/received")
+
+    run -1 --separate-stderr as_user node-1 "sudo $command --yes"
+
+    [[ $stderr == *"blocks of /srv/data"*"/srv/data/uploads/video 16 MiB"* ]]
+    on node-1 test -s /srv/data/uploads/video
+}
+
+@test "hosts: a rolling change passes the full disk and the old failed units, and stops at a unit that it breaks" {
+    as_user node-1 'sudo caxton rolling-run --yes -- true' >&2
+
+    run -1 --separate-stderr as_user node-1 'sudo caxton rolling-run --yes --health-timeout 3s -- \
+        sh -c "touch /root/changed; systemd-run --wait --unit broken false || true"'
+
+    [[ $stderr == *"worse since its change"*broken.service* ]]
+    assert_equal "$(find "$MACHINES"/node-{1,2,3}/root/changed 2>/dev/null | wc -l)" 1
+    on node-2 systemctl reset-failed broken
+}
+
+sites_are_ok() {
+    on node-1 cx-health services --all --json | jq -e '[.checks[] | select(.name | endswith(".page")).status] == [range(10) | "ok"]'
+}
+
+# sites_are_folded: the dashboard has the failure of each site, under that of the host.
+sites_are_folded() {
+    on node-1 curl -sf http://127.0.0.1:9180/api/v1/state | jq -e '[.alerts[] | select(.state != "resolved" and .severity == "critical" and .subject != "node-1")]
+        | debug | map(select(.inhibited_by | not) | [.name, .subject, .state]) == [["node_down", "node-3", "firing"]]
+          and (map(select(.inhibited_by and .cause_subject == "node-3" and (.subject | startswith("site-")))) | length) == 10'
+}
+
+@test "hosts: a host with ten sites that are checked from elsewhere loses power: one page, and one card" {
+    on node-3 systemd-run --quiet --unit sites python3 -m http.server -d /usr/share/cx 8001
+    wait_until 20 outside curl -sfo /dev/null http://10.0.0.3:8001/
+    as_user node-1 'sudo cx-config pull settings; sudo mkdir -p settings/services
+        for site in site-{1..10}; do
+            echo "{hosts: [node-1], checks: {page: {http: \"http://10.0.0.3:8001/?$site\", interval: 5s, timeout: 2s}}}" |
+                sudo tee settings/services/$site.yaml
+        done
+        sudo cx-config apply settings' >&2
+    wait_until 60 sites_are_ok
+
+    power_off node-3
+
+    wait_until 180 was_told '^page node-3'
+    wait_until 30 sites_are_folded
+    assert_equal "$(jq -sc 'map(select(.path == "/page").body.alerts | map(.subject))' "$HOOKED/received")" '[["node-1"],["node-3"]]'
+    assert_equal "$(jq '.body.alerts[] | select(.name == "node_down").affected | length' "$HOOKED/received")" 10
+    assert_three_events_were_told_once
+}
