@@ -142,11 +142,13 @@ here_is_there() {
 @test "disk-full: on other disks it names blocks or inodes, the largest files and a deleted open one, and removes nothing" {
     need_right mount
     here_is_there
-    mkdir -p "$BATS_TEST_TMPDIR"/{log,data,"my disk",small}
+    mkdir -p "$BATS_TEST_TMPDIR"/{log,data,"my disk",small,scratch,policies}
     cd "$BATS_TEST_TMPDIR"
+    echo "health_checks: {node_health: {ignore_mounts: ['$PWD/scr*']}}" >policies/health.yaml
     touch -d "3 days ago" log/node.log.1
     run --separate-stderr unshare --mount --propagation private bash -c '
         mount -t tmpfs -o size=10m disk "my disk" && mount -t tmpfs -o size=1m,nr_inodes=50 small small
+        mount -t tmpfs -o size=1m scratch scratch && fallocate -l 1M scratch/all
         mkdir -p "my disk/shop/uploads" small/sessions
         touch small/sessions/{1..48}
         fallocate -l 6M "my disk/shop/uploads/video"
@@ -161,6 +163,7 @@ here_is_there() {
     assert_output --partial "$PWD/my disk/shop/uploads/video 6 MiB"
     assert_output --partial "most files: $PWD/small/sessions 49"
     assert_output --partial "deleted, but still open: $PWD/my disk/shop/old.log.1 3 MiB by "
+    refute_output --partial "$PWD/scratch"
     [[ -e log/node.log.1 ]]
 }
 
