@@ -72,7 +72,7 @@ follow() {
 is_well() {
     { on node-3 cx-health all --all --json || true; } | # 1: something is not ok
         jq -se '[.[0].checks[] | select(.status != "ok" and (.informational | not))
-            | select(.name | IN("cpu_usage", "memory_usage", "disk_usage", "backup_age") | not)] == []'
+            | select(.name | IN("cpu_usage", "memory_usage", "disk_usage", "backup_age", "filesystem_space", "filesystem_forecast", "memory_pressure") | not)] == []'
 }
 
 @test "hosts: the cluster is well, and systemd has no failed unit of ours" {

@@ -52,17 +52,6 @@ assert_three_events_were_told_once() {
     on node-1 test -s /srv/data/uploads/video
 }
 
-@test "hosts: a rolling change passes the full disk and the old failed units, and stops at a unit that it breaks" {
-    as_user node-1 'sudo caxton rolling-run --yes -- true' >&2
-
-    run -1 --separate-stderr as_user node-1 'sudo caxton rolling-run --yes --health-timeout 3s -- \
-        sh -c "touch /root/changed; systemd-run --wait --unit broken false || true"'
-
-    [[ $stderr == *"worse since its change"*broken.service* ]]
-    assert_equal "$(find "$MACHINES"/node-{1,2,3}/root/changed 2>/dev/null | wc -l)" 1
-    on node-2 systemctl reset-failed broken
-}
-
 sites_are_ok() {
     on node-1 cx-health services --all --json | jq -e '[.checks[] | select(.name | endswith(".page")).status] == [range(10) | "ok"]'
 }

@@ -28,7 +28,7 @@ END
     edit alerts <<END
 alerts:
   actions: {page_oncall: {type: webhook, url: "$HOOK/page"}, send_alert: {type: webhook, url: "$HOOK/alert"}}
-  disabled: [high_cpu_usage, disk_space_low] # they are about the machine that runs the tests
+  disabled: [high_cpu_usage, disk_space_low, filesystem_filling, filesystem_full_soon, memory_pressure_high] # they are about the machine that runs the tests
 END
 }
 

@@ -148,9 +148,10 @@ start_hook() {
     wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/8000'
 }
 
-# send_alerts_to_hook: pages go to $HOOK/page, the others to $HOOK/warn. The machines share the CPUs of this host, which other tests keep busy.
+# send_alerts_to_hook: pages go to $HOOK/page, the others to $HOOK/warn. The machines share the CPUs and the disk of this host, which
+# other tests keep busy.
 send_alerts_to_hook() {
-    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"alerts: {disabled: [high_cpu_usage],
+    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"alerts: {disabled: [high_cpu_usage, filesystem_full_soon],
         actions: {page_oncall: {type: webhook, url: '$HOOK/page'}, send_alert: {type: webhook, url: '$HOOK/warn'}}}"
 }
 

@@ -13,7 +13,7 @@ setup_file() {
         as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' >&2 <<END
 alerts:
   actions: {page_oncall: {type: webhook, url: "$HOOK/"}, send_alert: {type: webhook, url: "$HOOK/"}}
-  disabled: [high_cpu_usage, disk_space_low] # they are about the machine that runs the tests
+  disabled: [high_cpu_usage, disk_space_low, filesystem_filling, filesystem_full_soon, memory_pressure_high] # they are about the machine that runs the tests
 END
     done
 }
