@@ -243,7 +243,7 @@ END
     assert_json '[.services[0].checks[] | {(.name): .status}] | add' \
         '{"good":"ok","warns":"warning","fails":"critical","silent":"warning","hangs":"critical","absent":"unknown","floods":"critical","forks":"ok"}'
     assert_json '.services[0].checks[] | select(.name == "good") | .message, .figures' \
-        $'all  [31m well\n[{"name":"used","value":12,"unit":"%"},{"name":"free space","value":3.5,"unit":"GB"}]'
+        $'all  well\n[{"name":"used","value":12,"unit":"%"},{"name":"free space","value":3.5,"unit":"GB"}]'
     assert_json '.services[0].checks[] | select(.name == "fails") | .message' broken
     validate_schema cx-health-run-checks
     # What a plugin leaves behind does not stay.

@@ -186,7 +186,7 @@ service:
     checks.NAME.exec: {type: command, is: "A monitoring plugin: exit status 0 is ok, 1 warning, 2 critical, 3 unknown. Any other, or a signal, is critical."}
     checks.NAME.any_failure: "With `exec`, for a command that is no plugin: every exit status but 0 is critical."
     checks.NAME.tcp: {type: "HOST:PORT", is: An address that must accept connections.}
-    checks.NAME.http: {type: URL, is: A page that must answer without an error, after its redirects.}
+    checks.NAME.http: {type: URL, is: "A page that must answer without an error, after its redirects."}
     checks.NAME.status: {type: number or list, default: below 400, is: "With `http`: the status that the page must have. A redirect with this status is not followed."}
     checks.NAME.text: "With `http`: what the page must contain, letter for letter."
     checks.NAME.headers_file: "With `http`: a file of lines `Name: value`, which are sent only to the URL's host and port."

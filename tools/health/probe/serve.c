@@ -13,7 +13,7 @@
 enum {
     REQUEST_MAX = 1024 * 1024,
     READ_SIZE = 16 * 1024,
-    PATIENCE_MS = 100, /* so long a check may wait for those before it */
+    PATIENCE_MS = 200, /* so long a check waits for those before it: less than the daemon's turn */
     STACK_SIZE = 1024 * 1024,
 };
 
