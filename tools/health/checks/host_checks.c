@@ -134,6 +134,11 @@ static double block_percent(const json_t *entry)
                 fmax(0, 100 - 100 * number_of(entry, "available_bytes") / SIZE_MAX_BYTES));
 }
 
+static double used_percent(const json_t *entry)
+{
+    return fmax(block_percent(entry), number_of(entry, "inodes_percent"));
+}
+
 static char *describe_space(const json_t *entry)
 {
     static const char *const units[] = {"B", "kB", "MB", "GB", "TB"};
@@ -154,8 +159,9 @@ static char *describe_span(double seconds)
 {
     if (seconds >= 2 * 86400)
         return cx_format("%.0f days", seconds / 86400);
-    return seconds >= 2 * 3600 ? cx_format("%.0f hours", seconds / 3600)
-                               : cx_format("%.0f minutes", seconds / 60);
+    if (seconds >= 2 * 3600)
+        return cx_format("%.0f hours", seconds / 3600);
+    return seconds > 90 ? cx_format("%.0f minutes", seconds / 60) : cx_strdup("a minute");
 }
 
 static void check_space(const host *subject, const json_t *filesystems)
@@ -167,7 +173,7 @@ static void check_space(const host *subject, const json_t *filesystems)
     size_t i;
 
     json_array_foreach (filesystems, i, entry) {
-        double percent = fmax(block_percent(entry), number_of(entry, "inodes_percent"));
+        double percent = used_percent(entry);
 
         if (!can_fill(entry))
             continue;
@@ -220,8 +226,16 @@ static void check_read_only(const host *subject, const json_t *filesystems)
     end_verdict(subject, &result, count_parts(&result), "no file system has turned read-only");
 }
 
-/* The check of the host that reports the trouble of one of the node's own directories; NULL: none. It goes by the node's
- * figure, which may be some seconds ahead of the host's. */
+/* The node's figure may be some seconds ahead of the host's. But a large file system does not page by its share, so that
+ * share must not excuse a directory that can't be written to. */
+static double cover_percent(const json_t *entry, const json_t *disk, cx_health at_least)
+{
+    return at_least == CX_HEALTH_CRITICAL && number_of(entry, "size_bytes") > SIZE_MAX_BYTES
+               ? used_percent(entry)
+               : number_of(disk, "used_percent");
+}
+
+/* The check of the host that reports the trouble of one of the node's own directories; NULL: none. */
 static const char *find_cover(const host *subject, const json_t *filesystems, const json_t *disk,
                               cx_health at_least)
 {
@@ -238,7 +252,7 @@ static const char *find_cover(const host *subject, const json_t *filesystems, co
             return cx_check_name(CX_CHECK_FILESYSTEM_READONLY);
         if (can_fill(entry) && rules[CX_CHECK_FILESYSTEM_SPACE].wanted &&
             strcmp(cx_json_text_or_empty(disk, "full_by"), "quota") != 0 &&
-            cx_weigh(&rules[CX_CHECK_FILESYSTEM_SPACE], number_of(disk, "used_percent"), 0) >=
+            cx_weigh(&rules[CX_CHECK_FILESYSTEM_SPACE], cover_percent(entry, disk, at_least), 0) >=
                 at_least)
             return cx_check_name(CX_CHECK_FILESYSTEM_SPACE);
     }
