@@ -16,6 +16,7 @@ struct world {
     bool is_silent;     /* its node */
     const char *address, *blog, *wiki, *db_1, *db_3;
     int64_t checked_s; /* when the sites were checked; 0: just now */
+    int64_t behind_s;  /* the clock of node-1 */
     int64_t at_s;
 };
 
@@ -40,7 +41,7 @@ static json_t *node_of(const char *address, json_t *services, int64_t wall_ms)
 static const char *look_once(struct world *world)
 {
     int64_t at_s = world->at_s, wall_ms = start_ms + at_s * 1000;
-    int64_t checked_s = world->checked_s > 0 ? world->checked_s : at_s;
+    int64_t checked_s = world->checked_s > 0 ? world->checked_s : at_s - world->behind_s;
     struct scene *scene = &world->scene;
     CX_AUTO(cx_json_free) json_t *checks = json_array();
     CX_AUTO(cx_json_free)
@@ -61,6 +62,7 @@ static const char *look_once(struct world *world)
     const cx_health_node nodes[] = {{.node_id = "node-1", .node = first},
                                     {.node_id = "node-3", .node = answer}};
 
+    json_object_set_new(first, "host_time", cx_json_time(wall_ms - world->behind_s * 1000));
     cx_alerts_see_hosts(scene->alerts, hosts, 2, wall_ms);
     look_at_node(scene, "node-3", world->is_silent, at_s);
     cx_health_check_services(nodes, 2, wall_ms, checks);
@@ -247,6 +249,18 @@ static void a_silenced_host_is_quiet_and_other_hosts_are_not(void **state)
     expect_until(&world, 260, "260 service_down/blog/firing;");
 }
 
+static void a_clock_that_is_behind_does_not_prolong_a_silence(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    silence(&world.scene, "*", "node-3", 100);
+    world.behind_s = 3600;
+    world.blog = "critical";
+    expect_until(&world, 200, "100 service_down/blog/firing;");
+}
+
 static void a_failure_on_a_silenced_host_ends_no_acknowledgement(void **state)
 {
     CX_AUTO(world_close) struct world world;
@@ -269,6 +283,7 @@ int main(void)
         cmocka_unit_test(a_dead_host_pages_once_and_names_what_went_with_it),
         cmocka_unit_test(after_the_host_is_back_only_a_new_failure_pages),
         cmocka_unit_test(a_site_on_a_living_host_pages_at_once_and_its_recovery_reads_as_one),
+        cmocka_unit_test(a_clock_that_is_behind_does_not_prolong_a_silence),
         cmocka_unit_test(a_suspected_host_delays_its_sites),
         cmocka_unit_test(a_host_that_is_up_without_its_node_hides_nothing),
         cmocka_unit_test(an_address_of_several_hosts_belongs_to_none),

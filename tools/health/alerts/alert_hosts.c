@@ -9,6 +9,7 @@
  *   is_lost    as far as anybody can tell, the whole host is away
  *   back_ms    when it was no longer lost
  *   quiet_by, is_quiet, quiet_ms: alert_fold.c */
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -146,15 +147,33 @@ static const char *find_owner(const cx_alerts *alerts, const char *address)
     return owner;
 }
 
-static void note_check(cx_alerts *alerts, const char *node_id, const char *service,
+/* When the check began, by the watcher's clock. Else a host whose clock is behind would have only checks from before the end
+ * of an outage or a silence, and those page nobody. A small difference may be the time that the answer took. */
+static int64_t find_start(const json_t *node, const json_t *check, int64_t wall_ms)
+{
+    double took_ms = json_number_value(json_object_get(check, "duration_ms"));
+    int64_t at_ms = 0, host_ms = 0;
+    cx_err ignored;
+
+    if (!cx_time_parse(cx_json_text_or_empty(check, "checked_at"), &at_ms, &ignored))
+        at_ms = wall_ms;
+    else if (cx_time_parse(cx_json_text_or_empty(node, "host_time"), &host_ms, &ignored) &&
+             llabs(wall_ms - host_ms) > DOUBT_MS)
+        at_ms += wall_ms - host_ms;
+    if (at_ms > wall_ms)
+        at_ms = wall_ms;
+    return took_ms > 0 && took_ms < (double)at_ms ? at_ms - (int64_t)took_ms : at_ms;
+}
+
+static void note_check(cx_alerts *alerts, const cx_alert_host *seen, const char *service,
                        const json_t *check, int64_t wall_ms)
 {
+    const char *node_id = seen->node_id;
     const char *status = cx_json_text_or_empty(check, "status");
     const char *address = cx_json_text_or_empty(check, "address");
     const char *name = cx_json_text_or_empty(check, "target");
     const char *target = address[0] != '\0' ? find_owner(alerts, address) : NULL;
-    double took_ms = json_number_value(json_object_get(check, "duration_ms"));
-    int64_t started_ms = wall_ms;
+    int64_t started_ms;
     json_t *host;
 
     if (target == NULL && name[0] != '\0')
@@ -163,11 +182,7 @@ static void note_check(cx_alerts *alerts, const char *node_id, const char *servi
         target = NULL;
     if (target == NULL && strcmp(status, "ok") == 0)
         return;
-    if (!cx_time_parse(cx_json_text_or_empty(check, "checked_at"), &started_ms, &(cx_err){0}) ||
-        started_ms > wall_ms)
-        started_ms = wall_ms;
-    if (took_ms > 0 && took_ms < (double)started_ms)
-        started_ms -= (int64_t)took_ms;
+    started_ms = find_start(seen->node, check, wall_ms);
 
     CX_AUTO(cx_free)
     char *key = cx_format("%s %s.%s", node_id, service, cx_json_text_or_empty(check, "name"));
@@ -191,8 +206,7 @@ static void note_checks(cx_alerts *alerts, const cx_alert_host *seen, int64_t wa
 
     json_array_foreach (json_object_get(results, "services"), i, service)
         json_array_foreach (json_object_get(service, "checks"), j, check)
-            note_check(alerts, seen->node_id, cx_json_text_or_empty(service, "service"), check,
-                       wall_ms);
+            note_check(alerts, seen, cx_json_text_or_empty(service, "service"), check, wall_ms);
 }
 
 /* ---- public */
