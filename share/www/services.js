@@ -142,8 +142,11 @@ function serviceRows() {
   for (const check of listOf(state.checks)) {
     if (check.scope === 'service') rows.get(textOf(check.name).split('.')[0])?.checks.push(check);
   }
-  for (const alert of listOf(state.alerts)) {
-    if (alert.cause_subject && alert.state !== 'resolved' && rows.has(alert.subject)) rows.get(alert.subject).cause = textOf(alert.cause_subject);
+  const open = listOf(state.alerts).filter((alert) => alert.state !== 'resolved' && rows.has(alert.subject));
+  // A warning that follows from a host does not explain a failure elsewhere.
+  const unexplained = new Set(open.filter((alert) => alert.severity === 'critical' && !alert.cause_subject).map((alert) => alert.subject));
+  for (const alert of open) {
+    if (alert.cause_subject && !unexplained.has(alert.subject)) rows.get(alert.subject).cause = textOf(alert.cause_subject);
   }
   return [...rows.values()].sort((a, b) => compare(a.state, a.name, b.state, b.name));
 }

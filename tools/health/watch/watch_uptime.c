@@ -18,15 +18,26 @@ static bool is_quiet(const json_t *quiet, const char *node_id)
     return false;
 }
 
-/* The subjects of alerts that follow from a host in maintenance. New reference. */
-static json_t *find_planned(const cx_alerts *alerts, const json_t *quiet)
+/* Not a warning or a late backup: beside those, the service may be down on another host. */
+static bool is_about_outage(const cx_alert_rules *rules, const cx_alert *alert)
+{
+    const cx_alert_rule *rule = cx_alert_rule_find(rules, alert->name);
+
+    return rule != NULL && strcmp(rule->condition.name, "service_warning") != 0 &&
+           strcmp(rule->condition.name, "service_backup") != 0;
+}
+
+/* The services whose outage follows from a host in maintenance. New reference. */
+static json_t *find_planned(const cx_alerts *alerts, const cx_alert_rules *rules,
+                            const json_t *quiet)
 {
     json_t *planned = json_object();
 
     for (size_t i = 0; i < alerts->count; i++) {
         const cx_alert *alert = alerts->items[i];
 
-        if (alert->state != CX_ALERT_RESOLVED && is_quiet(quiet, alert->cause_subject))
+        if (alert->state != CX_ALERT_RESOLVED && is_quiet(quiet, alert->cause_subject) &&
+            is_about_outage(rules, alert))
             json_object_set_new(planned, alert->subject, json_true());
     }
     return planned;
@@ -40,7 +51,8 @@ void watch_note_uptime(watch_self *watch, const cx_health_node *nodes, size_t co
         json_object_get(json_object_get(watch->policies.health, "health_checks"), "node_health");
     double interval_seconds = json_number_value(json_object_get(group, "interval_seconds"));
     CX_AUTO(cx_json_free) json_t *quiet = health_quiet_list(members, wall_ms);
-    CX_AUTO(cx_json_free) json_t *planned = find_planned(watch->alerts, quiet);
+    CX_AUTO(cx_json_free)
+    json_t *planned = find_planned(watch->alerts, &watch->policies.rules, quiet);
     health_uptime_round round = {.wall_ms = wall_ms,
                                  .gap_max_ms = (int64_t)(2 * interval_seconds * 1000) + LATE_MS,
                                  .nodes = nodes,
