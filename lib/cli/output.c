@@ -16,17 +16,25 @@ enum { CELL_WIDTH_MAX = 64 }; /* of all columns but the last: a SHA-256 in hex f
 
 /* ---- values for people */
 
+/* U+2028 to U+202E and U+2066 to U+2069: they end a line, or turn the direction of writing. */
+static bool is_layout_control(const unsigned char *at)
+{
+    return at[0] == 0xE2 && ((at[1] == 0x80 && at[2] >= 0xA8 && at[2] <= 0xAE) ||
+                             (at[1] == 0x81 && at[2] >= 0xA6 && at[2] <= 0xA9));
+}
+
 /* Names and messages come from other hosts: nothing of them may steer the terminal. */
 static void add_clean(cx_buffer *out, const char *text)
 {
     for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
         bool space = *at == '\n' || *at == '\t' || *at == '\r';
         bool second_control = *at == 0xC2 && at[1] >= 0x80 && at[1] < 0xA0; /* U+0080 to U+009F */
+        bool third_control = is_layout_control(at);
 
-        at += second_control;
+        at += third_control ? 2 : second_control;
         if (space)
             cx_buffer_add_text(out, " ");
-        else if (*at < 0x20 || *at == 0x7F || second_control)
+        else if (*at < 0x20 || *at == 0x7F || second_control || third_control)
             cx_buffer_add_text(out, "?");
         else
             cx_buffer_add(out, at, 1);

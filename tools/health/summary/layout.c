@@ -30,12 +30,6 @@ static size_t count_columns(uint32_t code)
     return is_wide ? 2 : 1;
 }
 
-/* Separators of lines, and the controls that reverse the direction of text. */
-static bool is_layout_control(uint32_t code)
-{
-    return (code >= 0x2028 && code <= 0x202E) || (code >= 0x2066 && code <= 0x2069);
-}
-
 /* Valid UTF-8 in one line, with single blanks between words. Caller owns. */
 static char *clean_text(const char *text)
 {
@@ -48,9 +42,7 @@ static char *clean_text(const char *text)
         const char *character = (const char *)line.data + at;
         uint32_t code = read_character(character, &size);
 
-        if (is_layout_control(code))
-            cx_buffer_add_text(&clean, "?");
-        else if (code != ' ' || (clean.size > 0 && at + 1 < line.size && character[1] != ' '))
+        if (code != ' ' || (clean.size > 0 && at + 1 < line.size && character[1] != ' '))
             cx_buffer_add(&clean, character, size);
     }
     return cx_buffer_take_text(&clean);
