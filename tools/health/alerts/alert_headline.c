@@ -88,8 +88,10 @@ void cx_alert_describe(const cx_alerts *alerts, cx_alert *alert, const cx_alert_
         add_alert_name(&text, alert->name);
         cx_buffer_addf(&text, " %s %s", strcmp(alert->subject, alerts->cluster) == 0 ? "in" : "on",
                        alert->subject);
+        /* Not "out of memory on node-1: memory". */
         json_array_foreach (json_object_get(check, "parts"), at, part)
-            if (json_is_string(part))
+            if (json_is_string(part) && (json_object_get(check, "host") == NULL ||
+                                         strstr(alert->name, json_string_value(part)) == NULL))
                 cx_list_add(&parts, json_string_value(part));
         add_names(&text, ": ", &parts);
         break;

@@ -47,7 +47,6 @@ static const struct {
     {"memory_pressure", ON_HOST, "top -o %MEM"},
     {"raid", ON_HOST, "cat /proc/mdstat"},
     {"clock", ON_HOST, "timedatectl"},
-    {"reboot_due", ON_HOST, "sudo reboot"},
 };
 
 /* People paste these commands, and the names come from other hosts. */
@@ -99,6 +98,16 @@ static void advise_on_service(const summary_problem *problem, cx_buffer *out)
     add_command(problem, place, whole, out);
 }
 
+/* A plain reboot would drain nothing, and page. */
+static void advise_on_reboot(const summary_problem *problem, cx_buffer *out)
+{
+    const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
+    CX_AUTO(cx_free)
+    char *command = cx_format("caxton rolling-run --nodes %s -- systemctl reboot", host);
+
+    layout_command(out, problem->hosts.count > 1 ? "Run for each:" : "Run:", command);
+}
+
 void summary_add_advice(const summary_problem *problem, cx_buffer *out)
 {
     const json_t *check = problem->check;
@@ -113,6 +122,8 @@ void summary_add_advice(const summary_problem *problem, cx_buffer *out)
         }
     if (is_of_service)
         advise_on_service(problem, out);
+    else if (summary_has(check, "name", "reboot_due"))
+        advise_on_reboot(problem, out);
     else
         add_command(problem, problem->hosts.count > 0 ? ON_HOST : ANYWHERE, "sudo caxton logs",
                     out);
