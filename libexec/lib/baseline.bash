@@ -63,10 +63,13 @@ list_worse() {
 
 # ask_for_worse: prints the same for callers that do not read the health of the whole cluster.
 ask_for_worse() {
-    if [[ $baseline == "{}" ]]; then
-        echo '[]'
+    local status=0
+    [[ $baseline != "{}" ]] || { echo '[]' && return; }
+    jq 'keys[]' <<<"$baseline" | cx-health node - --json >"$scratch/host-checks" 2>/dev/null || status=$?
+    if [[ -s $scratch/host-checks ]]; then
+        list_worse <"$scratch/host-checks"
     else
-        { jq -r 'keys[]' <<<"$baseline" | cx-health node - --json 2>/dev/null || true; } | list_worse
+        jq -nc --arg message "cx-health node: exit status $status" '[{check: "health", status: "unknown", message: $message}]'
     fi
 }
 
