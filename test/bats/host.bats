@@ -67,27 +67,26 @@ disks() {
     assert_json '.checks[] | select(.host) | .name, .status' $'host_watch\nwarning'
 }
 
-@test "a disk that fills up at once makes one message, also with cx on it, and a second disk makes another" {
+@test "a disk that fills up at once makes one message; cx's own disk makes one, too, by its earlier name" {
     write_policies '  critical: [{name: filesystem_full, condition: filesystem_space > 95%, action: page}]
   warning: [{name: filesystem_filling, condition: filesystem_space > 80%, action: page},
     {name: disk_space_low, condition: disk_usage > 80%, action: page}]'
     start_receiver
-    start_fake "$(all_say "$(disks 100 10)")"
+    start_fake "$(all_say "$(disks 10 100)")"
     start_watch
     wait_until 20 paged 'firing filesystem_full node-1'
     run --separate-stderr cx-health alerts
-    assert_json '.alerts[] | .name, .message' $'filesystem_full\n/srv/data is 100% full (1.0 kB left)'
+    assert_json '.alerts[] | .name, .message' $'filesystem_full\n/logs is 100% full (1.0 kB left)'
 
-    answers "$(all_say "$(disks 100 85)")"
-    wait_until 20 paged $'firing filesystem_full node-1\nfiring filesystem_filling node-1'
-    run --separate-stderr cx-health alerts
-    assert_json '.alerts[] | select(.name == "filesystem_filling") | .message' '/logs is 85% full (1.0 kB left)'
+    answers "$(all_say "$(disks 82 100)")"
+    wait_until 20 paged $'firing filesystem_full node-1\nfiring disk_space_low node-1'
+    assert_equal "$(alert_state filesystem_filling)" ''
 }
 
-@test "a check of the host that is switched off raises no alert, and cx's own disk is reported again" {
+@test "a check of the host that is switched off raises no alert" {
     write_policies
     sed -i 's/node_health: {/&disabled: [filesystem_space], /' "$HEALTH"
-    start_fake "$(all_say "$(disks 100 10)")"
+    start_fake "$(all_say "$(disks 100 100)")"
     start_watch
     wait_until 20 alert_is disk_not_writable firing
     assert_equal "$(alert_state filesystem_full)" ''

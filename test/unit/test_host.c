@@ -122,35 +122,6 @@ static void a_file_system_is_judged_by_what_it_has_least_of(void **state)
     }
 }
 
-static void a_directory_that_fails_is_excused_only_by_a_disk_that_pages(void **state)
-{
-    static const char *const rows[][2] = {
-        {"'size_bytes':1e11,'available_bytes':4e9", "filesystem_space"},
-        {"'size_bytes':4e13,'available_bytes':1.6e12", ""},
-    };
-    cx_health_policy policy;
-    int64_t wall_ms = 0;
-    cx_err err;
-
-    (void)state;
-    assert_true(cx_health_policy_read(NULL, NULL, &policy, &err));
-    assert_true(cx_time_parse(NOW, &wall_ms, &err));
-    for (size_t i = 0; i < CX_COUNT(rows); i++) {
-        CX_AUTO(cx_free)
-        char *text = cx_format("{'disks':[{'device_number':1,'used_percent':96,'problem':'EIO'}],"
-                               "'services':{'written_at':'" NOW "','host':{'filesystems':"
-                               "[{'path':'/d','device_number':1,'percent':96,%s}]}}}",
-                               rows[i][0]);
-        CX_AUTO(cx_json_free) json_t *node = parse(text);
-        CX_AUTO(cx_json_free) json_t *checks = parse("[{'name':'disk_failures','node_id':'n'}]");
-
-        cx_health_check_host(&policy, &(cx_health_node){.node_id = "n", .node = node}, wall_ms,
-                             checks);
-        assert_string_equal(cx_json_text_or_empty(json_array_get(checks, 0), "covered_by"),
-                            rows[i][1]);
-    }
-}
-
 static void steady_growth_makes_a_forecast_and_one_large_file_does_not(void **state)
 {
     host_forecast steady = {0}, jump = {0};
@@ -258,7 +229,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_local_file_system_counts_once),
         cmocka_unit_test(a_file_system_is_judged_by_what_it_has_least_of),
-        cmocka_unit_test(a_directory_that_fails_is_excused_only_by_a_disk_that_pages),
         cmocka_unit_test(steady_growth_makes_a_forecast_and_one_large_file_does_not),
         cmocka_unit_test(a_kill_is_reported_for_an_hour_and_old_ones_are_not),
         cmocka_unit_test(pressure_counts_when_all_processes_wait),

@@ -19,23 +19,19 @@ static bool is_paged(const cx_alert_rules *rules, const char *check_name, double
     return false;
 }
 
-/* Whether an alert of the covering check fires for the same trouble, and goes to the same receivers. */
-static bool is_covered(const cx_alert_rules *rules, const cx_alert_rule *rule, const json_t *check)
+/* Whether an alert about cx's own directories fires for the same disk, and goes to the same receivers. Those alerts come
+ * first, because receivers of earlier releases know their names. */
+static bool is_covered(const cx_alert_rules *rules, const cx_alert_rule *rule,
+                       const json_t *finding)
 {
-    const char *cover = cx_json_text_or_empty(check, "covered_by");
-    bool is_full = strcmp(rule->name, "disk_not_writable") == 0;
-    double percent = is_full ? 100 : json_number_value(json_object_get(check, "value"));
-
-    if (!is_full && strcmp(rule->name, "disk_space_low") != 0)
-        return false;
     for (size_t i = 0; i < rules->count; i++) {
         const cx_alert_rule *other = &rules->items[i];
+        const json_t *value =
+            json_object_get(json_object_get(finding, "own"), other->condition.name);
 
-        if (strcmp(other->condition.name, cover) == 0 &&
-            json_equal(other->actions, rule->actions) &&
-            (is_critical(other) || !is_critical(rule)) &&
-            (other->condition.compare == CX_BARE ||
-             cx_condition_holds(&other->condition, percent, 0)))
+        if (value != NULL && json_equal(other->actions, rule->actions) &&
+            (is_critical(other) || !is_critical(rule)) && other->condition.compare != CX_BARE &&
+            cx_condition_holds(&other->condition, json_number_value(value), 0))
             return true;
     }
     return false;
@@ -55,8 +51,9 @@ static void narrow_findings(const cx_alert *alert, const cx_alert_rules *rules,
 
         if (!cx_condition_holds(&rule->condition, value, 0))
             continue;
-        /* A warning that was sent stays: its end would read as good news. */
-        if (!is_critical(rule) && is_paged(rules, rule->condition.name, value) &&
+        /* What was sent stays: its end would read as good news. */
+        if ((is_covered(rules, rule, finding) ||
+             (!is_critical(rule) && is_paged(rules, rule->condition.name, value))) &&
             !(is_firing &&
               json_is_true(json_object_get(json_object_get(alert->parts, part), "holds")))) {
             has_paged_part = true;
@@ -76,17 +73,12 @@ static void narrow_findings(const cx_alert *alert, const cx_alert_rules *rules,
 json_t *cx_alert_narrow_check(const cx_alerts *alerts, const cx_alert_rules *rules,
                               const cx_alert_rule *rule, json_t *check)
 {
-    bool has_findings =
-        json_object_get(check, "findings") != NULL && rule->condition.compare != CX_BARE;
     json_t *narrowed;
 
-    if (!has_findings && !is_covered(rules, rule, check))
+    if (json_object_get(check, "findings") == NULL || rule->condition.compare == CX_BARE)
         return json_incref(check);
     narrowed = json_copy(check);
-    if (has_findings)
-        narrow_findings(cx_alerts_find(alerts, rule->name, cx_json_text_or_empty(check, "node_id")),
-                        rules, rule, narrowed);
-    else
-        json_object_set_new(narrowed, "excused", json_true());
+    narrow_findings(cx_alerts_find(alerts, rule->name, cx_json_text_or_empty(check, "node_id")),
+                    rules, rule, narrowed);
     return narrowed;
 }

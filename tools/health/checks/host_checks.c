@@ -164,6 +164,28 @@ static char *describe_span(double seconds)
     return seconds > 90 ? cx_format("%.0f minutes", seconds / 60) : cx_strdup("a minute");
 }
 
+/* What cx's own checks measure on this file system; NULL: none of its directories is there. `disk_usage` is about the first. */
+static json_t *own_values(const host *subject, const json_t *entry)
+{
+    json_t *values = NULL;
+    const json_t *disk;
+    size_t i;
+
+    json_array_foreach (json_object_get(subject->node, "disks"), i, disk) {
+        if (!json_equal(json_object_get(entry, "device_number"),
+                        json_object_get(disk, "device_number")))
+            continue;
+        if (values == NULL)
+            values = json_object();
+        if (i == 0 && subject->policy->rules[CX_CHECK_DISK].wanted)
+            json_object_set(values, "disk_usage", json_object_get(disk, "used_percent"));
+        if (cx_json_text_or_empty(disk, "problem")[0] != '\0' &&
+            subject->policy->rules[CX_CHECK_DISK_FAILURES].wanted)
+            json_object_set_new(values, "disk_failures", json_integer(1));
+    }
+    return values;
+}
+
 static void check_space(const host *subject, const json_t *filesystems)
 {
     verdict result = begin_verdict(CX_CHECK_FILESYSTEM_SPACE);
@@ -179,6 +201,8 @@ static void check_space(const host *subject, const json_t *filesystems)
             continue;
         weigh_part(subject, &result, cx_json_text_or_empty(entry, "path"), percent,
                    describe_space(entry));
+        json_object_set_new(json_array_get(result.findings, json_array_size(result.findings) - 1),
+                            "own", own_values(subject, entry));
         if (fullest == NULL || percent > most) {
             most = percent;
             cx_free(&fullest);
@@ -224,66 +248,6 @@ static void check_read_only(const host *subject, const json_t *filesystems)
                      cx_format("%s is read-only, and should be writable", path));
     }
     end_verdict(subject, &result, count_parts(&result), "no file system has turned read-only");
-}
-
-/* The node's figure may be some seconds ahead of the host's. But a large file system does not page by its share, so that
- * share must not excuse a directory that can't be written to. */
-static double cover_percent(const json_t *entry, const json_t *disk, cx_health at_least)
-{
-    return at_least == CX_HEALTH_CRITICAL && number_of(entry, "size_bytes") > SIZE_MAX_BYTES
-               ? used_percent(entry)
-               : number_of(disk, "used_percent");
-}
-
-/* The check of the host that reports the trouble of one of the node's own directories; NULL: none. */
-static const char *find_cover(const host *subject, const json_t *filesystems, const json_t *disk,
-                              cx_health at_least)
-{
-    const cx_check_rule *rules = subject->policy->rules;
-    const json_t *entry;
-    size_t i;
-
-    json_array_foreach (filesystems, i, entry) {
-        if (!json_equal(json_object_get(entry, "device_number"),
-                        json_object_get(disk, "device_number")))
-            continue;
-        if (has_turned_read_only(entry) && at_least == CX_HEALTH_CRITICAL &&
-            rules[CX_CHECK_FILESYSTEM_READONLY].wanted)
-            return cx_check_name(CX_CHECK_FILESYSTEM_READONLY);
-        if (can_fill(entry) && rules[CX_CHECK_FILESYSTEM_SPACE].wanted &&
-            strcmp(cx_json_text_or_empty(disk, "full_by"), "quota") != 0 &&
-            cx_weigh(&rules[CX_CHECK_FILESYSTEM_SPACE], cover_percent(entry, disk, at_least), 0) >=
-                at_least)
-            return cx_check_name(CX_CHECK_FILESYSTEM_SPACE);
-    }
-    return NULL;
-}
-
-static void mark_check(const host *subject, cx_check_kind kind, const char *cover)
-{
-    json_t *check;
-    size_t i;
-
-    json_array_foreach (subject->checks, i, check)
-        if (cover != NULL &&
-            strcmp(cx_json_text_or_empty(check, "name"), cx_check_name(kind)) == 0 &&
-            strcmp(cx_json_text_or_empty(check, "node_id"), subject->node_id) == 0)
-            json_object_set_new(check, "covered_by", json_string(cover));
-}
-
-static void mark_covered(const host *subject, const json_t *filesystems)
-{
-    const json_t *disks = json_object_get(subject->node, "disks"), *disk;
-    const char *cover = NULL;
-    size_t i;
-
-    mark_check(subject, CX_CHECK_DISK,
-               find_cover(subject, filesystems, json_array_get(disks, 0), CX_HEALTH_WARNING));
-    json_array_foreach (disks, i, disk)
-        if (cx_json_text_or_empty(disk, "problem")[0] != '\0' &&
-            (cover = find_cover(subject, filesystems, disk, CX_HEALTH_CRITICAL)) == NULL)
-            return;
-    mark_check(subject, CX_CHECK_DISK_FAILURES, cover);
 }
 
 /* ---- units */
@@ -475,7 +439,6 @@ void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *
     if (!json_is_object(subject.facts)) /* an earlier version, or a node of a local cluster */
         return;
     filesystems = list_filesystems(&subject);
-    mark_covered(&subject, filesystems);
     check_space(&subject, filesystems);
     check_forecast(&subject, filesystems);
     check_read_only(&subject, filesystems);

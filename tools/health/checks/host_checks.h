@@ -8,7 +8,7 @@
 
 #include "check.h"
 
-/* Appends nothing for a node that does not watch its host. In `checks`, it marks this node's disk_usage and disk_failures
- * with `covered_by` if a check of the host reports the same file system. */
+/* Appends nothing for a node that does not watch its host. A finding about a file system with directories of
+ * cx has `own`: the values of disk_usage and disk_failures there. */
 void cx_health_check_host(const cx_health_policy *policy, const cx_health_node *node,
                           int64_t wall_ms, json_t *checks);

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -304,11 +305,12 @@ static bool is_installed_config(const cx_config *config)
     return own != NULL && usual != NULL && strcmp(own, usual) == 0;
 }
 
-/* No check may inherit the directory: it leads out of the sandbox. */
+/* No check may inherit the directory: it leads out of the sandbox. Nor may one that runs as root open it in /proc. */
 static bool take_stdin(int *fd, cx_err *err)
 {
     CX_AUTO(cx_fd_close) int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
+    prctl(PR_SET_DUMPABLE, 0);
     *fd = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
     return (*fd >= 0 && null_fd >= 0 && dup2(null_fd, STDIN_FILENO) >= 0) ||
            cx_fail_errno(err, "the host's root directory on stdin");
