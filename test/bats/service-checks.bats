@@ -77,6 +77,16 @@ published() {
     [[ $stderr == *sandbox* ]]
 }
 
+@test "--once shows people the result of each check, and what is wrong with a description" {
+    describe_service shop <<<"checks: {till: {exec: [sh, -c, 'echo no paper; exit 2']}}"
+    describe_service wiki <<<"cheks: {}"
+
+    run -1 --separate-stderr cx-health run-checks --once --here --table
+
+    grep -E '^shop\.till +critical +no paper' <<<"$output"
+    grep -E '^wiki +error .*cheks' <<<"$output"
+}
+
 @test "a job that never ran gets no new time from an edit, a mistake in its description, or a restart" {
     local since
     describe_service jobs <<<'checks: {dump: {beat: 1m}}'

@@ -640,9 +640,34 @@ static bool run_here(struct runner *runner, json_t **document, cx_err *err)
     return true;
 }
 
+/* A table can't show the lists within the document, so people get a row for each check. */
+static json_t *rows_for_people(const json_t *document)
+{
+    json_t *rows = json_array();
+    const json_t *service, *check;
+    size_t i, j;
+
+    json_array_foreach (json_object_get(document, "services"), i, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+        json_t *error = json_object_get(service, "error");
+
+        if (error != NULL)
+            json_array_append_new(rows, json_pack("{s:s, s:s, s:O}", "check", name, "status",
+                                                  "error", "message", error));
+        json_array_foreach (json_object_get(service, "checks"), j, check)
+            json_array_append_new(
+                rows, json_pack("{s:o, s:s, s:s}", "check",
+                                json_sprintf("%s.%s", name, cx_json_text_or_empty(check, "name")),
+                                "status", cx_json_text_or_empty(check, "status"), "message",
+                                cx_json_text_or_empty(check, "message")));
+    }
+    return json_pack("{s:o}", "checks", rows);
+}
+
 static bool run_once(cx_run *run, struct runner *runner, bool is_here, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_json_free) json_t *rows = NULL;
     bool is_by_daemon;
 
     if (!is_here && !service_trial_ask(runner->config, runner->only, cx_timeout_or(run, TRIAL_MS),
@@ -656,7 +681,9 @@ static bool run_once(cx_run *run, struct runner *runner, bool is_here, cx_err *e
                        "nothing repeats them");
     json_object_set_new(document, "by_daemon", json_boolean(is_by_daemon));
     run->answer_no = !service_all_ok(document);
-    return cx_emit(run, document, err);
+    if (run->table)
+        rows = rows_for_people(document);
+    return cx_emit(run, rows != NULL ? rows : document, err);
 }
 
 static bool run_checks(cx_run *run, const void *parsed, cx_err *err)
