@@ -98,7 +98,7 @@ start_ca() {
     ! ca_listens || return 0
     changed=true
     if has_unit cx-ca-serve.service; then
-        tool systemctl enable --now cx-ca-serve >/dev/null
+        tool systemctl enable --quiet --now cx-ca-serve >/dev/null
     else
         read -ra more <<<"${CX_CA_SERVE-}" # more options, as in the unit
         bind=$(cx-config get bind_addr --raw)
@@ -148,7 +148,7 @@ start_node() {
     if [[ -n ${option[start_command]} ]]; then
         run_command "${option[node_id]}" start "${option[start_command]}"
     elif has_unit caxton.service; then
-        tool systemctl enable --now caxton >/dev/null
+        tool systemctl enable --quiet --now caxton >/dev/null
     else
         log_dir=$(cx-config get log_dir --raw)
         give_run_dir "$log_dir"
