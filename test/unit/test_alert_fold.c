@@ -18,6 +18,8 @@ struct world {
     int64_t checked_s; /* when the sites were checked; 0: just now */
     int64_t behind_s;  /* the clock of node-1 */
     int64_t at_s;
+    const char *blog_dns;  /* a second check of blog; NULL: it has none */
+    int64_t dns_checked_s; /* as checked_s */
 };
 
 static void world_close(struct world *world)
@@ -36,6 +38,17 @@ static json_t *node_of(const char *address, json_t *services, int64_t wall_ms)
 {
     return json_pack("{s:[s, s], s:{s:o, s:o}}", "addresses", address, "172.17.0.1", "services",
                      "written_at", cx_json_time(wall_ms), "services", services);
+}
+
+static void add_dns_check(const struct world *world, json_t *node)
+{
+    json_t *blog = json_array_get(json_object_get(json_object_get(node, "services"), "services"), 0);
+    int64_t at_s = world->dns_checked_s > 0 ? world->dns_checked_s : world->at_s;
+
+    json_array_append_new(json_object_get(blog, "checks"),
+                          json_pack("{s:s, s:s, s:s, s:s, s:o}", "name", "dns", "status",
+                                    world->blog_dns, "message", "no answer", "address", "192.0.2.3",
+                                    "checked_at", cx_json_time(start_ms + at_s * 1000)));
 }
 
 static const char *look_once(struct world *world)
@@ -62,6 +75,8 @@ static const char *look_once(struct world *world)
     const cx_health_node nodes[] = {{.node_id = "node-1", .node = first},
                                     {.node_id = "node-3", .node = answer}};
 
+    if (world->blog_dns != NULL)
+        add_dns_check(world, first);
     json_object_set_new(first, "host_time", cx_json_time(wall_ms - world->behind_s * 1000));
     cx_alerts_see_hosts(scene->alerts, hosts, 2, wall_ms);
     look_at_node(scene, "node-3", world->is_silent, at_s);
@@ -166,6 +181,26 @@ static void after_the_host_is_back_only_a_new_failure_pages(void **state)
     world.checked_s = 0;
     world.wiki = "ok";
     expect_until(&world, 600, "210 service_down/blog/firing;");
+}
+
+static void checks_that_still_fail_after_the_host_is_back_page_once(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    world.blog_dns = "critical";
+    lose_power(&world);
+    world.checked_s = world.dns_checked_s = 90;
+    world.gossip = "alive";
+    world.is_silent = false;
+    expect_until(&world, 200, "140 node_down/node-3/resolved;");
+    world.checked_s = 0;
+    world.wiki = "ok";
+    expect_until(&world, 220, "210 service_down/blog/firing;");
+    restart_watcher(&world.scene);
+    world.dns_checked_s = 0;
+    expect_until(&world, 600, "");
 }
 
 static void a_site_on_a_living_host_pages_at_once_and_its_recovery_reads_as_one(void **state)
@@ -282,6 +317,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_dead_host_pages_once_and_names_what_went_with_it),
         cmocka_unit_test(after_the_host_is_back_only_a_new_failure_pages),
+        cmocka_unit_test(checks_that_still_fail_after_the_host_is_back_page_once),
         cmocka_unit_test(a_site_on_a_living_host_pages_at_once_and_its_recovery_reads_as_one),
         cmocka_unit_test(a_clock_that_is_behind_does_not_prolong_a_silence),
         cmocka_unit_test(a_suspected_host_delays_its_sites),

@@ -68,8 +68,9 @@ static const char *find_reason(const struct folding *folding, const cx_alert *al
     return NULL;
 }
 
-/* Notes the cause in the alert, unless it has one. False: the failure has no cause. */
-static bool fold_failure(const struct folding *folding, cx_alert *alert, const json_t *failure)
+/* Notes the cause in the alert, unless it has one. Returns the host that the failure follows from; NULL: none. */
+static const char *fold_failure(const struct folding *folding, cx_alert *alert,
+                                const json_t *failure)
 {
     static const char *const keys[] = {"target", "node_id"};
 
@@ -83,9 +84,9 @@ static bool fold_failure(const struct folding *folding, cx_alert *alert, const j
             cx_alert_copy(alert->inhibited_by, sizeof alert->inhibited_by, reason);
             cx_alert_copy(alert->cause_subject, sizeof alert->cause_subject, node_id);
         }
-        return true;
+        return node_id;
     }
-    return false;
+    return NULL;
 }
 
 static void fold_alert(const struct folding *folding, const cx_alert_rule *rule, cx_alert *alert)
@@ -97,9 +98,10 @@ static void fold_alert(const struct folding *folding, const cx_alert_rule *rule,
 
     alert->inhibited_by[0] = alert->cause_subject[0] = '\0';
     json_array_foreach (alert->failures, at, failure) {
-        bool is_folded = fold_failure(folding, alert, failure);
-        bool holds = cx_alert_fold_part(alert, cx_json_text_or_empty(failure, "part"), is_folded,
-                                        folding->wall_ms);
+        const char *host = fold_failure(folding, alert, failure);
+        bool is_folded = host != NULL;
+        bool holds = cx_alert_fold_part(
+            folding->alerts, alert, cx_json_text_or_empty(failure, "part"), host, folding->wall_ms);
 
         if (!is_folded)
             json_array_append(own, failure);

@@ -116,24 +116,46 @@ char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told)
     return names.size > 0 ? cx_buffer_take_text(&names) : NULL;
 }
 
+/* When a host is back, its checks run again one after the other. The first that still fails speaks for the rest. */
+static bool is_unfolding(const cx_alert *alert, const json_t *part)
+{
+    const char *name;
+    json_t *other;
+
+    json_object_foreach (alert->parts, name, other)
+        if (!is_folded_part(other) && cx_json_int_or_zero(other, "seen_ms") == alert->observed_ms &&
+            json_equal(json_object_get(other, "folded_by"), json_object_get(part, "folded_by")))
+            return true;
+    return false;
+}
+
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told)
 {
     const char *name;
     json_t *part;
 
     json_object_foreach (alert->parts, name, part)
-        if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms && !is_folded_part(part))
+        if (cx_json_int_or_zero(part, "seen_ms") == alert->observed_ms &&
+            (!is_folded_part(part) || is_unfolding(alert, part)))
             cx_fingerprints_add(told, cx_fingerprint(name));
 }
 
-bool cx_alert_fold_part(cx_alert *alert, const char *name, bool is_folded, int64_t wall_ms)
+bool cx_alert_fold_part(const cx_alerts *alerts, cx_alert *alert, const char *name,
+                        const char *host, int64_t wall_ms)
 {
+    const cx_alert_notice *notice = cx_alerts_notice(alerts, alert->key);
     json_t *part = json_object_get(alert->parts, name);
 
     if (part == NULL) /* there are more parts than are kept */
         return true;
-    json_object_set_new(part, "is_folded", json_boolean(is_folded));
-    if (!is_folded && json_object_del(part, "worsens") == 0)
+    /* What was told while it was folded ends no acknowledgement. */
+    if (host != NULL && notice != NULL && notice->firing &&
+        cx_fingerprints_have(&notice->parts, cx_fingerprint(name)))
+        json_object_del(part, "worsens");
+    json_object_set_new(part, "is_folded", json_boolean(host != NULL));
+    if (host != NULL)
+        json_object_set_new(part, "folded_by", cx_json_text(host));
+    else if (json_object_del(part, "worsens") == 0)
         alert->worse_ms = wall_ms;
     return holds(part);
 }

@@ -19,8 +19,9 @@ void cx_alerts_see_parts(cx_alerts *alerts, cx_alert *alert, const cx_alert_rule
 /* The names of the parts that hold now and are not among `told`, with commas; NULL: none. Caller owns. */
 char *cx_alert_new_parts(const cx_alert *alert, const cx_fingerprints *told);
 void cx_alert_add_parts(const cx_alert *alert, cx_fingerprints *told);
-/* Marks a part as following from a host, or not. Nobody is told of such a part. False: it does not hold yet. */
-bool cx_alert_fold_part(cx_alert *alert, const char *name, bool is_folded, int64_t wall_ms);
+/* Marks a part as following from `host`, or from none (NULL). Such a part is no news. False: it does not hold yet. */
+bool cx_alert_fold_part(const cx_alerts *alerts, cx_alert *alert, const char *name,
+                        const char *host, int64_t wall_ms);
 /* alert_hosts.c. {"target","started_ms"} of a check object of a service: the host that it is aimed at, if that is
  * another one of the cluster, and when it last began. NULL: not known. */
 const json_t *cx_alerts_probe(const cx_alerts *alerts, const json_t *check);
