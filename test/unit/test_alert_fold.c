@@ -42,7 +42,8 @@ static json_t *node_of(const char *address, json_t *services, int64_t wall_ms)
 
 static void add_dns_check(const struct world *world, json_t *node)
 {
-    json_t *blog = json_array_get(json_object_get(json_object_get(node, "services"), "services"), 0);
+    json_t *blog =
+        json_array_get(json_object_get(json_object_get(node, "services"), "services"), 0);
     int64_t at_s = world->dns_checked_s > 0 ? world->dns_checked_s : world->at_s;
 
     json_array_append_new(json_object_get(blog, "checks"),
@@ -222,6 +223,19 @@ static void a_site_on_a_living_host_pages_at_once_and_its_recovery_reads_as_one(
     assert_null(strstr(waiting, "critical"));
 }
 
+static void a_headline_does_not_mix_the_checking_host_with_the_checked_one(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    world.address = "198.51.100.7";
+    world.blog = world.blog_dns = "critical";
+    expect_until(&world, 20, "20 service_down/blog/firing;");
+    assert_string_equal(cx_json_text_or_empty(json_array_get(world.scene.notices, 0), "headline"),
+                        "blog is failing, as checked from node-1");
+}
+
 static void a_suspected_host_delays_its_sites(void **state)
 {
     CX_AUTO(world_close) struct world world;
@@ -320,6 +334,7 @@ int main(void)
         cmocka_unit_test(checks_that_still_fail_after_the_host_is_back_page_once),
         cmocka_unit_test(a_site_on_a_living_host_pages_at_once_and_its_recovery_reads_as_one),
         cmocka_unit_test(a_clock_that_is_behind_does_not_prolong_a_silence),
+        cmocka_unit_test(a_headline_does_not_mix_the_checking_host_with_the_checked_one),
         cmocka_unit_test(a_suspected_host_delays_its_sites),
         cmocka_unit_test(a_host_that_is_up_without_its_node_hides_nothing),
         cmocka_unit_test(an_address_of_several_hosts_belongs_to_none),

@@ -36,17 +36,40 @@ static const char *service_verb(const cx_alert_rule *rule)
     return strcmp(rule->condition.name, "service_backup") == 0 ? "lacks a backup" : "is failing";
 }
 
+/* Whether a host fails both to reach another host and in a check of something else. No list of hosts then says where the fault is. */
+static bool has_mixed_aims(const json_t *failures)
+{
+    CX_AUTO(cx_list_free) cx_list reaching = {0};
+    const json_t *failure;
+    size_t at;
+
+    json_array_foreach (failures, at, failure) {
+        const char *node_id = cx_json_text_or_empty(failure, "node_id");
+
+        if (json_object_get(failure, "target") != NULL &&
+            strcmp(cx_json_text_or_empty(failure, "target"), node_id) != 0)
+            cx_list_add(&reaching, node_id);
+    }
+    json_array_foreach (failures, at, failure)
+        if (json_object_get(failure, "target") == NULL &&
+            cx_list_has(&reaching, cx_json_text_or_empty(failure, "node_id")))
+            return true;
+    return false;
+}
+
 void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, const json_t *failures)
 {
     CX_AUTO(cx_buffer_free) cx_buffer headline = {0}, message = {0};
     CX_AUTO(cx_list_free) cx_list hosts = {0}, others = {0};
+    bool is_mixed = has_mixed_aims(failures);
     const json_t *failure;
     size_t at;
 
     json_array_foreach (failures, at, failure) {
         const char *part = cx_json_text_or_empty(failure, "part");
         const char *host = cx_json_text_or_empty(
-            failure, json_object_get(failure, "target") != NULL ? "target" : "node_id");
+            failure,
+            !is_mixed && json_object_get(failure, "target") != NULL ? "target" : "node_id");
 
         if (host[0] == '\0')
             cx_list_add(&others, part);
@@ -57,7 +80,7 @@ void cx_alert_describe_failures(cx_alert *alert, const cx_alert_rule *rule, cons
                            cx_json_text_or_empty(failure, "message"));
     }
     cx_buffer_addf(&headline, "%s %s", alert->subject, service_verb(rule));
-    add_names(&headline, " on ", &hosts);
+    add_names(&headline, is_mixed ? ", as checked from " : " on ", &hosts);
     add_names(&headline, ": ", &others);
     set_headline(alert, &headline);
     /* An alert about one check has that check's own words. */
