@@ -169,6 +169,31 @@ static void what_follows_from_a_dead_host_is_folded_under_it(void **state)
                                      "Hosts     2 of 3 up; down: c\n");
 }
 
+static void a_service_takes_one_block_with_a_line_for_each_check(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(&scene, "service", "a", "shop.cert", "warning", "ends soon");
+    add_check(&scene, "service", "a", "shop.page", "critical", "status 500");
+    add_check(&scene, "service", "b", "shop.page", "critical", "status 502");
+    add_check(&scene, "service", "a", "shop2.page", "critical", "refused");
+    add_check(&scene, "service", "a", "shop.dns", "critical", "no answer");
+    assert_begins(summarize(&scene), "CRITICAL  shop\n"
+                                     "          page on a, b; on a: status 500\n"
+                                     "          dns on a: no answer\n"
+                                     "          cert on a (warning): ends soon\n"
+                                     "          Run: caxton runbook service-down shop\n\n"
+                                     "CRITICAL  shop2.page on a\n");
+    for (int i = 0; i < 9; i++) {
+        CX_AUTO(cx_free) char *name = cx_format("shop.port%d", i);
+
+        add_check(&scene, "service", "a", name, "critical", "refused");
+    }
+    assert_has(summarize(&scene), "port2 on a: refused\n          and 7 more checks\n");
+    assert_null(strstr(summarize(&scene), "more problem"));
+}
+
 static void a_long_list_is_cut_with_a_count(void **state)
 {
     CX_AUTO(scene_free) struct scene scene = new_scene(false);
@@ -250,6 +275,7 @@ int main(void)
         cmocka_unit_test(receivers_count_only_if_a_living_watcher_has_them),
         cmocka_unit_test(the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry),
         cmocka_unit_test(what_follows_from_a_dead_host_is_folded_under_it),
+        cmocka_unit_test(a_service_takes_one_block_with_a_line_for_each_check),
         cmocka_unit_test(a_long_list_is_cut_with_a_count),
         cmocka_unit_test(a_name_that_a_shell_would_read_is_not_put_into_a_command),
         cmocka_unit_test(paragraphs_fit_80_columns_and_stay_text),

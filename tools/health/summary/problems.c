@@ -222,7 +222,38 @@ static void sort_by_gravity(summary_problems *problems)
     }
 }
 
+static void gather_services(summary_problems *problems)
+{
+    summary_problem *items = problems->items;
+
+    for (size_t first = 0, end = 1; first < problems->count; first = end++)
+        for (size_t i = end; i < problems->count; i++) {
+            summary_problem moved = items[i];
+
+            if (!summary_share_block(&items[first], &moved))
+                continue;
+            memmove(&items[end + 1], &items[end], (i - end) * sizeof *items);
+            items[end++] = moved;
+        }
+}
+
+static bool is_service_check(const summary_problem *problem)
+{
+    return summary_has(problem->check, "scope", "service") && problem->state == NULL &&
+           !problem->is_note && problem->hosts.count > 0 &&
+           !summary_has(problem->check, "kind", "job");
+}
+
 /* ---- public */
+
+bool summary_share_block(const summary_problem *a, const summary_problem *b)
+{
+    const char *name = cx_json_text_or_empty(a->check, "name");
+    size_t size = strcspn(name, ".");
+
+    return name[size] == '.' && is_service_check(a) && is_service_check(b) &&
+           strncmp(name, cx_json_text_or_empty(b->check, "name"), size + 1) == 0;
+}
 
 summary_problems summary_find_problems(const summary_facts *facts)
 {
@@ -238,6 +269,7 @@ summary_problems summary_find_problems(const summary_facts *facts)
             !follows_from_unreachable(facts, &problems, check))
             add_failure(facts, check, &problems);
     sort_by_gravity(&problems);
+    gather_services(&problems);
     return problems;
 }
 

@@ -4,6 +4,8 @@
 enum {
     PROBLEMS_MAX = 8, /* with the overview, about one tall screen */
     MESSAGES_MAX = 3, /* different ones of a problem */
+    CHECKS_MAX = 5,   /* of a service */
+    CHECK_LINES_MAX = 2,
     TITLE_LINES_MAX = 6,
     PLUGIN_LINES_MAX = 3,
     MESSAGE_LINES_MAX = 12, /* cx's own messages end with their command */
@@ -28,11 +30,25 @@ static void flush_paragraph(cx_buffer *out, const char *label, cx_buffer *text, 
     cx_buffer_free(text);
 }
 
+static void add_since(cx_buffer *text, int64_t since_ms, int64_t wall_ms)
+{
+    char time[CX_TIME_TEXT_SIZE];
+
+    if (since_ms <= 0)
+        return;
+    cx_time_text(since_ms, time);
+    if (wall_ms - since_ms < 86400 * 1000)
+        cx_buffer_addf(text, ", since %.5s UTC (", time + strlen("2026-01-31T"));
+    else
+        cx_buffer_addf(text, ", since %.10s (", time);
+    summary_add_age(text, since_ms, wall_ms);
+    cx_buffer_add_text(text, ")");
+}
+
 static void add_title(const summary_problem *problem, int64_t wall_ms, cx_buffer *out)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     const char *name = cx_json_text_or_empty(problem->check, "name");
-    char time[CX_TIME_TEXT_SIZE];
 
     if (problem->state == NULL)
         cx_buffer_addf(&text, "%s%s%s", summary_has(problem->check, "kind", "job") ? "job " : "",
@@ -41,15 +57,7 @@ static void add_title(const summary_problem *problem, int64_t wall_ms, cx_buffer
     layout_names(&text, &problem->hosts, NAMES_MAX);
     if (problem->state != NULL)
         cx_buffer_addf(&text, " %s %s", problem->hosts.count > 1 ? "are" : "is", problem->state);
-    if (problem->since_ms > 0) {
-        cx_time_text(problem->since_ms, time);
-        if (wall_ms - problem->since_ms < 86400 * 1000)
-            cx_buffer_addf(&text, ", since %.5s UTC (", time + strlen("2026-01-31T"));
-        else
-            cx_buffer_addf(&text, ", since %.10s (", time);
-        summary_add_age(&text, problem->since_ms, wall_ms);
-        cx_buffer_add_text(&text, ")");
-    }
+    add_since(&text, problem->since_ms, wall_ms);
     flush_paragraph(out, label_of(problem), &text, TITLE_LINES_MAX);
 }
 
@@ -106,6 +114,65 @@ static void add_problem(const summary_problem *problem, int64_t wall_ms, cx_buff
     summary_add_advice(problem, out);
 }
 
+/* "page on a, b: status 500". Of different messages, that of the first host. */
+static void add_check_line(const summary_problem *problem, cx_health gravest, cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    bool differs = false;
+
+    for (size_t i = 1; i < problem->messages.count; i++)
+        differs |= strcmp(problem->messages.items[i], problem->messages.items[0]) != 0;
+    cx_buffer_addf(&text, "%s on ", strchr(cx_json_text_or_empty(problem->check, "name"), '.') + 1);
+    layout_names(&text, &problem->hosts, NAMES_MAX);
+    if (problem->health != gravest)
+        cx_buffer_addf(&text, " (%s)", cx_json_text_or_empty(problem->check, "status"));
+    if (differs)
+        cx_buffer_addf(&text, "; on %s", problem->hosts.items[0]);
+    cx_buffer_addf(&text, ": %s", problem->messages.items[0]);
+    flush_paragraph(out, "", &text, CHECK_LINES_MAX);
+}
+
+/* `count` checks of one service, the gravest first. */
+static void add_service(const summary_problem *checks, size_t count, int64_t wall_ms,
+                        cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const char *name = cx_json_text_or_empty(checks[0].check, "name");
+    int64_t since_ms = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (checks[i].health == checks[0].health && checks[i].since_ms > 0 &&
+            (since_ms == 0 || checks[i].since_ms < since_ms))
+            since_ms = checks[i].since_ms;
+    cx_buffer_add(&text, name, strcspn(name, "."));
+    add_since(&text, since_ms, wall_ms);
+    flush_paragraph(out, label_of(&checks[0]), &text, TITLE_LINES_MAX);
+    for (size_t i = 0; i < count && i < CHECKS_MAX; i++)
+        add_check_line(&checks[i], checks[0].health, out);
+    if (count > CHECKS_MAX) {
+        cx_buffer_add_text(&text, "and ");
+        layout_count(&text, count - CHECKS_MAX, "more check");
+        flush_paragraph(out, "", &text, 1);
+    }
+    summary_add_advice(&checks[0], out);
+}
+
+/* Appends the block that begins with the first of `count` problems. Returns how many it has taken. */
+static size_t add_block(const summary_problem *problems, size_t count, int64_t wall_ms,
+                        cx_buffer *out)
+{
+    size_t size = 1;
+
+    while (size < count && summary_share_block(&problems[0], &problems[size]))
+        size++;
+    if (size > 1)
+        add_service(problems, size, wall_ms, out);
+    else
+        add_problem(problems, wall_ms, out);
+    cx_buffer_add_text(out, "\n");
+    return size;
+}
+
 /* A note does not make the cluster unhealthy, and may stay for months: only its first reason is shown. */
 static void add_note(const summary_problem *note, int64_t wall_ms, cx_buffer *out)
 {
@@ -149,18 +216,16 @@ static void add_rest(const summary_problem *problems, size_t count, cx_buffer *o
 void summary_write(const summary_facts *facts, cx_buffer *out)
 {
     CX_AUTO(summary_problems_free) summary_problems problems = summary_find_problems(facts);
-    size_t count = 0;
+    size_t count = 0, shown = 0;
 
     while (count < problems.count && !problems.items[count].is_note)
         count++;
     if (count == 0)
         layout_paragraph(out, "OK", "all is healthy; --full shows every check", 1);
-    for (size_t i = 0; i < count && i < PROBLEMS_MAX; i++) {
-        add_problem(&problems.items[i], facts->wall_ms, out);
-        cx_buffer_add_text(out, "\n");
-    }
-    if (count > PROBLEMS_MAX)
-        add_rest(problems.items + PROBLEMS_MAX, count - PROBLEMS_MAX, out);
+    for (size_t blocks = 0; shown < count && blocks < PROBLEMS_MAX; blocks++)
+        shown += add_block(problems.items + shown, count - shown, facts->wall_ms, out);
+    if (shown < count)
+        add_rest(problems.items + shown, count - shown, out);
     summary_add_overview(facts, out);
     for (size_t i = count; i < problems.count; i++) {
         cx_buffer_add_text(out, "\n");

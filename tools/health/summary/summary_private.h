@@ -26,9 +26,11 @@ typedef struct summary_problems {
     size_t count;
 } summary_problems;
 
-/* problems.c. The gravest first, notes last. They point into the facts. */
+/* problems.c. The gravest first, with the other checks of its service behind it; notes last. They point into the facts. */
 summary_problems summary_find_problems(const summary_facts *facts);
 void summary_problems_free(summary_problems *problems);
+/* Whether both are checks of one service. Jobs and beats stand alone: each has a command of its own. */
+bool summary_share_block(const summary_problem *a, const summary_problem *b);
 
 /* advice.c: appends the command that helps, unless the message has one. */
 void summary_add_advice(const summary_problem *problem, cx_buffer *out);
