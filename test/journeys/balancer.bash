@@ -32,7 +32,8 @@ is_balanced() {
 }
 
 # add_server NAME PORT [LINE…]: the service NAME on all three nodes, with these more lines in its description. It answers with the
-# name of its host. It opens its port after as many seconds as /etc/NAME.delay says, if there is such a file.
+# name of its host. It opens its port after as many seconds as /etc/NAME.delay says, if there is such a file. Its priority
+# keeps other journeys from starving it, which would lose requests.
 add_server() {
     local name
     for name in node-{1,2,3}; do
@@ -40,6 +41,7 @@ add_server() {
         cat >"$MACHINES/$name/etc/systemd/system/$1.service" <<END
 [Service]
 User=www-data
+Nice=-10
 ExecStart=/bin/sh -c 'sleep \$\$(cat /etc/$1.delay || echo 0); exec python3 -m http.server -d /srv/$1 $2 2>/dev/null'
 Restart=always
 [Install]

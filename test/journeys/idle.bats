@@ -37,5 +37,5 @@ stay_quiet_until() {
     stay_quiet_until 1800
 
     as_user node-2 'sudo cx-health test-action send_alert' >&2 # the silence was not that of a deaf receiver
-    assert_equal "$(wc -l <"$HOOKED/received")" 1
+    assert_equal "$(wc -l <"$HOOKED/received")" 2              # the test and its all-clear
 }

@@ -80,7 +80,7 @@ teardown() {
     publish held 2
     publish cx 99
     publish shop-base 2 true 'touch /run/reboot-required'
-    start_load 8001
+    start_load 8001 30
 
     set_window '1 minute ago' 2h
     wait_until 500 turns_are "ok ok ok"
@@ -102,7 +102,7 @@ teardown() {
 @test "patching: an update that breaks the service reaches one host, and an alert says so; after a fix all go on" {
     local broken name
     publish shop-base 3 false
-    start_load 8001
+    start_load 8001 30
     set_window '10 minutes ago' 2h
     wait_until 300 turns_are failed
     broken=$(on node-1 cx-runs list --kind patch | jq -r '.runs[0].node_id')

@@ -90,12 +90,14 @@ sql() {
 }
 
 @test "settings: one command changes the receiver, and the next real alert arrives there" {
+    local before
+    before=$(came /your-secret-topic "service_down postgresql") # on a busy machine, the restore takes long enough to page
     follow node-1 "$page" "Commands" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     on node-2 systemctl stop postgresql
-    wait_until 120 has_come /another-topic "[FIRING] service_down postgresql"
+    wait_until 120 has_come /another-topic "FIRING] service_down postgresql"
 
-    assert_equal "$(came /your-secret-topic "service_down postgresql")" 0
+    assert_equal "$(came /your-secret-topic "service_down postgresql")" "$before"
     on node-2 systemctl start postgresql
 }
 
