@@ -1,7 +1,6 @@
 #include "attempt.h"
 
 #include <fcntl.h>
-#include <fcntl.h>
 #include <grp.h>
 #include <pwd.h>
 #include <signal.h>
