@@ -513,9 +513,9 @@ static bool is_about(const cx_alert_rule *rule, const json_t *check)
 }
 
 static void look_at_check(cx_alerts *alerts, const cx_alert_rules *rules, const cx_alert_rule *rule,
-                          json_t *whole, double max_agents, int64_t wall_ms, json_t *changes)
+                          json_t *measured, double max_agents, int64_t wall_ms, json_t *changes)
 {
-    CX_AUTO(cx_json_free) json_t *check = cx_alert_narrow_check(alerts, rules, rule, whole);
+    CX_AUTO(cx_json_free) json_t *check = cx_alert_narrow_check(alerts, rules, rule, measured);
     const char *node_id = cx_json_text_or_empty(check, "node_id");
     const json_t *value = json_object_get(check, "value");
 

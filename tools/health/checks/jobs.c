@@ -125,14 +125,14 @@ static struct plan read_plan(const json_t *hosts, int64_t wall_ms)
 }
 
 /* Whether `one` has a time that `other` lacks, although its list covers that time. */
-static bool has_other_time(const json_t *one, const json_t *other)
+static bool has_other_time(const json_t *job, const json_t *other)
 {
     const json_t *times = json_object_get(other, "planned"), *time, *known;
     int64_t first_ms = time_of(json_array_get(times, 0));
     int64_t last_ms = time_of(json_array_get(times, json_array_size(times) - 1));
     size_t i, j;
 
-    json_array_foreach (json_object_get(one, "planned"), i, time) {
+    json_array_foreach (json_object_get(job, "planned"), i, time) {
         int64_t ms = time_of(time);
         bool is_known = ms < first_ms || ms > last_ms;
 

@@ -63,13 +63,14 @@ static void add_command(const summary_problem *problem, enum place place, const 
     const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
     bool has_many = problem->hosts.count > 1;
     CX_AUTO(cx_free)
-    char *whole = place == WITH_HOST ? cx_format("%s %s", command, host) : cx_strdup(command);
+    char *full_command =
+        place == WITH_HOST ? cx_format("%s %s", command, host) : cx_strdup(command);
     CX_AUTO(cx_free)
     char *lead = place == ON_HOST
                      ? cx_format("Run on %s:", has_many ? "each" : host)
                      : cx_strdup(place == WITH_HOST && has_many ? "Run for each:" : "Run:");
 
-    layout_command(out, lead, whole);
+    layout_command(out, lead, full_command);
 }
 
 static void advise_on_service(const summary_problem *problem, cx_buffer *out)
@@ -93,9 +94,9 @@ static void advise_on_service(const summary_problem *problem, cx_buffer *out)
         place = ANYWHERE;
     }
 
-    CX_AUTO(cx_free) char *whole = cx_format("%s %s", command, safe_name(argument));
+    CX_AUTO(cx_free) char *full_command = cx_format("%s %s", command, safe_name(argument));
 
-    add_command(problem, place, whole, out);
+    add_command(problem, place, full_command, out);
 }
 
 /* A plain reboot would drain nothing, and page. */
