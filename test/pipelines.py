@@ -14,7 +14,8 @@ from pathlib import Path
 
 # Placeholders of values that no command lists.
 NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|TIME|TEXT|GLOB|PATTERN|URL|SHA256|DIGEST|RECIPIENT|CMD|(-- )?COMMAND|PROGRAM|ADDR|SHARE"
-                    r"|WORD|JSON|SPEC|HOST:PORT|https://|DNS:|K=V|OP,|EVENT,|PACKAGE|USER|RESTORED|[a-z]+\||(C|K|N|T|KEY|KIND|CODE|TYPE|RECORD|HOST)\b)")
+                    r"|WORD|JSON|SPEC|HOST:PORT|https://|DNS:|K=V|OP,|EVENT,|PACKAGE|USER|RESTORED|[a-z]+\|"
+                    r"|(C|K|N|T|KEY|KIND|CODE|TYPE|RECORD|HOST)\b)")
 # They look like ids, but name something new, or a part of the settings. `*` is any command.
 TYPED = {
     "* --cluster", "* --name", "cx-ca issue --node-id", "cx-ca issue --operator", "cx-ca issue --service",

@@ -213,7 +213,7 @@ function alertRows() {
 // The host that an alert follows from, if that host is down or in maintenance.
 function causeOf(alert) {
   if (alert.cause_subject) return textOf(alert.cause_subject);
-  return alert.state === 'silenced' && Object.hasOwn(NODE_STATES, alert.silence_id) ? textOf(alert.subject) : '';
+  return Object.hasOwn(NODE_STATES, alert.silence_id) ? textOf(alert.subject) : '';
 }
 
 // The card of a host that has no alert of its own.
