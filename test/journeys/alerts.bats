@@ -170,14 +170,14 @@ status_has() {
     follow node-1 doc/runbooks.md "Copy one" >&2
     follow node-1 doc/runbooks.md "Give it to all hosts" >&2
     policy=$(sed -n '/^```yaml/,/^```$/{/^```/!p}' "$CX_ROOT/doc/runbooks.md")
-    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"$policy"$'\n'"  actions: {page_oncall: {type: ntfy, url: '$HOOK/disk'}}"
+    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"$policy"$'\n'"  actions: {send_alert: {type: ntfy, url: '$HOOK/disk'}}"
     wait_until 120 has_come /disk "runbook: $command"
     wait_until 30 on node-1 bash -c "curl -sf http://127.0.0.1:9180/api/v1/state | grep -qF '$command'"
 
     run -0 --separate-stderr as_user node-2 "sudo $command --yes"
     output=${lines[-1]} assert_json .detail.outcome ended
     on node-2 bash -c "head -c 10M /dev/zero >$logs/room && rm $logs/room"
-    wait_until 120 has_come /disk "[RESOLVED] filesystem_full node-2"
+    wait_until 120 has_come /disk "[RESOLVED] disk_space_low node-2"
 }
 
 @test "runbooks: copies in a home directory that only its owner can enter do their work, and timers name the originals" {
