@@ -32,6 +32,7 @@ struct cx_statement {
 
 struct cx_db {
     bool is_copy; /* in memory */
+    bool syncs;   /* a file with synchronous=FULL */
     sqlite3 *handle;
     char *path;
     cx_statement **statements;
@@ -198,9 +199,8 @@ static bool prepare_connection(cx_db *db, const char *const *migrations, size_t 
     if (read_only)
         return true;
     snprintf(limit, sizeof(limit), "PRAGMA journal_size_limit=%d", WAL_SIZE_MAX);
-    return enter_auto_vacuum(db, err) && enter_wal(db, err) &&
-           run_sql(db, "PRAGMA synchronous=FULL", err) && run_sql(db, limit, err) &&
-           migrate_db(db, migrations, count, err) &&
+    return enter_auto_vacuum(db, err) && enter_wal(db, err) && cx_db_set_sync(db, true, err) &&
+           run_sql(db, limit, err) && migrate_db(db, migrations, count, err) &&
            /* After the migrations: one that rebuilds a table must be able to drop the old one. */
            run_sql(db, "PRAGMA foreign_keys=ON", err);
 }
@@ -391,7 +391,23 @@ bool cx_db_begin(cx_db *db, cx_err *err)
 
 bool cx_db_commit(cx_db *db, cx_err *err)
 {
-    return cx_db_run(db, "COMMIT", NULL, 0, err);
+    bool ok;
+
+    if (db->syncs)
+        cx_db_gather_writes(db->handle, true);
+    ok = cx_db_run(db, "COMMIT", NULL, 0, err);
+    if (db->syncs)
+        cx_db_gather_writes(db->handle, false);
+    return ok;
+}
+
+bool cx_db_set_sync(cx_db *db, bool syncs, cx_err *err)
+{
+    if (db->syncs != syncs &&
+        !run_sql(db, syncs ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL", err))
+        return false;
+    db->syncs = syncs;
+    return true;
 }
 
 void cx_db_rollback(cx_db *db)

@@ -36,6 +36,9 @@ CX_MUST_CHECK bool cx_db_exec(cx_db *db, const char *sql, cx_err *err);
 CX_MUST_CHECK bool cx_db_begin(cx_db *db, cx_err *err);
 CX_MUST_CHECK bool cx_db_commit(cx_db *db, cx_err *err);
 void cx_db_rollback(cx_db *db);
+/* Whether commits wait for the disk, as they do at first. If not, they survive the process but not the host, until
+ * a later one is synced. For a writable file, outside of transactions; never use PRAGMA synchronous. */
+CX_MUST_CHECK bool cx_db_set_sync(cx_db *db, bool syncs, cx_err *err);
 
 /* The value of one parameter. */
 typedef struct cx_db_arg {

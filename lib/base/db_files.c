@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/db.h"
+#include "base/db_log.h"
 #include "base/io.h"
 #include "base/rights.h"
 #include "base/text.h"
@@ -26,6 +27,7 @@ static const char *const companions[] = {"-journal", "-wal", "-shm"};
 struct files {
     sqlite3_vfs vfs; /* the first member: SQLite passes its address */
     sqlite3_vfs *system;
+    cx_db_log log;
     int folder; /* held open, so that nobody can put another one in its place */
     char name[32];
     char
@@ -103,14 +105,18 @@ static bool is_super_journal(const char *path)
 static int open_file(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int flags,
                      int *opened_flags)
 {
-    const struct files *files = (const struct files *)vfs;
+    struct files *files = (struct files *)vfs;
+    int fault;
 
     file->pMethods = NULL;
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0 && (flags & SQLITE_OPEN_CREATE) == 0)
         path = "/dev/null"; /* it names no further journals */
     else if (path != NULL && !is_ours(files, path))
         return SQLITE_CANTOPEN;
-    return files->system->xOpen(files->system, path, file, flags, opened_flags);
+    fault = files->system->xOpen(files->system, path, file, flags, opened_flags);
+    if (fault == SQLITE_OK && (flags & SQLITE_OPEN_WAL) != 0)
+        cx_db_log_wrap(&files->log, file);
+    return fault;
 }
 
 /* SQLite deletes a super-journal once it has rolled back all that it names. One that stays does no harm. */
@@ -141,6 +147,14 @@ static int full_path(sqlite3_vfs *vfs, const char *path, int size, char *full)
 
 /* ---- one database */
 
+static struct files *files_of(sqlite3 *database)
+{
+    sqlite3_vfs *vfs = NULL;
+
+    sqlite3_file_control(database, "main", SQLITE_FCNTL_VFS_POINTER, &vfs);
+    return (struct files *)vfs;
+}
+
 static void close_files(struct files **owner)
 {
     struct files *files = CX_TAKE(*owner);
@@ -148,6 +162,7 @@ static void close_files(struct files **owner)
     if (files == NULL)
         return;
     sqlite3_vfs_unregister(&files->vfs);
+    cx_db_log_free(&files->log);
     cx_fd_close(&files->folder);
     cx_free(&files);
 }
@@ -246,19 +261,21 @@ bool cx_db_connect(const char *path, cx_db_access access, sqlite3 **database, cx
 void cx_db_disconnect(sqlite3 **owner)
 {
     sqlite3 *database = CX_TAKE(*owner);
-    sqlite3_vfs *vfs = NULL;
+    struct files *files;
     int fault;
 
     if (database == NULL)
         return;
-    sqlite3_file_control(database, "main", SQLITE_FCNTL_VFS_POINTER, &vfs);
+    files = files_of(database);
     fault = sqlite3_close(database);
     assert(fault == SQLITE_OK);
     (void)fault;
-
-    struct files *files = (struct files *)vfs;
-
     close_files(&files);
+}
+
+void cx_db_gather_writes(sqlite3 *database, bool gathers)
+{
+    cx_db_log_gather(&files_of(database)->log, gathers);
 }
 
 bool cx_db_has_companions(const char *path)

@@ -27,6 +27,8 @@ CX_MUST_CHECK bool cx_db_connect(const char *path, cx_db_access access, sqlite3 
                                  cx_err *err);
 /* All of its statements have been finalized. */
 void cx_db_disconnect(sqlite3 **owner);
+/* True before and false after a COMMIT with synchronous=FULL, and no other: its pages take fewer writes (db_log.h). */
+void cx_db_gather_writes(sqlite3 *database, bool gathers);
 
 /* Whether NAME-journal, NAME-wal or NAME-shm is there. */
 bool cx_db_has_companions(const char *path);

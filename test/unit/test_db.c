@@ -1,5 +1,7 @@
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -216,6 +218,76 @@ static void transactions_are_all_or_nothing(void **state)
     assert_int_equal(ask(db, "SELECT count(*) FROM task"), 0);
 }
 
+static int64_t count_writes(void)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    cx_err err;
+
+    if (!cx_read_file("/proc/self/io", 4096, &text, &err))
+        skip();
+    return strtoll(strstr((const char *)text.data, "syscw:") + strlen("syscw:"), NULL, 10);
+}
+
+static void add_nodes(cx_db *db, int64_t count)
+{
+    cx_err err;
+
+    assert_true(cx_db_run(db,
+                          "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n"
+                          " WHERE i < ?) INSERT INTO node (id, state)"
+                          " SELECT hex(randomblob(16)), randomblob(3000) FROM n",
+                          CX_ARGS(cx_integer(count)), &err));
+}
+
+static void a_synced_commit_of_many_pages_takes_one_write(void **state)
+{
+    CX_AUTO(cx_db_close) cx_db *db = open_with(*state, 3);
+    int64_t before;
+    cx_err err;
+
+    add_nodes(db, 1); /* the log begins with a header and a sync of its own */
+    assert_true(cx_db_begin(db, &err));
+    add_nodes(db, 10);
+    before = count_writes();
+    assert_true(cx_db_commit(db, &err));
+    assert_int_equal(count_writes() - before, 1);
+}
+
+/* With a small cache SQLite writes pages before the commit, and in it writes them again and corrects checksums. */
+static void commits_of_any_size_are_in_the_log_when_the_process_is_killed(void **state)
+{
+    static const int64_t counts[] = {1, 5, 40, 300, 2, 400};
+    CX_AUTO(cx_db_close) cx_db *db = NULL;
+    int64_t expected = 1;
+    int status = 0;
+    cx_err err;
+
+    for (size_t i = 0; i < 2 * CX_COUNT(counts); i++) {
+        pid_t child = fork();
+
+        if (child == 0) {
+            db = open_with(*state, 3);
+            if (!cx_db_exec(db, "PRAGMA cache_size = 50", &err) ||
+                !cx_db_set_sync(db, i % 2 == 0, &err))
+                _exit(1);
+            add_nodes(db, 1);
+            if (!cx_db_begin(db, &err))
+                _exit(1);
+            add_nodes(db, counts[i / 2]);
+            if (cx_db_exec(db, "UPDATE node SET weight = random()", &err) && cx_db_commit(db, &err))
+                raise(SIGKILL);
+            _exit(1);
+        }
+        assert_int_equal(waitpid(child, &status, 0), child);
+        assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
+        expected += 1 + counts[i / 2];
+        db = open_with(*state, 3);
+        assert_int_equal(ask(db, "SELECT count(weight) FROM node"), expected);
+        assert_int_equal(ask(db, "SELECT integrity_check = 'ok' FROM pragma_integrity_check"), 1);
+        cx_db_close(&db);
+    }
+}
+
 static void faults_have_codes(void **state)
 {
     struct fixture *fixture = *state;
@@ -344,6 +416,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(one_call_binds_its_arguments_in_order, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_statement_given_back_comes_unbound, set_up, tear_down),
         cmocka_unit_test_setup_teardown(transactions_are_all_or_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_synced_commit_of_many_pages_takes_one_write, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(
+            commits_of_any_size_are_in_the_log_when_the_process_is_killed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(faults_have_codes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(many_processes_may_begin_at_once, set_up, tear_down),
     };

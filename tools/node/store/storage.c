@@ -145,10 +145,7 @@ struct node_storage {
 /* Whether commits wait for the disk. Changed outside of transactions only. */
 static bool set_sync(struct storage_database *database, bool syncs, cx_err *err)
 {
-    if (database->syncs == syncs)
-        return true;
-    if (!cx_db_exec(database->db,
-                    syncs ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = NORMAL", err))
+    if (!cx_db_set_sync(database->db, syncs, err))
         return false;
     database->syncs = syncs;
     return true;
