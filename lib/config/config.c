@@ -109,7 +109,11 @@ static const struct setting settings[] = {
      .reloads = true, .doc = "how long a stopping node waits for work in flight"},
     {"message_retention", KIND_DURATION, AT(message_retention_ms), "24h", .min = 60000,
      .max = INT64_C(366) * 86400000, .reloads = true,
-     .doc = "done and failed messages are kept this long, for tracing and deduplication"},
+     .doc = "done and cancelled messages are kept this long, for tracing and deduplication"},
+    {"failed_retention", KIND_DURATION, AT(failed_retention_ms), NULL, .min = 60000,
+     .max = INT64_C(366) * 86400000, .reloads = true,
+     .doc = "failed messages are kept this long, unless somebody retries or cancels them; default: "
+            "30d, or message_retention if that is set"},
     {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000, .reloads = true,
      .doc = "how many messages may wait for one agent; more are refused"},
     {"store", KIND_STORE, AT(store), "",
@@ -452,12 +456,24 @@ static bool has_ca(const char *folder)
     return cx_exists(key) && cx_exists(cert);
 }
 
+/* Whoever has set message_retention has said how long the content of any message may stay. */
+static int64_t default_failed_retention_ms(const cx_config *config)
+{
+    for (size_t i = 0; i < SETTING_COUNT; i++)
+        if (strcmp(settings[i].name, "message_retention") == 0 &&
+            config->memory->origins[i].source == FROM_FILE)
+            return config->message_retention_ms;
+    return INT64_C(30) * 86400000;
+}
+
 /* Sets the values that have no fixed default: they follow from other settings or from the host. */
 static void derive_settings(cx_config *config)
 {
     for (size_t i = 0; i < SETTING_COUNT; i++)
         if (settings[i].fallback == NULL && config->memory->origins[i].source == FROM_DEFAULT)
             config->memory->origins[i].source = DERIVED;
+    if (config->failed_retention_ms == 0)
+        config->failed_retention_ms = default_failed_retention_ms(config);
     if (config->node_id == NULL)
         config->node_id = keep_text(config, own_node_id());
     if (config->ca_url == NULL)

@@ -37,8 +37,8 @@ typedef struct cx_config {
     cx_list on_members_change;  /* a command and its arguments; empty: none */
     const char *log_level;
     int64_t drain_timeout_ms;
-    int64_t message_retention_ms;    /* done and failed messages are kept this long, for tracing and
-                                     deduplication */
+    int64_t message_retention_ms;    /* done and cancelled messages are kept this long, */
+    int64_t failed_retention_ms;     /* and failed ones this long */
     int64_t queue_max;               /* queued messages of one agent; 503 above it */
     const char *store;               /* URL of the shared store; "": the embedded one */
     bool encrypt;                    /* gossip; needs cert_dir/gossip.keys */

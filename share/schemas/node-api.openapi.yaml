@@ -14,7 +14,7 @@ info:
     | who | may |
     | --- | --- |
     | viewer | read (GET) |
-    | operator | also send messages, retry, restart, suspend, resume, drain, checkpoint, lease |
+    | operator | also send messages, retry, cancel, restart, suspend, resume, drain, checkpoint, lease |
     | admin, the node's own certificate | also deploy and remove agents |
     | owner | also change the cluster's settings, and read their secrets |
     | another node's certificate | read, lease, and send messages on (`hops`); these are never forwarded again |
@@ -304,7 +304,8 @@ paths:
       summary: Send one message, or up to 1000 as NDJSON.
       description: |
         An accepted message is on disk of the node that hosts its receiver before it is acknowledged. It
-        is delivered at least once, in order for each agent and node. While an agent with placement any
+        is delivered at least once, not before its due time, and in order for each agent and node if the
+        agent's `order` is strict. While an agent with placement any
         moves, what is sent to it may reach its new node before what was queued on the old one; what was
         queued keeps its order. A message id that is known already is a duplicate: nothing is worked on
         again, and the first one's result is given.
@@ -331,7 +332,7 @@ paths:
     get:
       summary: Messages that this node keeps, the latest first.
       parameters:
-        - {name: state, in: query, schema: {enum: [queued, in_flight, done, failed]}}
+        - {name: state, in: query, schema: {enum: [delayed, queued, in_flight, done, failed, cancelled]}}
         - {name: conversation, in: query, schema: {type: string}}
         - {name: agent, in: query, schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
@@ -377,6 +378,24 @@ paths:
           description: Queued; one that has not failed is left alone.
           content: {application/json: {schema: {$ref: "#/components/schemas/Change"}}}
         default: {$ref: "#/components/responses/Error"}
+  /api/v1/messages/{id}/cancel:
+    parameters: [{$ref: "#/components/parameters/MessageId"}, {$ref: "#/components/parameters/DryRun"}]
+    post:
+      summary: Cancel a delayed, queued or failed message of this node.
+      responses:
+        "200":
+          description: With any other `state` than cancelled, the message was left alone.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed, message_id, state]
+                properties:
+                  changed: {type: boolean}
+                  dry_run: {const: true}
+                  message_id: {$ref: "#/components/schemas/MessageId"}
+                  state: {enum: [cancelled, in_flight, done, queued, delayed]}
+        default: {$ref: "#/components/responses/Error"}
   /api/v1/queues:
     get:
       summary: One queue an agent, and `to:RECEIVER` for what goes to other nodes.
@@ -402,6 +421,8 @@ paths:
                         oldest_seconds: {type: number}
                         done: {type: integer}
                         failed: {type: integer}
+                        delayed: {type: integer}
+                        cancelled: {type: integer}
                   total:
                     type: object
                     required: [queued, in_flight]
@@ -904,6 +925,7 @@ paths:
                     type: object
                     description: agents with placement any that this node can't run (no such program, max_agents), and which version of their specs
                     additionalProperties: {type: integer}
+                  due_times: {type: boolean, description: "this node takes messages with due times, and specs with workers, order, retry and status_word"}
                   protocols:
                     type: array
                     description: of agents that this node can run; releases without this list know json only
@@ -1070,6 +1092,20 @@ components:
           items: {type: string, maxLength: 4096}
         write: {type: array, maxItems: 32, items: {type: string, maxLength: 4096}, description: the same to read and write}
         max_attempts: {type: integer, minimum: 1, maximum: 1000, default: 5}
+        workers: {type: integer, minimum: 1, maximum: 64, default: 1, description: processes that share the queue; the limits are of each}
+        order:
+          enum: [strict, any]
+          description: >-
+            strict: a message that is to be tried again holds up those behind it. any: it waits by itself. The default is any with
+            retry or several workers, else strict
+        retry:
+          type: [object, "null"]
+          description: the pauses between attempts, which double from pause to max_pause
+          additionalProperties: false
+          properties:
+            pause: {type: string, default: 1s}
+            max_pause: {type: string, default: 1h}
+        status_word: {type: boolean, default: false, description: "protocol lines: each answer begins with done, failed or later"}
         limits:
           type: object
           additionalProperties: false
@@ -1104,13 +1140,15 @@ components:
         performative: {type: string, pattern: "^[a-z_-]{1,32}$", default: request}
         sender: {type: string, maxLength: 128, description: default is the certificate's name}
         conversation_id: {type: string, maxLength: 128}
+        delay: {type: string, description: "deliver it after this time, at most 3650d", examples: [10m]}
+        due_at: {type: string, format: date-time, description: "deliver it at this time, instead of delay; one that has passed means at once"}
         hops: {type: array, maxItems: 8, description: from other nodes only}
     SendResult:
       type: object
       required: [message_id, status]
       properties:
         message_id: {$ref: "#/components/schemas/MessageId"}
-        status: {enum: [accepted, done, failed]}
+        status: {enum: [accepted, done, failed, cancelled]}
         duplicate: {type: boolean}
         reply: {description: the agent's content}
         error: {type: [string, "null"]}

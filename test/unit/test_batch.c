@@ -8,7 +8,8 @@
 
 static void add(cx_batch *batch, const char *line)
 {
-    cx_batch_add(batch, cx_bytes_of(line), batch->count + 1, "echo", "made-here");
+    cx_batch_add(batch, cx_bytes_of(line), batch->count + 1,
+                 &(cx_batch_defaults){.receiver = "echo"}, "made-here");
 }
 
 static bool answer(cx_batch *batch, const char *text, cx_err *err)

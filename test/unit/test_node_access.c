@@ -27,20 +27,20 @@ static void each_role_may_what_the_contract_says(void **state)
         void (*handle)(node_call *call);
         bool viewer, operator, peer;
     } rows[] = {
-        {node_get_healthz, true, true, true},       {node_get_readyz, true, true, true},
-        {node_get_metrics, true, true, true},       {node_get_node, true, true, true},
-        {node_get_agents, true, true, true},        {node_get_agent, true, true, true},
-        {node_put_agent, false, false, false},      {node_delete_agent, false, false, false},
-        {node_restart_agent, false, true, false},   {node_suspend_agent, false, true, false},
-        {node_resume_agent, false, true, false},    {node_post_messages, false, true, true},
-        {node_get_stats, true, true, true},         {node_get_messages, true, true, true},
-        {node_get_message, true, true, true},       {node_retry_message, false, true, false},
-        {node_get_queues, true, true, true},        {node_get_cluster, true, true, true},
-        {node_get_registry, true, true, true},      {node_get_state, true, true, true},
-        {node_post_checkpoint, false, true, false}, {node_get_leases, true, true, true},
-        {node_post_lease, false, true, true},       {node_delete_lease, false, true, true},
-        {node_get_keyring, false, false, true},     {node_put_crl, false, true, true},
-        {node_get_crl, true, true, true},
+        {node_get_healthz, true, true, true},      {node_get_readyz, true, true, true},
+        {node_get_metrics, true, true, true},      {node_get_node, true, true, true},
+        {node_get_agents, true, true, true},       {node_get_agent, true, true, true},
+        {node_put_agent, false, false, false},     {node_delete_agent, false, false, false},
+        {node_restart_agent, false, true, false},  {node_suspend_agent, false, true, false},
+        {node_resume_agent, false, true, false},   {node_post_messages, false, true, true},
+        {node_get_stats, true, true, true},        {node_get_messages, true, true, true},
+        {node_get_message, true, true, true},      {node_retry_message, false, true, false},
+        {node_cancel_message, false, true, false}, {node_get_queues, true, true, true},
+        {node_get_cluster, true, true, true},      {node_get_registry, true, true, true},
+        {node_get_state, true, true, true},        {node_post_checkpoint, false, true, false},
+        {node_get_leases, true, true, true},       {node_post_lease, false, true, true},
+        {node_delete_lease, false, true, true},    {node_get_keyring, false, false, true},
+        {node_put_crl, false, true, true},         {node_get_crl, true, true, true},
     };
     size_t known = 0;
 

@@ -29,9 +29,10 @@ typedef struct world {
     node_acceptance *accepted;
     size_t accepted_count;
     int64_t lost;
-    int64_t fence;  /* of takes and finishes */
-    int64_t newest; /* the fence for which the last take was refused */
-    char told[256]; /* lanes that have something */
+    int64_t fence;     /* of takes and finishes */
+    int64_t due_at_ms; /* of what is accepted or finished */
+    int64_t newest;    /* the fence for which the last take was refused */
+    char told[256];    /* lanes that have something */
 } world;
 
 static sem_t gate;
@@ -61,6 +62,7 @@ static void open_queue(world *w, int64_t queue_max, int64_t retention_ms)
         !node_queue_open(w->loop, w->storage,
                          &(node_queue_options){.queue_max = queue_max,
                                                .retention_ms = retention_ms,
+                                               .failed_retention_ms = 60000,
                                                .queued = on_queued,
                                                .fenced = on_fenced,
                                                .arg = w},
@@ -180,6 +182,7 @@ static void start_accept(world *w, const char *lane, const char *prefix, size_t 
             .performative = cx_strdup("request"),
             .content = cx_format("%zu", i),
             .accepted_at_ms = cx_wall_ms(),
+            .due_at_ms = w->due_at_ms,
         };
     node_queue_accept(w->queue, messages, count, on_accepted, w);
 }
@@ -205,6 +208,7 @@ static void finish(world *w, const char *lane, const char *id, node_message_stat
                                       .lane = lane,
                                       .fence = w->fence,
                                       .state = to,
+                                      .due_at_ms = w->due_at_ms,
                                       .reply = to == NODE_DONE ? "\"yes\"" : NULL},
                       on_changed, w);
     wait_for(w, w->answers + 1);
@@ -341,7 +345,7 @@ static void a_full_lane_is_busy_and_others_are_not(void **state)
 {
     world *w = *state;
 
-    node_queue_set_limits(w->queue, 3, 60000);
+    node_queue_set_limits(w->queue, 3, 60000, 60000);
     accept_messages(w, "a", "a", 5);
     assert_int_equal(w->accepted[2].err.code, CX_OK);
     assert_int_equal(w->accepted[3].err.code, CX_BUSY);
@@ -519,7 +523,7 @@ static void dropped_and_moved_messages_leave_their_lane(void **state)
 
     accept_messages(w, "to:x", "o", 2);
     take(w, "to:x", 1);
-    node_queue_move(w->queue, "o0", "to:x", "x", on_changed, w);
+    node_queue_move(w->queue, "o0", "x", on_changed, w);
     wait_for(w, w->answers + 1);
     assert_true(w->changed);
     expect_counts(w, "x", 1, 0, 0, 0);
@@ -676,6 +680,12 @@ static void old_results_are_purged_and_nothing_counts_as_lost(void **state)
     finish(w, "a", "a1", NODE_FAILED);
     close_queue(w);
     open_queue(w, 100, -1000); /* all that is over is old */
+    while (node_queue_totals(w->queue).purged < 1 && cx_now_ms() < deadline_ms)
+        event_base_loop(w->loop, EVLOOP_ONCE);
+    expect_counts(w, "a", 1, 0, 0, 1); /* failed ones have a retention of their own */
+    close_queue(w);
+    open_queue(w, 100, 60000);
+    node_queue_set_limits(w->queue, 100, 60000, -1000);
     while (node_queue_totals(w->queue).purged < 2 && cx_now_ms() < deadline_ms)
         event_base_loop(w->loop, EVLOOP_ONCE);
     expect_counts(w, "a", 1, 0, 0, 0);
@@ -713,6 +723,110 @@ static void lists_show_the_latest_first(void **state)
     assert_int_equal(w->taken_count, 0);
 }
 
+enum { HOUR_MS = 3600 * 1000 };
+
+static void accept_delayed(world *w, const char *lane, const char *prefix, size_t count,
+                           int64_t delay_ms)
+{
+    w->due_at_ms = cx_wall_ms() + delay_ms;
+    accept_messages(w, lane, prefix, count);
+    w->due_at_ms = 0;
+}
+
+static void wait_for_queued(world *w, const char *lane, int64_t count)
+{
+    int64_t deadline_ms = cx_now_ms() + 10000;
+
+    while (node_queue_counts(w->queue, lane).queued < count && cx_now_ms() < deadline_ms)
+        event_base_loop(w->loop, EVLOOP_ONCE);
+    assert_int_equal(node_queue_counts(w->queue, lane).queued, count);
+}
+
+static bool cancel(world *w, const char *id)
+{
+    node_queue_cancel(w->queue, id, on_changed, w);
+    wait_for(w, w->answers + 1);
+    return w->changed;
+}
+
+static void a_delayed_message_holds_up_nothing_and_comes_when_it_is_due(void **state)
+{
+    world *w = *state;
+
+    accept_delayed(w, "a", "late", 1, HOUR_MS);
+    accept_messages(w, "a", "now", 1);
+    take(w, "a", 9);
+    assert_int_equal(w->taken_count, 1);
+    assert_string_equal(w->taken[0].id, "now0");
+    finish(w, "a", "now0", NODE_DONE);
+    accept_delayed(w, "a", "soon", 1, 50);
+    close_queue(w);
+    open_queue(w, 100, 60000);
+    wait_for_queued(w, "a", 1);
+    take(w, "a", 9);
+    assert_int_equal(w->taken_count, 1);
+    assert_string_equal(w->taken[0].id, "soon0");
+    assert_true(w->taken[0].started_at_ms >= w->taken[0].due_at_ms);
+    assert_int_equal(node_queue_counts(w->queue, "a").delayed, 1);
+}
+
+static void one_that_goes_back_with_a_due_time_holds_up_its_lane_until_it_is_cancelled(void **state)
+{
+    world *w = *state;
+
+    accept_messages(w, "a", "a", 2);
+    take(w, "a", 1);
+    w->due_at_ms = cx_wall_ms() + HOUR_MS;
+    finish(w, "a", "a0", NODE_QUEUED);
+    take(w, "a", 2);
+    assert_int_equal(w->taken_count, 0);
+    assert_true(cancel(w, "a0"));
+    take(w, "a", 2);
+    assert_int_equal(w->taken_count, 1);
+    assert_false(cancel(w, "a1")); /* in flight */
+    assert_false(cancel(w, "a0"));
+    assert_false(cancel(w, "none"));
+    assert_int_equal(node_queue_counts(w->queue, "a").cancelled, 1);
+}
+
+static void delayed_messages_have_a_limit_of_their_own(void **state)
+{
+    world *w = *state;
+
+    node_queue_set_limits(w->queue, 1, 60000, 60000);
+    accept_delayed(w, "a", "late", NODE_DELAYED_FACTOR + 1, HOUR_MS);
+    assert_int_equal(w->accepted[NODE_DELAYED_FACTOR - 1].err.code, CX_OK);
+    assert_int_equal(w->accepted[NODE_DELAYED_FACTOR].err.code, CX_BUSY);
+    accept_messages(w, "a", "now", 1);
+    assert_int_equal(w->accepted[0].err.code, CX_OK);
+}
+
+static void many_delayed_messages_are_handed_over_and_dropped_with_their_due_times(void **state)
+{
+    world *w = *state;
+
+    node_queue_set_limits(w->queue, 1000, 60000, 60000);
+    accept_delayed(w, "a", "late", 2500, HOUR_MS);
+    accept_messages(w, "a", "now", 1);
+    node_queue_hand_over(w->queue, "a", "to:a", on_changed, w);
+    wait_for(w, w->answers + 1);
+    assert_true(node_queue_is_empty(w->queue, "a"));
+    assert_int_equal(node_queue_counts(w->queue, "to:a").delayed, 2500);
+    forget(w);
+    node_queue_take_delayed(w->queue, "to:a", 1, on_taken, w);
+    wait_for(w, w->answers + 1);
+    assert_true(w->taken[0].due_at_ms > cx_wall_ms());
+    close_queue(w);
+    open_queue(w, 100, 60000);
+    expect_counts(w, "to:a", 1, 0, 0, 0);
+    node_queue_drop(w->queue, "to:a", "gone", on_changed, w);
+    wait_for(w, w->answers + 1);
+    expect_counts(w, "to:a", 0, 0, 0, 2501);
+    node_queue_retry(w->queue, "late7", on_changed, w);
+    wait_for(w, w->answers + 1);
+    assert_int_equal(node_queue_counts(w->queue, "to:a").delayed, 1);
+}
+
 #define QUEUE_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -737,6 +851,10 @@ int main(void)
         QUEUE_TEST(where_a_message_may_be_is_known_after_a_restart),
         QUEUE_TEST(old_results_are_purged_and_nothing_counts_as_lost),
         QUEUE_TEST(lists_show_the_latest_first),
+        QUEUE_TEST(a_delayed_message_holds_up_nothing_and_comes_when_it_is_due),
+        QUEUE_TEST(one_that_goes_back_with_a_due_time_holds_up_its_lane_until_it_is_cancelled),
+        QUEUE_TEST(delayed_messages_have_a_limit_of_their_own),
+        QUEUE_TEST(many_delayed_messages_are_handed_over_and_dropped_with_their_due_times),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

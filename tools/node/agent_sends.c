@@ -40,6 +40,7 @@ static node_message copy_of(const node_message *message)
         .performative = cx_strdup(message->performative),
         .content = cx_strdup(message->content),
         .hops = cx_strdup(message->hops),
+        .due_at_ms = message->due_at_ms > cx_wall_ms() ? message->due_at_ms : 0,
         .from_agent = true,
         .accepted_at_ms = cx_wall_ms(),
     };
@@ -78,8 +79,15 @@ static node_lane find_lane(const node_self *node, const node_message *message)
 static void accept_agent_send(agent_send *sent)
 {
     node_lane lane = find_lane(sent->node, &sent->message);
-    node_message *copy = cx_alloc(1, sizeof *copy);
+    node_acceptance refusal = {0};
+    node_message *copy;
 
+    if (sent->message.due_at_ms > cx_wall_ms() &&
+        !node_queue_has_due_times(sent->node->queue, &refusal.err)) {
+        on_agent_accepted(&refusal, 1, sent);
+        return;
+    }
+    copy = cx_alloc(1, sizeof *copy);
     *copy = copy_of(&sent->message);
     copy->lane =
         lane.agent != NULL ? cx_strdup(lane.agent) : cx_format(NODE_LANE_OUT "%s", copy->receiver);

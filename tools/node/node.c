@@ -268,6 +268,7 @@ static bool open_queue(node_self *node, cx_err *err)
 {
     const node_queue_options options = {.queue_max = node->config->queue_max,
                                         .retention_ms = node->config->message_retention_ms,
+                                        .failed_retention_ms = node->config->failed_retention_ms,
                                         .queued = on_queued,
                                         .fenced = on_fenced,
                                         .arg = node};
@@ -475,7 +476,7 @@ static void open_outside(node_self *node)
                                                   .changed = on_hosting_changed,
                                                   .arg = node});
     while (node_queue_next(node->queue, &cursor, &lane, &counts))
-        if (node_outbox_owns(lane) && counts.queued > 0)
+        if (node_outbox_owns(lane) && counts.queued + counts.delayed > 0)
             cx_list_add(&lanes, lane);
     for (size_t i = 0; i < lanes.count; i++)
         node_outbox_queued(node->outbox, lanes.items[i]);
@@ -688,8 +689,10 @@ void node_self_reload(node_self *node)
         node->config->max_agents = config->max_agents;
         node->config->drain_timeout_ms = config->drain_timeout_ms;
         node->config->message_retention_ms = config->message_retention_ms;
+        node->config->failed_retention_ms = config->failed_retention_ms;
         node->config->queue_max = config->queue_max;
-        node_queue_set_limits(node->queue, config->queue_max, config->message_retention_ms);
+        node_queue_set_limits(node->queue, config->queue_max, config->message_retention_ms,
+                              config->failed_retention_ms);
         node_sharing_admit(node);
         node_starts_set_retention(node->starts, config->message_retention_ms);
         log_fixed_keys(node, config);

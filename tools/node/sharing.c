@@ -5,7 +5,7 @@ static void on_found(node_message *messages, size_t count, const cx_err *err, vo
     node_self *node = arg;
 
     (void)err; /* all awaited messages are looked up again when the store is back */
-    if (count == 0 || (messages->state != NODE_DONE && messages->state != NODE_FAILED))
+    if (count == 0 || !node_message_is_over(messages->state))
         return;
     node_waiters_finished(
         node->waiters,

@@ -43,17 +43,20 @@ static cx_batch_line *append_line(cx_batch *batch)
 }
 
 /* Fills in what the line left out; *id is borrowed from the message. */
-static bool complete_message(json_t *message, const char *receiver, const char *message_id,
-                             const char **id, cx_err *err)
+static bool complete_message(json_t *message, const cx_batch_defaults *defaults,
+                             const char *message_id, const char **id, cx_err *err)
 {
     if (!json_is_object(message))
         return cx_fail(err, CX_INVALID, "a message is a JSON object");
-    if (json_object_get(message, "receiver") == NULL && receiver != NULL)
-        json_object_set_new(message, "receiver", cx_json_text(receiver));
+    if (json_object_get(message, "receiver") == NULL && defaults->receiver != NULL)
+        json_object_set_new(message, "receiver", cx_json_text(defaults->receiver));
     if (json_object_get(message, "receiver") == NULL) {
         cx_fail(err, CX_INVALID, "message: receiver is missing");
         return cx_hint(err, "--to AGENT sets the receiver of such messages");
     }
+    if (defaults->due != NULL && json_object_get(message, "delay") == NULL &&
+        json_object_get(message, "due_at") == NULL)
+        json_object_set_new(message, defaults->due_key, cx_json_text(defaults->due));
     if (json_object_get(message, "message_id") == NULL)
         json_object_set_new(message, "message_id", cx_json_text(message_id));
     return cx_json_need_text(message, "message", "message_id", id, err);
@@ -90,8 +93,8 @@ static void add_field(cx_buffer *object, const char *key, const char *text)
     cx_json_add_text(object, text);
 }
 
-/* The usual line is sent as it is; a missing receiver or id is appended. False: the line needs the parser. */
-static bool add_scanned(cx_batch *batch, cx_bytes line, const char *receiver,
+/* The usual line is sent as it is; what it leaves to the defaults is appended. False: the line needs the parser. */
+static bool add_scanned(cx_batch *batch, cx_bytes line, const cx_batch_defaults *defaults,
                         const char *message_id)
 {
     cx_json_fields fields;
@@ -104,13 +107,16 @@ static bool add_scanned(cx_batch *batch, cx_bytes line, const char *receiver,
     cx_bytes given_id = cx_json_scanned_value(&fields, "message_id");
     bool has_receiver = cx_json_scanned_value(&fields, "receiver").size > 0;
 
-    if ((!has_receiver && receiver == NULL) ||
+    if ((!has_receiver && defaults->receiver == NULL) ||
         (given_id.size > 0 && !cx_json_scanned_text(given_id, &id)))
         return false;
     cx_buffer_reserve(&text, line.size + id.size + sizeof ",\"message_id\":\"\"");
     cx_buffer_add(&text, line.data, (size_t)(last.data + last.size - line.data));
     if (!has_receiver)
-        add_field(&text, "receiver", receiver);
+        add_field(&text, "receiver", defaults->receiver);
+    if (defaults->due != NULL && cx_json_scanned_value(&fields, "delay").size == 0 &&
+        cx_json_scanned_value(&fields, "due_at").size == 0)
+        add_field(&text, defaults->due_key, defaults->due);
     if (given_id.size == 0)
         add_field(&text, "message_id", message_id);
     cx_buffer_add_text(&text, "}");
@@ -118,17 +124,17 @@ static bool add_scanned(cx_batch *batch, cx_bytes line, const char *receiver,
     return true;
 }
 
-void cx_batch_add(cx_batch *batch, cx_bytes line, size_t number, const char *receiver,
+void cx_batch_add(cx_batch *batch, cx_bytes line, size_t number, const cx_batch_defaults *defaults,
                   const char *message_id)
 {
     CX_AUTO(cx_json_free) json_t *message = NULL;
     const char *id = NULL;
     cx_err error;
 
-    if (add_scanned(batch, line, receiver, message_id))
+    if (add_scanned(batch, line, defaults, message_id))
         return;
     if (!parse_line(line, &message, &error) ||
-        !complete_message(message, receiver, message_id, &id, &error)) {
+        !complete_message(message, defaults, message_id, &id, &error)) {
         cx_batch_add_error(batch, number, &error);
         return;
     }

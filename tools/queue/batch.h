@@ -32,10 +32,16 @@ typedef struct cx_batch {
     cx_err busy;     /* why lines stayed pending after the last answer; CX_OK: none did */
 } cx_batch;
 
-/* Takes one line, the number-th of its input (from 1; errors name it). `receiver` (NULL: none) is for
- * messages that name none, `message_id` for those that have none. The caller keeps to LINES_MAX and
+/* For messages that do not say it themselves. NULL: no default. */
+typedef struct cx_batch_defaults {
+    const char *receiver;
+    const char *due_key, *due; /* "delay" or "due_at", and its text */
+} cx_batch_defaults;
+
+/* Takes one line, the number-th of its input (from 1; errors name it). `message_id` is for a
+ * message that has none. The caller keeps to LINES_MAX and
  * BYTES_MAX by asking is_full first. */
-void cx_batch_add(cx_batch *batch, cx_bytes line, size_t number, const char *receiver,
+void cx_batch_add(cx_batch *batch, cx_bytes line, size_t number, const cx_batch_defaults *defaults,
                   const char *message_id);
 /* A line that was not even kept: it is an error at its place. */
 void cx_batch_add_error(cx_batch *batch, size_t number, const cx_err *error);

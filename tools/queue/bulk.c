@@ -104,8 +104,8 @@ static bool is_blank(cx_bytes line)
     return true;
 }
 
-static void add_line(struct input *input, enum found found, cx_bytes line, const char *receiver,
-                     cx_batch *batch)
+static void add_line(struct input *input, enum found found, cx_bytes line,
+                     const cx_batch_defaults *defaults, cx_batch *batch)
 {
     cx_err error;
 
@@ -114,12 +114,13 @@ static void add_line(struct input *input, enum found found, cx_bytes line, const
         cx_batch_add_error(batch, input->lines + 1, &error);
     } else if (!is_blank(line)) {
         cx_ulid_next(cx_wall_ms(), input->last_id);
-        cx_batch_add(batch, line, input->lines + 1, receiver, input->last_id);
+        cx_batch_add(batch, line, input->lines + 1, defaults, input->last_id);
     }
 }
 
 /* Fills the batch until it is full, the input ends, or its writer pauses. */
-static bool fill_batch(struct input *input, cx_batch *batch, const char *receiver, cx_err *err)
+static bool fill_batch(struct input *input, cx_batch *batch, const cx_batch_defaults *defaults,
+                       cx_err *err)
 {
     bool more = true;
 
@@ -129,7 +130,7 @@ static bool fill_batch(struct input *input, cx_batch *batch, const char *receive
         enum found found = find_line(input, &line, &size);
 
         if (found != FOUND_NONE) {
-            add_line(input, found, line, receiver, batch);
+            add_line(input, found, line, defaults, batch);
             consume_line(input, size);
             continue;
         }
@@ -225,7 +226,8 @@ static void input_free(struct input *input)
     cx_buffer_free(&input->buffer);
 }
 
-bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const char *receiver, cx_err *err)
+bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const cx_batch_defaults *defaults,
+                     cx_err *err)
 {
     CX_AUTO(input_free) struct input input = {0};
     size_t accepted = 0, failed = 0;
@@ -236,7 +238,7 @@ bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const char *receiver, cx_
         CX_AUTO(cx_batch_free) cx_batch batch = {0};
         cx_err why = {0};
 
-        if (!fill_batch(&input, &batch, receiver, err))
+        if (!fill_batch(&input, &batch, defaults, err))
             return false;
         going = deliver_batch(run, scope, &batch, &why);
         if (!print_results(run, &batch, err))

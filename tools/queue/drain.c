@@ -20,24 +20,25 @@ static const cx_option options[] = {
     {0},
 };
 
-/* The queues that are not empty yet; *remaining is what is in them. New reference. */
+/* The queues that are not empty yet; *remaining is what is due in them, *delayed what is not, in any. New reference. */
 static json_t *list_full_queues(const cx_gathered *gathered, const cx_api_nodes *nodes,
-                                const char *agent, json_int_t *remaining)
+                                const char *agent, json_int_t *remaining, json_int_t *delayed)
 {
     CX_AUTO(cx_json_free) json_t *all = cx_gathered_list(gathered, nodes, "queues");
     json_t *full = json_array();
     size_t at;
     json_t *queue;
 
-    *remaining = 0;
+    *remaining = *delayed = 0;
     json_array_foreach (all, at, queue) {
         json_int_t waiting = cx_api_count(queue, "queued") + cx_api_count(queue, "in_flight");
 
-        if (waiting == 0 ||
-            (agent != NULL && strcmp(cx_json_text_or_empty(queue, "agent"), agent) != 0))
+        if (agent != NULL && strcmp(cx_json_text_or_empty(queue, "agent"), agent) != 0)
             continue;
         *remaining += waiting;
-        json_array_append(full, queue);
+        *delayed += cx_api_count(queue, "delayed");
+        if (waiting > 0)
+            json_array_append(full, queue);
     }
     return full;
 }
@@ -53,7 +54,7 @@ static void report_waiting(const cx_run *run, const json_t *full, json_int_t rem
 
 /* A node that can't be asked may hold messages: then nothing is known to be empty. */
 static bool find_full_queues(cx_api_scope *scope, const char *agent, int64_t timeout_ms,
-                             json_t **full, json_int_t *remaining, cx_err *err)
+                             json_t **full, json_int_t *remaining, json_int_t *delayed, cx_err *err)
 {
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
 
@@ -66,7 +67,7 @@ static bool find_full_queues(cx_api_scope *scope, const char *agent, int64_t tim
         }
     }
     cx_json_free(full);
-    *full = list_full_queues(&gathered, &scope->nodes, agent, remaining);
+    *full = list_full_queues(&gathered, &scope->nodes, agent, remaining, delayed);
     return true;
 }
 
@@ -76,7 +77,7 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(cx_json_free) json_t *full = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    json_int_t remaining = 0;
+    json_int_t remaining = 0, delayed = 0;
     int64_t started_ms = cx_now_ms(), remarked_ms = started_ms, now_ms = started_ms;
     int64_t deadline_ms = started_ms + cx_timeout_or(run, DRAIN_MS);
     int64_t pause_ms = LOOK_MS;
@@ -85,7 +86,8 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
         !cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     for (;;) {
-        if (!find_full_queues(&scope, option->agent, CX_API_TIMEOUT_MS, &full, &remaining, err))
+        if (!find_full_queues(&scope, option->agent, CX_API_TIMEOUT_MS, &full, &remaining, &delayed,
+                              err))
             return false;
         now_ms = cx_now_ms();
         if (remaining == 0 || now_ms >= deadline_ms)
@@ -98,9 +100,9 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
             return false;
         pause_ms = pause_ms * 2 < LOOK_MS_MAX ? pause_ms * 2 : LOOK_MS_MAX;
     }
-    document = json_pack("{s:b, s:I, s:o, s:O}", "drained", remaining == 0, "remaining", remaining,
-                         "waited_seconds", cx_json_figure((double)(now_ms - started_ms) / 1000),
-                         "queues", full);
+    document = json_pack("{s:b, s:I, s:I, s:o, s:O}", "drained", remaining == 0, "remaining",
+                         remaining, "delayed", delayed, "waited_seconds",
+                         cx_json_figure((double)(now_ms - started_ms) / 1000), "queues", full);
     run->answer_no = remaining > 0;
     return cx_emit(run, document, err);
 }
@@ -111,7 +113,9 @@ const cx_command queue_drain = {
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "wait until the queues are empty",
-    .description = "New messages are still accepted: use cx-drain enter to refuse them. Exit "
+    .description = "It does not wait for delayed messages, not even for their next attempts; "
+                   "\"delayed\" says how many there are. "
+                   "New messages are still accepted: use cx-drain enter to refuse them. Exit "
                    "status 1 and \"remaining\": --timeout (60s) passed first.",
     .options = options,
     .options_size = sizeof(struct drain_options),

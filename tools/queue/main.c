@@ -2,8 +2,9 @@
 #include "queue.h"
 
 static const cx_command *const commands[] = {
-    &queue_send,          &queue_stats,         &queue_drain,          &queue_messages_stats,
-    &queue_messages_list, &queue_messages_show, &queue_messages_retry, NULL,
+    &queue_send,           &queue_stats,           &queue_drain,
+    &queue_messages_stats, &queue_messages_list,   &queue_messages_show,
+    &queue_messages_retry, &queue_messages_cancel, NULL,
 };
 
 int main(int argc, char **argv)

@@ -14,8 +14,8 @@ struct list_options {
 
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct list_options, target),
-    {"state", CX_CHOICE(struct list_options, state), "queued|in_flight|done|failed", NULL,
-     "only messages in this state"},
+    {"state", CX_CHOICE(struct list_options, state),
+     "delayed|queued|in_flight|done|failed|cancelled", NULL, "only messages in this state"},
     {"conversation", CX_TEXT(struct list_options, conversation), "CONVERSATION", NULL,
      "only messages of this conversation"},
     {"agent", CX_TEXT(struct list_options, agent), "AGENT", NULL, "only messages for this agent"},

@@ -4,10 +4,19 @@
 static json_t *view(const cx_run *run, const void *options, const cx_api_scope *scope,
                     const cx_gathered *gathered)
 {
-    static const char *const keys[] = {
-        "queued",          "in_flight",       "done",         "failed",
-        "accepted_total",  "processed_total", "failed_total", "duplicates_total",
-        "forwarded_total", "retried_total",   "lost"};
+    static const char *const keys[] = {"queued",
+                                       "in_flight",
+                                       "done",
+                                       "failed",
+                                       "delayed",
+                                       "cancelled",
+                                       "accepted_total",
+                                       "processed_total",
+                                       "failed_total",
+                                       "duplicates_total",
+                                       "forwarded_total",
+                                       "retried_total",
+                                       "lost"};
     json_t *document = json_object();
     json_t *nodes = json_array();
 

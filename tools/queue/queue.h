@@ -5,7 +5,7 @@
 #include "command/ask.h"
 
 extern const cx_command queue_send, queue_stats, queue_drain, queue_messages_stats,
-    queue_messages_list, queue_messages_show, queue_messages_retry;
+    queue_messages_list, queue_messages_show, queue_messages_retry, queue_messages_cancel;
 
 /* ---- how often and how long sending tries again */
 
@@ -26,5 +26,5 @@ bool queue_may_retry(const queue_patience *patience, const cx_api_answer *answer
 bool queue_wait_retry(queue_patience *patience, int64_t retry_after_ms, cx_err *err);
 
 /* NDJSON on stdin, results on stdout. */
-CX_MUST_CHECK bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const char *receiver,
-                                   cx_err *err);
+CX_MUST_CHECK bool queue_send_bulk(cx_run *run, cx_api_scope *scope,
+                                   const cx_batch_defaults *defaults, cx_err *err);

@@ -22,7 +22,8 @@ struct send_options {
     const char *performative;
     const char *conversation;
     const char *sender;
-    int64_t wait_ms;
+    const char *at;
+    int64_t wait_ms, delay_ms;
 };
 
 static const cx_option options[] = {
@@ -36,6 +37,10 @@ static const cx_option options[] = {
      "the content when it is plain text, instead of --content"},
     {"wait", CX_DURATION(struct send_options, wait_ms), "DUR", NULL,
      "wait this long for the reply"},
+    {"delay", CX_DURATION(struct send_options, delay_ms), "DUR", NULL,
+     "deliver it after this time; with `-`, the default for messages without a due time"},
+    {"at", CX_TEXT(struct send_options, at), "TIME", NULL,
+     "deliver it at this time, such as 2030-01-31T09:00:00+01:00, instead of --delay"},
     {"id", CX_TEXT(struct send_options, id), "ID", NULL,
      "the message's id; the same id again is delivered once"},
     {"performative", CX_TEXT(struct send_options, performative), "WORD", "request",
@@ -82,8 +87,31 @@ static void set_text(json_t *message, const char *key, const char *text)
         json_object_set_new(message, key, cx_json_text(text));
 }
 
-static bool make_message(const struct send_options *option, const char *id, json_t **message,
-                         cx_err *err)
+/* text: room for what `defaults` points to. */
+static bool read_due(const struct send_options *option, cx_batch_defaults *defaults,
+                     char text[CX_TIME_TEXT_SIZE], cx_err *err)
+{
+    int64_t at_ms = 0;
+
+    if (option->at != NULL && option->delay_ms > 0)
+        return cx_fail(err, CX_USAGE, "--delay and --at exclude each other");
+    if (option->at != NULL && !cx_time_parse(option->at, &at_ms, err)) {
+        err->code = CX_USAGE;
+        return cx_wrap(err, "--at") ||
+               cx_hint(err, "--at \"$(date -Iseconds -d 'tomorrow 9:00')\" gives a local time");
+    }
+    if (option->at != NULL) {
+        defaults->due_key = "due_at";
+        defaults->due = cx_time_text(at_ms, text);
+    } else if (option->delay_ms > 0) {
+        defaults->due_key = "delay";
+        defaults->due = cx_duration_text(option->delay_ms, text);
+    }
+    return true;
+}
+
+static bool make_message(const struct send_options *option, const cx_batch_defaults *defaults,
+                         const char *id, json_t **message, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *content = NULL;
 
@@ -94,6 +122,7 @@ static bool make_message(const struct send_options *option, const char *id, json
     set_text(*message, "performative", option->performative);
     set_text(*message, "conversation_id", option->conversation);
     set_text(*message, "sender", option->sender);
+    set_text(*message, defaults->due_key, defaults->due);
     json_object_set(*message, "content", content);
     return true;
 }
@@ -147,7 +176,7 @@ static bool send_until(cx_api_scope *scope, queue_patience *patience, const json
 }
 
 static bool send_one(cx_run *run, cx_api_scope *scope, const struct send_options *option,
-                     cx_err *err)
+                     const cx_batch_defaults *defaults, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *message = NULL;
     CX_AUTO(cx_json_free) json_t *result = NULL;
@@ -160,7 +189,7 @@ static bool send_one(cx_run *run, cx_api_scope *scope, const struct send_options
                cx_hint(err, "`-` sends messages from stdin, one a line");
     if (option->id != NULL && !cx_api_check_message_id(option->id, err))
         return cx_wrap(err, "--id");
-    if (!make_message(option, option->id != NULL ? option->id : ulid, &message, err))
+    if (!make_message(option, defaults, option->id != NULL ? option->id : ulid, &message, err))
         return false;
     if (run->dry_run) {
         CX_AUTO(cx_json_free)
@@ -196,6 +225,8 @@ static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
     const struct send_options *option = parsed;
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     bool bulk = run->arg_count > 0 && strcmp(run->args[run->arg_count - 1], "-") == 0;
+    cx_batch_defaults defaults = {.receiver = option->to};
+    char due[CX_TIME_TEXT_SIZE];
 
     if (run->arg_count > 0 && !bulk)
         return cx_fail(err, CX_USAGE, "%s: the receiver is given by --to", run->args[0]);
@@ -204,14 +235,15 @@ static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--content, --text, --id and --wait are for one message");
     if (bulk && run->dry_run)
         return cx_fail(err, CX_USAGE, "--dry-run is for one message");
-    if (!cx_api_scope_open(run, &option->target, &scope, err))
+    if (!read_due(option, &defaults, due, err) ||
+        !cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     /* Any node takes a message and passes it on. */
     if (option->target.node == NULL && !option->target.all &&
         cx_config_is_workstation(scope.config) && !use_entry(&scope, err))
         return false;
-    return bulk ? queue_send_bulk(run, &scope, option->to, err)
-                : send_one(run, &scope, option, err);
+    return bulk ? queue_send_bulk(run, &scope, &defaults, err)
+                : send_one(run, &scope, option, &defaults, err);
 }
 
 const cx_command queue_send = {
@@ -225,9 +257,10 @@ const cx_command queue_send = {
         "over; if you give --timeout yourself, also when the node can't be reached. Each message "
         "has an id, which is made here if you give none. A message that is sent again with the "
         "same id, through any node, is processed only once, for as long as nodes keep done "
-        "messages (message_retention, 24h). An agent gets a message again, with an \"attempt\" "
-        "above 1, only if its host or the agent itself died before the end of the message was "
-        "stored.\nWith `-`, stdin has one message a line, {\"receiver\":…,\"content\":…}, and "
+        "messages (message_retention, 24h). A message with --delay or --at is `delayed` until "
+        "then, and holds up no other; `messages cancel` takes it back. A time that has passed "
+        "means at once.\nWith `-`, stdin has one message a line, {\"receiver\":…,\"content\":…}, "
+        "and "
         "stdout gets one result a line in the same order: status accepted, refused (the cluster "
         "does not have it) or unacknowledged (it may have it: send it again with its id). A line "
         "without a result was not sent. Exit status 1: a message failed, or was not done within "

@@ -6,10 +6,12 @@ static json_t *view(const cx_run *run, const void *options, const cx_api_scope *
 {
     (void)run;
     (void)options;
-    return json_pack("{s:o, s:{s:I, s:I}}", "queues",
+    return json_pack("{s:o, s:{s:I, s:I, s:I, s:I}}", "queues",
                      cx_gathered_list(gathered, &scope->nodes, "queues"), "total", "queued",
                      cx_gathered_sum(gathered, "total", "queued"), "in_flight",
-                     cx_gathered_sum(gathered, "total", "in_flight"));
+                     cx_gathered_sum(gathered, "total", "in_flight"), "delayed",
+                     cx_gathered_sum(gathered, "total", "delayed"), "failed",
+                     cx_gathered_sum(gathered, "total", "failed"));
 }
 
 static bool show_stats(cx_run *run, const void *target, cx_err *err)

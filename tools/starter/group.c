@@ -99,7 +99,8 @@ static char *name_of(const agent_order *order)
 
     cx_sha256(cx_bytes_of(order->folder), digest);
     hash = cx_hex((cx_bytes){digest, 8});
-    return cx_format(OURS "-%s", hash);
+    return order->worker > 1 ? cx_format(OURS "-%s-%" PRId64, hash, order->worker)
+                             : cx_format(OURS "-%s", hash);
 }
 
 static char *make_group(const char *parent, const agent_order *order)

@@ -1,4 +1,4 @@
-/* Control groups: one for each agent, where this process may make one. They bound what all of an agent's processes use
+/* Control groups: one for each worker of an agent, where this process may make one. They bound what all of an agent's processes use
  * together; limits of processes bound each of them alone. */
 #pragma once
 

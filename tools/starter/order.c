@@ -29,6 +29,7 @@ static bool parse_order(agent_order *order, cx_err *err)
     const json_t *limits = json_object_get(json, "limits");
 
     order->user = -1;
+    order->worker = 1;
     if (!cx_json_need_text(json, "order", "program", &order->program, err) ||
         !cx_json_need_text(json, "order", "folder", &order->folder, err) ||
         !take_texts(json, "command", &order->command, err) ||
@@ -37,6 +38,7 @@ static bool parse_order(agent_order *order, cx_err *err)
         !take_texts(json, "write", &order->write, err) ||
         !take_texts(json, "hidden", &order->hidden, err) ||
         !cx_json_get_bool(json, "order", "has_namespaces", &order->has_namespaces, err) ||
+        !cx_json_get_int(json, "order", "worker", 1, INT32_MAX, &order->worker, err) ||
         !cx_json_get_int(json, "order", "user", -1, UINT32_MAX, &order->user, err) ||
         !cx_json_need_int(limits, "limits", "open_files", 0, INT64_MAX, &order->open_files, err) ||
         !cx_json_need_int(limits, "limits", "processes", 0, INT64_MAX, &order->processes, err) ||

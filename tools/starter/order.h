@@ -21,6 +21,7 @@ typedef struct agent_order {
     cx_list read, write; /* what the spec names */
     cx_list hidden;      /* files and folders of the node */
     int64_t open_files, processes, memory_bytes, tmp_bytes, cpu_percent;
+    int64_t worker;      /* which of the agent's processes it is, from 1 */
     bool has_namespaces; /* the agent may have its own */
     int64_t user;        /* that it becomes; -1: it keeps the node's */
     const json_t *isolation;

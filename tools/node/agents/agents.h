@@ -1,8 +1,9 @@
-/* Agents: the processes that handle messages. Each is started, fed from its lane of the queue, restarted
- * with back-off when it ends, suspended and measured here; nothing here touches a disk.
+/* Agents: the programs that handle messages. An agent has one or more workers, each a process. They are started, fed from
+ * the agent's lane of the queue, restarted with back-off when they end, suspended and measured here; nothing here touches
+ * a disk.
  *
- * An attempt at a message is over when the agent answered, when its time-out passed (the agent is then
- * started anew, so that two attempts never overlap), or when the process ended. An attempt that the node has cut
+ * An attempt at a message is over when the worker answered, when its time-out passed (that worker is then
+ * started anew, so that two attempts never overlap), or when its process ended. An attempt that the node has cut
  * short does not count against max_attempts. */
 #pragma once
 
@@ -17,6 +18,7 @@
 typedef struct node_agents node_agents;
 typedef struct node_agent node_agent;
 
+/* Of an agent: the first of RUNNING, STARTING, FAILED and SUSPENDED that one of its workers is. */
 typedef enum node_agent_state {
     NODE_AGENT_STARTING,
     NODE_AGENT_RUNNING,
@@ -32,7 +34,7 @@ typedef struct node_finished {
     const char *id, *agent;
     node_message_state state;
     const char *reply, *error;  /* NULL: none */
-    int64_t latency_ms;         /* since it was accepted */
+    int64_t latency_ms;         /* since it was accepted, or became due */
     const char *moved_to;       /* not NULL: that node has it now, and nothing else is known */
     bool done_before;           /* on another node, which alone knows the reply */
     const node_message *placed; /* the message, when its agent has placement any; else NULL */

@@ -1,6 +1,5 @@
-/* Messages: from an agent's lane to its process, and what the process answers back to the queue. */
+/* Messages: from an agent's lane to a worker that has room, and the end of each attempt back to the queue. */
 #include <signal.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "agents_private.h"
@@ -8,13 +7,9 @@
 #include "base/time.h"
 #include "loop/timer.h"
 
-enum {
-    GARBAGE_MAX = 100,    /* unusable lines in a row before the agent is started anew */
-    ERROR_LINES_MAX = 20, /* of stderr that go to the log in one second */
-    TAKE_AGAIN_SECONDS = 1,
-};
+enum { TAKE_AGAIN_MS = 1000 };
 
-/* ---- messages */
+/* ---- the end of an attempt */
 
 /* An answer, a failed attempt or an end of the process: told to the queue. */
 typedef struct finishing {
@@ -22,177 +17,209 @@ typedef struct finishing {
     node_message message;
     node_message_state state;
     char *reply, *error;
-    bool done_before;
+    bool done_before, is_returning;
 } finishing;
 
-static void on_finished(bool changed, const cx_err *err, void *arg)
+static void count_finished(const finishing *done)
 {
-    finishing *done = arg;
     node_agent *agent = done->agent;
-    node_agents *agents = agent->agents;
+    const node_agents_options *options = &agent->agents->options;
     int64_t wall_ms = cx_wall_ms();
-    int64_t latency_ms = wall_ms - done->message.accepted_at_ms;
     /* An agent is as slow as its own work: what waited in its queue is no fault of the agent. */
     int64_t own_ms = done->message.started_at_ms > 0 ? wall_ms - done->message.started_at_ms : 0;
 
-    if (err != NULL) /* the node ends: the message comes again, with its next attempt */
-        cx_log_error(agents->options.log, CX_ERROR, "finish_failed", err);
-    if (changed && done->state != NODE_QUEUED) {
-        if (done->state == NODE_FAILED)
-            agent->failed++;
-        else if (!done->done_before)
-            agent->processed++;
-        node_latency_add(&agent->latency, own_ms, cx_now_ms());
-        agents->options.finished(
-            &(node_finished){.id = done->message.id,
-                             .agent = agent->spec->id,
-                             .state = done->state,
-                             .reply = done->reply,
-                             .error = done->error,
-                             .latency_ms = latency_ms,
-                             .done_before = done->done_before,
-                             .placed = agent->spec->placement == NODE_ANY ? &done->message : NULL},
-            agents->options.arg);
-    }
-    agent->pending--;
-    agent->finishing--;
-    agent->returning -= done->state == NODE_QUEUED;
-    node_message_free(&done->message);
-    cx_free(&done->reply);
-    cx_free(&done->error);
-    cx_free(&done);
-    agents->in_flight--;
-    agents_tell_if_idle(agents);
+    if (done->state == NODE_FAILED)
+        agent->failed++;
+    else if (!done->done_before)
+        agent->processed++;
+    node_latency_add(&agent->latency, own_ms, cx_now_ms());
+    options->finished(
+        &(node_finished){.id = done->message.id,
+                         .agent = agent->spec->id,
+                         .state = done->state,
+                         .reply = done->reply,
+                         .error = done->error,
+                         .latency_ms = wall_ms - node_message_ready_ms(&done->message),
+                         .done_before = done->done_before,
+                         .placed = agent->spec->placement == NODE_ANY ? &done->message : NULL},
+        options->arg);
+}
+
+static void go_on(node_agent *agent)
+{
     if (agent->wish == REMOVE)
         agent_leave_if_idle(agent);
     else
         agent_pump(agent);
 }
 
-static void finish_flight(node_agent *agent, size_t at, node_message_state state, const char *reply,
-                          const char *error)
+static void on_finished(bool changed, const cx_err *err, void *arg)
+{
+    finishing *done = arg;
+    node_agent *agent = done->agent;
+    node_agents *agents = agent->agents;
+
+    if (err != NULL) /* the node ends: the message comes again, with its next attempt */
+        cx_log_error(agents->options.log, CX_ERROR, "finish_failed", err);
+    if (changed && node_message_is_over(done->state))
+        count_finished(done);
+    agent->pending--;
+    agent->finishing--;
+    agent->returning -= done->is_returning;
+    node_message_free(&done->message);
+    cx_free(&done->reply);
+    cx_free(&done->error);
+    cx_free(&done);
+    agents->in_flight--;
+    agents_tell_if_idle(agents);
+    go_on(agent);
+}
+
+/* Takes the flight's message. Of the outcome the caller sets state, reply, error and due_at_ms. */
+static void finish_flight(node_agent *agent, const flight *ended, node_outcome outcome)
 {
     const node_agents_options *options = &agent->agents->options;
     finishing *done = cx_alloc(1, sizeof *done);
-    int64_t fence = agent->flights[at].fence;
-    bool is_free;
 
-    done->agent = agent;
-    done->message = agent->flights[at].message;
-    done->state = state;
-    done->reply = cx_strdup(reply);
-    done->error = cx_strdup(error);
-    done->done_before = agent->flights[at].done_before;
-    is_free = agent->flights[at].is_free;
-    agent->flight_count--;
-    memmove(&agent->flights[at], &agent->flights[at + 1],
-            (agent->flight_count - at) * sizeof *agent->flights);
+    *done = (finishing){.agent = agent,
+                        .message = ended->message,
+                        .state = outcome.state,
+                        .reply = cx_strdup(outcome.reply),
+                        .error = cx_strdup(outcome.error),
+                        .done_before = ended->done_before,
+                        .is_returning = outcome.state == NODE_QUEUED && agent->spec->in_order};
     agent->pending++;
     agent->finishing++;
-    agent->returning += state == NODE_QUEUED;
-    node_queue_finish(
-        options->queue,
-        &(node_outcome){.id = done->message.id,
-                        .lane = agent->spec->id,
-                        .fence = fence,
-                        .state = state,
-                        .reply = reply,
-                        .error = error,
-                        .done_before = done->done_before,
-                        .undelivered = is_free,
-                        .durable = options->is_awaited(done->message.id, options->arg)},
-        on_finished, done);
+    agent->returning += done->is_returning;
+    outcome.id = done->message.id;
+    outcome.lane = agent->spec->id;
+    outcome.fence = ended->fence;
+    outcome.done_before = ended->done_before;
+    outcome.undelivered = ended->is_free;
+    outcome.durable = options->is_awaited(done->message.id, options->arg);
+    node_queue_finish(options->queue, &outcome, on_finished, done);
 }
 
-/* Back to its place in the queue. is_stop: the agent had it, and was stopped by cx. */
-static void requeue_flight(node_agent *agent, size_t at, const char *why, bool is_stop)
+/* Back to its place in the queue, or aside for pause_ms. is_stop: the agent had it, and was stopped by cx. */
+static void requeue_flight(node_agent *agent, flight *ended, const char *why, bool is_stop,
+                           int64_t pause_ms)
 {
-    int64_t stops = node_message_stops(&agent->flights[at].message) + is_stop;
+    int64_t stops = node_message_stops(&ended->message) + is_stop;
     CX_AUTO(cx_free) char *error = node_message_note_stops(why, stops);
+    node_outcome outcome = {.state = NODE_QUEUED, .error = error};
 
-    agent->flights[at].is_free |= is_stop;
-    finish_flight(agent, at, NODE_QUEUED, NULL, error);
+    ended->is_free |= is_stop;
+    if (pause_ms > 0 && !node_queue_has_due_times(agent->agents->options.queue, NULL)) {
+        cx_timer_set(agent->take_timer,
+                     pause_ms); /* the store can't wait, so the whole lane does */
+    } else if (pause_ms > 0) {
+        outcome.due_at_ms = cx_wall_ms() + pause_ms;
+        if (agent->spec->in_order)
+            agent->held_until_ms = outcome.due_at_ms;
+        else
+            outcome.state = NODE_DELAYED;
+    }
+    finish_flight(agent, ended, outcome);
+}
+
+static void set_deadline(agent_worker *worker)
+{
+    int64_t next_ms = INT64_MAX, now_ms = cx_now_ms();
+
+    for (size_t i = 0; i < worker->flight_count; i++)
+        if (worker->flights[i].deadline_ms < next_ms)
+            next_ms = worker->flights[i].deadline_ms;
+    if (next_ms == INT64_MAX)
+        evtimer_del(worker->deadline_timer);
+    else
+        cx_timer_set(worker->deadline_timer, next_ms > now_ms ? next_ms - now_ms : 0);
+}
+
+/* The caller owns its message. */
+static flight remove_flight(agent_worker *worker, size_t at)
+{
+    flight ended = worker->flights[at];
+
+    worker->agent->flight_count--;
+    worker->flight_count--;
+    memmove(&worker->flights[at], &worker->flights[at + 1],
+            (worker->flight_count - at) * sizeof *worker->flights);
+    set_deadline(worker);
+    return ended;
 }
 
 /* Another attempt follows, unless this was the last or the agent is being removed. */
-static void end_attempt(node_agent *agent, size_t at, const char *why, bool is_stop)
+static void end_attempt(agent_worker *worker, size_t at, const char *why, bool is_stop,
+                        int64_t pause_ms)
 {
-    const node_message *message = &agent->flights[at].message;
-    CX_AUTO(cx_free)
-    char *text = cx_format("attempt %lld: %s", (long long)message->attempts, why);
-    bool last = !agent->retiring && (agent->wish == REMOVE ||
-                                     (!is_stop && message->attempts >= agent->spec->attempts_max));
+    node_agent *agent = worker->agent;
+    flight ended = remove_flight(worker, at);
+    int64_t attempts = ended.message.attempts;
+    CX_AUTO(cx_free) char *text = cx_format("attempt %lld: %s", (long long)attempts, why);
+    bool last = !agent->retiring &&
+                (agent->wish == REMOVE || (!is_stop && attempts >= agent->spec->attempts_max));
 
     cx_log_write(agent->agents->options.log, CX_WARN, last ? "message_failed" : "message_retried",
-                 "{s:s, s:s, s:I, s:o}", "agent", agent->spec->id, "message_id", message->id,
-                 "attempt", (json_int_t)message->attempts, "reason", cx_json_text(why));
+                 "{s:s, s:s, s:I, s:o}", "agent", agent->spec->id, "message_id", ended.message.id,
+                 "attempt", (json_int_t)attempts, "reason", cx_json_text(why));
     if (last)
-        finish_flight(agent, at, NODE_FAILED, NULL, text);
+        finish_flight(agent, &ended, (node_outcome){.state = NODE_FAILED, .error = text});
     else
-        requeue_flight(agent, at, text, is_stop);
+        requeue_flight(agent, &ended, text, is_stop, pause_ms);
 }
 
 /* Caller owns the text. */
-static char *timeout_reason(const node_agent *agent)
+static char *timeout_reason(const agent_worker *worker)
 {
-    if (agent->protocol == NODE_PROTOCOL_LINES)
+    if (worker->protocol == NODE_PROTOCOL_LINES)
         return cx_strdup(
             "no line within message_timeout (does the program keep its output in a buffer?)");
-    if (agent->refused_line[0] == '\0')
+    if (worker->refused_line[0] == '\0')
         return cx_strdup("no answer within message_timeout");
     return cx_format("no answer within message_timeout; a line was refused: %s",
-                     agent->refused_line);
+                     worker->refused_line);
 }
 
-void agent_end_attempts(node_agent *agent, bool is_stopped)
+void worker_end_attempts(agent_worker *worker, bool is_stopped)
 {
-    CX_AUTO(cx_free) char *late = timeout_reason(agent);
+    const node_agent *agent = worker->agent;
+    const node_spec *spec = agent->spec;
+    CX_AUTO(cx_free) char *late = timeout_reason(worker);
     CX_AUTO(cx_free) char *ended = cx_format("the agent ended (%s)", agent->last_exit);
 
-    for (size_t i = agent->flight_count; i-- > 0;) {
-        if (agent->flights[i].is_late)
-            end_attempt(agent, i, late, false);
-        else if (agent->at_fault)
-            end_attempt(agent, i, agent->last_error, false);
+    for (size_t i = worker->flight_count; i-- > 0;) {
+        /* In order and without `retry`, the wait for the next start of the program is the only pause. */
+        int64_t pause_ms = spec->in_order && !spec->has_retry
+                               ? 0
+                               : node_spec_pause_ms(spec, worker->flights[i].message.attempts);
+
+        if (worker->flights[i].is_late)
+            end_attempt(worker, i, late, false, pause_ms);
+        else if (worker->at_fault)
+            end_attempt(worker, i, agent->last_error, false, pause_ms);
         else
-            end_attempt(agent, i, ended, is_stopped);
+            end_attempt(worker, i, ended, is_stopped, is_stopped ? 0 : pause_ms);
     }
-    agent->at_fault = false;
-    agent->refused_line[0] = '\0';
+    worker->at_fault = false;
+    worker->refused_line[0] = '\0';
 }
 
-void agent_set_deadline(node_agent *agent)
+void worker_on_deadline(evutil_socket_t fd, short what, void *arg)
 {
-    int64_t next_ms = INT64_MAX, wait_ms;
-
-    for (size_t i = 0; i < agent->flight_count; i++)
-        if (agent->flights[i].deadline_ms < next_ms)
-            next_ms = agent->flights[i].deadline_ms;
-    if (next_ms == INT64_MAX) {
-        evtimer_del(agent->deadline_timer);
-        return;
-    }
-    wait_ms = next_ms - cx_now_ms();
-    if (wait_ms < 0)
-        wait_ms = 0;
-    cx_timer_set(agent->deadline_timer, wait_ms);
-}
-
-void agent_on_deadline(evutil_socket_t fd, short what, void *arg)
-{
-    node_agent *agent = arg;
-    CX_AUTO(cx_free) char *why = timeout_reason(agent);
+    agent_worker *worker = arg;
+    node_agent *agent = worker->agent;
+    CX_AUTO(cx_free) char *why = timeout_reason(worker);
     int64_t now_ms = cx_now_ms();
     bool late = false;
 
     (void)fd;
     (void)what;
-    for (size_t i = agent->flight_count; i-- > 0;) {
-        agent->flights[i].is_late = agent->flights[i].deadline_ms <= now_ms;
-        late |= agent->flights[i].is_late;
+    for (size_t i = worker->flight_count; i-- > 0;) {
+        worker->flights[i].is_late = worker->flights[i].deadline_ms <= now_ms;
+        late |= worker->flights[i].is_late;
     }
     if (!late) {
-        agent_set_deadline(agent);
+        set_deadline(worker);
         return;
     }
     agent->timeouts++;
@@ -202,83 +229,101 @@ void agent_on_deadline(evutil_socket_t fd, short what, void *arg)
     cx_log_write(agent->agents->options.log, CX_WARN, "agent_timeout", "{s:s}", "agent",
                  agent->spec->id);
     /* Its end fails the late attempts, so none overlaps with the next one. */
-    agent_end_process(agent, agent->restarting);
+    worker_end_process(worker, worker->restarting);
 }
 
-static void deliver_message(node_agent *agent, node_message *message, int64_t attempt)
+static void note_answer(agent_worker *worker)
 {
+    node_agent *agent = worker->agent;
+
+    agent->timeouts = 0;
+    agent->failing_since_ms = 0;
+    agent->active_wall_ms = cx_wall_ms();
+    worker->refused_line[0] = '\0';
+    if (!agent->spec->in_order) /* its ends were the fault of single messages */
+        cx_backoff_reset(&worker->backoff);
+}
+
+void worker_finish_answered(agent_worker *worker, size_t at, const char *content, const char *error)
+{
+    flight ended = remove_flight(worker, at);
+
+    note_answer(worker);
+    finish_flight(worker->agent, &ended,
+                  (node_outcome){.state = error == NULL ? NODE_DONE : NODE_FAILED,
+                                 .reply = content,
+                                 .error = error});
+    go_on(worker->agent);
+}
+
+void worker_put_off(agent_worker *worker, size_t at, const char *why, int64_t pause_ms)
+{
+    if (pause_ms == 0)
+        pause_ms = node_spec_pause_ms(worker->agent->spec, worker->flights[at].message.attempts);
+    note_answer(worker);
+    end_attempt(worker, at, why, false, pause_ms);
+    go_on(worker->agent);
+}
+
+/* ---- from the queue to a worker */
+
+static void deliver_message(agent_worker *worker, flight *begun, int64_t attempt)
+{
+    node_agent *agent = worker->agent;
+    const node_message *message = &begun->message;
     CX_AUTO(cx_buffer_free) cx_buffer line = {0};
     int64_t timeout_ms = agent->spec->message_timeout_ms;
-    bool can_deliver = true;
     cx_err err;
 
-    if (agent->protocol == NODE_PROTOCOL_LINES)
-        can_deliver = node_message_deliver_text(message, &line, &err);
-    else
-        node_message_deliver(message, attempt, cx_wall_ms() + timeout_ms, &line);
     if (message->attempts == 1) /* the time before a later attempt was no wait for its turn */
-        agent->waited_ms = message->started_at_ms - message->accepted_at_ms;
-    agent->flights[agent->flight_count++] = (flight){
-        .message = *message, .fence = agent->fence, .deadline_ms = cx_now_ms() + timeout_ms};
-    *message = (node_message){0};
-    if (can_deliver)
-        node_process_write(agent->process, cx_buffer_bytes(&line));
-    else
-        finish_flight(agent, agent->flight_count - 1, NODE_FAILED, NULL, err.message);
-}
-
-static bool can_take(const node_agent *agent)
-{
-    const node_agents_options *options = &agent->agents->options;
-
-    return agent->state == NODE_AGENT_RUNNING && agent->wish == RUN && !agent->ending &&
-           agent->returning == 0 && !agent->agents->draining &&
-           options->may_take(agent->spec, options->arg);
-}
-
-static void on_take_again(evutil_socket_t fd, short what, void *arg)
-{
-    node_agent *agent = arg;
-
-    (void)fd;
-    (void)what;
-    agent->takes_later = false;
-    agent->pending--;
-    if (agent->wish == REMOVE)
-        agent_free_if_gone(agent);
-    else
-        agent_pump(agent);
-}
-
-/* The disk refused it: what waits must not wait until another message comes. */
-static void take_later(node_agent *agent)
-{
-    const struct timeval later = {TAKE_AGAIN_SECONDS, 0};
-
-    if (agent->takes_later || event_base_once(agent->agents->options.loop, -1, EV_TIMEOUT,
-                                              on_take_again, agent, &later) != 0)
+        agent->waited_ms = message->started_at_ms - node_message_ready_ms(message);
+    if (worker->protocol != NODE_PROTOCOL_LINES) {
+        node_message_deliver(message, attempt, cx_wall_ms() + timeout_ms, &line);
+    } else if (!node_message_deliver_text(message, &line, &err)) {
+        finish_flight(agent, begun, (node_outcome){.state = NODE_FAILED, .error = err.message});
         return;
-    agent->takes_later = true;
-    agent->pending++;
+    }
+    begun->deadline_ms = cx_now_ms() + timeout_ms;
+    worker->flights[worker->flight_count++] = *begun;
+    agent->flight_count++;
+    if (worker->flight_count == 1)
+        set_deadline(worker);
+    node_process_write(worker->process, cx_buffer_bytes(&line));
 }
 
 /* The message is over without the agent: it is put back, or another node has done it. */
-static void finish_undelivered(node_agent *agent, node_message *message, bool done_before)
+static void finish_undelivered(node_agent *agent, flight *ended)
 {
     static const char why[] = "the agent ended before it was asked";
-    size_t at = agent->flight_count;
 
-    agent->flights[agent->flight_count++] = (flight){.message = *message,
-                                                     .fence = agent->fence,
-                                                     .done_before = done_before,
-                                                     .is_free = !done_before};
-    *message = (node_message){0};
-    if (done_before)
-        finish_flight(agent, at, NODE_DONE, NULL, NULL);
+    ended->is_free = !ended->done_before;
+    if (ended->done_before)
+        finish_flight(agent, ended, (node_outcome){.state = NODE_DONE});
     else if (agent->wish == REMOVE && !agent->retiring)
-        finish_flight(agent, at, NODE_FAILED, NULL, why);
+        finish_flight(agent, ended, (node_outcome){.state = NODE_FAILED, .error = why});
     else
-        requeue_flight(agent, at, why, false);
+        requeue_flight(agent, ended, why, false, 0);
+}
+
+/* How many more messages it may be given. */
+static size_t room_of(const agent_worker *worker)
+{
+    size_t limit = (size_t)worker->agent->spec->in_flight_max;
+
+    if (worker->state != NODE_AGENT_RUNNING || worker->ending || worker->flight_count >= limit)
+        return 0;
+    return limit - worker->flight_count;
+}
+
+/* NULL: none has room. */
+static agent_worker *freest_worker(const node_agent *agent)
+{
+    agent_worker *freest = NULL;
+
+    for (size_t i = 0; i < agent->worker_count; i++)
+        if (room_of(agent->workers[i]) > (freest == NULL ? 0 : room_of(freest)))
+            freest = agent->workers[i];
+    return freest;
 }
 
 /* Messages on their way from the queue to the agent. */
@@ -289,42 +334,60 @@ typedef struct taken {
 } taken;
 
 /* answers NULL: nobody was asked, or the messages may not be delivered here any more. */
-static void give_to_agent(const taken *given, bool allowed, const node_start_answer *answers,
-                          bool pump)
+static void give_to_agent(const taken *given, bool allowed, const node_start_answer *answers)
 {
     node_agent *agent = given->agent;
     const node_agents_options *options = &agent->agents->options;
-    bool takes = allowed && agent->process != NULL && agent->state == NODE_AGENT_RUNNING &&
-                 !agent->ending && options->may_take(agent->spec, options->arg);
 
+    allowed = allowed && options->may_take(agent->spec, options->arg);
+    for (size_t i = 0; i < given->count; i++) {
+        flight begun = {.message = given->messages[i],
+                        .fence = agent->fence,
+                        .done_before = answers != NULL && answers[i].finished};
+        agent_worker *worker = allowed && !begun.done_before ? freest_worker(agent) : NULL;
+
+        given->messages[i] = (node_message){0};
+        if (worker != NULL)
+            deliver_message(worker, &begun,
+                            answers != NULL ? answers[i].attempt
+                                            : node_message_attempt(&begun.message));
+        else
+            finish_undelivered(agent, &begun);
+    }
     agent->taking = false;
     agent->pending--;
     agent->agents->taking--;
-    for (size_t i = 0; i < given->count; i++) {
-        node_message *message = &given->messages[i];
-        bool done_before = answers != NULL && answers[i].finished;
-
-        if (takes && !done_before)
-            deliver_message(agent, message,
-                            answers != NULL ? answers[i].attempt : node_message_attempt(message));
-        else
-            finish_undelivered(agent, message, done_before);
-    }
-    agent_set_deadline(agent);
     agents_tell_if_idle(agent->agents);
-    if (agent->wish == REMOVE)
-        agent_leave_if_idle(agent);
-    else if (pump)
-        agent_pump(agent);
+    go_on(agent);
 }
 
 static void on_started(const node_start_answer *answers, void *arg)
 {
     taken *given = arg;
 
-    give_to_agent(given, answers != NULL, answers, true);
+    give_to_agent(given, answers != NULL, answers);
     node_messages_free(given->messages, given->count);
     cx_free(&given);
+}
+
+void agent_on_take_timer(evutil_socket_t fd, short what, void *arg)
+{
+    (void)fd;
+    (void)what;
+    agent_pump(arg);
+}
+
+/* The disk has refused the take, or the first message is not due. It may be cancelled meanwhile, also on another node. */
+static void take_later(node_agent *agent)
+{
+    int64_t wait_ms = agent->held_until_ms - cx_wall_ms();
+
+    if (wait_ms <= 0) { /* it may have become due during the take: one more try */
+        wait_ms = agent->held_until_ms != 0 ? 0 : TAKE_AGAIN_MS;
+        agent->held_until_ms = 0;
+    }
+    if (!evtimer_pending(agent->take_timer, NULL))
+        cx_timer_set(agent->take_timer, wait_ms < TAKE_AGAIN_MS ? wait_ms : TAKE_AGAIN_MS);
 }
 
 static void on_taken(node_message *messages, size_t count, const cx_err *err, void *arg)
@@ -334,12 +397,13 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
     taken *given;
 
     agent->agents->in_flight += count;
-    if (err != NULL) {
+    if (err != NULL)
         cx_log_error(options->log, CX_ERROR, "take_failed", err);
+    if (err != NULL ||
+        (count == 0 && node_queue_counts(options->queue, agent->spec->id).queued > 0))
         take_later(agent);
-    }
     if (count == 0 || agent->spec->placement == NODE_PINNED) {
-        give_to_agent(&(taken){agent, messages, count}, true, NULL, err == NULL);
+        give_to_agent(&(taken){agent, messages, count}, true, NULL);
         return;
     }
     given = cx_alloc(1, sizeof *given);
@@ -351,181 +415,51 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
 
 void agent_suspend_if_idle(node_agent *agent)
 {
-    if (agent->wish != SUSPEND || agent->state != NODE_AGENT_RUNNING || !agent_is_idle(agent) ||
-        agent->ending)
+    if (agent->wish != SUSPEND || agent->state != NODE_AGENT_RUNNING || !agent_is_idle(agent))
         return;
-    if (agent->process != NULL)
-        node_process_signal(agent->process, SIGSTOP);
-    agent_set_state(agent, NODE_AGENT_SUSPENDED);
+    for (size_t i = 0; i < agent->worker_count; i++) {
+        agent_worker *worker = agent->workers[i];
+
+        if (worker->state != NODE_AGENT_RUNNING || worker->ending)
+            continue;
+        node_process_signal(worker->process, SIGSTOP);
+        worker_set_state(worker, NODE_AGENT_SUSPENDED);
+    }
     agent_tell_watchers(agent, false);
 }
 
-/* Takes from the lane what the agent may have in flight. */
+static bool can_take(const node_agent *agent)
+{
+    const node_agents_options *options = &agent->agents->options;
+
+    return agent->wish == RUN && !agent->taking && agent->returning == 0 &&
+           !agent->agents->draining && !evtimer_pending(agent->take_timer, NULL) &&
+           options->may_take(agent->spec, options->arg);
+}
+
 void agent_pump(node_agent *agent)
 {
-    size_t limit = (size_t)agent->spec->in_flight_max;
-    node_counts counts;
+    const node_agents_options *options = &agent->agents->options;
+    size_t room = 0;
 
-    if (agent_is_finishing(agent) && agent->flight_count == 0)
-        agent_end_process(agent, true);
+    for (size_t i = 0; i < agent->worker_count; i++) {
+        agent_worker *worker = agent->workers[i];
+
+        if (worker_is_finishing(worker) && worker->flight_count == 0)
+            worker_end_process(worker, true);
+        room += room_of(worker);
+    }
     agent_suspend_if_idle(agent);
-    if (!can_take(agent) || agent->taking || agent->flight_count >= limit)
+    if (room == 0 || !can_take(agent))
         return;
-    counts = node_queue_counts(agent->agents->options.queue, agent->spec->id);
-    if (counts.queued <= 0) {
+    if (node_queue_counts(options->queue, agent->spec->id).queued <= 0) {
         agent->waited_ms = 0;
         return;
     }
     agent->taking = true;
     agent->agents->taking++;
     agent->pending++;
-    agent->fence = agent->agents->options.fence_of(agent->spec, agent->agents->options.arg);
-    node_queue_take(agent->agents->options.queue, agent->spec->id, agent->fence,
-                    limit - agent->flight_count, on_taken, agent);
-}
-
-/* ---- what the process says */
-
-static void count_garbage(node_agent *agent, const char *why)
-{
-    agent_set_error(agent, why);
-    snprintf(agent->refused_line, sizeof agent->refused_line, "%.255s",
-             agent->flight_count > 0 ? why : "");
-    agent->garbage++;
-    if (agent->garbage == 1 || agent->garbage == GARBAGE_MAX)
-        cx_log_write(agent->agents->options.log, CX_WARN, "agent_garbage", "{s:s, s:I, s:o}",
-                     "agent", agent->spec->id, "lines", (json_int_t)agent->garbage, "reason",
-                     cx_json_text(why));
-    if (agent->garbage < GARBAGE_MAX || agent->ending)
-        return;
-    agent->at_fault = true;
-    agent_end_process(agent, false);
-}
-
-void agent_finish_answered(node_agent *agent, size_t at, node_message_state state,
-                           const char *content, const char *error)
-{
-    agent->timeouts = 0;
-    agent->refused_line[0] = '\0';
-    agent->failing_since_ms = 0;
-    agent->active_wall_ms = cx_wall_ms();
-    finish_flight(agent, at, state, content, error);
-    agent_set_deadline(agent);
-    if (agent->wish == REMOVE)
-        agent_leave_if_idle(agent);
-    else
-        agent_pump(agent);
-}
-
-static void take_reply(node_agent *agent, const node_output *output)
-{
-    size_t at = 0;
-
-    while (at < agent->flight_count &&
-           strcmp(agent->flights[at].message.id, output->in_reply_to) != 0)
-        at++;
-    if (at == agent->flight_count) {
-        cx_log_write(agent->agents->options.log, CX_WARN, "reply_unknown", "{s:s, s:s}", "agent",
-                     agent->spec->id, "message_id", output->in_reply_to);
-        if (agent->flight_count > 0)
-            snprintf(agent->refused_line, sizeof agent->refused_line,
-                     "in_reply_to %.128s names no message in flight", output->in_reply_to);
-        return;
-    }
-    agent_finish_answered(agent, at, output->failure ? NODE_FAILED : NODE_DONE, output->content,
-                          output->failure ? "the agent answered with a failure" : NULL);
-}
-
-/* If the line was meant as an answer, the work is done: doing it again would only bring the same line. */
-static void refuse_line(node_agent *agent, cx_bytes line, const char *why)
-{
-    for (size_t at = 0; at < agent->flight_count; at++) {
-        const char *id = agent->flights[at].message.id;
-
-        if (!node_output_seems_to_answer(line, id))
-            continue;
-
-        CX_AUTO(cx_free) char *error = cx_format("the agent's answer was refused: %s", why);
-
-        agent_set_error(agent, error);
-        cx_log_write(agent->agents->options.log, CX_WARN, "answer_refused", "{s:s, s:s, s:o}",
-                     "agent", agent->spec->id, "message_id", id, "reason", cx_json_text(why));
-        agent_finish_answered(agent, at, NODE_FAILED, NULL, error);
-        return;
-    }
-    count_garbage(agent, why);
-}
-
-void agent_on_line(cx_bytes line, bool is_cut, void *arg)
-{
-    node_agent *agent = arg;
-    node_output output = {0};
-    cx_err err;
-
-    if (agent->protocol == NODE_PROTOCOL_LINES) {
-        if (is_cut)
-            line = (cx_bytes){0};
-        agent_take_answer(agent, line);
-        return;
-    }
-    if (is_cut) {
-        refuse_line(agent, line, "a line is longer than 1 MiB");
-        return;
-    }
-    if (line.size == 0)
-        return;
-    if (!node_output_parse(line, agent->spec->id, &output, &err)) {
-        refuse_line(agent, line, err.message);
-        return;
-    }
-    agent->garbage = 0;
-    agent->active_wall_ms = cx_wall_ms();
-    if (output.kind == NODE_OUTPUT_REPLY) {
-        take_reply(agent, &output);
-    } else {
-        agent->pending++;
-        if (++agent->sending >= SENDING_MAX)
-            node_process_hold(agent->process, true);
-        agent->agents->options.send(agent, &output.message, agent->agents->options.arg);
-    }
-    node_output_free(&output);
-}
-
-const char agent_access_hint[] =
-    "an agent sees only the system, its program and its own directory, and nothing of the node: "
-    "name other paths in `read` or `write` of its spec (man cx-agent)";
-
-static void notice_lack_of_access(node_agent *agent, cx_bytes line)
-{
-    static const char *const signs[] = {"No such file", "Directory nonexistent",
-                                        "Permission denied", "Read-only file system",
-                                        "not a node yet"};
-
-    for (size_t i = 0; i < CX_COUNT(signs) && !agent->lacks_access; i++) {
-        agent->lacks_access = memmem(line.data, line.size, signs[i], strlen(signs[i])) != NULL;
-        if (agent->lacks_access)
-            cx_log_write(agent->agents->options.log, CX_WARN, "agent_lacks_access",
-                         "{s:s, s:o, s:s}", "agent", agent->spec->id, "text",
-                         cx_json_text_n((const char *)line.data, line.size), "hint",
-                         agent_access_hint);
-    }
-}
-
-void agent_on_error_line(cx_bytes line, void *arg)
-{
-    node_agent *agent = arg;
-    int64_t second = cx_now_ms() / 1000;
-
-    if (second != agent->error_second) {
-        agent->error_second = second;
-        agent->error_lines = 0;
-    }
-    if (line.size > 0) {
-        snprintf(agent->last_error, sizeof agent->last_error, "%.*s", (int)line.size,
-                 (const char *)line.data);
-        notice_lack_of_access(agent, line);
-    }
-    if (agent->error_lines++ < ERROR_LINES_MAX)
-        cx_log_write(agent->agents->options.log, CX_INFO, "agent_stderr", "{s:s, s:o}", "agent",
-                     agent->spec->id, "text", cx_json_text_n((const char *)line.data, line.size));
+    agent->fence = options->fence_of(agent->spec, options->arg);
+    node_queue_take(options->queue, agent->spec->id, agent->fence,
+                    room < NODE_IN_FLIGHT_MAX ? room : NODE_IN_FLIGHT_MAX, on_taken, agent);
 }

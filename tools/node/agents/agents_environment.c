@@ -31,8 +31,9 @@ static void add_line_buffering(const node_agent *agent, cx_list *env)
     add_default(agent, "_STDBUF_O", "L", env);
 }
 
-char **agent_make_environment(const node_agent *agent, const char *mark, cx_list *env)
+char **worker_make_environment(const agent_worker *worker, const char *mark, cx_list *env)
 {
+    const node_agent *agent = worker->agent;
     const node_agents_options *options = &agent->agents->options;
     char **array;
 
@@ -41,6 +42,8 @@ char **agent_make_environment(const node_agent *agent, const char *mark, cx_list
     add_default(agent, "LANG", "C.UTF-8", env);
     add_line_buffering(agent, env);
     cx_list_take(env, cx_format("CX_AGENT_ID=%s", agent->spec->id));
+    if (agent->spec->workers > 1)
+        cx_list_take(env, cx_format("CX_WORKER=%d", worker->number));
     cx_list_take(env, cx_format("CX_NODE_ID=%s", options->node_id));
     cx_list_take(env, cx_format("CX_CLUSTER=%s", options->cluster));
     cx_list_take(env, node_process_owner_mark(options->data_dir));

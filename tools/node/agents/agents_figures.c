@@ -8,21 +8,27 @@ enum {
     MEASURE_MAX = 256, /* agents measured in one turn */
 };
 
+/* Adds to the figures of its agent. */
+static void measure_worker(agent_worker *worker, int64_t now_ms)
+{
+    int64_t cpu_ms = 0, rss_bytes = 0;
+
+    if (worker->process == NULL || !node_process_measure(worker->process, &cpu_ms, &rss_bytes))
+        return;
+    worker->agent->rss_bytes += rss_bytes;
+    if (worker->measured_ms != 0 && now_ms > worker->measured_ms)
+        worker->agent->cpu_percent +=
+            100.0 * (double)(cpu_ms - worker->cpu_ms) / (double)(now_ms - worker->measured_ms);
+    worker->cpu_ms = cpu_ms;
+    worker->measured_ms = now_ms;
+}
+
 static void measure_agent(node_agent *agent, int64_t now_ms)
 {
-    int64_t cpu_ms = 0;
-
-    if (agent->process == NULL ||
-        !node_process_measure(agent->process, &cpu_ms, &agent->rss_bytes)) {
-        agent->cpu_percent = 0;
-        agent->rss_bytes = 0;
-        return;
-    }
-    if (agent->measured_ms != 0 && now_ms > agent->measured_ms)
-        agent->cpu_percent =
-            100.0 * (double)(cpu_ms - agent->cpu_ms) / (double)(now_ms - agent->measured_ms);
-    agent->cpu_ms = cpu_ms;
-    agent->measured_ms = now_ms;
+    agent->cpu_percent = 0;
+    agent->rss_bytes = 0;
+    for (size_t i = 0; i < agent->worker_count; i++)
+        measure_worker(agent->workers[i], now_ms);
 }
 
 void agents_on_measure(evutil_socket_t fd, short what, void *arg)
@@ -58,9 +64,12 @@ static double oldest_in_flight_seconds(const node_agent *agent)
 {
     int64_t now_ms = cx_wall_ms(), oldest_ms = now_ms;
 
-    for (size_t i = 0; i < agent->flight_count; i++)
-        if (agent->flights[i].message.started_at_ms < oldest_ms)
-            oldest_ms = agent->flights[i].message.started_at_ms;
+    for (size_t i = 0; i < agent->worker_count; i++) {
+        const agent_worker *worker = agent->workers[i];
+
+        if (worker->flight_count > 0 && worker->flights[0].message.started_at_ms < oldest_ms)
+            oldest_ms = worker->flights[0].message.started_at_ms;
+    }
     return (double)(now_ms - oldest_ms) / 1000;
 }
 
@@ -70,8 +79,7 @@ static double unanswered_seconds(const node_agent *agent)
 {
     double in_flight = oldest_in_flight_seconds(agent), failing;
     int64_t now_ms = cx_now_ms();
-    bool is_settled = agent->process != NULL && agent->timeouts == 0 &&
-                      now_ms - agent->started_ms >= agent->backoff.healthy_ms;
+    bool is_settled = agent->timeouts == 0 && node_agent_is_steady(agent);
 
     if (agent->failing_since_ms == 0 || is_settled || agent->wish != RUN)
         return in_flight;
@@ -94,11 +102,33 @@ const char *node_agent_state_word(node_agent_state state)
 /* The start tells the process from others that had its number, here or on another host. */
 static json_t *describe_process(const node_process *process)
 {
-    if (process == NULL || node_process_id(process) == 0)
+    if (process == NULL)
         return json_pack("{s:n, s:n, s:n}", "pid", "started_ticks", "isolation");
     return json_pack("{s:i, s:I, s:o}", "pid", (int)node_process_id(process), "started_ticks",
                      (json_int_t)node_process_started_ticks(process), "isolation",
                      node_process_isolation(process));
+}
+
+/* "pid" and what goes with it are of the first worker that has a process. */
+static void add_workers(const node_agent *agent, json_t *json)
+{
+    const node_process *first = NULL;
+    json_t *pids = json_array();
+    bool is_finishing = false;
+
+    for (size_t i = 0; i < agent->worker_count; i++) {
+        const node_process *process = agent->workers[i]->process;
+
+        is_finishing |= worker_is_finishing(agent->workers[i]);
+        if (process == NULL || node_process_id(process) == 0)
+            continue;
+        if (first == NULL)
+            first = process;
+        json_array_append_new(pids, json_integer(node_process_id(process)));
+    }
+    json_object_set_new(json, "finishing", json_boolean(is_finishing));
+    json_object_update_new(json, describe_process(first));
+    json_object_set_new(json, "pids", pids);
 }
 
 json_t *node_agent_to_json(const node_agent *agent)
@@ -131,10 +161,11 @@ json_t *node_agent_to_json(const node_agent *agent)
                         cx_json_texts(&spec->read), "write", cx_json_texts(&spec->write)));
     json_object_set_new(json, "waited_seconds",
                         cx_json_figure(agent->waited_ms > 0 ? (double)agent->waited_ms / 1000 : 0));
-    json_object_set_new(json, "finishing", json_boolean(agent_is_finishing(agent)));
+    json_object_set_new(json, "delayed", json_integer((json_int_t)counts.delayed));
+    node_spec_add_delivery(spec, json);
     if (agent->lacks_access)
         json_object_set_new(json, "hint", json_string(agent_access_hint));
-    json_object_update_new(json, describe_process(agent->process));
+    add_workers(agent, json);
     return json;
 }
 

@@ -2,15 +2,27 @@
 #include "agents_private.h"
 #include "loop/timer.h"
 
+/* No worker is on its way to another state. must_run: and all of them run. */
+static bool are_settled(const node_agent *agent, bool must_run)
+{
+    for (size_t i = 0; i < agent->worker_count; i++) {
+        const agent_worker *worker = agent->workers[i];
+
+        if (worker->state == NODE_AGENT_STARTING || worker->ending || worker->restarting ||
+            (must_run && worker_is_wanted(worker) && worker->state != NODE_AGENT_RUNNING))
+            return false;
+    }
+    return true;
+}
+
 static bool is_reached(const node_agent *agent, const agent_watcher *watcher)
 {
     switch (watcher->until) {
-    case UNTIL_RUNNING: return agent->state == NODE_AGENT_RUNNING && !agent->ending;
+    case UNTIL_RUNNING: return are_settled(agent, true);
     case UNTIL_SUSPENDED: return agent->state == NODE_AGENT_SUSPENDED;
-    case UNTIL_SETTLED:
-        return agent->state != NODE_AGENT_STARTING && !agent->ending && !agent->restarting;
+    case UNTIL_SETTLED: return are_settled(agent, false);
     case UNTIL_GONE:
-        return agent->wish == REMOVE && agent->process == NULL &&
+        return agent->wish == REMOVE && agent->process_count == 0 &&
                (!agent->retiring || agent_is_idle(agent));
     }
     return false;

@@ -36,6 +36,7 @@ typedef struct node_process_exit {
 
 typedef struct node_process_options {
     const node_spec *spec;
+    int worker;                 /* from 1; each has a control group of its own */
     const char *program;        /* path */
     const char *folder;         /* exists */
     const char *const *env;     /* the whole environment, NULL-terminated */

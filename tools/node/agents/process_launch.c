@@ -103,11 +103,11 @@ static bool open_order(const node_process *process, int *fd, cx_err *err)
     const node_process_options *options = &process->options;
     CX_AUTO(cx_json_free)
     json_t *order = json_pack(
-        "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:b}", "program", options->program, "folder",
+        "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:i}", "program", options->program, "folder",
         options->folder, "command", cx_json_texts(&options->spec->command), "env", json_array(),
         "read", cx_json_texts(&options->spec->read), "write", cx_json_texts(&options->spec->write),
         "hidden", cx_json_texts(&process->all->hidden), "limits", node_spec_limits(options->spec),
-        "has_namespaces", process->all->has_namespaces);
+        "has_namespaces", process->all->has_namespaces, "worker", options->worker);
     CX_AUTO(cx_free) char *text = NULL;
 
     for (const char *const *entry = options->env; *entry != NULL; entry++)

@@ -62,9 +62,10 @@ static void drop_queue(hosted_agent *hosted)
 static void clear_queue(hosted_agent *hosted, bool is_placed)
 {
     const node_hosting_options *options = &hosted->hosting->options;
+    node_counts counts = node_queue_counts(options->queue, hosted->id);
     node_target target;
 
-    if (hosted->is_moving_queue || node_queue_counts(options->queue, hosted->id).queued <= 0 ||
+    if (hosted->is_moving_queue || counts.queued + counts.delayed <= 0 ||
         node_agents_find(options->agents, hosted->id) != NULL ||
         node_agents_is_leaving(options->agents, hosted->id))
         return;
@@ -264,7 +265,9 @@ static bool is_unable_node(const hosted_agent *hosted, const node_placed *placed
         return placed->version == hosted->unable_version;
     return placed->version == node_router_unable_version(options->router, node_id, hosted->id) ||
            (placed->spec != NULL &&
-            !node_router_speaks(options->router, node_id, placed->spec->protocol));
+            (!node_router_speaks(options->router, node_id, placed->spec->protocol) ||
+             (node_spec_needs_due_times(placed->spec) &&
+              !node_router_has_due_times(options->router, node_id))));
 }
 
 static void choose_owner(hosted_agent *hosted, const node_placed *placed)

@@ -345,6 +345,7 @@ json_t *node_hosting_describe(const node_hosting *hosting, const char *agent)
                                      (json_int_t)counts.in_flight, "processed", (json_int_t)0,
                                      "failed", (json_int_t)0, "latency_ms", "p50", "p99",
                                      "cpu_percent", "rss_bytes", "last_active"));
+    json_object_set_new(json, "delayed", json_integer((json_int_t)counts.delayed));
     return json;
 }
 

@@ -17,7 +17,7 @@ enum {
     RETRY_MAX_MS = 10000,
 };
 
-/* Without any node that takes it, a message fails after a day. */
+/* Without any node that takes it, a message fails a day after it was due. */
 static const int64_t expiry_ms = INT64_C(24) * 60 * 60 * 1000;
 
 typedef struct lane_out {
@@ -27,7 +27,8 @@ typedef struct lane_out {
     struct event *timer;
     cx_backoff backoff;
     bool busy;
-    bool away; /* the last try found nobody */
+    bool is_early; /* the messages are not due */
+    bool away;     /* the last try found nobody */
     node_message *messages;
     size_t count;
     size_t sent;        /* of these, how many are in the request */
@@ -84,6 +85,7 @@ static void finish_message(lane_out *lane, const node_message *message, node_mes
                       &(node_outcome){.id = message->id,
                                       .lane = lane->lane,
                                       .state = state,
+                                      .due_at_ms = message->due_at_ms,
                                       .error = error,
                                       .forwarded = true,
                                       .aimed = aimed,
@@ -94,10 +96,12 @@ static void finish_message(lane_out *lane, const node_message *message, node_mes
 /* It goes back to its place, unless it has waited long enough. */
 static void put_back(lane_out *lane, const node_message *message, bool aimed, const char *why)
 {
-    bool expired = cx_wall_ms() - message->accepted_at_ms > expiry_ms;
+    int64_t waited_ms = cx_wall_ms() - node_message_ready_ms(message);
+    node_message_state state = waited_ms > expiry_ms ? NODE_FAILED : NODE_QUEUED;
 
     lane->away = true;
-    finish_message(lane, message, expired ? NODE_FAILED : NODE_QUEUED, aimed, why);
+    finish_message(lane, message, message->due_at_ms > cx_wall_ms() ? NODE_DELAYED : state, aimed,
+                   why);
 }
 
 /* Of those that were sent nobody knows what became of them, when `unknown`. */
@@ -270,8 +274,7 @@ static void bring_home(lane_out *lane, const char *agent)
         if (is_bound(lane, message))
             put_back(lane, message, true, "another node may have it");
         else
-            node_queue_move(lane->outbox->options.queue, message->id, lane->lane, agent, on_settled,
-                            lane);
+            node_queue_move(lane->outbox->options.queue, message->id, agent, on_settled, lane);
     }
 }
 
@@ -332,8 +335,8 @@ static const char *why_not(const node_target *target)
     switch (target->kind) {
     case NODE_TARGET_AWAY: return "the node that hosts it, or may have it, is unreachable";
     case NODE_TARGET_BETWEEN: return "it is on its way to another node";
+    case NODE_TARGET_PEER: return "its node runs a release without due times";
     case NODE_TARGET_LOCAL:
-    case NODE_TARGET_PEER:
     case NODE_TARGET_UNKNOWN: break;
     }
     return "no node hosts it";
@@ -345,10 +348,10 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
     node_target target;
 
     lane->busy = count > 0;
-    if (err != NULL)
-        cx_timer_set(lane->timer, RETRY_MAX_MS);
-    if (count == 0)
+    if (count == 0) {
+        cx_timer_set(lane->timer, err != NULL ? RETRY_MAX_MS : RETRY_FIRST_MS);
         return;
+    }
     lane->messages = cx_alloc(count, sizeof *messages);
     memcpy(lane->messages, messages, count * sizeof *messages);
     memset(messages, 0, count * sizeof *messages);
@@ -361,7 +364,13 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
         return;
     switch (target.kind) {
     case NODE_TARGET_LOCAL: bring_home(lane, target.agent); return;
-    case NODE_TARGET_PEER: save_target(lane, &target); return;
+    case NODE_TARGET_PEER:
+        if (!lane->is_early ||
+            node_router_has_due_times(lane->outbox->options.router, target.node)) {
+            save_target(lane, &target);
+            return;
+        }
+        break;
     case NODE_TARGET_AWAY:
     case NODE_TARGET_BETWEEN:
     case NODE_TARGET_UNKNOWN: break;
@@ -372,16 +381,44 @@ static void on_taken(node_message *messages, size_t count, const cx_err *err, vo
     node_router_refresh(lane->outbox->options.router, ignore_refresh, NULL);
 }
 
+/* Where the receiver's delayed messages can go now; UNKNOWN: they stay. */
+static node_target find_early_target(const node_outbox *outbox, const char *receiver)
+{
+    const node_router *router = outbox->options.router;
+    node_target target = node_router_find(router, receiver, receiver);
+
+    if (outbox->options.shared != NULL || node_capability_of(receiver) != NULL ||
+        (target.kind == NODE_TARGET_PEER && !node_router_has_due_times(router, target.node)))
+        target.kind = NODE_TARGET_UNKNOWN;
+    return target;
+}
+
+/* Without a way for them the lane rests until node_outbox_wake, or until one is due. */
+static void send_delayed(lane_out *lane)
+{
+    node_target target = find_early_target(lane->outbox, lane->receiver);
+
+    lane->busy = target.kind == NODE_TARGET_PEER || target.kind == NODE_TARGET_LOCAL;
+    if (lane->busy)
+        node_queue_take_delayed(lane->outbox->options.queue, lane->lane, BATCH_MAX, on_taken, lane);
+}
+
 static void send_next(lane_out *lane)
 {
     node_outbox *outbox = lane->outbox;
+    node_counts counts = node_queue_counts(outbox->options.queue, lane->lane);
 
     if (lane->busy || outbox->stopping)
         return;
     event_del(lane->timer);
-    if (node_queue_counts(outbox->options.queue, lane->lane).queued <= 0) {
+    if (counts.queued + counts.delayed <= 0) {
         cx_map_remove(outbox->lanes, lane->lane);
         free_lane(lane);
+        return;
+    }
+    lane->is_early = counts.queued <= 0;
+    if (lane->is_early) {
+        send_delayed(lane);
         return;
     }
     lane->busy = true;
@@ -442,6 +479,26 @@ void node_outbox_queued(node_outbox *outbox, const char *lane)
     /* While it backs off, what is new waits with the rest. */
     if (!evtimer_pending(found->timer, NULL))
         send_next(found);
+}
+
+int64_t node_outbox_count_leaving(const node_outbox *outbox)
+{
+    const char *name = NULL;
+    size_t cursor = 0;
+    int64_t leaving = 0;
+    node_counts counts;
+
+    while (node_queue_next(outbox->options.queue, &cursor, &name, &counts)) {
+        node_target target;
+
+        if (counts.delayed == 0)
+            continue;
+        target =
+            find_early_target(outbox, node_outbox_owns(name) ? name + strlen(NODE_LANE_OUT) : name);
+        if (target.kind == NODE_TARGET_PEER || target.kind == NODE_TARGET_BETWEEN)
+            leaving += counts.delayed;
+    }
+    return leaving;
 }
 
 void node_outbox_stop(node_outbox *outbox)

@@ -6,6 +6,9 @@
  * To an agent with placement any it is sent again wherever that runs (once.h). Another one goes to no other
  * node, and holds up its lane, until that node answers or is no member any more.
  *
+ * Delayed messages go when no queued one is left, and wait on the receiver's node. For a node of a release without due
+ * times, and for a capability, they wait here.
+ *
  * With a shared store nothing is sent to another node. A message waits here only while its receiver is not known or
  * takes nothing, and then moves to the receiver's lane within the store. */
 #pragma once
@@ -31,6 +34,8 @@ node_outbox *node_outbox_open(const node_outbox_options *options);
 void node_outbox_close(node_outbox **owner);
 bool node_outbox_owns(const char *lane); /* whether it is a lane `to:` */
 void node_outbox_queued(node_outbox *outbox, const char *lane);
+/* The delayed messages, of any lane, that are to go to another node. */
+int64_t node_outbox_count_leaving(const node_outbox *outbox);
 void node_outbox_stop(node_outbox *outbox); /* takes nothing more */
 /* Somebody is there again, or hosts something new: waiting lanes are tried now. */
 void node_outbox_wake(node_outbox *outbox);

@@ -74,6 +74,10 @@ int64_t node_router_unable_version(const node_router *router, const char *node_i
                                    const char *agent);
 /* Whether that node can run agents with this protocol: 0.1.0 knows json only. */
 bool node_router_speaks(const node_router *router, const char *node_id, node_protocol protocol);
+/* Whether that node knows due times, and the keys of specs that came with them. False while its registry is not read. */
+bool node_router_has_due_times(const node_router *router, const char *node_id);
+/* A member that has not left, and is known to run a release without due times; NULL: none. */
+const char *node_router_without_due_times(const node_router *router);
 
 /* Whether the node's registry was read since this node started. */
 bool node_router_is_informed(const node_router *router, const char *node_id);

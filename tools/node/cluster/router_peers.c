@@ -120,6 +120,7 @@ static bool take_registry(peer *from, const cx_http_answer *answer, cx_err *err)
     from->unable = json_incref(json_object_get(registry, "unable"));
     cx_json_free(&from->protocols);
     from->protocols = json_incref(json_object_get(registry, "protocols"));
+    from->has_due_times = json_is_true(json_object_get(registry, "due_times"));
     from->fetched = cx_json_int_or_zero(registry, "revision");
     rebuild_hosts(from->router);
     if (from->router->options.learned != NULL)
@@ -381,6 +382,27 @@ bool node_router_speaks(const node_router *router, const char *node_id, node_pro
             strcmp(json_string_value(word), node_protocol_word(protocol)) == 0)
             return true;
     return false;
+}
+
+bool node_router_has_due_times(const node_router *router, const char *node_id)
+{
+    const peer *known = cx_map_get(router->peers, node_id);
+
+    return known != NULL && known->has_due_times;
+}
+
+const char *node_router_without_due_times(const node_router *router)
+{
+    size_t cursor = 0;
+    void *value = NULL;
+
+    while (cx_map_next(router->peers, &cursor, NULL, &value)) {
+        const peer *each = value;
+
+        if (each->agents != NULL && !each->left && !each->has_due_times)
+            return each->node_id;
+    }
+    return NULL;
 }
 
 void node_router_refresh(node_router *router, void (*done)(void *arg), void *arg)

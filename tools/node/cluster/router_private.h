@@ -23,6 +23,7 @@ typedef struct peer {
     json_t *agents;    /* array of the registry's entries, or NULL */
     json_t *unable;    /* see node_router_unable_version */
     json_t *protocols; /* see node_router_speaks */
+    bool has_due_times;
     bool fetching;
     bool again;      /* somebody wants to know what is so now: the fetch under way began before */
     bool seen;       /* in the members' list that is being read */

@@ -10,17 +10,17 @@ enum { IDS_MAX = 1000 }; /* named in the answer; all are in the queues */
 struct undoing {
     cx_db *restored, *replaced;
     int64_t now_ms;
-    int64_t undone, repeated;
+    int64_t undone, repeated, cancelled;
     json_t *undone_ids, *repeated_ids;
 };
 
 /* What went on to another node is there, and not undone by a restore of this one. */
-#define KEPT_ROWS                                                                             \
+#define KEPT_ROWS(due_at)                                                                     \
     "SELECT id, lane, receiver, sender, conversation_id, performative, content, hops, reply," \
-    " attempts, accepted_at, done_at, state, error FROM message"                              \
+    " attempts, accepted_at, " due_at ", done_at, state, error FROM message"                  \
     " WHERE NOT (state = 'done' AND substr(lane, 1, 3) = '" NODE_LANE_OUT "') ORDER BY seq"
 
-enum { COPIED = 12, STATE = 12, ERROR = 13 };
+enum { ATTEMPTS = 9, COPIED = 13, STATE = 13, ERROR = 14 };
 
 static void add_id(json_t *ids, const char *id)
 {
@@ -50,26 +50,38 @@ static bool mark_repeated(struct undoing *undoing, const char *id, int64_t attem
                      CX_ARGS(cx_integer(attempts), cx_text(id)), err);
 }
 
-/* One that had failed keeps its own error. */
-static bool run_keep_undone(struct undoing *undoing, cx_statement *row, bool had_failed,
+/* Somebody has decided that it is not to be done: a restore does not undo that. */
+static bool cancel_again(struct undoing *undoing, const char *id, cx_err *err)
+{
+    undoing->cancelled++;
+    return cx_db_run(undoing->restored,
+                     "UPDATE message SET state = 'cancelled', done_at = ? WHERE id = ?",
+                     CX_ARGS(cx_integer(undoing->now_ms), cx_text(id)), err);
+}
+
+/* One that had failed, or was cancelled, stays as it is. */
+static bool run_keep_undone(struct undoing *undoing, cx_statement *row, node_message_state was,
                             cx_err *err)
 {
+    bool stays = was == NODE_FAILED || was == NODE_CANCELLED;
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
 
-    if (!cx_db_prepare(undoing->restored,
-                       "INSERT INTO message (id, lane, receiver, sender, conversation_id,"
-                       " performative, content, hops, reply, attempts, accepted_at, done_at,"
-                       " state, error) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 'failed', ?)",
-                       &statement, err))
+    if (!cx_db_prepare(
+            undoing->restored,
+            "INSERT INTO message (id, lane, receiver, sender, conversation_id,"
+            " performative, content, hops, reply, attempts, accepted_at, due_at,"
+            " done_at, state, error) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+            &statement, err))
         return false;
     for (int i = 0; i < COPIED; i++) /* a STRICT table makes numbers of the texts again */
         cx_bind_text(statement, i + 1, cx_column_text(row, i));
-    if (!had_failed) { /* its retention begins now */
+    if (!stays) { /* its retention begins now */
         cx_bind_int(statement, COPIED, undoing->now_ms);
         undoing->undone++;
         add_id(undoing->undone_ids, cx_column_text(row, 0));
     }
-    cx_bind_text(statement, COPIED + 1, had_failed ? cx_column_text(row, ERROR) : NODE_UNDONE);
+    cx_bind_text(statement, STATE + 1, node_message_state_word(stays ? was : NODE_FAILED));
+    cx_bind_text(statement, ERROR + 1, stays ? cx_column_text(row, ERROR) : NODE_UNDONE);
     return cx_run_statement(statement, err);
 }
 
@@ -78,7 +90,9 @@ static bool compare_all(struct undoing *undoing, int64_t *kept, cx_err *err)
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
     bool row = false;
 
-    if (!cx_db_prepare(undoing->replaced, KEPT_ROWS, &rows, err))
+    /* The second statement is for the queues of a release without due times. */
+    if (!cx_db_prepare(undoing->replaced, KEPT_ROWS("due_at"), &rows, err) &&
+        !cx_db_prepare(undoing->replaced, KEPT_ROWS("NULL"), &rows, err))
         return false;
     for (;;) {
         const char *id;
@@ -95,10 +109,13 @@ static bool compare_all(struct undoing *undoing, int64_t *kept, cx_err *err)
             return false;
         if (!found) {
             (*kept)++;
-            if (!run_keep_undone(undoing, rows, was == NODE_FAILED, err))
+            if (!run_keep_undone(undoing, rows, was, err))
                 return false;
-        } else if (was == NODE_DONE && (is == NODE_QUEUED || is == NODE_IN_FLIGHT)) {
-            if (!mark_repeated(undoing, id, cx_column_int(rows, 9), err))
+        } else if (was == NODE_DONE && !node_message_is_over(is)) {
+            if (!mark_repeated(undoing, id, cx_column_int(rows, ATTEMPTS), err))
+                return false;
+        } else if (was == NODE_CANCELLED && is != NODE_CANCELLED && is != NODE_DONE) {
+            if (!cancel_again(undoing, id, err))
                 return false;
         }
     }
@@ -147,7 +164,8 @@ static bool keep_undone(cx_run *run, const void *parsed, cx_err *err)
         return false;
     }
     cx_db_rollback(restored); /* a dry run's */
-    json_object_set_new(document, "changed", json_boolean(kept + undoing.repeated > 0));
+    json_object_set_new(document, "changed",
+                        json_boolean(kept + undoing.repeated + undoing.cancelled > 0));
     json_object_set_new(document, "undone", json_integer((json_int_t)undoing.undone));
     json_object_set_new(document, "repeated", json_integer((json_int_t)undoing.repeated));
     return cx_emit(run, document, err);
@@ -164,7 +182,8 @@ const cx_command node_keep_undone = {
         "either. A message that is in the directory REPLACED but not in RESTORED is added to "
         "RESTORED as failed, with the error \"" NODE_UNDONE
         "\": it counts as lost until `cx-queue messages retry` queues it again. A message that "
-        "was done, but is queued in RESTORED, is delivered with a higher attempt.",
+        "was done, but is queued in RESTORED, is delivered with a higher attempt. One that was "
+        "cancelled stays cancelled.",
     .changes = true,
     .run = keep_undone,
 };

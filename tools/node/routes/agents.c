@@ -310,8 +310,9 @@ void node_delete_agent(node_call *call)
     if (!node_queue_is_empty(node->queue, call->id) && (force == NULL || strcmp(force, "1") != 0)) {
         node_counts counts = node_queue_counts(node->queue, call->id);
 
-        cx_fail(&err, CX_BUSY, "%s: %lld messages are queued, %lld in flight", call->id,
-                (long long)counts.queued, (long long)counts.in_flight);
+        cx_fail(&err, CX_BUSY, "%s: %lld messages are queued, %lld in flight, %lld delayed",
+                call->id, (long long)counts.queued, (long long)counts.in_flight,
+                (long long)counts.delayed);
         cx_hint(&err, "drain it first, or let them fail with force");
         node_answer_error(call, &err);
         return;

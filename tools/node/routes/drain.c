@@ -69,12 +69,13 @@ static void save_mode(node_self *node, const node_mode *mode,
 
 /* ---- progress */
 
-/* Of agents' lanes and of what they still send to others. */
+/* Of agents' lanes and of what they still send to others. Delayed messages count only while they follow their agent to
+ * another node: nobody would wait until they are due. */
 static int64_t count_remaining(const node_self *node)
 {
     node_counts counts = node_queue_sum(node->queue);
 
-    return counts.queued + counts.in_flight;
+    return counts.queued + counts.in_flight + node_outbox_count_leaving(node->outbox);
 }
 
 /* The document of GET /api/v1/node/drain: the mode, "node_id" and "remaining". New reference. */

@@ -93,6 +93,7 @@ static void on_stats(const cx_list *lanes, const int64_t *oldest_ms, int64_t los
     const node_self *node = call->node;
     node_counts counts = node_queue_sum(node->queue);
     node_totals totals = node_queue_totals(node->queue);
+    json_t *stats;
 
     (void)lanes;
     (void)oldest_ms;
@@ -100,16 +101,16 @@ static void on_stats(const cx_list *lanes, const int64_t *oldest_ms, int64_t los
         node_answer_error(call, err);
         return;
     }
-    node_answer(call, 200,
-                json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "node_id",
-                          node->config->node_id, "queued", (json_int_t)counts.queued, "in_flight",
-                          (json_int_t)counts.in_flight, "done", (json_int_t)counts.done, "failed",
-                          (json_int_t)counts.failed, "accepted_total", (json_int_t)totals.accepted,
-                          "processed_total", (json_int_t)totals.processed, "failed_total",
-                          (json_int_t)totals.failed, "duplicates_total",
-                          (json_int_t)totals.duplicates, "forwarded_total",
-                          (json_int_t)totals.forwarded, "retried_total", (json_int_t)totals.retried,
-                          "lost", (json_int_t)lost));
+    stats = json_pack("{s:s}", "node_id", node->config->node_id);
+    json_object_update_new(stats, node_counts_to_json(&counts));
+    json_object_update_new(stats, json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "accepted_total",
+                                            (json_int_t)totals.accepted, "processed_total",
+                                            (json_int_t)totals.processed, "failed_total",
+                                            (json_int_t)totals.failed, "duplicates_total",
+                                            (json_int_t)totals.duplicates, "forwarded_total",
+                                            (json_int_t)totals.forwarded, "retried_total",
+                                            (json_int_t)totals.retried, "lost", (json_int_t)lost));
+    node_answer(call, 200, stats);
 }
 
 void node_get_stats(node_call *call)
@@ -127,10 +128,11 @@ static int64_t oldest_of(const cx_list *lanes, const int64_t *oldest_ms, const c
 
 static json_t *queue_json(const char *agent, const node_counts *counts, int64_t oldest_ms)
 {
-    return json_pack("{s:s, s:I, s:I, s:o, s:I, s:I}", "agent", agent, "queued",
+    return json_pack("{s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:I}", "agent", agent, "queued",
                      (json_int_t)counts->queued, "in_flight", (json_int_t)counts->in_flight,
                      "oldest_seconds", cx_json_figure((double)oldest_ms / 1000), "done",
-                     (json_int_t)counts->done, "failed", (json_int_t)counts->failed);
+                     (json_int_t)counts->done, "failed", (json_int_t)counts->failed, "delayed",
+                     (json_int_t)counts->delayed, "cancelled", (json_int_t)counts->cancelled);
 }
 
 static void on_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t lost,
@@ -159,14 +161,13 @@ static void on_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t 
     /* Lanes without an agent: what goes to other nodes, and what a removed agent left. */
     cursor = 0;
     while (node_queue_next(node->queue, &cursor, &name, &counts))
-        if (node_agents_find(node->agents, name) == NULL && counts.queued + counts.in_flight > 0)
+        if (node_agents_find(node->agents, name) == NULL &&
+            counts.queued + counts.in_flight + counts.delayed > 0)
             json_array_append_new(queues,
                                   queue_json(name, &counts, oldest_of(lanes, oldest_ms, name)));
     node_answer(call, 200,
-                json_pack("{s:s, s:o, s:{s:I, s:I, s:I, s:I}}", "node_id", node->config->node_id,
-                          "queues", queues, "total", "queued", (json_int_t)sum.queued, "in_flight",
-                          (json_int_t)sum.in_flight, "done", (json_int_t)sum.done, "failed",
-                          (json_int_t)sum.failed));
+                json_pack("{s:s, s:o, s:o}", "node_id", node->config->node_id, "queues", queues,
+                          "total", node_counts_to_json(&sum)));
 }
 
 void node_get_queues(node_call *call)
@@ -205,4 +206,56 @@ void node_retry_message(node_call *call)
         node_queue_find(call->node->queue, call->id, on_plan, call);
     else
         node_queue_retry(call->node->queue, call->id, on_retried, call);
+}
+
+static void answer_cancel(node_call *call, bool changed, node_message_state state)
+{
+    json_t *document = json_pack("{s:b, s:s, s:s}", "changed", changed, "message_id", call->id,
+                                 "state", node_message_state_word(state));
+
+    if (call->dry_run)
+        json_object_set_new(document, "dry_run", json_true());
+    node_answer_changed(call, changed, 200, document);
+}
+
+/* Why nothing was cancelled; or what a dry run would do. */
+static void on_uncancelled(node_message *messages, size_t count, const cx_err *err, void *arg)
+{
+    node_call *call = arg;
+
+    /* What went on to another node is that node's message. */
+    if (count == 0 || (messages->state == NODE_DONE && node_outbox_owns(messages->lane)))
+        on_found(NULL, 0, err, call);
+    else if (call->dry_run && node_queue_may_cancel(messages))
+        answer_cancel(call, true, NODE_CANCELLED);
+    else
+        answer_cancel(call, false, messages->state);
+}
+
+static void on_cancelled(bool changed, const cx_err *err, void *arg)
+{
+    node_call *call = arg;
+
+    if (err != NULL) {
+        node_answer_error(call, err);
+    } else if (!changed) {
+        node_queue_find(call->node->queue, call->id, on_uncancelled, call);
+    } else {
+        node_waiters_finished(call->node->waiters,
+                              &(node_finished){.id = call->id, .state = NODE_CANCELLED});
+        answer_cancel(call, true, NODE_CANCELLED);
+    }
+}
+
+void node_cancel_message(node_call *call)
+{
+    cx_err err;
+
+    if (!node_check_message_id(call->id, &err) ||
+        !node_queue_has_due_times(call->node->queue, &err))
+        node_answer_error(call, &err);
+    else if (call->dry_run)
+        node_queue_find(call->node->queue, call->id, on_uncancelled, call);
+    else
+        node_queue_cancel(call->node->queue, call->id, on_cancelled, call);
 }

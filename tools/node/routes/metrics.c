@@ -63,9 +63,12 @@ static void add_messages(const node_self *node, cx_buffer *text)
                    "cx_node_messages{state=\"queued\"} %lld\n"
                    "cx_node_messages{state=\"in_flight\"} %lld\n"
                    "cx_node_messages{state=\"done\"} %lld\n"
-                   "cx_node_messages{state=\"failed\"} %lld\n",
+                   "cx_node_messages{state=\"failed\"} %lld\n"
+                   "cx_node_messages{state=\"delayed\"} %lld\n"
+                   "cx_node_messages{state=\"cancelled\"} %lld\n",
                    (long long)counts.queued, (long long)counts.in_flight, (long long)counts.done,
-                   (long long)counts.failed);
+                   (long long)counts.failed, (long long)counts.delayed,
+                   (long long)counts.cancelled);
     add_value(text, "messages_accepted_total", "counter", "Messages that were accepted, durably.",
               (double)totals.accepted);
     add_value(text, "messages_processed_total", "counter", "Messages that agents answered.",

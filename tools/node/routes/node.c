@@ -69,12 +69,13 @@ static json_t *messages_figures(const node_self *node)
 {
     node_counts counts = node_queue_sum(node->queue);
     node_totals totals = node_queue_totals(node->queue);
+    json_t *json = node_counts_to_json(&counts);
 
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "queued", (json_int_t)counts.queued,
-                     "in_flight", (json_int_t)counts.in_flight, "done", (json_int_t)counts.done,
-                     "failed", (json_int_t)counts.failed, "accepted_total",
-                     (json_int_t)totals.accepted, "processed_total", (json_int_t)totals.processed,
-                     "failed_total", (json_int_t)totals.failed);
+    json_object_update_new(json, json_pack("{s:I, s:I, s:I}", "accepted_total",
+                                           (json_int_t)totals.accepted, "processed_total",
+                                           (json_int_t)totals.processed, "failed_total",
+                                           (json_int_t)totals.failed));
+    return json;
 }
 
 static json_t *latency_figures(const node_self *node)
@@ -253,9 +254,10 @@ static json_t *registry_json(const node_self *node)
 
     while ((agent = node_agents_next(node->agents, &cursor)) != NULL)
         json_array_append_new(agents, registry_entry(node, agent));
-    return json_pack("{s:s, s:I, s:o, s:o, s:o}", "node_id", node->config->node_id, "revision",
+    return json_pack("{s:s, s:I, s:o, s:o, s:o, s:b}", "node_id", node->config->node_id, "revision",
                      (json_int_t)node_registry_revision(node->registry), "agents", agents, "unable",
-                     node_hosting_unable(node->hosting), "protocols", node_protocols());
+                     node_hosting_unable(node->hosting), "protocols", node_protocols(), "due_times",
+                     true);
 }
 
 void node_get_registry(node_call *call)
@@ -279,11 +281,12 @@ static json_t *lanes_json(const node_self *node)
     const char *name = NULL;
     node_counts counts;
 
-    while (node_queue_next(node->queue, &cursor, &name, &counts))
-        json_array_append_new(
-            lanes, json_pack("{s:s, s:I, s:I, s:I, s:I}", "lane", name, "queued",
-                             (json_int_t)counts.queued, "in_flight", (json_int_t)counts.in_flight,
-                             "done", (json_int_t)counts.done, "failed", (json_int_t)counts.failed));
+    while (node_queue_next(node->queue, &cursor, &name, &counts)) {
+        json_t *lane = json_pack("{s:s}", "lane", name);
+
+        json_object_update_new(lane, node_counts_to_json(&counts));
+        json_array_append_new(lanes, lane);
+    }
     return lanes;
 }
 

@@ -145,6 +145,22 @@ static void answer_plan(node_call *call, const node_spec *spec)
                           "revision", (json_int_t)node_registry_revision(call->node->registry)));
 }
 
+/* A node that can't read the spec would go on running the one before it. False: it was answered. */
+static bool is_known_to_all(node_call *call, const node_spec *spec)
+{
+    const char *old = node_router_without_due_times(call->node->router);
+    cx_err err;
+
+    if (old == NULL || !node_spec_needs_due_times(spec))
+        return true;
+    cx_fail(&err, CX_INVALID,
+            "%s: %s runs an earlier release, which knows no workers, order, retry or status_word",
+            spec->id, old);
+    cx_hint(&err, "upgrade all nodes first, or pin the agent to an upgraded one");
+    node_answer_error(call, &err);
+    return false;
+}
+
 void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
 {
     CX_AUTO(node_spec_free) node_spec *spec = owned;
@@ -163,6 +179,8 @@ void node_deploy_placed(node_call *call, node_spec *owned, const json_t *order)
         answer_placed(call, false, false);
         return;
     }
+    if (!is_known_to_all(call, spec))
+        return;
     if (call->dry_run) {
         answer_plan(call, spec);
         return;
@@ -200,8 +218,8 @@ static void refuse_busy(node_call *call, const char *node_id, int64_t queued, in
 {
     cx_err err;
 
-    cx_fail(&err, CX_BUSY, "%s: %lld messages are queued on %s, %lld in flight", call->id,
-            (long long)queued, node_id, (long long)in_flight);
+    cx_fail(&err, CX_BUSY, "%s: %lld messages are queued or delayed on %s, %lld in flight",
+            call->id, (long long)queued, node_id, (long long)in_flight);
     cx_hint(&err, "drain it first, or let them fail with force");
     node_answer_error(call, &err);
 }
@@ -236,7 +254,7 @@ static void on_host_asked(const json_t *agent, const cx_err *err, void *arg)
 {
     removal *asked = arg;
     node_call *call = asked->call;
-    int64_t queued = cx_json_int_or_zero(agent, "queued");
+    int64_t queued = cx_json_int_or_zero(agent, "queued") + cx_json_int_or_zero(agent, "delayed");
     int64_t in_flight = cx_json_int_or_zero(agent, "in_flight");
 
     if (err != NULL && err->code != CX_NOT_FOUND) {
@@ -269,7 +287,8 @@ static void check_and_remove(removal *asked)
         remove_now(asked);
     } else if (!node_queue_is_empty(node->queue, call->id) ||
                !node_queue_is_empty(node->queue, out)) {
-        refuse_busy(call, node->config->node_id, here.queued + leaving.queued,
+        refuse_busy(call, node->config->node_id,
+                    here.queued + here.delayed + leaving.queued + leaving.delayed,
                     here.in_flight + leaving.in_flight);
         free_removal(asked);
     } else if (node_router_entry(node->router, call->id, &host) != NULL &&

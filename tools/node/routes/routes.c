@@ -22,6 +22,8 @@ const node_route node_routes[] = {
     {"GET", "/api/v1/messages/stats", CX_ROLE_VIEWER, true, NULL, node_get_stats},
     {"GET", "/api/v1/messages/{id}", CX_ROLE_VIEWER, true, NULL, node_get_message},
     {"POST", "/api/v1/messages/{id}/retry", CX_ROLE_OPERATOR, false, "retry", node_retry_message},
+    {"POST", "/api/v1/messages/{id}/cancel", CX_ROLE_OPERATOR, false, "cancel",
+     node_cancel_message},
     {"GET", "/api/v1/queues", CX_ROLE_VIEWER, true, NULL, node_get_queues},
     {"GET", "/api/v1/cluster", CX_ROLE_VIEWER, true, NULL, node_get_cluster},
     {"GET", "/api/v1/cluster/members/{id}/ping", CX_ROLE_VIEWER, false, NULL, node_get_ping},

@@ -19,6 +19,7 @@ void node_get_messages(node_call *call);
 void node_get_message(node_call *call);
 void node_get_stats(node_call *call);
 void node_retry_message(node_call *call);
+void node_cancel_message(node_call *call);
 void node_get_queues(node_call *call);
 void node_get_healthz(node_call *call);
 void node_get_readyz(node_call *call);

@@ -373,6 +373,18 @@ static void aim_at_lane(const sending *batch, send_item *item, node_target *targ
     *target = (node_target){.kind = NODE_TARGET_LOCAL, .agent = lane.agent};
 }
 
+/* Whether the store that is to keep the message can keep its due time. */
+static bool keeps_due_time(const node_self *node, const node_target *target, cx_err *err)
+{
+    if (target->kind == NODE_TARGET_LOCAL)
+        return node_queue_has_due_times(node->queue, err);
+    return node_router_has_due_times(node->router, target->node) ||
+           cx_fail(err, CX_INVALID,
+                   "%s is on %s, which runs an earlier release: it can't delay a message",
+                   target->agent, target->node) ||
+           cx_hint(err, "upgrade %s first", target->node);
+}
+
 /* Chooses one item's way; false: it has none. */
 static bool choose_target(sending *batch, send_item *item, node_target *target)
 {
@@ -386,10 +398,13 @@ static bool choose_target(sending *batch, send_item *item, node_target *target)
         aim_at_lane(batch, item, target);
     if (++item->turns > TURNS_MAX)
         target->kind = NODE_TARGET_BETWEEN;
-    if (target->kind == NODE_TARGET_LOCAL || target->kind == NODE_TARGET_PEER)
-        return true;
-    refuse_target(batch, item, target);
-    return false;
+    if (target->kind != NODE_TARGET_LOCAL && target->kind != NODE_TARGET_PEER) {
+        refuse_target(batch, item, target);
+        return false;
+    }
+    item->open =
+        item->message.due_at_ms == 0 || keeps_due_time(batch->call->node, target, &item->err);
+    return item->open;
 }
 
 static void route_items(sending *batch)

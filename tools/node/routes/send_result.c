@@ -133,7 +133,7 @@ static bool was_given_away(const node_message *kept)
 
 void send_take_known(const sending *batch, send_item *item, const node_message *kept)
 {
-    bool is_over = kept->state == NODE_DONE || kept->state == NODE_FAILED;
+    bool is_over = node_message_is_over(kept->state);
 
     item->open = false;
     item->known = true;
@@ -190,10 +190,10 @@ static void take_refusal(const sending *batch, send_item *item, const char *node
 /* The answer to a message that was here before tells its state. */
 static bool says_finished(const json_t *result)
 {
-    const char *state = cx_json_text_or_empty(result, "state");
+    node_message_state state;
 
-    return strcmp(state, node_message_state_word(NODE_DONE)) == 0 ||
-           strcmp(state, node_message_state_word(NODE_FAILED)) == 0;
+    return node_message_state_parse(cx_json_text_or_empty(result, "state"), &state, &(cx_err){0}) &&
+           node_message_is_over(state);
 }
 
 void send_take_line(const sending *batch, send_item *item, const char *node, cx_bytes line)

@@ -62,8 +62,10 @@ static void learn_lane(node_shared *shared, const json_t *row)
     const char *agent = cx_json_text_or_empty(row, "agent");
     bool is_held = strcmp(cx_json_text_or_empty(row, "holder"), shared->options.node_id) == 0;
     agent_view *views = cx_map_get(shared->views, agent);
-    node_counts counts = {cx_json_int_or_zero(row, "queued"), cx_json_int_or_zero(row, "in_flight"),
-                          cx_json_int_or_zero(row, "done"), cx_json_int_or_zero(row, "failed")};
+    node_counts counts = {.queued = cx_json_int_or_zero(row, "queued"),
+                          .in_flight = cx_json_int_or_zero(row, "in_flight"),
+                          .done = cx_json_int_or_zero(row, "done"),
+                          .failed = cx_json_int_or_zero(row, "failed")};
     lane_view *view;
 
     if (views == NULL) {
@@ -289,6 +291,7 @@ static const queue_engine engine = {
     .take = shared_take,
     .finish = shared_finish,
     .retry = shared_retry,
+    .cancel = shared_cancel,
     .drop = shared_drop,
     .find = shared_find,
     .list = shared_list,

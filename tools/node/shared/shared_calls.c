@@ -328,9 +328,11 @@ static void end_flight(node_queue *queue, const char *id, json_t *step, node_que
 static const char *total_of(const node_outcome *outcome)
 {
     switch (outcome->state) {
+    case NODE_DELAYED:
     case NODE_QUEUED: return "retried";
     case NODE_FAILED: return "failed";
     case NODE_DONE: return outcome->done_before ? "duplicates" : "processed";
+    case NODE_CANCELLED:
     case NODE_IN_FLIGHT: break;
     }
     return NULL;
@@ -383,6 +385,12 @@ void node_shared_claim(node_shared *shared, const char *agent, int64_t fence)
 void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     shared_change((node_shared *)queue, json_pack("[{s:s, s:s}]", "verb", "retry", "id", id),
+                  SHARED_HURRIED, done, arg);
+}
+
+void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    shared_change((node_shared *)queue, json_pack("[{s:s, s:s}]", "verb", "cancel", "id", id),
                   SHARED_HURRIED, done, arg);
 }
 

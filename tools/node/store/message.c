@@ -11,10 +11,12 @@
 
 static const char capability_prefix[] = "capability:";
 static const char stops_prefix[] = "; stops by cx: ";
-static const char *const message_keys[] = {"message_id",      "receiver", "sender", "performative",
-                                           "conversation_id", "content",  NULL};
-static const char *const peer_keys[] = {"message_id",      "receiver", "sender", "performative",
-                                        "conversation_id", "content",  "hops",   NULL};
+static const char *const message_keys[] = {"message_id",   "receiver",        "sender",
+                                           "performative", "conversation_id", "content",
+                                           "delay",        "due_at",          NULL};
+static const char *const peer_keys[] = {
+    "message_id", "receiver", "sender", "performative", "conversation_id",
+    "content",    "delay",    "due_at", "hops",         NULL};
 
 enum {
     PERFORMATIVE_MAX = 32,
@@ -136,16 +138,30 @@ static bool complete_message(node_message *message, const char *default_sender, 
            cx_fail(err, CX_TOO_LARGE, "content: more than %d bytes", NODE_CONTENT_MAX);
 }
 
+/* Either text may be NULL. */
+static bool take_due(const char *delay, const char *due_at, node_message *message, cx_err *err)
+{
+    if (delay != NULL && due_at != NULL)
+        return cx_fail(err, CX_INVALID, "message: delay and due_at exclude each other");
+    if (delay != NULL && !node_delay_parse(delay, &message->delay_ms, err))
+        return cx_wrap(err, "message: delay");
+    return due_at == NULL || cx_time_parse(due_at, &message->due_at_ms, err) ||
+           cx_wrap(err, "message: due_at");
+}
+
 static bool take_message(const json_t *json, node_message *message, cx_err *err)
 {
     const char *id = NULL, *receiver = NULL, *sender = NULL, *conversation = NULL;
-    const char *performative = NULL;
+    const char *performative = NULL, *delay = NULL, *due_at = NULL;
 
     if (!cx_json_need_text(json, "message", "receiver", &receiver, err) ||
         !cx_json_get_text(json, "message", "message_id", &id, err) ||
         !cx_json_get_text(json, "message", "sender", &sender, err) ||
         !cx_json_get_text(json, "message", "conversation_id", &conversation, err) ||
-        !cx_json_get_text(json, "message", "performative", &performative, err))
+        !cx_json_get_text(json, "message", "performative", &performative, err) ||
+        !cx_json_get_text(json, "message", "delay", &delay, err) ||
+        !cx_json_get_text(json, "message", "due_at", &due_at, err) ||
+        !take_due(delay, due_at, message, err))
         return false;
     message->id = cx_strdup(id);
     message->receiver = cx_strdup(receiver);
@@ -190,6 +206,17 @@ static bool take_scanned_hops(const cx_json_fields *fields, node_message *messag
                                take_hops(hops, message, &ignored));
 }
 
+static bool take_scanned_due(const cx_json_fields *fields, node_message *message, size_t *found)
+{
+    CX_AUTO(cx_free) char *delay = NULL;
+    CX_AUTO(cx_free) char *due_at = NULL;
+    cx_err ignored;
+
+    return copy_scanned_text(fields, "delay", &delay, found) &&
+           copy_scanned_text(fields, "due_at", &due_at, found) &&
+           take_due(delay, due_at, message, &ignored);
+}
+
 static bool take_scanned_message(const cx_json_fields *fields, const char *default_sender,
                                  bool with_hops, node_message *message)
 {
@@ -202,8 +229,10 @@ static bool take_scanned_message(const cx_json_fields *fields, const char *defau
         copy_scanned_text(fields, "sender", &message->sender, &found) &&
         copy_scanned_text(fields, "conversation_id", &message->conversation_id, &found) &&
         copy_scanned_text(fields, "performative", &message->performative, &found) &&
-        (!with_hops || take_scanned_hops(fields, message, &found)) && found == fields->count &&
-        message->receiver != NULL && complete_message(message, default_sender, &ignored))
+        (!with_hops || take_scanned_hops(fields, message, &found)) &&
+        (found == fields->count || take_scanned_due(fields, message, &found)) &&
+        found == fields->count && message->receiver != NULL &&
+        complete_message(message, default_sender, &ignored))
         return true;
     node_message_free(message);
     return false;
@@ -286,6 +315,7 @@ static bool take_scanned_output(const cx_json_fields *fields, const char *agent,
                take_scanned_message(fields, agent, false, &output->message);
     }
     if (!node_check_message_id(in_reply_to, &ignored) ||
+        cx_json_scanned_value(fields, "later").size > 0 ||
         !copy_scanned_text(fields, "performative", &performative, &found) ||
         (performative != NULL && !check_performative(performative, &ignored)))
         return false;
@@ -340,6 +370,10 @@ bool node_message_read(cx_bytes text, const char *where, const char *default_sen
 void node_message_prove(node_message *message, const char *who, const char *peer,
                         const char *node_id, int64_t now_ms)
 {
+    if (message->delay_ms > 0)
+        message->due_at_ms = now_ms + message->delay_ms;
+    if (message->due_at_ms <= now_ms)
+        message->due_at_ms = 0;
     if (message->hops == NULL && peer == NULL) {
         message->hops = first_hops(who, node_id, now_ms);
         return;
@@ -402,6 +436,18 @@ static void add_fields(const node_message *message, const char *receiver, cx_buf
     add_json_text(line, "receiver", receiver);
     if (message->conversation_id != NULL)
         add_json_text(line, "conversation_id", message->conversation_id);
+}
+
+bool node_delay_parse(const char *text, int64_t *delay_ms, cx_err *err)
+{
+    return cx_duration_parse(text, delay_ms, err) &&
+           (*delay_ms <= NODE_DELAY_MAX_MS || cx_fail(err, CX_INVALID, "more than 3650d"));
+}
+
+int64_t node_message_ready_ms(const node_message *message)
+{
+    return message->due_at_ms > message->accepted_at_ms ? message->due_at_ms
+                                                        : message->accepted_at_ms;
 }
 
 char *node_message_name(const node_message *message)
@@ -519,9 +565,12 @@ void node_message_forward(const node_message *message, const char *agent, const 
         json_object_set_new(json_array_get(hops, 0), "receiver", json_string(message->receiver));
 
     CX_AUTO(cx_free) char *text = cx_json_line(hops);
+    char due_at[CX_TIME_TEXT_SIZE];
 
     cx_buffer_add_text(line, "{");
     add_fields(message, agent, line);
+    if (message->due_at_ms > now_ms)
+        add_json_text(line, "due_at", cx_time_text(message->due_at_ms, due_at));
     cx_buffer_addf(line, "\"content\":%s,\"hops\":%s}\n", message->content, text);
 }
 
@@ -565,21 +614,31 @@ json_t *node_message_to_json(const node_message *message, const char *node_id)
     if (!is_out)
         add_hop(hops, host, "delivered", message->started_at_ms);
     add_hop(hops, host,
-            message->state == NODE_FAILED ? "failed"
-            : is_out                      ? "forwarded"
-                                          : "done",
+            is_out && message->state == NODE_DONE ? "forwarded"
+                                                  : node_message_state_word(message->state),
             message->done_at_ms);
     return json_pack(
-        "{s:s, s:s, s:s, s:s, s:O?, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o}",
+        "{s:s, s:s, s:s, s:s, s:O?, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o}",
         "message_id", message->id, "state", node_message_state_word(message->state), "receiver",
         message->receiver, "sender", message->sender, "by", json_object_get(sent, "by"),
         "conversation_id", cx_json_text(message->conversation_id), "performative",
         message->performative, "content", node_payload_to_json(message->content), "reply",
         node_payload_to_json(message->reply), "attempts", (json_int_t)message->attempts,
-        "accepted_at", cx_json_time_or_null(message->accepted_at_ms), "started_at",
+        "accepted_at", cx_json_time_or_null(message->accepted_at_ms), "due_at",
+        cx_json_time_or_null(message->due_at_ms), "started_at",
         cx_json_time_or_null(message->started_at_ms), "done_at",
         cx_json_time_or_null(message->done_at_ms), "error", cx_json_text(message->error), "hops",
         hops);
+}
+
+/* "later": true, or a duration. */
+static bool take_later(const json_t *later, bool *is_later, int64_t *pause_ms, cx_err *err)
+{
+    *is_later = json_is_true(later) || json_is_string(later);
+    if (json_is_string(later))
+        return node_delay_parse(json_string_value(later), pause_ms, err) || cx_wrap(err, "later");
+    return later == NULL || json_is_boolean(later) || json_is_null(later) ||
+           cx_fail(err, CX_INVALID, "later is neither true nor a duration such as \"10m\"");
 }
 
 bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx_err *err)
@@ -587,6 +646,8 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
     CX_AUTO(cx_json_free) json_t *json = NULL;
     const char *in_reply_to = NULL, *performative = "inform";
     cx_json_fields fields;
+    int64_t pause_ms = 0;
+    bool later = false;
 
     if (line.size <= NODE_REPLY_MAX && cx_json_scan(line, &fields) &&
         take_scanned_output(&fields, agent, output))
@@ -606,12 +667,15 @@ bool node_output_parse(cx_bytes line, const char *agent, node_output *output, cx
     }
     if (!node_check_message_id(in_reply_to, err) ||
         !cx_json_get_text(json, agent, "performative", &performative, err) ||
-        !check_performative(performative, err))
+        !check_performative(performative, err) ||
+        !take_later(json_object_get(json, "later"), &later, &pause_ms, err))
         return false;
     *output = (node_output){
         .kind = NODE_OUTPUT_REPLY,
         .in_reply_to = cx_strdup(in_reply_to),
         .failure = is_failure(performative),
+        .later = later,
+        .pause_ms = pause_ms,
         .content = cx_json_line(json_object_get(json, "content")),
     };
     return true;
@@ -627,6 +691,43 @@ static size_t skip_all(const char *characters, cx_bytes line, size_t at)
     while (is_one_of(characters, line, at))
         at++;
     return at;
+}
+
+/* The first word of *rest, without a colon at its end. The blanks after it go, too. */
+static cx_bytes cut_word(cx_bytes *rest)
+{
+    cx_bytes word = {rest->data, 0};
+    size_t next;
+
+    while (word.size < rest->size && !is_one_of(" \t\r:", *rest, word.size))
+        word.size++;
+    next = skip_all(" \t\r", *rest, word.size + is_one_of(":", *rest, word.size));
+    if (next > 0)
+        *rest = (cx_bytes){rest->data + next, rest->size - next};
+    return word;
+}
+
+bool node_output_read_status(cx_bytes line, node_output *output, cx_bytes *rest, cx_err *err)
+{
+    cx_bytes word, after;
+
+    *rest = line;
+    word = cut_word(rest);
+    output->failure = cx_bytes_equal(word, cx_bytes_of("failed"));
+    output->later = cx_bytes_equal(word, cx_bytes_of("later"));
+    if (!output->later)
+        return output->failure || cx_bytes_equal(word, cx_bytes_of("done")) ||
+               cx_fail(err, CX_INVALID, "its first word is not done, failed or later");
+    after = *rest;
+    word = cut_word(&after);
+
+    CX_AUTO(cx_free) char *duration = cx_strndup((const char *)word.data, word.size);
+
+    if (node_delay_parse(duration, &output->pause_ms, &(cx_err){0}))
+        *rest = after;
+    else
+        output->pause_ms = 0; /* it is the first word of the reason */
+    return true;
 }
 
 bool node_output_seems_to_answer(cx_bytes line, const char *id)
@@ -660,6 +761,8 @@ const char *node_message_state_word(node_message_state state)
     case NODE_IN_FLIGHT: return "in_flight";
     case NODE_DONE: return "done";
     case NODE_FAILED: return "failed";
+    case NODE_DELAYED: return "delayed";
+    case NODE_CANCELLED: return "cancelled";
     }
     return NULL;
 }
@@ -671,7 +774,8 @@ bool node_message_state_parse(const char *text, node_message_state *state, cx_er
             *state = (node_message_state)i;
             return true;
         }
-    return cx_fail(err, CX_INVALID, "state is %s, not queued, in_flight, done or failed", text);
+    return cx_fail(err, CX_INVALID,
+                   "state is %s, not delayed, queued, in_flight, done, failed or cancelled", text);
 }
 
 bool node_check_message_id(const char *text, cx_err *err)

@@ -16,6 +16,8 @@ enum {
     NODE_LIST_SMALL_BYTES = 4096, /* beside those of messages that have at most this much */
 };
 
+#define NODE_DELAY_MAX_MS (INT64_C(3650) * 24 * 60 * 60 * 1000)
+
 /* Beside the sender, which callers write as they like, stands `by`: "operator/alice", "node/node-2" or "agent/worker",
  * as the certificate of the caller says it, or the pipe that the message came from. No caller can set it. Agents get
  * both. The first hop, "sent", keeps it, and nodes pass that on. They vouch for each other in this: a node that was
@@ -27,7 +29,15 @@ typedef enum node_message_state {
     NODE_IN_FLIGHT,
     NODE_DONE,
     NODE_FAILED,
+    NODE_DELAYED, /* not due yet: it becomes queued then */
+    NODE_CANCELLED,
 } node_message_state;
+
+/* It has ended, and is only kept. */
+static inline bool node_message_is_over(node_message_state state)
+{
+    return state == NODE_DONE || state == NODE_FAILED || state == NODE_CANCELLED;
+}
 
 typedef struct node_message {
     char *id;
@@ -54,6 +64,8 @@ typedef struct node_message {
     node_message_state state;
     int64_t attempts;
     int64_t accepted_at_ms, started_at_ms, done_at_ms; /* wall; 0: not yet */
+    int64_t due_at_ms; /* wall: no agent gets it earlier; 0: it was due at once */
+    int64_t delay_ms;  /* as read; node_message_prove makes due_at_ms of it */
 } node_message;
 
 /* Reads a MESSAGE of the API. id stays NULL when the sender gave none; sender defaults to
@@ -66,13 +78,18 @@ CX_MUST_CHECK bool node_message_parse(const json_t *json, const char *default_se
 CX_MUST_CHECK bool node_message_read(cx_bytes text, const char *where, const char *default_sender,
                                      bool with_hops, node_message *message, cx_err *err);
 /* To be called for each message that comes from outside. who: whom the certificate or the pipe proves to have sent it;
- * peer: the other node that passes it on, or NULL; node_id: this node. */
+ * peer: the other node that passes it on, or NULL; node_id: this node. Afterwards due_at_ms is after now_ms, or 0. */
 void node_message_prove(node_message *message, const char *who, const char *peer,
                         const char *node_id, int64_t now_ms);
 void node_message_free(node_message *message);                 /* leaves {0} */
 void node_messages_free(node_message *messages, size_t count); /* frees the array too */
 /* The NAME of capability:NAME, or NULL when the receiver is an agent. */
 const char *node_capability_of(const char *receiver);
+
+/* A duration up to NODE_DELAY_MAX_MS. */
+CX_MUST_CHECK bool node_delay_parse(const char *text, int64_t *delay_ms, cx_err *err);
+/* Since when it waits for an agent: since it was accepted, or became due. */
+int64_t node_message_ready_ms(const node_message *message);
 
 /* What names the message in the whole cluster, "RECEIVER/ID": the receiver as its sender wrote it,
  * whichever agent has got it. Caller owns the text. */
@@ -97,7 +114,8 @@ CX_MUST_CHECK bool node_message_deliver_text(const node_message *message, cx_buf
  * answer is JSON, and text only if it is no JSON. */
 char *node_message_answer_text(const node_message *message, cx_bytes line);
 /* The line for a peer: the message as it came, for this agent, with its way here as more hops; of more
- * than NODE_HOPS_MAX its origin and its last ways. */
+ * than NODE_HOPS_MAX its origin and its last ways. It has "due_at" only if that is after now_ms: earlier releases
+ * refuse the key. */
 void node_message_forward(const node_message *message, const char *agent, const char *node_id,
                           int64_t now_ms, cx_buffer *line);
 /* When, by its hops, this node sent it on for the last time; 0: never. Wall time of this node. */
@@ -117,12 +135,18 @@ typedef struct node_output {
     enum { NODE_OUTPUT_REPLY, NODE_OUTPUT_SEND } kind;
     char *in_reply_to;    /* REPLY */
     bool failure;         /* REPLY: it fails the message */
+    bool later;           /* REPLY: the message is to be tried again, */
+    int64_t pause_ms;     /* after this time; 0: as the spec says */
     char *content;        /* REPLY: JSON text */
     node_message message; /* SEND; its id may be NULL */
 } node_output;
 
 CX_MUST_CHECK bool node_output_parse(cx_bytes line, const char *agent, node_output *output,
                                      cx_err *err);
+/* A line of an agent whose spec has `status_word`: "done [REPLY]", "failed [REASON]" or "later [DURATION] [REASON]".
+ * Fills in failure, later and pause_ms; *rest is what follows in the line. */
+CX_MUST_CHECK bool node_output_read_status(cx_bytes line, node_output *output, cx_bytes *rest,
+                                           cx_err *err);
 /* For a line that was refused: whether it looks like an object, or a field of one, whose in_reply_to is this id. */
 bool node_output_seems_to_answer(cx_bytes line, const char *id);
 void node_output_free(node_output *output);

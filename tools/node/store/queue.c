@@ -20,7 +20,8 @@ void queue_forget_empty(node_queue *queue, const char *name)
     const node_counts *counts = found == NULL ? NULL : &found->counts;
 
     if (counts == NULL || found->accepting != 0 || found->fence != 0 || counts->queued != 0 ||
-        counts->in_flight != 0 || counts->done != 0 || counts->failed != 0)
+        counts->in_flight != 0 || counts->done != 0 || counts->failed != 0 ||
+        counts->delayed != 0 || counts->cancelled != 0)
         return;
     cx_map_remove(queue->lanes, name);
     cx_free(&found);
@@ -33,6 +34,8 @@ static int64_t *count_of(node_counts *counts, node_message_state state)
     case NODE_IN_FLIGHT: return &counts->in_flight;
     case NODE_DONE: return &counts->done;
     case NODE_FAILED: return &counts->failed;
+    case NODE_DELAYED: return &counts->delayed;
+    case NODE_CANCELLED: return &counts->cancelled;
     }
     return NULL;
 }
@@ -83,6 +86,18 @@ void node_queue_retry(node_queue *queue, const char *id, node_queue_changed *don
     queue->engine->retry(queue, id, done, arg);
 }
 
+void node_queue_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    queue->engine->cancel(queue, id, done, arg);
+}
+
+bool node_queue_may_cancel(const node_message *message)
+{
+    return message->state == NODE_FAILED ||
+           (message->node == NULL &&
+            (message->state == NODE_QUEUED || message->state == NODE_DELAYED));
+}
+
 void node_queue_drop(node_queue *queue, const char *lane_name, const char *error,
                      node_queue_changed *done, void *arg)
 {
@@ -119,10 +134,28 @@ void node_queue_close(node_queue **owner)
     cx_free(owner);
 }
 
-void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retention_ms)
+void node_queue_set_limits(node_queue *queue, int64_t queue_max, int64_t retention_ms,
+                           int64_t failed_retention_ms)
 {
     queue->options.queue_max = queue_max;
     queue->options.retention_ms = retention_ms;
+    queue->options.failed_retention_ms = failed_retention_ms;
+}
+
+bool node_queue_has_due_times(const node_queue *queue, cx_err *err)
+{
+    if (queue->has_due_times || err == NULL)
+        return queue->has_due_times;
+    cx_fail(err, CX_UNAVAILABLE, "the shared store can't delay or cancel messages yet");
+    return cx_hint(err, "it can once every node is upgraded, and reaches the store");
+}
+
+json_t *node_counts_to_json(const node_counts *counts)
+{
+    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "queued", (json_int_t)counts->queued,
+                     "in_flight", (json_int_t)counts->in_flight, "done", (json_int_t)counts->done,
+                     "failed", (json_int_t)counts->failed, "delayed", (json_int_t)counts->delayed,
+                     "cancelled", (json_int_t)counts->cancelled);
 }
 
 node_counts node_queue_counts(const node_queue *queue, const char *lane_name)
@@ -138,8 +171,8 @@ bool node_queue_is_empty(const node_queue *queue, const char *lane_name)
 {
     const lane *found = cx_map_get(queue->lanes, lane_name);
 
-    return found == NULL ||
-           (found->accepting == 0 && found->counts.queued == 0 && found->counts.in_flight == 0);
+    return found == NULL || (found->accepting == 0 && found->counts.queued == 0 &&
+                             found->counts.in_flight == 0 && found->counts.delayed == 0);
 }
 
 node_counts node_queue_sum(const node_queue *queue)

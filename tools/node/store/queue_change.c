@@ -1,17 +1,6 @@
-/* The embedded queue's other writes: what operators and the node do to messages that stand in it, and
- * the end of those that were kept long enough. */
-#include <string.h>
-
+/* The embedded queue's other writes: what operators and the node do to messages that stand in it. */
 #include "base/time.h"
-#include "loop/timer.h"
 #include "queue_private.h"
-
-enum {
-    PURGE_MAX = 1000, /* rows in one go, so that accepting never waits long behind it */
-    PURGE_MS = 10000,
-};
-
-/* ---- retry, move and drop */
 
 typedef bool change_work(node_storage *storage, node_job *base, cx_err *err);
 
@@ -19,54 +8,124 @@ typedef struct change_job {
     node_job job;
     node_queue *queue;
     node_message_state from_state, to_state; /* of what is changed, for the counts */
-    char *id;                                /* retry, move */
-    char *lane;                              /* drop, move; of the message that is retried */
-    char *to;                                /* move */
+    char *id;                                /* retry, cancel, move */
+    char *lane;                              /* from which it is changed */
+    char *to;                                /* move, hand over */
     char *error;                             /* drop */
     cx_list ids;                             /* aim */
     char *node;                              /* aim */
     int64_t now_ms;
-    int64_t changed;
+    int64_t due_at_ms; /* of a message that becomes delayed */
+    int64_t changed;   /* rows, by the last step */
+    /* Drop and hand over take a whole lane: its queued messages in one step, then its delayed ones in many. */
+    bool is_whole_lane, has_changed;
+    int64_t last_seq; /* what is accepted after the first step stays */
     node_totals delta;
     node_queue_changed *done;
     void *arg;
 } change_job;
 
+/* Notes where the job's message stands, and whether it is due. message->id stays NULL when there is none. */
+static bool find_message(cx_db *db, change_job *job, node_message *message, cx_err *err)
+{
+    bool found = false;
+
+    job->changed = 0;
+    if (!queue_find_row(db, job->id, message, &found, err))
+        return false;
+    cx_free(&job->lane);
+    job->lane = cx_strdup(message->lane);
+    job->from_state = message->state;
+    job->to_state = message->due_at_ms > job->now_ms ? NODE_DELAYED : NODE_QUEUED;
+    job->due_at_ms = message->due_at_ms;
+    return true;
+}
+
 static bool retry_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    node_message message = {0};
-    bool found = false;
+    CX_AUTO(node_message_free) node_message message = {0};
 
-    cx_free(&job->lane);
-    if (!queue_find_row(db, job->id, &message, &found, err))
+    if (!find_message(db, job, &message, err))
         return false;
-    if (!found)
+    if (message.id == NULL)
         return cx_fail(err, CX_NOT_FOUND, "no such message: %s", job->id);
-    job->lane = cx_strdup(message.lane);
-    node_message_free(&message);
     if (!cx_db_run(db,
-                   "UPDATE message SET state = 'queued', attempts = 0, error = NULL,"
-                   " reply = NULL, started_at = NULL, done_at = NULL"
+                   "UPDATE message SET state = ?, attempts = 0, error = NULL,"
+                   " reply = NULL, started_at = NULL, done_at = NULL, due_at = max(?, ?)"
                    " WHERE id = ? AND state = 'failed'",
-                   CX_ARGS(cx_text(job->id)), err))
+                   CX_ARGS(cx_text(node_message_state_word(job->to_state)),
+                           cx_integer(job->due_at_ms), cx_integer(job->now_ms), cx_text(job->id)),
+                   err))
         return false;
     job->changed = cx_db_changes(db);
     job->delta = (node_totals){.retried = job->changed};
     return queue_write_totals(db, &job->delta, err);
 }
 
+static bool cancel_work(node_storage *storage, node_job *base, cx_err *err)
+{
+    change_job *job = (change_job *)base;
+    cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
+    CX_AUTO(node_message_free) node_message message = {0};
+
+    if (!find_message(db, job, &message, err))
+        return false;
+    job->to_state = NODE_CANCELLED;
+    job->changed = message.id != NULL && node_queue_may_cancel(&message);
+    return job->changed == 0 ||
+           cx_db_run(db, "UPDATE message SET state = 'cancelled', done_at = ? WHERE id = ?",
+                     CX_ARGS(cx_integer(job->now_ms), cx_text(job->id)), err);
+}
+
 static bool move_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
+    CX_AUTO(node_message_free) node_message message = {0};
 
-    if (!cx_db_run(db,
-                   "UPDATE message SET lane = ?, state = 'queued', attempts = 0,"
+    if (!find_message(db, job, &message, err) ||
+        !cx_db_run(db,
+                   "UPDATE message SET lane = ?, state = ?, attempts = 0,"
                    " started_at = NULL, node = NULL, handed = 0"
                    " WHERE id = ? AND state = 'in_flight'",
-                   CX_ARGS(cx_text(job->to), cx_text(job->id)), err))
+                   CX_ARGS(cx_text(job->to), cx_text(node_message_state_word(job->to_state)),
+                           cx_text(job->id)),
+                   err))
+        return false;
+    job->changed = cx_db_changes(db);
+    return true;
+}
+
+/* The rows of one step, by the parameters ?1 to ?4 of change_step. */
+#define STEP_ROWS                                                                                \
+    " WHERE seq IN (SELECT seq FROM message WHERE lane = ?1 AND state = ?2 AND seq <= ?3 LIMIT " \
+    "?4)"
+
+static bool find_last_seq(cx_db *db, int64_t *last_seq, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+    bool row = false;
+
+    if (!cx_db_prepare(db, "SELECT max(seq) FROM message", &statement, err) ||
+        !cx_step(statement, &row, err))
+        return false;
+    *last_seq = cx_column_int(statement, 0);
+    return true;
+}
+
+/* sql has `text` as ?5, and the time as ?6. */
+static bool change_step(cx_db *db, change_job *job, const char *sql, const char *text, cx_err *err)
+{
+    int64_t limit = job->from_state == NODE_QUEUED ? -1 : QUEUE_STEP_ROWS;
+
+    if ((job->last_seq == 0 && !find_last_seq(db, &job->last_seq, err)) ||
+        !cx_db_run(db, sql,
+                   CX_ARGS(cx_text(job->lane), cx_text(node_message_state_word(job->from_state)),
+                           cx_integer(job->last_seq), cx_integer(limit), cx_text(text),
+                           cx_integer(job->now_ms)),
+                   err))
         return false;
     job->changed = cx_db_changes(db);
     return true;
@@ -75,15 +134,13 @@ static bool move_work(node_storage *storage, node_job *base, cx_err *err)
 static bool hand_over_work(node_storage *storage, node_job *base, cx_err *err)
 {
     change_job *job = (change_job *)base;
-    cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
 
-    if (!cx_db_run(db,
-                   "UPDATE message SET lane = ?, attempts = 0, started_at = NULL, handed = 1"
-                   " WHERE lane = ? AND state = 'queued'",
-                   CX_ARGS(cx_text(job->to), cx_text(job->lane)), err))
-        return false;
-    job->changed = cx_db_changes(db);
-    return true;
+    job->to_state = job->from_state;
+    job->due_at_ms = INT64_MAX; /* they are expected already */
+    return change_step(node_storage_db(storage, NODE_QUEUES_DB), job,
+                       "UPDATE message SET lane = ?5, attempts = 0, started_at = NULL, handed = 1,"
+                       " due_at = iif(state = 'queued', min(due_at, ?6), due_at)" STEP_ROWS,
+                       job->to, err);
 }
 
 static bool set_node(cx_db *db, const char *id, const char *node, cx_err *err)
@@ -107,14 +164,27 @@ static bool drop_work(node_storage *storage, node_job *base, cx_err *err)
     change_job *job = (change_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
 
-    if (!cx_db_run(db,
-                   "UPDATE message SET state = 'failed', error = ?, done_at = ?"
-                   " WHERE lane = ? AND state = 'queued'",
-                   CX_ARGS(cx_text(job->error), cx_integer(job->now_ms), cx_text(job->lane)), err))
+    if (!change_step(db, job,
+                     "UPDATE message SET state = 'failed', error = ?5, done_at = ?6" STEP_ROWS,
+                     job->error, err))
         return false;
-    job->changed = cx_db_changes(db);
     job->delta = (node_totals){.failed = job->changed};
     return queue_write_totals(db, &job->delta, err);
+}
+
+/* After the delayed ones comes one more step, for those that have become queued meanwhile. */
+static bool take_next_step(change_job *job)
+{
+    node_counts counts = node_queue_counts(job->queue, job->lane);
+    bool was_delayed = job->from_state == NODE_DELAYED;
+
+    if (!was_delayed && counts.delayed == 0)
+        return false;
+    job->from_state = was_delayed && job->changed < QUEUE_STEP_ROWS ? NODE_QUEUED : NODE_DELAYED;
+    if (job->from_state == NODE_QUEUED)
+        job->is_whole_lane = false;
+    node_storage_add(job->queue->storage, &job->job);
+    return true;
 }
 
 static void change_done(node_job *base)
@@ -123,14 +193,19 @@ static void change_done(node_job *base)
     const char *target = job->to != NULL ? job->to : job->lane;
 
     if (base->ok && job->changed > 0) {
+        job->has_changed = true;
         queue_add(job->queue, job->lane, job->from_state, -job->changed);
         queue_add(job->queue, target, job->to_state, job->changed);
         queue_add_totals(job->queue, &job->delta);
-        if (job->to_state == NODE_QUEUED)
+        if (job->to_state == NODE_DELAYED)
+            queue_due_expect(job->queue, job->due_at_ms);
+        if (job->to_state != NODE_FAILED)
             queue_tell(job->queue, target);
         queue_forget_empty(job->queue, job->lane);
     }
-    job->done(base->ok && job->changed > 0, base->ok ? NULL : &base->err, job->arg);
+    if (base->ok && job->is_whole_lane && take_next_step(job))
+        return;
+    job->done(base->ok && job->has_changed, base->ok ? NULL : &base->err, job->arg);
     cx_free(&job->id);
     cx_free(&job->lane);
     cx_free(&job->to);
@@ -164,14 +239,21 @@ void embedded_retry(node_queue *queue, const char *id, node_queue_changed *done,
     node_storage_add(queue->storage, &job->job);
 }
 
-void node_queue_move(node_queue *queue, const char *id, const char *from, const char *to,
-                     node_queue_changed *done, void *arg)
+void embedded_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    change_job *job = new_change(queue, cancel_work, NODE_QUEUED, NODE_CANCELLED, done, arg);
+
+    job->id = cx_strdup(id);
+    node_storage_add(queue->storage, &job->job);
+}
+
+void node_queue_move(node_queue *queue, const char *id, const char *to, node_queue_changed *done,
+                     void *arg)
 {
     change_job *job = new_change(queue, move_work, NODE_IN_FLIGHT, NODE_QUEUED, done, arg);
 
     job->job.lasting = true;
     job->id = cx_strdup(id);
-    job->lane = cx_strdup(from);
     job->to = cx_strdup(to);
     node_storage_add(queue->storage, &job->job);
 }
@@ -181,6 +263,7 @@ void node_queue_hand_over(node_queue *queue, const char *from, const char *to,
 {
     change_job *job = new_change(queue, hand_over_work, NODE_QUEUED, NODE_QUEUED, done, arg);
 
+    job->is_whole_lane = true;
     job->lane = cx_strdup(from);
     job->to = cx_strdup(to);
     node_storage_add(queue->storage, &job->job);
@@ -208,84 +291,8 @@ void embedded_drop(node_queue *queue, const char *lane_name, const char *error,
 {
     change_job *job = new_change(queue, drop_work, NODE_QUEUED, NODE_FAILED, done, arg);
 
+    job->is_whole_lane = true;
     job->lane = cx_strdup(lane_name);
     job->error = cx_strdup(error);
-    node_storage_add(queue->storage, &job->job);
-}
-
-/* ---- purge */
-
-typedef struct purge_job {
-    node_job job;
-    node_queue *queue;
-    int64_t before_ms;
-    struct purged {
-        char *lane;
-        bool failed;
-    } rows[PURGE_MAX];
-    size_t count;
-    node_totals delta;
-} purge_job;
-
-static bool purge_work(node_storage *storage, node_job *base, cx_err *err)
-{
-    purge_job *job = (purge_job *)base;
-    cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
-    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-    bool row = false;
-
-    for (size_t i = 0; i < job->count; i++)
-        cx_free(&job->rows[i].lane);
-    job->count = 0;
-    if (!cx_db_prepare(db,
-                       "DELETE FROM message WHERE seq IN (SELECT seq FROM message"
-                       " WHERE done_at IS NOT NULL AND done_at < ? ORDER BY done_at LIMIT ?)"
-                       " RETURNING lane, state",
-                       &statement, err))
-        return false;
-    cx_bind_int(statement, 1, job->before_ms);
-    cx_bind_int(statement, 2, PURGE_MAX);
-    for (;;) {
-        if (!cx_step(statement, &row, err))
-            return false;
-        if (!row || job->count == PURGE_MAX)
-            break;
-        job->rows[job->count++] = (struct purged){
-            cx_strdup(cx_column_text(statement, 0)),
-            strcmp(cx_column_text(statement, 1), node_message_state_word(NODE_FAILED)) == 0};
-    }
-    job->delta = (node_totals){.purged = (int64_t)job->count};
-    cx_statement_done(&statement);
-    return queue_write_totals(db, &job->delta, err);
-}
-
-static void purge_done(node_job *base)
-{
-    purge_job *job = (purge_job *)base;
-    node_queue *queue = job->queue;
-
-    for (size_t i = 0; i < job->count; i++) {
-        if (base->ok) {
-            queue_add(queue, job->rows[i].lane, job->rows[i].failed ? NODE_FAILED : NODE_DONE, -1);
-            queue_forget_empty(queue, job->rows[i].lane);
-        }
-        cx_free(&job->rows[i].lane);
-    }
-    if (base->ok)
-        queue_add_totals(queue, &job->delta);
-    cx_timer_set(queue->purge_timer, job->count == PURGE_MAX ? QUEUE_PURGE_AGAIN_MS : PURGE_MS);
-    cx_free(&job);
-}
-
-void queue_on_purge(evutil_socket_t fd, short what, void *arg)
-{
-    node_queue *queue = arg;
-    purge_job *job = cx_alloc(1, sizeof *job);
-
-    (void)fd;
-    (void)what;
-    job->job = (node_job){.work = purge_work, .done = purge_done, .database = NODE_QUEUES_DB};
-    job->queue = queue;
-    job->before_ms = cx_wall_ms() - queue->options.retention_ms;
     node_storage_add(queue->storage, &job->job);
 }

@@ -10,11 +10,15 @@ CX_MUST_CHECK bool node_queue_open(struct event_base *loop, node_storage *storag
                                    const node_queue_options *options, node_queue **queue,
                                    cx_err *err);
 
-/* One that is in flight goes to another lane, queued, with its attempts forgotten. Tried again as
+/* One that is in flight goes to another lane, queued or delayed, with its attempts forgotten. Tried again as
  * node_queue_finish is. */
-void node_queue_move(node_queue *queue, const char *id, const char *from, const char *to,
-                     node_queue_changed *done, void *arg);
-/* All queued messages of a lane go to another one, in their order, with their attempts forgotten. */
+void node_queue_move(node_queue *queue, const char *id, const char *to, node_queue_changed *done,
+                     void *arg);
+/* As node_queue_take, but of the delayed messages: they are to wait on another node. */
+void node_queue_take_delayed(node_queue *queue, const char *lane, size_t limit,
+                             node_queue_taken *done, void *arg);
+/* All queued and delayed messages of a lane go to another one, in their order, with their attempts forgotten. The delayed
+ * ones keep their due times. One that holds up the lane is due at once: so it stays ahead of the others. */
 void node_queue_hand_over(node_queue *queue, const char *from, const char *to,
                           node_queue_changed *done, void *arg);
 /* Before they are sent: messages in flight will have gone to this node. Durable. Copies ids. */

@@ -14,6 +14,7 @@ typedef struct queue_engine {
     void (*finish)(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg);
     void (*retry)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+    void (*cancel)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
     void (*drop)(node_queue *queue, const char *lane_name, const char *error,
                  node_queue_changed *done, void *arg);
     void (*find)(node_queue *queue, const char *id, node_queue_found *done, void *arg);
@@ -24,8 +25,9 @@ typedef struct queue_engine {
 
 typedef struct lane {
     node_counts counts;
-    int64_t accepting;     /* on their way to the store */
-    int64_t fence;         /* embedded: the highest that a take has carried */
+    int64_t accepting;         /* on their way to the store */
+    int64_t accepting_delayed; /* embedded: of these, with a due time */
+    int64_t fence;             /* embedded: the highest that a take has carried */
     int64_t taken_over_by; /* embedded: nothing is in flight under a fence older than this one */
 } lane;
 
@@ -36,8 +38,10 @@ struct node_queue {
     cx_map *lanes;
     node_counts sum;
     node_totals totals;
+    bool has_due_times;
     node_storage *storage;     /* embedded */
     struct event *purge_timer; /* embedded */
+    struct queue_due *due;     /* embedded: see queue_due.c */
 };
 
 lane *queue_lane(node_queue *queue, const char *name); /* made when there is none */

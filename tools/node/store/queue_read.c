@@ -18,6 +18,12 @@ typedef struct read_job {
     void *arg;
 } read_job;
 
+/* One step in the index for each lane. */
+#define ALL_LANES                                                                           \
+    "WITH RECURSIVE lanes (name) AS (SELECT min(lane) FROM message UNION ALL SELECT"        \
+    " (SELECT min(lane) FROM message WHERE lane > name) FROM lanes WHERE name IS NOT NULL)" \
+    " SELECT name FROM lanes"
+
 /* What is NULL doesn't restrict. One statement for each index that leads. */
 static const char *list_sql(const read_job *job)
 {
@@ -28,7 +34,11 @@ static const char *list_sql(const read_job *job)
     if (job->lane != NULL && job->state != NULL)
         return "SELECT " QUEUE_COLUMNS " FROM message WHERE lane = ?3 AND state = ?1"
                " AND ?2 IS NULL ORDER BY seq DESC LIMIT ?4";
-    return "SELECT " QUEUE_COLUMNS " FROM message WHERE (?1 IS NULL OR state = ?1)"
+    if (job->state != NULL) /* the index alone says which: a few failed among a million delayed */
+        return "SELECT " QUEUE_COLUMNS " FROM message WHERE seq IN (SELECT seq FROM message"
+               " INDEXED BY message_by_lane WHERE lane IN (" ALL_LANES ") AND state = ?1"
+               " ORDER BY seq DESC LIMIT ?4) AND ?2 IS NULL AND ?3 IS NULL ORDER BY seq DESC";
+    return "SELECT " QUEUE_COLUMNS " FROM message WHERE ?1 IS NULL"
            " AND ?2 IS NULL AND (?3 IS NULL OR lane = ?3) ORDER BY seq DESC LIMIT ?4";
 }
 
@@ -143,19 +153,21 @@ typedef struct measure_job {
     void *arg;
 } measure_job;
 
-static bool oldest_of(cx_db *db, const char *lane_name, const char *state, int64_t *accepted_at,
-                      cx_err *err)
+/* One that holds up its lane until it is due counts from its acceptance. */
+static bool oldest_of(cx_db *db, const char *lane_name, const char *state, int64_t now_ms,
+                      int64_t *accepted_at, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
     bool row = false;
 
     if (!cx_db_prepare(db,
-                       "SELECT accepted_at FROM message WHERE lane = ? AND state = ?"
-                       " ORDER BY seq LIMIT 1",
+                       "SELECT iif(due_at <= ?3, max(due_at, accepted_at), accepted_at)"
+                       " FROM message WHERE lane = ?1 AND state = +?2 ORDER BY seq LIMIT 1",
                        &statement, err))
         return false;
     cx_bind_text(statement, 1, lane_name);
     cx_bind_text(statement, 2, state);
+    cx_bind_int(statement, 3, now_ms);
     if (!cx_step(statement, &row, err))
         return false;
     if (row && (*accepted_at == 0 || cx_column_int(statement, 0) < *accepted_at))
@@ -173,8 +185,8 @@ static bool measure_work(node_storage *storage, node_job *base, cx_err *err)
     for (size_t i = 0; i < job->lanes.count; i++) {
         int64_t accepted_at = 0;
 
-        if (!oldest_of(db, job->lanes.items[i], "queued", &accepted_at, err) ||
-            !oldest_of(db, job->lanes.items[i], "in_flight", &accepted_at, err))
+        if (!oldest_of(db, job->lanes.items[i], "queued", job->now_ms, &accepted_at, err) ||
+            !oldest_of(db, job->lanes.items[i], "in_flight", job->now_ms, &accepted_at, err))
             return false;
         job->oldest_ms[i] = accepted_at == 0 ? 0 : job->now_ms - accepted_at;
     }

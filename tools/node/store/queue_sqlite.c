@@ -84,6 +84,7 @@ bool queue_read_row(cx_statement *row, node_message *message, cx_err *err)
         .done_at_ms = cx_column_int(row, 13),
         .hops = cx_strdup(cx_column_text(row, 14)),
         .node = cx_strdup(cx_column_text(row, 15)),
+        .due_at_ms = cx_column_int(row, 16),
     };
     return true;
 }
@@ -112,16 +113,24 @@ typedef struct accept_job {
     void *arg;
 } accept_job;
 
+static node_message_state first_state(const node_message *message)
+{
+    return message->due_at_ms != 0 ? NODE_DELAYED : NODE_QUEUED;
+}
+
 static bool insert_message(cx_db *db, const node_message *message, bool *inserted, cx_err *err)
 {
     if (!cx_db_run(db,
                    "INSERT INTO message (id, lane, state, receiver, sender, conversation_id,"
-                   " performative, content, accepted_at, hops)"
-                   " VALUES (?, ?, 'queued', ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
-                   CX_ARGS(cx_text(message->id), cx_text(message->lane), cx_text(message->receiver),
-                           cx_text(message->sender), cx_text(message->conversation_id),
-                           cx_text(message->performative), cx_text(message->content),
-                           cx_integer(message->accepted_at_ms), cx_text(message->hops)),
+                   " performative, content, accepted_at, hops, due_at)"
+                   " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, nullif(?, 0))"
+                   " ON CONFLICT (id) DO NOTHING",
+                   CX_ARGS(cx_text(message->id), cx_text(message->lane),
+                           cx_text(node_message_state_word(first_state(message))),
+                           cx_text(message->receiver), cx_text(message->sender),
+                           cx_text(message->conversation_id), cx_text(message->performative),
+                           cx_text(message->content), cx_integer(message->accepted_at_ms),
+                           cx_text(message->hops), cx_integer(message->due_at_ms)),
                    err))
         return false;
     *inserted = cx_db_changes(db) == 1;
@@ -149,10 +158,13 @@ static bool comes_back(const node_message *message, const node_message *kept)
 static bool take_back(cx_db *db, const node_message *message, cx_err *err)
 {
     return cx_db_run(db,
-                     "UPDATE message SET lane = ?, state = 'queued', attempts = 0, error = NULL,"
-                     " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?"
-                     " WHERE id = ?",
-                     CX_ARGS(cx_text(message->lane), cx_text(message->hops), cx_text(message->id)),
+                     "UPDATE message SET lane = ?, state = ?, attempts = 0, error = NULL,"
+                     " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?,"
+                     " due_at = coalesce(nullif(?, 0), min(due_at, ?)) WHERE id = ?",
+                     CX_ARGS(cx_text(message->lane),
+                             cx_text(node_message_state_word(first_state(message))),
+                             cx_text(message->hops), cx_integer(message->due_at_ms),
+                             cx_integer(message->accepted_at_ms), cx_text(message->id)),
                      err);
 }
 
@@ -214,10 +226,14 @@ static void accept_done(node_job *base)
         if (result->err.code != CX_OK)
             continue;
         queue_lane(queue, name)->accepting--;
+        if (job->messages[i].due_at_ms != 0) {
+            queue_lane(queue, name)->accepting_delayed--;
+            queue_due_expect(queue, job->messages[i].due_at_ms);
+        }
         if (!base->ok)
             result->err = base->err;
         else if (!result->duplicate)
-            queue_add(queue, name, NODE_QUEUED, 1);
+            queue_add(queue, name, first_state(&job->messages[i]), 1);
         if (base->ok && job->returned[i] != NULL)
             queue_add(queue, job->returned[i], NODE_DONE, -1);
         cx_free(&job->returned[i]);
@@ -243,6 +259,23 @@ static void accept_done(node_job *base)
     cx_free(&job);
 }
 
+static bool has_room(const node_queue *queue, const lane *target, const node_message *message,
+                     cx_err *err)
+{
+    int64_t queue_max = queue->options.queue_max;
+
+    if (message->due_at_ms != 0)
+        return target->counts.delayed + target->accepting_delayed <
+                   queue_max * NODE_DELAYED_FACTOR ||
+               cx_fail(err, CX_BUSY, "%s: %lld messages are delayed", message->receiver,
+                       (long long)target->counts.delayed) ||
+               cx_hint(err, "cancel some, or raise queue_max");
+    return target->counts.queued + target->accepting - target->accepting_delayed < queue_max ||
+           cx_fail(err, CX_BUSY, "%s: %lld messages are queued", message->receiver,
+                   (long long)target->counts.queued) ||
+           cx_hint(err, "try again when it has caught up");
+}
+
 static void embedded_accept(node_queue *queue, node_message *messages, size_t count,
                             node_queue_accepted *done, void *arg)
 {
@@ -260,12 +293,9 @@ static void embedded_accept(node_queue *queue, node_message *messages, size_t co
     for (size_t i = 0; i < count; i++) {
         lane *target = queue_lane(queue, messages[i].lane);
 
-        if (target->counts.queued + target->accepting >= queue->options.queue_max) {
-            cx_fail(&job->results[i].err, CX_BUSY, "%s: %lld messages are queued",
-                    messages[i].receiver, (long long)target->counts.queued);
-            cx_hint(&job->results[i].err, "try again when it has caught up");
+        if (!has_room(queue, target, &messages[i], &job->results[i].err))
             continue;
-        }
+        target->accepting_delayed += messages[i].due_at_ms != 0;
         target->accepting++;
     }
     node_storage_add(queue->storage, &job->job);
@@ -287,9 +317,10 @@ typedef struct take_job {
     node_queue *queue;
     char *lane;
     int64_t fence;
-    bool is_refused;  /* the lane knows a newer fence */
-    bool takes_over;  /* the first take with this fence: what is in flight comes again */
-    int64_t returned; /* so many were in flight */
+    bool is_refused;         /* the lane knows a newer fence */
+    bool takes_over;         /* the first take with this fence: what is in flight comes again */
+    int64_t returned;        /* so many were in flight */
+    node_message_state from; /* QUEUED or DELAYED */
     size_t limit;
     int64_t now_ms;
     node_message *messages;
@@ -331,13 +362,15 @@ static bool take_work(node_storage *storage, node_job *base, cx_err *err)
         return true;
     if (job->takes_over && !return_in_flight(db, job, err))
         return false;
+    /* Without the +, SQLite would prepare the statement anew for each value, to see whether message_by_due fits. */
     if (!cx_db_prepare(db,
                        "SELECT " QUEUE_COLUMNS " FROM message"
-                       " WHERE lane = ? AND state = 'queued' ORDER BY seq LIMIT ?",
+                       " WHERE lane = ? AND state = +? ORDER BY seq LIMIT ?",
                        &statement, err))
         return false;
     cx_bind_text(statement, 1, job->lane);
-    cx_bind_int(statement, 2, (int64_t)job->limit);
+    cx_bind_text(statement, 2, node_message_state_word(job->from));
+    cx_bind_int(statement, 3, (int64_t)job->limit);
     while (job->count < job->limit) {
         node_message *message = &job->messages[job->count];
 
@@ -347,6 +380,10 @@ static bool take_work(node_storage *storage, node_job *base, cx_err *err)
             break;
         if (!queue_read_row(statement, message, err))
             return false;
+        if (job->from == NODE_QUEUED && message->due_at_ms > job->now_ms) {
+            node_message_free(message);
+            break;
+        }
         message->state = NODE_IN_FLIGHT;
         message->attempts++;
         message->started_at_ms = job->now_ms;
@@ -371,15 +408,15 @@ static void take_done(node_job *base)
         move_count(job->queue, job->lane, NODE_IN_FLIGHT, NODE_QUEUED, job->returned);
     }
     if (base->ok && job->count > 0)
-        move_count(job->queue, job->lane, NODE_QUEUED, NODE_IN_FLIGHT, (int64_t)job->count);
+        move_count(job->queue, job->lane, job->from, NODE_IN_FLIGHT, (int64_t)job->count);
     job->done(job->messages, base->ok ? job->count : 0, base->ok ? NULL : &base->err, job->arg);
     node_messages_free(job->messages, job->count);
     cx_free(&job->lane);
     cx_free(&job);
 }
 
-static void embedded_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                          node_queue_taken *done, void *arg)
+static void start_take(node_queue *queue, const char *lane_name, node_message_state state,
+                       int64_t fence, size_t limit, node_queue_taken *done, void *arg)
 {
     take_job *job = cx_alloc(1, sizeof *job);
 
@@ -397,12 +434,25 @@ static void embedded_take(node_queue *queue, const char *lane_name, int64_t fenc
         from->fence = fence;
         job->takes_over = from->taken_over_by != fence;
     }
+    job->from = state;
     job->limit = limit;
     job->now_ms = cx_wall_ms();
     job->messages = cx_alloc(limit, sizeof *job->messages);
     job->done = done;
     job->arg = arg;
     node_storage_add(queue->storage, &job->job);
+}
+
+static void embedded_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
+                          node_queue_taken *done, void *arg)
+{
+    start_take(queue, lane_name, NODE_QUEUED, fence, limit, done, arg);
+}
+
+void node_queue_take_delayed(node_queue *queue, const char *lane_name, size_t limit,
+                             node_queue_taken *done, void *arg)
+{
+    start_take(queue, lane_name, NODE_DELAYED, 0, limit, done, arg);
 }
 
 /* ---- finish */
@@ -414,7 +464,7 @@ typedef struct finish_job {
     bool forwarded, aimed, done_before, undelivered;
     bool is_refused; /* the lane knows a newer fence */
     char *id, *lane, *reply, *error;
-    int64_t now_ms;
+    int64_t now_ms, due_at_ms;
     bool changed;
     node_totals delta;
     node_queue_changed *done;
@@ -433,20 +483,22 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
         return true;
     if (!cx_db_prepare(db,
                        "UPDATE message SET state = ?, reply = ?, error = ?, done_at = ?,"
-                       " node = CASE WHEN ? THEN node END, attempts = attempts - ?"
+                       " node = CASE WHEN ? THEN node END, attempts = attempts - ?,"
+                       " due_at = coalesce(nullif(?, 0), due_at)"
                        " WHERE id = ? AND state = 'in_flight' RETURNING handed",
                        &statement, err))
         return false;
     cx_bind_text(statement, 1, node_message_state_word(job->state));
     cx_bind_text(statement, 2, job->reply);
     cx_bind_text(statement, 3, job->error);
-    if (job->state == NODE_QUEUED)
+    if (!node_message_is_over(job->state))
         cx_bind_null(statement, 4);
     else
         cx_bind_int(statement, 4, job->now_ms);
     cx_bind_int(statement, 5, job->aimed || job->forwarded);
     cx_bind_int(statement, 6, job->undelivered);
-    cx_bind_text(statement, 7, job->id);
+    cx_bind_int(statement, 7, job->due_at_ms);
+    cx_bind_text(statement, 8, job->id);
     if (!cx_step(statement, &row, err))
         return false;
     job->changed = row;
@@ -455,6 +507,7 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
     handed = cx_column_int(statement, 0) != 0;
     cx_statement_done(&statement);
     switch (job->state) {
+    case NODE_DELAYED:
     case NODE_QUEUED: job->delta.retried = 1; break;
     case NODE_FAILED: job->delta.failed = 1; break;
     case NODE_DONE:
@@ -463,6 +516,7 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
                              : &job->delta.processed) = 1;
         job->delta.handed_over = job->forwarded && handed;
         break;
+    case NODE_CANCELLED:
     case NODE_IN_FLIGHT: break;
     }
     return queue_write_totals(db, &job->delta, err);
@@ -475,6 +529,8 @@ static void finish_done(node_job *base)
     if (base->ok && job->changed) {
         move_count(job->queue, job->lane, NODE_IN_FLIGHT, job->state, 1);
         queue_add_totals(job->queue, &job->delta);
+        if (job->state == NODE_DELAYED)
+            queue_due_expect(job->queue, job->due_at_ms);
         if (job->state == NODE_QUEUED)
             queue_tell(job->queue, job->lane);
     }
@@ -491,7 +547,7 @@ static void embedded_finish(node_queue *queue, const node_outcome *outcome,
 {
     finish_job *job = cx_alloc(1, sizeof *job);
 
-    assert(outcome->state != NODE_IN_FLIGHT);
+    assert(outcome->state != NODE_IN_FLIGHT && outcome->state != NODE_CANCELLED);
     job->job = (node_job){.work = finish_work,
                           .done = finish_done,
                           .database = NODE_QUEUES_DB,
@@ -503,7 +559,8 @@ static void embedded_finish(node_queue *queue, const node_outcome *outcome,
     job->forwarded = outcome->forwarded && outcome->state == NODE_DONE;
     job->aimed = outcome->aimed;
     job->done_before = outcome->done_before;
-    job->undelivered = outcome->undelivered && outcome->state == NODE_QUEUED;
+    job->undelivered = outcome->undelivered && !node_message_is_over(outcome->state);
+    job->due_at_ms = outcome->due_at_ms;
     job->id = cx_strdup(outcome->id);
     job->lane = cx_strdup(outcome->lane);
     job->reply = cx_strdup(outcome->reply);
@@ -558,6 +615,7 @@ static void embedded_close(node_queue *queue)
 {
     if (queue->purge_timer != NULL)
         event_free(queue->purge_timer);
+    queue_due_close(queue);
 }
 
 static const queue_engine engine = {
@@ -565,6 +623,7 @@ static const queue_engine engine = {
     .take = embedded_take,
     .finish = embedded_finish,
     .retry = embedded_retry,
+    .cancel = embedded_cancel,
     .drop = embedded_drop,
     .find = embedded_find,
     .list = embedded_list,
@@ -580,18 +639,21 @@ bool node_queue_open(struct event_base *loop, node_storage *storage,
 
     queue->engine = &engine;
     queue->storage = storage;
+    queue->has_due_times = true;
     queue->options = *options;
     queue->lanes = cx_map_open();
     queue->purge_timer = evtimer_new(loop, queue_on_purge, queue);
     if (queue->purge_timer == NULL)
         return cx_fail(err, CX_INTERNAL, "can't create a timer for the queue");
-    /* The table's only CHECK is of the state, which we write from literals and an enum, and check when we read it.
-     * For that CHECK SQLite builds a table of the four states in every statement: half the time of an insert. */
-    if (!cx_db_exec(db, "PRAGMA ignore_check_constraints = ON", err) ||
-        !cx_db_exec(db, "UPDATE message SET state = 'queued' WHERE state = 'in_flight'", err) ||
+    /* One that is not due was on its way to another node. */
+    if (!cx_db_run(db,
+                   "UPDATE message SET state = iif(due_at > ?, 'delayed', 'queued')"
+                   " WHERE state = 'in_flight'",
+                   CX_ARGS(cx_integer(cx_wall_ms())), err) ||
         !load_counts(queue, db, err) || !load_totals(queue, db, err))
         return false;
     cx_timer_set(queue->purge_timer, QUEUE_PURGE_AGAIN_MS);
+    queue_due_open(loop, queue);
     *result = CX_TAKE(queue);
     return true;
 }

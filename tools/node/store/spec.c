@@ -6,9 +6,11 @@
 #include "base/text.h"
 #include "base/time.h"
 
-static const char *const spec_keys[] = {"id",           "command",   "protocol", "capabilities",
-                                        "priority",     "placement", "env",      "limits",
-                                        "max_attempts", "read",      "write",    NULL};
+static const char *const spec_keys[] = {"id",           "command",   "protocol",    "capabilities",
+                                        "priority",     "placement", "env",         "limits",
+                                        "max_attempts", "read",      "write",       "workers",
+                                        "order",        "retry",     "status_word", NULL};
+static const char *const retry_keys[] = {"pause", "max_pause", NULL};
 static const char *const limit_keys[] = {"in_flight",       "memory_bytes", "open_files",
                                          "message_timeout", "processes",    "tmp_bytes",
                                          "state_bytes",     "cpu_percent",  NULL};
@@ -24,6 +26,9 @@ enum {
     TMP_BYTES = 256 * 1024 * 1024,
     CPU_PERCENT_MAX = 100 * 1024,
     ATTEMPTS_MAX = 1000,
+    PAUSE_MS = 1000,
+    PAUSE_MAX_MS = 60 * 60 * 1000,
+    PAUSE_LIMIT_MS = 7 * 24 * 60 * 60 * 1000,
     TIMEOUT_MIN_MS = 10,
     TIMEOUT_MAX_MS = 24 * 60 * 60 * 1000,
 };
@@ -244,7 +249,7 @@ static bool take_limits(const json_t *json, node_spec *spec, cx_err *err)
         return cx_fail(err, CX_INVALID,
                        "spec.limits: in_flight is %lld, but with protocol lines it is 1",
                        (long long)spec->in_flight_max) ||
-               cx_hint(err, "several agents with the same capability share the work");
+               cx_hint(err, "\"workers\": N runs several copies, which share the queue");
     if (timeout == NULL)
         return true;
     if (!cx_duration_parse(timeout, &spec->message_timeout_ms, err))
@@ -252,6 +257,84 @@ static bool take_limits(const json_t *json, node_spec *spec, cx_err *err)
     if (spec->message_timeout_ms < TIMEOUT_MIN_MS || spec->message_timeout_ms > TIMEOUT_MAX_MS)
         return cx_fail(err, CX_INVALID, "spec.limits: message_timeout is not within 10ms and 24h");
     return true;
+}
+
+static bool take_pause(const json_t *retry, const char *key, int64_t *pause_ms, cx_err *err)
+{
+    const char *text = NULL;
+
+    if (!cx_json_get_text(retry, "spec.retry", key, &text, err))
+        return false;
+    if (text != NULL && !cx_duration_parse(text, pause_ms, err))
+        return cx_wrap(err, "spec.retry: %s", key);
+    return (*pause_ms >= TIMEOUT_MIN_MS && *pause_ms <= PAUSE_LIMIT_MS) ||
+           cx_fail(err, CX_INVALID, "spec.retry: %s is not within 10ms and 7d", key);
+}
+
+static bool take_retry(const json_t *json, node_spec *spec, cx_err *err)
+{
+    const json_t *retry = json_object_get(json, "retry");
+
+    spec->pause_ms = PAUSE_MS;
+    spec->pause_max_ms = PAUSE_MAX_MS;
+    spec->has_retry = retry != NULL && !json_is_null(retry);
+    if (!spec->has_retry)
+        return true;
+    if (!json_is_object(retry))
+        return cx_fail(err, CX_INVALID, "spec: retry is not an object") ||
+               cx_hint(err, "\"retry\": {\"pause\": \"5s\", \"max_pause\": \"1h\"}");
+    if (!cx_json_only_keys(retry, "spec.retry", retry_keys, err) ||
+        !take_pause(retry, "pause", &spec->pause_ms, err))
+        return false;
+    if (spec->pause_max_ms < spec->pause_ms)
+        spec->pause_max_ms = spec->pause_ms;
+    return take_pause(retry, "max_pause", &spec->pause_max_ms, err) &&
+           (spec->pause_max_ms >= spec->pause_ms ||
+            cx_fail(err, CX_INVALID, "spec.retry: max_pause is shorter than pause"));
+}
+
+/* A spec without the keys `workers` and `retry` keeps its order, as in releases that had neither. */
+static bool is_in_order_by_default(const node_spec *spec)
+{
+    return spec->workers == 1 && !spec->has_retry;
+}
+
+static const char *order_word(bool in_order)
+{
+    return in_order ? "strict" : "any";
+}
+
+static bool take_delivery(const json_t *json, node_spec *spec, cx_err *err)
+{
+    const char *order;
+
+    spec->workers = 1;
+    if (!cx_json_get_int(json, "spec", "workers", 1, NODE_WORKERS_MAX, &spec->workers, err) ||
+        !cx_json_get_bool(json, "spec", "status_word", &spec->has_status_word, err) ||
+        !take_retry(json, spec, err))
+        return false;
+    order = order_word(is_in_order_by_default(spec));
+    if (!cx_json_get_text(json, "spec", "order", &order, err))
+        return false;
+    spec->in_order = strcmp(order, order_word(true)) == 0;
+    if (!spec->in_order && strcmp(order, order_word(false)) != 0)
+        return cx_fail(err, CX_INVALID, "spec: order is %s, not strict or any", order);
+    if (spec->in_order && spec->workers > 1)
+        return cx_fail(err, CX_INVALID, "spec: order is strict, but %lld workers keep no order",
+                       (long long)spec->workers);
+    if (spec->has_status_word && spec->protocol != NODE_PROTOCOL_LINES)
+        return cx_fail(err, CX_INVALID, "spec: status_word is for protocol lines") ||
+               cx_hint(err, "with protocol json an answer has \"later\": true, or "
+                            "\"performative\": \"failure\"");
+    return true;
+}
+
+static json_t *retry_to_json(const node_spec *spec)
+{
+    char pause[CX_TIME_TEXT_SIZE], pause_max[CX_TIME_TEXT_SIZE];
+
+    return json_pack("{s:s, s:s}", "pause", cx_duration_text(spec->pause_ms, pause), "max_pause",
+                     cx_duration_text(spec->pause_max_ms, pause_max));
 }
 
 static json_t *env_to_json(const cx_list *env)
@@ -285,6 +368,7 @@ bool node_spec_parse(const json_t *json, const char *id, node_spec **result, cx_
         !take_protocol(json, spec, err) || !take_env(json, spec, err) ||
         !take_folders(json, "read", &spec->read, err) ||
         !take_folders(json, "write", &spec->write, err) || !take_limits(json, spec, err) ||
+        !take_delivery(json, spec, err) ||
         !cx_json_get_int(json, "spec", "max_attempts", 1, ATTEMPTS_MAX, &spec->attempts_max, err))
         return false;
     *result = CX_TAKE(spec);
@@ -364,7 +448,31 @@ json_t *node_spec_to_json(const node_spec *spec)
         json_object_set_new(json, "read", cx_json_texts(&spec->read));
     if (spec->write.count > 0)
         json_object_set_new(json, "write", cx_json_texts(&spec->write));
+    if (node_spec_needs_due_times(spec))
+        node_spec_add_delivery(spec, json);
     return json;
+}
+
+bool node_spec_needs_due_times(const node_spec *spec)
+{
+    return !is_in_order_by_default(spec) || !spec->in_order || spec->has_status_word;
+}
+
+int64_t node_spec_pause_ms(const node_spec *spec, int64_t attempts)
+{
+    int64_t pause_ms = spec->pause_ms;
+
+    while (attempts-- > 1 && pause_ms < spec->pause_max_ms)
+        pause_ms *= 2;
+    return pause_ms < spec->pause_max_ms ? pause_ms : spec->pause_max_ms;
+}
+
+void node_spec_add_delivery(const node_spec *spec, json_t *json)
+{
+    json_object_update_new(
+        json, json_pack("{s:I, s:s, s:b, s:o}", "workers", (json_int_t)spec->workers, "order",
+                        order_word(spec->in_order), "status_word", spec->has_status_word, "retry",
+                        spec->has_retry ? retry_to_json(spec) : json_null()));
 }
 
 bool node_spec_equal(const node_spec *a, const node_spec *b)

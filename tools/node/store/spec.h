@@ -12,6 +12,7 @@ enum {
     NODE_CAPABILITIES_MAX = 32,
     NODE_ENV_MAX = 64,
     NODE_IN_FLIGHT_MAX = 256,
+    NODE_WORKERS_MAX = 64,
     NODE_FOLDERS_MAX = 32, /* that it may read, and that it may write */
 };
 
@@ -39,6 +40,12 @@ typedef struct node_spec {
     int64_t cpu_percent; /* 100: one processor; 0: what the others leave it */
     int64_t message_timeout_ms;
     int64_t attempts_max;
+    int64_t workers; /* processes that share the queue; the limits above are of each one */
+    /* "order": "strict": a message that is to be tried again holds up those behind it. "any": it waits by itself. */
+    bool in_order;
+    bool has_status_word; /* protocol lines: see node_output_read_status */
+    bool has_retry;       /* the spec names the pauses */
+    int64_t pause_ms, pause_max_ms;
 } node_spec;
 
 /* id: what the spec's id must be (it may then be left out), or NULL. Unknown keys are INVALID. */
@@ -50,6 +57,12 @@ node_spec *node_spec_copy(const node_spec *spec);
  * upgrade such nodes get the specs of placed agents, too. */
 json_t *node_spec_to_json(const node_spec *spec);
 json_t *node_spec_limits(const node_spec *spec); /* new reference; the part "limits" */
+/* Whether it has a key that releases without due times refuse. */
+bool node_spec_needs_due_times(const node_spec *spec);
+/* The pause after this many attempts: it doubles with each one, up to pause_max_ms. */
+int64_t node_spec_pause_ms(const node_spec *spec, int64_t attempts);
+/* Adds "workers", "order", "status_word" and "retry" with the values that apply. */
+void node_spec_add_delivery(const node_spec *spec, json_t *json);
 bool node_spec_equal(const node_spec *a, const node_spec *b);
 const char *node_priority_word(node_priority priority);
 const char *node_placement_word(node_placement placement);

@@ -12,7 +12,8 @@
 
 enum {
     BATCH_MAX = 4096,
-    AGAIN_FIRST_MS = 100, /* between the tries of a lasting job */
+    QUEUES_WITHOUT_DUE = 2, /* the last version of queues.db that had no due times */
+    AGAIN_FIRST_MS = 100,   /* between the tries of a lasting job */
     AGAIN_MAX_MS = 2000,
 };
 
@@ -46,6 +47,17 @@ static const char *const queue_migrations[] = {
      * not have it. handed: it was for an agent of this node, which runs elsewhere now. */
     "ALTER TABLE message ADD COLUMN node TEXT;"
     "ALTER TABLE message ADD COLUMN handed INTEGER NOT NULL DEFAULT 0;",
+    /* due_at, and the states 'delayed' and 'cancelled'. The CHECK of the state goes in the way that SQLite documents for
+     * constraints, without a copy of the table; the state is checked where it is read. */
+    "PRAGMA writable_schema = ON;"
+    "UPDATE sqlite_schema SET sql = replace(sql,"
+    " ' CHECK (state IN (''queued'', ''in_flight'', ''done'', ''failed''))', '')"
+    " WHERE type = 'table' AND name = 'message';"
+    "PRAGMA writable_schema = RESET;"
+    "ALTER TABLE message ADD COLUMN due_at INTEGER;"
+    "CREATE INDEX message_by_due ON message (due_at) WHERE state = 'delayed';"
+    "DROP INDEX message_by_end;"
+    "CREATE INDEX message_by_end ON message (state, done_at) WHERE done_at IS NOT NULL;",
 };
 
 static const char *const registry_migrations[] = {
@@ -475,6 +487,8 @@ static bool count_messages(cx_db *db, json_t *counts, cx_err *err)
         {"in_flight", "SELECT count(*) FROM message WHERE state = 'in_flight'"},
         {"done", "SELECT count(*) FROM message WHERE state = 'done'"},
         {"failed", "SELECT count(*) FROM message WHERE state = 'failed'"},
+        {"delayed", "SELECT count(*) FROM message WHERE state = 'delayed'"},
+        {"cancelled", "SELECT count(*) FROM message WHERE state = 'cancelled'"},
         {"accepted_total", "SELECT value FROM counter WHERE name = 'accepted'"},
         {"purged_total", "SELECT value FROM counter WHERE name = 'purged'"},
         {"lost", node_storage_lost_sql},
@@ -490,6 +504,18 @@ static bool count_messages(cx_db *db, json_t *counts, cx_err *err)
                             json_integer(row ? (json_int_t)cx_column_int(statement, 0) : 0));
     }
     return true;
+}
+
+/* Runs no migration. A backup of an earlier release has queues.db without due times, which is read as it is. */
+static bool open_to_read(const char *path, size_t database, cx_db **db, cx_err *err)
+{
+    size_t count = databases[database].count;
+    int64_t version = 0;
+
+    if (database == NODE_QUEUES_DB && cx_db_version(path, &version, &(cx_err){0}) &&
+        version == QUEUES_WITHOUT_DUE)
+        count = QUEUES_WITHOUT_DUE;
+    return cx_db_open(path, databases[database].migrations, count, true, db, err);
 }
 
 /* 0.1.0 had no starts.db. If a later release has run here, a missing one was lost. */
@@ -519,9 +545,7 @@ bool node_storage_check(const char *data_dir, json_t **document, cx_err *err)
         if (is_not_made_yet(data_dir, i, path))
             continue;
 
-        bool intact =
-            cx_db_open(path, databases[i].migrations, databases[i].count, true, &db, &problem) &&
-            check_whole(db, path, &problem);
+        bool intact = open_to_read(path, i, &db, &problem) && check_whole(db, path, &problem);
 
         if (!intact && problem.code != CX_CORRUPT && problem.code != CX_NOT_FOUND) {
             *err = problem; /* busy, no permission: that says nothing about the database */
@@ -558,8 +582,9 @@ bool node_storage_open_queues(const char *data_dir, bool read_only, cx_db **db, 
 {
     CX_AUTO(cx_free) char *path = cx_path_join(data_dir, databases[NODE_QUEUES_DB].file);
 
-    return cx_db_open(path, databases[NODE_QUEUES_DB].migrations, databases[NODE_QUEUES_DB].count,
-                      read_only, db, err);
+    return read_only
+               ? open_to_read(path, NODE_QUEUES_DB, db, err)
+               : cx_db_open(path, queue_migrations, CX_COUNT(queue_migrations), false, db, err);
 }
 
 void node_storage_close(node_storage **owner)
