@@ -119,6 +119,33 @@ entered() {
     assert_equal "$(ledgers counter | wc -l)" 400
 }
 
+@test "delayed messages follow their agent to another node, and keep their due times" {
+    up 1 2 3
+    on 1 deploy_any counter '{"workers":2}'
+    wait_until 15 runs_somewhere counter 1 2 3
+    local host next due_at
+    host=$(host_of counter 1 2 3)
+    next=$(other_than "$host")
+    host=${host#node-}
+    jq -nc 'range(120) | {receiver: "counter", message_id: "m-\(.)", delay: (if . == 0 then "4s" else "1h" end)}' \
+        >"$BATS_TEST_TMPDIR/lines"
+    on "$next" send_lines "$BATS_TEST_TMPDIR/lines" >/dev/null
+    due_at=$(on "$host" figure /api/v1/messages/m-119 .due_at)
+
+    on "$host" api adam POST /api/v1/node/drain --data '{"mode":"drain"}'
+    NODE=$host wait_until 20 entered drained
+    NODE=$host wait_until 10 figure_is /api/v1/messages/stats .delayed 0
+    wait_until 15 runs_somewhere counter 1 2 3
+    stop_daemon "node-$host" KILL || true
+
+    next=$(host_of counter $((host % 3 + 1)) $(((host + 1) % 3 + 1)))
+    export NODE=${next#node-}
+    wait_until 15 figure_is /api/v1/messages/m-0 .state "done"
+    assert_equal "$(figure /api/v1/messages/m-0 '.started_at[:19] >= .due_at[:19]')" true
+    assert_equal "$(figure /api/v1/messages/m-119 '.state, .due_at')" "delayed"$'\n'"$due_at"
+    assert_equal "$(figure /api/v1/messages/stats .delayed)" 119
+}
+
 @test "a drain hands over what is queued, in order, and says how much" {
     up 1 2 3
     on 1 deploy_any slow '{"command":["slow"],"limits":{"in_flight":1}}'

@@ -32,12 +32,15 @@ load node
     # shellcheck disable=SC2016 # the backquotes are Markdown
     spec=$(sed -n '/^## Agent specs/,$p' "$CX_ROOT/doc/configuration.md" | jq -Rnc '
         reduce (inputs | capture("^[|] `(?<key>[a-z_.]+)` [|][^|]*[|] `(?<default>[^`]*)` [|]")) as $row ({command: ["echo"]};
-            setpath($row.key | split("."); $row.default | if test("^[a-z]|s$") then . else fromjson end))')
+            setpath($row.key | split("."); $row.default | if test("^[a-z]|[sh]$") and . != "false" then . else fromjson end))')
     run jq '[.[], .limits[]] | length > 15' <<<"$spec"
     assert_output true
 
     run api adam PUT /api/v1/agents/echo --data-binary '{"command":["echo"]}'
     assert_json .changed true
+    run api adam PUT /api/v1/agents/echo --data-binary "$(jq -c 'del(.retry)' <<<"$spec")"
+    assert_json .changed false
+    api adam PUT /api/v1/agents/echo --data-binary '{"command":["echo"],"retry":{}}'
     run api adam PUT /api/v1/agents/echo --data-binary "$spec"
     assert_json .changed false
 }

@@ -46,7 +46,8 @@ static void what_was_written_reads_as_the_same_spec(void **state)
     json_t *json =
         json_of("{\"command\":[\"/bin/cat\"],\"capabilities\":[\"a\",\"b\",\"a\"],"
                 "\"env\":{\"A\":\"x=y\",\"_b1\":\"\"},\"priority\":\"critical\","
-                "\"placement\":\"any\",\"protocol\":\"lines\",\"max_attempts\":1,\"limits\":{"
+                "\"placement\":\"any\",\"protocol\":\"lines\",\"max_attempts\":1,"
+                "\"workers\":3,\"status_word\":true,\"retry\":{\"pause\":\"2h\"},\"limits\":{"
                 "\"memory_bytes\":99999999,\"message_timeout\":\"1500ms\"}}");
     CX_AUTO(node_spec_free) node_spec *first = NULL;
     CX_AUTO(node_spec_free) node_spec *second = NULL;
@@ -62,6 +63,58 @@ static void what_was_written_reads_as_the_same_spec(void **state)
     assert_true(node_spec_equal(first, second));
     assert_int_equal(second->message_timeout_ms, 1500);
     assert_int_equal(second->capabilities.count, 2);
+    assert_int_equal(second->workers, 3);
+    assert_true(second->has_status_word);
+    assert_int_equal(second->pause_max_ms, 2 * 3600 * 1000);
+}
+
+static void pauses_double_up_to_the_longest(void **state)
+{
+    CX_AUTO(cx_json_free)
+    json_t *json =
+        json_of("{\"command\":[\"a\"],\"retry\":{\"pause\":\"5s\",\"max_pause\":\"1m\"}}");
+    CX_AUTO(node_spec_free) node_spec *spec = NULL;
+    cx_err err;
+
+    (void)state;
+    assert_true(node_spec_parse(json, "x", &spec, &err));
+    assert_false(spec->in_order);
+    assert_int_equal(node_spec_pause_ms(spec, 1), 5000);
+    assert_int_equal(node_spec_pause_ms(spec, 4), 40000);
+    assert_int_equal(node_spec_pause_ms(spec, 5), 60000);
+    assert_int_equal(node_spec_pause_ms(spec, 1000), 60000);
+}
+
+static void a_status_word_is_the_whole_first_word(void **state)
+{
+    static const struct {
+        const char *line, *rest; /* rest NULL: refused */
+        bool failure, later;
+        int64_t pause_ms;
+    } rows[] = {
+        {"done", "", false, false, 0},
+        {"done\r", "", false, false, 0},
+        {"done failed twice", "failed twice", false, false, 0},
+        {"failed: no such file", "no such file", true, false, 0},
+        {"later", "", false, true, 0},
+        {"later 10m too busy", "too busy", false, true, 600000},
+        {"later 503 from the server", "503 from the server", false, true, 0},
+        {"doner", NULL, false, false, 0},
+        {"", NULL, false, false, 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(rows); i++) {
+        node_output output = {0};
+        cx_bytes rest;
+        cx_err err;
+        bool is_read = node_output_read_status(cx_bytes_of(rows[i].line), &output, &rest, &err);
+
+        if (is_read != (rows[i].rest != NULL) || output.failure != rows[i].failure ||
+            output.later != rows[i].later || output.pause_ms != rows[i].pause_ms ||
+            (is_read && !cx_bytes_equal(rest, cx_bytes_of(rows[i].rest))))
+            fail_msg("%s", rows[i].line);
+    }
 }
 
 static void a_bad_spec_is_refused_and_the_fault_is_named(void **state)
@@ -95,6 +148,13 @@ static void a_bad_spec_is_refused_and_the_fault_is_named(void **state)
         {"{\"command\":[\"a\"],\"limits\":{\"message_timeout\":\"30\"}}", "message_timeout"},
         {"{\"command\":[\"a\"],\"limits\":{\"message_timeout\":\"0\"}}", "message_timeout"},
         {"{\"command\":[\"a\"],\"max_attempts\":0}", "max_attempts"},
+        {"{\"command\":[\"a\"],\"workers\":65}", "workers"},
+        {"{\"command\":[\"a\"],\"workers\":2,\"order\":\"strict\"}", "order"},
+        {"{\"command\":[\"a\"],\"order\":\"fifo\"}", "fifo"},
+        {"{\"command\":[\"a\"],\"status_word\":true}", "status_word"},
+        {"{\"command\":[\"a\"],\"retry\":5}", "retry"},
+        {"{\"command\":[\"a\"],\"retry\":{\"pause\":\"5\"}}", "pause"},
+        {"{\"command\":[\"a\"],\"retry\":{\"pause\":\"1m\",\"max_pause\":\"1s\"}}", "max_pause"},
     };
 
     (void)state;
@@ -477,6 +537,8 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_small_spec_gets_its_defaults),
         cmocka_unit_test(what_was_written_reads_as_the_same_spec),
+        cmocka_unit_test(pauses_double_up_to_the_longest),
+        cmocka_unit_test(a_status_word_is_the_whole_first_word),
         cmocka_unit_test(a_bad_spec_is_refused_and_the_fault_is_named),
         cmocka_unit_test(a_message_gets_its_defaults),
         cmocka_unit_test(a_bad_message_is_refused),

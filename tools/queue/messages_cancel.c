@@ -141,13 +141,21 @@ static bool cancel_failed(cancelling *work, const char *agent, cx_err *err)
 /* A message lies on the node of its receiver, which the sender need not know. In a shared store any node finds it. */
 static bool open_scope(cancelling *work, const struct cancel_options *option, cx_err *err)
 {
+    cx_api_nodes members = {0};
+    cx_err why;
+
     if (!cx_api_scope_open(work->run, &option->target, &work->scope, err))
         return false;
     if (option->target.node != NULL || option->target.all ||
         (work->scope.config->store[0] != '\0' && !option->failed))
         return true;
-    cx_api_scope_close(&work->scope);
-    return cx_api_scope_open(work->run, &(cx_target){.all = true}, &work->scope, err);
+    if (cx_api_targets(work->scope.api, &(cx_target){.all = true}, NULL, &members, &why)) {
+        cx_api_nodes_free(&work->scope.nodes);
+        work->scope.nodes = members;
+    } else {
+        cx_remark(work->run, "only this node is asked: %s", why.message);
+    }
+    return true;
 }
 
 static bool cancel_messages(cx_run *run, const void *parsed, cx_err *err)

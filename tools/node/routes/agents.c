@@ -168,7 +168,7 @@ static void on_put(const cx_err *err, void *arg)
     cx_free(&ended);
 }
 
-/* The body is a spec, or {"spec","order"} (placed_agents.h). */
+/* The body is a spec, or {"spec","order"} (placed_agents.h). A spec may have a key "order" of its own. */
 static bool read_spec(node_call *call, node_spec **spec, json_t **order, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *body = NULL;
@@ -177,8 +177,9 @@ static bool read_spec(node_call *call, node_spec **spec, json_t **order, cx_err 
 
     if (!cx_json_parse(cx_exchange_body(call->exchange), CX_ORDER_TEXT_MAX, "spec", &body, err))
         return false;
-    text = json_object_get(body, "order") != NULL ? json_object_get(body, "spec") : body;
-    *order = json_incref(json_object_get(body, "order"));
+    if (json_object_get(body, "spec") != NULL)
+        *order = json_incref(json_object_get(body, "order"));
+    text = *order != NULL ? json_object_get(body, "spec") : body;
     if (*order == NULL && cx_exchange_body(call->exchange).size > NODE_SPEC_BYTES_MAX)
         return cx_fail(err, CX_TOO_LARGE, "spec: more than %d bytes", NODE_SPEC_BYTES_MAX);
     return node_spec_parse(text, call->id, spec, err) &&
