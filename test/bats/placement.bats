@@ -129,7 +129,7 @@ entered() {
     host=${host#node-}
     jq -nc 'range(120) | {receiver: "counter", message_id: "m-\(.)", delay: (if . == 0 then "4s" else "1h" end)}' \
         >"$BATS_TEST_TMPDIR/lines"
-    on "$next" send_lines "$BATS_TEST_TMPDIR/lines" >/dev/null
+    on "$host" send_lines "$BATS_TEST_TMPDIR/lines" >/dev/null
     due_at=$(on "$host" figure /api/v1/messages/m-119 .due_at)
 
     on "$host" api adam POST /api/v1/node/drain --data '{"mode":"drain"}'
@@ -232,7 +232,9 @@ holder_of() {
     host=$(host_of counter 1 2 3)
     other=$(other_than "$host")
     host=${host#node-}
-    on "$other" send_message '{"receiver":"counter","message_id":"before"}' 10s
+    # The other node may not have heard yet where the agent runs.
+    sent() { on "$other" send_message '{"receiver":"counter","message_id":"before"}' 10s | jq -e '.status == "done"'; }
+    wait_until 20 sent
     # Three that it has durably, and has not done.
     on "$host" api adam POST /api/v1/agents/counter/suspend
     NODE=$host wait_until 10 figure_is /api/v1/agents/counter .state suspended
