@@ -42,7 +42,7 @@ def make_node(host, chance):
     disks = [("/srv", 87 if host == FILLING else chance.randint(45, 70)), ("/", chance.randint(15, 40))]
     return {"node_id": host, "answers": host != DEAD, "at": ago(3), "state": "active", "version": "0.3.0",
             "agents": dict.fromkeys(("total", "max", "running", "suspended", "failed", "starting", "stopped"), 0),
-            "messages": dict.fromkeys(("queued", "in_flight", "done", "failed"), 0),
+            "messages": dict.fromkeys(("queued", "in_flight", "done", "failed", "delayed"), 0),
             "latency_ms": {"p50": None, "p99": None, "count": 0},
             "system": {"cpu_percent": chance.randint(3, 40), "memory_percent": chance.randint(20, 70), "disk_percent": disks[1][1]},
             "certificate": {"not_after": ago(-61 * DAY)}, "backup": {"last_success_at": ago(11 * 3600)},

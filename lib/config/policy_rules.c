@@ -40,6 +40,7 @@ static const struct subject {
     {"disk_usage", CX_SUBJECT_NODE, "percent", false},
     {"agent_count", CX_SUBJECT_NODE, "agents", false},
     {"queue_depth", CX_SUBJECT_NODE, "messages", false},
+    {"failed_messages", CX_SUBJECT_NODE, "messages", false},
     {"disk_failures", CX_SUBJECT_NODE, "folders", false},
     {"store_reachable", CX_SUBJECT_NODE, "", true},
     {"store_standby", CX_SUBJECT_NODE, "", true},

@@ -80,6 +80,13 @@ groups:
           summary: "agent_failed on {{ $labels.node_id }}"
           description: "an agent keeps ending or does not answer"
           runbook: "caxton runbook high-error-rate"
+      - alert: messages_failed
+        expr: "max by (job, node_id) ((cx_check_status{name=\"failed_messages\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "messages_failed on {{ $labels.node_id }}"
+          description: "a node keeps messages that have failed, until somebody retries or cancels them"
+          runbook: "cx-queue messages list --state failed --node {{ $labels.node_id }}"
       - alert: service_down
         expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\"} == 2), \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
         labels: {severity: critical, action: "page_oncall"}

@@ -153,7 +153,7 @@ function fillNode(element, row) {
   const [top, why, bars, facts] = element.children;
   const gone = tone === 'left' || tone === 'failed'; // its last figures say nothing of now
   const since = tone === 'ok' ? '' : `for ${ago(row.member.since)}`;
-  const bad = gone ? [] : row.checks.map((check) => textOf(check.message));
+  const bad = gone ? [] : row.checks.map((check) => textOf(check.message).split('. See why: `')[0]); // the alert has the commands
   setTone(element, tone);
   setText(top.lastElementChild, word);
   setText(why, [since, ...bad.slice(0, 3)].filter((part) => part).join(' · '));
@@ -162,6 +162,7 @@ function fillNode(element, row) {
   setText(facts, gone ? '' : [
     agents?.total && `${many(agents.total, 'agent')}${agents.failed ? `, ${agents.failed} failed` : ''}`,
     messages?.queued && `${messages.queued} queued`,
+    messages?.delayed && `${messages.delayed} delayed`,
     row.overrides.length && `local overrides: ${row.overrides.join(', ')}`,
   ].filter((part) => part).join(' · '));
   element.title = [textOf(row.member.addr), textOf(version) && `cx ${version}`].filter((part) => part).join(', ');
@@ -391,7 +392,7 @@ function drawAgents() {
   byId('no-agents').hidden = shown.length > 0;
   byId('agents-table').hidden = shown.length === 0;
   setText(byId('agents-count'), total ? `${total}${shown.length < total ? `, ${shown.length} shown: trouble and the busiest first` : ''}` : '');
-  draw(byId('agents'), shown, (row) => `${row.node} ${row.agent.id}`, () => cells(8, 3), (element, { node, agent }) => {
+  draw(byId('agents'), shown, (row) => `${row.node} ${row.agent.id}`, () => cells(9, 3), (element, { node, agent }) => {
     const [id, where, word, ...numbers] = element.children;
     const failed = agent.state === 'failed';
     setText(id, textOf(agent.id));
@@ -399,9 +400,9 @@ function drawAgents() {
     const lost = agent.state === 'unknown'; // how it is nobody can know now
     setText(word, lost ? 'node down' : agent.responsive === false && !failed ? 'does not respond' : textOf(agent.state));
     setTone(word, failed || lost ? 'failed' : agent.responsive === false ? 'warning' : 'ok');
-    [agent.queued, agent.in_flight, agent.processed, agent.failed].forEach((value, index) =>
+    [agent.delayed, agent.queued, agent.in_flight, agent.processed, agent.failed].forEach((value, index) =>
       setText(numbers[index], numberOf(value) === null ? '–' : String(value)));
-    setText(numbers[4], latencyWords(numberOf((agent.latency_ms || {}).p99)));
+    setText(numbers[5], latencyWords(numberOf((agent.latency_ms || {}).p99)));
   });
 }
 
@@ -421,7 +422,7 @@ function verdict(rows) {
   return state.status === 'critical' ? ['critical', 'a check is critical'] : ['warning', 'a check warns'];
 }
 
-const hasAgents = () => listOf(state.nodes).some((node) => node.agents?.total > 0 || node.agent_count > 0 || node.messages?.queued > 0);
+const hasAgents = () => listOf(state.nodes).some((node) => node.agents?.total > 0 || node.agent_count > 0 || node.messages?.queued > 0 || node.messages?.delayed > 0);
 
 function render() {
   const rows = nodeRows();

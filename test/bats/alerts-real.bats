@@ -50,13 +50,13 @@ ends() {
     for name in high_error_rate disk_space_low certificate_expiring; do
         "cause_$name" >/dev/null
     done
-    for name in high_error_rate disk_space_low certificate_expiring; do
+    for name in high_error_rate disk_space_low certificate_expiring messages_failed; do
         fires "$name"
     done
     for name in high_error_rate disk_space_low certificate_expiring; do
         "end_$name" >/dev/null
     done
-    for name in high_error_rate disk_space_low certificate_expiring; do
+    for name in high_error_rate disk_space_low certificate_expiring messages_failed; do
         ends "$name"
     done
 }
@@ -117,7 +117,7 @@ none_fires() {
     told_once "$(
         printf 'firing high_cpu_usage %s\n' node-1 node-2 node-3
         for status in firing resolved; do
-            for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate node_down; do
+            for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate messages_failed node_down; do
                 { [[ $name == cluster_split_brain ]] && ! has_right firewall; } || echo "$status $name $(subject_of "$name")"
             done
         done

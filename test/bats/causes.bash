@@ -101,7 +101,7 @@ told_once() {
 subject_of() {
     case $1 in
         cluster_split_brain) echo local ;;
-        high_error_rate) echo node-1 ;;
+        high_error_rate | messages_failed) echo node-1 ;;
         disk_space_low | high_cpu_usage) echo node-3 ;;
         *) echo node-2 ;;
     esac
@@ -127,8 +127,9 @@ cause_high_error_rate() {
     jq -nc 'range(3) | {receiver: "failing", content: "fail"}' | on 1 cx-queue send - --json
 }
 
-# The rate is over five minutes: enough that is well makes the failures few.
+# The rate is over five minutes: enough that is well makes the failures few. The same cause raises messages_failed.
 end_high_error_rate() {
+    on 1 cx-queue messages cancel --failed --json
     jq -nc 'range(200) | {receiver: "failing", content: "well"}' | on 1 cx-queue send - --json
 }
 

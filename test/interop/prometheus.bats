@@ -102,6 +102,7 @@ teardown() {
 ["configuration_bad","warning","10s",">0"]
 ["watcher_down","warning","30s",">0"]
 ["agent_failed","warning","0s",">0"]
+["messages_failed","warning","0s",">0"]
 ["service_down","critical","0s","==2"]
 ["service_not_well","warning","5m",">0"]
 ["ca_expiring","warning","0s","<31536000"]

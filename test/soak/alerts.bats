@@ -159,7 +159,7 @@ nothing_active() {
     told_once "$(
         for status in firing resolved; do
             printf "$status high_cpu_usage %s\n" node-1 node-2 node-3
-            for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate node_down; do
+            for name in certificate_expiring cluster_split_brain disk_space_low high_error_rate messages_failed node_down; do
                 { [[ $name == cluster_split_brain ]] && ! has_right firewall; } || echo "$status $name $(subject_of "$name")"
             done
         done

@@ -282,7 +282,8 @@ checks:
   memory_usage: How much of the host's memory is used, in percent.
   disk_usage: How full the node's disk is, in percent.
   agent_count: How many agents the node hosts.
-  queue_depth: How many messages wait on the node.
+  queue_depth: How many messages wait on the node; those that are not due yet don't count.
+  failed_messages: How many failed messages the node keeps, and for which agents. It only warns, changes no exit status and holds up no procedure.
   disk_failures: How many of its directories the node can't write to.
   store_reachable: Whether the node can write to the shared store, if it has one.
   store_standby: Whether the shared store has a synchronous standby.

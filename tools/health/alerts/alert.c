@@ -487,9 +487,10 @@ static enum seen judge_check(const cx_alert_rule *rule, const json_t *check, dou
     if (strcmp(status, cx_health_word(CX_HEALTH_UNKNOWN)) == 0)
         return SEEN_NOTHING;
     /* cx is about to fix it by itself, as with a certificate whose renewal is tonight. Or it may be
-     * so on purpose. */
+     * so on purpose. Failed messages are informational only for the sake of the exit status. */
     if (json_is_true(json_object_get(check, "excused")) ||
-        json_is_true(json_object_get(check, "informational")))
+        (json_is_true(json_object_get(check, "informational")) &&
+         strcmp(rule->condition.name, cx_check_name(CX_CHECK_FAILED_MESSAGES)) != 0))
         return SEEN_CLEAR;
     if (rule->about == CX_ALERT_OF_SPLIT)
         return strcmp(status, cx_health_word(CX_HEALTH_CRITICAL)) == 0 ? SEEN_HOLDS : SEEN_CLEAR;

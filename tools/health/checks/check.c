@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "failed_messages.h"
 #include "judge.h"
 #include "timer_checks.h"
 
@@ -152,6 +153,7 @@ void cx_health_check_node(const cx_health_policy *policy, const cx_health_node *
                     get_field(node->node, rows[i].object, rows[i].key), 1, max_agents, detail,
                     checks);
     }
+    cx_health_check_failed_messages(policy, node, checks);
     check_disk_failures(policy, node, checks);
     check_store(policy, node, checks);
 }

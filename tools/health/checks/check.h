@@ -30,6 +30,7 @@ typedef enum cx_check_kind {
     CX_CHECK_DISK,
     CX_CHECK_AGENT_COUNT,
     CX_CHECK_QUEUE_DEPTH,
+    CX_CHECK_FAILED_MESSAGES, /* failed_messages.h */
     CX_CHECK_DISK_FAILURES,
     CX_CHECK_STORE_REACHABLE, /* these two only of a node with a shared store */
     CX_CHECK_STORE_STANDBY,

@@ -20,6 +20,7 @@ static const struct {
     [CX_CHECK_DISK] = {"disk_usage", "< 85%", NULL, true},
     [CX_CHECK_AGENT_COUNT] = {"agent_count", "< max_agents", NULL, true},
     [CX_CHECK_QUEUE_DEPTH] = {"queue_depth", "< 10000", NULL, false},
+    [CX_CHECK_FAILED_MESSAGES] = {"failed_messages", "< 1", NULL, false},
     [CX_CHECK_DISK_FAILURES] = {"disk_failures", "< 1", NULL, false},
     [CX_CHECK_STORE_REACHABLE] = {"store_reachable", NULL, NULL, false},
     [CX_CHECK_STORE_STANDBY] = {"store_standby", NULL, NULL, false},

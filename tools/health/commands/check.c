@@ -182,6 +182,9 @@ static void add_reason(const json_t *check, cx_buffer *text)
 
     if (is_of_runs && strcmp(cx_json_text_or_empty(check, "status"), "ok") != 0)
         cx_buffer_addf(text, "\n%s: %s\n", name, message);
+    else if (strcmp(name, cx_check_name(CX_CHECK_FAILED_MESSAGES)) == 0 &&
+             cx_json_int_or_zero(check, "value") > 0)
+        cx_buffer_addf(text, "\n%s keeps %s\n", cx_json_text_or_empty(check, "node_id"), message);
     else if ((is_setup || strcmp(name, cx_check_name(CX_CHECK_RECOVERABLE)) == 0) &&
              json_object_get(check, "parts") != NULL)
         cx_buffer_addf(text, "\n%s is not %s: %s\n", cx_json_text_or_empty(check, "node_id"),

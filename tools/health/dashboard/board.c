@@ -128,7 +128,7 @@ static json_t *shown_of_node(const json_t *node)
         const char *name, *keys[8];
     } parts[] = {
         {"agents", {"total", "max", "running", "suspended", "failed", "starting", "stopped", NULL}},
-        {"messages", {"queued", "in_flight", "done", "failed", NULL}},
+        {"messages", {"queued", "in_flight", "done", "failed", "delayed", NULL}},
         {"latency_ms", {"p50", "p99", "count", NULL}},
         {"system", {"cpu_percent", "memory_percent", "disk_percent", NULL}},
         {"certificate", {"not_after", NULL}},
@@ -222,9 +222,9 @@ static void insert_by_weight(const json_t **best, size_t *count, const json_t *a
 
 void health_board_see_agents(health_board *board, const char *node_id, const json_t *agents)
 {
-    static const char *const keys[] = {"id",        "state",      "priority",    "placement",
-                                       "queued",    "in_flight",  "processed",   "failed",
-                                       "rss_bytes", "responsive", "cpu_percent", NULL};
+    static const char *const keys[] = {
+        "id",     "state",     "priority",   "placement",   "queued",  "in_flight", "processed",
+        "failed", "rss_bytes", "responsive", "cpu_percent", "delayed", NULL};
     static const char *const latency_keys[] = {"p50", "p99", NULL};
     const json_t *best[HEALTH_BOARD_AGENTS_MAX], *list = json_object_get(agents, "agents");
     struct entry *entry = entry_of(board, node_id);
@@ -289,8 +289,9 @@ static bool runs_elsewhere(const health_board *board, const json_t *agent)
 /* The agents of a node that does not answer. It is only known that they were there. */
 static json_t *unknown_agents(const health_board *board, const struct entry *entry)
 {
-    static const char *const gone[] = {"queued",    "in_flight",  "processed",   "failed",
-                                       "rss_bytes", "responsive", "cpu_percent", NULL};
+    static const char *const gone[] = {"queued",      "in_flight", "processed",
+                                       "failed",      "rss_bytes", "responsive",
+                                       "cpu_percent", "delayed",   NULL};
     static const char *const latency[] = {"p50", "p99", NULL};
     json_t *list = json_array();
     size_t at;

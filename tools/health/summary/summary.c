@@ -173,6 +173,22 @@ static size_t add_block(const summary_problem *problems, size_t count, int64_t w
     return size;
 }
 
+/* Each `command` of the message gets a line of its own, from which it can be pasted. */
+static void add_with_commands(const char *message, cx_buffer *out)
+{
+    while (*message != '\0') {
+        size_t size = strcspn(message, "`");
+        const char *command = message + size + (message[size] == '`');
+        size_t command_size = strcspn(command, "`");
+        CX_AUTO(cx_free) char *lead = cx_format("%.*s", (int)size, message);
+        CX_AUTO(cx_free) char *words = cx_format("%.*s", (int)command_size, command);
+
+        layout_paragraph(out, "", lead, MESSAGE_LINES_MAX);
+        layout_command(out, "", words);
+        message = command + command_size + (command[command_size] == '`');
+    }
+}
+
 /* A note does not make the cluster unhealthy, and may stay for months: only its first reason is shown. */
 static void add_note(const summary_problem *note, int64_t wall_ms, cx_buffer *out)
 {
@@ -182,6 +198,12 @@ static void add_note(const summary_problem *note, int64_t wall_ms, cx_buffer *ou
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
 
     add_title(note, wall_ms, out);
+    if (summary_has(note->check, "name", "failed_messages")) {
+        add_with_commands(message, out);
+        if (note->hosts.count > 1)
+            layout_paragraph(out, "", "--full shows those of the other hosts", 1);
+        return;
+    }
     if (note->hosts.count > 1)
         cx_buffer_addf(&text, "%s: ", note->hosts.items[0]);
     cx_buffer_add(&text, message, end != NULL ? (size_t)(end - message) : strlen(message));

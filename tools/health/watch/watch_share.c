@@ -48,6 +48,18 @@ static bool is_stale(watch_self *watch)
     return fingerprint_settings(is_loaded ? on_disk : watch->config, token_file) != watch->settings;
 }
 
+/* Without the alert that earlier releases lack: else the same files would seem to differ during an upgrade. New reference. */
+static json_t *list_common_built_in(const json_t *built_in)
+{
+    json_t *list = json_array(), *alert;
+    size_t at;
+
+    json_array_foreach (built_in, at, alert)
+        if (strcmp(cx_json_text_or_empty(alert, "name"), "messages_failed") != 0)
+            json_array_append(list, alert);
+    return list;
+}
+
 static uint32_t fingerprint_rules(const watch_policies *policies)
 {
     CX_AUTO(cx_json_free) json_t *rules = json_copy(json_object_get(policies->alerts, "alerts"));
@@ -57,6 +69,8 @@ static uint32_t fingerprint_rules(const watch_policies *policies)
     json_object_foreach (policies->rules.receivers, name, receiver)
         json_object_set(receivers, name, json_object_get(receiver, "receiver"));
     json_object_set_new(rules, "actions", receivers);
+    json_object_set_new(rules, "built_in",
+                        list_common_built_in(json_object_get(rules, "built_in")));
     json_object_del(rules, "heartbeat"); /* each host may have its own */
     return (uint32_t)cx_fingerprint_json(rules);
 }

@@ -162,7 +162,7 @@ static void on_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t 
     cursor = 0;
     while (node_queue_next(node->queue, &cursor, &name, &counts))
         if (node_agents_find(node->agents, name) == NULL &&
-            counts.queued + counts.in_flight + counts.delayed > 0)
+            counts.queued + counts.in_flight + counts.delayed + counts.failed > 0)
             json_array_append_new(queues,
                                   queue_json(name, &counts, oldest_of(lanes, oldest_ms, name)));
     node_answer(call, 200,

@@ -13,7 +13,10 @@
 #include "node/host/timers.h"
 #include "routes.h"
 
-enum { WATCHER_STARTS_MS = 5000 }; /* the watcher starts after the node */
+enum {
+    WATCHER_STARTS_MS = 5000, /* the watcher starts after the node */
+    FAILED_RECEIVERS_MAX = 100,
+};
 
 /* ---- health */
 
@@ -65,6 +68,35 @@ static json_t *agents_figures(const node_self *node)
     return agents;
 }
 
+/* Who the failed messages were for. An agent's own lane and its lane `to:` make one entry. */
+static json_t *list_failed_receivers(const node_self *node)
+{
+    json_t *list = json_array();
+    size_t cursor = 0;
+    const char *lane = NULL;
+    node_counts counts;
+
+    while (json_array_size(list) < FAILED_RECEIVERS_MAX &&
+           node_queue_next(node->queue, &cursor, &lane, &counts)) {
+        if (counts.failed <= 0)
+            continue;
+
+        bool is_out = node_outbox_owns(lane);
+        const char *receiver = is_out ? lane + strlen(NODE_LANE_OUT) : lane;
+        CX_AUTO(cx_free) char *out_lane = cx_format(NODE_LANE_OUT "%s", receiver);
+        int64_t own = node_queue_counts(node->queue, receiver).failed;
+        int64_t outgoing = node_queue_counts(node->queue, out_lane).failed;
+
+        if (!is_out || own <= 0)
+            json_array_append_new(
+                list,
+                json_pack("{s:o, s:I, s:I, s:b}", "receiver", cx_json_text(receiver), "failed",
+                          (json_int_t)(own + outgoing), "outgoing", (json_int_t)outgoing, "here",
+                          node_agents_find(node->agents, receiver) != NULL));
+    }
+    return list;
+}
+
 static json_t *messages_figures(const node_self *node)
 {
     node_counts counts = node_queue_sum(node->queue);
@@ -75,6 +107,9 @@ static json_t *messages_figures(const node_self *node)
                                            (json_int_t)totals.accepted, "processed_total",
                                            (json_int_t)totals.processed, "failed_total",
                                            (json_int_t)totals.failed));
+    json_object_set_new(json, "failed_for", list_failed_receivers(node));
+    json_object_set_new(json, "can_cancel",
+                        json_boolean(node_queue_has_due_times(node->queue, NULL)));
     return json;
 }
 
