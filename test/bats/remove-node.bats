@@ -15,6 +15,23 @@ has_failed() {
     cx-gossip members | jq -e --arg node "$1" 'any(.members[]; .node_id == $node and .status == "failed")'
 }
 
+@test "remove-node: a drain says how many delayed messages stay, and only --force abandons them" {
+    embedded_only
+    local dir=$BATS_TEST_TMPDIR/cluster
+    local-cluster up --no-watch --nodes 2 --dir "$dir" --base "$CX_NETWORK" >/dev/null
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    cx-agents deploy --node node-2 - <<<'{"id":"nightly","command":["/bin/cat"],"protocol":"lines","placement":"pinned"}'
+    cx-queue send --node node-2 --to nightly --content '"x"' --delay 1h
+
+    run -1 --separate-stderr caxton remove-node node-2 --yes
+    [[ $stderr == *"1 delayed messages"* ]]
+    run -0 --separate-stderr cx-drain enter node-2
+    validate_schema cx-drain-enter
+    assert_json '[.state, .remaining, .delayed]' '["drained",0,1]'
+    run -0 --separate-stderr caxton remove-node node-2 --yes --force
+    [[ $stderr == *"1 delayed messages stay on node-2"* ]]
+}
+
 # bats test_tags=long
 @test "remove-node: finishes the removal of a node that gossip has forgotten, and changes nothing with a wrong passphrase" {
     local dir=$BATS_TEST_TMPDIR/cluster

@@ -223,6 +223,9 @@ static bool drain_one(cx_run *run, const struct enter_options *option, const jso
 
     if (!wait_drained(run, api, node, deadline_ms, document, err))
         return false;
+    if (cx_json_int_or_zero(*document, "delayed") > 0)
+        cx_remark(run, "%s: %lld delayed messages stay on the node, and need it when they are due",
+                  cx_api_node_name(node), (long long)cx_json_int_or_zero(*document, "delayed"));
     json_object_set_new(*document, "changed", json_boolean(changed));
     run->answer_no |= strcmp(cx_json_text_or_empty(*document, "state"), "draining") == 0;
     return true;
@@ -255,7 +258,8 @@ const cx_command drain_enter = {
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "refuse new work, hand over what is queued, wait for the rest",
     .description = "Exit 1 when the deadline passes with work left: the node goes on draining; "
-                   "cx-drain wait waits for it, cx-drain exit takes it back. Refused (75) when "
+                   "cx-drain wait waits for it, cx-drain exit takes it back. It does not wait for "
+                   "messages that are not due: `delayed` counts those that stay. Refused (75) when "
                    "another node is out of service or a majority would be lost. If two drains "
                    "begin at the same moment, one is refused: each needs the cluster's lease "
                    "`drain` for a moment, to check and change the state.",

@@ -78,7 +78,8 @@ static int64_t count_remaining(const node_self *node)
     return counts.queued + counts.in_flight + node_outbox_count_leaving(node->outbox);
 }
 
-/* The document of GET /api/v1/node/drain: the mode, "node_id" and "remaining". New reference. */
+/* The document of GET /api/v1/node/drain: the mode, "node_id", "remaining", and the "delayed" messages that stay on the
+ * node. New reference. */
 static json_t *drain_to_json(const node_self *node)
 {
     json_t *json = node_mode_to_json(&node->mode);
@@ -92,6 +93,9 @@ static json_t *drain_to_json(const node_self *node)
     }
     json_object_set_new(json, "node_id", json_string(node->config->node_id));
     json_object_set_new(json, "remaining", json_integer((json_int_t)count_remaining(node)));
+    json_object_set_new(json, "delayed",
+                        json_integer((json_int_t)(node_queue_sum(node->queue).delayed -
+                                                  node_outbox_count_leaving(node->outbox))));
     return json;
 }
 
