@@ -162,7 +162,20 @@ await_consistency() { await "$health_timeout" "the cluster to be consistent" is_
 test_copy() { smoke "$1"; }
 order_for_rollback() { jq -c reverse <<<"$1"; }
 
+# check_way_back NODE: the old version can't read databases that the new one has migrated. That must show before the node is drained.
+check_way_back() {
+    local from reason
+    from=$(from_version "$1")
+    [[ -n $from && ${option[upgrade_command]} == "$release_command" ]] || return 0
+    reason=$({ on_node "$1" caxton release verify "$from" || true; } 2>/dev/null | jq -r '.reason // ""' 2>/dev/null) || reason=""
+    : >"$scratch/reason"
+    [[ $reason != *"can't read this host's databases"* ]] ||
+        fail_step "$1 can't be rolled back: $reason. It keeps the new version; if it is drained, cx-drain exit $1 puts it into service.\
+ To go back with a backup, see: caxton on-node $1 -- caxton release activate $from --dry-run"
+}
+
 drain_for_rollback() {
+    check_way_back "$1"
     if [[ $(node_state "$1") != @(active|draining) ]]; then
         outcome=skipped
     elif ! tool cx-drain enter "$1" --deadline "${option[drain_deadline]}" --reason "$run_id rollback" --json >/dev/null; then

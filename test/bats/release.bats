@@ -173,6 +173,20 @@ refused() {
     assert_equal "$(readlink "$CX_RELEASES/current")" 0.1.1
 }
 
+@test "release: after a migration by a version that does not start, the one before is not put back, and the error says why" {
+    touch "$CX_CONFIG"
+    install_version 0.1.0 false
+    install_version 0.1.1
+    ln -s 0.1.0 "$CX_RELEASES/current"
+    CX_RESTART=false CX_STEP_PID=1 run --separate-stderr release activate 0.1.1 --restart
+    assert_error unavailable
+    [[ $stderr == *"0.1.0 can't read the data"* ]]
+    run --separate-stderr release rollback
+    assert_error invalid
+    [[ $stderr == *"queues.db has schema 3"*"$CX_RELEASES/0.1.0/bin/cx-restore"* ]]
+    assert_equal "$(current)" 0.1.1
+}
+
 @test "release: a version that can't read this host's data, does not run or has changed is not activated" {
     install_version 0.1.0
     release activate 0.1.0 >/dev/null

@@ -232,3 +232,17 @@ everything() {
     assert_error unavailable
     [[ $stderr == *registry.db* ]]
 }
+
+# bats test_tags=long
+@test "upgrade: a rollback to a version that can't read the migrated data is refused before a node is drained" {
+    local path
+    releases new
+    rolling-upgrade --to "$NEW" "${quick[@]}" >/dev/null
+    for path in "$dir"/node-*/data/queues.db; do
+        sqlite3 -cmd '.timeout 5000' "$path" 'PRAGMA user_version = 99'
+    done
+    run --separate-stderr rolling-upgrade --rollback --yes
+    assert_failure 1
+    [[ $stderr == *"can't be rolled back"*"queues.db has schema 99"* ]]
+    assert_equal "$(versions) $(states)" "$NEW $NEW $NEW active"
+}
