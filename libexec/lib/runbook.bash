@@ -194,20 +194,22 @@ await_quietly() {
 # ---- messages: none that was acknowledged may be lost
 
 # count_messages: sets counts to
-# {"nodes":{NODE:{source,accepted_total,lost,queued,in_flight,done,failed}},"unknown":[NODE…]}. The numbers come from the
+# {"nodes":{NODE:{source,accepted_total,lost,queued,in_flight,done,failed,delayed,cancelled}},"unknown":[NODE…]}. The numbers come from the
 # node's API, or from its databases when it does not run (`cx-node check` on its host).
 count_messages() {
     local name row list missing
     list=$({ list_members | jq -r '.members[] | select(.tags.role == "node" or .tags.version != null)
         | select(.status != "left") | .node_id'; } 2>/dev/null) || list=""
     counts=$({ cx-queue messages stats --all --timeout 10s --json 2>/dev/null || true; } | jq -c '
-        {nodes: ([.nodes[]? | {key: .node_id, value: ({source: "api"} + {accepted_total, lost, queued, in_flight, done, failed})}]
+        {nodes: ([.nodes[]? | {key: .node_id, value: ({source: "api"} + {accepted_total, lost, queued, in_flight, done, failed}
+            + ({delayed, cancelled} | map_values(. // 0)))}]
             | from_entries), unknown: []}')
     [[ -n $counts ]] || counts='{"nodes":{},"unknown":[]}'
     missing=$(jq -r --arg list "$list" '($list | split("\n")) - (.nodes | keys) | .[]' <<<"$counts")
     for name in $missing; do
         row=$({ CX_REMOTE_TIMEOUT=15 on_node "$name" cx-node check --json || true; } 2>/dev/null |
-            jq -c '.messages | if . then {source: "disk", accepted_total, lost, queued, in_flight, done, failed} else empty end' 2>/dev/null) || row=""
+            jq -c '.messages | if . then {source: "disk", accepted_total, lost, queued, in_flight, done, failed}
+                + ({delayed, cancelled} | map_values(. // 0)) else empty end' 2>/dev/null) || row=""
         : >"$scratch/reason"
         if [[ -n $row ]]; then
             counts=$(jq -c --arg node "$name" --argjson row "$row" '.nodes[$node] = $row' <<<"$counts")

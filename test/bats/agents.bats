@@ -197,6 +197,8 @@ three_agents() {
         agent("long-queue"; {queued: 20000, limits: {in_flight: 1}}),
         agent("long-wait"; {queued: 5, waited_seconds: 30, limits: {in_flight: 1}}),
         agent("wide"; {queued: 20000, limits: {in_flight: 100}}),
+        agent("many-workers"; {queued: 20000, workers: 4, limits: {in_flight: 1}}),
+        agent("few-workers"; {queued: 40000, workers: 2, limits: {in_flight: 1}}),
         agent("caught-up"; {waited_seconds: 30, limits: {in_flight: 1}}),
         agent("suspended"; {queued: 20000, state: "suspended", limits: {in_flight: 1}})]}}}')"
 
@@ -204,8 +206,8 @@ three_agents() {
 
     assert_success
     assert_json .count 0
-    assert_json '.held_back | map([.id, .wait_seconds, .in_flight_limit])' '[["long-queue",20,1],["long-wait",30,1]]'
-    [[ $stderr == *long-queue*limits.in_flight* ]]
+    assert_json '.held_back | map([.id, .wait_seconds, .in_flight_limit])' '[["long-queue",20,1],["long-wait",30,1],["few-workers",20,2]]'
+    [[ $stderr == *long-queue*limits.in_flight*few-workers*"workers times"* ]]
     validate_schema cx-agents-slow
 }
 
@@ -245,6 +247,12 @@ start_with() {
     assert_json '.changed, .dry_run, (.agents | map(.id))' $'true\ntrue\n["echo","low"]'
     validate_schema cx-agents-suspend
     assert_equal "$(requests 'POST /api/v1/agents/echo/suspend')" 0
+}
+
+@test "suspend --inactive-for: not one that has delayed messages" {
+    start_fake "$(jq -n "$AGENT"'{"GET /api/v1/agents": {json: {agents: [agent("idle"; {delayed: 0}), agent("nightly"; {delayed: 1})]}}}')"
+    run -0 --separate-stderr cx-agents suspend --inactive-for 1h --dry-run
+    assert_json '.agents | map(.id)' '["idle"]'
 }
 
 @test "restart --slow-threshold: only the slow ones" {

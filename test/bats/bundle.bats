@@ -99,6 +99,15 @@ plant() {
     assert_equal "$(jq .count <<<"$output")" "$(find "$UNPACKED" -type f | wc -l)"
 }
 
+@test "traces: a delayed message is there, however old" {
+    start_nodes 1
+    deploy echo
+    send_message '{"receiver":"echo","message_id":"later","content":1,"delay":"1h"}'
+    cx-bundle collect --include-traces --duration 1ms --output "$BUNDLE"
+    unpack "$BUNDLE"
+    assert_equal "$(jq -c '[.messages[] | [.message_id, .state]]' "$UNPACKED/nodes/node-1/traces.json")" '[["later","delayed"]]'
+}
+
 @test "fifty secrets of ten kinds, in logs, configuration, agents and messages, are not in the bundle" {
     local kind number needles=$BATS_TEST_TMPDIR/needles
     start_nodes 1

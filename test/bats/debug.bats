@@ -194,6 +194,24 @@ END
     wait_until 10 figure_is /api/v1/agents/busy .state running
 }
 
+@test "trace: a delayed message with its due time, and its cancellation; profile: a worker of one's choice" {
+    start_nodes 1
+    deploy two '{"id":"two","command":["/bin/cat"],"protocol":"lines","workers":2}'
+    send_message '{"receiver":"two","message_id":"m","content":"x","delay":"1h"}'
+    run -0 --separate-stderr cx-debug trace m
+    validate_schema cx-debug-trace
+    assert_json '[.state, .due_at > .accepted_at]' '["delayed",true]'
+    cx-queue messages cancel m
+    run -0 --separate-stderr cx-debug trace m
+    assert_equal "$(way)" 'node-1 accepted, node-1 cancelled'
+
+    wait_until 10 figure_is /api/v1/agents/two '.pids | length' 2
+    run -0 --separate-stderr cx-debug profile two --worker 2 --duration 200ms --no-perf
+    assert_json .pid "$(figure /api/v1/agents/two '.pids[1]')"
+    run --separate-stderr cx-debug profile two --worker 3
+    assert_error usage
+}
+
 @test "profile: an agent that computes and its child that waits, by /proc alone" {
     start_nodes 1
     deploy_busy

@@ -331,11 +331,14 @@ END
         send_message '{"receiver":"counter","content":{"n":'"$number"'},"message_id":"m'"$number"'"}' \
             >"$BATS_TEST_TMPDIR/.sent"
     done
+    cx-queue send --to counter --content 1 --delay 1h >/dev/null
+    cx-queue send --to counter --content 2 --delay 1s >/dev/null # becomes due before or in the drill
+    cx-queue messages cancel "$(cx-queue send --to counter --content 3 --delay 1h | jq -r .message_id)" >/dev/null
     create >/dev/null
     run -0 cx-restore drill --quiet --repo "$repo" --identity "$identity" --trusted-key "$trusted" \
         --scratch "$BATS_TEST_TMPDIR" --progress none
     validate_schema cx-restore-drill
-    assert_json '[.ok, [.steps[].name], .agents, .messages]' '[true,["restore","start","answer","messages"],1,20]'
+    assert_json '[.ok, [.steps[].name], .agents, .messages]' '[true,["restore","start","answer","messages"],1,23]'
     assert_json '.rpo_seconds > 0 and .rto_seconds > 0' true
     [[ -z $(compgen -G "$BATS_TEST_TMPDIR/cx-drill-*") ]]
     # Killed while its node runs, it takes that along.

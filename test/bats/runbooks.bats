@@ -220,6 +220,20 @@ message_is() {
     cx-agents remove fails --node node-3 --force >/dev/null
 }
 
+# bats test_tags=long
+@test "high-error-rate: an agent that puts the retried message off is not suspended" {
+    cx-agents deploy --node node-3 - >/dev/null <<<'{"id": "patient", "protocol": "lines", "status_word": true, "placement": "pinned",
+        "command": ["/bin/sh", "-c", "while read -r line; do if [ -e seen ]; then echo later 1h; else : >seen; echo failed; fi; done"],
+        "retry": {"pause": "1h"}}'
+    cx-queue send - --node node-3 >/dev/null <<<'{"message_id": "put-off", "receiver": "patient", "content": "x"}'
+    wait_until 20 message_is put-off node-3 failed
+    runbook not_ended 1 high-error-rate --threshold 0 --try-timeout 20s --recover-timeout 2s --yes
+    [[ $(jq -r '.unresolved[]' <<<"$incident") == *"put-off is delayed"* ]]
+    assert_equal "$(cx-agents show patient --node node-3 | jq -r .state)" running
+    cx-queue messages cancel put-off >/dev/null
+    cx-agents remove patient --node node-3 >/dev/null
+}
+
 has_grown() {
     cx-agents show "$1" --node "$2" | jq -e '.rss_bytes > 220000000'
 }

@@ -3,9 +3,9 @@
 #include "base/time.h"
 
 /* What a person wants to see of an agent in a line; `show` has the rest. */
-static const char *const columns[] = {"id",        "node_id",  "state",       "priority",
-                                      "placement", "queued",   "in_flight",   "processed",
-                                      "failed",    "restarts", "last_active", "changed"};
+static const char *const columns[] = {
+    "id",        "node_id",   "state",  "priority", "placement",   "delayed", "queued",
+    "in_flight", "processed", "failed", "restarts", "last_active", "changed"};
 
 json_t *agents_selected(const cx_gathered *gathered, const cx_api_nodes *nodes,
                         const cx_agent_selection *selection)

@@ -12,7 +12,7 @@ struct remove_options {
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct remove_options, target),
     {"force", CX_FLAG(struct remove_options, force), NULL, NULL,
-     "remove the agent even if messages are queued, and drop them"},
+     "remove the agent even if messages are queued or delayed, and drop them"},
     {0},
 };
 
@@ -58,7 +58,9 @@ static bool remove_agents(cx_run *run, const void *parsed, cx_err *err)
         }
     }
     if (change.first.code == CX_BUSY && change.first.hint[0] == '\0')
-        cx_hint(&change.first, "wait with cx-queue drain --agent, or drop them with --force");
+        cx_hint(
+            &change.first,
+            "wait with cx-queue drain --agent (not for delayed ones), or drop them with --force");
     return agents_change_emit(run, &change, err);
 }
 
@@ -68,8 +70,9 @@ const cx_command agents_remove = {
     .arguments_min = 1,
     .ids = {.kind = "agent", .mode = CX_IDS_ALL},
     .summary = "stop agents and forget them",
-    .description = "Refused while messages are queued for the agent (exit status 75), unless "
-                   "--force drops them. Removing an absent agent changes nothing.",
+    .description =
+        "Refused while messages are queued or delayed for the agent (exit status 75), unless "
+        "--force drops them: they are kept as failed. Removing an absent agent changes nothing.",
     .options = options,
     .options_size = sizeof(struct remove_options),
     .changes = true,

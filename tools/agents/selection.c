@@ -25,14 +25,15 @@ static bool matches_word(const json_t *agent, const char *key, const char *wante
 }
 
 /* How long nothing was done or waited for, since its last activity, else since it was started. 0
- * while it has work, -1 when nothing is known about when it was active. */
+ * while it has work, now or later; -1 when nothing is known about when it was active. */
 static int64_t idle_ms(const json_t *agent, int64_t wall_ms)
 {
     static const char *const keys[] = {"last_active", "started_at"};
     cx_err ignored = {0};
     int64_t since_ms = 0;
 
-    if (number_at(agent, "queued") > 0 || number_at(agent, "in_flight") > 0)
+    if (number_at(agent, "queued") > 0 || number_at(agent, "in_flight") > 0 ||
+        number_at(agent, "delayed") > 0)
         return 0;
     for (size_t i = 0; i < CX_COUNT(keys); i++) {
         const char *text = cx_json_text_or_empty(agent, keys[i]);

@@ -42,9 +42,13 @@ static json_t *sort_agents(const json_t *agents)
     return list;
 }
 
+/* Of all its workers together. A node of an earlier release names none, and has one. */
 static json_int_t in_flight_limit(const json_t *agent)
 {
-    return cx_api_count(json_object_get(agent, "limits"), "in_flight");
+    json_int_t workers = cx_api_count(agent, "workers");
+    json_int_t each = cx_api_count(json_object_get(agent, "limits"), "in_flight");
+
+    return workers > 1 && workers <= INT32_MAX && each <= INT32_MAX ? workers * each : each;
 }
 
 /* How long a message waits in the queue: as long as the last message, or longer if the queue has grown since. */
@@ -63,14 +67,18 @@ static double wait_seconds(const json_t *agent)
 static void remark_held_back(const cx_run *run, const json_t *agent)
 {
     bool takes_lines = strcmp(cx_json_text_or_empty(agent, "protocol"), "lines") == 0;
+    bool has_workers = json_object_get(agent, "workers") != NULL;
+    const char *remedy = takes_lines ? "deploy more agents with the same capability"
+                                     : "raise that limit in its spec";
 
+    if (has_workers)
+        remedy = takes_lines ? "raise workers in its spec" : "raise one of them in its spec";
     cx_remark(run,
               "%s on %s: %lld messages wait about %.0f s, because it gets only %lld at a time "
-              "(limits.in_flight). If their order does not matter, %s",
+              "(%slimits.in_flight). If their order does not matter, %s",
               cx_json_text_or_empty(agent, "id"), cx_json_text_or_empty(agent, "node_id"),
               cx_api_count(agent, "queued"), wait_seconds(agent), in_flight_limit(agent),
-              takes_lines ? "deploy more agents with the same capability"
-                          : "raise that limit in its spec");
+              has_workers ? "workers times " : "", remedy);
 }
 
 /* Running agents whose messages wait too long for their turn. No restart helps them, so they have a list of their own. */
@@ -127,8 +135,9 @@ const cx_command agents_slow = {
         "An agent is slow if its p99 latency or the time of its oldest message in flight reaches "
         "the threshold. So an agent that hangs counts as slow, although it completes no message.\n"
         "An agent is held back if its messages wait that long in the queue, even if it answers "
-        "each of them quickly. An agent gets limits.in_flight messages at a time. The default is "
-        "1, which keeps them in order. If the order does not matter, raise the limit in the spec.",
+        "each of them quickly. Each of its workers gets limits.in_flight messages at a time. Both "
+        "are 1 "
+        "by default, which keeps the order. If the order does not matter, raise one in the spec.",
     .options = options,
     .options_size = sizeof(struct slow_options),
     .run = list_slow_agents,

@@ -176,7 +176,8 @@ static bool is_wanted(const json_t *message, int64_t since_ms)
     cx_err ignored;
     int64_t ms = 0;
 
-    if (strcmp(state, "queued") == 0 || strcmp(state, "in_flight") == 0)
+    if (strcmp(state, "queued") == 0 || strcmp(state, "in_flight") == 0 ||
+        strcmp(state, "delayed") == 0)
         return true;
     return !cx_time_parse(cx_json_text_or_empty(message, "accepted_at"), &ms, &ignored) ||
            ms >= since_ms;
@@ -252,6 +253,7 @@ bool bundle_collect_traces(bundle_source *source, bundle_collector *collector, c
         {"traces", "/api/v1/messages?state=failed&limit=200"},
         {"traces", "/api/v1/messages?state=in_flight&limit=200"},
         {"traces", "/api/v1/messages?state=queued&limit=200"},
+        {"traces", "/api/v1/messages?state=delayed&limit=200"}, /* earlier releases refuse it */
         {"traces", "/api/v1/messages?limit=200"},
         {NULL, NULL},
     };

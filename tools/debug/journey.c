@@ -178,9 +178,9 @@ static json_t *duration_to_json(const json_t *line, const json_t *holder)
 
 json_t *debug_journey(const json_t *copies)
 {
-    static const char *const keys[] = {"receiver",     "sender",   "by",    "conversation_id",
-                                       "performative", "attempts", "error", "accepted_at",
-                                       "started_at",   "done_at"};
+    static const char *const keys[] = {"receiver",     "sender",     "by",     "conversation_id",
+                                       "performative", "attempts",   "error",  "accepted_at",
+                                       "due_at",       "started_at", "done_at"};
     const json_t *holder = holder_of(copies), *teller;
     json_t *trace, *line;
 

@@ -29,13 +29,15 @@ enum {
 
 struct profile_options {
     const char *node;
-    int64_t duration_ms, rate_hz;
+    int64_t duration_ms, rate_hz, worker;
     bool folded, no_perf;
 };
 
 static const cx_option options[] = {
     {"node", CX_TEXT(struct profile_options, node), "NODE_ID|ADDR", NULL,
      "the agent's copy on this node"},
+    {"worker", CX_INT(struct profile_options, worker), "N", "1",
+     "of an agent with several workers: the Nth of its pids"},
     {"duration", CX_DURATION(struct profile_options, duration_ms), "DUR", "10s", "at most 10m"},
     {"rate", CX_INT(struct profile_options, rate_hz), "HZ", "99", "samples a second, at most 997"},
     {"folded", CX_FLAG(struct profile_options, folded), NULL, NULL,
@@ -109,6 +111,30 @@ static bool check_host(const char *id, const cx_api_node *node, pid_t pid, uint6
     return cx_hint(err, "a profile is made on the agent's host: run cx-debug profile there");
 }
 
+/* After check_host, which has found the first worker on this host: so the others are here, too. */
+static bool choose_worker(const cx_run *run, const json_t *agent, int64_t worker, subject *about,
+                          cx_err *err)
+{
+    const json_t *pids = json_object_get(agent, "pids");
+    size_t count = json_array_size(pids) > 1 ? json_array_size(pids) : 1;
+    json_int_t pid;
+
+    if (worker < 1 || (uint64_t)worker > count)
+        return cx_fail(err, CX_USAGE, "--worker: 1 to %zu, the running workers of agent %s", count,
+                       about->agent);
+    if (count > 1)
+        cx_remark(run, "this is worker %lld of %zu; --worker chooses another", (long long)worker,
+                  count);
+    if (worker == 1)
+        return true;
+    pid = json_integer_value(json_array_get(pids, (size_t)worker - 1));
+    if (pid <= 1 || pid > INT32_MAX)
+        return cx_fail(err, CX_PROTOCOL, "agent %s: worker %lld has no process", about->agent,
+                       (long long)worker);
+    about->pid = (pid_t)pid;
+    return true;
+}
+
 static bool find_subject(const cx_run *run, const struct profile_options *option, subject *about,
                          cx_err *err)
 {
@@ -133,7 +159,9 @@ static bool find_subject(const cx_run *run, const struct profile_options *option
     about->pid = (pid_t)pid;
     about->node_id = cx_strdup(cx_json_text_or_empty(state, "node_id"));
     return check_host(about->agent, &scope.nodes.items[0], about->pid,
-                      (uint64_t)cx_json_int_or_zero(agent, "started_ticks"), (pid_t)node_pid, err);
+                      (uint64_t)cx_json_int_or_zero(agent, "started_ticks"), (pid_t)node_pid,
+                      err) &&
+           choose_worker(run, agent, option->worker, about, err);
 }
 
 /* ---- user stacks, by perf */
@@ -436,7 +464,8 @@ const cx_command debug_profile = {
     .ids = {.kind = "agent"},
     .summary = "show where an agent spends its time and memory",
     .description =
-        "Run it on the agent's host. Samples its process and all that it started, for "
+        "Run it on the agent's host. Samples the process of one worker and all that it started, "
+        "for "
         "--duration: which threads run, wait, or are blocked, and where in the kernel they wait "
         "(/proc/PID/stack, which needs root; else /proc/PID/wchan). Stacks of the program itself "
         "come from perf, where it is installed and allowed; `sources` says which sources were "

@@ -106,7 +106,8 @@ static bool ask_conversation(debug_scope *scope, const json_t *trace, json_t **l
 /* For people the hops are the table, the rest are lines above it. */
 static void shorten_trace(json_t *trace)
 {
-    static const char *const hidden[] = {"copies", "nodes", "error", "absent", "started_at"};
+    static const char *const hidden[] = {"copies", "nodes",      "error",
+                                         "absent", "started_at", "due_at"};
 
     for (size_t i = 0; i < CX_COUNT(hidden); i++) {
         const json_t *value = json_object_get(trace, hidden[i]);

@@ -461,7 +461,8 @@ static void add_figures(json_t *document, const json_t *answer)
 {
     const json_t *agents = json_object_get(json_object_get(answer, "agents"), "total");
     const json_t *messages = json_object_get(answer, "messages");
-    static const char *const states[] = {"queued", "in_flight", "done", "failed"};
+    static const char *const states[] = {"queued", "in_flight", "done",
+                                         "failed", "delayed",   "cancelled"};
     json_int_t count = 0;
 
     if (answer == NULL)
