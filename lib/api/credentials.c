@@ -11,6 +11,7 @@
 #include "api/entry.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "config/sender.h"
 #include "config/workstation.h"
 #include "pki/authority.h"
 #include "pki/cert.h"
@@ -216,6 +217,14 @@ static bool renew_in_time(const cx_config *config, const api_credentials *creden
 bool api_credentials_find(const cx_config *config, bool for_person, api_credentials *credentials,
                           cx_err *err)
 {
+    if (for_person && cx_config_is_sender(config)) {
+        *credentials = (api_credentials){.ca = cx_config_beside(config, "ca.crt"),
+                                         .cert = cx_config_beside(config, "service.crt"),
+                                         .key = cx_config_beside(config, "service.key"),
+                                         .crl = cx_config_beside(config, "crl.pem")};
+        return true;
+    }
+
     const char *variable = getenv("CX_CERT_DIR");
     bool is_given = variable != NULL && variable[0] != '\0';
     CX_AUTO(cx_free) char *own = for_person && !is_given ? person_folder(config) : NULL;

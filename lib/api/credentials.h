@@ -2,7 +2,8 @@
  *
  * A person's: operator.crt and operator.key of $CX_CERT_DIR, else those beside a workstation's configuration, else of
  * ~/.config/caxton, when it is of the configuration's cluster, else of cert_dir. With sudo, the home folder is that of who
- * called it. Where there is none, and for daemons (which look into no home folder), the node's own: node.crt and node.key. */
+ * called it. Where there is none, and for daemons (which look into no home folder), the node's own: node.crt and node.key.
+ * With a sender's configuration (config/sender.h), only the files beside it. */
 #pragma once
 
 #include "config/config.h"

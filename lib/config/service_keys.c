@@ -7,6 +7,7 @@
 #include "base/time.h"
 #include "config/cron.h"
 #include "config/policy_rules.h"
+#include "config/sender.h"
 #include "config/service.h"
 
 enum {
@@ -341,10 +342,31 @@ static void put_trust_path(const cx_rule_map *map, const char *key, json_t *cert
                           "%s and %s must be different files", key, other);
 }
 
+static bool is_agent(const char *text)
+{
+    cx_err ignored;
+
+    return cx_check_id("agent", text, &ignored);
+}
+
+/* A sender need not say where its files are. */
+static void put_own_path(const cx_rule_map *map, const char *key, const char *service,
+                         const char *name, json_t *certificate)
+{
+    bool is_sender = json_object_get(certificate, "sends_to") != NULL;
+    CX_AUTO(cx_free) char *usual = cx_sender_path(service, name);
+
+    cx_rule_put_path(map, key, !is_sender, certificate);
+    if (is_sender && json_object_get(certificate, key) == NULL)
+        json_object_set_new(certificate, key, cx_json_text(usual));
+}
+
 static void put_certificate(const cx_rule_map *service, json_t *out)
 {
-    static const char *const known[] = {"names", "certificate", "key", "owner",  "group",
-                                        "mode",  "ca",          "crl", "reload", NULL};
+    static const char *const known[] = {"names",  "certificate", "key", "owner",
+                                        "group",  "mode",        "ca",  "crl",
+                                        "reload", "sends_to",    NULL};
+    const char *name = cx_json_text_or_empty(out, "service");
     const cx_conf_node *node = cx_rule_at(service, "certificate", false);
     cx_rule_map map = cx_rule_enter(service->rules, node, "certificate", known);
     json_t *certificate = json_object();
@@ -354,8 +376,12 @@ static void put_certificate(const cx_rule_map *service, json_t *out)
         return;
     }
     cx_service_put_texts(&map, "names", certificate);
-    cx_rule_put_path(&map, "certificate", true, certificate);
-    cx_rule_put_path(&map, "key", true, certificate);
+    cx_service_put_texts(&map, "sends_to", certificate);
+    check_each(&map, "sends_to", json_object_get(certificate, "sends_to"), is_agent, "agent's id");
+    if (json_array_size(json_object_get(certificate, "sends_to")) == 0)
+        json_object_del(certificate, "sends_to");
+    put_own_path(&map, "certificate", name, "service.crt", certificate);
+    put_own_path(&map, "key", name, "service.key", certificate);
     cx_rule_put_text(&map, "owner", false, "root", certificate);
     cx_rule_put_text(&map, "group", false, NULL, certificate);
     put_key_mode(&map, certificate);

@@ -8,6 +8,7 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "config/sender.h"
 
 const char cx_config_default[] = "/etc/caxton/config.yaml";
 static const char copy_directory[] = "settings.cache"; /* beside the configuration */
@@ -70,13 +71,18 @@ char *cx_client_config_path(const char *path)
 bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config, cx_err *err)
 {
     CX_AUTO(cx_free) char *chosen = cx_client_config_path(path);
+    CX_AUTO(cx_free) char *sender = NULL;
 
-    return cx_config_load(chosen, missing_ok, config, err);
+    if (path == cx_config_default && access(chosen, R_OK) != 0 && errno == EACCES &&
+        !cx_sender_find(&sender, err))
+        return false;
+    return cx_config_load(sender != NULL ? sender : chosen, missing_ok, config, err);
 }
 
 bool cx_config_is_workstation(const cx_config *config)
 {
-    if (config->path[0] == '\0' || strcmp(config->path, cx_config_default) == 0)
+    if (config->path[0] == '\0' || strcmp(config->path, cx_config_default) == 0 ||
+        cx_config_is_sender(config))
         return false;
 
     CX_AUTO(cx_json_free) json_t *values = cx_config_to_json(config, true);

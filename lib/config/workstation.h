@@ -12,7 +12,7 @@ extern const char cx_config_default[];
 char *cx_person_path(const char *name);
 /* The file that a client reads: where the default is missing, ~/.config/caxton/config.yaml takes its place. Caller owns. */
 char *cx_client_config_path(const char *path);
-/* cx_config_load of that file. */
+/* cx_config_load of that file. A user who may not read the default, and has a sender's key, gets that sender's (sender.h). */
 CX_MUST_CHECK bool cx_config_load_client(const char *path, bool missing_ok, cx_config **config,
                                          cx_err *err);
 /* Whether the configuration is a workstation's: it has api_addr and no key of a daemon, and belongs to no node here. */

@@ -413,6 +413,7 @@ bool cx_cert_to_pem(X509 *cert, cx_buffer *pem, cx_err *err)
 
 bool cx_cert_identity(X509 *cert, cx_identity *identity, cx_err *err)
 {
+    CX_AUTO(cx_list_free) cx_list agents = {0};
     cx_identity found = {0};
     char uri[CX_URI_SIZE];
 
@@ -421,6 +422,9 @@ bool cx_cert_identity(X509 *cert, cx_identity *identity, cx_err *err)
         return false;
     found.is_owner = found.kind == CX_IDENTITY_OPERATOR && found.role == CX_ROLE_ADMIN &&
                      has_owner_extension(cert);
+    if (found.kind == CX_IDENTITY_SERVICE)
+        cx_cert_agents(cert, &agents);
+    found.is_sender = agents.count > 0;
     *identity = found;
     return true;
 }
@@ -448,6 +452,14 @@ void cx_cert_sans(X509 *cert, cx_list *sans)
 
     cx_sans_from_names(names, sans);
     ERR_clear_error();
+}
+
+void cx_cert_agents(X509 *cert, cx_list *agents)
+{
+    CX_AUTO(cx_list_free) cx_list sans = {0};
+
+    cx_cert_sans(cert, &sans);
+    cx_sans_split(&sans, NULL, agents);
 }
 
 bool cx_cert_check_key(X509 *cert, const char *cert_name, const EVP_PKEY *key, const char *key_name,

@@ -79,7 +79,8 @@ CX_MUST_CHECK bool cx_cert_write(const char *path, X509 *cert, bool *changed, cx
 CX_MUST_CHECK bool cx_cert_identity(X509 *cert, cx_identity *identity, cx_err *err);
 /* The cluster of a CA: its URI SAN is `spiffe://CLUSTER`. CERT_INVALID for what is no CA of ours. */
 CX_MUST_CHECK bool cx_cert_cluster(X509 *ca, char cluster[CX_ID_SIZE], cx_err *err);
-void cx_cert_sans(X509 *cert, cx_list *sans); /* DNS and IP, as of cx_sans_add */
+void cx_cert_sans(X509 *cert, cx_list *sans);     /* as san.h has them */
+void cx_cert_agents(X509 *cert, cx_list *agents); /* adds the ids of those that it may send to */
 
 /* Fails unless `key` is the certificate's: CERT_INVALID naming both. */
 CX_MUST_CHECK bool cx_cert_check_key(X509 *cert, const char *cert_name, const EVP_PKEY *key,

@@ -132,6 +132,11 @@ bool cx_identity_has_rights(const cx_identity *identity, cx_err *err)
 {
     if (identity->kind != CX_IDENTITY_SERVICE)
         return true;
+    if (identity->is_sender)
+        return cx_fail(err, CX_PERMISSION,
+                       "this is the certificate of the service %s, which may only send messages "
+                       "and read its own",
+                       identity->name);
     cx_fail(err, CX_PERMISSION,
             "this is the certificate of the service %s, which has no rights in the cluster",
             identity->name);

@@ -7,7 +7,8 @@
  * critical, so a release that does not know it sees an admin.
  *
  * A service is a program that is no part of cx, such as a web server. Its certificate proves its name
- * to others and gives no right in the cluster. A kind that this version does not know is refused. */
+ * to others and gives no right in the cluster. The exception is a sender: a service whose certificate names agents
+ * (san.h) that it may send to. A kind that this version does not know is refused. */
 #pragma once
 
 #include "base/err.h"
@@ -27,8 +28,9 @@ typedef struct cx_identity {
     char cluster[CX_ID_SIZE];
     char name[CX_ID_SIZE];
     cx_identity_kind kind;
-    cx_role role;  /* of an operator; a node's is decided by whom it speaks to */
-    bool is_owner; /* an admin who may also change the settings and order any step */
+    cx_role role;   /* of an operator; a node's is decided by whom it speaks to */
+    bool is_owner;  /* an admin who may also change the settings and order any step */
+    bool is_sender; /* a service that may send to some agents: cx_cert_agents */
 } cx_identity;
 
 /* A UUID under the arc that Microsoft offers for that, without registration. Below 2.25 the UUID would be

@@ -6,11 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "pki/openssl.h"
 
 enum { DNS_NAME_MAX = 253, DNS_LABEL_MAX = 63 };
 
-static const char DNS[] = "DNS:", IP[] = "IP:", URI[] = "URI:";
+static const char DNS[] = "DNS:", IP[] = "IP:", URI[] = "URI:", SENDS_TO[] = "sends_to:";
 
 static bool has_prefix(const char *text, const char *prefix)
 {
@@ -99,11 +100,49 @@ static ASN1_STRING *new_asn1_string(int type, const void *data, size_t size)
     return string;
 }
 
+static GENERAL_NAME *new_agent_name(const char *agent)
+{
+    GENERAL_NAME *name = GENERAL_NAME_new();
+    ASN1_OBJECT *type = OBJ_txt2obj(CX_SENDS_TO_OID, 1);
+    ASN1_TYPE *value = ASN1_TYPE_new();
+
+    if (name == NULL || type == NULL || value == NULL)
+        abort();
+    ASN1_TYPE_set(value, V_ASN1_UTF8STRING,
+                  new_asn1_string(V_ASN1_UTF8STRING, agent, strlen(agent)));
+    if (GENERAL_NAME_set0_othername(name, type, value) != 1)
+        abort();
+    return name;
+}
+
+/* Skips every other name, and one that is no agent's id. */
+static void add_agent_of(cx_list *sans, const GENERAL_NAME *name)
+{
+    char type_text[sizeof CX_SENDS_TO_OID + 1] = "";
+    ASN1_OBJECT *type;
+    ASN1_TYPE *value;
+    cx_err ignored;
+
+    if (GENERAL_NAME_get0_otherName(name, &type, &value) != 1 ||
+        OBJ_obj2txt(type_text, sizeof type_text, type, 1) <= 0 ||
+        strcmp(type_text, CX_SENDS_TO_OID) != 0 || ASN1_TYPE_get(value) != V_ASN1_UTF8STRING)
+        return;
+
+    size_t size = (size_t)ASN1_STRING_length(value->value.utf8string);
+    const char *data = (const char *)ASN1_STRING_get0_data(value->value.utf8string);
+    CX_AUTO(cx_free) char *agent = cx_strndup(size > 0 ? data : "", size);
+
+    if (strlen(agent) == size && cx_check_id("agent", agent, &ignored))
+        add_once(sans, cx_format("%s%s", SENDS_TO, agent));
+}
+
 static GENERAL_NAME *to_general_name(const char *san)
 {
     const char *dns = san + sizeof(DNS) - 1;
     uint8_t bytes[16] = {0};
 
+    if (cx_san_agent(san) != NULL)
+        return new_agent_name(cx_san_agent(san));
     if (!has_prefix(san, IP))
         return new_general_name(GEN_DNS, new_asn1_string(V_ASN1_IA5STRING, dns, strlen(dns)));
     return new_general_name(GEN_IPADD, new_asn1_string(V_ASN1_OCTET_STRING, bytes,
@@ -119,6 +158,38 @@ bool cx_sans_add(cx_list *sans, const char *text, cx_err *err)
         if (!parse_and_add(sans, name, err))
             return false;
     return true;
+}
+
+bool cx_sans_add_agents(cx_list *sans, const char *text, cx_err *err)
+{
+    CX_AUTO(cx_free) char *copy = cx_strdup(text);
+    char *rest = copy;
+
+    for (char *agent = strsep(&rest, ","); agent != NULL; agent = strsep(&rest, ",")) {
+        if (!cx_check_id("agent", agent, err))
+            return false;
+        if (sans->count >= CX_SANS_MAX)
+            return cx_fail(err, CX_INVALID, "more than %d names and agents", CX_SANS_MAX);
+        add_once(sans, cx_format("%s%s", SENDS_TO, agent));
+    }
+    return true;
+}
+
+const char *cx_san_agent(const char *san)
+{
+    return has_prefix(san, SENDS_TO) ? san + sizeof(SENDS_TO) - 1 : NULL;
+}
+
+void cx_sans_split(const cx_list *sans, cx_list *hosts, cx_list *agents)
+{
+    for (size_t i = 0; i < sans->count; i++) {
+        const char *agent = cx_san_agent(sans->items[i]);
+
+        if (agent != NULL && agents != NULL)
+            cx_list_add(agents, agent);
+        if (agent == NULL && hosts != NULL)
+            cx_list_add(hosts, sans->items[i]);
+    }
 }
 
 bool cx_is_dns_name(const char *text)
@@ -158,14 +229,30 @@ const char *cx_sans_missing(const cx_list *wanted, const cx_list *sans)
     return NULL;
 }
 
-char *cx_sans_text(const cx_list *sans)
+static char *join_by_commas(const cx_list *texts)
 {
     cx_buffer text = {0};
 
     cx_buffer_add_text(&text, "");
-    for (size_t i = 0; i < sans->count; i++)
-        cx_buffer_addf(&text, "%s%s", i > 0 ? "," : "", sans->items[i]);
+    for (size_t i = 0; i < texts->count; i++)
+        cx_buffer_addf(&text, "%s%s", i > 0 ? "," : "", texts->items[i]);
     return cx_buffer_take_text(&text);
+}
+
+char *cx_sans_text(const cx_list *sans)
+{
+    CX_AUTO(cx_list_free) cx_list hosts = {0};
+
+    cx_sans_split(sans, &hosts, NULL);
+    return join_by_commas(&hosts);
+}
+
+char *cx_sans_agents_text(const cx_list *sans)
+{
+    CX_AUTO(cx_list_free) cx_list agents = {0};
+
+    cx_sans_split(sans, NULL, &agents);
+    return agents.count > 0 ? join_by_commas(&agents) : NULL;
 }
 
 bool cx_sans_to_names(const cx_list *sans, const char *uri, GENERAL_NAMES **names, cx_err *err)
@@ -192,6 +279,7 @@ void cx_sans_from_names(const GENERAL_NAMES *names, cx_list *sans)
         const uint8_t *data = NULL;
         size_t size;
 
+        add_agent_of(sans, sk_GENERAL_NAME_value(names, i));
         if (kind != GEN_DNS && kind != GEN_IPADD)
             continue;
         data = ASN1_STRING_get0_data(value);

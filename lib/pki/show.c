@@ -64,11 +64,14 @@ static json_t *public_key(const EVP_PKEY *key)
 static void add_names(json_t *object, const GENERAL_NAMES *names)
 {
     static const char *const keys[] = {"dns", "ip", "uris"};
-    CX_AUTO(cx_list_free) cx_list sans = {0};
+    CX_AUTO(cx_list_free) cx_list all = {0}, sans = {0}, agents = {0};
 
     for (size_t i = 0; i < CX_COUNT(keys); i++)
         json_object_set_new(object, keys[i], json_array());
-    cx_sans_from_names(names, &sans);
+    cx_sans_from_names(names, &all);
+    cx_sans_split(&all, &sans, &agents);
+    if (agents.count > 0)
+        json_object_set_new(object, "sends_to", cx_json_texts(&agents));
     for (size_t i = 0; i < sans.count; i++) {
         bool is_ip = strncmp(sans.items[i], "IP:", 3) == 0;
 

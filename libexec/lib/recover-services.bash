@@ -50,7 +50,7 @@ find_lack() {
 # ask_for_certificate NAME: the token is used at once, and is saved in no run's directory.
 ask_for_certificate() {
     local names=()
-    mapfile -t names < <(described "$1" '.certificate.names[] | "--san=\(.)"')
+    mapfile -t names < <(described "$1" '.certificate | "--san=\(.names[])", "--sends-to=\(.sends_to[]?)"')
     run_dir="" at_ca cx-ca token create --service "$1" "${names[@]}" --ttl 10m --json 2>/dev/null | jq -er .token >"$scratch/token" || return
     tool cx-ca certify "$1" --token-file "$scratch/token" --force --json >/dev/null 2>&1
 }
@@ -93,7 +93,7 @@ replace_certificate() {
 }
 
 needs_certificate() {
-    [[ -n $(described "$1" '.certificate.names[]?') ]] && ! is_listed "done" "certificate $1"
+    [[ -n $(described "$1" '.certificate | .names[]?, .sends_to[]?') ]] && ! is_listed "done" "certificate $1"
 }
 
 # ---- one service

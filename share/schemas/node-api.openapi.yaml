@@ -9,10 +9,12 @@ info:
     JSON over mutual TLS 1.3 on `api_addr`. A client is known by the SPIFFE URI of its certificate:
     `spiffe://CLUSTER/operator/NAME`, whose role stands in the subject's OU, or `spiffe://CLUSTER/node/ID`.
     The certificate of a service (`spiffe://CLUSTER/service/NAME`) gives no right: every path answers it with 403.
+    The exception is a sender's, which names agents (`cx-ca show` prints them as `sends_to`).
     Without a certificate of the cluster's CA there is no handshake; the node audits it as `tls_refused`.
 
     | who | may |
     | --- | --- |
+    | a sender | `POST /api/v1/messages` to its agents, and `GET /api/v1/messages/{id}` of its own messages; nothing else |
     | viewer | read (GET) |
     | operator | also send messages, retry, cancel, restart, suspend, resume, drain, checkpoint, lease |
     | admin, the node's own certificate | also deploy and remove agents |
@@ -309,6 +311,9 @@ paths:
         moves, what is sent to it may reach its new node before what was queued on the old one; what was
         queued keeps its order. A message id that is known already is a duplicate: nothing is worked on
         again, and the first one's result is given.
+
+        A sender's certificate gets 403 for a `receiver` that it does not name, `capability:` included, and for
+        another `sender` than `service/NAME`. It gets 409 for an id that somebody else has used.
       parameters:
         - name: wait
           in: query
@@ -366,6 +371,10 @@ paths:
     parameters: [{$ref: "#/components/parameters/MessageId"}]
     get:
       summary: One message with its hops.
+      description: |
+        For a sender's certificate the node asks the other nodes, too, and finds only messages whose `by` is that
+        service. If another node holds the message, its `content` is hidden. 503: no node that answered has it, and one
+        did not answer.
       responses:
         "200": {description: The message., content: {application/json: {schema: {$ref: "cx-message.json"}}}}
         default: {$ref: "#/components/responses/Error"}

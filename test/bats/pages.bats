@@ -22,6 +22,7 @@ declare -gA run_elsewhere=(
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/rolling.md"]=test/services/rolling.bats
     ["doc/runbooks.md"]=test/journeys/alerts.bats
+    ["doc/sending.md"]=test/journeys/readme.bats
     ["doc/settings.md"]=test/journeys/settings.bats
     ["doc/shared-store.md"]=test/store/page.bats
     ["doc/upgrading.md"]=test/journeys/install.bats

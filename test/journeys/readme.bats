@@ -121,6 +121,44 @@ ends_within_days() {
     (($(grep -c '"/first"' "$HOOKED/received") > 1))
 }
 
+# as_shop METHOD PATH: the HTTP status that www-data gets from the node of node-2.
+as_shop() {
+    on node-2 runuser -u www-data -- env -C /etc/caxton-senders/shop curl -s -o /dev/null -w '%{http_code}' -X "$1" \
+        --cacert ca.crt --cert service.crt --key service.key --connect-to ::127.0.0.1:8080 "https://node-2$2"
+}
+
+@test "sending: www-data on another host sends with cx-queue, curl and Python, reads its answers, and may nothing else" {
+    local way method path
+    run as_user node-2 'sudo -u www-data cx-queue send --to webhooks --text x'
+    assert_failure
+    assert_output --partial sends_to
+    refute_output --regexp 'usermod|--operator'
+
+    follow node-2 doc/sending.md "Ask for the certificate" >&2
+    follow node-1 doc/sending.md "Approve it" 1
+    as_user node-1 'cat token' | as_user node-2 'cat >token'
+    follow node-2 doc/sending.md "Approve it" 2 >&2
+
+    for way in cx-queue curl Python; do
+        run --separate-stderr follow node-2 doc/sending.md "With $way" 1 "s,https://example.com/,$HOOK/by-$way,"
+        assert_success
+        assert_equal "$(jq -sc 'map([.state // .status, .reply != null]) | unique' <<<"$output")" '[["done",true]]'
+        grep -q "\"/by-$way\"" "$HOOKED/received"
+    done
+
+    as_user node-1 "cx-queue send --to webhooks --text $HOOK/by-ops --id of-ops" >&2
+    assert_equal "$(as_shop GET /api/v1/messages/of-ops)" 404
+    while read -r method path; do
+        [[ "$method $path" == "POST /api/v1/messages" || "$method $path" == "GET /api/v1/messages/{id}" ]] ||
+            assert_equal "$method $path $(as_shop "$method" "${path/\{id\}/webhooks}" </dev/null)" "$method $path 403"
+    done < <(sed -n 's/^| `\([A-Z]*\) \(\/[^`]*\)` |.*/\1 \2/p' "$CX_ROOT/doc/api.md")
+    run -77 as_user node-2 'sudo -u www-data cx-drain enter node-3'
+
+    on node-2 cx-ca refresh --services --force >&2
+    as_user node-2 'sudo -u www-data cx-queue messages show order-1' >&2
+    on node-2 rm /etc/caxton/services/shop.yaml # later tests have a shop of their own
+}
+
 @test "recipes: a script is a work queue" {
     run --separate-stderr follow node-2 doc/recipes.md "A work queue for a script"
     assert_success

@@ -90,6 +90,92 @@ company_signs() {
     assert_equal "$(stat -c '%U %a' shop/tls.key)" "nobody 400"
 }
 
+# agents_in FILE: those that the certificate may send to.
+agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | join(" ")'; }
+
+@test "sender: a token approves its agents and no others, and a renewal keeps them" {
+    export CX_SENDERS=$PWD/senders
+    local certificate=senders/app/service.crt
+    serve
+    echo 'certificate: {sends_to: [mail, hooks], owner: nobody}' >etc/services/app.yaml
+    validate_schema cx-config-services "$(cx-config services)"
+    run --separate-stderr cx-ca certify app
+    assert_error usage
+    [[ $stderr == *"--service app --sends-to mail,hooks"* ]]
+    for approved in "" --sends-to=mail --sends-to=mail,other --san=mail,hooks; do
+        run --separate-stderr cx-ca certify app --token-file <(token --service app ${approved:+"$approved"})
+        assert_error permission
+    done
+
+    token --service app --sends-to mail,hooks --hosts 5 >app.token
+    run cx-ca token list
+    validate_schema cx-ca-token-list
+    assert_json '.tokens[] | select(.hosts == 5) | [.service, .names, .sends_to]' '["app",[],["mail","hooks"]]'
+    run --separate-stderr cx-ca certify app --token-file app.token
+    validate_schema cx-ca-certify
+    assert_json '[.names, .sends_to]' '[[],["mail","hooks"]]'
+    openssl verify -x509_strict -CAfile senders/app/ca.crt $certificate
+    assert_equal "$(stat -c '%U %a' senders/app/{service.key,ca.crt,config.json} | xargs)" "nobody 600 root 644 root 644"
+    assert_equal "$(jq -c '[.node_id, .api_addr]' senders/app/config.json)" '["one","127.0.0.1:8080"]'
+
+    echo 'certificate: {sends_to: [mail, hooks, bank], owner: nobody}' >etc/services/app.yaml
+    run --separate-stderr cx-ca certify app --token-file app.token
+    assert_error permission
+    run -1 --separate-stderr cx-ca refresh --services --force --url "$url"
+    validate_schema cx-ca-refresh
+    assert_json '.certificates[] | select(.name == "app") | [.status, .renewed]' '["not_approved",true]'
+    assert_equal "$(agents_in $certificate)" "mail hooks"
+    run cx-ca list
+    validate_schema cx-ca-list
+    assert_json '[.certificates[] | select(.name == "app").sends_to] | unique' '[["mail","hooks"]]'
+}
+
+@test "sender: an older certificate does not bring an agent back, and a new CA reaches the sender's directory" {
+    export CX_SENDERS=$PWD/senders
+    describe shop.internal "sends_to: [mail, hooks]"
+    run --separate-stderr cx-ca certify shop --approve --dry-run
+    assert_json .sends_to '["mail","hooks"]'
+    cx-ca certify shop --approve
+    cp shop/tls.crt wide.crt
+    describe shop.internal "sends_to: mail"
+    cx-ca certify shop --approve
+    install -m 600 shop/tls.key wide.key
+    run --separate-stderr cx-ca renew --cert wide.crt --key wide.key --force
+    assert_error permission
+
+    for round in add switch "retire --force"; do
+        # shellcheck disable=SC2086 # with its option
+        cx-ca authority $round
+        cx-ca refresh
+        cmp senders/shop/ca.crt certs/ca.crt
+    done
+    cmp senders/shop/service.crt shop/tls.crt
+    cmp senders/shop/service.key shop/tls.key
+    openssl verify -CAfile senders/shop/ca.crt senders/shop/service.crt
+    assert_equal "$(agents_in senders/shop/service.crt)" mail
+}
+
+@test "sender: only --sends-to gives a service agents" {
+    run --separate-stderr cx-ca issue --service app --sends-to mail --output app
+    validate_schema cx-ca-issue
+    validate_schema cx-ca-show "$(cx-ca show app/service.crt)"
+    run --separate-stderr cx-ca issue --service app --san app.internal --output app
+    assert_json .sends_to '["mail"]'
+    for wrong in "--node-id two --sends-to mail" "--service x --sends-to capability:mail" "--service x --san sends_to:mail"; do
+        # shellcheck disable=SC2086 # several words
+        run ! cx-ca issue $wrong --output wrong
+    done
+    [[ ! -e wrong ]]
+    echo 'certificate: {sends_to: ["capability:mail"]}' >etc/services/app.yaml
+    run ! cx-ca certify app --approve
+    assert_output --partial certificate.sends_to
+
+    openssl req -newkey ed25519 -nodes -keyout asked.key -subj /CN=asked -out asked.csr \
+        -addext "subjectAltName=otherName:$(grep -om1 '1\.2\.840[0-9.]*' "$CX_ROOT/lib/pki/san.h");UTF8:mail"
+    cx-ca sign --service asked --accept-names --pem asked.csr >asked.crt
+    assert_equal "$(agents_in asked.crt)" ""
+}
+
 @test "refresh: a file with key and certificate keeps its key, and stays closed" {
     sed -i 's/tls\.[a-z]*/tls.pem/g' etc/services/shop.yaml
     cx-ca certify shop --approve

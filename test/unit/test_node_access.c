@@ -7,11 +7,12 @@
 
 #include "node/routes/routes.h"
 
-static const cx_identity viewer = {"prod", "v", CX_IDENTITY_OPERATOR, CX_ROLE_VIEWER, false};
-static const cx_identity operator= {"prod", "o", CX_IDENTITY_OPERATOR, CX_ROLE_OPERATOR, false};
-static const cx_identity admin = {"prod", "a", CX_IDENTITY_OPERATOR, CX_ROLE_ADMIN, false};
-static const cx_identity self = {"prod", "node-1", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false};
-static const cx_identity peer = {"prod", "node-2", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false};
+static const cx_identity viewer = {"prod", "v", CX_IDENTITY_OPERATOR, CX_ROLE_VIEWER, false, false};
+static const cx_identity operator= {"prod",           "o",   CX_IDENTITY_OPERATOR,
+                                    CX_ROLE_OPERATOR, false, false};
+static const cx_identity admin = {"prod", "a", CX_IDENTITY_OPERATOR, CX_ROLE_ADMIN, false, false};
+static const cx_identity self = {"prod", "node-1", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false, false};
+static const cx_identity peer = {"prod", "node-2", CX_IDENTITY_NODE, CX_ROLE_VIEWER, false, false};
 
 static bool may(const cx_identity *who, const node_route *route)
 {
@@ -77,8 +78,8 @@ static void a_service_may_nothing_and_hears_what_is_needed(void **state)
 {
     /* The role does not count, nor does a name that a node has. */
     static const cx_identity services[] = {
-        {"prod", "www", CX_IDENTITY_SERVICE, CX_ROLE_VIEWER, false},
-        {"prod", "node-1", CX_IDENTITY_SERVICE, CX_ROLE_ADMIN, false},
+        {"prod", "www", CX_IDENTITY_SERVICE, CX_ROLE_VIEWER, false, false},
+        {"prod", "node-1", CX_IDENTITY_SERVICE, CX_ROLE_ADMIN, false, false},
     };
 
     (void)state;
@@ -88,9 +89,28 @@ static void a_service_may_nothing_and_hears_what_is_needed(void **state)
 
             if (node_access_check(route, &services[i], "prod", "node-1", &err) ||
                 err.code != CX_PERMISSION || strstr(err.message, "service") == NULL ||
-                strstr(err.hint, "--operator") == NULL)
+                strstr(err.hint,
+                       route->handle == node_post_messages || route->handle == node_get_message
+                           ? "sends_to"
+                           : "--operator") == NULL)
                 fail_msg("%s %s: %s (%s)", route->method, route->path, err.message, err.hint);
         }
+}
+
+static void a_sender_may_send_and_read_one_message_and_nothing_else(void **state)
+{
+    /* The role does not count, nor does the node's name. */
+    static const cx_identity sender = {"prod",        "node-1", CX_IDENTITY_SERVICE,
+                                       CX_ROLE_ADMIN, false,    true};
+    cx_identity stranger = sender;
+
+    (void)state;
+    strcpy(stranger.cluster, "test");
+    for (const node_route *route = node_routes; route->method != NULL; route++)
+        if (may(&sender, route) !=
+                (route->handle == node_post_messages || route->handle == node_get_message) ||
+            may(&stranger, route))
+            fail_msg("%s %s", route->method, route->path);
 }
 
 /* Leases write their own lines: only a new holder is news, a renewal is not, and no message's start.
@@ -171,6 +191,7 @@ int main(void)
         cmocka_unit_test(each_role_may_what_the_contract_says),
         cmocka_unit_test(another_cluster_may_nothing),
         cmocka_unit_test(a_service_may_nothing_and_hears_what_is_needed),
+        cmocka_unit_test(a_sender_may_send_and_read_one_message_and_nothing_else),
         cmocka_unit_test(a_change_has_a_word_for_the_audit_log),
         cmocka_unit_test(paths_are_matched_whole),
         cmocka_unit_test(an_id_that_is_too_long_is_no_path),

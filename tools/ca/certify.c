@@ -24,7 +24,7 @@ static const cx_option options[] = {
     {"token-file", CX_TEXT(struct certify_options, token_file), "FILE", NULL,
      "holds a token of cx-ca token create --service; `-` for standard input"},
     {"approve", CX_FLAG(struct certify_options, approve), NULL, NULL,
-     "on the CA's host: you approve the names of the description"},
+     "on the CA's host: you approve the names and `sends_to` of the description"},
     {"force", CX_FLAG(struct certify_options, force), NULL, NULL,
      "replace a certificate of another CA, or of another service"},
     CA_KEY_OPTIONS(struct certify_options, ca),
@@ -42,24 +42,28 @@ static bool read_token(const char *path, cx_token *token, cx_err *err)
 static bool fail_unapproved(const char *service, const ca_holder *holder, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = cx_sans_text(&holder->names);
+    CX_AUTO(cx_free) char *agents = cx_sans_agents_text(&holder->names);
 
     cx_fail(err, CX_USAGE, "one of --token-file and --approve is needed");
-    return cx_hint(err, "the CA's host makes a token: cx-ca token create --service %s%s%s", service,
-                   names[0] != '\0' ? " --san " : "", names);
+    return cx_hint(err, "the CA's host makes a token: cx-ca token create --service %s%s%s%s%s",
+                   service, names[0] != '\0' ? " --san " : "", names,
+                   agents != NULL ? " --sends-to " : "", agents != NULL ? agents : "");
 }
 
 static bool ask_with_token(const ca_source *source, const cx_token *token, const char *service,
                            ca_holder *holder, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = cx_sans_text(&holder->names);
+    CX_AUTO(cx_free) char *agents = cx_sans_agents_text(&holder->names);
     CX_AUTO(cx_buffer_free) cx_buffer request = {0};
     CX_AUTO(cx_json_free) json_t *body = NULL, *answer = NULL;
     const char *pem;
 
     if (!cx_csr_make(holder->key, service, &request, err))
         return false;
-    body = json_pack("{s:s, s:s, s:s, s:s, s:s}", "token_id", token->id, "secret", token->secret,
-                     "service", service, "names", names, "csr_pem", (const char *)request.data);
+    body = json_pack("{s:s, s:s, s:s, s:s, s:s*, s:s}", "token_id", token->id, "secret",
+                     token->secret, "service", service, "names", names, "sends_to", agents,
+                     "csr_pem", (const char *)request.data);
     return ca_source_call(source, "/certify", body, &answer, err) &&
            cx_json_need_text(answer, "the CA's answer", "certificate_pem", &pem, err) &&
            cx_cert_from_pem(cx_bytes_of(pem), "the CA's answer", &holder->cert, err) &&
@@ -72,8 +76,8 @@ static bool sign_here(const ca_source *source, const char *service, ca_holder *h
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool is_new;
 
-    if (!ca_leaf_request_make(&(ca_leaf_subject){.service = service}, &holder->names,
-                              CA_LEAF_VALIDITY_MS, &leaf_request, err) ||
+    if (!ca_leaf_request_for_service(service, &holder->names, CA_LEAF_VALIDITY_MS, &leaf_request,
+                                     err) ||
         !ca_store_open(source->run, source->options, &store, err))
         return false;
     ca_leaf_request_bind(&leaf_request, store);
@@ -156,6 +160,7 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
     if (config->ca_url[0] == '\0' && (!option->approve || option->ca.passphrase_file != NULL))
         cx_remark(run, "the timer needs ca_url in %s to renew this certificate", config->path);
     document = ca_holder_describe(&holder);
+    ca_leaf_put_names(document, &holder.names); /* a dry run shows what would be approved */
     json_object_set_new(document, "name", json_string(name));
     return cx_emit(run, document, err);
 }
@@ -169,7 +174,7 @@ const cx_command ca_certify = {
     .summary = "give a service of this host the certificate that its description asks for",
     .description = "Makes the key on this host, writes the files with their owner and mode, and "
                    "reloads the service. From then on `cx-ca refresh` renews the certificate. Run "
-                   "it again when the description has other names.",
+                   "it again when the description has other names, or other agents in `sends_to`.",
     .options = options,
     .options_size = sizeof(struct certify_options),
     .changes = true,

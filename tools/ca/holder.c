@@ -10,7 +10,10 @@
 
 #include "base/io.h"
 #include "base/proc.h"
+#include "config/address.h"
+#include "config/sender.h"
 #include "config/service_command.h"
+#include "leaf.h"
 #include "pki/authority.h"
 #include "pki/san.h"
 
@@ -156,6 +159,40 @@ static bool set_key_rights(ca_holder *holder, cx_err *err)
            write_file(holder, holder->key_path, cx_buffer_bytes(&text), &holder->key_rights, err);
 }
 
+/* ---- a sender's directory */
+
+/* The node's certificate has its name, so any address of this host will do. */
+static char *sender_config_of(const cx_config *config)
+{
+    CX_AUTO(cx_free)
+    char *address = cx_address_is_any(config->api_addr)
+                        ? cx_format("%s%s", config->api_addr[0] == '[' ? "[::1]" : "127.0.0.1",
+                                    strrchr(config->api_addr, ':'))
+                        : cx_strdup(config->api_addr);
+
+    return cx_sender_config_text(config, address);
+}
+
+static bool write_for_sender(ca_holder *holder, const char *name, cx_bytes text,
+                             const ca_rights *rights, cx_err *err)
+{
+    CX_AUTO(cx_free)
+    char *path = cx_sender_path(cx_json_text_or_empty(holder->service, "service"), name);
+
+    return holder->sender_config == NULL || write_file(holder, path, text, rights, err);
+}
+
+static bool write_sender_pair(ca_holder *holder, cx_bytes cert, const ca_rights *cert_rights,
+                              cx_err *err)
+{
+    CX_AUTO(cx_secret_free) cx_buffer key = {0};
+
+    return ca_owned_read(holder->key_path, &key, err) &&
+           write_for_sender(holder, "service.key", cx_buffer_bytes(&key), &holder->key_rights,
+                            err) &&
+           write_for_sender(holder, "service.crt", cert, cert_rights, err);
+}
+
 /* ---- reloading */
 
 static bool run_reload(ca_holder *holder, const char *const *argv, const char *const *env,
@@ -237,6 +274,11 @@ bool ca_holder_open_service(const cx_run *run, const cx_config *config, const js
     json_array_foreach (json_object_get(settings, "names"), i, name)
         if (!cx_sans_add(&holder->names, json_string_value(name), err))
             return cx_wrap(err, "certificate.names");
+    json_array_foreach (json_object_get(settings, "sends_to"), i, name)
+        if (!cx_sans_add_agents(&holder->names, json_string_value(name), err))
+            return cx_wrap(err, "certificate.sends_to");
+    if (json_object_get(settings, "sends_to") != NULL)
+        holder->sender_config = sender_config_of(config);
 
     CX_AUTO(cx_free) char *folder = ca_folder_of(holder->cert_path);
     CX_AUTO(cx_free) char *lock_path = cx_format("%s/.cx-%s.lock", folder, service_name);
@@ -267,6 +309,7 @@ void ca_holder_close(ca_holder *holder)
     cx_free(&holder->ca_path);
     cx_free(&holder->crl_path);
     cx_free(&holder->mark_path);
+    cx_free(&holder->sender_config);
     cx_list_free(&holder->names);
     cx_cert_free(&holder->cert);
     cx_key_free(&holder->key);
@@ -313,6 +356,9 @@ bool ca_holder_write_trust(ca_holder *holder, const ca_source *source, cx_err *e
          (ca_source_has_newer_crl(source, cx_buffer_bytes(&crl)) &&
           !write_file(holder, holder->crl_path, cx_bytes_of(source->crl_pem), NULL, err))))
         return false;
+    if (!write_for_sender(holder, "ca.crt", cx_bytes_of(source->ca_pem), NULL, err) ||
+        !write_for_sender(holder, CX_SENDER_CONFIG, cx_bytes_of(holder->sender_config), NULL, err))
+        return false;
     return holder->ca_path == NULL ||
            write_file(holder, holder->ca_path, cx_bytes_of(source->ca_pem), NULL, err);
 }
@@ -335,7 +381,8 @@ bool ca_holder_write_cert(ca_holder *holder, const ca_source *source, cx_err *er
     if (!has_text(&text, KEY_MARK))
         rights.mode = 0644;
     return set_key_rights(holder, err) &&
-           write_file(holder, holder->cert_path, cx_buffer_bytes(&text), &rights, err);
+           write_file(holder, holder->cert_path, cx_buffer_bytes(&text), &rights, err) &&
+           write_sender_pair(holder, cx_buffer_bytes(&text), &rights, err);
 }
 
 bool ca_holder_reload(ca_holder *holder, const char *node_id, cx_err *err)
@@ -361,9 +408,9 @@ json_t *ca_holder_describe(const ca_holder *holder)
     cx_cert_serial(holder->cert, serial);
     cx_cert_sans(holder->cert, &names);
     cx_key_id(holder->key, key_id);
-    json_object_update_new(document, json_pack("{s:o, s:o, s:s, s:s}", "not_after",
+    json_object_update_new(document, json_pack("{s:o, s:s, s:s}", "not_after",
                                                cx_json_time(cx_cert_not_after_ms(holder->cert)),
-                                               "names", cx_json_texts(&names), "serial", serial,
-                                               "key_sha256", key_id));
+                                               "serial", serial, "key_sha256", key_id));
+    ca_leaf_put_names(document, &names);
     return document;
 }

@@ -1,6 +1,8 @@
 /* Holder: the files of one certificate on this host. They are those that a service's description names,
  * or those of a folder that `cx-ca issue` has made.
  *
+ * A sender also gets its directory (config/sender.h), with copies if the description names other files.
+ *
  * Before a file of a service changes, a mark is written beside its certificate. The mark is removed after
  * the reload. So the next run repeats a reload that failed or was interrupted. */
 #pragma once
@@ -13,8 +15,9 @@ typedef struct ca_holder {
     char *cert_path, *key_path;
     char *ca_path, *crl_path; /* NULL: not wanted */
     char *mark_path;
+    char *sender_config;  /* the text of a sender's config.json; NULL: it is none */
     ca_rights key_rights; /* of a service */
-    cx_list names;        /* that the description wants, as of cx_sans_add */
+    cx_list names;        /* that the description wants, with its agents: pki/san.h */
     X509 *cert;           /* NULL: there is none yet */
     EVP_PKEY *key;        /* the same */
     int lock;             /* begin with -1 */
@@ -40,6 +43,6 @@ CX_MUST_CHECK bool ca_holder_write_trust(ca_holder *holder, const ca_source *sou
 CX_MUST_CHECK bool ca_holder_write_cert(ca_holder *holder, const ca_source *source, cx_err *err);
 /* Reloads a service whose files have changed since its last reload. */
 CX_MUST_CHECK bool ca_holder_reload(ca_holder *holder, const char *node_id, cx_err *err);
-/* {"certificate","changed","renewed","reloaded"}, and with a certificate "serial", "key_sha256", "names"
- * and "not_after". */
+/* {"certificate","changed","renewed","reloaded"}, and with a certificate "serial", "key_sha256", "names",
+ * a sender's "sends_to", and "not_after". */
 json_t *ca_holder_describe(const ca_holder *holder);

@@ -9,8 +9,10 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
+#include "config/sender.h"
 #include "config/workstation.h"
 #include "leaf.h"
+#include "pki/san.h"
 #include "withdraw.h"
 
 struct issue_options {
@@ -35,7 +37,7 @@ static const cx_option options[] = {
      "kind of a new key; a key that is there is kept"},
     {"output", CX_TEXT(struct issue_options, output), "DIR", NULL,
      "directory for node.crt, node.key (operator.…, service.…), ca.crt and crl.pem; an operator "
-     "also gets a config.yaml"},
+     "also gets a config.yaml, and a sender a config.json"},
     {"force", CX_FLAG(struct issue_options, force), NULL, NULL,
      "replace the certificate even if it is valid or belongs to somebody else"},
     {"new-key", CX_FLAG(struct issue_options, new_key), NULL, NULL,
@@ -77,7 +79,8 @@ static bool read_current(const struct issue_options *option, const ca_leaf_files
     return cx_hint(err, "--force replaces it");
 }
 
-/* Without --san and --force the names of the current certificate stay. Otherwise a remark tells which are lost. */
+/* Without --san and --force the names of the current certificate stay, and so do its agents without --sends-to. Otherwise a
+ * remark tells which are lost. */
 static void keep_names(cx_run *run, const struct issue_options *option, X509 *current,
                        ca_leaf_request *leaf_request)
 {
@@ -85,10 +88,16 @@ static void keep_names(cx_run *run, const struct issue_options *option, X509 *cu
 
     cx_cert_sans(current, &names);
     for (size_t i = 0; i < names.count; i++) {
+        const char *agent = cx_san_agent(names.items[i]);
+        size_t given = agent != NULL ? option->subject.sends_to.count : option->sans.count;
+
         if (cx_list_has(&leaf_request->sans, names.items[i]))
             continue;
-        if (option->sans.count == 0 && !option->force)
+        if (given == 0 && !option->force)
             cx_list_add(&leaf_request->sans, names.items[i]);
+        else if (agent != NULL)
+            cx_remark(run, "the new certificate may not send to %s; --sends-to %s keeps that",
+                      agent, agent);
         else
             cx_remark(run, "the new certificate lacks a name of the old one; --san %s keeps it",
                       names.items[i]);
@@ -156,20 +165,28 @@ static bool make_or_keep(cx_run *run, const struct issue_options *option, ca_sto
            ca_leaf_publish(store, files, *cert, changed, err);
 }
 
-/* A person's directory also says how a workstation reaches the cluster: by this host. A file that is there stays. */
-static bool write_config(const cx_run *run, const cx_identity *identity, const char *folder,
+/* The directory of a person or a sender also says how to reach the cluster: by this host. A file that is there stays. */
+static bool write_config(const cx_run *run, const ca_leaf_request *leaf_request, const char *folder,
                          cx_err *err)
 {
+    const cx_identity *identity = &leaf_request->identity;
+    CX_AUTO(cx_free) char *agents = cx_sans_agents_text(&leaf_request->sans);
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_free) char *path = cx_path_join(folder, "config.yaml");
+    CX_AUTO(cx_free)
+    char *path = cx_path_join(folder, agents != NULL ? CX_SENDER_CONFIG : "config.yaml");
     CX_AUTO(cx_json_free) json_t *values = NULL;
     cx_err unused;
 
-    if (identity->kind != CX_IDENTITY_OPERATOR || cx_exists(path) ||
+    if ((identity->kind != CX_IDENTITY_OPERATOR && agents == NULL) || cx_exists(path) ||
         !cx_config_load(run->config_path, false, &config, &unused) ||
         strcmp(config->cluster, identity->cluster) != 0 ||
         cx_path_is_within(folder, config->cert_dir))
         return true;
+    if (agents != NULL) {
+        CX_AUTO(cx_free) char *text = cx_sender_config_text(config, config->api_advertise_addr);
+
+        return run->dry_run || cx_replace(path, 0644, cx_bytes_of(text), err);
+    }
     values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id", config->node_id,
                        "api_addr", config->api_advertise_addr);
     if (config->ca_url[0] != '\0')
@@ -240,7 +257,7 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         cx_remark(
             run,
             "the certificate is valid for less than --validity, because the CA's ends earlier");
-    if (changed && !write_config(run, &leaf_request.identity, option->output, err))
+    if (changed && !write_config(run, &leaf_request, option->output, err))
         return false;
     if (files.dropped_crl)
         cx_remark(run, "%s belonged to another CA and was removed", files.crl);
@@ -262,7 +279,9 @@ const cx_command ca_issue = {
         "is not renewed. An owner is an admin who may also change the settings of the cluster, and "
         "so is root on every host that has opted in. The certificate of a service, such as a web "
         "server, is for other "
-        "programs: no node, no operator's tool and no CA accepts it for anything but its renewal.",
+        "programs: no node, no operator's tool and no CA accepts it for anything but its renewal. "
+        "With --sends-to it may also send messages to these agents, and read the answers to its "
+        "own.",
     .options = options,
     .options_size = sizeof(struct issue_options),
     .changes = true,

@@ -58,6 +58,8 @@ bool ca_leaf_request_make(const ca_leaf_subject *subject, const cx_list *sans, i
         return cx_fail(err, CX_USAGE, "one of --node-id, --operator and --service is needed");
     if (subject->operator_name == NULL && subject->role != NULL)
         return cx_fail(err, CX_USAGE, "--role goes with --operator");
+    if (subject->service == NULL && subject->sends_to.count > 0)
+        return cx_fail(err, CX_USAGE, "--sends-to goes with --service");
     if (!cx_cert_check_validity(validity_ms, err))
         return cx_wrap(err, "--validity");
     request->validity_ms = validity_ms;
@@ -76,7 +78,20 @@ bool ca_leaf_request_make(const ca_leaf_subject *subject, const cx_list *sans, i
     for (size_t i = 0; i < sans->count; i++)
         if (!cx_sans_add(&request->sans, sans->items[i], err))
             return cx_wrap(err, "--san");
+    for (size_t i = 0; i < subject->sends_to.count; i++)
+        if (!cx_sans_add_agents(&request->sans, subject->sends_to.items[i], err))
+            return cx_wrap(err, "--sends-to");
     return true;
+}
+
+bool ca_leaf_request_for_service(const char *service, const cx_list *sans, int64_t validity_ms,
+                                 ca_leaf_request *request, cx_err *err)
+{
+    CX_AUTO(cx_list_free) cx_list hosts = {0}, agents = {0};
+
+    cx_sans_split(sans, &hosts, &agents);
+    return ca_leaf_request_make(&(ca_leaf_subject){.service = service, .sends_to = agents}, &hosts,
+                                validity_ms, request, err);
 }
 
 void ca_leaf_request_bind(ca_leaf_request *request, const ca_store *store)
@@ -479,6 +494,25 @@ bool ca_leaf_publish(const ca_store *store, ca_leaf_files *files, X509 *cert, bo
     return cert == NULL || cx_cert_write(files->cert, cert, changed, err);
 }
 
+void ca_leaf_put_names(json_t *document, const cx_list *sans)
+{
+    CX_AUTO(cx_list_free) cx_list hosts = {0}, agents = {0};
+
+    cx_sans_split(sans, &hosts, &agents);
+    json_object_set_new(document, "names", cx_json_texts(&hosts));
+    if (agents.count > 0)
+        json_object_set_new(document, "sends_to", cx_json_texts(&agents));
+}
+
+void ca_leaf_put_agents(json_t *document, X509 *cert)
+{
+    CX_AUTO(cx_list_free) cx_list agents = {0};
+
+    cx_cert_agents(cert, &agents);
+    if (agents.count > 0)
+        json_object_set_new(document, "sends_to", cx_json_texts(&agents));
+}
+
 json_t *ca_leaf_describe(X509 *cert, const cx_identity *identity, bool changed)
 {
     CX_AUTO(cx_free) char *subject = cx_cert_name_text(X509_get_subject_name(cert));
@@ -501,6 +535,7 @@ json_t *ca_leaf_describe(X509 *cert, const cx_identity *identity, bool changed)
         break;
     case CX_IDENTITY_SERVICE:
         json_object_set_new(document, "service", json_string(identity->name));
+        ca_leaf_put_agents(document, cert);
         break;
     }
     json_object_set_new(document, "not_before", cx_json_time(cx_cert_not_before_ms(cert)));

@@ -26,6 +26,7 @@ typedef struct ca_leaf_subject {
     const char *operator_name;
     const char *service;
     const char *role;
+    cx_list sends_to; /* of a service: agents, each item as for cx_sans_add_agents */
 } ca_leaf_subject;
 
 #define CA_LEAF_SUBJECT_OPTIONS(type, field)                                                  \
@@ -33,17 +34,22 @@ typedef struct ca_leaf_subject {
         {"operator", CX_TEXT(type, field.operator_name), "NAME", NULL, "for this person"},    \
         {"role", CX_CHOICE(type, field.role), "viewer|operator|admin|owner", NULL,            \
          "what the person may do"},                                                           \
+        {"sends-to", CX_LIST(type, field.sends_to), "AGENT", NULL,                            \
+         "the service may send messages to these agents, and read the answers"},              \
     {                                                                                         \
         "service", CX_TEXT(type, field.service), "NAME", NULL,                                \
             "for a program that does not belong to the cluster, like a web server: gives no " \
-            "right "                                                                          \
-            "here"                                                                            \
+            "right here, except by --sends-to"                                                \
     }
 
 /* A node's own name is its first alternative name; a service has those of --san alone, since its name may
  * be that of a host. sans are those of --san. */
 CX_MUST_CHECK bool ca_leaf_request_make(const ca_leaf_subject *subject, const cx_list *sans,
                                         int64_t validity_ms, ca_leaf_request *request, cx_err *err);
+/* The same for a service, from a list that has its agents, too (pki/san.h). */
+CX_MUST_CHECK bool ca_leaf_request_for_service(const char *service, const cx_list *sans,
+                                               int64_t validity_ms, ca_leaf_request *request,
+                                               cx_err *err);
 /* The cluster is the CA's. */
 void ca_leaf_request_bind(ca_leaf_request *request, const ca_store *store);
 void ca_leaf_request_free(ca_leaf_request *request);
@@ -99,5 +105,9 @@ CX_MUST_CHECK bool ca_leaf_check_ca_file(const ca_store *store, const ca_leaf_fi
 CX_MUST_CHECK bool ca_leaf_publish(const ca_store *store, ca_leaf_files *files, X509 *cert,
                                    bool *changed, cx_err *err);
 
+/* Sets "names", and for a sender "sends_to". */
+void ca_leaf_put_names(json_t *document, const cx_list *sans);
+/* Sets "sends_to" if the certificate is a sender's. */
+void ca_leaf_put_agents(json_t *document, X509 *cert);
 /* {"changed","serial","subject","uri",…,"not_after"}: what issue, sign and renew print. */
 json_t *ca_leaf_describe(X509 *cert, const cx_identity *identity, bool changed);

@@ -4,7 +4,7 @@
 
 #include "base/time.h"
 #include "commands.h"
-#include "store.h"
+#include "leaf.h"
 
 #define DAY_MS INT64_C(86400000)
 
@@ -26,7 +26,8 @@ static const cx_option options[] = {
 static const char QUERY[] =
     "SELECT i.serial, i.kind, i.name, i.role, i.uri, i.how, i.not_before_ms, i.not_after_ms, "
     "i.issued_at_ms, r.revoked_at_ms, r.reason, EXISTS (SELECT 1 FROM issued n WHERE n.uri = i.uri "
-    "AND n.not_after_ms > i.not_after_ms AND n.serial NOT IN (SELECT serial FROM revoked)) "
+    "AND n.not_after_ms > i.not_after_ms AND n.serial NOT IN (SELECT serial FROM revoked)), "
+    "i.certificate_pem "
     "FROM issued i LEFT JOIN revoked r ON r.serial = i.serial "
     "ORDER BY i.kind, i.name, i.issued_at_ms, i.serial";
 
@@ -42,7 +43,8 @@ enum {
     ISSUED_AT,
     REVOKED_AT,
     REASON,
-    SUPERSEDED
+    SUPERSEDED,
+    PEM
 };
 
 static const char *status_of(cx_statement *row, int64_t now_ms)
@@ -64,6 +66,16 @@ static bool is_wanted(cx_statement *row, const struct list_options *option, int6
     return option->all || strcmp(status_of(row, now_ms), "valid") == 0;
 }
 
+static void put_agents(json_t *item, cx_statement *row)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err ignored;
+
+    if (strcmp(cx_column_text(row, KIND), "service") == 0 && !cx_column_is_null(row, PEM) &&
+        cx_cert_from_pem(cx_bytes_of(cx_column_text(row, PEM)), "ca.db", &cert, &ignored))
+        ca_leaf_put_agents(item, cert);
+}
+
 static json_t *describe_row(cx_statement *row, int64_t now_ms)
 {
     int64_t not_after_ms = cx_column_int(row, NOT_AFTER);
@@ -77,6 +89,7 @@ static json_t *describe_row(cx_statement *row, int64_t now_ms)
 
     if (is_owner)
         json_object_set_new(item, "owner", json_true());
+    put_agents(item, row);
     json_object_set_new(item, "not_before", cx_json_time(cx_column_int(row, NOT_BEFORE)));
     json_object_set_new(item, "not_after", cx_json_time(not_after_ms));
     json_object_set_new(item, "days_left",

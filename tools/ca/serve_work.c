@@ -88,12 +88,13 @@ bool serve_join(const serve_self *self, ca_store *store, const json_t *body, jso
 bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, json_t **answer,
                    cx_err *err)
 {
-    static const char *const keys[] = {"token_id", "secret", "service", "names", "csr_pem", NULL};
+    static const char *const keys[] = {"token_id", "secret",  "service", "names",
+                                       "sends_to", "csr_pem", NULL};
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     CX_AUTO(cx_list_free) cx_list sans = {0};
     ca_token_claim claim = {.sans = &sans};
-    const char *csr, *names = "";
+    const char *csr, *names = "", *agents = NULL;
     char unused_name[CX_ID_SIZE];
     bool changed;
 
@@ -102,9 +103,11 @@ bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, 
         !cx_json_need_text(body, "certify", "secret", &claim.secret, err) ||
         !cx_json_need_text(body, "certify", "service", &claim.service, err) ||
         !cx_json_get_text(body, "certify", "names", &names, err) ||
+        !cx_json_get_text(body, "certify", "sends_to", &agents, err) ||
         !cx_json_need_text(body, "certify", "csr_pem", &csr, err) ||
         !cx_check_id("service", claim.service, err) ||
         (names[0] != '\0' && !cx_sans_add(&sans, names, err)) ||
+        (agents != NULL && !cx_sans_add_agents(&sans, agents, err)) ||
         !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, unused_name, err))
         return false;
     if (!ca_token_spend(store, &claim, key, self->option->validity_ms, &cert, &changed, err)) {

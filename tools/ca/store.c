@@ -136,8 +136,10 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
                             const char *how)
 {
     char serial[CX_SERIAL_SIZE], uri[CX_URI_SIZE], key_id[CX_KEY_ID_SIZE];
+    CX_AUTO(cx_list_free) cx_list agents = {0};
     json_t *fields;
 
+    cx_cert_agents(cert, &agents);
     cx_cert_serial(cert, serial);
     cx_identity_uri(identity, uri);
     cx_key_id(X509_get0_pubkey(cert), key_id);
@@ -150,6 +152,8 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
         json_object_set_new(fields, "role", json_string(cx_role_word(identity->role)));
     if (identity->is_owner)
         json_object_set_new(fields, "owner", json_true());
+    if (identity->is_sender)
+        json_object_set_new(fields, "sends_to", cx_json_texts(&agents));
     if (store->peer[0] != '\0')
         json_object_set_new(fields, "from", cx_json_text(store->peer));
     return fields;

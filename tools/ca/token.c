@@ -21,6 +21,7 @@ struct create_options {
     const char *node_id;
     const char *service;
     cx_list sans;
+    cx_list sends_to;
     int64_t hosts;
     int64_t ttl_ms;
     const char *url;
@@ -33,6 +34,8 @@ static const cx_option create_table[] = {
      "not for a node: for the certificate of this service (cx-ca certify)"},
     {"san", CX_LIST(struct create_options, sans), "DNS:NAME|IP:ADDR", NULL,
      "the names that you approve for the service"},
+    {"sends-to", CX_LIST(struct create_options, sends_to), "AGENT", NULL,
+     "the agents that you allow the service to send to"},
     {"hosts", CX_INT(struct create_options, hosts), "N", NULL,
      "how many hosts may join, each with a name that the CA has never given to a node "
      "(default: 2); or how many may certify the service (default: 1)"},
@@ -109,7 +112,10 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--node-id is for one host: leave --hosts out");
     if (is_for_service ? option->node_id != NULL : option->sans.count > 0)
         return cx_fail(err, CX_USAGE, "--san goes with --service, and --node-id does not");
-    if (is_for_service && !ca_leaf_request_make(&(ca_leaf_subject){.service = option->service},
+    if (!is_for_service && option->sends_to.count > 0)
+        return cx_fail(err, CX_USAGE, "--sends-to goes with --service");
+    if (is_for_service && !ca_leaf_request_make(&(ca_leaf_subject){.service = option->service,
+                                                                   .sends_to = option->sends_to},
                                                 &option->sans, CA_LEAF_VALIDITY_MS, &service, err))
         return false;
     if (option->node_id != NULL || (is_for_service && option->hosts == 0))
@@ -132,9 +138,10 @@ static bool create_token(cx_run *run, const void *parsed, cx_err *err)
                          run->dry_run ? json_null() : json_string(token.id), "node_id",
                          option->node_id, "hosts", (json_int_t)hosts, "url", token.url,
                          "expires_at", cx_json_time(expires_at_ms));
-    if (is_for_service)
-        json_object_update_new(document, json_pack("{s:s, s:o}", "service", option->service,
-                                                   "names", cx_json_texts(&service.sans)));
+    if (is_for_service) {
+        json_object_set_new(document, "service", json_string(option->service));
+        ca_leaf_put_names(document, &service.sans);
+    }
     return cx_emit(run, document, err);
 }
 

@@ -10,7 +10,8 @@
 #include "pki/san.h"
 
 /* For a service, the column node_id has "SERVICE/NAME,NAME". So the first 0.2.0 can still open ca.db,
- * and lets no node in with such a token. */
+ * and lets no node in with such a token. A sender has "SERVICE+AGENT,AGENT/NAME,NAME": an earlier release lists that,
+ * and finds no service of this name. */
 
 /* A token as it is recorded. */
 struct record {
@@ -38,11 +39,13 @@ static void free_record(struct record *record)
 
 static bool parse_subject(const char *text, struct record *record, cx_err *err)
 {
-    const char *slash = strchr(text, '/');
+    const char *slash = strchr(text, '/'), *end = text + strcspn(text, "+/");
+    CX_AUTO(cx_free) char *agents = *end == '+' ? cx_strndup(end + 1, strcspn(end + 1, "/")) : NULL;
 
     snprintf(slash != NULL ? record->service : record->node_id, CX_ID_SIZE, "%.*s",
-             (int)strcspn(text, "/"), text);
-    return slash == NULL || slash[1] == '\0' || cx_sans_add(&record->sans, slash + 1, err);
+             (int)(end - text), text);
+    return (agents == NULL || cx_sans_add_agents(&record->sans, agents, err)) &&
+           (slash == NULL || slash[1] == '\0' || cx_sans_add(&record->sans, slash + 1, err));
 }
 
 static bool read_record(cx_db *db, const char *id, struct record *record, bool *found, cx_err *err)
@@ -77,10 +80,12 @@ static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_r
                          int64_t hosts, int64_t expires_at_ms, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = service != NULL ? cx_sans_text(&service->sans) : NULL;
+    CX_AUTO(cx_free) char *agents = service != NULL ? cx_sans_agents_text(&service->sans) : NULL;
     const char *service_name = service != NULL ? service->identity.name : NULL;
     CX_AUTO(cx_free)
-    char *subject =
-        service != NULL ? cx_format("%s/%s", service_name, names) : cx_strdup(token->node_id);
+    char *subject = service == NULL  ? cx_strdup(token->node_id)
+                    : agents == NULL ? cx_format("%s/%s", service_name, names)
+                                     : cx_format("%s+%s/%s", service_name, agents, names);
     char hash[CX_FINGERPRINT_SIZE];
 
     cx_token_secret_hash(token->secret, hash);
@@ -92,10 +97,10 @@ static bool insert_token(ca_store *store, const cx_token *token, const ca_leaf_r
                              cx_integer(expires_at_ms), cx_integer(hosts)),
                      err) &&
            audit_add(store->db, "token_created",
-                     json_pack("{s:s, s:o, s:I, s:o, s:s*, s:s*}", "token_id", token->id, "node_id",
-                               node_id_json(token->node_id), "hosts", (json_int_t)hosts,
+                     json_pack("{s:s, s:o, s:I, s:o, s:s*, s:s*, s:s*}", "token_id", token->id,
+                               "node_id", node_id_json(token->node_id), "hosts", (json_int_t)hosts,
                                "expires_at", cx_json_time(expires_at_ms), "service", service_name,
-                               "names", names),
+                               "names", names, "sends_to", agents),
                      store->now_ms, err) &&
            cx_db_commit(store->db, err);
 }
@@ -289,9 +294,10 @@ bool ca_token_list(cx_db *db, int64_t now_ms, bool all, json_t *tokens, cx_err *
                           node_id_json(record.node_id), "hosts", (json_int_t)cx_column_int(row, 8),
                           "joined", (json_int_t)cx_column_int(row, 9), "status", status, "url",
                           cx_column_text(row, 7));
-        if (record.service[0] != '\0')
-            json_object_update_new(token, json_pack("{s:s, s:o}", "service", record.service,
-                                                    "names", cx_json_texts(&record.sans)));
+        if (record.service[0] != '\0') {
+            json_object_set_new(token, "service", json_string(record.service));
+            ca_leaf_put_names(token, &record.sans);
+        }
         set_time_or_null(token, "created_at", row, 2);
         set_time_or_null(token, "expires_at", row, 3);
         set_time_or_null(token, "used_at", row, 4);
@@ -322,9 +328,11 @@ bool ca_token_spend(ca_store *store, const ca_token_claim *claim, EVP_PKEY *key,
         return refuse_used(&record, err);
     if ((claim->service == NULL && record.node_id[0] == '\0' &&
          !check_new_name(store, claim->node_id, err)) ||
-        !ca_leaf_request_make(
-            &(ca_leaf_subject){.node_id = claim->node_id, .service = claim->service},
-            claim->service != NULL ? claim->sans : &(cx_list){0}, validity_ms, &request, err))
+        (claim->service == NULL &&
+         !ca_leaf_request_make(&(ca_leaf_subject){.node_id = claim->node_id}, &(cx_list){0},
+                               validity_ms, &request, err)) ||
+        (claim->service != NULL &&
+         !ca_leaf_request_for_service(claim->service, claim->sans, validity_ms, &request, err)))
         return false;
     ca_leaf_request_bind(&request, store);
     *changed = true;

@@ -8,6 +8,7 @@
 #include "base/json_exact.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "config/sender.h"
 #include "config/workstation.h"
 #include "queue.h"
 
@@ -235,9 +236,10 @@ static bool send_messages(cx_run *run, const void *parsed, cx_err *err)
         return cx_fail(err, CX_USAGE, "--content, --text, --id and --wait are for one message");
     if (bulk && run->dry_run)
         return cx_fail(err, CX_USAGE, "--dry-run is for one message");
-    if (!read_due(option, &defaults, due, err) ||
-        !cx_api_scope_open(run, &option->target, &scope, err))
+    if (!read_due(option, &defaults, due, err))
         return false;
+    if (!cx_api_scope_open(run, &option->target, &scope, err))
+        return scope.api == NULL && err->code == CX_PERMISSION && cx_advise_sender(err);
     /* Any node takes a message and passes it on. */
     if (option->target.node == NULL && !option->target.all &&
         cx_config_is_workstation(scope.config) && !use_entry(&scope, err))

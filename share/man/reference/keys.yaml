@@ -227,8 +227,9 @@ service:
     backup.streams.FILE.load: {type: command, is: Reads the data from stdin at a restore.}
     certificate: A certificate of the cluster's CA that cx issues and renews for the service.
     certificate.names: {type: text or list, is: "Its host names and addresses, without wildcards."}
-    certificate.certificate: Where the certificate is written.
-    certificate.key: Where its private key is written.
+    certificate.sends_to: {type: text or list, default: none, is: "The agents that the service may send messages to: see [sending.md](sending.md)."}
+    certificate.certificate: "Where the certificate is written. With `sends_to` it may be left out: it is then `/etc/caxton-senders/SERVICE/service.crt`."
+    certificate.key: "Where its private key is written. With `sends_to` it may be left out: it is then `service.key` in that directory."
     certificate.owner: The user who owns the files.
     certificate.group: {default: the owner's, is: The group of the files.}
     certificate.mode: {type: "one of `0600`, `0640`, `0400`, `0440`", default: "`0600`; with `group`, `0640`", is: The permissions of the key.}

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "config/sender.h"
+
 /* Whether the path has the pattern's shape. An empty or oversized id has not. */
 static bool matches_pattern(const char *pattern, const char *path, char id[NODE_ROUTE_ID_SIZE])
 {
@@ -26,6 +28,13 @@ static bool matches_pattern(const char *pattern, const char *path, char id[NODE_
     return true;
 }
 
+/* Named here and not in the table of routes, so that no new route is open to senders by a copied line. */
+static bool is_for_senders(const node_route *route)
+{
+    return (strcmp(route->method, "POST") == 0 && strcmp(route->path, "/api/v1/messages") == 0) ||
+           (strcmp(route->method, "GET") == 0 && strcmp(route->path, "/api/v1/messages/{id}") == 0);
+}
+
 static bool is_allowed(const node_route *route, const cx_identity *who, const char *cluster,
                        const char *node_id)
 {
@@ -36,7 +45,7 @@ static bool is_allowed(const node_route *route, const cx_identity *who, const ch
     switch (who->kind) {
     case CX_IDENTITY_NODE: return route->peers || strcmp(who->name, node_id) == 0;
     case CX_IDENTITY_OPERATOR: return who->role >= route->role;
-    case CX_IDENTITY_SERVICE: return false;
+    case CX_IDENTITY_SERVICE: return who->is_sender && is_for_senders(route);
     }
     return false;
 }
@@ -68,10 +77,10 @@ bool node_access_check(const node_route *route, const cx_identity *who, const ch
 {
     char name[NODE_WHO_SIZE];
 
-    if (!cx_identity_has_rights(who, err))
-        return false;
     if (is_allowed(route, who, cluster, node_id))
         return true;
+    if (!cx_identity_has_rights(who, err))
+        return is_for_senders(route) && cx_advise_sender(err);
     if (route->role == NODE_OWNER && !cx_identity_need_owner(who, err))
         return false;
     if (route->verb != NULL)

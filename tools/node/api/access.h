@@ -1,7 +1,8 @@
 /* Access: which route a request takes, and whether who asks may use it.
  *
  * Pure. Identities come from verified certificates (pki/identity.h). A node's certificate of this
- * very node rules it; another node's may read and send messages on. A service's may nothing. */
+ * very node rules it; another node's may read and send messages on. A service's may nothing, but a
+ * sender's may use two routes, whose handlers keep it to its agents and its own messages (routes/send_sender.c, own_message.c). */
 #pragma once
 
 #include "node/store/audit.h"

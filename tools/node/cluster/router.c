@@ -313,6 +313,16 @@ node_reach node_router_reach(const node_router *router, const char *node)
     return known->alive ? NODE_REACH_THERE : NODE_REACH_AWAY;
 }
 
+void node_router_peers(const node_router *router, cx_list *nodes)
+{
+    size_t cursor = 0;
+    const char *node = NULL;
+    void *value = NULL;
+
+    while (cx_map_next(router->peers, &cursor, &node, &value))
+        cx_list_add(nodes, node);
+}
+
 void node_router_forward(node_router *router, const node_forward *forward, cx_http_done *done,
                          void *arg)
 {

@@ -96,6 +96,9 @@ typedef enum node_reach {
 } node_reach;
 node_reach node_router_reach(const node_router *router, const char *node);
 
+void node_router_peers(const node_router *router,
+                       cx_list *nodes); /* adds all ids, also of those away */
+
 /* Not twice: a message whose forward had no answer may be on that node's disk. To an agent with placement
  * any it may go by another way all the same (once.h). For the others, those with a capability, it must not go to
  * another node, whatever has the capability meanwhile. Until that node has said what became of it (it knows

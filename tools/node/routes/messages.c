@@ -32,10 +32,12 @@ void node_get_message(node_call *call)
 {
     cx_err err;
 
-    if (node_check_message_id(call->id, &err))
-        node_queue_find(call->node->queue, call->id, on_found, call);
-    else
+    if (!node_check_message_id(call->id, &err))
         node_answer_error(call, &err);
+    else if (call->who.is_sender)
+        node_get_own_message(call);
+    else
+        node_queue_find(call->node->queue, call->id, on_found, call);
 }
 
 static void on_listed(node_message *messages, size_t count, const cx_err *err, void *arg)

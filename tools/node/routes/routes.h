@@ -17,6 +17,7 @@ void node_resume_agent(node_call *call);
 void node_post_messages(node_call *call);
 void node_get_messages(node_call *call);
 void node_get_message(node_call *call);
+void node_get_own_message(node_call *call); /* its part for a sender; the id is valid */
 void node_get_stats(node_call *call);
 void node_retry_message(node_call *call);
 void node_cancel_message(node_call *call);

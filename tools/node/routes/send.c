@@ -217,6 +217,9 @@ static bool needs_look(const sending *batch, const send_item *item, const node_t
 
     if (node->shared != NULL && !batch->call->is_peer)
         return false;
+    if (batch->call->who.is_sender && item->given && !item->looked &&
+        node_router_is_placed(node->router, item->message.receiver))
+        return true; /* the queue would take back another's message of this id */
     if (item->looked || !item->given || target->kind == NODE_TARGET_LOCAL)
         return item->given && !item->looked && batch->closed.code != CX_OK;
     return batch->call->is_peer || target->kind == NODE_TARGET_BETWEEN ||
@@ -358,6 +361,25 @@ static bool start_looks(sending *batch)
     return count > 0;
 }
 
+/* Starts asking the peers that a sender's messages go to whether their ids are free. */
+static bool start_asking_ids(sending *batch)
+{
+    if (!batch->call->who.is_sender || batch->call->node->shared != NULL)
+        return false;
+    for (size_t i = 0; i < batch->count; i++) {
+        send_item *item = &batch->items[i];
+        node_target target;
+
+        if (!item->open || !item->given)
+            continue;
+        target = find_target(batch, item);
+        if (target.kind == NODE_TARGET_PEER &&
+            (item->id_node == NULL || strcmp(item->id_node, target.node) != 0))
+            send_ask_id_later(item, target.node);
+    }
+    return send_ask_ids(batch, route_items);
+}
+
 /* With a shared store a message stays here, whichever node hosts its receiver; and while none does. */
 static void aim_at_lane(const sending *batch, send_item *item, node_target *target)
 {
@@ -417,7 +439,7 @@ static void route_items(sending *batch)
         node_router_refresh(batch->call->node->router, on_refreshed, batch);
         return;
     }
-    if (start_looks(batch))
+    if (start_looks(batch) || start_asking_ids(batch))
         return;
     for (size_t i = 0; i < batch->count; i++) {
         send_item *item = &batch->items[i];
@@ -446,7 +468,8 @@ static void read_item(sending *batch, cx_bytes text, const char *where, send_ite
     const node_call *call = batch->call;
 
     if (!node_message_read(text, where, call->who_text, call->is_peer, &item->message,
-                           &item->err)) {
+                           &item->err) ||
+        (call->who.is_sender && !send_check_sender(batch, &item->message, &item->err))) {
         item->id = CX_TAKE(item->message.id);
         return;
     }
@@ -523,6 +546,7 @@ void node_post_messages(node_call *call)
     batch->bulk = type != NULL && strncmp(type, "application/x-ndjson", 20) == 0;
     call->gone = send_on_client_gone;
     call->gone_arg = batch;
+    send_read_agents(batch);
     if (!is_open(call->node, &batch->closed))
         err = batch->closed;
     else

@@ -1,5 +1,5 @@
 /* What the files of POST /api/v1/messages share. send.c: reading, routing, groups; send_result.c: what
- * became of each message, waiting for the reply, and the answer. */
+ * became of each message, waiting for the reply, and the answer; send_sender.c: the limits of a sender's certificate. */
 #pragma once
 
 #include "base/text.h"
@@ -19,6 +19,8 @@ typedef struct send_item {
     bool known;     /* it was, or nobody looked: with err, only false says that it isn't here */
     bool over;      /* a peer finished it before: it is asked again, for the reply */
     int turns;      /* how often it was routed */
+    char *id_node;  /* of a sender: the peer that is asked whose id this is, or was asked last */
+    bool asks_id;   /* it is still to be asked */
 } send_item;
 
 typedef struct sending {
@@ -32,7 +34,23 @@ typedef struct sending {
     char last_id[CX_ULID_SIZE]; /* that this node has given to a message of the request */
     bool refreshed;
     bool waiting;
+    cx_list agents; /* that a sender may send to */
 } sending;
+
+/* ---- send_sender.c
+ *
+ * Ids are the same for all callers, and a node answers a known id with the first message's reply, or takes that message back
+ * (queue.h). So for a sender a known id must be one of its own. Peers can't be relied on for that: they may be of an earlier
+ * release. This node asks them before it forwards an id, and again if they call the message a duplicate. */
+
+void send_read_agents(sending *batch);
+/* PERMISSION unless the certificate names the receiver, and the message names no other sender. */
+CX_MUST_CHECK bool send_check_sender(const sending *batch, const node_message *message,
+                                     cx_err *err);
+void send_fail_taken(send_item *item); /* its id is somebody else's */
+void send_ask_id_later(send_item *item, const char *node);
+/* Asks for the items with asks_id, fails those whose id is not the sender's, and calls `then`. False: there is none. */
+bool send_ask_ids(sending *batch, void (*then)(sending *batch));
 
 /* ---- send_result.c */
 

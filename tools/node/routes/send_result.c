@@ -13,8 +13,10 @@ void send_free(sending *batch)
         cx_free(&batch->items[i].id);
         cx_free(&batch->items[i].agent);
         cx_free(&batch->items[i].moved_to);
+        cx_free(&batch->items[i].id_node);
         cx_json_free(&batch->items[i].result);
     }
+    cx_list_free(&batch->agents);
     cx_free(&batch->items);
     cx_free(&batch);
 }
@@ -135,6 +137,10 @@ void send_take_known(const sending *batch, send_item *item, const node_message *
 {
     bool is_over = node_message_is_over(kept->state);
 
+    if (batch->call->who.is_sender && !node_message_is_by(kept, batch->call->who_text)) {
+        send_fail_taken(item);
+        return;
+    }
     item->open = false;
     item->known = true;
     if (was_given_away(kept)) {
@@ -217,6 +223,8 @@ void send_take_line(const sending *batch, send_item *item, const char *node, cx_
         item->over = true; /* a line says only that; asked alone, the peer answers with the reply */
         return;
     }
+    if (batch->call->who.is_sender && json_is_true(json_object_get(result, "duplicate")))
+        send_ask_id_later(item, node);
     item->open = false;
     item->result = CX_TAKE(result);
     cx_free(&item->agent); /* the peer has waited: nobody here finishes it */
@@ -264,6 +272,8 @@ void send_give_answer(sending *batch)
 {
     const send_item *item = batch->items;
 
+    if (send_ask_ids(batch, send_give_answer))
+        return;
     if (batch->bulk) {
         answer_bulk(batch);
         return;

@@ -450,6 +450,13 @@ int64_t node_message_ready_ms(const node_message *message)
                                                         : message->accepted_at_ms;
 }
 
+bool node_message_is_by(const node_message *message, const char *who)
+{
+    CX_AUTO(cx_json_free) json_t *hops = hops_of(message);
+
+    return strcmp(cx_json_text_or_empty(sent_hop(hops), "by"), who) == 0;
+}
+
 char *node_message_name(const node_message *message)
 {
     CX_AUTO(cx_json_free) json_t *hops = hops_of(message);

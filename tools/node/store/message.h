@@ -90,6 +90,8 @@ const char *node_capability_of(const char *receiver);
 CX_MUST_CHECK bool node_delay_parse(const char *text, int64_t *delay_ms, cx_err *err);
 /* Since when it waits for an agent: since it was accepted, or became due. */
 int64_t node_message_ready_ms(const node_message *message);
+/* Whether its `by` is this one. */
+bool node_message_is_by(const node_message *message, const char *who);
 
 /* What names the message in the whole cluster, "RECEIVER/ID": the receiver as its sender wrote it,
  * whichever agent has got it. Caller owns the text. */
