@@ -14,6 +14,7 @@ enum {
     RETRY_FIRST_MS = 500,
     RETRY_MAX_MS = 30000,
     MEMBERS_MS = 5000, /* so long after our start the gossip agent may still be joining */
+    UPGRADE_LOOK_MS = 2000,
 };
 
 /* ---- what peers host */
@@ -177,13 +178,19 @@ static void fetch_registry(peer *from)
                 on_fetched, started);
 }
 
+/* An upgrade changes no revision. So a node of an earlier release is asked again after any news of the members. */
+static bool may_be_upgraded(const peer *known)
+{
+    return known->agents != NULL && !known->has_due_times;
+}
+
 static void on_retry(evutil_socket_t fd, short what, void *arg)
 {
     peer *from = arg;
 
     (void)fd;
     (void)what;
-    if (from->revision != from->fetched)
+    if (from->revision != from->fetched || may_be_upgraded(from))
         fetch_registry(from);
 }
 
@@ -256,6 +263,8 @@ static void take_member(node_router *router, const json_t *member)
     seen->revision = (int64_t)strtoll(revision, NULL, 10);
     if (seen->alive && seen->revision != seen->fetched)
         fetch_registry(seen);
+    else if (may_be_upgraded(seen) && !evtimer_pending(seen->retry_timer, NULL))
+        cx_timer_set(seen->retry_timer, UPGRADE_LOOK_MS);
 }
 
 /* Those that failed, left, or are not listed are away; who is not listed for long is forgotten. */
