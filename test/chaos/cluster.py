@@ -16,6 +16,7 @@ WITNESS = pathlib.Path(__file__).resolve().parent / "witness"
 FAKETIME = f"/usr/lib/{os.uname().machine}-linux-gnu/faketime/libfaketimeMT.so.1"
 FIRST_GROUP = 6200000  # local-cluster runs node-N's processes with the group FIRST_GROUP + N
 DISK_SIZE = "64m"
+CLOCK_LAG_SECONDS = 2  # until a program sees that the file of its clock has changed
 PARTS = ["gossip", "node"]
 PATIENCE_SECONDS = 120  # for what ends by itself at once on a machine that has nothing else to do
 
@@ -156,11 +157,12 @@ class Cluster:
         for host in self.hosts.values():
             host.runs.set()
 
-    def deploy(self, name, placement, node):
+    def deploy(self, name, placement, node, **keys):
+        """keys: more of the spec."""
         spec = {"id": name, "command": [str(WITNESS), "agent"], "placement": placement, "max_attempts": 1000,
                 "env": {"LEDGERS": os.environ["LEDGERS"]}, "write": [os.environ["LEDGERS"]], "limits": {"in_flight": 4, "message_timeout": "10m"}}
         path = self.work / "spec.json"
-        path.write_text(json.dumps(spec))
+        path.write_text(json.dumps({**spec, **keys}))
         status, _ = self.run("cx-agents", "deploy", path, "--wait", "60s", host=self.hosts[node])
         if status:
             raise SystemExit(f"{name} does not run: see events.ndjson")
@@ -299,9 +301,11 @@ class Cluster:
 
     def clock(self, fault, wait):
         clock = self.hosts[fault["node"]].clock
+        began = now()
         clock.write_text(f"{fault['step_seconds']:+d}")
         wait(fault["for"])
         clock.write_text("+0")
+        self.write("clocks", **{"from": began, "until": now() + CLOCK_LAG_SECONDS, "step_seconds": fault["step_seconds"]})
 
     def database(self, fault, wait):
         self.store.happen(fault, wait, self.hosts[fault["from"]].group if "from" in fault else None)
