@@ -567,3 +567,23 @@ END
     wait_until 10 logged "node-$host" '.event == "agent_leaves"'
     stop_daemon "node-$host" TERM 30
 }
+
+@test "a cancelled message that is sent again after its agent has moved is not done" {
+    embedded_only
+    local host other
+    up 1 2
+    on 1 deploy_any counter
+    wait_until 15 runs_somewhere counter 1 2
+    host=$(host_of counter 1 2)
+    other=$(other_than "$host")
+    on "${host#node-}" send_message '{"receiver":"counter","message_id":"gone","delay":"1d"}'
+    run on "${host#node-}" api olga POST /api/v1/messages/gone/cancel
+    assert_json .state cancelled
+    on "${host#node-}" api adam POST /api/v1/node/drain --data '{"mode":"drain"}'
+    wait_until 30 runs_somewhere counter "$other"
+
+    on "$other" send_message '{"receiver":"counter","message_id":"gone"}'
+    on "$other" send_message '{"receiver":"counter","message_id":"after"}' 20s
+
+    assert_equal "$(ledgers counter)" after
+}

@@ -29,7 +29,7 @@ typedef struct node_starts_options {
 } node_starts_options;
 
 node_starts *node_starts_open(const node_starts_options *options);
-/* The agents have ended: what is finished is told now. */
+/* What is finished is told now: for when no start will follow that it could go along with. */
 void node_starts_flush(node_starts *starts);
 /* Sends no more requests. Messages that wait for an answer are not delivered. */
 void node_starts_stop(node_starts *starts);

@@ -234,6 +234,22 @@ static void on_uncancelled(node_message *messages, size_t count, const cx_err *e
         answer_cancel(call, false, messages->state);
 }
 
+/* Its sender may send it again after the agent has moved. So it counts as finished for later hosts, too (once.h). */
+static void on_cancelled_found(node_message *messages, size_t count, const cx_err *err, void *arg)
+{
+    node_call *call = arg;
+    const char *agent = count > 0 ? messages->lane : "";
+
+    (void)err; /* it is cancelled in any case */
+    if (node_outbox_owns(agent))
+        agent += strlen(NODE_LANE_OUT);
+    if (count > 0 && node_router_is_placed(call->node->router, agent)) {
+        node_starts_finish(call->node->starts, messages);
+        node_starts_flush(call->node->starts);
+    }
+    answer_cancel(call, true, NODE_CANCELLED);
+}
+
 static void on_cancelled(bool changed, const cx_err *err, void *arg)
 {
     node_call *call = arg;
@@ -245,7 +261,10 @@ static void on_cancelled(bool changed, const cx_err *err, void *arg)
     } else {
         node_waiters_finished(call->node->waiters,
                               &(node_finished){.id = call->id, .state = NODE_CANCELLED});
-        answer_cancel(call, true, NODE_CANCELLED);
+        if (call->node->shared == NULL)
+            node_queue_find(call->node->queue, call->id, on_cancelled_found, call);
+        else
+            answer_cancel(call, true, NODE_CANCELLED);
     }
 }
 
