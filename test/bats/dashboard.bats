@@ -61,6 +61,8 @@ reads() {
     cx-queue send --to echo --content '"x"' --wait 10s --node node-1
     shows 15 '.of-agents[hidden]' 0
     shows 15 '#agents tr' 1
+    cx-queue send --to echo --content '"x"' --delay 1h --node node-1
+    reads '#agents td:nth-child(4)' 1
     shows 15 '#certificates tr' 3
     shows 15 '#backups tr' 3
     shows 15 '#latency path.p99[d^="M5"], #latency path.p99[d^="M6"], #latency path.p99[d^="M7"], #latency path.p99[d^="M8"], #latency path.p99[d^="M9"], #latency path.p99[d^="M1"]' 1

@@ -82,6 +82,16 @@ paste_command() {
     assert_equal "$(pages | tail -n 1)" 'resolved messages_failed node-1'
 }
 
+# bats test_tags=long
+@test "a failed message is reported for one node, though in a shared store every node finds it" {
+    watched 2
+    deploy_parrot hook
+    wait_until 20 send hook failed --node node-2
+    wait_until 20 notified 1
+    run --separate-stderr cx-health node --all
+    assert_json '[.checks[] | select(.name == "failed_messages") | [.node_id, .value]] | sort' '[["node-1",1],["node-2",0]]'
+}
+
 hosted_elsewhere() {
     cx-agents list --all | jq -e --arg node "$1" '[.agents[] | select(.state == "running").node_id] | length == 1 and .[0] != $node'
 }
