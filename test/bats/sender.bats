@@ -134,9 +134,6 @@ answers() {
     assert_json .reply hello
     run --separate-stderr queue_as shop messages show by-tool
     assert_json '[.state, .reply, .by]' '["done","hello","service/shop"]'
-    queue_as shop send --to echo --id later --delay 1h
-    run --separate-stderr queue_as shop messages show later
-    assert_json .state delayed
     run --separate-stderr queue_as shop send --to echo - < <(seq 300 | jq -c '{content: .}')
     assert_success
     assert_equal "$(jq -s 'map(select(.status == "accepted")) | length' <<<"$output")" 300
@@ -157,11 +154,14 @@ answers() {
     refute_output --partial secret
 }
 
-@test "sender: a message on a node that is away is not called missing" {
-    ! has_shared_store || skip "every node reads the shared store"
+@test "sender: sees its delayed message on another node, and none is called missing while that node is away" {
+    embedded_only
     nodes_up 1 2
     on 2 deploy_echo echo
     wait_until 20 answers shop '{"receiver": "echo", "message_id": "away"}'
+    queue_as shop send --to echo --id later --delay 1h
+    run --separate-stderr queue_as shop messages show later
+    assert_json .state delayed
     stop_daemon node-2
 
     run request shop GET /api/v1/messages/away
