@@ -18,7 +18,7 @@ NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|TIME|TEXT|GLOB|PATTERN|URL|SH
                     r"|(C|K|N|T|KEY|KIND|CODE|TYPE|RECORD|HOST)\b)")
 # They look like ids, but name something new, or a part of the settings. `*` is any command.
 TYPED = {
-    "* --cluster", "* --sends-to", "* --name", "cx-ca issue --node-id", "cx-ca issue --operator", "cx-ca issue --service",
+    "* --cluster", "* --name", "cx-ca issue --node-id", "cx-ca issue --operator", "cx-ca issue --service",
     "cx-ca sign --node-id", "cx-ca sign --operator", "cx-ca sign --service", "cx-config step --run",
     "cx-gossip agent --node-id", "cx-health beat", "cx-health test-action", "cx-health watch --allow-host",
     "cx-join csr --node-id", "cx-join enroll --node-id", "cx-join init --node-id", "cx-join install --node-id",
@@ -55,6 +55,8 @@ NEEDS = {
     "cx-backup prune": "--keep-last 9", "cx-backup survey": "--kit-dir none --output survey",
     "cx-bundle collect": "--output bundle.tar.gz", "cx-ca verify": "--cert ann/operator.crt",
     "cx-ca token create": "--url https://127.0.0.1:8443", "cx-ca token create --service": "--san shop.test --url https://127.0.0.1:8443",
+    "cx-ca token create --sends-to": "--service shop --url https://127.0.0.1:8443",
+    "cx-ca issue --sends-to": "--service shop --output sender",
     "cx-config apply": "settings", "cx-config step": "@ -- true", "cx-debug trace --node": "m-1",
     "cx-debug profile --node": "echo --duration 100ms --no-perf", "cx-debug profile": "--duration 100ms --no-perf",
     "cx-drain wait": "--state active", "cx-gossip ping": "--count 1", "cx-gossip keys install": "new.key",
