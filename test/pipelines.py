@@ -66,6 +66,7 @@ NEEDS = {
     "cx-lock release --node": "other", "cx-lock clear --node": "other", "cx-node revocations": "crl.pem",
     "cx-queue send --to": "", "cx-queue send": "--to echo", "cx-queue messages show --node": "m-1",
     "cx-queue messages retry --node": "m-1", "cx-queue messages retry --agent": "--failed",
+    "cx-queue messages cancel --node": "m-1", "cx-queue messages cancel --agent": "--failed",
     "cx-restore plan": "--target restored", "cx-restore run": "--target restored", "cx-restore verify": "--target restored",
     "cx-restore drill": "--no-start",
 }

@@ -359,6 +359,27 @@ END
     assert_output m20
 }
 
+@test "drill: a backup with the queues of release 0.2.0 passes, with their waiting messages" {
+    local queues=$BATS_TEST_TMPDIR/node-1/data/queues.db waiting
+    write_node 1
+    export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
+    keys=$BATS_TEST_TMPDIR/keys repo=$BATS_TEST_TMPDIR/repo
+    cx-backup keygen --quiet --output "$keys" >"$BATS_TEST_TMPDIR/.keygen"
+    start_node 1
+    stop_daemon node-1
+    rm "$queues"*
+    tar -xzf "$CX_ROOT/test/compat/releases/0.2.0/data.tar.gz" -C "${queues%/*}" --no-same-owner --strip-components 4 \
+        ./cluster/node-1/data/queues.db{,-wal}
+    assert_equal "$(sqlite3 "$queues" 'PRAGMA user_version')" 2
+    create >/dev/null
+    run -0 cx-restore drill --quiet --repo "$repo" --identity "$keys/identity.txt" --trusted-key "$keys/sign.pub" \
+        --scratch "$BATS_TEST_TMPDIR" --progress none
+    # The scratch node purges the finished ones that are older than their retention.
+    waiting=$(sqlite3 "$queues" 'SELECT count(*) FROM message WHERE done_at IS NULL')
+    ((waiting > 0))
+    assert_json "[.ok, .messages >= $waiting]" '[true,true]'
+}
+
 # is_done ID: by node-1.
 is_done() {
     figure_is "/api/v1/messages/$1" .state "done"
