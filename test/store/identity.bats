@@ -59,11 +59,11 @@ postgres() {
     wait_until 20 logged stranger '.event == "store_away" and (tostring | contains("another node-1"))'
     stop_daemon stranger
 
-    # The upgrade: a node that remembers no store takes this one, and leaves the schema as older nodes know it.
+    # The upgrade: a node that remembers no store takes this one, and labels it.
     stop_daemon node-1
     rm "$BATS_TEST_TMPDIR/node-1/data/store.json"
     up 1
-    assert_equal "$(store sql a 'SELECT schema, label IS NOT NULL FROM cx.store')" '1|t'
+    assert_equal "$(store sql a 'SELECT label IS NOT NULL FROM cx.store')" t
 }
 
 is_connected_to() {

@@ -17,7 +17,7 @@ store_is() {
 up_one() {
     write_node 1 "${1-}"
     start_node 1
-    wait_until 10 store_is 'on two hosts'
+    wait_until 10 figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts 2'
 }
 
 sql_is() {
@@ -64,7 +64,7 @@ has_counted() {
     wait_until 10 figure_is /api/v1/node '.store.problem // "" | contains("schema 99")' true
     stop_daemon node-1
     node_fails "$(store_line)" 'schema 99'
-    store sql a "UPDATE cx.store SET schema = 1, cluster = 'other'"
+    store sql a "UPDATE cx.store SET schema = 2, cluster = 'other'"
     node_fails "$(store_line)" 'does not belong'
 }
 
@@ -188,7 +188,7 @@ has_counted() {
     send_message '{"receiver":"slow","message_id":"m","content":{"sleep_ms":2000}}'
     wait_until 10 figure_is /api/v1/messages/m .state in_flight
     store sql a "INSERT INTO cx.node (id, session) VALUES ('node-9', 1);
-        SELECT FROM cx.work('node-9', 1, 1, '[{\"number\":1,\"verb\":\"claim\",\"agent\":\"slow\",\"home\":\"\",\"fence\":500}]')"
+        SELECT FROM cx.work('node-9', 2, 1, '[{\"number\":1,\"verb\":\"claim\",\"agent\":\"slow\",\"home\":\"\",\"fence\":500}]')"
     # node-9 is no member, and takes nothing. The answer of node-1 does not count.
     api adam PUT /api/v1/agents/slow --data-binary '{"command":["slow"],"placement":"any","max_attempts":9}'
     wait_until 30 figure_is /api/v1/messages/m '"\(.state) \(.attempts)"' 'done 2'

@@ -65,6 +65,7 @@ typedef struct node_self {
     node_runs *runs;
     node_waiters *waiters;
     node_gossip *gossip;
+    bool has_heard_members; /* from the gossip agent, since the start */
     node_members *members;
     char *gossip_socket;
     node_sampler *sampler;

@@ -393,6 +393,28 @@ static node_target find_early_target(const node_outbox *outbox, const char *rece
     return target;
 }
 
+/* A lane that refuses them is asked again later. */
+static void on_delayed_passed(bool changed, const cx_err *err, void *arg)
+{
+    lane_out *lane = arg;
+
+    lane->busy = false;
+    cx_timer_set(lane->timer, changed && err == NULL ? 0 : RETRY_MAX_MS);
+}
+
+/* Within the shared store. */
+static void pass_delayed(lane_out *lane)
+{
+    const node_outbox_options *options = &lane->outbox->options;
+    node_target target = node_router_find(options->router, lane->receiver, lane->receiver);
+    node_lane to = node_router_lane(options->router, lane->receiver, &target);
+
+    lane->busy = to.agent != NULL && node_capability_of(lane->receiver) == NULL;
+    if (lane->busy)
+        node_shared_pass_delayed(options->shared, lane->receiver, to.agent, to.host,
+                                 on_delayed_passed, lane);
+}
+
 /* Without a way for them the lane rests until node_outbox_wake, or until one is due. */
 static void send_delayed(lane_out *lane)
 {
@@ -418,7 +440,10 @@ static void send_next(lane_out *lane)
     }
     lane->is_early = counts.queued <= 0;
     if (lane->is_early) {
-        send_delayed(lane);
+        if (outbox->options.shared != NULL)
+            pass_delayed(lane);
+        else
+            send_delayed(lane);
         return;
     }
     lane->busy = true;

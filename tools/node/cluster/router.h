@@ -79,6 +79,9 @@ bool node_router_has_due_times(const node_router *router, const char *node_id);
 /* A member that has not left, and is known to run a release without due times; NULL: none. */
 const char *node_router_without_due_times(const node_router *router);
 
+/* Adds the other members that run a node, and have not left. */
+void node_router_list_peers(const node_router *router, cx_list *nodes);
+
 /* Whether the node's registry was read since this node started. */
 bool node_router_is_informed(const node_router *router, const char *node_id);
 /* What the node that hosts the agent tells of it in its registry, and which one it is; NULL: none. */

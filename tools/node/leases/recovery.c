@@ -559,6 +559,26 @@ bool node_recovery_counts(const node_recovery *recovery, const char *node_id)
     return cx_recovery_has(recovery->core, node_id);
 }
 
+bool node_recovery_has_seeds(const node_recovery *recovery)
+{
+    return recovery->options.has_seeds;
+}
+
+void node_recovery_list(const node_recovery *recovery, cx_list *nodes)
+{
+    const char *node_id;
+    size_t cursor = 0;
+
+    while ((node_id = cx_recovery_next(recovery->core, &cursor)) != NULL)
+        cx_list_add(nodes, node_id);
+}
+
+bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id)
+{
+    return !node_recovery_counts(recovery, node_id) &&
+           cx_recovery_birth(recovery->core, node_id) == CX_RECOVERY_REMOVED;
+}
+
 bool node_recovery_grants(const node_recovery *recovery, cx_err *err)
 {
     const cx_recovery_state state = cx_recovery_look(recovery->core, cx_now_ms());

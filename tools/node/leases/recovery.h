@@ -51,6 +51,7 @@ CX_MUST_CHECK bool node_recovery_open(const node_recovery_options *options,
 void node_recovery_close(node_recovery **owner);
 /* The members (members.h). */
 void node_recovery_members(node_recovery *recovery, const json_t *members);
+bool node_recovery_has_seeds(const node_recovery *recovery); /* as in the options */
 int64_t node_recovery_expected(const node_recovery *recovery);
 /* Each new holder of a lease gets a fence above this one; 0 unless the cluster was recovered. Reads the file anew. */
 CX_MUST_CHECK bool node_recovery_least_fence(node_recovery *recovery, int64_t *least_fence,
@@ -61,6 +62,10 @@ void node_recovery_prove(node_recovery *recovery, const char *node_id);
 json_t *node_recovery_nodes(const node_recovery *recovery);
 /* Whether the member counts as a node of the cluster. */
 bool node_recovery_counts(const node_recovery *recovery, const char *node_id);
+/* Adds the other nodes that count, as far as this node knows them yet. */
+void node_recovery_list(const node_recovery *recovery, cx_list *nodes);
+/* Whether this node has proof that the other one left, or was removed. */
+bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id);
 /* False: not yet, and why. */
 CX_MUST_CHECK bool node_recovery_grants(const node_recovery *recovery, cx_err *err);
 /* For `known`: the leases and the mark that they are whole (node_recovery_mark) are on disk, or could not

@@ -1,4 +1,4 @@
-/* Connection: how a node reaches the PostgreSQL of `store:`, and brings its schema up to date.
+/* Connection: how a node reaches the PostgreSQL of `store:`, and makes the tables of an empty one.
  *
  * Calls block, each wait has a deadline of a few seconds. They may run in a worker thread. */
 #pragma once
@@ -7,7 +7,7 @@
 #include "libpq.h"
 #include "pki/trust.h"
 
-enum { SHARED_SCHEMA = 1 };
+enum { SHARED_SCHEMA = 2 }; /* the newest one; this program also works with schema 1 */
 
 /* Where the store is. It never changes, so threads may share it. */
 typedef struct shared_address shared_address;
@@ -22,8 +22,9 @@ typedef struct shared_connection {
     PGconn *pg;      /* does not block */
     size_t host;     /* which of the address's hosts */
     int64_t session; /* the number for its greeting: see cx.work() */
+    int64_t schema;
     shared_mark found;
-    int64_t waiting; /* messages that were queued or in flight */
+    int64_t waiting; /* messages that were delayed, queued or in flight */
 } shared_connection;
 
 /* What a new connection is for, and what it is checked against. */

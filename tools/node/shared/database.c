@@ -8,15 +8,17 @@
 
 enum { ANSWER_MS = 3000 };
 
-/* The migrations are files of SQL beside this one. The Makefile knows that this object depends on them. */
+/* The schemas are files of SQL beside this one. The Makefile knows that this object depends on them. */
 __asm__(".pushsection .rodata\n"
         ".hidden shared_schema_1\n"
         "shared_schema_1: .incbin \"tools/node/shared/schema_1.sql\"\n"
         ".byte 0\n"
+        ".globl shared_schema_2\n"
+        ".hidden shared_schema_2\n"
+        "shared_schema_2: .incbin \"tools/node/shared/schema_2.sql\"\n"
+        ".byte 0\n"
         ".popsection");
 extern const char shared_schema_1[] __attribute__((visibility("hidden")));
-
-static const char *const migrations[SHARED_SCHEMA] = {shared_schema_1};
 
 /* Query plans are cached, and a table may be empty now and large later. So no plan may read a whole table.
  * synchronous_commit is set here, so that the server's own setting can't weaken what "accepted" promises. */
@@ -41,7 +43,9 @@ static const char add_label_sql[] = "ALTER TABLE cx.store ADD COLUMN IF NOT EXIS
 
 static const char progress_sql[] =
     "SELECT session, " SHARED_CHANGES_SQL ","
-    " (SELECT last_value FROM cx.lane_version), (SELECT sum(queued + in_flight) FROM cx.lane)"
+    " (SELECT last_value FROM cx.lane_version),"
+    " (SELECT sum(queued + in_flight + coalesce((to_json(l) ->> 'delayed')::bigint, 0))"
+    "  FROM cx.lane l)"
     " FROM (SELECT) one LEFT JOIN cx.node ON id = $1";
 
 /* A running node writes every second. */
@@ -216,18 +220,14 @@ static bool read_and_check(opening *store, cx_err *err)
 
 /* ---- changes */
 
-static bool migrate(opening *store, cx_err *err)
+/* Schema 1, because other nodes may run an earlier release. shared_upgrade.c goes on from there. */
+static bool make_tables(opening *store, cx_err *err)
 {
-    CX_AUTO(cx_free) char *note = cx_format("UPDATE cx.store SET schema = %d", SHARED_SCHEMA);
-
-    if (store->schema == SHARED_SCHEMA)
+    if (store->schema > 0)
         return true;
-    for (int64_t schema = store->schema; schema < SHARED_SCHEMA; schema++)
-        if (!run_sql(store->pg, migrations[schema], NULL, err))
-            return false;
-    return (store->schema > 0 || run_with(store->pg, "INSERT INTO cx.store VALUES (0, $1)",
-                                          store->cluster, NULL, err)) &&
-           run_sql(store->pg, note, NULL, err);
+    store->schema = 1;
+    return run_sql(store->pg, shared_schema_1, NULL, err) &&
+           run_with(store->pg, "INSERT INTO cx.store VALUES (1, $1)", store->cluster, NULL, err);
 }
 
 static void note_acceptance(opening *store)
@@ -265,12 +265,11 @@ static bool bring_up_to_date(opening *store, cx_err *err)
 {
     if (!read_and_check(store, err))
         return false;
-    if (store->checks->dry_run ||
-        (store->checks->purpose == SHARED_TO_WRITE && store->schema == SHARED_SCHEMA &&
-         !shared_label_add(&store->label, &store->authorities)))
+    if (store->checks->dry_run || (store->checks->purpose == SHARED_TO_WRITE && store->schema > 0 &&
+                                   !shared_label_add(&store->label, &store->authorities)))
         return true;
     return run_sql(store->pg, "BEGIN; SELECT pg_advisory_xact_lock(25464, -1)", NULL, err) &&
-           read_and_check(store, err) && migrate(store, err) && write_label(store, err) &&
+           read_and_check(store, err) && make_tables(store, err) && write_label(store, err) &&
            run_sql(store->pg, "COMMIT", NULL, err);
 }
 
@@ -306,6 +305,7 @@ bool shared_database_prepare(const char *cluster, const char *node_id, const sha
         !bring_up_to_date(&store, err))
         return false;
     connection->session = store.session + 1;
+    connection->schema = store.schema;
     connection->found = store.label.mark;
     connection->waiting = store.waiting;
     return true;

@@ -1,10 +1,12 @@
 /* Database: what is done with a new connection before it is used: its settings, the schema, and the check that it is
- * the right store (identity.h). For connection.c alone.
+ * the right store (identity.h). Only connection.c calls it.
  *
  * Calls block, each wait has a deadline of a few seconds. */
 #pragma once
 
 #include "connection.h"
+
+extern const char shared_schema_2[] __attribute__((visibility("hidden"))); /* schema_2.sql */
 
 /* Sets all of *connection but its host. The errors are those of shared_connect. */
 CX_MUST_CHECK bool shared_database_prepare(const char *cluster, const char *node_id,

@@ -22,12 +22,15 @@ enum {
 };
 
 /* A restore may replace the tables under a connection. If the store is behind what this node has seen ($5, $6), the
- * session is not valid, and the checks of the next connection say why. */
+ * session is not valid, and the checks of the next connection say why. The schema may have grown since this
+ * node last heard of it ($3): steps for schema 1 mean the same in schema 2. Each statement locks cx.store first, so it
+ * runs before or after a migration (shared_upgrade.c). */
 static const char write_sql[] =
-    "SELECT * FROM cx.work($1, $3, CASE WHEN"
+    "SELECT * FROM cx.work($1, (SELECT greatest($3::integer, least(schema, 2)) FROM cx.store),"
+    " CASE WHEN"
     " coalesce((SELECT " SHARED_CHANGES_SQL " FROM cx.node WHERE id = $1), 0) >= $5 AND"
     " (SELECT last_value FROM cx.lane_version) >= $6 THEN $4::bigint ELSE -1 END, $2)";
-static const char read_sql[] = "SELECT * FROM cx.read($1, $2)";
+static const char read_sql[] = "SELECT * FROM cx.read($1, $2) WHERE EXISTS (SELECT FROM cx.store)";
 
 typedef struct job_list {
     shared_job *first, *last;
@@ -49,6 +52,8 @@ struct shared_link {
     struct event *readable, *writable;
     struct event *turn, *late_timer, *silent_timer, *connect_timer;
     job_list waiting, sent;
+    job_list parked; /* until the store has due times */
+    bool expects_migration;
     int64_t last_number; /* of a step */
     bool is_connecting, is_greeted, is_stopped;
     cx_list authorities; /* that the node had when it connected */
@@ -113,6 +118,28 @@ static void refuse_jobs(shared_link *link)
     why = *problem;
     sort_out(&link->sent, SHARED_EXACT, &refused);
     sort_out(&link->waiting, SHARED_LASTING, &refused);
+    sort_out(&link->parked, SHARED_LASTING, &refused);
+    end_jobs(&refused, &why);
+}
+
+static void park_jobs(shared_link *link)
+{
+    job_list all = link->parked, refused = {0};
+    shared_job *job;
+    cx_err why;
+
+    if (!link->is_greeted || (link->connection.schema > 1 && link->parked.first == NULL))
+        return;
+    while ((job = take_job(&link->waiting)) != NULL)
+        append_job(&all, job);
+    link->parked = (job_list){0};
+    while ((job = take_job(&all)) != NULL)
+        append_job(job->has_due_times && link->connection.schema < 2 ? &link->parked
+                                                                     : &link->waiting,
+                   job);
+    if (!link->expects_migration)
+        sort_out(&link->parked, SHARED_LASTING, &refused);
+    cx_fail(&why, CX_UNAVAILABLE, "the shared store can't delay or cancel messages yet");
     end_jobs(&refused, &why);
 }
 
@@ -238,7 +265,7 @@ static void flush_request(shared_link *link)
 /* steps: each with a comma before it. sql: what a link that reads gives them to. */
 static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
 {
-    CX_AUTO(cx_free) char *schema = cx_format("%d", SHARED_SCHEMA);
+    CX_AUTO(cx_free) char *schema = cx_format("%lld", (long long)link->connection.schema);
     CX_AUTO(cx_free) char *session = cx_format("%lld", (long long)link->connection.session);
     /* A greeting follows the checks at once, which may have let an accepted store pass. */
     const shared_mark *seen = link->is_greeted ? &link->options.checks->seen : &(shared_mark){0};
@@ -356,6 +383,19 @@ static bool read_answers(shared_link *link, json_t *news, cx_err *err)
     return true;
 }
 
+static void tell_news(shared_link *link, const json_t *news, bool is_complete)
+{
+    const json_t *each;
+    size_t i;
+
+    json_array_foreach (news, i, each)
+        if (cx_json_int_or_zero(each, "schema") == SHARED_SCHEMA)
+            link->connection.schema = SHARED_SCHEMA;
+    link->options.news(news, is_complete, link->options.arg);
+    if (link->parked.first != NULL)
+        event_active(link->turn, 0, 0);
+}
+
 static void end_request(shared_link *link)
 {
     CX_AUTO(cx_json_free) json_t *news = json_array();
@@ -373,7 +413,7 @@ static void end_request(shared_link *link)
     link->is_asking = false;
     link->is_greeted = true;
     set_back(link);
-    link->options.news(news, was_greeting, link->options.arg);
+    tell_news(link, news, was_greeting);
     end_jobs(&answered, NULL);
     event_active(link->turn, 0, 0);
 }
@@ -388,7 +428,7 @@ static void read_notifications(shared_link *link)
         libpq->freemem(notification);
     }
     if (json_array_size(news) > 0)
-        link->options.news(news, false, link->options.arg);
+        tell_news(link, news, false);
 }
 
 static void read_input(shared_link *link)
@@ -440,6 +480,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     refuse_jobs(link);
+    park_jobs(link);
     if (link->is_outdated && link->connection.pg != NULL && !link->is_asking) {
         disconnect(link);
         cx_timer_set(link->connect_timer, 0);
@@ -617,6 +658,13 @@ void shared_link_check(shared_link *link)
     event_active(link->turn, 0, 0);
 }
 
+void shared_link_expect_migration(shared_link *link, bool is_expected)
+{
+    link->expects_migration = is_expected;
+    if (!link->is_stopped)
+        event_active(link->turn, 0, 0);
+}
+
 void shared_link_stop(shared_link *link)
 {
     link->is_stopped = true;
@@ -625,6 +673,7 @@ void shared_link_stop(shared_link *link)
     evtimer_del(link->late_timer);
     evtimer_del(link->connect_timer);
     cx_fail(&link->problem, CX_UNAVAILABLE, "the node is stopping");
+    end_jobs(&link->parked, &link->problem);
     end_jobs(&link->waiting, &link->problem);
 }
 
@@ -671,6 +720,16 @@ json_t *shared_link_server(const shared_link *link)
     char *text = pg == NULL ? NULL : cx_format("%s:%s", libpq->host(pg), libpq->port(pg));
 
     return cx_json_text(text);
+}
+
+int64_t shared_link_schema(const shared_link *link)
+{
+    return link->connection.schema;
+}
+
+int64_t shared_link_session(const shared_link *link)
+{
+    return link->is_greeted ? link->connection.session : 0;
 }
 
 const shared_mark *shared_link_found(const shared_link *link)

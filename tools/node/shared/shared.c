@@ -19,23 +19,14 @@ static const char vacuum_sql[] =
 
 /* ---- the counts */
 
-/* What this node was last told of one lane. The counts are 0 when another node holds it. */
-typedef struct lane_view {
-    int64_t version;
-    bool is_held;
-    node_counts counts;
-} lane_view;
-
-typedef struct agent_view {
-    lane_view pinned, placed;
-} agent_view;
-
 static void set_counts(node_shared *shared, const char *agent, lane_view *view, node_counts counts)
 {
     queue_add(&shared->queue, agent, NODE_QUEUED, counts.queued - view->counts.queued);
     queue_add(&shared->queue, agent, NODE_IN_FLIGHT, counts.in_flight - view->counts.in_flight);
     queue_add(&shared->queue, agent, NODE_DONE, counts.done - view->counts.done);
     queue_add(&shared->queue, agent, NODE_FAILED, counts.failed - view->counts.failed);
+    queue_add(&shared->queue, agent, NODE_DELAYED, counts.delayed - view->counts.delayed);
+    queue_add(&shared->queue, agent, NODE_CANCELLED, counts.cancelled - view->counts.cancelled);
     view->counts = counts;
     queue_forget_empty(&shared->queue, agent);
 }
@@ -65,7 +56,9 @@ static void learn_lane(node_shared *shared, const json_t *row)
     node_counts counts = {.queued = cx_json_int_or_zero(row, "queued"),
                           .in_flight = cx_json_int_or_zero(row, "in_flight"),
                           .done = cx_json_int_or_zero(row, "done"),
-                          .failed = cx_json_int_or_zero(row, "failed")};
+                          .failed = cx_json_int_or_zero(row, "failed"),
+                          .delayed = cx_json_int_or_zero(row, "delayed"),
+                          .cancelled = cx_json_int_or_zero(row, "cancelled")};
     lane_view *view;
 
     if (views == NULL) {
@@ -80,6 +73,8 @@ static void learn_lane(node_shared *shared, const json_t *row)
     view->version = cx_json_int_or_zero(row, "version");
     view->is_held = is_held;
     set_counts(shared, agent, view, is_held ? counts : (node_counts){0});
+    view->due_at_ms = cx_json_int_or_zero(row, "due_at");
+    shared_due_expect(shared, agent);
     /* Agents choose the names of the lanes `to:`, so an empty one must not stay for ever. */
     if (strchr(agent, ':') != NULL && cx_map_get(shared->queue.lanes, agent) == NULL) {
         cx_map_remove(shared->views, agent);
@@ -107,17 +102,25 @@ static void learn_node(node_shared *shared, const json_t *news)
     shared->is_greeted = true;
 }
 
+/* The outbox also passes delayed messages on. */
+static bool has_work(const char *name, node_counts counts)
+{
+    return counts.queued > 0 || (counts.delayed > 0 && strchr(name, ':') != NULL);
+}
+
 static void on_news(const json_t *list, bool is_complete, void *arg)
 {
     node_shared *shared = arg;
     const json_t *news;
     size_t i;
 
+    shared_upgrade_learn(shared);
     if (is_complete) {
         forget_views(shared);
         shared->views = cx_map_open();
         shared_link_follow(shared->reader);
         shared_watch_greeted(shared);
+        node_shared_survey(shared);
     }
     shared_watch_news(shared, list);
     json_array_foreach (list, i, news)
@@ -132,7 +135,7 @@ static void on_news(const json_t *list, bool is_complete, void *arg)
 
         if (finished[0] != '\0')
             shared->options.finished(finished, shared->options.arg);
-        else if (node_queue_counts(&shared->queue, agent).queued > 0)
+        else if (has_work(agent, node_queue_counts(&shared->queue, agent)))
             queue_tell(&shared->queue, agent);
     }
     if (is_complete)
@@ -147,7 +150,7 @@ void shared_tell_lanes(node_shared *shared)
     node_counts counts;
 
     while (node_queue_next(&shared->queue, &cursor, &name, &counts))
-        if (counts.queued > 0)
+        if (has_work(name, counts))
             cx_list_add(&lanes, name);
     for (size_t i = 0; i < lanes.count; i++)
         queue_tell(&shared->queue, lanes.items[i]);
@@ -231,6 +234,19 @@ static void on_purged(bool has_more, const cx_err *err, void *arg)
         cx_timer_set(shared->tick, PURGE_AGAIN_MS);
 }
 
+/* Schema 1 has one retention for all messages. */
+static json_t *make_purge(node_shared *shared)
+{
+    int64_t done_ms = shared->queue.options.retention_ms;
+    int64_t failed_ms = shared->queue.options.failed_retention_ms;
+
+    if (shared_link_schema(shared->writer) < 2 && !shared->has_no_failed && failed_ms > done_ms)
+        done_ms = failed_ms;
+    return json_pack("[{s:s, s:I, s:I, s:s*}]", "verb", "purge", "amount", (json_int_t)done_ms,
+                     "failed_amount", (json_int_t)failed_ms, "total",
+                     ++shared->ticks % LANES_TICKS == 0 ? "lanes" : NULL);
+}
+
 static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     node_shared *shared = arg;
@@ -241,14 +257,11 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     check_usable(shared);
     shared_watch_tick(shared);
     vacuum_if_due(shared);
+    shared_upgrade_tick(shared);
     if (shared->is_purging)
         return;
     shared->is_purging = true;
-    shared_change(shared,
-                  json_pack("[{s:s, s:I, s:s*}]", "verb", "purge", "amount",
-                            (json_int_t)shared->queue.options.retention_ms, "total",
-                            ++shared->ticks % LANES_TICKS == 0 ? "lanes" : NULL),
-                  SHARED_HURRIED, on_purged, shared);
+    shared_change(shared, make_purge(shared), SHARED_HURRIED, on_purged, shared);
 }
 
 static json_t *make_admission(const node_shared *shared, const cx_err *refusal)
@@ -278,6 +291,9 @@ static void close_shared(node_queue *queue)
     shared_import_close(shared);
     shared_watch_close(shared);
     event_free(shared->tick);
+    event_free(shared->due_timer);
+    cx_list_free(&shared->awaited);
+    cx_json_free(&shared->homes);
     forget_views(shared);
     while (cx_map_next(shared->held, &cursor, NULL, &value))
         cx_free(&value);
@@ -329,6 +345,9 @@ bool node_shared_open(const node_shared_options *options, node_shared **result, 
     shared->views = cx_map_open();
     shared->held = cx_map_open();
     shared->admission = make_admission(shared, NULL);
+    shared->homes = json_object();
+    shared->next_due_ms = INT64_MAX;
+    shared->due_timer = evtimer_new(options->loop, shared_due_on_timer, shared);
     shared->is_usable = true;
     shared->vacuumed_ms = cx_now_ms();
     shared->tick = evtimer_new(options->loop, on_tick, shared);
@@ -337,6 +356,7 @@ bool node_shared_open(const node_shared_options *options, node_shared **result, 
         !shared_watch_open(shared, err) || !open_links(shared, err) ||
         !shared_import_open(shared, err))
         return false;
+    shared_upgrade_open(shared);
     cx_timer_set(shared->tick, TICK_MS);
     *result = (node_shared *)CX_TAKE(queue);
     return true;
@@ -368,7 +388,7 @@ void node_shared_admit(node_shared *shared, const cx_err *refusal)
 
 bool node_shared_is_loaded(const node_shared *shared)
 {
-    return shared->is_greeted && !shared->is_importing;
+    return shared->is_greeted && !shared->is_importing && !shared->expects_migration;
 }
 
 bool node_shared_is_settled(const node_shared *shared)
@@ -387,12 +407,16 @@ json_t *node_shared_to_json(const node_shared *shared)
     const char *state = problem != NULL || !shared->is_greeted ? "away"
                         : shared->is_synchronous               ? "on two hosts"
                                                                : "on one disk";
+    int64_t schema = shared_link_schema(shared->writer);
     int64_t away_ms = shared->away_ms == 0 ? 0 : cx_now_ms() - shared->away_ms;
 
-    return json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:b}", "state", state, "store_id",
+    return json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o}", "state", state, "store_id",
                      cx_json_text_or_null(shared->checks.seen.id), "hint",
                      cx_json_text_or_null(problem != NULL ? problem->hint : NULL), "server",
                      shared_link_server(shared->writer), "problem",
                      cx_json_text(problem != NULL ? problem->message : NULL), "away_seconds",
-                     cx_json_figure((double)away_ms / 1000), "handing_over", shared->is_importing);
+                     cx_json_figure((double)away_ms / 1000), "handing_over",
+                     shared->is_importing || shared->has_kept_back, "schema",
+                     schema == 0 ? json_null() : json_integer(schema), "waits_for",
+                     cx_json_texts(&shared->awaited));
 }

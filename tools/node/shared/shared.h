@@ -1,5 +1,5 @@
 /* The shared store: the queue (queue.h) in a PostgreSQL that all nodes use. The tables and the rules are in
- * schema_1.sql.
+ * schema_1.sql and schema_2.sql. The queue has due times once the store has schema 2.
  *
  * The node that gets a message writes it into its receiver's lane, wherever the receiver runs. So nothing is
  * forwarded, and nothing is handed over: the next host of an agent claims the lane, with a newer fence. A node
@@ -31,6 +31,9 @@ typedef struct node_shared_options {
     void (*changed)(void *arg); /* node_shared_is_usable has changed */
     void (*replaced)(
         void *arg); /* somebody has accepted another database: all claims must be made again */
+    /* While the schema is 1: adds to `awaited` the nodes that a migration could lock out. upgraded and old: the nodes that
+     * have used the store, by the release with which they last did. False: there may be nodes that this one does not know yet. */
+    bool (*find_awaited)(const cx_list *upgraded, const cx_list *old, cx_list *awaited, void *arg);
     void *arg;
 } node_shared_options;
 
@@ -47,12 +50,18 @@ void node_shared_claim(node_shared *shared, const char *agent, int64_t fence);
  * refusal: the error that they answer with; NULL: they accept the messages. */
 void node_shared_admit(node_shared *shared, const cx_err *refusal);
 
-/* In these two calls `host` is the node of a pinned agent, and NULL for placement any. */
+/* The answer of find_awaited may have changed. It is also asked every second. */
+void node_shared_survey(node_shared *shared);
+
+/* In these three calls `host` is the node of a pinned agent, and NULL for placement any. */
 /* A message in flight in the lane `to:RECEIVER` goes to this agent. If the agent's lane refuses it, it is
  * queued again where it was, and `done` hears why. */
 void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
                       const char *host, node_queue_changed *done, void *arg);
-/* The agent's placement was changed: moves the queued messages from its old lane on this node to its new lane. */
+/* The same for some delayed messages of that lane. Not changed: there are none, or the agent's lane refuses them. */
+void node_shared_pass_delayed(node_shared *shared, const char *receiver, const char *agent,
+                              const char *host, node_queue_changed *done, void *arg);
+/* The agent's placement was changed: moves the queued and some delayed messages from its old lane on this node to its new lane. */
 void node_shared_follow(node_shared *shared, const char *agent, const char *host,
                         node_queue_changed *done, void *arg);
 

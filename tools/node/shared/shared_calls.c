@@ -5,26 +5,32 @@
 #include "base/time.h"
 #include "shared_private.h"
 
-/* The step `list` of cx.read() gives the content of every message. This statement reads only as much as fits: the
- * size of a text is known without reading it. */
-static const char list_sql[] =
-    "SELECT number, row_to_json(entry) FROM ("
-    " SELECT step.number, its_seq, size <= ($2::json -> 0 ->> 'small_bytes')::bigint OR"
-    "  sum(size) OVER (ORDER BY its_seq DESC) <= ($2::json -> 0 ->> 'bytes_max')::bigint AS fits"
-    " FROM json_populate_recordset(NULL::cx.step, $2::json) step, cx.list($1, step) its_seq,"
-    "  LATERAL (SELECT (SELECT octet_length(content) FROM cx.message WHERE seq = its_seq) +"
-    "   coalesce((SELECT octet_length(reply) FROM cx.outcome WHERE seq = its_seq), 0) AS size) s"
-    ") listed, LATERAL ("
-    " SELECT m.id, m.receiver, m.sender, m.conversation_id, m.performative, m.hops, m.accepted_at,"
-    "  CASE WHEN fits THEN m.content END AS content, CASE WHEN fits THEN o.reply END AS reply,"
-    "  l.agent, coalesce(o.node, l.holder) AS host, o.done_at, coalesce(o.error, w.error) AS error,"
-    "  coalesce(o.state, CASE WHEN w.taken_by IS NULL THEN 'queued' ELSE 'in_flight' END) AS state,"
-    "  coalesce(o.attempts, w.attempts) AS attempts,"
-    "  coalesce(o.started_at, w.started_at) AS started_at"
-    " FROM cx.message m LEFT JOIN cx.waiting w ON w.seq = its_seq"
-    "  LEFT JOIN cx.outcome o ON o.seq = its_seq JOIN cx.lane l ON l.id = coalesce(w.lane, o.lane)"
-    " WHERE m.seq = its_seq OFFSET 0"
-    ") entry ORDER BY its_seq DESC";
+/* This statement reads only as much content as fits: the size of a text is known without reading it. `place` gives the
+ * columns of cx2.place() for its_seq. */
+#define LIST_SQL(place)                                                                           \
+    "SELECT number, row_to_json(entry) FROM cx.store, ("                                          \
+    " SELECT step.number, its_seq, size <= ($2::json -> 0 ->> 'small_bytes')::bigint OR"          \
+    "  sum(size) OVER (ORDER BY its_seq DESC) <= ($2::json -> 0 ->> 'bytes_max')::bigint AS fits" \
+    " FROM json_populate_recordset(NULL::cx.step, $2::json) step, cx.list($1, step) its_seq,"     \
+    "  LATERAL (SELECT (SELECT octet_length(content) FROM cx.message WHERE seq = its_seq) +"      \
+    "   coalesce((SELECT octet_length(reply) FROM cx.outcome WHERE seq = its_seq), 0) AS size) s" \
+    ") listed, LATERAL ("                                                                         \
+    " SELECT m.id, m.receiver, m.sender, m.conversation_id, m.performative, m.hops, "             \
+    "m.accepted_at,"                                                                              \
+    "  CASE WHEN fits THEN m.content END AS content, CASE WHEN fits THEN p.reply END AS reply,"   \
+    "  l.agent, coalesce(p.node, l.holder) AS host, p.done_at, p.error, p.state, p.attempts,"     \
+    "  p.started_at, p.due_at"                                                                    \
+    " FROM cx.message m, LATERAL " place " p,"                                                    \
+    "  LATERAL (SELECT agent, holder FROM cx.lane WHERE id = p.lane OFFSET 0) l"                  \
+    " WHERE m.seq = its_seq OFFSET 0"                                                             \
+    ") entry ORDER BY its_seq DESC"
+
+static const char list_sql[] = LIST_SQL("cx2.place(its_seq)");
+static const char list_schema_1_sql[] = LIST_SQL(
+    "(SELECT lane, state, node, attempts, started_at, abs(done_at) AS done_at, NULL AS due_at,"
+    " reply, error FROM cx.outcome WHERE seq = its_seq UNION ALL"
+    " SELECT lane, CASE WHEN taken_by IS NULL THEN 'queued' ELSE 'in_flight' END, NULL, attempts,"
+    " started_at, NULL, NULL, NULL, error FROM cx.waiting WHERE seq = its_seq)");
 
 /* One call. Which callback it has follows from job.done. */
 typedef struct call {
@@ -108,6 +114,7 @@ static node_message read_message(const json_t *body)
         .accepted_at_ms = cx_json_int_or_zero(body, "accepted_at"),
         .started_at_ms = cx_json_int_or_zero(body, "started_at"),
         .done_at_ms = cx_json_int_or_zero(body, "done_at"),
+        .due_at_ms = cx_json_int_or_zero(body, "due_at"),
     };
 
     /* The tables allow no other words. */
@@ -137,13 +144,23 @@ static bool is_refusal(const call *ended, const json_t *body, cx_err *err)
                                cx_json_int_or_zero(body, "newest"), err);
 }
 
+static json_t *add_due_time(json_t *step, int64_t due_at_ms)
+{
+    if (due_at_ms != 0)
+        json_object_set_new(step, "due_at", json_integer(due_at_ms));
+    return step;
+}
+
 json_t *shared_message_step(const char *verb, const node_message *message)
 {
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*, s:s, s:o, s:s*, s:I}", "verb", verb, "agent",
-                     message->lane, "id", message->id, "receiver", message->receiver, "sender",
-                     message->sender, "conversation_id", message->conversation_id, "performative",
-                     message->performative, "content", cx_json_text(message->content), "hops",
-                     message->hops, "at", (json_int_t)message->accepted_at_ms);
+    json_t *step =
+        json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*, s:s, s:o, s:s*, s:I}", "verb", verb, "agent",
+                  message->lane, "id", message->id, "receiver", message->receiver, "sender",
+                  message->sender, "conversation_id", message->conversation_id, "performative",
+                  message->performative, "content", cx_json_text(message->content), "hops",
+                  message->hops, "at", (json_int_t)message->accepted_at_ms);
+
+    return add_due_time(step, message->due_at_ms);
 }
 
 /* ---- what is in flight here, for the next greeting */
@@ -244,6 +261,7 @@ void shared_accept(node_queue *queue, node_message *messages, size_t count,
             json_object_set_new(step, "awaited", json_true());
         if (message->from_agent)
             json_object_set_new(step, "from_agent", json_true());
+        started->job.has_due_times |= message->due_at_ms != 0;
         json_array_append_new(steps, step);
         queue_lane(queue, message->lane)->accepting++;
     }
@@ -312,6 +330,16 @@ void shared_change(node_shared *shared, json_t *steps, shared_patience patience,
     shared_link_add(shared->writer, &started->job, steps);
 }
 
+void shared_change_due(node_shared *shared, json_t *steps, shared_patience patience,
+                       node_queue_changed *done, void *arg)
+{
+    call *started = new_call(&shared->queue, patience, change_done, arg);
+
+    started->changed = done;
+    started->job.has_due_times = true;
+    shared_link_add(shared->writer, &started->job, steps);
+}
+
 /* A step after which the message is no longer in flight. */
 static void end_flight(node_queue *queue, const char *id, json_t *step, node_queue_changed *done,
                        void *arg)
@@ -319,6 +347,7 @@ static void end_flight(node_queue *queue, const char *id, json_t *step, node_que
     call *started = new_call(queue, SHARED_LASTING, change_done, arg);
 
     started->id = cx_strdup(id);
+    started->job.has_due_times = json_object_get(step, "due_at") != NULL;
     started->changed = done;
     json_object_set_new(step, "id", json_string(id));
     shared_link_add(started->shared->writer, &started->job, list_of(step));
@@ -341,15 +370,15 @@ static const char *total_of(const node_outcome *outcome)
 void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg)
 {
-    assert(outcome->state != NODE_IN_FLIGHT);
-    end_flight(queue, outcome->id,
-               json_pack("{s:s, s:s, s:I, s:s, s:s, s:o, s:o, s:b, s:I}", "verb", "finish", "agent",
-                         outcome->lane, "fence", (json_int_t)outcome->fence, "state",
-                         node_message_state_word(outcome->state), "total", total_of(outcome),
-                         "reply", cx_json_text(outcome->reply), "error",
-                         cx_json_text(outcome->error), "undelivered", outcome->undelivered, "at",
-                         (json_int_t)cx_wall_ms()),
-               done, arg);
+    json_t *step =
+        json_pack("{s:s, s:s, s:I, s:s, s:s, s:o, s:o, s:b, s:I}", "verb", "finish", "agent",
+                  outcome->lane, "fence", (json_int_t)outcome->fence, "state",
+                  node_message_state_word(outcome->state), "total", total_of(outcome), "reply",
+                  cx_json_text(outcome->reply), "error", cx_json_text(outcome->error),
+                  "undelivered", outcome->undelivered, "at", (json_int_t)cx_wall_ms());
+
+    assert(outcome->state != NODE_IN_FLIGHT && outcome->state != NODE_CANCELLED);
+    end_flight(queue, outcome->id, add_due_time(step, outcome->due_at_ms), done, arg);
 }
 
 void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
@@ -362,9 +391,20 @@ void node_shared_pass(node_shared *shared, const node_message *message, const ch
                done, arg);
 }
 
+void node_shared_pass_delayed(node_shared *shared, const char *receiver, const char *agent,
+                              const char *host, node_queue_changed *done, void *arg)
+{
+    shared_change_due(shared,
+                      json_pack("[{s:s, s:s, s:s, s:s, s:b}]", "verb", "pass_delayed", "agent",
+                                agent, "home", host != NULL ? host : "", "receiver", receiver,
+                                "from_agent", true),
+                      SHARED_HURRIED, done, arg);
+}
+
 void node_shared_follow(node_shared *shared, const char *agent, const char *host,
                         node_queue_changed *done, void *arg)
 {
+    json_object_del(shared->homes, agent);
     shared_change(shared,
                   json_pack("[{s:s, s:s, s:s}]", "verb", "gather", "agent", agent, "home",
                             host != NULL ? host : ""),
@@ -380,18 +420,24 @@ void node_shared_claim(node_shared *shared, const char *agent, int64_t fence)
     shared_link_add(shared->writer, &started->job,
                     json_pack("[{s:s, s:s, s:s, s:I}]", "verb", "claim", "agent", agent, "home",
                               home_of(shared, fence), "fence", (json_int_t)fence));
+    json_object_set_new(shared->homes, agent, json_string(home_of(shared, fence)));
+    shared_due_expect(shared, agent);
 }
 
 void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
-    shared_change((node_shared *)queue, json_pack("[{s:s, s:s}]", "verb", "retry", "id", id),
-                  SHARED_HURRIED, done, arg);
+    shared_change(
+        (node_shared *)queue,
+        json_pack("[{s:s, s:s, s:I}]", "verb", "retry", "id", id, "at", (json_int_t)cx_wall_ms()),
+        SHARED_HURRIED, done, arg);
 }
 
 void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
-    shared_change((node_shared *)queue, json_pack("[{s:s, s:s}]", "verb", "cancel", "id", id),
-                  SHARED_HURRIED, done, arg);
+    shared_change_due(
+        (node_shared *)queue,
+        json_pack("[{s:s, s:s, s:I}]", "verb", "cancel", "id", id, "at", (json_int_t)cx_wall_ms()),
+        SHARED_HURRIED, done, arg);
 }
 
 static void drop_done(shared_job *job, const json_t *answers, const cx_err *err);
@@ -425,6 +471,7 @@ static void drop_done(shared_job *job, const json_t *answers, const cx_err *err)
 void shared_drop(node_queue *queue, const char *lane_name, const char *error,
                  node_queue_changed *done, void *arg)
 {
+    json_object_del(((node_shared *)queue)->homes, lane_name);
     drop_some(queue,
               json_pack("{s:s, s:s, s:s, s:I}", "verb", "drop", "agent", lane_name, "error", error,
                         "at", (json_int_t)cx_wall_ms()),
@@ -461,7 +508,8 @@ void shared_list(node_queue *queue, const node_query *query, node_queue_found *d
     call *started = new_call(queue, SHARED_HURRIED, find_done, arg);
 
     started->found = done;
-    started->job.command = list_sql;
+    started->job.command =
+        shared_link_schema(started->shared->writer) > 1 ? list_sql : list_schema_1_sql;
     start_read(started,
                json_pack("[{s:i, s:i, s:s*, s:o, s:o, s:I}]", "small_bytes", NODE_LIST_SMALL_BYTES,
                          "bytes_max", NODE_LIST_BYTES_MAX, "state", query->state, "conversation_id",
@@ -493,7 +541,7 @@ static void measure_done(shared_job *job, const json_t *answers, const cx_err *e
 void shared_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg)
 {
     call *started = new_call(queue, SHARED_HURRIED, measure_done, arg);
-    json_t *steps = json_pack("[{s:s}]", "verb", "measure");
+    json_t *steps = json_pack("[{s:s, s:I}]", "verb", "measure", "at", (json_int_t)cx_wall_ms());
 
     if (counts_lost)
         json_array_append_new(steps, json_pack("{s:s}", "verb", "count_lost"));

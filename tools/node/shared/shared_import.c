@@ -1,11 +1,18 @@
 /* Moves the messages of the embedded store to the shared store, oldest first. Done messages move too, so that their
  * ids stay known. A message is removed from queues.db only when the shared store has it. After a crash between
- * these two steps the message is sent again, and the shared store recognises its id. */
+ * these two steps the message is sent again, and the shared store recognises its id.
+ *
+ * Schema 1 has no place for messages that are cancelled, or not due. They stay in queues.db, and further rounds take
+ * them when they are due, or when the store has schema 2. */
+#include "base/time.h"
 #include "loop/timer.h"
 #include "node/store/queue_embedded.h"
 #include "shared_private.h"
 
-enum { AGAIN_MS = 1000 };
+enum {
+    AGAIN_MS = 1000,
+    PAUSE_FACTOR = 10, /* a round reads all that was kept back, so the pause grows with its time */
+};
 
 static void import_next(node_shared *shared);
 
@@ -32,14 +39,28 @@ static json_t *import_step(const node_message *message)
 {
     json_t *step = shared_message_step("import", message);
 
-    json_object_update_new(step, json_pack("{s:s, s:o, s:o, s:I, s:I, s:I}", "state",
-                                           node_message_state_word(message->state), "reply",
-                                           cx_json_text(message->reply), "error",
-                                           cx_json_text(message->error), "attempts",
-                                           (json_int_t)message->attempts, "started_at",
-                                           (json_int_t)message->started_at_ms, "done_at",
-                                           (json_int_t)message->done_at_ms));
+    json_object_update_new(
+        step,
+        json_pack("{s:I, s:s, s:o, s:o, s:I, s:I, s:I}", "amount", (json_int_t)cx_wall_ms(),
+                  "state", node_message_state_word(message->state), "reply",
+                  cx_json_text(message->reply), "error", cx_json_text(message->error), "attempts",
+                  (json_int_t)message->attempts, "started_at", (json_int_t)message->started_at_ms,
+                  "done_at", (json_int_t)message->done_at_ms));
     return step;
+}
+
+static void end_round(node_shared *shared, bool has_kept_back)
+{
+    if (shared->is_importing || shared->imported > 0)
+        cx_log_write(shared->options.log, CX_INFO, "handed_over_to_store", "{s:I}", "messages",
+                     (json_int_t)shared->imported);
+    shared->is_importing = false;
+    shared->has_kept_back = has_kept_back;
+    shared->imported = shared->imported_up_to = 0;
+    shared_tell_lanes(shared);
+    if (has_kept_back)
+        cx_timer_set(shared->import_timer,
+                     AGAIN_MS + PAUSE_FACTOR * (cx_now_ms() - shared->import_asked_ms));
 }
 
 static void on_exported(const node_message *messages, size_t count, int64_t last, const cx_err *err,
@@ -54,22 +75,27 @@ static void on_exported(const node_message *messages, size_t count, int64_t last
     }
     shared->exported_up_to = last;
     if (count == 0) {
-        cx_log_write(shared->options.log, CX_INFO, "handed_over_to_store", "{s:I}", "messages",
-                     (json_int_t)shared->imported);
-        shared->is_importing = false;
-        shared_tell_lanes(shared);
+        end_round(shared, last != 0);
         return;
     }
     steps = json_array();
     for (size_t i = 0; i < count; i++)
         json_array_append_new(steps, import_step(&messages[i]));
     shared->imported += (int64_t)count;
-    shared_change(shared, steps, SHARED_LASTING, on_imported, shared);
+    if (shared->import_due_by_ms == INT64_MAX)
+        shared_change_due(shared, steps, SHARED_LASTING, on_imported, shared);
+    else
+        shared_change(shared, steps, SHARED_LASTING, on_imported, shared);
 }
 
 static void import_next(node_shared *shared)
 {
-    node_embedded_export(shared->options.storage, shared->imported_up_to, on_exported, shared);
+    if (shared->imported_up_to == 0)
+        shared->import_due_by_ms =
+            shared_link_schema(shared->writer) > 1 ? INT64_MAX : cx_wall_ms();
+    shared->import_asked_ms = cx_now_ms();
+    node_embedded_export(shared->options.storage, shared->imported_up_to, shared->import_due_by_ms,
+                         on_exported, shared);
 }
 
 static void on_import_timer(evutil_socket_t fd, short what, void *arg)

@@ -1,5 +1,6 @@
 /* What the files of the shared store share. shared.c: the links, the counts and the state; shared_calls.c: the calls
- * of the queue; shared_import.c: what the embedded store still holds;
+ * of the queue; shared_import.c: what the embedded store still holds; shared_due.c: delayed messages become queued;
+ * shared_upgrade.c: the migration to schema 2;
  * shared_watch.c: what connections are checked against. */
 #pragma once
 
@@ -7,6 +8,18 @@
 #include "loop/pool.h"
 #include "node/store/queue_engine.h"
 #include "shared.h"
+
+/* What this node was last told of one lane. The counts are 0 when another node holds it. */
+typedef struct lane_view {
+    int64_t version;
+    bool is_held;
+    node_counts counts;
+    int64_t due_at_ms; /* no delayed message is due earlier */
+} lane_view;
+
+typedef struct agent_view {
+    lane_view pinned, placed;
+} agent_view;
 
 struct node_shared {
     node_queue queue;
@@ -16,6 +29,7 @@ struct node_shared {
     shared_link *reader; /* so that no write waits behind a long count or a vacuum */
     cx_map *views;       /* what is known of each agent's lanes */
     cx_map *held;        /* by id: how often a message was taken and not finished */
+    json_t *homes;       /* by agent: the home of the lane that this node has last claimed */
     json_t *admission;   /* the last step `admit` */
     size_t admitting;    /* steps `admit` under way */
     int64_t ended;       /* messages that ended since the last vacuum */
@@ -26,6 +40,17 @@ struct node_shared {
     bool is_synchronous, is_usable, is_purging, is_stopped;
     struct event *tick;
 
+    struct event *due_timer;
+    int64_t next_due_ms; /* wall; INT64_MAX: nothing is delayed */
+    size_t due_served;   /* agents with due messages take turns: this many have had theirs */
+    bool is_promoting;
+
+    int64_t schema;         /* as last acted on */
+    cx_list awaited;        /* the nodes that hold up the migration */
+    bool expects_migration; /* see shared_upgrade_open */
+    bool is_upgrading, is_survey_outdated;
+    bool has_no_failed; /* schema 1: no lane had a failed message at the last survey */
+
     shared_checks checks;
     cx_pool *saver; /* writes `saving`, a copy of checks.seen */
     shared_mark saving;
@@ -33,6 +58,8 @@ struct node_shared {
     bool is_unsaved, is_saving, save_has_failed;
 
     bool is_importing;
+    bool has_kept_back; /* queues.db still holds messages that schema 1 has no place for */
+    int64_t import_due_by_ms, import_asked_ms; /* of this round; see node_embedded_export */
     struct event *import_timer;
     int64_t imported;                       /* messages */
     int64_t exported_up_to, imported_up_to; /* see node_embedded_export */
@@ -40,7 +67,7 @@ struct node_shared {
 
 /* ---- shared.c */
 
-/* Calls queue_tell for each lane that has queued messages. */
+/* Calls queue_tell for each lane that has something to take. */
 void shared_tell_lanes(node_shared *shared);
 
 /* ---- shared_calls.c */
@@ -50,6 +77,9 @@ json_t *shared_message_step(const char *verb, const node_message *message);
 /* Runs a list of steps on the writer. changed: a step was answered, and not with a refusal. */
 void shared_change(node_shared *shared, json_t *steps, shared_patience patience,
                    node_queue_changed *done, void *arg);
+/* The same for steps that need schema 2. */
+void shared_change_due(node_shared *shared, json_t *steps, shared_patience patience,
+                       node_queue_changed *done, void *arg);
 void shared_accept(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg);
 void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
@@ -64,10 +94,24 @@ void shared_find(node_queue *queue, const char *id, node_queue_found *done, void
 void shared_list(node_queue *queue, const node_query *query, node_queue_found *done, void *arg);
 void shared_measure(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
 
+/* ---- shared_due.c */
+
+void shared_due_on_timer(evutil_socket_t fd, short what, void *arg);
+/* After news of one of the agent's lanes, or a claim. */
+void shared_due_expect(node_shared *shared, const char *agent);
+
 /* ---- shared_import.c */
 
 CX_MUST_CHECK bool shared_import_open(node_shared *shared, cx_err *err);
 void shared_import_close(node_shared *shared);
+
+/* ---- shared_upgrade.c */
+
+/* A new cluster must delay its first message. So a node that starts on schema 1 expects a migration, until it knows
+ * better, or for about a second. Meanwhile sends with due times wait, and agents take nothing. */
+void shared_upgrade_open(node_shared *shared);
+void shared_upgrade_learn(node_shared *shared); /* before each news */
+void shared_upgrade_tick(node_shared *shared);
 
 /* ---- shared_watch.c */
 

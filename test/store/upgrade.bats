@@ -1,0 +1,235 @@
+#!/usr/bin/env bats
+# The shared store gets schema 2 when no node needs schema 1, and keeps due times from then on.
+
+export CX_TEST_STORE=postgresql
+load ../bats/common
+load ../bats/fake
+load ../bats/node
+
+setup_file() {
+    make_pki
+}
+
+SINK='{"command":["stdbuf","-oL","sed","s/\"message_id\"/\"in_reply_to\"/"],"limits":{"in_flight":8}}'
+
+# schema_is 'SCHEMA [AWAITED NODE…]'
+schema_is() {
+    figure_is /api/v1/node '.store | [.schema] + .waits_for | join(" ")' "$1"
+}
+
+state_is() {
+    figure_is "/api/v1/messages/$1" .state "$2"
+}
+
+# start_released NUMBER
+start_released() {
+    local tree
+    tree=$("$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-node)
+    PATH=$tree/build:$PATH start_node "$1"
+    NODE=$1 wait_until 20 figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts null'
+}
+
+# work_as_released STEPS: what node-2 would ask for with a release that knows schema 1.
+work_as_released() {
+    store sql a "SELECT FROM cx.work('node-2', 1, 1, '$1')"
+}
+
+make_released_store() {
+    store_url >/dev/null
+    store sql a "$(<"$CX_ROOT/tools/node/shared/schema_1.sql") INSERT INTO cx.store VALUES (1, 'test')"
+    work_as_released '[{"number":1,"verb":"greet","held":[]},{"number":2,"verb":"admit","amount":100}]'
+}
+
+# keep_sending NUMBER RECEIVER: until the file `enough` is there. No send is tried again.
+keep_sending() {
+    jq -nc --arg to "$2" 'range(20) | {receiver: $to}' >"$BATS_TEST_TMPDIR/load"
+    until [[ -e $BATS_TEST_TMPDIR/enough ]]; do
+        NODE=$1 send_lines "$BATS_TEST_TMPDIR/load" >>"$BATS_TEST_TMPDIR/answers" || echo '{}' >>"$BATS_TEST_TMPDIR/answers"
+    done
+}
+
+# end_sending PID: node-1 has accepted and done each message.
+end_sending() {
+    touch "$BATS_TEST_TMPDIR/enough"
+    wait "$1"
+    assert_equal "$(jq -r '.status // tostring' "$BATS_TEST_TMPDIR/answers" | sort -u)" accepted
+    wait_until 30 figure_is /api/v1/queues '.queues[] | select(.agent == "sink").done' "$(wc -l <"$BATS_TEST_TMPDIR/answers")"
+    run ! logged node-1 '.event == "store_away" or .event == "store_not_migrated"'
+}
+
+teardown() {
+    touch "$BATS_TEST_TMPDIR/enough"
+    end_daemons
+}
+
+postgres() {
+    local programs=(/usr/lib/postgresql/*/bin)
+    "${programs[-1]}/$1" -d "$(store_url)" "${@:2}"
+}
+
+@test "the store migrates when its last node is upgraded, under load, with waiting, in-flight and failed messages" {
+    make_released_store
+    work_as_released "$(jq -nc --argjson now "$(date +%s%3N)" '{agent: "counter", home: "node-2", fence: 0, at: $now} as $lane |
+        [(("failed", "begun", "waits") | {verb: "accept", id: ., receiver: "counter", sender: "test", performative: "request", content: "1"}),
+         {verb: "take", amount: 2}] | to_entries | map(.value + $lane + {number: (.key + 1)})')"
+    work_as_released '[{"number":1,"verb":"finish","agent":"counter","id":"failed","fence":0,"state":"failed","total":"failed","at":'"$(date -d '2 days ago' +%s%3N)}]"
+
+    nodes_up 1
+    wait_until 10 schema_is '1 node-2'
+    deploy sink "$SINK"
+    run send_message '{"receiver":"sink","delay":"1h"}'
+    assert_json .error.code unavailable
+    keep_sending 1 sink 3>&- &
+    local sender=$!
+    wait_until 10 figure_is '/api/v1/messages?state=done' '.messages | length > 0' true
+
+    write_node 2
+    with_gossip 2
+    start_node 2
+    wait_until 10 schema_is 2
+    end_sending "$sender"
+    on 2 deploy counter
+    wait_until 10 state_is waits 'done'
+    figure_is /api/v1/messages/begun '"\(.state) \(.attempts)"' 'done 2'
+    on 2 figure_is /api/v1/messages/stats '[.done, .failed, .lost] | @csv' 2,1,0
+
+    # Failed messages have their own retention.
+    has_outlived_done() { [[ $(store sql a "SELECT done_at < 0 FROM cx.outcome WHERE state = 'failed'") == t ]]; }
+    wait_until 10 has_outlived_done
+    store sql a "UPDATE cx.outcome SET done_at = -1000 WHERE state = 'failed'"
+    NODE=2 wait_until 10 figure_is /api/v1/messages/stats '[.done, .failed, .lost] | @csv' 2,0,0
+}
+
+@test "due times survive a failover of PostgreSQL and a crash of the node; a sender hears of a cancel on another node" {
+    nodes_up 1 2
+    on 2 deploy counter
+    is_accepted() { send_message '{"receiver":"counter","message_id":"soon","delay":"4s"}' | jq -e .status; }
+    wait_until 10 is_accepted
+    send_message '{"receiver":"counter","message_id":"late","delay":"1h"}' 60s >"$BATS_TEST_TMPDIR/answer" 3>&- &
+    local sender=$!
+    wait_until 10 state_is late delayed
+
+    store kill a
+    kill -KILL "$(pid_of node-2)"
+    store promote b
+    start_node 2
+    wait_until 30 state_is soon 'done'
+    figure_is /api/v1/messages/soon '.started_at >= .due_at' true
+    on 2 figure_is '/api/v1/messages?state=delayed' '.messages | map(.message_id) | join(" ")' late
+
+    on 2 api olga POST /api/v1/messages/late/cancel
+    wait "$sender"
+    assert_equal "$(jq -r .status "$BATS_TEST_TMPDIR/answer")" cancelled
+    on 2 figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 0,1,1,0
+}
+
+# bats test_tags=long
+@test "a released node is not locked out while it comes late, is off or is rolled back; its removal lets the store migrate" {
+    local number sender
+    for number in 1 2 3; do
+        write_node "$number"
+        sed -i 's/^bootstrap_expect: .*/bootstrap_expect: 3/' "$BATS_TEST_TMPDIR/node-$number/config.yaml"
+        with_gossip "$number"
+    done
+    "$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-node
+    start_node 1
+    start_released 2
+    start_released 3
+    wait_until 10 schema_is '1 node-2 node-3'
+    deploy sink "$SINK"
+    is_done() { on 2 send_message '{"receiver":"counter"}' 10s | jq -e '.status == "done"'; }
+    deploy counter
+    wait_until 20 is_done
+
+    stop_daemon node-2
+    start_node 2
+    wait_until 10 schema_is '1 node-3'
+    stop_daemon node-2
+    start_released 2
+    stop_daemon node-2
+    gossip_status node-2 failed
+    keep_sending 1 sink 3>&- &
+    sender=$!
+    stop_daemon node-3
+    start_node 3
+    NODE=3 wait_until 10 schema_is '1 node-2'
+    wait_until 10 schema_is '1 node-2'
+
+    gossip_status node-2 left
+    farewell adam node-2
+    for number in 1 3; do NODE=$number wait_until 10 schema_is 2; done
+    end_sending "$sender"
+}
+
+# bats test_tags=long
+@test "delayed and cancelled messages of a node's own queue wait there for schema 2, or until they are due" {
+    CX_TEST_STORE='' write_node 1
+    start_node 1
+    deploy counter
+    api adam POST /api/v1/agents/counter/suspend
+    send_message '{"receiver":"counter","message_id":"late","delay":"1h"}'
+    send_message '{"receiver":"counter","message_id":"never"}'
+    api olga POST /api/v1/messages/never/cancel
+    send_message '{"receiver":"counter","message_id":"now"}'
+    make_released_store
+    send_message '{"receiver":"counter","message_id":"soon","delay":"5s"}'
+    stop_daemon node-1
+
+    nodes_up 1
+    api adam POST /api/v1/agents/counter/resume
+    wait_until 20 state_is soon 'done'
+    figure_is /api/v1/messages/soon '[.started_at, .accepted_at | sub("\\.[0-9]+"; "") | fromdate] | first - last >= 5' true
+    state_is now 'done'
+    figure_is /api/v1/node '.store | "\(.schema) \(.handing_over)"' '1 true'
+    write_node 2
+    start_node 2
+    wait_until 20 figure_is /api/v1/node '.store | "\(.schema) \(.handing_over)"' '2 false'
+    state_is late delayed
+    state_is never cancelled
+    figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 1,1,2,0
+}
+
+# bats test_tags=long
+@test "a dump of schema 1 is restored over schema 2, and migrates again" {
+    make_released_store
+    nodes_up 1
+    deploy counter
+    api adam POST /api/v1/agents/counter/suspend
+    send_message '{"receiver":"counter","message_id":"dumped"}'
+    postgres pg_dump -Fc -f "$BATS_TEST_TMPDIR/dump"
+    write_node 2
+    start_node 2
+    wait_until 10 schema_is 2
+    send_message '{"receiver":"counter","message_id":"late","delay":"1h"}'
+
+    wait_until 30 postgres pg_restore --clean --if-exists --single-transaction "$BATS_TEST_TMPDIR/dump"
+    wait_until 30 figure_is /api/v1/node .store.state away
+    cx-node store accept --config "$BATS_TEST_TMPDIR/node-1/config.yaml"
+    wait_until 20 figure_is /api/v1/node '.store | "\(.state) \(.schema)"' 'on two hosts 2'
+    api adam POST /api/v1/agents/counter/resume
+    wait_until 10 state_is dumped 'done'
+    figure_is /api/v1/messages/stats '[.delayed, .done, .lost] | @csv' 0,1,0
+}
+
+# bats test_tags=long
+@test "delayed messages follow a change of placement, go to a receiver that comes later, and fail with their agent" {
+    nodes_up 1
+    deploy teller '{"command":["jq","-c","--unbuffered","{receiver: \"sink\", message_id: \"told\", delay: \"1h\"}, {in_reply_to: .message_id}"]}'
+    send_message '{"receiver":"teller"}' 10s
+    state_is told delayed
+    deploy sink "$SINK"
+    has_delayed() { [[ $(store sql a "SELECT agent, home, delayed FROM cx.lane WHERE delayed > 0") == "$1" ]]; }
+    wait_until 20 has_delayed 'sink|node-1|1'
+
+    jq -nc 'range(900) | {receiver: "sink", delay: "1h"}' >"$BATS_TEST_TMPDIR/lines"
+    send_lines "$BATS_TEST_TMPDIR/lines" >/dev/null
+    send_lines "$BATS_TEST_TMPDIR/lines" >/dev/null
+    deploy sink "$(jq -c '.placement = "any"' <<<"$SINK")"
+    wait_until 30 has_delayed 'sink||1801'
+
+    api adam DELETE '/api/v1/agents/sink?force=1'
+    wait_until 30 figure_is /api/v1/messages/stats '[.delayed, .failed, .lost] | @csv' 0,1801,0
+    deploy sink "$SINK"
+    api olga POST /api/v1/messages/told/retry
+    state_is told delayed
+}
