@@ -161,7 +161,7 @@ need_installed() {
     run --separate-stderr on three caxton cluster members
     assert_json '[.members[] | select(.status == "alive")] | length' 3
     grep -q you@example.com "$BATS_TEST_TMPDIR/mail/received"
-    # These hosts have no internet. So the call fails, and the agent runs only now and then.
+    # These hosts have no internet. So the call fails.
     has_called() { on one cx-agents show webhooks | jq -e '.last_error // "" | startswith("curl:")'; }
     wait_until 60 has_called
 }

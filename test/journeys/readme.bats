@@ -118,7 +118,8 @@ ends_within_days() {
     as_user node-3 "sudo $(block README.md "A work queue" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
 
     wait_until 60 grep -q '"/second"' "$HOOKED/received"
-    (($(grep -c '"/first"' "$HOOKED/received") > 1))
+    is_called_again() { (($(grep -c '"/first"' "$HOOKED/received") > 1)); }
+    wait_until 60 is_called_again
 }
 
 # as_shop METHOD PATH: the HTTP status that www-data gets from the node of node-2.
@@ -157,6 +158,55 @@ as_shop() {
     on node-2 cx-ca refresh --services --force >&2
     as_user node-2 'sudo -u www-data cx-queue messages show order-1' >&2
     on node-2 rm /etc/caxton/services/shop.yaml # later tests have a shop of their own
+}
+
+# send_as_shop: www-data on node-2 sends each address of stdin.
+send_as_shop() {
+    jq -Rc '{content: .}' | as_user node-2 'sudo -u www-data cx-queue send --to webhooks -' >&2
+}
+
+# has_called FILE NAME COUNT: the receiver's FILE has so many different addresses /NAME-N.
+has_called() {
+    (($(grep -o "\"/$2-[0-9]*\"" "$1" | sort -u | wc -l) == $3))
+}
+
+@test "readme: with 4 bad addresses among 40 the 36 good ones are done at once, and the bad ones wait by themselves" {
+    local gone=$BATS_TEST_TMPDIR/gone
+    mkdir "$gone"
+    echo 404 >"$gone/status"
+    start_outside gone /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" http 10.0.0.254 8004 "$gone"
+    wait_until 10 outside bash -c ': </dev/tcp/10.0.0.254/8004'
+
+    seq -f "$HOOK/job-%g" 40 | sed '1~10s/:8000/:8004/' | send_as_shop
+
+    wait_until 5 has_called "$HOOKED/received" job 36
+    wait_until 5 has_called "$gone/received" job 4
+    are_delayed() { as_user node-1 'caxton queue messages list --state delayed' | jq -e '.count == 4'; }
+    wait_until 20 are_delayed
+    run --separate-stderr as_user node-1 'caxton agents show webhooks'
+    assert_json '[.state, .restarts]' '["running",0]'
+
+    rm "$gone/status"
+    are_done() { as_user node-1 'caxton queue stats' | jq -e '.total | all(. == 0)'; }
+    wait_until 90 are_done
+}
+
+# bats test_tags=long
+@test "readme: with the target down for ten minutes, and a reboot meanwhile, no job is lost" {
+    local back=$((EPOCHSECONDS + 600)) target=$BATS_TEST_TMPDIR/target
+    seq -f 'http://10.0.0.254:8005/late-%g' 30 | send_as_shop
+    have_failed_often() { as_user node-1 'caxton queue messages list --state delayed' | jq -e '.count == 30 and all(.messages[]; .attempts > 3)'; }
+    wait_until 120 have_failed_often
+    power_off node-1
+    power_on node-1
+    sleep $((back - EPOCHSECONDS)) # the outage itself
+
+    mkdir "$target"
+    start_outside target /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" http 10.0.0.254 8005 "$target"
+
+    wait_until 700 has_called "$target/received" late 30
+    run --separate-stderr as_user node-1 'caxton queue messages stats --all'
+    assert_json '[.failed, .lost]' '[0,0]'
 }
 
 @test "recipes: a script is a work queue" {
