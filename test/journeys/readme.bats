@@ -4,6 +4,8 @@
 
 load journey
 
+export BATS_TEST_TIMEOUT=1800 # for the outage of ten minutes
+
 setup_file() {
     begin_journey 3 --empty
     start_hook
@@ -181,7 +183,7 @@ has_called() {
 
     wait_until 5 has_called "$HOOKED/received" job 36
     wait_until 5 has_called "$gone/received" job 4
-    are_delayed() { as_user node-1 'caxton queue messages list --state delayed' | jq -e '.count == 4'; }
+    are_delayed() { as_user node-1 'caxton messages list --state delayed' | jq -e '.count == 4'; }
     wait_until 20 are_delayed
     run --separate-stderr as_user node-1 'caxton agents show webhooks'
     assert_json '[.state, .restarts]' '["running",0]'
@@ -195,7 +197,7 @@ has_called() {
 @test "readme: with the target down for ten minutes, and a reboot meanwhile, no job is lost" {
     local back=$((EPOCHSECONDS + 600)) target=$BATS_TEST_TMPDIR/target
     seq -f 'http://10.0.0.254:8005/late-%g' 30 | send_as_shop
-    have_failed_often() { as_user node-1 'caxton queue messages list --state delayed' | jq -e '.count == 30 and all(.messages[]; .attempts > 3)'; }
+    have_failed_often() { as_user node-1 'caxton messages list --state delayed' | jq -e '.count == 30 and all(.messages[]; .attempts > 3)'; }
     wait_until 120 have_failed_often
     power_off node-1
     power_on node-1
@@ -205,7 +207,7 @@ has_called() {
     start_outside target /usr/bin/python3 -S "$CX_ROOT/test/receiver.py" http 10.0.0.254 8005 "$target"
 
     wait_until 700 has_called "$target/received" late 30
-    run --separate-stderr as_user node-1 'caxton queue messages stats --all'
+    run --separate-stderr as_user node-1 'caxton messages stats --all'
     assert_json '[.failed, .lost]' '[0,0]'
 }
 
