@@ -145,6 +145,7 @@ postgres() {
     start_node 2
     wait_until 10 schema_is '1 node-3'
     stop_daemon node-2
+    rm "$BATS_TEST_TMPDIR"/node-2/data/queues.db* # the release can't open it now
     start_released 2
     stop_daemon node-2
     gossip_status node-2 failed
