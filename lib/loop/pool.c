@@ -39,7 +39,8 @@ struct cx_pool {
     void (*work_batch)(void **jobs, size_t count, void *arg);
     void (*batch_done)(void *job);
     void *batch_arg;
-    void **batch; /* the worker's */
+    void **batch;            /* the worker's */
+    struct event *batch_end; /* wakes the worker when the loop has done all that is ready */
 };
 
 static void push_task(struct queue *queue, struct task *task)
@@ -151,6 +152,15 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
     finish_tasks(arg);
 }
 
+static void on_batch_end(evutil_socket_t fd, short what, void *arg)
+{
+    cx_pool *pool = arg;
+
+    (void)fd;
+    (void)what;
+    pthread_cond_signal(&pool->wake);
+}
+
 /* Signals belong to the loop's thread: a worker that took one would be the wrong one to stop. */
 static bool start_threads(cx_pool *pool, size_t threads, void *(*main)(void *), cx_err *err)
 {
@@ -200,7 +210,10 @@ static bool add_task(cx_pool *pool, void (*work)(void *job), void (*done)(void *
         pool->waiting++;
     }
     pthread_mutex_unlock(&pool->lock);
-    pthread_cond_signal(&pool->wake); /* without the lock, as in tell_loop */
+    if (pool->batch_end)
+        event_active(pool->batch_end, EV_TIMEOUT, 0);
+    else
+        pthread_cond_signal(&pool->wake); /* without the lock, as in tell_loop */
     return task != NULL;
 }
 
@@ -231,6 +244,8 @@ void cx_pool_close(cx_pool **owner)
     finish_tasks(pool); /* the owner still has it: what a `done` adds is refused */
     if (pool->event)
         event_free(pool->event);
+    if (pool->batch_end)
+        event_free(pool->batch_end);
     cx_fd_close(&pool->wake_fd);
     pthread_cond_destroy(&pool->wake);
     pthread_mutex_destroy(&pool->lock);
@@ -268,6 +283,9 @@ bool cx_pool_open_batch(struct event_base *loop, size_t batch_max, size_t jobs_m
     new_pool->batch_done = done;
     new_pool->batch_arg = arg;
     new_pool->batch = cx_alloc(batch_max, sizeof(*new_pool->batch));
+    new_pool->batch_end = evtimer_new(loop, on_batch_end, new_pool);
+    if (!new_pool->batch_end)
+        return cx_fail(err, CX_INTERNAL, "create an event for a worker");
     if (!open_pool(loop, 1, jobs_max, new_pool, err))
         return false;
     *pool = CX_TAKE(new_pool);

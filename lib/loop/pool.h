@@ -21,7 +21,8 @@ CX_MUST_CHECK bool cx_pool_add(cx_pool *pool, void (*work)(void *job), void (*do
                                void *job);
 size_t cx_pool_waiting(const cx_pool *pool); /* jobs that no worker has taken up yet */
 /* Wakes a serial worker's batch: every job that waits now is handed to work_batch in one call, so
- * that one fsync serves them all (group commit). `done` is called for each job in order. */
+ * that one fsync serves them all (group commit). `done` is called for each job in order. An idle worker is woken
+ * after the loop's other callbacks that are ready, so that their jobs join the batch. */
 CX_MUST_CHECK bool cx_pool_open_batch(struct event_base *loop, size_t batch_max, size_t jobs_max,
                                       void (*work_batch)(void **jobs, size_t count, void *arg),
                                       void (*done)(void *job), void *arg, cx_pool **pool,
