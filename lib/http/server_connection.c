@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -19,6 +20,7 @@ enum {
     LINGER_MS = 2000,   /* a client that sends on after its refusal for longer sees a reset */
     RATE_MIN = 32,      /* bytes a millisecond: what a client must take of a large answer */
     RECORD_MAX = 16384, /* bytes in one record of TLS */
+    HEAD_BYTES = 200,   /* enough for the head of a usual answer */
 };
 
 static const char *reason_of(int status)
@@ -52,8 +54,8 @@ static const char *reason_of(int status)
     }
 }
 
-/* RFC 9110, 5.6.7; not by strftime, whose names follow the locale. */
-static void add_date(struct evbuffer *output)
+/* RFC 9110, 5.6.7; not by strftime, whose names follow the locale. The line is made once a second. */
+static const char *date_header(cx_httpd *httpd)
 {
     static const char *const days[] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
     static const char *const months[] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
@@ -61,10 +63,24 @@ static void add_date(struct evbuffer *output)
     time_t now = (time_t)(cx_wall_ms() / 1000);
     struct tm utc;
 
-    if (gmtime_r(&now, &utc))
-        evbuffer_add_printf(output, "Date: %s, %02d %s %d %02d:%02d:%02d GMT\r\n",
-                            days[utc.tm_wday], utc.tm_mday, months[utc.tm_mon], utc.tm_year + 1900,
-                            utc.tm_hour, utc.tm_min, utc.tm_sec);
+    if (now != httpd->date_at && gmtime_r(&now, &utc))
+        snprintf(httpd->date_header, sizeof(httpd->date_header),
+                 "Date: %s, %02d %s %d %02d:%02d:%02d GMT\r\n", days[utc.tm_wday], utc.tm_mday,
+                 months[utc.tm_mon], utc.tm_year + 1900, utc.tm_hour, utc.tm_min, utc.tm_sec);
+    httpd->date_at = now;
+    return httpd->date_header;
+}
+
+/* Not by printf, which would take a tenth of the loop's time for a small request. */
+static void add_number(cx_buffer *text, uint64_t number)
+{
+    char digits[20];
+    size_t at = sizeof(digits);
+
+    do
+        digits[--at] = (char)('0' + number % 10);
+    while ((number /= 10) > 0);
+    cx_buffer_add(text, digits + at, sizeof(digits) - at);
 }
 
 static size_t pending_bytes(const cx_connection *connection)
@@ -573,22 +589,35 @@ void cx_connection_write_head(cx_connection *connection, struct evbuffer *output
                               const char *content_type, int64_t size, cx_bytes more_headers,
                               bool is_raw)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer head = {0};
     bool has_body = status != 204 && status != 304;
 
     if (connection->httpd->stopping || is_raw)
         connection->close_after = true;
-    evbuffer_add_printf(output, "HTTP/1.1 %d %s\r\n", status, reason_of(status));
-    add_date(output);
-    if (content_type && has_body)
-        evbuffer_add_printf(output, "Content-Type: %s\r\n", content_type);
-    if (size >= 0 && has_body)
-        evbuffer_add_printf(output, "Content-Length: %lld\r\n", (long long)size);
-    else if (size < 0 && !is_raw)
-        evbuffer_add_printf(output, "Transfer-Encoding: chunked\r\n");
+    cx_buffer_reserve(&head, HEAD_BYTES);
+    cx_buffer_add_text(&head, "HTTP/1.1 ");
+    add_number(&head, (uint64_t)status);
+    cx_buffer_add_text(&head, " ");
+    cx_buffer_add_text(&head, reason_of(status));
+    cx_buffer_add_text(&head, "\r\n");
+    cx_buffer_add_text(&head, date_header(connection->httpd));
+    if (content_type && has_body) {
+        cx_buffer_add_text(&head, "Content-Type: ");
+        cx_buffer_add_text(&head, content_type);
+        cx_buffer_add_text(&head, "\r\n");
+    }
+    if (size >= 0 && has_body) {
+        cx_buffer_add_text(&head, "Content-Length: ");
+        add_number(&head, (uint64_t)size);
+        cx_buffer_add_text(&head, "\r\n");
+    } else if (size < 0 && !is_raw) {
+        cx_buffer_add_text(&head, "Transfer-Encoding: chunked\r\n");
+    }
     if (connection->close_after)
-        evbuffer_add_printf(output, "Connection: close\r\n");
-    evbuffer_add(output, more_headers.data, more_headers.size);
-    evbuffer_add(output, "\r\n", 2);
+        cx_buffer_add_text(&head, "Connection: close\r\n");
+    cx_buffer_add(&head, more_headers.data, more_headers.size);
+    cx_buffer_add_text(&head, "\r\n");
+    evbuffer_add(output, head.data, head.size);
 }
 
 /* A small answer goes out at once: libevent first asks whether the socket takes it, which is another turn of
@@ -600,9 +629,9 @@ void cx_connection_send(cx_connection *connection, struct evbuffer *answer)
     int sent = 0;
 
     if (connection->ssl && size <= RECORD_MAX && pending_bytes(connection) == 0) {
-        ERR_clear_error();
         sent = SSL_write(connection->ssl, evbuffer_pullup(answer, -1), (int)size);
-        ERR_clear_error();
+        if (sent <= 0)
+            ERR_clear_error();
     }
     if (sent > 0)
         evbuffer_drain(answer, (size_t)sent);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <sys/queue.h>
+#include <time.h>
 
 #include <event2/bufferevent.h>
 
@@ -21,6 +22,8 @@ struct cx_httpd {
     bool stopping; /* connections close after their answer */
     uint16_t port;
     size_t connection_count;
+    time_t date_at;
+    char date_header[96];
     LIST_HEAD(cx_connection_list, cx_connection) connections;
 };
 
