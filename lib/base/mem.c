@@ -7,7 +7,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-enum { BUFFER_SIZE_FIRST = 64 };
+enum { BUFFER_SIZE_FIRST = 64, CACHED_SIZE_MAX = 1024 };
 
 /* Without stdio, which may allocate, and without atexit handlers, which may rely on what failed. */
 static _Noreturn void die_of_exhaustion(void)
@@ -51,12 +51,16 @@ __attribute__((noinline)) static void grow_buffer(cx_buffer *buffer, size_t need
     buffer->capacity = capacity;
 }
 
+/* glibc's calloc does not use the thread's cache of small blocks. With memset, compilers would make a calloc of this. */
 void *cx_alloc(size_t count, size_t size)
 {
-    void *memory = calloc(1, checked_product(count, size));
+    size_t total = checked_product(count, size);
+    void *memory = total <= CACHED_SIZE_MAX ? malloc(total) : calloc(1, total);
 
     if (memory == NULL)
         die_of_exhaustion();
+    if (total <= CACHED_SIZE_MAX)
+        explicit_bzero(memory, total);
     return memory;
 }
 
