@@ -22,7 +22,10 @@ struct cx_map {
     uint8_t secret[crypto_shorthash_KEYBYTES];
 };
 
-enum { SLOTS_MIN = 16 };
+enum {
+    SLOTS_MIN = 16,
+    COMPARED_MAX = 8, /* to compare so many keys is quicker than to hash one */
+};
 
 static uint64_t hash_of(const cx_map *map, const char *key)
 {
@@ -112,6 +115,13 @@ size_t cx_map_count(const cx_map *map)
 
 void *cx_map_get(const cx_map *map, const char *key)
 {
+    if (map->count <= COMPARED_MAX) {
+        for (size_t i = 0; i < map->count; i++)
+            if (strcmp(map->entries[i].key, key) == 0)
+                return map->entries[i].value;
+        return NULL;
+    }
+
     size_t at = map->slots[slot_of(map, key, hash_of(map, key))];
 
     return at == 0 ? NULL : map->entries[at - 1].value;
