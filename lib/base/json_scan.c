@@ -107,11 +107,25 @@ static bool skip_escape(scanner *scan)
     return unit != 0 && (unit & 0xFC00) != 0xDC00;
 }
 
+/* Whether all eight bytes are plain. A byte that is below what is subtracted from it gets its top bit set. */
+static bool are_plain(const uint8_t *at)
+{
+    const uint64_t ones = 0x0101010101010101;
+    uint64_t bytes;
+
+    memcpy(&bytes, at, sizeof bytes);
+    return ((bytes | (bytes - ones * ' ') | ((bytes ^ ones * '"') - ones) |
+             ((bytes ^ ones * '\\') - ones)) &
+            ones * 0x80) == 0;
+}
+
 /* ASCII that stands for itself in a string. */
 static void skip_plain(scanner *scan)
 {
     const uint8_t *at = scan->at;
 
+    while (scan->end - at >= 8 && are_plain(at))
+        at += 8;
     while (at < scan->end && *at >= ' ' && *at < 0x80 && *at != '"' && *at != '\\')
         at++;
     scan->at = at;
