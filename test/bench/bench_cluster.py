@@ -19,18 +19,18 @@ CONTENT = "x" * 100
 ECHO = ["stdbuf", "-oL", "sed", 's/"message_id"/"in_reply_to"/']
 
 
-def run(*command, **more):
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, **more).stdout
+def run(*command, stdout=subprocess.PIPE, **more):
+    return subprocess.run(command, check=True, stdout=stdout, text=True, **more).stdout
 
 
-def wait_until(what, condition, seconds=30):
+def wait_until(what, condition, seconds=30, pause_seconds=0.05):
     """Returns the first true result of the condition. A call that fails counts as false."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError, subprocess.CalledProcessError):
             if result := condition():
                 return result
-        time.sleep(0.05)
+        time.sleep(pause_seconds)
     sys.exit(f"gave up on {what} after {seconds} s")
 
 
@@ -92,10 +92,10 @@ class Cluster:
     def deploy(self, specs, node=1):
         self.call("cx-agents", "deploy", "-", "--wait", "5m", input=json.dumps(specs), node=node)
 
-    def send_file(self, path):
-        """cx-queue fails unless every message is accepted."""
+    def send_file(self, path, node=1):
+        """cx-queue fails unless every message is accepted, so nobody reads its line for each."""
         with open(path, "rb") as lines:
-            self.call("cx-queue", "send", "-", stdin=lines)
+            self.call("cx-queue", "send", "-", stdin=lines, stdout=subprocess.DEVNULL, node=node)
 
     def tls(self):
         """A node is known by its URI in the cluster; here the CA is check enough."""
