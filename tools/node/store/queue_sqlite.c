@@ -471,12 +471,23 @@ typedef struct finish_job {
     void *arg;
 } finish_job;
 
+/* Not by RETURNING, for which SQLite makes a table and a journal in each statement. */
+static bool read_handed(cx_db *db, const char *id, bool *handed, cx_err *err)
+{
+    CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
+
+    if (!cx_db_prepare(db, "SELECT 1 FROM message WHERE id = ? AND handed", &statement, err))
+        return false;
+    cx_bind_text(statement, 1, id);
+    return cx_step(statement, handed, err);
+}
+
 static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
 {
     finish_job *job = (finish_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
     CX_AUTO(cx_statement_done) cx_statement *statement = NULL;
-    bool row = false, handed = false;
+    bool handed = false;
 
     job->delta = (node_totals){0};
     if (job->is_refused)
@@ -485,7 +496,7 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
                        "UPDATE message SET state = ?, reply = ?, error = ?, done_at = ?,"
                        " node = CASE WHEN ? THEN node END, attempts = attempts - ?,"
                        " due_at = coalesce(nullif(?, 0), due_at)"
-                       " WHERE id = ? AND state = 'in_flight' RETURNING handed",
+                       " WHERE id = ? AND state = 'in_flight'",
                        &statement, err))
         return false;
     cx_bind_text(statement, 1, node_message_state_word(job->state));
@@ -499,13 +510,13 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
     cx_bind_int(statement, 6, job->undelivered);
     cx_bind_int(statement, 7, job->due_at_ms);
     cx_bind_text(statement, 8, job->id);
-    if (!cx_step(statement, &row, err))
+    if (!cx_run_statement(statement, err))
         return false;
-    job->changed = row;
+    job->changed = cx_db_changes(db) == 1;
     if (!job->changed)
         return true;
-    handed = cx_column_int(statement, 0) != 0;
-    cx_statement_done(&statement);
+    if (job->forwarded && !read_handed(db, job->id, &handed, err))
+        return false;
     switch (job->state) {
     case NODE_DELAYED:
     case NODE_QUEUED: job->delta.retried = 1; break;
@@ -514,7 +525,7 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
         *(job->forwarded     ? &job->delta.forwarded
           : job->done_before ? &job->delta.duplicates
                              : &job->delta.processed) = 1;
-        job->delta.handed_over = job->forwarded && handed;
+        job->delta.handed_over = handed;
         break;
     case NODE_CANCELLED:
     case NODE_IN_FLIGHT: break;
