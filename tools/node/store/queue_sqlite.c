@@ -41,16 +41,19 @@ static int64_t *total_at(node_totals *totals, size_t row)
 bool queue_write_totals(cx_db *db, node_totals *delta, cx_err *err)
 {
     for (size_t i = 0; i < CX_COUNT(totals_table); i++) {
-        if (*total_at(delta, i) == 0)
-            continue;
-        if (!cx_db_run(db,
-                       "INSERT INTO counter (name, value) VALUES (?1, ?2)"
-                       " ON CONFLICT (name) DO UPDATE SET value = value + ?2",
-                       CX_ARGS(cx_text(totals_table[i].name), cx_integer(*total_at(delta, i))),
-                       err))
+        if (*total_at(delta, i) != 0 &&
+            !node_storage_write_count(db, totals_table[i].name, *total_at(delta, i), err))
             return false;
     }
     return true;
+}
+
+/* For the jobs of which a transaction has many. */
+static void count_totals(node_storage *storage, node_totals *delta)
+{
+    for (size_t i = 0; i < CX_COUNT(totals_table); i++)
+        if (*total_at(delta, i) != 0)
+            node_storage_count(storage, totals_table[i].name, *total_at(delta, i));
 }
 
 void queue_add_totals(node_queue *queue, node_totals *delta)
@@ -209,7 +212,8 @@ static bool accept_work(node_storage *storage, node_job *base, cx_err *err)
         if (!accept_known(db, job, i, err))
             return false;
     }
-    return queue_write_totals(db, &job->delta, err);
+    count_totals(storage, &job->delta);
+    return true;
 }
 
 static void accept_done(node_job *base)
@@ -530,7 +534,8 @@ static bool finish_work(node_storage *storage, node_job *base, cx_err *err)
     case NODE_CANCELLED:
     case NODE_IN_FLIGHT: break;
     }
-    return queue_write_totals(db, &job->delta, err);
+    count_totals(storage, &job->delta);
+    return true;
 }
 
 static void finish_done(node_job *base)

@@ -1,5 +1,6 @@
 #include "storage.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,6 +13,7 @@
 
 enum {
     BATCH_MAX = 4096,
+    COUNTS_MAX = 16,        /* more than the table counter has rows */
     QUEUES_WITHOUT_DUE = 2, /* the last version of queues.db that had no due times */
     AGAIN_FIRST_MS = 100,   /* between the tries of a lasting job */
     AGAIN_MAX_MS = 2000,
@@ -150,6 +152,11 @@ struct node_storage {
         cx_err refusal;   /* why writes fail; CX_OK: they don't */
         int64_t failures; /* since then */
         int64_t refused_ms;
+        struct storage_count {
+            const char *name;
+            int64_t number;
+        } counts[COUNTS_MAX]; /* thread: what the transaction has still to add to the counters */
+        size_t count_count;
     } databases[NODE_DATABASES];
     cx_err late; /* see node_storage_refusal */
 };
@@ -165,13 +172,23 @@ static bool set_sync(struct storage_database *database, bool syncs, cx_err *err)
 
 static bool begin_transaction(struct storage_database *database, bool syncs, cx_err *err)
 {
+    database->count_count = 0;
     return set_sync(database, syncs, err) && cx_db_begin(database->db, err);
+}
+
+static bool write_counts(struct storage_database *database, cx_err *err)
+{
+    for (size_t i = 0; i < database->count_count; i++)
+        if (!node_storage_write_count(database->db, database->counts[i].name,
+                                      database->counts[i].number, err))
+            return false;
+    return true;
 }
 
 /* What was not committed is rolled back. */
 static bool commit_transaction(struct storage_database *database, cx_err *err)
 {
-    if (!cx_db_commit(database->db, err)) {
+    if (!write_counts(database, err) || !cx_db_commit(database->db, err)) {
         cx_db_rollback(database->db);
         return false;
     }
@@ -640,6 +657,27 @@ const cx_err *node_storage_refusal(node_storage *storage)
 size_t node_storage_waiting(const node_storage *storage)
 {
     return storage->pool == NULL ? 0 : cx_pool_waiting(storage->pool);
+}
+
+bool node_storage_write_count(cx_db *db, const char *name, int64_t number, cx_err *err)
+{
+    return cx_db_run(db,
+                     "INSERT INTO counter (name, value) VALUES (?1, ?2)"
+                     " ON CONFLICT (name) DO UPDATE SET value = value + ?2",
+                     CX_ARGS(cx_text(name), cx_integer(number)), err);
+}
+
+void node_storage_count(node_storage *storage, const char *name, int64_t number)
+{
+    struct storage_database *database = &storage->databases[NODE_QUEUES_DB];
+    size_t at = 0;
+
+    while (at < database->count_count && strcmp(database->counts[at].name, name) != 0)
+        at++;
+    assert(at < COUNTS_MAX);
+    if (at == database->count_count)
+        database->counts[database->count_count++] = (struct storage_count){.name = name};
+    database->counts[at].number += number;
 }
 
 cx_db *node_storage_db(node_storage *storage, node_database database)

@@ -78,5 +78,12 @@ size_t node_storage_waiting(const node_storage *storage);
 enum { NODE_STORAGE_LATE_MS = 10000 };
 const cx_err *node_storage_refusal(node_storage *storage);
 
+/* Adds to a row of the table counter of queues.db. */
+CX_MUST_CHECK bool node_storage_write_count(cx_db *db, const char *name, int64_t number,
+                                            cx_err *err);
+/* The same for a work function in a transaction of queues.db: written once for all its jobs, before the commit.
+ * name is a literal. */
+void node_storage_count(node_storage *storage, const char *name, int64_t number);
+
 /* For work functions, and before the loop runs. */
 cx_db *node_storage_db(node_storage *storage, node_database database);
