@@ -354,6 +354,9 @@ static void give_to_agent(const taken *given, bool allowed, const node_start_ans
         else
             finish_undelivered(agent, &begun);
     }
+    for (size_t i = 0; i < agent->worker_count; i++)
+        if (agent->workers[i]->process != NULL)
+            node_process_flush(agent->workers[i]->process);
     agent->taking = false;
     agent->pending--;
     agent->agents->taking--;

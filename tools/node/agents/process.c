@@ -487,10 +487,14 @@ void node_process_close(node_process **owner)
 
 void node_process_write(node_process *process, cx_bytes bytes)
 {
-    if (process->input.fd < 0)
-        return;
-    cx_buffer_add(&process->unwritten, bytes.data, bytes.size);
-    on_input(process->input.fd, EV_WRITE, process);
+    if (process->input.fd >= 0)
+        cx_buffer_add(&process->unwritten, bytes.data, bytes.size);
+}
+
+void node_process_flush(node_process *process)
+{
+    if (process->input.fd >= 0)
+        on_input(process->input.fd, EV_WRITE, process);
 }
 
 void node_process_hold(node_process *process, bool hold)

@@ -57,6 +57,8 @@ CX_MUST_CHECK bool node_process_start(node_processes *all, const node_process_op
 void node_process_close(node_process **owner);
 
 void node_process_write(node_process *process, cx_bytes bytes);
+/* Begins to send what was written: one system call, and one wake-up of the program, for many messages. */
+void node_process_flush(node_process *process);
 /* Stops and starts reading stdout: what the agent prints waits in its pipe. */
 void node_process_hold(node_process *process, bool hold);
 /* To the whole group. SIGTERM and SIGKILL also wake a stopped one. */
