@@ -16,6 +16,7 @@ enum {
     BUSY_TIMEOUT_MS =
         10000, /* longer than any transaction of ours, shorter than a user's patience */
     BUSY_RETRY_MS = 20,
+    PAGE_BYTES = 4096,
     WAL_SIZE_MAX = 64 * 1024 * 1024, /* what the -wal file is cut back to after a checkpoint */
     /* Two bytes of the header select the journal mode: sqlite.org/fileformat.html, 1.3.3. */
     FORMAT_OFFSET = 18,
@@ -224,14 +225,16 @@ static void close_draft(cx_db *draft)
 /* The bytes of a new database that has seen all migrations. It is built in memory, because on disk
  * the same steps take a dozen fsyncs. */
 static bool build_content(const char *path, const char *const *migrations, size_t count,
-                          cx_buffer *content, cx_err *err)
+                          int page_bytes, cx_buffer *content, cx_err *err)
 {
     CX_AUTO(close_draft) cx_db draft = {.path = cx_strdup(path)};
     sqlite3_int64 size = 0;
     uint8_t *data;
+    char page_size[64];
 
-    if (!cx_db_connect_memory(&draft.handle, err) || !enter_auto_vacuum(&draft, err) ||
-        !migrate_db(&draft, migrations, count, err))
+    snprintf(page_size, sizeof(page_size), "PRAGMA page_size=%d", page_bytes);
+    if (!cx_db_connect_memory(&draft.handle, err) || !run_sql(&draft, page_size, err) ||
+        !enter_auto_vacuum(&draft, err) || !migrate_db(&draft, migrations, count, err))
         return false;
     data = sqlite3_serialize(draft.handle, "main", &size, 0);
     if (data == NULL)
@@ -264,22 +267,6 @@ static bool make_empty_file(const char *path, cx_err *err)
     return cx_sync_folder(folder, err);
 }
 
-/* A new file is written in one piece where that is possible. Otherwise it begins empty, and is migrated on disk: where
- * the file system has no hard links, and where a removed database has left its log, which SQLite discards only then. */
-static bool make_file(const char *path, const char *const *migrations, size_t count, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer content = {0};
-    cx_err unused;
-
-    if (cx_exists(path))
-        return true;
-    if (cx_db_has_companions(path))
-        return make_empty_file(path, err);
-    if (!build_content(path, migrations, count, &content, err))
-        return false;
-    return cx_create(path, 0600, cx_buffer_bytes(&content), &unused) || make_empty_file(path, err);
-}
-
 static cx_statement *find_free(cx_db *db, const char *sql)
 {
     for (size_t i = 0; i < db->statement_count; i++) {
@@ -298,12 +285,29 @@ static void note_bind(cx_statement *statement, int fault)
         statement->bind_fault = fault;
 }
 
+/* A new file is written in one piece where that is possible. Otherwise it begins empty, and is migrated on disk: where
+ * the file system has no hard links, and where a removed database has left its log, which SQLite discards only then. */
+bool cx_db_create(const char *path, const char *const *migrations, size_t count, int page_bytes,
+                  cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer content = {0};
+    cx_err unused;
+
+    if (cx_exists(path))
+        return true;
+    if (cx_db_has_companions(path))
+        return make_empty_file(path, err);
+    if (!build_content(path, migrations, count, page_bytes, &content, err))
+        return false;
+    return cx_create(path, 0600, cx_buffer_bytes(&content), &unused) || make_empty_file(path, err);
+}
+
 bool cx_db_open(const char *path, const char *const *migrations, size_t count, bool read_only,
                 cx_db **db, cx_err *err)
 {
     CX_AUTO(cx_db_close) cx_db *new_db = NULL;
 
-    if (!read_only && !make_file(path, migrations, count, err))
+    if (!read_only && !cx_db_create(path, migrations, count, PAGE_BYTES, err))
         return false;
     new_db = cx_alloc(1, sizeof(*new_db));
     new_db->path = cx_strdup(path);

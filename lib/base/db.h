@@ -20,6 +20,10 @@ typedef struct cx_statement cx_statement;
  * it has not seen all migrations, since it runs none. */
 CX_MUST_CHECK bool cx_db_open(const char *path, const char *const *migrations, size_t count,
                               bool read_only, cx_db **db, cx_err *err);
+/* Makes the file if it isn't there, as cx_db_open does, but with pages of another size than 4,096 bytes, where the file
+ * can be written in one piece. */
+CX_MUST_CHECK bool cx_db_create(const char *path, const char *const *migrations, size_t count,
+                                int page_bytes, cx_err *err);
 /* A copy in memory of a database of this or any earlier version, migrated. The file is only read: changes end with the
  * copy. NOT_FOUND when it isn't there. */
 CX_MUST_CHECK bool cx_db_open_copy(const char *path, const char *const *migrations, size_t count,

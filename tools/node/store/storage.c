@@ -13,6 +13,8 @@
 
 enum {
     BATCH_MAX = 4096,
+    /* A commit of one message writes four or five whole pages. Still smaller ones slow down many and large messages. */
+    QUEUES_PAGE_BYTES = 2048,
     COUNTS_MAX = 16,        /* more than the table counter has rows */
     QUEUES_WITHOUT_DUE = 2, /* the last version of queues.db that had no due times */
     AGAIN_FIRST_MS = 100,   /* between the tries of a lasting job */
@@ -438,6 +440,9 @@ bool node_storage_open(struct event_base *loop, const char *data_dir, const cx_l
     for (size_t i = 0; i < NODE_DATABASES; i++) {
         CX_AUTO(cx_free) char *path = cx_path_join(data_dir, databases[i].file);
 
+        if (i == NODE_QUEUES_DB && !cx_db_create(path, queue_migrations, CX_COUNT(queue_migrations),
+                                                 QUEUES_PAGE_BYTES, err))
+            return false;
         if (!cx_db_open(path, databases[i].migrations, databases[i].count, false,
                         &storage->databases[i].db, err))
             return false;
