@@ -138,6 +138,14 @@ END
     cx-queue messages cancel third
     wait_until 10 is fourth "done"
     assert_equal "$(calls 'later 1h' | wc -l)" 1
+
+    # A deploy with another order ends the wait too.
+    say fifth 'later 2h'
+    say sixth 'done sixth'
+    wait_until 10 has_calls 'later 2h' 1
+    deploy_sayer '{status_word: true, workers: 2}'
+    wait_until 10 is sixth "done"
+    wait_until 10 is fifth delayed
 }
 
 @test "an agent of protocol json answers later, and sends a message for later" {

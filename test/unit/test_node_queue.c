@@ -197,7 +197,7 @@ static void accept_messages(world *w, const char *lane, const char *prefix, size
 static void take(world *w, const char *lane, size_t limit)
 {
     forget(w);
-    node_queue_take(w->queue, lane, w->fence, limit, on_taken, w);
+    node_queue_take(w->queue, lane, w->fence, limit, true, on_taken, w);
     wait_for(w, w->answers + 1);
 }
 
@@ -437,7 +437,7 @@ static void what_one_database_committed_is_not_repeated_because_another_failed(v
     forget(w);
     node_storage_add(w->storage, &hold);
     node_storage_add(w->storage, &lease);
-    node_queue_take(w->queue, "a", 0, 1, on_taken, w);
+    node_queue_take(w->queue, "a", 0, 1, true, on_taken, w);
     sem_post(&gate);
     wait_for(w, w->answers + 1);
     assert_int_equal(job_answers, 101); /* the lease alone failed */

@@ -464,5 +464,6 @@ void agent_pump(node_agent *agent)
     agent->pending++;
     agent->fence = options->fence_of(agent->spec, options->arg);
     node_queue_take(options->queue, agent->spec->id, agent->fence,
-                    room < NODE_IN_FLIGHT_MAX ? room : NODE_IN_FLIGHT_MAX, on_taken, agent);
+                    room < NODE_IN_FLIGHT_MAX ? room : NODE_IN_FLIGHT_MAX, agent->spec->in_order,
+                    on_taken, agent);
 }

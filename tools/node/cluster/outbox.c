@@ -449,7 +449,8 @@ static void send_next(lane_out *lane)
     lane->busy = true;
     /* Messages to a capability may go to different agents: each finds its own way. */
     node_queue_take(outbox->options.queue, lane->lane, 0,
-                    node_capability_of(lane->receiver) == NULL ? BATCH_MAX : 1, on_taken, lane);
+                    node_capability_of(lane->receiver) == NULL ? BATCH_MAX : 1, true, on_taken,
+                    lane);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)

@@ -36,7 +36,7 @@ ALTER TABLE cx.outcome
     DROP CONSTRAINT outcome_state_check,
     ADD CONSTRAINT outcome_state_check CHECK (state IN ('done', 'failed', 'cancelled')) NOT VALID;
 
-ALTER TYPE cx.step ADD ATTRIBUTE due_at bigint, ADD ATTRIBUTE failed_amount bigint;
+ALTER TYPE cx.step ADD ATTRIBUTE due_at bigint, ADD ATTRIBUTE failed_amount bigint, ADD ATTRIBUTE in_order boolean;
 
 -- ---- lanes
 
@@ -258,7 +258,7 @@ BEGIN
     RETURN QUERY SELECT * FROM cx.count(me, target.id, CASE WHEN is_delayed THEN 0 ELSE added END);
 END $$;
 
--- It ends before a message that is not due. If it changes nothing it gives no news, which would make the node ask again.
+-- In order, it ends before a message that is not due. If it changes nothing it gives no news, which would make the node ask again.
 CREATE OR REPLACE FUNCTION cx.take(me text, step cx.step) RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
     target cx.lane := cx.find_lane(me, step.agent, step.home);
@@ -281,7 +281,8 @@ BEGIN
             LATERAL (SELECT * FROM cx.message WHERE seq = w.seq OFFSET 0) m
         ORDER BY w.seq
     LOOP
-        EXIT WHEN entry.due_at > step.at OR size > 1048576; -- the locks are held until the node has read the answers
+        EXIT WHEN step.in_order AND entry.due_at > step.at;
+        EXIT WHEN size > 1048576; -- the locks are held until the node has read the answers
         seqs := seqs || entry.seq;
         size := size + octet_length(entry.content);
         RETURN NEXT (step.number, row_to_json(entry));

@@ -291,7 +291,7 @@ static void take_done(shared_job *job, const json_t *answers, const cx_err *err)
 }
 
 void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                 node_queue_taken *done, void *arg)
+                 bool in_order, node_queue_taken *done, void *arg)
 {
     call *started = new_call(queue, SHARED_EXACT, take_done, arg);
 
@@ -299,10 +299,10 @@ void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t
     started->fence = fence;
     started->found = done;
     shared_link_add(started->shared->writer, &started->job,
-                    json_pack("[{s:s, s:s, s:s, s:I, s:I, s:I}]", "verb", "take", "agent",
+                    json_pack("[{s:s, s:s, s:s, s:I, s:I, s:I, s:b}]", "verb", "take", "agent",
                               lane_name, "home", home_of(started->shared, fence), "fence",
                               (json_int_t)fence, "amount", (json_int_t)limit, "at",
-                              (json_int_t)cx_wall_ms()));
+                              (json_int_t)cx_wall_ms(), "in_order", in_order));
 }
 
 /* ---- other changes */

@@ -83,7 +83,7 @@ void shared_change_due(node_shared *shared, json_t *steps, shared_patience patie
 void shared_accept(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg);
 void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                 node_queue_taken *done, void *arg);
+                 bool in_order, node_queue_taken *done, void *arg);
 void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg);
 void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);

@@ -70,9 +70,9 @@ void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
 }
 
 void node_queue_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                     node_queue_taken *done, void *arg)
+                     bool in_order, node_queue_taken *done, void *arg)
 {
-    queue->engine->take(queue, lane_name, fence, limit, done, arg);
+    queue->engine->take(queue, lane_name, fence, limit, in_order, done, arg);
 }
 
 void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,

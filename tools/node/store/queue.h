@@ -8,7 +8,7 @@
  *
  * No message is taken before its due time. Until then it is `delayed`: it stands apart, on disk only, and holds up
  * nothing. The store makes it queued when its time has come, in the place that its acceptance gave it. A message that
- * goes back as queued with a due time holds up its lane until then.
+ * goes back as queued with a due time holds up its lane until then, if that is taken in order.
  *
  * Who takes and finishes for an agent with placement any names the fence of the agent's lease. A take with a
  * newer fence returns what is in flight to the lane. From then on an older fence takes nothing (BUSY) and
@@ -76,10 +76,10 @@ void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
 
 typedef void node_queue_taken(node_message *messages, size_t count, const cx_err *err, void *arg);
 /* The next queued messages of a lane become in flight, each with one attempt more. err is NULL on
- * success; `done` may take the messages away. A take ends before a message that is not due, so it may bring none
- * although some are queued. Nobody is told when that message is due: ask again. */
+ * success; `done` may take the messages away. in_order: the take ends before a queued message that is not due, so it
+ * may bring none although some are queued. Nobody is told when that message is due: ask again. */
 void node_queue_take(node_queue *queue, const char *lane, int64_t fence, size_t limit,
-                     node_queue_taken *done, void *arg);
+                     bool in_order, node_queue_taken *done, void *arg);
 
 typedef void node_queue_changed(bool changed, const cx_err *err, void *arg);
 /* How a message that was in flight ended. */

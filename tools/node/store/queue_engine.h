@@ -10,7 +10,7 @@ typedef struct queue_engine {
     void (*accept)(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg);
     void (*take)(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                 node_queue_taken *done, void *arg);
+                 bool in_order, node_queue_taken *done, void *arg);
     void (*finish)(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg);
     void (*retry)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);

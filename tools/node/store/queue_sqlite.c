@@ -325,6 +325,7 @@ typedef struct take_job {
     bool takes_over;         /* the first take with this fence: what is in flight comes again */
     int64_t returned;        /* so many were in flight */
     node_message_state from; /* QUEUED or DELAYED */
+    bool in_order;
     size_t limit;
     int64_t now_ms;
     node_message *messages;
@@ -384,7 +385,7 @@ static bool take_work(node_storage *storage, node_job *base, cx_err *err)
             break;
         if (!queue_read_row(statement, message, err))
             return false;
-        if (job->from == NODE_QUEUED && message->due_at_ms > job->now_ms) {
+        if (job->in_order && message->due_at_ms > job->now_ms) {
             node_message_free(message);
             break;
         }
@@ -420,7 +421,8 @@ static void take_done(node_job *base)
 }
 
 static void start_take(node_queue *queue, const char *lane_name, node_message_state state,
-                       int64_t fence, size_t limit, node_queue_taken *done, void *arg)
+                       int64_t fence, size_t limit, bool in_order, node_queue_taken *done,
+                       void *arg)
 {
     take_job *job = cx_alloc(1, sizeof *job);
 
@@ -439,6 +441,7 @@ static void start_take(node_queue *queue, const char *lane_name, node_message_st
         job->takes_over = from->taken_over_by != fence;
     }
     job->from = state;
+    job->in_order = in_order;
     job->limit = limit;
     job->now_ms = cx_wall_ms();
     job->messages = cx_alloc(limit, sizeof *job->messages);
@@ -448,15 +451,15 @@ static void start_take(node_queue *queue, const char *lane_name, node_message_st
 }
 
 static void embedded_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,
-                          node_queue_taken *done, void *arg)
+                          bool in_order, node_queue_taken *done, void *arg)
 {
-    start_take(queue, lane_name, NODE_QUEUED, fence, limit, done, arg);
+    start_take(queue, lane_name, NODE_QUEUED, fence, limit, in_order, done, arg);
 }
 
 void node_queue_take_delayed(node_queue *queue, const char *lane_name, size_t limit,
                              node_queue_taken *done, void *arg)
 {
-    start_take(queue, lane_name, NODE_DELAYED, 0, limit, done, arg);
+    start_take(queue, lane_name, NODE_DELAYED, 0, limit, false, done, arg);
 }
 
 /* ---- finish */
