@@ -79,6 +79,13 @@ postgres() {
     deploy sink "$SINK"
     run send_message '{"receiver":"sink","delay":"1h"}'
     assert_json .error.code unavailable
+    # What an agent sends for later is refused too, and a pause holds up the lane until the migration.
+    deploy teller '{"command":["jq","-c","--unbuffered","if .content then {receiver: \"sink\", delay: \"1h\"}, {in_reply_to: .message_id} else {in_reply_to: .message_id, later: \"1h\"} end"]}'
+    run send_message '{"receiver":"teller","content":true}' 10s
+    assert_json .status failed
+    assert_output --partial 'a message of the agent was refused'
+    send_message '{"receiver":"teller","message_id":"put-off","content":false}'
+    wait_until 10 figure_is /api/v1/messages/put-off '"\(.state) \(.attempts)"' 'queued 1'
     keep_sending 1 sink 3>&- &
     local sender=$!
     wait_until 10 figure_is '/api/v1/messages?state=done' '.messages | length > 0' true
@@ -88,6 +95,7 @@ postgres() {
     start_node 2
     wait_until 10 schema_is 2
     end_sending "$sender"
+    wait_until 10 state_is put-off delayed
     on 2 deploy counter
     wait_until 10 state_is waits 'done'
     figure_is /api/v1/messages/begun '"\(.state) \(.attempts)"' 'done 2'

@@ -79,15 +79,8 @@ static node_lane find_lane(const node_self *node, const node_message *message)
 static void accept_agent_send(agent_send *sent)
 {
     node_lane lane = find_lane(sent->node, &sent->message);
-    node_acceptance refusal = {0};
-    node_message *copy;
+    node_message *copy = cx_alloc(1, sizeof *copy);
 
-    if (sent->message.due_at_ms > cx_wall_ms() &&
-        !node_queue_has_due_times(sent->node->queue, &refusal.err)) {
-        on_agent_accepted(&refusal, 1, sent);
-        return;
-    }
-    copy = cx_alloc(1, sizeof *copy);
     *copy = copy_of(&sent->message);
     copy->lane =
         lane.agent != NULL ? cx_strdup(lane.agent) : cx_format(NODE_LANE_OUT "%s", copy->receiver);

@@ -95,6 +95,20 @@ static void refuse_line(agent_worker *worker, cx_bytes line, const char *why)
     count_garbage(worker, why);
 }
 
+/* The store can't keep what the agent has sent, so the work that it was a part of must not count as done. */
+static void refuse_send(agent_worker *worker, const cx_err *err)
+{
+    node_agent *agent = worker->agent;
+    CX_AUTO(cx_free)
+    char *error = cx_format("a message of the agent was refused: %s", err->message);
+
+    agent_set_error(agent, error);
+    cx_log_write(agent->agents->options.log, CX_WARN, "agent_send_refused", "{s:s, s:o}", "agent",
+                 agent->spec->id, "reason", cx_json_text(err->message));
+    for (size_t at = worker->flight_count; at-- > 0;)
+        worker_finish_answered(worker, at, NULL, error);
+}
+
 void worker_on_line(cx_bytes line, bool is_cut, void *arg)
 {
     agent_worker *worker = arg;
@@ -122,6 +136,9 @@ void worker_on_line(cx_bytes line, bool is_cut, void *arg)
     agent->active_wall_ms = cx_wall_ms();
     if (output.kind == NODE_OUTPUT_REPLY) {
         take_reply(worker, &output);
+    } else if (output.message.due_at_ms > cx_wall_ms() &&
+               !node_queue_has_due_times(agent->agents->options.queue, &err)) {
+        refuse_send(worker, &err);
     } else {
         agent->pending++;
         if (++agent->sending >= SENDING_MAX)
