@@ -37,7 +37,7 @@ char *agent_describe_answer(const char *word, cx_bytes reason)
     json_t *text = cx_json_text_n(reason.size > 0 ? (const char *)reason.data : "",
                                   reason.size < REASON_MAX ? reason.size : REASON_MAX);
 
-    return cx_format("the agent answered %s%s%s", word, reason.size > 0 ? ": " : "",
+    return cx_format(NODE_ANSWERED "%s%s%s", word, reason.size > 0 ? ": " : "",
                      json_string_value(text));
 }
 

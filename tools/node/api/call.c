@@ -91,8 +91,12 @@ void node_answer_by_follower(node_call *call, json_t *request, int64_t timeout_m
 json_t *node_hide_message(const node_call *call, json_t *message)
 {
     if (hides_words(call) || call->is_peer) {
+        const char *error = cx_json_text_or_empty(message, "error");
+
         node_hide(message, "content");
         node_hide(message, "reply");
+        if (strstr(error, NODE_ANSWERED "later: ") || strstr(error, NODE_ANSWERED "failed: "))
+            node_hide(message, "error");
     }
     return message;
 }

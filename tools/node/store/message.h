@@ -132,6 +132,9 @@ json_t *node_message_to_json(const node_message *message, const char *node_id);
  * list "hidden" names the key. */
 void node_hide(json_t *object, const char *key);
 
+/* In an error, "later: " or "failed: " follows this, and then the agent's own words. */
+#define NODE_ANSWERED "the agent answered "
+
 /* A line that an agent printed. */
 typedef struct node_output {
     enum { NODE_OUTPUT_REPLY, NODE_OUTPUT_SEND } kind;
