@@ -62,6 +62,11 @@ static bool cancel_on(cancelling *work, const cx_api_node *node, const char *id)
 
     if (!cx_api_call(work->scope.api, node, "POST", path, NULL, work->scope.timeout_ms, &answer,
                      &error)) {
+        if (error.code == CX_NOT_FOUND && strstr(error.message, "no such path") != NULL) {
+            cx_fail(&error, CX_UNAVAILABLE, "%s runs an earlier release, which can't cancel",
+                    node->node_id);
+            cx_hint(&error, "upgrade it");
+        }
         if (error.code != CX_NOT_FOUND)
             add_error(work, node, id, &error);
         return error.code != CX_NOT_FOUND;
@@ -138,7 +143,8 @@ static bool cancel_failed(cancelling *work, const char *agent, cx_err *err)
     return true;
 }
 
-/* A message lies on the node of its receiver, which the sender need not know. In a shared store any node finds it. */
+/* A message lies on the node of its receiver, which the sender need not know. In a shared store any node finds it.
+ * --failed gives up only what `messages list` shows with the same options. */
 static bool open_scope(cancelling *work, const struct cancel_options *option, cx_err *err)
 {
     cx_api_nodes members = {0};
@@ -146,8 +152,8 @@ static bool open_scope(cancelling *work, const struct cancel_options *option, cx
 
     if (!cx_api_scope_open(work->run, &option->target, &work->scope, err))
         return false;
-    if (option->target.node != NULL || option->target.all ||
-        (work->scope.config->store[0] != '\0' && !option->failed))
+    if (option->target.node != NULL || option->target.all || option->failed ||
+        work->scope.config->store[0] != '\0')
         return true;
     if (cx_api_targets(work->scope.api, &(cx_target){.all = true}, NULL, &members, &why)) {
         cx_api_nodes_free(&work->scope.nodes);
@@ -197,8 +203,9 @@ const cx_command queue_messages_cancel = {
     .summary = "take back messages that wait, or give up failed ones",
     .description =
         "A delayed, queued or failed message becomes `cancelled`: no agent gets it, and it is kept "
-        "as long as a done one. Without --node it is looked for on every alive member. Exit status "
-        "1: a message is in flight or done, so it could not be cancelled.",
+        "as long as a done one. Without --node an id is looked for on every alive member, and "
+        "--failed takes those of this node. Exit status 1: a message is in flight or done, so it "
+        "could not be cancelled.",
     .options = options,
     .options_size = sizeof(struct cancel_options),
     .changes = true,
