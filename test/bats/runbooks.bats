@@ -19,9 +19,23 @@ setup() {
     wait_until 30 well
 }
 
+leave_small_disk() {
+    local place=$CLUSTER/node-3
+    local-cluster stop node-3 >/dev/null
+    cp -a "$place/." "$place.disk/"
+    umount "$place"
+    rmdir "$place"
+    mv "$place.disk" "$place"
+    local-cluster start node-3 >/dev/null
+}
+
 teardown() {
     touch "$BATS_TEST_TMPDIR/load/stop" 2>/dev/null || true
     end_daemons
+    # A full disk that stays mounted would be found by disk-full in every later run.
+    if mountpoint -q "$CLUSTER/node-3"; then
+        leave_small_disk
+    fi
     # A test that failed must not leave its partition to the next ones.
     [[ -n ${BATS_TEST_COMPLETED-} ]] || local-cluster heal >/dev/null 2>&1 || true
 }
@@ -338,12 +352,7 @@ served_until() {
     cause_is inodes
     rm -r "$place/data/many"
     mount -o remount,nr_inodes=100000 "$place"
-    local-cluster stop node-3 >/dev/null
-    cp -a "$place/." "$place.disk/"
-    umount "$place"
-    rmdir "$place"
-    mv "$place.disk" "$place"
-    local-cluster start node-3 >/dev/null
+    leave_small_disk
 }
 
 make_backup() {
