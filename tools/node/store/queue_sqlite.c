@@ -121,23 +121,39 @@ static node_message_state first_state(const node_message *message)
     return message->due_at_ms != 0 ? NODE_DELAYED : NODE_QUEUED;
 }
 
-static bool insert_message(cx_db *db, const node_message *message, bool *inserted, cx_err *err)
+#define INSERT_SQL(rows)                                                               \
+    "INSERT OR FAIL INTO message (id, lane, state, receiver, sender, conversation_id," \
+    " performative, content, accepted_at, hops, due_at) VALUES " rows                  \
+    " ON CONFLICT (id) DO NOTHING"
+#define ROW     "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+#define FOUR(x) x "," x "," x "," x
+
+enum { INSERT_COLUMNS = 11, INSERT_MANY = 16 };
+
+/* count is 1 or INSERT_MANY. OR FAIL saves SQLite a journal for the statement: a failed job is rolled back anyway. */
+static bool insert_messages(cx_db *db, const node_message *messages, size_t count, cx_err *err)
 {
-    if (!cx_db_run(db,
-                   "INSERT INTO message (id, lane, state, receiver, sender, conversation_id,"
-                   " performative, content, accepted_at, hops, due_at)"
-                   " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, nullif(?, 0))"
-                   " ON CONFLICT (id) DO NOTHING",
-                   CX_ARGS(cx_text(message->id), cx_text(message->lane),
-                           cx_text(node_message_state_word(first_state(message))),
-                           cx_text(message->receiver), cx_text(message->sender),
-                           cx_text(message->conversation_id), cx_text(message->performative),
-                           cx_text(message->content), cx_integer(message->accepted_at_ms),
-                           cx_text(message->hops), cx_integer(message->due_at_ms)),
-                   err))
-        return false;
-    *inserted = cx_db_changes(db) == 1;
-    return true;
+    cx_db_arg args[INSERT_MANY * INSERT_COLUMNS];
+
+    for (size_t i = 0; i < count; i++) {
+        const node_message *message = &messages[i];
+        const cx_db_arg row[INSERT_COLUMNS] = {
+            cx_text(message->id),
+            cx_text(message->lane),
+            cx_text(node_message_state_word(first_state(message))),
+            cx_text(message->receiver),
+            cx_text(message->sender),
+            cx_text(message->conversation_id),
+            cx_text(message->performative),
+            cx_text(message->content),
+            cx_integer(message->accepted_at_ms),
+            cx_text(message->hops),
+            {.is_integer = message->due_at_ms != 0, .integer = message->due_at_ms}};
+
+        memcpy(&args[i * INSERT_COLUMNS], row, sizeof row);
+    }
+    return cx_db_run(db, count == 1 ? INSERT_SQL(ROW) : INSERT_SQL(FOUR(FOUR(ROW))), args,
+                     count * INSERT_COLUMNS, err);
 }
 
 static bool was_given_away(const node_message *kept)
@@ -188,28 +204,47 @@ static bool accept_known(cx_db *db, accept_job *job, size_t at, cx_err *err)
     return true;
 }
 
+/* Inserts the first messages, many in a statement, as long as all are new and have room. *count: how many. */
+static bool accept_new(cx_db *db, const accept_job *job, size_t *count, cx_err *err)
+{
+    size_t with_room = 0;
+
+    while (with_room < job->count && job->results[with_room].err.code == CX_OK)
+        with_room++;
+    for (*count = 0; *count + INSERT_MANY <= with_room; *count += INSERT_MANY) {
+        if (!insert_messages(db, &job->messages[*count], INSERT_MANY, err))
+            return false;
+        /* Nothing tells which were known. So the new ones go again, to be inserted one by one. */
+        if (cx_db_changes(db) < INSERT_MANY)
+            return cx_db_run(db,
+                             "DELETE FROM message WHERE seq > (SELECT max(seq) FROM message) - ?",
+                             CX_ARGS(cx_integer(cx_db_changes(db))), err);
+    }
+    return true;
+}
+
 static bool accept_work(node_storage *storage, node_job *base, cx_err *err)
 {
     accept_job *job = (accept_job *)base;
     cx_db *db = node_storage_db(storage, NODE_QUEUES_DB);
+    size_t inserted = 0;
 
-    job->delta = (node_totals){0};
-    for (size_t i = 0; i < job->count; i++) {
-        node_acceptance *result = &job->results[i];
-        bool inserted = false;
-
-        if (result->err.code != CX_OK)
-            continue;
-        node_message_free(&result->message);
-        result->duplicate = false;
+    for (size_t i = 0; i < job->count; i++) { /* of a try that was rolled back */
+        node_message_free(&job->results[i].message);
+        job->results[i].duplicate = false;
         cx_free(&job->returned[i]);
-        if (!insert_message(db, &job->messages[i], &inserted, err))
-            return false;
-        if (inserted) {
-            job->delta.accepted++;
+    }
+    if (!accept_new(db, job, &inserted, err))
+        return false;
+    job->delta = (node_totals){.accepted = (int64_t)inserted};
+    for (size_t i = inserted; i < job->count; i++) {
+        if (job->results[i].err.code != CX_OK)
             continue;
-        }
-        if (!accept_known(db, job, i, err))
+        if (!insert_messages(db, &job->messages[i], 1, err))
+            return false;
+        if (cx_db_changes(db) == 1)
+            job->delta.accepted++;
+        else if (!accept_known(db, job, i, err))
             return false;
     }
     count_totals(storage, &job->delta);
