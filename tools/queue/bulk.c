@@ -1,6 +1,7 @@
 /* `send -`: sends the messages on stdin in batches, and prints one result for each. */
 #include <errno.h>
 #include <poll.h>
+#include <pthread.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -120,7 +121,7 @@ static void add_line(struct input *input, enum found found, cx_bytes line,
 
 /* Fills the batch until it is full, the input ends, or its writer pauses. */
 static bool fill_batch(struct input *input, cx_batch *batch, const cx_batch_defaults *defaults,
-                       cx_err *err)
+                       bool waits, cx_err *err)
 {
     bool more = true;
 
@@ -136,12 +137,36 @@ static bool fill_batch(struct input *input, cx_batch *batch, const cx_batch_defa
         }
         if (input->end)
             return true;
-        if (!read_some(input, batch->count > 0 ? LINGER_MS : -1, &more, err))
+        if (!read_some(input, !waits ? 0 : batch->count > 0 ? LINGER_MS : -1, &more, err))
             return false;
         if (!more)
             return true;
     }
     return true;
+}
+
+/* ---- the next batch, while the node works on this one */
+
+struct ahead {
+    struct input *input;
+    const cx_batch_defaults *defaults;
+    cx_batch batch;
+    bool ok;
+    cx_err err;
+};
+
+/* Takes only what stdin has at once, so the thread ends by itself. */
+static void *read_ahead(void *arg)
+{
+    struct ahead *ahead = arg;
+
+    ahead->ok = fill_batch(ahead->input, &ahead->batch, ahead->defaults, false, &ahead->err);
+    return NULL;
+}
+
+static void ahead_free(struct ahead *ahead)
+{
+    cx_batch_free(&ahead->batch);
 }
 
 /* ---- a batch to the node */
@@ -230,17 +255,29 @@ bool queue_send_bulk(cx_run *run, cx_api_scope *scope, const cx_batch_defaults *
                      cx_err *err)
 {
     CX_AUTO(input_free) struct input input = {0};
+    CX_AUTO(ahead_free) struct ahead ahead = {.input = &input, .defaults = defaults, .ok = true};
     size_t accepted = 0, failed = 0;
     bool going = true;
 
     cx_api_keep_connections(scope->api);
-    while (going && !(input.end && input.buffer.size == input.from)) {
-        CX_AUTO(cx_batch_free) cx_batch batch = {0};
+    while (going && !(ahead.batch.count == 0 && input.end && input.buffer.size == input.from)) {
+        CX_AUTO(cx_batch_free) cx_batch batch = ahead.batch;
         cx_err why = {0};
+        pthread_t reader;
+        bool reads_ahead;
 
-        if (!fill_batch(&input, &batch, defaults, err))
+        ahead.batch = (cx_batch){0};
+        if (!ahead.ok) {
+            *err = ahead.err;
             return false;
+        }
+        if (!fill_batch(&input, &batch, defaults, true, err))
+            return false;
+        reads_ahead =
+            cx_batch_is_full(&batch) && pthread_create(&reader, NULL, read_ahead, &ahead) == 0;
         going = deliver_batch(run, scope, &batch, &why);
+        if (reads_ahead)
+            pthread_join(reader, NULL);
         if (!print_results(run, &batch, err))
             return false;
         accepted += batch.accepted;
