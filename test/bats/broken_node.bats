@@ -321,6 +321,10 @@ knows() {
     run api vic GET /api/v1/messages/m
     assert_json '.state, .content, .reply, (.hidden | join(" "))' $'done\n(hidden)\n(hidden)\ncontent reply'
     validate_schema cx-message
+    deploy sayer '{"command":["cat"],"protocol":"lines","status_word":true}'
+    send_message '{"receiver":"sayer","message_id":"bad","content":"failed secret-word"}' 10s
+    run api vic GET /api/v1/messages/bad
+    assert_json '.state, .error' $'failed\n(hidden)'
     run api vic GET /api/v1/agents/echo
     assert_json '.state, (.command | join(" "))' $'running\nenv (hidden)'
     validate_schema cx-agent
