@@ -258,12 +258,15 @@ BEGIN
     RETURN QUERY SELECT * FROM cx.count(me, target.id, CASE WHEN is_delayed THEN 0 ELSE added END);
 END $$;
 
+-- Here and in cx.finish rows are changed by ctid, which the lane's lock keeps valid. For a list of `seq`, a plan that was
+-- made while the table was empty reads the whole index on (lane, seq) for each.
+--
 -- In order, it ends before a message that is not due. If it changes nothing it gives no news, which would make the node ask again.
 CREATE OR REPLACE FUNCTION cx.take(me text, step cx.step) RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
     target cx.lane := cx.find_lane(me, step.agent, step.home);
     attempt integer := (step.agent NOT LIKE 'to:%')::integer;
-    seqs bigint[] := '{}';
+    places tid[] := '{}';
     size bigint := 0;
     entry record;
 BEGIN
@@ -276,14 +279,14 @@ BEGIN
     RETURN QUERY SELECT * FROM cx.gather(me, target);
     FOR entry IN
         SELECT m.*, step.agent AS agent, me AS host, 'in_flight' AS state, w.attempts + attempt AS attempts,
-            step.at AS started_at, w.due_at, w.error
-        FROM (SELECT * FROM cx.waiting WHERE lane = target.id AND taken_by IS NULL ORDER BY seq LIMIT step.amount) w,
+            step.at AS started_at, w.due_at, w.error, w.ctid AS place
+        FROM (SELECT ctid, * FROM cx.waiting WHERE lane = target.id AND taken_by IS NULL ORDER BY seq LIMIT step.amount) w,
             LATERAL (SELECT * FROM cx.message WHERE seq = w.seq OFFSET 0) m
         ORDER BY w.seq
     LOOP
         EXIT WHEN step.in_order AND entry.due_at > step.at;
         EXIT WHEN size > 1048576; -- the locks are held until the node has read the answers
-        seqs := seqs || entry.seq;
+        places := places || entry.place;
         size := size + octet_length(entry.content);
         RETURN NEXT (step.number, row_to_json(entry));
     END LOOP;
@@ -291,10 +294,10 @@ BEGIN
         UPDATE cx.lane SET lost = lost + queued, queued = 0 WHERE id = target.id AND queued <> 0;
     ELSE
         UPDATE cx.waiting SET taken_by = me, fence = step.fence, started_at = step.at, attempts = attempts + attempt
-        WHERE seq = ANY (seqs);
+        WHERE ctid = ANY (places);
     END IF;
     IF FOUND THEN
-        RETURN QUERY SELECT * FROM cx.count(me, target.id, -cardinality(seqs), cardinality(seqs));
+        RETURN QUERY SELECT * FROM cx.count(me, target.id, -cardinality(places), cardinality(places));
     END IF;
 END $$;
 
@@ -307,17 +310,17 @@ BEGIN
     FOR sums IN
         WITH flight AS MATERIALIZED (
             SELECT DISTINCT ON (w.seq) s.number, s.id, s.state, s.total, s.at, s.reply, s.error, w.seq, w.lane, w.started_at,
-                w.awaited_by, coalesce(s.due_at, w.due_at) AS due_at,
+                w.ctid AS place, w.awaited_by, coalesce(s.due_at, w.due_at) AS due_at,
                 w.attempts - (s.state IN ('queued', 'delayed') AND s.undelivered IS TRUE)::integer AS attempts
-            FROM unnest(steps) s, LATERAL (
-                SELECT * FROM cx.waiting WHERE seq = (SELECT seq FROM cx.message WHERE id = s.id) OFFSET 0) w
-            WHERE w.taken_by = me AND w.fence = s.fence ORDER BY w.seq, s.number
+            FROM unnest(steps) s, LATERAL (SELECT seq FROM cx.message WHERE id = s.id OFFSET 0) m,
+                LATERAL (SELECT ctid, * FROM cx.waiting WHERE seq >= m.seq ORDER BY seq LIMIT 1) w -- only the primary key fits
+            WHERE w.seq = m.seq AND w.taken_by = me AND w.fence = s.fence ORDER BY w.seq, s.number
         ), gone AS (
-            DELETE FROM cx.waiting WHERE seq = ANY (ARRAY(SELECT seq FROM flight WHERE state <> 'queued'))
+            DELETE FROM cx.waiting WHERE ctid = ANY (ARRAY(SELECT place FROM flight WHERE state <> 'queued'))
         ), returned AS (
             UPDATE cx.waiting w SET taken_by = NULL,
                 (error, attempts, due_at) = (SELECT error, attempts, due_at FROM flight WHERE seq = w.seq)
-            WHERE seq = ANY (ARRAY(SELECT seq FROM flight WHERE state = 'queued'))
+            WHERE ctid = ANY (ARRAY(SELECT place FROM flight WHERE state = 'queued'))
         ), delayed AS (
             INSERT INTO cx2.delayed SELECT seq, lane, coalesce(due_at, at), attempts, started_at, error, awaited_by
             FROM flight WHERE state = 'delayed'
