@@ -305,6 +305,27 @@ static void the_same_id_is_accepted_once(void **state)
     assert_int_equal(node_queue_totals(w->queue).duplicates, 2);
 }
 
+static void a_known_id_in_a_large_batch_costs_no_other_message(void **state)
+{
+    world *w = *state;
+
+    accept_messages(w, "b", "a2", 1); /* a20, in the second statement of the batch */
+    accept_messages(w, "b", "b", 3);
+    accept_messages(w, "a", "a", 40);
+    for (size_t i = 0; i < 40; i++)
+        assert_int_equal(w->accepted[i].duplicate, i == 20);
+    accept_messages(w, "a", "a", 40);
+    assert_int_equal(node_queue_totals(w->queue).accepted, 43);
+    assert_int_equal(node_queue_totals(w->queue).duplicates, 41);
+
+    take(w, "a", 100);
+    assert_int_equal(w->taken_count, 39);
+    for (size_t i = 0; i < 39; i++)
+        assert_int_equal(strtol(w->taken[i].id + 1, NULL, 10), i < 20 ? i : i + 1);
+    take(w, "b", 100);
+    assert_int_equal(w->taken_count, 4);
+}
+
 static void what_is_not_in_flight_can_not_be_finished(void **state)
 {
     world *w = *state;
@@ -836,6 +857,7 @@ int main(void)
         QUEUE_TEST(one_that_goes_back_keeps_its_place),
         QUEUE_TEST(an_older_fence_takes_and_finishes_nothing),
         QUEUE_TEST(the_same_id_is_accepted_once),
+        QUEUE_TEST(a_known_id_in_a_large_batch_costs_no_other_message),
         QUEUE_TEST(what_is_not_in_flight_can_not_be_finished),
         QUEUE_TEST(what_was_in_flight_at_the_end_is_taken_again_and_done_is_not),
         QUEUE_TEST(a_full_lane_is_busy_and_others_are_not),
