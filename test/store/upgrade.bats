@@ -95,7 +95,7 @@ postgres() {
     start_node 2
     wait_until 10 schema_is 2
     end_sending "$sender"
-    wait_until 10 state_is put-off delayed
+    wait_until 10 figure_is /api/v1/messages/put-off '"\(.attempts) \(.due_at != null)"' '2 true'
     on 2 deploy counter
     wait_until 10 state_is waits 'done'
     figure_is /api/v1/messages/begun '"\(.state) \(.attempts)"' 'done 2'
