@@ -102,7 +102,7 @@ postgres() {
     on 2 figure_is /api/v1/messages/stats '[.done, .failed, .lost] | @csv' 2,1,0
 
     # Failed messages have their own retention.
-    has_outlived_done() { [[ $(store sql a "SELECT done_at < 0 FROM cx.outcome WHERE state = 'failed'") == t ]]; }
+    has_outlived_done() { [[ $(store sql a "SELECT min(done_at) < 0 FROM cx.outcome WHERE state = 'failed'") == t ]]; }
     wait_until 10 has_outlived_done
     store sql a "UPDATE cx.outcome SET done_at = -1000 WHERE state = 'failed'"
     NODE=2 wait_until 10 figure_is /api/v1/messages/stats '[.done, .failed, .lost] | @csv' 2,0,0
