@@ -190,6 +190,7 @@ is_shut_out() {
 # bats test_tags=long
 @test "sender: a node that knows no senders refuses it, and its agents serve it through a new node" {
     local earlier
+    embedded_only
     earlier=$("$CX_ROOT/test/compat/build-release" d9b7e257 all)
     write_node 1
     write_node 2
