@@ -162,6 +162,13 @@ json_t *cx_json_text_n(const char *text, size_t size)
     const uint8_t *rest = (const uint8_t *)text;
     size_t left = size;
 
+    while (left > 0 && *rest > 0 && *rest < 0x80) {
+        rest++;
+        left--;
+    }
+    if (left == 0)
+        return json_stringn_nocheck(size > 0 ? text : "", size);
+    cx_buffer_add(&clean, text, size - left);
     while (left > 0) {
         size_t character = cx_json_character_size(rest, left);
         size_t step = character > 0 ? character : 1;
@@ -173,26 +180,32 @@ json_t *cx_json_text_n(const char *text, size_t size)
         rest += step;
         left -= step;
     }
-    return json_stringn_nocheck(clean.size > 0 ? (const char *)clean.data : "", clean.size);
+    return json_stringn_nocheck((const char *)clean.data, clean.size);
 }
 
 void cx_json_add_text(cx_buffer *json, const char *text)
 {
-    size_t size = 0;
+    cx_buffer_add(json, "\"", 1);
+    for (;;) {
+        size_t size = 0;
 
-    while (text[size] >= ' ' && text[size] <= '~' && text[size] != '"' && text[size] != '\\')
-        size++;
-    if (text[size] == '\0') {
-        cx_buffer_add(json, "\"", 1);
+        while (text[size] >= ' ' && text[size] <= '~' && text[size] != '"' && text[size] != '\\')
+            size++;
         cx_buffer_add(json, text, size);
+        text += size;
+        if (*text != '"' && *text != '\\')
+            break;
+        cx_buffer_add(json, *text++ == '"' ? "\\\"" : "\\\\", 2);
+    }
+    if (*text == '\0') {
         cx_buffer_add(json, "\"", 1);
         return;
     }
 
-    CX_AUTO(cx_json_free) json_t *string = cx_json_text(text);
-    CX_AUTO(cx_free) char *escaped = cx_json_line(string);
+    CX_AUTO(cx_json_free) json_t *rest = cx_json_text(text);
+    CX_AUTO(cx_free) char *escaped = cx_json_line(rest);
 
-    cx_buffer_add_text(json, escaped);
+    cx_buffer_add_text(json, escaped + 1); /* without its opening quote */
 }
 
 json_t *cx_json_text_or_null(const char *text)

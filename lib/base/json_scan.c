@@ -266,6 +266,31 @@ bool cx_json_scanned_text(cx_bytes value, cx_bytes *text)
     return true;
 }
 
+static char *parse_string(cx_bytes value)
+{
+    CX_AUTO(cx_json_free) json_t *string = NULL;
+
+    return cx_json_parse(value, SIZE_MAX, "string", &string, &(cx_err){0})
+               ? cx_strdup(json_string_value(string))
+               : NULL;
+}
+
+char *cx_json_scanned_string(cx_bytes value)
+{
+    CX_AUTO(cx_free) char *text = NULL;
+    char *to;
+
+    if (value.size < 2 || value.data[0] != '"')
+        return NULL;
+    text = cx_strndup((const char *)value.data + 1, value.size - 2);
+    to = text + strcspn(text, "\\");
+    for (const char *from = to; *from != '\0'; *to++ = *from++)
+        if (*from == '\\' && *++from != '"' && *from != '\\') /* JSON in JSON has only these two */
+            return parse_string(value);
+    *to = '\0';
+    return CX_TAKE(text);
+}
+
 char *cx_json_scanned_line(cx_bytes value)
 {
     char *line = cx_strndup((const char *)value.data, value.size), *to = line;

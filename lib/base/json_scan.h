@@ -25,5 +25,7 @@ CX_MUST_CHECK bool cx_json_scan(cx_bytes text, cx_json_fields *fields);
 cx_bytes cx_json_scanned_value(const cx_json_fields *fields, const char *key);
 /* What stands between the quotes of a scanned value. False: it is no string, or has an escape. */
 CX_MUST_CHECK bool cx_json_scanned_text(cx_bytes value, cx_bytes *text);
+/* The text of a scanned string, with its escapes undone. NULL: it is no string. Caller owns the text. */
+char *cx_json_scanned_string(cx_bytes value);
 /* A scanned value as one line, without blanks outside of its strings. Caller owns the text. */
 char *cx_json_scanned_line(cx_bytes value);

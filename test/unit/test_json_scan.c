@@ -115,6 +115,25 @@ static void only_fields_of_the_outer_object_are_found(void **state)
     assert_false(cx_json_scanned_text(cx_json_scanned_value(&fields, "e"), &text));
 }
 
+static void a_string_is_read_without_its_escapes(void **state)
+{
+    static const char *const cases[][2] = {
+        {"\"\"", ""},
+        {"\"plain\"", "plain"},
+        {"\"\\\"a\\\\\\\"\\\\\"", "\"a\\\"\\"},
+        {"\"\\\"\\n\\u00e9\\/\"", "\"\n\xC3\xA9/"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(cases); i++) {
+        CX_AUTO(cx_free) char *text = cx_json_scanned_string(cx_bytes_of(cases[i][0]));
+
+        assert_string_equal(text, cases[i][1]);
+    }
+    assert_null(cx_json_scanned_string(cx_bytes_of("null")));
+    assert_null(cx_json_scanned_string((cx_bytes){0}));
+}
+
 static void text_is_added_with_the_escapes_that_it_needs(void **state)
 {
     CX_AUTO(cx_buffer_free) cx_buffer json = {0};
@@ -133,6 +152,7 @@ int main(void)
         cmocka_unit_test(nothing_is_accepted_that_the_parser_refuses),
         cmocka_unit_test(it_gives_up_on_deep_nesting_and_on_many_keys),
         cmocka_unit_test(only_fields_of_the_outer_object_are_found),
+        cmocka_unit_test(a_string_is_read_without_its_escapes),
         cmocka_unit_test(text_is_added_with_the_escapes_that_it_needs),
     };
 

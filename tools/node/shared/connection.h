@@ -18,6 +18,9 @@ CX_MUST_CHECK bool shared_address_parse(const char *url, const char *ca_file, co
                                         const char *node_id, shared_address **address, cx_err *err);
 void shared_address_free(shared_address **owner);
 
+/* The statement that a connection SHARED_TO_WRITE has prepared: write_sql in database.c. */
+#define SHARED_WRITE "write"
+
 typedef struct shared_connection {
     PGconn *pg;      /* does not block */
     size_t host;     /* which of the address's hosts */

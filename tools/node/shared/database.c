@@ -54,6 +54,16 @@ static const char namesake_sql[] =
     " AND application_name = 'cx-node ' || $1 AND pid <> pg_backend_pid()"
     " AND query LIKE '%cx.work(%' AND query_start > now() - interval '3s'";
 
+/* A restore may replace the tables under a connection. If the store is behind what this node has seen ($5, $6), the
+ * session is not valid, and the checks of the next connection say why. The schema may have grown since this
+ * node last heard of it ($3): steps for schema 1 mean the same in schema 2. Each statement locks cx.store first, so it
+ * runs before or after a migration (shared_upgrade.c). */
+static const char write_sql[] =
+    "SELECT * FROM cx.work($1, (SELECT greatest($3::integer, least(schema, 2)) FROM cx.store),"
+    " CASE WHEN"
+    " coalesce((SELECT " SHARED_CHANGES_SQL " FROM cx.node WHERE id = $1), 0) >= $5 AND"
+    " (SELECT last_value FROM cx.lane_version) >= $6 THEN $4::bigint ELSE -1 END, $2)";
+
 /* One connection, on its way to being used. */
 typedef struct opening {
     PGconn *pg;
@@ -302,7 +312,9 @@ bool shared_database_prepare(const char *cluster, const char *node_id, const sha
         return true;
     shared_list_authorities(checks->trust, &store.authorities);
     if ((!checks->dry_run && !run_sql(pg, unblock_sql, NULL, err)) ||
-        !bring_up_to_date(&store, err))
+        !bring_up_to_date(&store, err) ||
+        (checks->purpose == SHARED_TO_WRITE &&
+         !take_results(pg, libpq->sendPrepare(pg, SHARED_WRITE, write_sql, 0, NULL), NULL, err)))
         return false;
     connection->session = store.session + 1;
     connection->schema = store.schema;

@@ -32,8 +32,10 @@
     X(port)                \
     X(resultErrorMessage)  \
     X(resultStatus)        \
+    X(sendPrepare)         \
     X(sendQuery)           \
     X(sendQueryParams)     \
+    X(sendQueryPrepared)   \
     X(setNoticeReceiver)   \
     X(setnonblocking)      \
     X(socket)              \

@@ -18,18 +18,9 @@ enum {
     /* A request takes no more jobs once it reaches one of these limits, because other nodes wait for its locks. */
     REQUEST_STEPS_MAX = 500,
     REQUEST_BYTES_MAX = 2 * 1024 * 1024,
-    ANSWER_MAX = 16 * 1024 * 1024, /* one message with its reply, as JSON in JSON */
+    NEWS_MAX = 1024 * 1024, /* one row of cx.lane or cx.node */
 };
 
-/* A restore may replace the tables under a connection. If the store is behind what this node has seen ($5, $6), the
- * session is not valid, and the checks of the next connection say why. The schema may have grown since this
- * node last heard of it ($3): steps for schema 1 mean the same in schema 2. Each statement locks cx.store first, so it
- * runs before or after a migration (shared_upgrade.c). */
-static const char write_sql[] =
-    "SELECT * FROM cx.work($1, (SELECT greatest($3::integer, least(schema, 2)) FROM cx.store),"
-    " CASE WHEN"
-    " coalesce((SELECT " SHARED_CHANGES_SQL " FROM cx.node WHERE id = $1), 0) >= $5 AND"
-    " (SELECT last_value FROM cx.lane_version) >= $6 THEN $4::bigint ELSE -1 END, $2)";
 static const char read_sql[] = "SELECT * FROM cx.read($1, $2) WHERE EXISTS (SELECT FROM cx.store)";
 
 typedef struct job_list {
@@ -148,15 +139,11 @@ static void add_steps(shared_link *link, shared_job *job, json_t *steps)
     json_t *step;
     size_t i;
 
-    job->first = link->last_number + 1;
-    job->count = json_array_size(steps);
     json_array_foreach (steps, i, step) {
-        CX_AUTO(cx_free) char *text = NULL;
+        CX_AUTO(cx_free) char *text = cx_json_line(step);
 
-        json_object_set_new(step, "number", json_integer(++link->last_number));
-        text = cx_json_line(step);
-        cx_buffer_add_text(&job->steps, ",");
-        cx_buffer_add_text(&job->steps, text);
+        text[0] = ',';
+        cx_buffer_add_text(shared_link_begin_step(link, job), strcmp(text, ",}") == 0 ? "}" : text);
     }
     json_decref(steps);
 }
@@ -279,8 +266,10 @@ static bool send_steps(shared_link *link, cx_buffer *steps, const char *sql)
     const char *const values[] = {
         link->options.node_id, (const char *)steps->data, schema, session, changes, version};
 
-    return libpq->sendQueryParams(link->connection.pg, writes ? write_sql : sql, writes ? 6 : 2,
-                                  NULL, values, NULL, NULL, 0);
+    if (writes)
+        return libpq->sendQueryPrepared(link->connection.pg, SHARED_WRITE, 6, values, NULL, NULL,
+                                        0);
+    return libpq->sendQueryParams(link->connection.pg, sql, 2, NULL, values, NULL, NULL, 0);
 }
 
 static void collect_steps(shared_link *link, cx_buffer *steps)
@@ -363,21 +352,19 @@ static bool read_answers(shared_link *link, json_t *news, cx_err *err)
     }
     for (int i = 0; i < libpq->ntuples(rows) && libpq->nfields(rows) == 2; i++) {
         int64_t number = strtoll(libpq->getvalue(rows, i, 0), NULL, 10);
-        json_t *body = json_null();
+        const char *text = libpq->getvalue(rows, i, 1); /* of NULL: empty */
+        json_t *body = NULL;
 
-        if (!libpq->getisnull(rows, i, 1) &&
-            !cx_json_parse(cx_bytes_of(libpq->getvalue(rows, i, 1)), ANSWER_MAX, "answer", &body,
-                           err))
-            return false;
         if (number == 0) {
+            if (!cx_json_parse(cx_bytes_of(text), NEWS_MAX, "answer", &body, err))
+                return false;
             json_array_append_new(news, body);
         } else if ((job = find_job(link, job, number)) != NULL) {
             if (job->answers == NULL)
                 job->answers = json_array();
-            json_array_append_new(job->answers,
-                                  json_pack("[I, o]", (json_int_t)(number - job->first), body));
-        } else {
-            json_decref(body);
+            json_array_append_new(
+                job->answers,
+                json_pack("[I, o]", (json_int_t)(number - job->first), json_string_nocheck(text)));
         }
     }
     return true;
@@ -691,6 +678,26 @@ void shared_link_close(shared_link **owner)
     event_free(link->silent_timer);
     event_free(link->connect_timer);
     cx_free(owner);
+}
+
+cx_buffer *shared_link_begin_step(shared_link *link, shared_job *job)
+{
+    if (job->count++ == 0)
+        job->first = link->last_number + 1;
+    cx_buffer_addf(&job->steps, ",{\"number\":%lld", (long long)++link->last_number);
+    return &job->steps;
+}
+
+json_t *shared_answer_parse(const json_t *answers, size_t at)
+{
+    const char *text = shared_answer_text(answers, at);
+
+    return text != NULL ? json_loads(text, 0, NULL) : NULL;
+}
+
+const char *shared_answer_text(const json_t *answers, size_t at)
+{
+    return json_string_value(json_array_get(json_array_get(answers, at), 1));
 }
 
 void shared_link_add(shared_link *link, shared_job *job, json_t *steps)

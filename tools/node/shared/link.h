@@ -29,7 +29,8 @@ typedef struct shared_job {
     shared_patience patience;
     const char *
         command; /* SQL that runs alone; NULL: none. If the job has steps, they are its $2, and $1 is the node */
-    /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0; NULL: err says why. */
+    /* Called once, from the loop, and frees the job. answers: [[STEP, BODY]…], with steps counted from 0, and each
+     * body as JSON text; NULL: err says why. */
     void (*done)(struct shared_job *job, const json_t *answers, const cx_err *err);
     /* Schema 1 would misread its steps. Meanwhile the job waits if it is lasting, else it fails. */
     bool has_due_times;
@@ -74,8 +75,14 @@ void shared_link_expect_migration(shared_link *link, bool is_expected);
 void shared_link_stop(shared_link *link);
 void shared_link_close(shared_link **owner);
 
-/* Takes the steps, a list of objects that is not empty (may be NULL with a command), and the job. */
+/* Takes the steps, a list of objects that is not empty, and the job. NULL: it has a command, or its steps are written. */
 void shared_link_add(shared_link *link, shared_job *job, json_t *steps);
+/* For steps that are too frequent to build a tree for each: the caller appends the fields (steps.h) and the closing
+ * brace. No other job may be begun or added before this one is added. */
+cx_buffer *shared_link_begin_step(shared_link *link, shared_job *job);
+/* The body of one of a job's answers; NULL: there is none. Parsed, it is a new reference. */
+const char *shared_answer_text(const json_t *answers, size_t at);
+json_t *shared_answer_parse(const json_t *answers, size_t at);
 
 const cx_err *shared_link_problem(
     const shared_link *link);                        /* why the store is away; NULL: it is not */

@@ -520,46 +520,53 @@ END $$;
 CREATE OR REPLACE FUNCTION cx.work(me text, my_schema integer, my_session bigint, request json)
 RETURNS SETOF cx.answer LANGUAGE plpgsql AS $$
 DECLARE
-    steps cx.step[] := ARRAY(SELECT json_populate_recordset(NULL::cx.step, request));
-    step cx.step := steps[1];
+    finishes cx.step[];
+    accepts cx.step[];
+    others cx.step[];
+    locks integer[];
+    ids text[]; -- of messages whose agent the step does not name
+    step cx.step;
     some_steps cx.step[];
 BEGIN
+    SELECT array_agg(s) FILTER (WHERE verb = 'finish'), array_agg(s) FILTER (WHERE verb = 'accept'),
+        coalesce(array_agg(s) FILTER (WHERE verb NOT IN ('finish', 'accept')), '{}'),
+        array_agg(cx.lock_of(agent)) || array_agg(cx.lock_of('to:' || receiver)) FILTER (WHERE from_agent),
+        array_agg(id) FILTER (WHERE verb IN ('retry', 'cancel', 'import'))
+    INTO finishes, accepts, others, locks, ids FROM json_populate_recordset(NULL::cx.step, request) s;
+    step := others[1];
     IF (SELECT schema FROM cx.store) <> my_schema THEN
         RAISE 'the schema has changed';
     END IF;
     IF step.verb = 'greet' THEN
         INSERT INTO cx.node (id, session) VALUES (me, 0) ON CONFLICT DO NOTHING;
     END IF;
-    UPDATE cx.node SET session = my_session WHERE id = me AND session = my_session - (step.verb = 'greet')::integer;
+    UPDATE cx.node SET session = my_session WHERE id = me AND session = my_session - (step.verb = 'greet' IS TRUE)::integer;
     IF NOT FOUND THEN
         RAISE 'another connection has taken over for %', me;
     END IF;
     IF step.verb = 'greet' THEN
         PERFORM pg_advisory_xact_lock(25464, lock) FROM generate_series(0, 255) lock;
     ELSE
-        PERFORM pg_advisory_xact_lock(25464, lock) FROM (
-            SELECT DISTINCT cx.lock_of(name) AS lock FROM (
-                SELECT DISTINCT agent, CASE WHEN from_agent THEN 'to:' || receiver END AS outgoing,
-                    CASE WHEN verb IN ('retry', 'cancel', 'import') THEN id END AS id
-                FROM unnest(steps)) s,
-                unnest(ARRAY[s.agent, s.outgoing, CASE WHEN s.id IS NOT NULL THEN (SELECT agent FROM cx.lane WHERE id = (
-                    SELECT lane FROM cx2.place((SELECT seq FROM cx.message WHERE id = s.id)))) END]) name
-            WHERE name IS NOT NULL ORDER BY 1) locks;
+        IF ids IS NOT NULL THEN
+            locks := locks || ARRAY(SELECT (SELECT cx.lock_of(agent) FROM cx.lane WHERE id = (
+                SELECT lane FROM cx2.place((SELECT seq FROM cx.message WHERE id = its_id)))) FROM unnest(ids) its_id);
+        END IF;
+        PERFORM pg_advisory_xact_lock(25464, lock) FROM (SELECT DISTINCT lock FROM unnest(locks) lock ORDER BY 1) in_order;
     END IF;
 
-    some_steps := ARRAY(SELECT s FROM unnest(steps) s WHERE s.verb = 'finish');
-    IF cardinality(some_steps) > 0 THEN
-        RETURN QUERY SELECT * FROM cx.finish(me, some_steps);
+    IF finishes IS NOT NULL THEN
+        RETURN QUERY SELECT * FROM cx.finish(me, finishes);
     END IF;
-    FOR some_steps IN
-        SELECT array_agg(s ORDER BY s.number) FROM unnest(steps) s WHERE s.verb = 'accept'
-        GROUP BY s.agent, s.home, CASE WHEN s.from_agent THEN s.receiver END, s.due_at IS NULL ORDER BY min(s.number)
-    LOOP
-        RETURN QUERY SELECT * FROM cx.accept(me, some_steps);
-    END LOOP;
-    FOREACH step IN ARRAY steps LOOP
+    IF accepts IS NOT NULL THEN
+        FOR some_steps IN
+            SELECT array_agg(s ORDER BY s.number) FROM unnest(accepts) s
+            GROUP BY s.agent, s.home, CASE WHEN s.from_agent THEN s.receiver END, s.due_at IS NULL ORDER BY min(s.number)
+        LOOP
+            RETURN QUERY SELECT * FROM cx.accept(me, some_steps);
+        END LOOP;
+    END IF;
+    FOREACH step IN ARRAY others LOOP
         CASE step.verb
-        WHEN 'finish', 'accept' THEN NULL;
         WHEN 'take' THEN RETURN QUERY SELECT * FROM cx.take(me, step);
         WHEN 'promote' THEN RETURN QUERY SELECT * FROM cx2.promote(me, step.agent, step.at);
         WHEN 'claim' THEN RETURN QUERY SELECT * FROM cx.claim(me, step);

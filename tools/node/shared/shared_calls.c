@@ -4,6 +4,7 @@
 
 #include "base/time.h"
 #include "shared_private.h"
+#include "steps.h"
 
 /* This statement reads only as much content as fits: the size of a text is known without reading it. `place` gives the
  * columns of cx2.place() for its_seq. */
@@ -78,49 +79,10 @@ static json_t *list_of(json_t *step)
     return json_pack("[o]", step);
 }
 
-static const json_t *body_of(const json_t *answers, size_t at)
-{
-    return json_array_get(json_array_get(answers, at), 1);
-}
-
-static char *copy_text(const json_t *object, const char *key)
-{
-    return cx_strdup(json_string_value(json_object_get(object, key)));
-}
-
 /* A lane is known by its agent and its home: the node of a pinned agent, or "". */
 static const char *home_of(const node_shared *shared, int64_t fence)
 {
     return fence == 0 ? shared->options.node_id : "";
-}
-
-static node_message read_message(const json_t *body)
-{
-    node_message message = {
-        .id = cx_strdup(cx_json_text_or_empty(body, "id")),
-        .lane = cx_strdup(cx_json_text_or_empty(body, "agent")),
-        .receiver = cx_strdup(cx_json_text_or_empty(body, "receiver")),
-        .sender = cx_strdup(cx_json_text_or_empty(body, "sender")),
-        .performative = cx_strdup(cx_json_text_or_empty(body, "performative")),
-        .content = copy_text(body, "content"),
-        .is_omitted = !json_is_string(json_object_get(body, "content")),
-        .conversation_id = copy_text(body, "conversation_id"),
-        .reply = copy_text(body, "reply"),
-        .error = copy_text(body, "error"),
-        .hops = copy_text(body, "hops"),
-        .host = copy_text(body, "host"),
-        .imported = json_is_true(json_object_get(body, "imported")),
-        .attempts = cx_json_int_or_zero(body, "attempts"),
-        .accepted_at_ms = cx_json_int_or_zero(body, "accepted_at"),
-        .started_at_ms = cx_json_int_or_zero(body, "started_at"),
-        .done_at_ms = cx_json_int_or_zero(body, "done_at"),
-        .due_at_ms = cx_json_int_or_zero(body, "due_at"),
-    };
-
-    /* The tables allow no other words. */
-    (void)!node_message_state_parse(cx_json_text_or_empty(body, "state"), &message.state,
-                                    &(cx_err){0});
-    return message;
 }
 
 static node_message *read_messages(const json_t *answers)
@@ -128,39 +90,30 @@ static node_message *read_messages(const json_t *answers)
     node_message *messages = cx_alloc(json_array_size(answers) + 1, sizeof *messages);
 
     for (size_t i = 0; i < json_array_size(answers); i++)
-        messages[i] = read_message(body_of(answers, i));
+        messages[i] = step_read_message(shared_answer_text(answers, i));
     return messages;
 }
 
-/* Whether the answer is a refusal; err then says why. */
-static bool is_refusal(const call *ended, const json_t *body, cx_err *err)
+/* Whether this answer is a refusal; err then says why. */
+static bool is_refusal(const call *ended, const json_t *answers, size_t at, cx_err *err)
 {
-    const json_t *refusal = json_object_get(body, "refusal");
+    const char *text = shared_answer_text(answers, at);
+    CX_AUTO(cx_json_free) json_t *body = NULL;
+    const json_t *refusal;
 
-    if (refusal != NULL)
+    if (text == NULL || (strstr(text, "\"refusal\"") == NULL && strstr(text, "\"newest\"") == NULL))
+        return false; /* most answers are not worth parsing */
+    body = shared_answer_parse(answers, at);
+    if ((refusal = json_object_get(body, "refusal")) != NULL)
         return !cx_err_from_json(refusal, err);
     return json_object_get(body, "newest") != NULL &&
            !queue_refuse_fence(&ended->shared->queue, ended->lane, ended->fence,
                                cx_json_int_or_zero(body, "newest"), err);
 }
 
-static json_t *add_due_time(json_t *step, int64_t due_at_ms)
+static cx_buffer *begin_step(call *started)
 {
-    if (due_at_ms != 0)
-        json_object_set_new(step, "due_at", json_integer(due_at_ms));
-    return step;
-}
-
-json_t *shared_message_step(const char *verb, const node_message *message)
-{
-    json_t *step =
-        json_pack("{s:s, s:s, s:s, s:s, s:s, s:s*, s:s, s:o, s:s*, s:I}", "verb", verb, "agent",
-                  message->lane, "id", message->id, "receiver", message->receiver, "sender",
-                  message->sender, "conversation_id", message->conversation_id, "performative",
-                  message->performative, "content", cx_json_text(message->content), "hops",
-                  message->hops, "at", (json_int_t)message->accepted_at_ms);
-
-    return add_due_time(step, message->due_at_ms);
+    return shared_link_begin_step(started->shared->writer, &started->job);
 }
 
 /* ---- what is in flight here, for the next greeting */
@@ -197,12 +150,12 @@ static bool is_own_commit(const call *ended, const node_message *sent, const nod
            strcmp(kept->hops, sent->hops) == 0;
 }
 
-static void read_acceptance(const call *ended, const node_message *sent, const json_t *body,
-                            node_acceptance *result)
+static void read_acceptance(const call *ended, const node_message *sent, const json_t *answers,
+                            size_t at, node_acceptance *result)
 {
-    if (is_refusal(ended, body, &result->err))
+    if (is_refusal(ended, answers, at, &result->err))
         return;
-    result->message = read_message(body);
+    result->message = step_read_message(shared_answer_text(answers, at));
     result->duplicate = !is_own_commit(ended, sent, &result->message);
     if (!result->duplicate)
         node_message_free(&result->message);
@@ -216,7 +169,7 @@ static void accept_done(shared_job *job, const json_t *answers, const cx_err *er
     for (size_t i = 0; i < json_array_size(answers); i++) {
         size_t at = (size_t)json_integer_value(json_array_get(json_array_get(answers, i), 0));
 
-        read_acceptance(ended, &ended->messages[at], body_of(answers, i), &results[at]);
+        read_acceptance(ended, &ended->messages[at], answers, i, &results[at]);
     }
     for (size_t i = 0; i < ended->count; i++) {
         node_message *sent = &ended->messages[i];
@@ -246,26 +199,26 @@ void shared_accept(node_queue *queue, node_message *messages, size_t count,
     /* An agent's messages wait while the store is away. So they keep their order, and are stored before its answer. */
     call *started =
         new_call(queue, messages[0].from_agent ? SHARED_LASTING : SHARED_HURRIED, accept_done, arg);
-    json_t *steps = json_array();
 
     started->messages = messages;
     started->count = count;
     started->accepted = done;
     for (size_t i = 0; i < count; i++) {
         const node_message *message = &messages[i];
-        json_t *step = shared_message_step("accept", message);
+        cx_buffer *step = begin_step(started);
         const char *host = message->host != NULL ? message->host : started->shared->options.node_id;
 
-        json_object_set_new(step, "home", json_string(message->placed ? "" : host));
+        step_add_message(step, "accept", message);
+        step_add_text(step, "home", message->placed ? "" : host);
         if (message->awaited)
-            json_object_set_new(step, "awaited", json_true());
+            step_add_flag(step, "awaited", true);
         if (message->from_agent)
-            json_object_set_new(step, "from_agent", json_true());
+            step_add_flag(step, "from_agent", true);
+        cx_buffer_add_text(step, "}");
         started->job.has_due_times |= message->due_at_ms != 0;
-        json_array_append_new(steps, step);
         queue_lane(queue, message->lane)->accepting++;
     }
-    shared_link_add(started->shared->writer, &started->job, steps);
+    shared_link_add(started->shared->writer, &started->job, NULL);
 }
 
 /* ---- take */
@@ -277,7 +230,7 @@ static void take_done(shared_job *job, const json_t *answers, const cx_err *err)
     node_message *messages;
     cx_err refusal;
 
-    if (is_refusal(ended, body_of(answers, 0), &refusal)) {
+    if (is_refusal(ended, answers, 0, &refusal)) {
         err = &refusal;
         answers = NULL;
         count = 0;
@@ -314,7 +267,7 @@ static void change_done(shared_job *job, const json_t *answers, const cx_err *er
 
     if (ended->id != NULL)
         release_message(ended->shared, ended->id);
-    if (is_refusal(ended, body_of(answers, 0), &refusal))
+    if (is_refusal(ended, answers, 0, &refusal))
         err = &refusal;
     if (ended->changed != NULL)
         ended->changed(err == NULL && json_array_size(answers) > 0, err, ended->arg);
@@ -340,17 +293,37 @@ void shared_change_due(node_shared *shared, json_t *steps, shared_patience patie
     shared_link_add(shared->writer, &started->job, steps);
 }
 
-/* A step after which the message is no longer in flight. */
-static void end_flight(node_queue *queue, const char *id, json_t *step, node_queue_changed *done,
-                       void *arg)
+void shared_import(node_shared *shared, const node_message *messages, size_t count,
+                   bool has_due_times, node_queue_changed *done, void *arg)
+{
+    call *started = new_call(&shared->queue, SHARED_LASTING, change_done, arg);
+
+    started->changed = done;
+    started->job.has_due_times = has_due_times;
+    for (const node_message *message = messages; message < messages + count; message++) {
+        cx_buffer *step = begin_step(started);
+
+        step_add_message(step, "import", message);
+        step_add_number(step, "amount", cx_wall_ms());
+        step_add_text(step, "state", node_message_state_word(message->state));
+        step_add_text(step, "reply", message->reply);
+        step_add_text(step, "error", message->error);
+        step_add_number(step, "attempts", message->attempts);
+        step_add_number(step, "started_at", message->started_at_ms);
+        step_add_number(step, "done_at", message->done_at_ms);
+        cx_buffer_add_text(step, "}");
+    }
+    shared_link_add(shared->writer, &started->job, NULL);
+}
+
+/* A call after which the message is no longer in flight. */
+static call *end_flight(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     call *started = new_call(queue, SHARED_LASTING, change_done, arg);
 
     started->id = cx_strdup(id);
-    started->job.has_due_times = json_object_get(step, "due_at") != NULL;
     started->changed = done;
-    json_object_set_new(step, "id", json_string(id));
-    shared_link_add(started->shared->writer, &started->job, list_of(step));
+    return started;
 }
 
 /* The name of the node's total that counts this outcome. */
@@ -370,25 +343,35 @@ static const char *total_of(const node_outcome *outcome)
 void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg)
 {
-    json_t *step =
-        json_pack("{s:s, s:s, s:I, s:s, s:s, s:o, s:o, s:b, s:I}", "verb", "finish", "agent",
-                  outcome->lane, "fence", (json_int_t)outcome->fence, "state",
-                  node_message_state_word(outcome->state), "total", total_of(outcome), "reply",
-                  cx_json_text(outcome->reply), "error", cx_json_text(outcome->error),
-                  "undelivered", outcome->undelivered, "at", (json_int_t)cx_wall_ms());
+    call *started = end_flight(queue, outcome->id, done, arg);
+    cx_buffer *step = begin_step(started);
 
     assert(outcome->state != NODE_IN_FLIGHT && outcome->state != NODE_CANCELLED);
-    end_flight(queue, outcome->id, add_due_time(step, outcome->due_at_ms), done, arg);
+    step_add_text(step, "verb", "finish");
+    step_add_text(step, "id", outcome->id);
+    step_add_text(step, "agent", outcome->lane);
+    step_add_number(step, "fence", outcome->fence);
+    step_add_text(step, "state", node_message_state_word(outcome->state));
+    step_add_text(step, "total", total_of(outcome));
+    step_add_text(step, "reply", outcome->reply);
+    step_add_text(step, "error", outcome->error);
+    step_add_number(step, "at", cx_wall_ms());
+    if (outcome->state != NODE_DONE)
+        step_add_flag(step, "undelivered", outcome->undelivered);
+    if (outcome->due_at_ms != 0)
+        step_add_number(step, "due_at", outcome->due_at_ms);
+    cx_buffer_add_text(step, "}");
+    started->job.has_due_times = outcome->due_at_ms != 0;
+    shared_link_add(started->shared->writer, &started->job, NULL);
 }
 
 void node_shared_pass(node_shared *shared, const node_message *message, const char *agent,
                       const char *host, node_queue_changed *done, void *arg)
 {
-    end_flight(&shared->queue, message->id,
-               json_pack("{s:s, s:s, s:s, s:s, s:b}", "verb", "pass", "agent", agent, "home",
-                         host != NULL ? host : "", "receiver",
-                         message->lane + strlen(NODE_LANE_OUT), "from_agent", true),
-               done, arg);
+    shared_link_add(shared->writer, &end_flight(&shared->queue, message->id, done, arg)->job,
+                    json_pack("[{s:s, s:s, s:s, s:s, s:s, s:b}]", "verb", "pass", "id", message->id,
+                              "agent", agent, "home", host != NULL ? host : "", "receiver",
+                              message->lane + strlen(NODE_LANE_OUT), "from_agent", true));
 }
 
 void node_shared_pass_delayed(node_shared *shared, const char *receiver, const char *agent,
@@ -457,8 +440,10 @@ static void drop_done(shared_job *job, const json_t *answers, const cx_err *err)
     call *ended = (call *)job;
 
     if (json_array_size(answers) > 0) {
+        CX_AUTO(cx_json_free) json_t *body = shared_answer_parse(answers, 0);
+
         json_object_set_new(ended->step, "amount",
-                            json_integer(cx_json_int_or_zero(body_of(answers, 0), "last_seq")));
+                            json_integer(cx_json_int_or_zero(body, "last_seq")));
         ended->shared->ended++;
         drop_some(&ended->shared->queue, CX_TAKE(ended->step), ended->changed, ended->arg);
     } else if (ended->changed != NULL) {
@@ -525,7 +510,7 @@ static void measure_done(shared_job *job, const json_t *answers, const cx_err *e
     int64_t lost = 0, now_ms = cx_wall_ms();
 
     for (size_t i = 0; i < json_array_size(answers); i++) {
-        const json_t *body = body_of(answers, i);
+        CX_AUTO(cx_json_free) json_t *body = shared_answer_parse(answers, i);
         int64_t accepted_ms = cx_json_int_or_zero(body, "accepted_at");
 
         lost += cx_json_int_or_zero(body, "lost");

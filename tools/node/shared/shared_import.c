@@ -35,20 +35,6 @@ static void on_imported(bool changed, const cx_err *err, void *arg)
     import_next(shared);
 }
 
-static json_t *import_step(const node_message *message)
-{
-    json_t *step = shared_message_step("import", message);
-
-    json_object_update_new(
-        step,
-        json_pack("{s:I, s:s, s:o, s:o, s:I, s:I, s:I}", "amount", (json_int_t)cx_wall_ms(),
-                  "state", node_message_state_word(message->state), "reply",
-                  cx_json_text(message->reply), "error", cx_json_text(message->error), "attempts",
-                  (json_int_t)message->attempts, "started_at", (json_int_t)message->started_at_ms,
-                  "done_at", (json_int_t)message->done_at_ms));
-    return step;
-}
-
 static void end_round(node_shared *shared, bool has_kept_back)
 {
     if (shared->is_importing || shared->imported > 0)
@@ -67,7 +53,6 @@ static void on_exported(const node_message *messages, size_t count, int64_t last
                         void *arg)
 {
     node_shared *shared = arg;
-    json_t *steps;
 
     if (err != NULL || shared->is_stopped) {
         import_later(shared, err);
@@ -78,14 +63,9 @@ static void on_exported(const node_message *messages, size_t count, int64_t last
         end_round(shared, last != 0);
         return;
     }
-    steps = json_array();
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(steps, import_step(&messages[i]));
     shared->imported += (int64_t)count;
-    if (shared->import_due_by_ms == INT64_MAX)
-        shared_change_due(shared, steps, SHARED_LASTING, on_imported, shared);
-    else
-        shared_change(shared, steps, SHARED_LASTING, on_imported, shared);
+    shared_import(shared, messages, count, shared->import_due_by_ms == INT64_MAX, on_imported,
+                  shared);
 }
 
 static void import_next(node_shared *shared)

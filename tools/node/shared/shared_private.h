@@ -72,14 +72,14 @@ void shared_tell_lanes(node_shared *shared);
 
 /* ---- shared_calls.c */
 
-/* A step about a message, with all its fields. New reference. */
-json_t *shared_message_step(const char *verb, const node_message *message);
 /* Runs a list of steps on the writer. changed: a step was answered, and not with a refusal. */
 void shared_change(node_shared *shared, json_t *steps, shared_patience patience,
                    node_queue_changed *done, void *arg);
 /* The same for steps that need schema 2. */
 void shared_change_due(node_shared *shared, json_t *steps, shared_patience patience,
                        node_queue_changed *done, void *arg);
+void shared_import(node_shared *shared, const node_message *messages, size_t count,
+                   bool has_due_times, node_queue_changed *done, void *arg);
 void shared_accept(node_queue *queue, node_message *messages, size_t count,
                    node_queue_accepted *done, void *arg);
 void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t limit,

@@ -115,7 +115,7 @@ static void read_names(const json_t *survey, const char *key, cx_list *names)
 static void survey_done(shared_job *job, const json_t *answers, const cx_err *err)
 {
     node_shared *shared = end_job(job, err);
-    const json_t *survey = json_array_get(json_array_get(answers, 0), 1);
+    CX_AUTO(cx_json_free) json_t *survey = shared_answer_parse(answers, 0);
     CX_AUTO(cx_list_free) cx_list upgraded = {0};
     CX_AUTO(cx_list_free) cx_list old = {0};
 
