@@ -259,6 +259,7 @@ END
     answers "{\"GET /api/v1/node\": {json: $(node '.error_rate_percent = 16.7 | .latency_ms.count = 6')}, \"GET /api/v1/agents\": {json: $agents}}"
     run --separate-stderr cx-health agents
     assert_equal "$(status_of error_rate)" ok
+    assert_json '.checks[] | select(.name == "error_rate").value' null # high_error_rate would page
 
     answers "{\"GET /api/v1/node\": {json: $(node '.error_rate_percent = 6')}, \"GET /api/v1/agents\": {json: {agents: [
         {id: \"a\", state: \"failed\"}, {id: \"b\", state: \"running\", responsive: false}, {id: \"c\", state: \"running\"}]}}}"

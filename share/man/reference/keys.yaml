@@ -312,7 +312,7 @@ checks:
   host_watch: Warns when cx-service-checks does not run, or can't measure a file system or ask systemd.
   agent_responsiveness: How long an agent has left a message unanswered; warns when one has failed or does not respond, critical when none of several responds.
   message_processing_time: The 99th percentile of the time that a message takes.
-  error_rate: The failed messages, in percent; fewer than {{count MESSAGES_MIN}} messages with fewer than {{count FAILURES_MIN}} failures count as healthy.
+  error_rate: The failed messages, in percent; fewer than {{count MESSAGES_MIN}} messages with fewer than {{count FAILURES_MIN}} failures count as healthy, and have no value.
   agent_isolation: Warns of agents that the host can't isolate from the node's files.
   agent_signatures: Warns of agents with placement `any` whose deployment nobody has signed.
   node_unreachable: How long a node has been down.

@@ -291,7 +291,7 @@ static void check_signatures(const cx_health_policy *policy, const cx_health_nod
                 checks);
 }
 
-/* One failure among a few messages is a high rate, and says nothing. */
+/* One failure among a few messages is a high rate, and says nothing. It gets no value, which alerts would judge. */
 static void check_error_rate(const cx_health_policy *policy, const cx_health_node *node,
                              json_t *checks)
 {
@@ -302,9 +302,8 @@ static void check_error_rate(const cx_health_policy *policy, const cx_health_nod
     double failed = messages * json_number_value(percent) / 100;
 
     if (json_is_number(count) && failed > 0 && messages < MESSAGES_MIN && failed < FAILURES_MIN)
-        cx_judge_as(policy, subject, json_incref((json_t *)percent),
-                    policy->rules[subject.kind].healthy.threshold, CX_HEALTH_OK,
-                    "too few messages to judge", checks);
+        cx_judge_as(policy, subject, NULL, policy->rules[subject.kind].healthy.threshold,
+                    CX_HEALTH_OK, "too few messages to judge", checks);
     else
         judge_field(policy, subject, node, percent, 1, 0, NULL, checks);
 }
