@@ -134,13 +134,20 @@ bool cx_json_parse(cx_bytes text, size_t size_max, const char *name, json_t **js
     return true;
 }
 
+cx_bytes cx_without_bom(cx_bytes text)
+{
+    if (text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0)
+        return (cx_bytes){text.data + 3, text.size - 3};
+    return text;
+}
+
 bool cx_json_read_file(const char *path, size_t size_max, json_t **json, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer data = {0};
     const char *name = strcmp(path, "-") == 0 ? "stdin" : path;
 
     return cx_read_file(path, size_max, &data, err) &&
-           cx_json_parse(cx_buffer_bytes(&data), size_max, name, json, err);
+           cx_json_parse(cx_without_bom(cx_buffer_bytes(&data)), size_max, name, json, err);
 }
 
 /* jansson's own memory comes from malloc; it fails for nothing but its exhaustion. */

@@ -12,6 +12,8 @@ enum {
 
 void cx_json_free(json_t **owner);
 
+/* A file without the byte order mark that some editors put at its start. */
+cx_bytes cx_without_bom(cx_bytes text);
 /* Parses one whole document: duplicate keys and trailing bytes are MALFORMED, more than size_max
  * bytes TOO_LARGE; the error names line and column. `name` says where the text is from. */
 CX_MUST_CHECK bool cx_json_parse(cx_bytes text, size_t size_max, const char *name, json_t **json,

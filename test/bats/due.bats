@@ -65,6 +65,7 @@ has_calls() {
     run -0 cx-queue messages stats
     assert_json '[.delayed, .queued, .done, .lost]' '[1,0,2,0]'
     validate_schema cx-queue-messages-stats
+    run -75 cx-agents remove sayer --dry-run
     run -75 cx-agents remove sayer
     cx-agents remove sayer --force
     wait_until 10 is far failed
@@ -87,6 +88,18 @@ END
     wait_until 10 is now "done"
     is default delayed
     assert_equal "$(field own .due_at)" 2040-01-01T00:00:00Z
+}
+
+@test "a BOM or a CR changes nothing, and a follow-up with a bad delay fails its job" {
+    deploy_sayer '{status_word: true}'
+    run -0 say cr $'done x\r' --wait 20s
+    assert_json '.reply | tojson' '"x"'
+
+    jq -nc '{id: "teller", command: ["jq", "-c", "--unbuffered", "{receiver: \"sayer\", delay: .content}, {in_reply_to: .message_id}"]}' |
+        sed '1s/^/\xef\xbb\xbf/; s/$/\r/' | cx-agents deploy -
+    printf '\xef\xbb\xbf{"message_id": "bad", "content": "3x"}\r\n' | cx-queue send --to teller -
+    wait_until 10 is bad failed
+    [[ $(field bad .error) == *refused*delay* ]]
 }
 
 @test "later: the pauses grow, others pass, and the last attempt fails; the program never ends" {

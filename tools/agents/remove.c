@@ -24,6 +24,7 @@ static bool remove_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node
     char *path = cx_format("/api/v1/agents/%s%s", id, force && !run->dry_run ? "?force=1" : "");
     CX_AUTO(cx_json_free) json_t *answer = NULL;
     const cx_api_change api_change = {.agent = run->dry_run ? NULL : id, .kind = CX_API_REMOVE};
+    json_int_t waiting;
     bool answered =
         cx_api_change_agent(scope->api, node, &api_change, run->dry_run ? "GET" : "DELETE", path,
                             scope->timeout_ms, &answer, err);
@@ -31,6 +32,9 @@ static bool remove_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node
     *changed = run->dry_run && answered;
     if (!answered)
         return err->code == CX_NOT_FOUND;
+    waiting = cx_api_count(answer, "queued") + cx_api_count(answer, "delayed");
+    if (run->dry_run && !force && waiting > 0)
+        return cx_fail(err, CX_BUSY, "%s has %lld waiting messages", id, (long long)waiting);
     return cx_json_get_bool(answer, "answer", "changed", changed, err);
 }
 

@@ -131,7 +131,7 @@ static bool fill_batch(struct input *input, cx_batch *batch, const cx_batch_defa
         enum found found = find_line(input, &line, &size);
 
         if (found != FOUND_NONE) {
-            add_line(input, found, line, defaults, batch);
+            add_line(input, found, cx_without_bom(line), defaults, batch);
             consume_line(input, size);
             continue;
         }

@@ -73,7 +73,7 @@ static bool read_content(const struct send_options *option, json_t **content, cx
     if (is_stdin && !cx_read_file("-", CONTENT_MAX, &input, err))
         return cx_wrap(err, "--content");
 
-    cx_bytes bytes = is_stdin ? cx_buffer_bytes(&input) : cx_bytes_of(text);
+    cx_bytes bytes = is_stdin ? cx_without_bom(cx_buffer_bytes(&input)) : cx_bytes_of(text);
 
     if (!cx_json_parse(bytes, CONTENT_MAX, is_stdin ? "--content: stdin" : "--content", content,
                        err))

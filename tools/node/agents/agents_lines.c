@@ -58,6 +58,8 @@ static void settle_line(agent_worker *worker, cx_bytes line)
     cx_bytes rest = line;
     cx_err err;
 
+    if (worker->has_status_word && line.size > 0 && line.data[line.size - 1] == '\r')
+        line.size--;
     if (worker->has_status_word && !node_output_read_status(line, &status, &rest, &err)) {
         error = cx_format("the agent's answer was refused: %s", err.message);
         agent_set_error(worker->agent, error);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "agents_private.h"
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "base/time.h"
 
@@ -95,7 +96,7 @@ static void refuse_line(agent_worker *worker, cx_bytes line, const char *why)
     count_garbage(worker, why);
 }
 
-/* The store can't keep what the agent has sent, so the work that it was a part of must not count as done. */
+/* What the agent has sent can't be kept, so the work that it was a part of must not count as done. */
 static void refuse_send(agent_worker *worker, const cx_err *err)
 {
     node_agent *agent = worker->agent;
@@ -107,6 +108,16 @@ static void refuse_send(agent_worker *worker, const cx_err *err)
                  agent->spec->id, "reason", cx_json_text(err->message));
     for (size_t at = worker->flight_count; at-- > 0;)
         worker_finish_answered(worker, at, NULL, error);
+}
+
+static bool is_send_for_later(cx_bytes line)
+{
+    cx_json_fields fields;
+
+    return cx_json_scan(line, &fields) && cx_json_scanned_value(&fields, "receiver").size > 0 &&
+           cx_json_scanned_value(&fields, "in_reply_to").size == 0 &&
+           (cx_json_scanned_value(&fields, "delay").size > 0 ||
+            cx_json_scanned_value(&fields, "due_at").size > 0);
 }
 
 void worker_on_line(cx_bytes line, bool is_cut, void *arg)
@@ -129,7 +140,10 @@ void worker_on_line(cx_bytes line, bool is_cut, void *arg)
     if (line.size == 0)
         return;
     if (!node_output_parse(line, agent->spec->id, &output, &err)) {
-        refuse_line(worker, line, err.message);
+        if (is_send_for_later(line))
+            refuse_send(worker, &err);
+        else
+            refuse_line(worker, line, err.message);
         return;
     }
     worker->garbage = 0;
