@@ -57,6 +57,18 @@ send_short_jobs() {
     wait_until 10 agent_has '[.restarts, (.pids | length), .state]' '[2,3,"running"]'
 }
 
+@test "a job that hangs for good leaves no agent unresponsive, and a deploy waits for a busy worker" {
+    deploy_sleeper '{workers: 2, max_attempts: 1, limits: {message_timeout: "1s"}}'
+    run -1 cx-queue send --to sleeper --text 120 --wait 20s
+    wait_until 10 agent_has .responsive true
+
+    deploy_sleeper '{workers: 2}'
+    cx-queue send --to sleeper --text 7
+    wait_until 10 agent_has .in_flight 1
+    deploy_sleeper '{workers: 3}'
+    agent_has '[.finishing, .in_flight]' '[false,0]'
+}
+
 @test "suspend, resume, restart and another number of workers apply to all, and lose no attempt" {
     local pid before
     deploy_sleeper '{workers: 4, max_attempts: 1}'

@@ -58,11 +58,19 @@ static const cx_api_node *node_of(const cx_api_scope *scope, const json_t *agent
     return &scope->nodes.items[0];
 }
 
+static bool is_finishing(const json_t *agent)
+{
+    return json_is_true(json_object_get(agent, "finishing"));
+}
+
 /* The agent is in the state, or has failed: waiting longer changes nothing. */
 static bool is_settled(const json_t *agent, const char *state)
 {
     const char *current_state = cx_json_text_or_empty(agent, "state");
 
+    /* One of several workers may still run the old program. */
+    if (strcmp(current_state, "running") == 0 && is_finishing(agent))
+        return false;
     return strcmp(current_state, state) == 0 || strcmp(current_state, "failed") == 0;
 }
 
@@ -70,11 +78,6 @@ static bool is_well(const json_t *agent, const char *state)
 {
     return is_settled(agent, state) &&
            (strcmp(cx_json_text_or_empty(agent, "state"), "failed") != 0);
-}
-
-static bool is_finishing(const json_t *agent)
-{
-    return json_is_true(json_object_get(agent, "finishing"));
 }
 
 static bool is_restart(const char *verb)
@@ -143,7 +146,7 @@ bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *change, const 
             continue;
         run->answer_no = true;
         cx_remark(run, "%s is %s, not %s%s%s", cx_json_text_or_empty(agent, "id"),
-                  cx_json_text_or_empty(agent, "state"), state,
+                  is_finishing(agent) ? "finishing" : cx_json_text_or_empty(agent, "state"), state,
                   cx_json_text_or_empty(agent, "last_error")[0] != '\0' ? ": " : "",
                   cx_json_text_or_empty(agent, "last_error"));
     }

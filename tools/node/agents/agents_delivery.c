@@ -453,6 +453,14 @@ static bool can_take(const node_agent *agent)
            options->may_take(agent->spec, options->arg);
 }
 
+bool agent_is_late(const node_agent *agent)
+{
+    node_counts counts = node_queue_counts(agent->agents->options.queue, agent->spec->id);
+
+    return agent->timeouts > 0 &&
+           (agent->spec->in_order || counts.queued + counts.in_flight + counts.delayed > 0);
+}
+
 void agent_pump(node_agent *agent)
 {
     const node_agents_options *options = &agent->agents->options;
@@ -466,6 +474,8 @@ void agent_pump(node_agent *agent)
         room += room_of(worker);
     }
     agent_suspend_if_idle(agent);
+    if (agent->timeouts > 0 && !agent_is_late(agent))
+        agent->timeouts = 0;
     if (room == 0 || !can_take(agent) || waits_for_pause(agent))
         return;
     if (node_queue_counts(options->queue, agent->spec->id).queued <= 0) {

@@ -79,7 +79,7 @@ static double unanswered_seconds(const node_agent *agent)
 {
     double in_flight = oldest_in_flight_seconds(agent), failing;
     int64_t now_ms = cx_now_ms();
-    bool is_settled = agent->timeouts == 0 && node_agent_is_steady(agent);
+    bool is_settled = !agent_is_late(agent) && node_agent_is_steady(agent);
 
     if (agent->failing_since_ms == 0 || is_settled || agent->wish != RUN)
         return in_flight;
@@ -155,7 +155,7 @@ json_t *node_agent_to_json(const node_agent *agent)
                         cx_json_text_or_null(agent->last_error), "last_exit",
                         cx_json_text_or_null(agent->last_exit), "limits", node_spec_limits(spec),
                         "max_attempts", (json_int_t)spec->attempts_max, "responsive",
-                        agent->timeouts == 0 && agent->state != NODE_AGENT_FAILED,
+                        !agent_is_late(agent) && agent->state != NODE_AGENT_FAILED,
                         "oldest_in_flight_seconds", cx_json_figure(oldest_in_flight_seconds(agent)),
                         "unanswered_seconds", cx_json_figure(unanswered_seconds(agent)), "read",
                         cx_json_texts(&spec->read), "write", cx_json_texts(&spec->write)));

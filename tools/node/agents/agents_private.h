@@ -208,6 +208,8 @@ void agents_on_turn(evutil_socket_t fd, short what, void *arg);
 
 /* Takes from the lane what the workers have room for. */
 void agent_pump(node_agent *agent);
+/* It has not answered since a time-out. Without an order that is the fault of a message, and ends when none is left. */
+bool agent_is_late(const node_agent *agent);
 void agent_on_take_timer(evutil_socket_t fd, short what, void *arg);
 void agent_suspend_if_idle(node_agent *agent);
 /* The process has ended, so all attempts in flight are over. is_stopped: the node has ended it, or its lease has. */
