@@ -100,6 +100,36 @@ has_attempt_on() {
     cx-queue messages list --state failed --node "$1" | jq -e '.count == 1'
 }
 
+@test "retry by id finds the message from another node, and tries it once" {
+    watched 2
+    deploy_parrot hook
+    run -1 send hook failed --id once --wait 20s
+    run -0 --separate-stderr cx-queue messages retry once --all
+    assert_json '[.changed, .count, .errors]' '[true,1,null]'
+    run -0 --separate-stderr cx-queue drain --agent hook --node node-2
+    [[ $stderr == *'no queue of hook on this node'* ]]
+}
+
+@test "a message that has moved with its agent is shown as it stands there, and never as done while that node is off" {
+    embedded_only
+    local first second
+    watched 3
+    deploy_parrot hook '{placement: "any"}'
+    first=$(cx-agents list --all | jq -r '.agents[0].node_id')
+    send hook 'done' --node "$first" --id far --delay 1h
+    cx-drain enter "$first"
+    wait_until 30 hosted_elsewhere "$first"
+    second=$(cx-agents list --all | jq -r '.agents[0].node_id')
+    is_there() { cx-queue messages show far "$@" | jq -e --arg node "$second" '.state == "delayed" and .node_id == $node'; }
+    wait_until 30 is_there --all
+    eval "$(local-cluster env "$first" --dir "$dir")"
+    is_there
+
+    local-cluster kill "$second" --dir "$dir"
+    run -69 cx-queue messages show far
+    run -69 cx-queue messages cancel far
+}
+
 # bats test_tags=long
 @test "a failed message holds up no drain, and its retry follows the agent that has moved" {
     embedded_only

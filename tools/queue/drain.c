@@ -20,27 +20,37 @@ static const cx_option options[] = {
     {0},
 };
 
-/* The queues that are not empty yet; *remaining is what is due in them, *delayed what is not, in any. New reference. */
-static json_t *list_full_queues(const cx_gathered *gathered, const cx_api_nodes *nodes,
-                                const char *agent, json_int_t *remaining, json_int_t *delayed)
+typedef struct backlog {
+    json_t *full;                  /* the queues that are not empty yet */
+    json_int_t remaining, delayed; /* what is due in them, and what is not, in any */
+    bool has_queue;
+} backlog;
+
+static void backlog_free(backlog *left)
+{
+    cx_json_free(&left->full);
+}
+
+static backlog count_backlog(const cx_gathered *gathered, const cx_api_nodes *nodes,
+                             const char *agent)
 {
     CX_AUTO(cx_json_free) json_t *all = cx_gathered_list(gathered, nodes, "queues");
-    json_t *full = json_array();
+    backlog left = {.full = json_array()};
     size_t at;
     json_t *queue;
 
-    *remaining = *delayed = 0;
     json_array_foreach (all, at, queue) {
         json_int_t waiting = cx_api_count(queue, "queued") + cx_api_count(queue, "in_flight");
 
         if (agent != NULL && strcmp(cx_json_text_or_empty(queue, "agent"), agent) != 0)
             continue;
-        *remaining += waiting;
-        *delayed += cx_api_count(queue, "delayed");
+        left.has_queue = true;
+        left.remaining += waiting;
+        left.delayed += cx_api_count(queue, "delayed");
         if (waiting > 0)
-            json_array_append(full, queue);
+            json_array_append(left.full, queue);
     }
-    return full;
+    return left;
 }
 
 static void report_waiting(const cx_run *run, const json_t *full, json_int_t remaining)
@@ -54,7 +64,7 @@ static void report_waiting(const cx_run *run, const json_t *full, json_int_t rem
 
 /* A node that can't be asked may hold messages: then nothing is known to be empty. */
 static bool find_full_queues(cx_api_scope *scope, const char *agent, int64_t timeout_ms,
-                             json_t **full, json_int_t *remaining, json_int_t *delayed, cx_err *err)
+                             backlog *left, cx_err *err)
 {
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
 
@@ -66,8 +76,8 @@ static bool find_full_queues(cx_api_scope *scope, const char *agent, int64_t tim
             return false;
         }
     }
-    cx_json_free(full);
-    *full = list_full_queues(&gathered, &scope->nodes, agent, remaining, delayed);
+    backlog_free(left);
+    *left = count_backlog(&gathered, &scope->nodes, agent);
     return true;
 }
 
@@ -75,9 +85,8 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct drain_options *option = parsed;
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
-    CX_AUTO(cx_json_free) json_t *full = NULL;
+    CX_AUTO(backlog_free) backlog left = {0};
     CX_AUTO(cx_json_free) json_t *document = NULL;
-    json_int_t remaining = 0, delayed = 0;
     int64_t started_ms = cx_now_ms(), remarked_ms = started_ms, now_ms = started_ms;
     int64_t deadline_ms = started_ms + cx_timeout_or(run, DRAIN_MS);
     int64_t pause_ms = LOOK_MS;
@@ -86,24 +95,25 @@ static bool drain_queues(cx_run *run, const void *parsed, cx_err *err)
         !cx_api_scope_open(run, &option->target, &scope, err))
         return false;
     for (;;) {
-        if (!find_full_queues(&scope, option->agent, CX_API_TIMEOUT_MS, &full, &remaining, &delayed,
-                              err))
+        if (!find_full_queues(&scope, option->agent, CX_API_TIMEOUT_MS, &left, err))
             return false;
         now_ms = cx_now_ms();
-        if (remaining == 0 || now_ms >= deadline_ms)
+        if (left.remaining == 0 || now_ms >= deadline_ms)
             break;
         if (now_ms - remarked_ms >= REMARK_MS) {
-            report_waiting(run, full, remaining);
+            report_waiting(run, left.full, left.remaining);
             remarked_ms = now_ms;
         }
         if (!cx_api_pause(pause_ms < deadline_ms - now_ms ? pause_ms : deadline_ms - now_ms, err))
             return false;
         pause_ms = pause_ms * 2 < LOOK_MS_MAX ? pause_ms * 2 : LOOK_MS_MAX;
     }
-    document = json_pack("{s:b, s:I, s:I, s:o, s:O}", "drained", remaining == 0, "remaining",
-                         remaining, "delayed", delayed, "waited_seconds",
-                         cx_json_figure((double)(now_ms - started_ms) / 1000), "queues", full);
-    run->answer_no = remaining > 0;
+    if (!left.has_queue)
+        queue_remark_none_here(run, &option->target, "queue", option->agent);
+    document = json_pack("{s:b, s:I, s:I, s:o, s:O}", "drained", left.remaining == 0, "remaining",
+                         left.remaining, "delayed", left.delayed, "waited_seconds",
+                         cx_json_figure((double)(now_ms - started_ms) / 1000), "queues", left.full);
+    run->answer_no = left.remaining > 0;
     return cx_emit(run, document, err);
 }
 

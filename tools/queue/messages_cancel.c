@@ -23,6 +23,7 @@ static const cx_option options[] = {
 
 typedef struct cancelling {
     cx_run *run;
+    const cx_target *target;
     cx_api_scope scope;
     json_t *messages, *errors;
     cx_err first;
@@ -91,28 +92,19 @@ static bool cancel_on(cancelling *work, const cx_api_node *node, const char *id)
 static void cancel_by_id(cancelling *work, const char *id)
 {
     const cx_api_nodes *nodes = &work->scope.nodes;
-    CX_AUTO(cx_free) char *path = cx_format("/api/v1/messages/%s", id);
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
-    size_t blamed = 0;
+    size_t at;
     bool is_found = false;
     cx_err error;
 
-    if (!cx_api_gather(work->scope.api, nodes, path, work->scope.timeout_ms, &gathered, &error)) {
-        add_error(work, &nodes->items[0], id, &error);
-        return;
-    }
-    cx_fail(&error, CX_NOT_FOUND, "no message %s", id);
-    cx_hint(&error, "a node that is down may have it");
-    for (size_t i = 0; i < gathered.count; i++) {
-        if (gathered.answers[i] != NULL) {
-            is_found |= cancel_on(work, &nodes->items[i], id);
-        } else if (gathered.errors[i].code != CX_NOT_FOUND) {
-            error = gathered.errors[i];
-            blamed = i;
-        }
+    if (queue_find_message(&work->scope, work->target, id, &gathered, &at, &error)) {
+        for (size_t i = 0; i < gathered.count; i++)
+            if (gathered.answers[i] != NULL)
+                is_found |= cancel_on(work, &nodes->items[i], id);
+        cx_fail(&error, CX_NOT_FOUND, "no message %s", id);
     }
     if (!is_found)
-        add_error(work, &nodes->items[blamed], id, &error);
+        add_error(work, &nodes->items[at], id, &error);
 }
 
 static bool cancel_failed(cancelling *work, const char *agent, cx_err *err)
@@ -143,24 +135,15 @@ static bool cancel_failed(cancelling *work, const char *agent, cx_err *err)
     return true;
 }
 
-/* A message lies on the node of its receiver, which the sender need not know. In a shared store any node finds it.
- * --failed gives up only what `messages list` shows with the same options. */
+/* --failed gives up only what `messages list` shows with the same options. */
 static bool open_scope(cancelling *work, const struct cancel_options *option, cx_err *err)
 {
-    cx_api_nodes members = {0};
     cx_err why;
 
     if (!cx_api_scope_open(work->run, &option->target, &work->scope, err))
         return false;
-    if (option->target.node != NULL || option->target.all || option->failed ||
-        work->scope.config->store[0] != '\0')
-        return true;
-    if (cx_api_targets(work->scope.api, &(cx_target){.all = true}, NULL, &members, &why)) {
-        cx_api_nodes_free(&work->scope.nodes);
-        work->scope.nodes = members;
-    } else {
+    if (!option->failed && !queue_widen_scope(&option->target, &work->scope, &why))
         cx_remark(work->run, "only this node is asked: %s", why.message);
-    }
     return true;
 }
 
@@ -168,7 +151,8 @@ static bool cancel_messages(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct cancel_options *option = parsed;
     CX_AUTO(cancelling_free)
-    cancelling work = {.run = run, .messages = json_array(), .errors = json_array()};
+    cancelling work = {
+        .run = run, .target = &option->target, .messages = json_array(), .errors = json_array()};
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
     if (option->failed == (run->arg_count > 0))
@@ -189,6 +173,8 @@ static bool cancel_messages(cx_run *run, const void *parsed, cx_err *err)
         *err = work.first;
         return false;
     }
+    if (json_array_size(work.messages) == 0)
+        queue_remark_none_here(run, &option->target, "failed message", option->agent);
     document = json_pack("{s:b, s:O, s:I}", "changed", work.changed, "messages", work.messages,
                          "count", (json_int_t)json_array_size(work.messages));
     if (json_array_size(work.errors) > 0)

@@ -1,5 +1,6 @@
 /* messages retry: queue failed messages again. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/text.h"
 #include "queue.h"
@@ -34,6 +35,17 @@ static void result_free(struct result *result)
     cx_json_free(&result->errors);
 }
 
+static void add_error(struct result *result, const cx_api_node *node, const char *id,
+                      const cx_err *error)
+{
+    json_t *failure = cx_api_failure(node, error);
+
+    if (result->first.code == CX_OK)
+        result->first = *error;
+    json_object_set_new(failure, "message_id", cx_json_text(id));
+    json_array_append_new(result->errors, failure);
+}
+
 static void retry_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node, const char *id,
                       struct result *result)
 {
@@ -47,12 +59,7 @@ static void retry_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node,
         !cx_api_call(scope->api, node, run->dry_run ? "GET" : "POST", path, NULL, scope->timeout_ms,
                      &answer, &error) ||
         !cx_json_get_bool(answer, "answer", "changed", &changed, &error)) {
-        json_t *failure = cx_api_failure(node, &error);
-
-        if (result->first.code == CX_OK)
-            result->first = error;
-        json_object_set_new(failure, "message_id", cx_json_text(id));
-        json_array_append_new(result->errors, failure);
+        add_error(result, node, id, &error);
         return;
     }
     if (run->dry_run)
@@ -62,6 +69,25 @@ static void retry_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node,
                           json_pack("{s:o, s:o, s:b}", "message_id", cx_json_text(id), "node_id",
                                     cx_json_text(node->node_id), "changed", changed));
     result->changed |= changed;
+}
+
+/* On one node only: in a shared store each would try it again. */
+static void retry_by_id(cx_run *run, cx_api_scope *scope, const cx_target *target, const char *id,
+                        struct result *result)
+{
+    CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
+    size_t at = 0;
+    cx_err error;
+
+    if (!cx_api_check_message_id(id, &error) ||
+        !queue_find_message(scope, target, id, &gathered, &at, &error)) {
+        add_error(result, &scope->nodes.items[at], id, &error);
+        return;
+    }
+    for (size_t i = gathered.count; i-- > 0;)
+        if (strcmp(cx_json_text_or_empty(gathered.answers[i], "state"), "failed") == 0)
+            at = i;
+    retry_one(run, scope, &scope->nodes.items[at], id, result);
 }
 
 static bool retry_failed(cx_run *run, cx_api_scope *scope, const char *agent, struct result *result,
@@ -105,13 +131,17 @@ static bool retry_messages(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (option->failed && !retry_failed(run, &scope, option->agent, &result, err))
         return false;
+    if (!option->failed) /* if the members are not known, this node may still have them */
+        (void)!queue_widen_scope(&option->target, &scope, &(cx_err){0});
+    cx_api_keep_connections(scope.api);
     for (size_t i = 0; i < run->arg_count; i++)
-        for (size_t j = 0; j < scope.nodes.count; j++)
-            retry_one(run, &scope, &scope.nodes.items[j], run->args[i], &result);
+        retry_by_id(run, &scope, &option->target, run->args[i], &result);
     if (json_array_size(result.messages) == 0 && result.first.code != CX_OK) {
         *err = result.first;
         return false;
     }
+    if (json_array_size(result.messages) == 0)
+        queue_remark_none_here(run, &option->target, "failed message", option->agent);
     document = json_pack("{s:b, s:O, s:I}", "changed", result.changed, "messages", result.messages,
                          "count", (json_int_t)json_array_size(result.messages));
     if (json_array_size(result.errors) > 0)
@@ -125,6 +155,8 @@ const cx_command queue_messages_retry = {
     .arguments = "[ID…|-]",
     .ids = {.kind = "message", .mode = CX_IDS_ALL},
     .summary = "queue failed messages again",
+    .description = "Without --node an id is looked for on every alive member, and --failed takes "
+                   "those of this node.",
     .options = options,
     .options_size = sizeof(struct retry_options),
     .changes = true,

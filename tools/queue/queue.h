@@ -25,6 +25,21 @@ bool queue_may_retry(const queue_patience *patience, const cx_api_answer *answer
  * when that would pass the deadline, false with INTERRUPTED when a signal came. */
 bool queue_wait_retry(queue_patience *patience, int64_t retry_after_ms, cx_err *err);
 
+/* ---- which node has a message */
+
+/* Makes it the scope of all alive members, unless the target chooses nodes, or any node finds the message in a shared store. */
+CX_MUST_CHECK bool queue_widen_scope(const cx_target *target, cx_api_scope *scope, cx_err *err);
+/* The node has only its record of passing the message on. That says `done`, whatever became of the message. */
+bool queue_was_passed_on(const json_t *message);
+/* Asks the nodes of the scope. *at: the first that has the message, else one that has passed it on, or whose error it is.
+ * If none has it, a member that is down or does not answer is an error. */
+CX_MUST_CHECK bool queue_find_message(const cx_api_scope *scope, const cx_target *target,
+                                      const char *id, cx_gathered *gathered, size_t *at,
+                                      cx_err *err);
+/* For an --agent (may be NULL) that has matched nothing: it may be misspelt, or run elsewhere. */
+void queue_remark_none_here(const cx_run *run, const cx_target *target, const char *what,
+                            const char *agent);
+
 /* NDJSON on stdin, results on stdout. */
 CX_MUST_CHECK bool queue_send_bulk(cx_run *run, cx_api_scope *scope,
                                    const cx_batch_defaults *defaults, cx_err *err);
