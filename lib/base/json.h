@@ -18,7 +18,7 @@ cx_bytes cx_without_bom(cx_bytes text);
  * bytes TOO_LARGE; the error names line and column. `name` says where the text is from. */
 CX_MUST_CHECK bool cx_json_parse(cx_bytes text, size_t size_max, const char *name, json_t **json,
                                  cx_err *err);
-/* Reads and parses a whole file ("-": stdin). */
+/* Reads and parses a whole file ("-": stdin), which may begin with a byte order mark. */
 CX_MUST_CHECK bool cx_json_read_file(const char *path, size_t size_max, json_t **json, cx_err *err);
 /* One line without a newline; keys in insertion order. Caller owns the text. */
 char *cx_json_line(const json_t *json);

@@ -32,7 +32,8 @@ static bool remove_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node
     *changed = run->dry_run && answered;
     if (!answered)
         return err->code == CX_NOT_FOUND;
-    waiting = cx_api_count(answer, "queued") + cx_api_count(answer, "delayed");
+    waiting = cx_api_count(answer, "queued") + cx_api_count(answer, "in_flight") +
+              cx_api_count(answer, "delayed");
     if (run->dry_run && !force && waiting > 0)
         return cx_fail(err, CX_BUSY, "%s has %lld waiting messages", id, (long long)waiting);
     return cx_json_get_bool(answer, "answer", "changed", changed, err);

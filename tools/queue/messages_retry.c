@@ -71,23 +71,48 @@ static void retry_one(cx_run *run, cx_api_scope *scope, const cx_api_node *node,
     result->changed |= changed;
 }
 
-/* On one node only: in a shared store each would try it again. */
-static void retry_by_id(cx_run *run, cx_api_scope *scope, const cx_target *target, const char *id,
-                        struct result *result)
+/* Other nodes are asked only if need be: one that hangs would hold up each id. members: may have no nodes. */
+static void retry_by_id(cx_run *run, cx_api_scope *scope, cx_api_scope *members,
+                        const cx_target *target, const char *id, struct result *result)
 {
     CX_AUTO(cx_gathered_free) cx_gathered gathered = {0};
-    size_t at = 0;
+    size_t at = 0, tried = 0;
     cx_err error;
+    bool is_found = cx_api_check_message_id(id, &error) &&
+                    queue_find_message(scope, target, id, &gathered, &at, &error);
 
-    if (!cx_api_check_message_id(id, &error) ||
-        !queue_find_message(scope, target, id, &gathered, &at, &error)) {
+    if (members->nodes.count > 0 &&
+        (is_found ? queue_was_passed_on(gathered.answers[at]) : error.code == CX_NOT_FOUND)) {
+        scope = members;
+        is_found = queue_find_message(scope, target, id, &gathered, &at, &error);
+    }
+    if (!is_found) {
         add_error(result, &scope->nodes.items[at], id, &error);
         return;
     }
-    for (size_t i = gathered.count; i-- > 0;)
-        if (strcmp(cx_json_text_or_empty(gathered.answers[i], "state"), "failed") == 0)
-            at = i;
-    retry_one(run, scope, &scope->nodes.items[at], id, result);
+    /* In a shared store all nodes show the same message. Else each that has failed is a copy of its own. */
+    for (size_t i = 0; i < gathered.count && scope->config->store[0] == '\0'; i++) {
+        if (strcmp(cx_json_text_or_empty(gathered.answers[i], "state"), "failed") == 0) {
+            retry_one(run, scope, &scope->nodes.items[i], id, result);
+            tried++;
+        }
+    }
+    if (tried == 0)
+        retry_one(run, scope, &scope->nodes.items[at], id, result);
+}
+
+static void retry_by_ids(cx_run *run, cx_api_scope *scope, const cx_target *target,
+                         struct result *result)
+{
+    cx_api_scope members = {
+        .config = scope->config, .api = scope->api, .timeout_ms = scope->timeout_ms};
+
+    /* If the members are not known, this node may still have the messages. */
+    (void)!queue_widen_scope(target, &members, &(cx_err){0});
+    cx_api_keep_connections(scope->api);
+    for (size_t i = 0; i < run->arg_count; i++)
+        retry_by_id(run, scope, &members, target, run->args[i], result);
+    cx_api_nodes_free(&members.nodes);
 }
 
 static bool retry_failed(cx_run *run, cx_api_scope *scope, const char *agent, struct result *result,
@@ -131,11 +156,8 @@ static bool retry_messages(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (option->failed && !retry_failed(run, &scope, option->agent, &result, err))
         return false;
-    if (!option->failed) /* if the members are not known, this node may still have them */
-        (void)!queue_widen_scope(&option->target, &scope, &(cx_err){0});
-    cx_api_keep_connections(scope.api);
-    for (size_t i = 0; i < run->arg_count; i++)
-        retry_by_id(run, &scope, &option->target, run->args[i], &result);
+    if (!option->failed)
+        retry_by_ids(run, &scope, &option->target, &result);
     if (json_array_size(result.messages) == 0 && result.first.code != CX_OK) {
         *err = result.first;
         return false;

@@ -15,9 +15,9 @@ static bool show_message(cx_run *run, const void *parsed, cx_err *err)
         return err->code == CX_NOT_FOUND && !target->all &&
                cx_hint(err, "--all looks on every member");
     if (queue_was_passed_on(gathered.answers[at]) && target->node == NULL && !target->all &&
-        queue_widen_scope(target, &scope, &(cx_err){0}) &&
-        !queue_find_message(&scope, target, id, &gathered, &at, err))
-        return false;
+        !(queue_widen_scope(target, &scope, err) &&
+          queue_find_message(&scope, target, id, &gathered, &at, err)))
+        return cx_wrap(err, "this node has passed the message on");
     if (json_object_get(gathered.answers[at], "node_id") == NULL)
         json_object_set_new(gathered.answers[at], "node_id",
                             cx_json_text(scope.nodes.items[at].node_id));

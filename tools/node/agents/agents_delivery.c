@@ -162,6 +162,8 @@ static void end_attempt(agent_worker *worker, size_t at, const char *why, bool i
     cx_log_write(agent->agents->options.log, CX_WARN, last ? "message_failed" : "message_retried",
                  "{s:s, s:s, s:I, s:o}", "agent", agent->spec->id, "message_id", ended.message.id,
                  "attempt", (json_int_t)attempts, "reason", cx_json_text(why));
+    if (last && ended.is_late && !agent->spec->in_order)
+        agent->timeouts = 0; /* from now on the failed message tells of it */
     if (last)
         finish_flight(agent, &ended, (node_outcome){.state = NODE_FAILED, .error = text});
     else
@@ -222,9 +224,9 @@ void worker_on_deadline(evutil_socket_t fd, short what, void *arg)
         set_deadline(worker);
         return;
     }
-    agent->timeouts++;
-    if (agent->failing_since_ms == 0)
+    if (agent->failing_since_ms == 0 || (agent->timeouts == 0 && node_agent_is_steady(agent)))
         agent->failing_since_ms = now_ms - agent->spec->message_timeout_ms;
+    agent->timeouts++;
     agent_set_error(agent, why);
     cx_log_write(agent->agents->options.log, CX_WARN, "agent_timeout", "{s:s}", "agent",
                  agent->spec->id);

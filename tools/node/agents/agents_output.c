@@ -110,14 +110,20 @@ static void refuse_send(agent_worker *worker, const cx_err *err)
         worker_finish_answered(worker, at, NULL, error);
 }
 
+static bool has_field(const cx_json_fields *fields, const char *key)
+{
+    cx_bytes value = cx_json_scanned_value(fields, key);
+
+    return value.size > 0 && !cx_bytes_equal(value, cx_bytes_of("null"));
+}
+
 static bool is_send_for_later(cx_bytes line)
 {
     cx_json_fields fields;
 
-    return cx_json_scan(line, &fields) && cx_json_scanned_value(&fields, "receiver").size > 0 &&
-           cx_json_scanned_value(&fields, "in_reply_to").size == 0 &&
-           (cx_json_scanned_value(&fields, "delay").size > 0 ||
-            cx_json_scanned_value(&fields, "due_at").size > 0);
+    return cx_json_scan(line, &fields) && has_field(&fields, "receiver") &&
+           !has_field(&fields, "in_reply_to") &&
+           (has_field(&fields, "delay") || has_field(&fields, "due_at"));
 }
 
 void worker_on_line(cx_bytes line, bool is_cut, void *arg)
@@ -140,7 +146,7 @@ void worker_on_line(cx_bytes line, bool is_cut, void *arg)
     if (line.size == 0)
         return;
     if (!node_output_parse(line, agent->spec->id, &output, &err)) {
-        if (is_send_for_later(line))
+        if (worker->flight_count > 0 && is_send_for_later(line))
             refuse_send(worker, &err);
         else
             refuse_line(worker, line, err.message);
