@@ -17,6 +17,7 @@ enum {
         10000, /* longer than any transaction of ours, shorter than a user's patience */
     BUSY_RETRY_MS = 20,
     PAGE_BYTES = 4096,
+    CHECKPOINT_PAGES = 1000,         /* as SQLite has it */
     WAL_SIZE_MAX = 64 * 1024 * 1024, /* what the -wal file is cut back to after a checkpoint */
     /* Two bytes of the header select the journal mode: sqlite.org/fileformat.html, 1.3.3. */
     FORMAT_OFFSET = 18,
@@ -32,8 +33,9 @@ struct cx_statement {
 };
 
 struct cx_db {
-    bool is_copy; /* in memory */
-    bool syncs;   /* a file with synchronous=FULL */
+    int log_pages; /* after the last commit, if checkpoints are deferred */
+    bool is_copy;  /* in memory */
+    bool syncs;    /* a file with synchronous=FULL */
     sqlite3 *handle;
     char *path;
     cx_statement **statements;
@@ -412,6 +414,26 @@ bool cx_db_set_sync(cx_db *db, bool syncs, cx_err *err)
         return false;
     db->syncs = syncs;
     return true;
+}
+
+static int note_log_pages(void *db, sqlite3 *handle, const char *name, int pages)
+{
+    (void)handle;
+    (void)name;
+    ((cx_db *)db)->log_pages = pages;
+    return SQLITE_OK;
+}
+
+void cx_db_defer_checkpoints(cx_db *db)
+{
+    sqlite3_wal_hook(db->handle, note_log_pages, db);
+}
+
+void cx_db_checkpoint_if_due(cx_db *db)
+{
+    if (db->log_pages >= CHECKPOINT_PAGES)
+        sqlite3_wal_checkpoint(db->handle, NULL);
+    db->log_pages = 0;
 }
 
 void cx_db_rollback(cx_db *db)

@@ -39,6 +39,10 @@ CX_MUST_CHECK bool cx_db_exec(cx_db *db, const char *sql, cx_err *err);
  * back (harmless when there is nothing to roll back). */
 CX_MUST_CHECK bool cx_db_begin(cx_db *db, cx_err *err);
 CX_MUST_CHECK bool cx_db_commit(cx_db *db, cx_err *err);
+/* Commits no longer move a long log into the file. The owner must then call the other function after them, outside of
+ * a transaction. If that fails, the log stays, and a later call tries again. */
+void cx_db_defer_checkpoints(cx_db *db);
+void cx_db_checkpoint_if_due(cx_db *db);
 void cx_db_rollback(cx_db *db);
 /* Whether commits wait for the disk, as they do at first. If not, they survive the process but not the host, until
  * a later one is synced. For a writable file, outside of transactions; never use PRAGMA synchronous. */

@@ -2,6 +2,7 @@
 
 /* SQLite's own write takes less than 128 KiB, and a page has at most 64 KiB. */
 enum { GATHERED_MAX = 127 * 1024 };
+enum { HEADER_BYTES = 32 };
 
 static cx_db_log *log_of(const sqlite3_file *file)
 {
@@ -35,12 +36,14 @@ static int write_log(sqlite3_file *file, const void *data, int size, sqlite3_int
     return SQLITE_OK;
 }
 
-/* What follows a sync is written at once: SQLite may pad a commit, and does not sync that. */
+/* What follows a sync is written at once: SQLite may pad a commit, and does not sync that. But when the log begins anew,
+ * its header has a sync of its own, before that of the commit. */
 static int sync_log(sqlite3_file *file, int flags)
 {
+    bool is_header = log_of(file)->offset == 0 && log_of(file)->gathered.size == HEADER_BYTES;
     int fault = write_gathered(file);
 
-    log_of(file)->gathers = false;
+    log_of(file)->gathers &= is_header;
     return fault != SQLITE_OK ? fault : log_of(file)->system->xSync(file, flags);
 }
 

@@ -38,6 +38,7 @@ struct cx_pool {
     size_t batch_max; /* 0: not a batch pool */
     void (*work_batch)(void **jobs, size_t count, void *arg);
     void (*batch_done)(void *job);
+    void (*after_batch)(void *arg);
     void *batch_arg;
     void **batch;            /* the worker's */
     struct event *batch_end; /* wakes the worker when the loop has done all that is ready */
@@ -120,6 +121,11 @@ static void *work_on_batches(void *arg)
         for (struct task *task; (task = pop_task(&taken));)
             push_task(&pool->finished, task);
         tell_loop(pool);
+        if (pool->after_batch) {
+            pthread_mutex_unlock(&pool->lock);
+            pool->after_batch(pool->batch_arg);
+            pthread_mutex_lock(&pool->lock);
+        }
     }
     pthread_mutex_unlock(&pool->lock);
     return NULL;
@@ -290,6 +296,11 @@ bool cx_pool_open_batch(struct event_base *loop, size_t batch_max, size_t jobs_m
         return false;
     *pool = CX_TAKE(new_pool);
     return true;
+}
+
+void cx_pool_after_batch(cx_pool *pool, void (*after_batch)(void *arg))
+{
+    pool->after_batch = after_batch;
 }
 
 bool cx_pool_add_batch(cx_pool *pool, void *job)

@@ -27,4 +27,6 @@ CX_MUST_CHECK bool cx_pool_open_batch(struct event_base *loop, size_t batch_max,
                                       void (*work_batch)(void **jobs, size_t count, void *arg),
                                       void (*done)(void *job), void *arg, cx_pool **pool,
                                       cx_err *err);
+/* Work of the worker that the jobs of a batch need not wait for. Set it before the first job. */
+void cx_pool_after_batch(cx_pool *pool, void (*after_batch)(void *arg));
 CX_MUST_CHECK bool cx_pool_add_batch(cx_pool *pool, void *job);

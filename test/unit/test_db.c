@@ -245,12 +245,32 @@ static void a_synced_commit_of_many_pages_takes_one_write(void **state)
     int64_t before;
     cx_err err;
 
-    add_nodes(db, 1); /* the log begins with a header and a sync of its own */
+    add_nodes(db, 1); /* the log begins with a header, which has a write of its own */
     assert_true(cx_db_begin(db, &err));
     add_nodes(db, 10);
     before = count_writes();
     assert_true(cx_db_commit(db, &err));
     assert_int_equal(count_writes() - before, 1);
+}
+
+static void a_deferred_checkpoint_waits_for_its_call(void **state)
+{
+    CX_AUTO(cx_db_close) cx_db *db = open_with(*state, 3);
+    int64_t before;
+    cx_err err;
+
+    cx_db_defer_checkpoints(db);
+    assert_true(cx_db_exec(db, "CREATE TABLE large AS SELECT zeroblob(5000000)", &err));
+    before = count_writes();
+    cx_db_checkpoint_if_due(db);
+    assert_true(count_writes() - before > 1000);
+
+    assert_true(cx_db_begin(db, &err));
+    add_nodes(db, 10);
+    before = count_writes();
+    assert_true(cx_db_commit(db, &err));
+    cx_db_checkpoint_if_due(db);
+    assert_int_equal(count_writes() - before, 2); /* the new header, and the pages */
 }
 
 /* With a small cache SQLite writes pages before the commit, and in it writes them again and corrects checksums. */
@@ -417,6 +437,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_statement_given_back_comes_unbound, set_up, tear_down),
         cmocka_unit_test_setup_teardown(transactions_are_all_or_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_synced_commit_of_many_pages_takes_one_write, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_deferred_checkpoint_waits_for_its_call, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(
             commits_of_any_size_are_in_the_log_when_the_process_is_killed, set_up, tear_down),

@@ -275,6 +275,12 @@ static void work_batch(void **batch, size_t count, void *arg)
             jobs[i]->ok = jobs[i]->work(storage, jobs[i], &jobs[i]->err);
 }
 
+/* While the loop answers, and the senders prepare their next messages. */
+static void after_batch(void *arg)
+{
+    cx_db_checkpoint_if_due(node_storage_db(arg, NODE_QUEUES_DB));
+}
+
 /* ---- writes that fail */
 
 /* A write that changes nothing: whether the database takes any. */
@@ -456,6 +462,8 @@ bool node_storage_open(struct event_base *loop, const char *data_dir, const cx_l
     if (!cx_pool_open_batch(loop, BATCH_MAX, NODE_JOBS_MAX, work_batch, batch_done, storage,
                             &storage->pool, err))
         return false;
+    cx_db_defer_checkpoints(storage->databases[NODE_QUEUES_DB].db);
+    cx_pool_after_batch(storage->pool, after_batch);
     *result = CX_TAKE(storage);
     return true;
 }
