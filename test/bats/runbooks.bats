@@ -41,6 +41,8 @@ teardown() {
 }
 
 @test "on a healthy cluster a runbook changes nothing and says that nothing is wrong" {
+    has_heard_of_agents() { cx-gossip members | jq -e 'all(.members[]; .tags.agents == "1")'; }
+    wait_until 30 has_heard_of_agents
     everything >"$BATS_TEST_TMPDIR/before"
     runbook nothing_wrong 0 node-failure node-2 --yes
     runbook nothing_wrong 0 performance-degradation --latency 60s --yes
