@@ -18,7 +18,7 @@
 
 # ---- what
 
-VERSION := 0.3.0
+VERSION := 0.4.0
 TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
@@ -55,6 +55,10 @@ WARNINGS := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wformat=2
 WARNINGS += $(if $(findstring clang,$(shell $(CC) --version 2>/dev/null)),-Wno-enum-float-conversion)
 # UBSan names an overflow and its place; -ftrapv would end the program before that.
 HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANITIZE),,-ftrapv)
+# The CPU checks where calls and returns lead.
+HARDEN_x86_64  := -fcf-protection
+HARDEN_aarch64 := -mbranch-protection=standard
+HARDEN   += $(HARDEN_$(call cpu_of,$(CC)))
 # Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.
 HARDEN   += $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-U_FORTIFY_SOURCE $(if $(SANITIZE)$(DEBUG),,-D_FORTIFY_SOURCE=2))
 ifeq ($(SANITIZE)$(DEBUG),)
@@ -160,6 +164,15 @@ $(BUILD)/bench/%: $(BUILD)/test/bench/%.o $$(call archives_for,test/bench/$$*.c,
 $(addsuffix /tools/node/shared/database.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
 $(addsuffix /tools/bundle/redact/words.o,$(BUILD) build-fuzz): tools/bundle/redact/words.txt
 
+# The types that answers and output must have.
+%/types.txt: scripts/schema-types.jq $(wildcard share/schemas/*.json) share/schemas
+	@command -v jq >/dev/null || { echo "jq is missing: scripts/setup build installs it" >&2; exit 1; }
+	@mkdir -p $(@D)
+	jq -nr -f $< share/schemas/*.json >$@
+TYPED := $(addsuffix /lib/base/json_types.o,$(BUILD) build-fuzz)
+$(TYPED): %/lib/base/json_types.o: %/types.txt
+$(TYPED): private override CPPFLAGS += -DCX_TYPES_TABLE='"$(@:lib/base/json_types.o=types.txt)"'
+
 # ---- fuzz
 
 # libFuzzer is clang's, so these objects have a folder and flags of their own. What a run finds is
@@ -263,10 +276,11 @@ layers: all
 # Each version of clang-format lays some lines out in its own way: that of Debian 12 decides.
 style:
 	@if clang-format --version | grep -q 'version 14\.'; then \
-	  clang-format --dry-run --Werror $$(git ls-files '*.c' '*.h'); \
+	  clang-format --dry-run --Werror $$(scripts/sources '*.c' '*.h'); \
 	else echo "style: the layout of C is not checked: that takes clang-format 14, of Debian 12"; fi
 	scripts/format-json --check share/schemas/*.json
 	shfmt -i 4 -ci -d $$(scripts/shell-files)
+	scripts/check-arithmetic $$(scripts/shell-files | grep -v '^test/\|^scripts/')
 	@$(MAKE) -s $$(scripts/shell-files | sed 's,.*,$(BUILD)/checked/&.ok,')
 
 # shellcheck is slow. It reads a script again only after a change to it, or to a file that scripts source.

@@ -90,6 +90,21 @@ ids_only() {
     grep -xE "$id_form("$'\t'"$id_form)*" || true # no such line is no failure
 }
 
+# integer [DEFAULT]: prints stdin if it is a whole number, else DEFAULT; without a DEFAULT it then fails. Bash runs text that it
+# finds in the place of a number, so each number from jq or from another host passes here. `make style` checks that.
+integer() {
+    local text
+    read -rd '' text || true # it ends with its input
+    if [[ $text =~ ^-?(0|[1-9][0-9]{0,17})$ ]]; then
+        echo "$text"
+    elif (($#)); then
+        echo "$1"
+    else
+        echo "a whole number was expected, not ${text@Q}" | cut -c 1-200 >&2
+        return 76
+    fi
+}
+
 # ---- waiting
 
 # poll SECONDS COMMAND…: waits until COMMAND succeeds. False when it has not done so after SECONDS.

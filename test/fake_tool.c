@@ -264,7 +264,7 @@ static void reach_node(void)
     need_node(option_or("--node", "node-1"));
 }
 
-static void run_backup(void)
+static void create_backup(void)
 {
     json_t *destinations = load_file("backups"), *destination;
     bool verified = true;
@@ -272,11 +272,8 @@ static void run_backup(void)
 
     if (destinations == NULL)
         refuse("not_found", 66, "open recipients.txt: No such file or directory");
-    json_array_foreach (destinations, at, destination) {
-        if (find_word("--dry-run") != NULL)
-            json_object_set(destination, "verified", json_false());
+    json_array_foreach (destinations, at, destination)
         verified &= json_is_true(json_object_get(destination, "verified"));
-    }
     answer(verified, json_pack("{s:o}", "destinations", destinations));
 }
 
@@ -346,7 +343,7 @@ static const struct {
     {"cx-queue messages", list_messages, NULL},
     {"cx-queue stats", NULL, "{\"total\":0,\"queues\":[]}"},
     {"cx-queue drain", NULL, "{\"remaining\":0}"},
-    {"cx-backup run", run_backup, NULL},
+    {"cx-backup create", create_backup, NULL},
     {"fake-upgrade", upgrade_node, NULL},
 };
 

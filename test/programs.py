@@ -43,7 +43,8 @@ def groups_of(path):
     """What scripts/setup has installed where the file runs."""
     if path.startswith("test/services/"):
         return ("build", "runtime", "test", "services")
-    if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/in-debian", "scripts/shell-files"):
+    if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/in-debian", "scripts/shell-files",
+                                            "scripts/sources"):
         return ("build", "runtime", "test")
     if path == "share/restore-by-hand":  # it is for machines without cx, and its page names what to install
         return ("build", "runtime", "test")
@@ -114,7 +115,8 @@ def read_file(path):
         text = file.read()
     if path.endswith(".c"):
         if '"base/proc.h"' in text:
-            commands.update(re.findall(r'\[\w*\]\s*=\s*\{\s*"([a-z][\w.-]*)",\s*"-', text))
+            # An array `args` has only what follows the program's name.
+            commands.update(re.findall(r'(?<!\bargs)\[\w*\]\s*=\s*\{\s*"([a-z][\w.-]*)",\s*"-', text))
     else:
         read_shell(text, "bats" if path.endswith(".bats") else "bash", functions, commands)
     return [sorted(functions), sorted(commands)]
@@ -166,7 +168,7 @@ def packages_of(programs):
 
 
 def main():
-    sources = lines_of("scripts/shell-files") + lines_of("git", "ls-files", "tools/*.c", "lib/*.c")
+    sources = lines_of("scripts/shell-files") + lines_of("scripts/sources", "tools/*.c", "lib/*.c")
     found = read_all(sources)
     essential = {line.split()[0] for line in lines_of("dpkg-query", "-W", "-f", "${Package} ${Essential}\n") if line.endswith(" yes")}
     ours = {"caxton"} | {os.path.basename(path) for path in sources if path.startswith(("libexec/", "scripts/", "runbooks/"))}

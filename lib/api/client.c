@@ -43,6 +43,7 @@ struct call {
     const char *headers[4];
     cx_tls_peer peer;
     cx_http_request request;
+    cx_json_types types; /* of its answer */
 };
 
 static void call_free(struct call *call)
@@ -55,8 +56,10 @@ static void prepare_call(cx_api *api, const cx_api_node *node, const char *metho
                          const char *content_type, cx_bytes body, int64_t timeout_ms,
                          struct call *call)
 {
+    CX_AUTO(cx_free) char *route = cx_format("%s %s", method, path);
     size_t count = 0;
 
+    call->types = cx_json_types_find(route);
     call->url = cx_format("https://%s%s", node->api_addr, path);
     if (content_type != NULL) {
         call->content_type = cx_format("Content-Type: %s", content_type);
@@ -107,12 +110,14 @@ static void measure_skew(cx_api *api, int64_t peer_date_ms)
 }
 
 /* Takes the answer's body. */
-static void take_answer(cx_http_answer *from, cx_api_answer *answer)
+static void take_answer(const struct call *call, cx_http_answer *from, cx_api_answer *answer)
 {
     CX_AUTO(cx_free) char *retry_after = cx_http_header(from, "Retry-After");
 
-    *answer = (cx_api_answer){
-        .status = from->status, .retry_after_ms = -1, .peer_date_ms = from->peer_date_ms};
+    *answer = (cx_api_answer){.status = from->status,
+                              .retry_after_ms = -1,
+                              .peer_date_ms = from->peer_date_ms,
+                              .types = call->types};
     answer->body = from->body;
     from->body = (cx_buffer){0};
     if (retry_after != NULL && retry_after[0] >= '0' && retry_after[0] <= '9') {
@@ -155,7 +160,7 @@ static void on_answer(cx_http_answer *http_answer, void *arg)
                         &error);
     } else {
         measure_skew(pending_call->api, http_answer->peer_date_ms);
-        take_answer(http_answer, &raw);
+        take_answer(&pending_call->call, http_answer, &raw);
         if (!cx_api_answer_json(&raw, &answer, &error))
             cx_api_wrap(&error, node);
     }
@@ -201,7 +206,7 @@ static bool ask_all(cx_api *api, const char *method, const char *const *bodies,
                             &errors[at]);
         } else {
             measure_skew(api, http_answers[i].peer_date_ms);
-            take_answer(&http_answers[i], &answers[at]);
+            take_answer(&calls[i], &http_answers[i], &answers[at]);
         }
         cx_http_answer_free(&http_answers[i]);
         call_free(&calls[i]);
@@ -306,7 +311,7 @@ bool cx_api_call_raw(cx_api *api, const cx_api_node *node, const char *method, c
     if (!cx_http_do(api->http, &call.request, &http_answer, &why))
         return explain_failure(api, node, &call.peer, &why, err);
     measure_skew(api, http_answer.peer_date_ms);
-    take_answer(&http_answer, answer);
+    take_answer(&call, &http_answer, answer);
     return true;
 }
 
@@ -350,6 +355,10 @@ bool cx_api_answer_json(const cx_api_answer *answer, json_t **document, cx_err *
     }
     if (!json_is_object(json))
         return cx_fail(err, CX_PROTOCOL, "the node's answer is not a JSON object");
+    if (!cx_json_types_admit(answer->types, json, err))
+        return cx_wrap(err, "invalid answer") ||
+               cx_hint(err, "no release of cx answers that: the node is damaged, or somebody else "
+                            "has its key");
     cx_json_keep_payloads(json, body);
     *document = CX_TAKE(json);
     return true;

@@ -1,10 +1,13 @@
 /* Client of the node's management API (share/schemas/node-api.openapi.yaml) over mutual TLS, and
  * the choice of nodes that every client command offers: --node NODE_ID|ADDR, --all, `-`.
  *
- * credentials.h says which certificate it shows. A node's own rules its own node only. */
+ * credentials.h says which certificate it shows. A node's own rules its own node only.
+ *
+ * An answer with a field of another type than share/schemas/node-answers.json says is an error of that node: PROTOCOL. */
 #pragma once
 
 #include "api/nodes.h"
+#include "base/json_types.h"
 #include "config/config.h"
 #include "pki/tls.h"
 
@@ -77,6 +80,7 @@ typedef struct cx_api_answer {
     cx_buffer body;
     int64_t retry_after_ms; /* of the Retry-After header; -1 without one */
     int64_t peer_date_ms;   /* wall time of the Date header, 0 when absent */
+    cx_json_types types;    /* that its route promises */
 } cx_api_answer;
 
 /* The same for a change that a node may want to have signed: of an agent with placement any. Then the node answers

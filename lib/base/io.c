@@ -119,7 +119,8 @@ bool cx_give_to_owner(int fd, const char *path, cx_err *err)
     const char *name;
     struct stat info;
 
-    if (geteuid() != 0)
+    /* A thread that acts as the owner has made it that user's already. */
+    if (geteuid() != 0 || (fstat(fd, &info) == 0 && info.st_uid != 0))
         return true;
     if (!split_path(path, &folder, &name, err))
         return false;
@@ -312,6 +313,19 @@ static bool read_secret(const char *path, mode_t forbidden, size_t size_max, cx_
     data->size += size;
     data->data[data->size] = '\0';
     return true;
+}
+
+void cx_read_plain_file(const char *path, size_t size_max, cx_buffer *data)
+{
+    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    struct stat info;
+    char piece[4096];
+    ssize_t size;
+
+    if (fd < 0 || fstat(fd, &info) < 0 || !S_ISREG(info.st_mode))
+        return;
+    while (data->size < size_max && (size = read(fd, piece, sizeof piece)) > 0)
+        cx_buffer_add(data, piece, (size_t)size);
 }
 
 bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data, cx_err *err)

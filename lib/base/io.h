@@ -16,6 +16,9 @@ CX_MUST_CHECK bool cx_read_file(const char *path, size_t size_max, cx_buffer *da
  * The caller wipes the buffer (sodium_memzero) before it frees it. */
 CX_MUST_CHECK bool cx_read_secret_file(const char *path, size_t size_max, cx_buffer *data,
                                        cx_err *err);
+/* For files that another user may have written: never through a link, and a pipe does not block. Reads
+ * about size_max bytes at most, and nothing of what is missing or no regular file. */
+void cx_read_plain_file(const char *path, size_t size_max, cx_buffer *data);
 /* The same, but the file's group may read it. For the key of a service, which often belongs to root. */
 CX_MUST_CHECK bool cx_read_group_secret(const char *path, size_t size_max, cx_buffer *data,
                                         cx_err *err);

@@ -323,6 +323,11 @@ const char *cx_json_text_or_empty(const json_t *object, const char *key)
     return text != NULL ? text : "";
 }
 
+bool cx_json_has_text(const json_t *object, const char *key, const char *text)
+{
+    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
+}
+
 int64_t cx_json_int_or_zero(const json_t *object, const char *key)
 {
     return json_integer_value(json_object_get(object, key));

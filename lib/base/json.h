@@ -58,6 +58,8 @@ CX_MUST_CHECK bool cx_json_only_keys(const json_t *object, const char *where,
 const char *cx_json_text_or_empty(const json_t *object, const char *key);
 /* The same for an integer: 0 when the field is missing or no integer. */
 int64_t cx_json_int_or_zero(const json_t *object, const char *key);
+/* Whether cx_json_text_or_empty is this text. */
+bool cx_json_has_text(const json_t *object, const char *key, const char *text);
 
 /* {"error":{"code","message","hint","exit"}}, as the tools print it and the APIs answer it. */
 json_t *cx_err_to_json(const cx_err *err);

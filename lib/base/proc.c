@@ -383,11 +383,11 @@ void cx_proc_result_free(cx_proc_result *result)
 
 bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid, cx_err *err)
 {
-    return cx_proc_start_with(argv, NULL, fds, fd_count, pid, err);
+    return cx_proc_start_with(argv, NULL, NULL, fds, fd_count, pid, err);
 }
 
-bool cx_proc_start_with(const char *const *argv, const char *const *env, const int *fds,
-                        int fd_count, pid_t *pid, cx_err *err)
+bool cx_proc_start_with(const char *const *argv, const char *const *env, const char *folder,
+                        const int *fds, int fd_count, pid_t *pid, cx_err *err)
 {
     CX_AUTO(cx_free) char **environment = build_environment(env);
     posix_spawnattr_t attributes;
@@ -397,6 +397,8 @@ bool cx_proc_start_with(const char *const *argv, const char *const *env, const i
     posix_spawnattr_init(&attributes);
     posix_spawn_file_actions_init(&actions);
     describe_process(&attributes);
+    if (folder != NULL)
+        posix_spawn_file_actions_addchdir_np(&actions, folder);
     /* By way of higher numbers, since one may have the number that another is to get. */
     for (int i = 0; i < fd_count; i++)
         spare = fds[i] >= spare ? fds[i] + 1 : spare;

@@ -40,9 +40,10 @@ void cx_proc_result_free(cx_proc_result *result);
 /* Starts a command in a process group of its own; `fds` become its descriptors 0, 1, 2 and so on. The caller ends and reaps it. */
 CX_MUST_CHECK bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid,
                                  cx_err *err);
-/* The same with changes to the environment, as in cx_proc_spec. */
+/* The same with changes to the environment and a working folder, as in cx_proc_spec. */
 CX_MUST_CHECK bool cx_proc_start_with(const char *const *argv, const char *const *env,
-                                      const int *fds, int fd_count, pid_t *pid, cx_err *err);
+                                      const char *folder, const int *fds, int fd_count, pid_t *pid,
+                                      cx_err *err);
 
 /* Signals the process group that `leader` leads, if leader_fd, the leader's pidfd, proves that the number is still its
  * own. False: nobody was signalled. */

@@ -114,7 +114,7 @@ int cx_tool_main(const char *summary, const cx_command *const *commands, int arg
 
 /* Prints the command's one document: JSON on a pipe or with --json, else a table for people (the
  * first list of objects as rows, other fields as `name: value`). That of a dry run says so: "dry_run". Fails with IO when
- * stdout does. */
+ * stdout does, and with PROTOCOL when a field of the JSON has another type than the command's schema says (base/json_types.h). */
 CX_MUST_CHECK bool cx_emit(cx_run *run, const json_t *document, cx_err *err);
 /* Prints one line of a stream and flushes it. */
 CX_MUST_CHECK bool cx_emit_line(cx_run *run, const json_t *document, cx_err *err);

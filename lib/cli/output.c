@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/json_exact.h"
+#include "base/json_types.h"
 #include "base/log.h"
 #include "cli/cli_private.h"
 
@@ -464,8 +465,20 @@ static json_t *mark_dry_run(const json_t *document)
     return marked;
 }
 
+/* Whatever its source: a node, a socket, a stored run, a backup. A table has other columns, and no script reads it. */
+static bool check_types(const cx_run *run, const json_t *document, cx_err *err)
+{
+    return run->table ||
+           cx_json_types_check(cx_json_types_of_command(run->program, run->command->name), document,
+                               err) ||
+           cx_wrap(err, "invalid result");
+}
+
 bool cx_emit(cx_run *run, const json_t *document, cx_err *err)
 {
+    if (!check_types(run, document, err))
+        return false;
+
     CX_AUTO(cx_json_free)
     json_t *printed = run->dry_run ? mark_dry_run(document) : json_incref((json_t *)document);
     CX_AUTO(cx_free)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/map.h"
@@ -49,7 +50,9 @@ static bool read_identity(const char *folder, cx_source_need need, cx_source *so
     if (need == CX_SOURCE_ANY)
         return true;
     cx_fail(err, CX_USAGE, "--identity is missing, and %s does not exist", own);
-    return cx_hint(err, "use identity.txt of cx-backup keygen, or of the recovery kit");
+    return cx_hint(err, "%suse identity.txt of cx-backup keygen, or of the recovery kit",
+                   geteuid() != 0 ? "only root opens the backups of a host: run this with sudo, or "
+                                  : "");
 }
 
 static bool read_trusted_key(const char *folder, cx_source_need need, cx_source *source,
@@ -59,8 +62,11 @@ static bool read_trusted_key(const char *folder, cx_source_need need, cx_source 
     const char *given = source->options.trusted_key;
 
     source->is_trusted = given != NULL || cx_exists(own);
+    for (size_t i = 0; given != NULL && i < source->count; i++)
+        if (!cx_repo_trust_only(source->places[i].repo, given, &source->key, err))
+            return false;
     if (source->is_trusted)
-        return cx_minisign_read_public(given != NULL ? given : own, &source->key, err);
+        return given != NULL || cx_minisign_read_public(own, &source->key, err);
     if (need != CX_SOURCE_TRUST)
         return true;
     cx_fail(err, CX_USAGE, "--trusted-key is missing, and %s does not exist", own);
@@ -120,7 +126,7 @@ static bool open_repos(const cx_config *config, cx_source *source, cx_err *err)
             cx_repo_read_earlier_keys(repo, keys, config->node_id);
         repo->name = cx_strdup(option->name);
         repo->finds_name = option->repos.count > 0 || !is_node;
-        repo->accepts_earlier_keys = option->trusted_key == NULL;
+        repo->accepts_earlier_keys = true;
         owner.cluster = repo->cluster;
         owner.node_id = repo->node_id;
         source->places[source->count++].repo = repo;
@@ -276,7 +282,7 @@ static bool read_spare(cx_source *source, const char *id, const cx_err *damage,
 
         if (place->failure.code != 0 ||
             !(source->is_trusted || cx_repo_sign_key(place->repo, &key, &ignored)) ||
-            !cx_repo_spare_manifest(place->repo, id, &key, manifest, &ignored))
+            !cx_repo_spare_manifest(place->repo, id, &key, manifest, NULL, &ignored))
             continue;
         cx_remark(source->run, "the spare of the manifest is used: %s", damage->message);
         use_repo(source, place->repo);

@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "config/address.h"
 #include "config/advice.h"
+#include "config/ca_dir.h"
 #include "config/settings.h"
 #include "config/store_url.h"
 
@@ -75,7 +76,8 @@ static const struct setting settings[] = {
      .doc = "directory of ca.crt, node.crt, node.key, crl.pem and gossip.keys"},
     {"ca_dir", KIND_FOLDER, AT(ca_dir), NULL, .max = PATH_MAX / 2,
      .doc = "directory of the certificate authority; default: whichever has a CA of: ca beside "
-            "cert_dir, cert_dir/ca, the parent of cert_dir"},
+            "cert_dir, cert_dir/ca, the parent of cert_dir. A CA that another user can have made "
+            "counts only if root has pinned it"},
     {"ca_url", KIND_URL, AT(ca_url), "", .reloads = true,
      .doc = "address of cx-ca serve, where certificates are renewed"},
     {"log_dir", KIND_FOLDER, AT(log_dir), "/var/log/caxton", .max = PATH_MAX / 2,
@@ -448,12 +450,16 @@ static const char *listening_address(cx_config *config, const char *listens, con
     return keep_text(config, cx_address_combine("[::]:0", listens));
 }
 
-static bool has_ca(const char *folder)
+static void derive_ca_dir(cx_config *config)
 {
-    CX_AUTO(cx_free) char *key = cx_path_join(folder, "ca.key");
-    CX_AUTO(cx_free) char *cert = cx_path_join(folder, "ca.crt");
+    CX_AUTO(cx_free)
+    char *file = realpath(config->path, NULL) ?: cx_config_beside(config, "config.yaml");
+    CX_AUTO(cx_free) char *pinned = cx_settings_path(config, "trust/ca.crt");
+    cx_ca_dir found = cx_ca_dir_find(config->cert_dir, file, pinned);
 
-    return cx_exists(key) && cx_exists(cert);
+    config->ca_dir = keep_text(config, found.path);
+    config->ca_dir_basis = found.is_by_pin ? CX_CA_BY_PIN : CX_CA_BY_PLACE;
+    config->unproven_ca_dir = found.unproven != NULL ? keep_text(config, found.unproven) : NULL;
 }
 
 /* Whoever has set message_retention has said how long the content of any message may stay. */
@@ -481,7 +487,7 @@ static void derive_settings(cx_config *config)
     if (config->store == NULL)
         config->store = "";
     if (config->ca_dir == NULL)
-        config->ca_dir = keep_text(config, cx_config_ca_dir(config->cert_dir));
+        derive_ca_dir(config);
     if (config->policy_dir == NULL)
         config->policy_dir = keep_text(config, cx_config_beside(config, "policies"));
     if (config->advertise_addr == NULL)
@@ -642,20 +648,28 @@ char *cx_config_data(const cx_config *config, const char *name)
     return cx_path_join(config->data_dir, name);
 }
 
-bool cx_config_check_tag(const char *text, cx_err *err)
+bool cx_config_is_node_tag(const char *key)
 {
     static const char *const taken[] = {"api",    "stores", "state",   "version",
                                         "agents", "rev",    "settings"};
+
+    for (size_t i = 0; i < CX_COUNT(taken); i++)
+        if (strcmp(key, taken[i]) == 0)
+            return true;
+    return false;
+}
+
+bool cx_config_check_tag(const char *text, cx_err *err)
+{
     CX_AUTO(cx_free) char *key = cx_strndup(text, strcspn(text, "="));
     const char *equals = text + strlen(key);
 
     if (*equals != '=' || !cx_check_id("key", key, err) || !cx_check_id("value", equals + 1, err))
         return cx_fail(err, CX_INVALID, "\"%.64s\" is not a tag", text) ||
                cx_hint(err, "KEY=VALUE of letters, digits, . _ and -, as in role=web");
-    for (size_t i = 0; i < CX_COUNT(taken); i++)
-        if (strcmp(key, taken[i]) == 0)
-            return cx_fail(err, CX_INVALID, "cx sets the tag %s by itself", key) ||
-                   cx_hint(err, "choose another key");
+    if (cx_config_is_node_tag(key))
+        return cx_fail(err, CX_INVALID, "cx sets the tag %s by itself", key) ||
+               cx_hint(err, "choose another key");
     return true;
 }
 
@@ -667,24 +681,6 @@ void cx_config_put_tags(const cx_config *config, json_t *object)
 
         json_object_setn_new(object, tag, size, cx_json_text(tag + size + 1));
     }
-}
-
-/* The folder beside cert_dir comes first: the nodes' user can't put another CA there. */
-char *cx_config_ca_dir(const char *cert_dir)
-{
-    const char *slash = strrchr(cert_dir, '/'); /* the path is absolute */
-    CX_AUTO(cx_free) char *within = cx_path_join(cert_dir, "ca");
-    CX_AUTO(cx_free)
-    char *above = cx_strndup(cert_dir, slash == cert_dir ? 1 : (size_t)(slash - cert_dir));
-    CX_AUTO(cx_free) char *sibling = cx_path_join(above, "ca");
-
-    if (has_ca(sibling))
-        return CX_TAKE(sibling);
-    if (has_ca(within))
-        return CX_TAKE(within);
-    if (has_ca(above))
-        return CX_TAKE(above);
-    return cx_exists(sibling) ? CX_TAKE(sibling) : CX_TAKE(within);
 }
 
 json_t *cx_config_to_json(const cx_config *config, bool with_origin)

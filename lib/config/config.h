@@ -6,6 +6,9 @@
 
 enum { CX_CONFIG_GOSSIP_PORT = 7946, CX_API_PORT = 8080, CX_CA_PORT = 8443 };
 
+/* Why ca_dir counts. */
+typedef enum cx_ca_basis { CX_CA_BY_NAME, CX_CA_BY_PLACE, CX_CA_BY_PIN } cx_ca_basis;
+
 typedef struct cx_config {
     const char *path; /* the file read, or "" for defaults alone */
     const char *cluster;
@@ -18,11 +21,10 @@ typedef struct cx_config {
                                        advertise_addr when api_addr binds every address */
     const char *data_dir;
     const char *cert_dir;
-    const char
-        *ca_dir; /* of the CA, on its host; default: the folder `ca` beside cert_dir where it is
-                           there (the package makes it), else cert_dir/ca; in any case where a CA is,
-                           which may be right in the folder that holds cert_dir, too */
-    const char *ca_url; /* of cx-ca serve, without a slash at the end; "" for none */
+    const char *ca_dir; /* of the CA, on its host; the default is config/ca_dir.h's */
+    cx_ca_basis ca_dir_basis;
+    const char *unproven_ca_dir; /* has a CA that was passed over; else NULL */
+    const char *ca_url;          /* of cx-ca serve, without a slash at the end; "" for none */
     const char
         *configured_ca_url; /* the same, but never the address at which root has found the CA */
     const char *log_dir;
@@ -59,12 +61,12 @@ char *cx_config_beside(const cx_config *config, const char *name);
 /* Where `cx-health run-checks` writes, and the node reads, how the services of this host do: in a folder of its own, which
  * the node can't change. Caller owns. */
 char *cx_config_results(const cx_config *config);
+/* Whether a node sets the tag with this key by itself. */
+bool cx_config_is_node_tag(const char *key);
 /* A tag that a user may give a host: KEY=VALUE, both ids, and not a key that cx sets by itself. */
 CX_MUST_CHECK bool cx_config_check_tag(const char *text, cx_err *err);
 /* Sets the keys of `tags` in the object. */
 void cx_config_put_tags(const cx_config *config, json_t *object);
-/* The default of ca_dir for a node with this cert_dir (absolute); caller owns. */
-char *cx_config_ca_dir(const char *cert_dir);
 /* The effective values in the table's order; with origins each is {"value","origin"}. */
 json_t *cx_config_to_json(const cx_config *config, bool with_origin);
 /* The list of keys whose values differ, without those that a reload puts in force. New reference. */

@@ -2,22 +2,23 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-
-#include <sqlite3.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "base/text.h"
+#include "config/agent_specs.h"
 #include "config/policy.h"
 #include "config/service.h"
 #include "config/settings.h"
 #include "config/share.h"
 
-enum { FILES_MAX = 2000, DEPTH_MAX = 8, REGISTRY_WAIT_MS = 10000 };
+enum { FILES_MAX = 2000, DEPTH_MAX = 8 };
 
 const char cx_named_settings_of_node[] = "config/cluster-settings";
 const char cx_named_settings_of_service[] = "cx-service/settings";
@@ -28,7 +29,8 @@ struct search {
     const char *outside; /* what the names of files outside `home` begin with */
     char *home;          /* the directory of config.yaml; NULL: all files are outside */
     cx_list covered;     /* directories that are backed up by other means, or never */
-    uid_t agents_user;   /* while agents are searched: the user who can change them; else 0 */
+    /* While root searches the agents of another user: who writes their specs, and who runs them. Else NULL. */
+    const cx_user *node_user, *agents_user;
 };
 
 static void free_search(struct search *search)
@@ -70,25 +72,26 @@ static void add_item(struct search *search, const char *path, const char *name)
         (cx_named_file){cx_strdup(path), cx_strdup(name), cx_strdup(search->named_by)};
 }
 
-/* The node's user can read the backups. It must not get other users' secrets into them by calling them an agent's. */
-static bool is_safe_for_agents(const struct search *search, const char *path, mode_t mode)
+static bool can_node_redirect(const struct search *search, const char *path)
 {
-    CX_AUTO(cx_free) char *part = cx_strdup(path);
-    CX_AUTO(cx_free) char *real = realpath(path, NULL);
-    char *const ways[] = {part, real};
-    struct stat about;
+    CX_AUTO(cx_free) char *folder = cx_strndup(path, (size_t)(strrchr(path, '/') - path) + 1);
 
-    for (size_t i = 0; i < CX_COUNT(ways); i++)
-        for (char *end; ways[i] != NULL && (end = strrchr(ways[i], '/')) != ways[i];) {
-            *end = '\0';
-            if (lstat(ways[i], &about) < 0 || about.st_uid == search->agents_user ||
-                (S_ISDIR(about.st_mode) && (about.st_mode & S_IWOTH) != 0 &&
-                 (about.st_mode & S_ISVTX) == 0))
-                return false;
-        }
-    return lstat(path, &about) == 0 &&
-           !(S_ISLNK(about.st_mode) && about.st_uid == search->agents_user) &&
-           (mode & (S_IROTH | S_IXGRP)) != 0;
+    return cx_user_can_change(search->node_user, folder);
+}
+
+/* The node chooses what its agents name, and must not choose what root reads. The kernel judges who can open a file, so the
+ * directories above it and access lists count. */
+static bool is_open_to_agents(const struct search *search, const char *path)
+{
+    CX_AUTO(cx_free) char *real = realpath(path, NULL);
+
+    if (real == NULL || can_node_redirect(search, path) || can_node_redirect(search, real))
+        return false;
+
+    CX_AUTO(cx_thread_stop_acting) cx_acting acting = cx_thread_act_as_user(search->agents_user);
+    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+
+    return fd >= 0;
 }
 
 static char *name_in_backup(const struct search *search, const char *path)
@@ -115,13 +118,13 @@ static void add_file(struct search *search, const char *path)
     if (stat(path, &about) < 0) {
         if (errno == ENOENT || errno == ENOTDIR)
             cx_named_files_leave_out(search->files, path, true, "it does not exist");
-        else if (search->agents_user != 0)
+        else if (search->agents_user != NULL)
             cx_named_files_leave_out(search->files, path, false, strerror(errno));
         else
             add_item(search, path, name);
     } else if (!S_ISREG(about.st_mode)) {
         cx_named_files_leave_out(search->files, path, true, "it is not a regular file");
-    } else if (search->agents_user != 0 && !is_safe_for_agents(search, path, about.st_mode)) {
+    } else if (search->agents_user != NULL && !is_open_to_agents(search, path)) {
         cx_named_files_leave_out(
             search->files, path, true,
             "an agent names it, but it is private, or the node's user can replace it");
@@ -344,15 +347,36 @@ static void leave_out_paths(struct search *search, const json_t *paths)
             cx_named_files_leave_out(search->files, json_string_value(path), true, reason);
 }
 
-/* Returns SQLite's result. */
-static int add_specs(struct search *search, sqlite3 *db, const char *sql)
+/* The units run the agents of the user NAME as NAME-agents. Without that account they run as the node does. */
+static cx_user find_agents_user(const cx_user *node)
 {
-    sqlite3_stmt *statement = NULL;
-    int result = sqlite3_prepare_v2(db, sql, -1, &statement, NULL);
+    CX_AUTO(cx_free) char *name = cx_format("%s-agents", node->name != NULL ? node->name : "");
+    cx_user user = {0};
+    cx_err ignored;
 
-    while (statement != NULL && (result = sqlite3_step(statement)) == SQLITE_ROW) {
-        const char *text = (const char *)sqlite3_column_text(statement, 0);
-        CX_AUTO(cx_json_free) json_t *spec = json_loads(text != NULL ? text : "", 0, NULL);
+    return cx_user_by_name(name, &user, &ignored) ? user : cx_user_by_id(node->uid, node->gid);
+}
+
+static void add_agents(struct search *search, const cx_config *config)
+{
+    CX_AUTO(cx_free) char *path = cx_config_data(config, "registry.db");
+    CX_AUTO(cx_user_free) cx_user node = cx_user_below_root(config->data_dir);
+    CX_AUTO(cx_user_free) cx_user agents = node.uid != 0 ? find_agents_user(&node) : (cx_user){0};
+    CX_AUTO(cx_json_free) json_t *specs = NULL;
+    const json_t *spec;
+    struct stat registry;
+    size_t at;
+    cx_err err;
+
+    if (lstat(path, &registry) < 0 || !S_ISREG(registry.st_mode))
+        return;
+    if (node.uid != 0) {
+        search->node_user = &node;
+        search->agents_user = &agents;
+    }
+    if (!cx_agent_specs_read(config->data_dir, search->node_user, &specs, &err))
+        note_unknown(search, path, err.message);
+    json_array_foreach (specs, at, spec) {
         CX_AUTO(cx_free) char *agent = cx_format("agent %s", cx_json_text_or_empty(spec, "id"));
 
         search->named_by = agent;
@@ -360,41 +384,7 @@ static int add_specs(struct search *search, sqlite3 *db, const char *sql)
         leave_out_paths(search, json_object_get(spec, "read"));
         leave_out_paths(search, json_object_get(spec, "write"));
     }
-    sqlite3_finalize(statement);
-    return result == SQLITE_DONE || result == SQLITE_ERROR /* no such table */ ? SQLITE_OK : result;
-}
-
-static void add_agents(struct search *search, const cx_config *config)
-{
-    CX_AUTO(cx_free) char *folder = realpath(config->data_dir, NULL);
-    CX_AUTO(cx_free)
-    char *path = cx_path_join(folder != NULL ? folder : config->data_dir, "registry.db");
-    CX_AUTO(cx_free) char *wal = cx_format("%s-wal", path);
-    CX_AUTO(cx_buffer_free) cx_buffer uri = {0};
-    struct stat registry, settings;
-    sqlite3 *db = NULL;
-    int result;
-
-    if (lstat(path, &registry) < 0 || !S_ISREG(registry.st_mode))
-        return;
-    if (stat(config->path, &settings) < 0 || settings.st_uid != registry.st_uid)
-        search->agents_user = registry.st_uid;
-    /* Even a reader makes -wal and -shm files, unless the database is immutable. */
-    cx_buffer_add_text(&uri, "file:");
-    cx_percent_add(&uri, path, true);
-    cx_buffer_add_text(&uri, cx_exists(wal) ? "" : "?immutable=1");
-    result = sqlite3_open_v2((const char *)uri.data, &db,
-                             SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_NOFOLLOW, NULL);
-    if (result == SQLITE_OK) {
-        sqlite3_busy_timeout(db, REGISTRY_WAIT_MS);
-        sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
-        result = add_specs(search, db, "SELECT spec FROM agent");
-    }
-    if (result == SQLITE_OK)
-        result = add_specs(search, db, "SELECT spec FROM placed");
-    if (result != SQLITE_OK)
-        note_unknown(search, path, sqlite3_errstr(result));
-    sqlite3_close(db);
+    search->node_user = search->agents_user = NULL;
 }
 
 void cx_named_files_of_node(const cx_config *config, cx_named_files *files)

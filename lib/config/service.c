@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,39 +12,12 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "base/user.h"
 #include "config/policy_rules.h"
 #include "config/settings.h"
 
 /* Where the programs of descriptions are found that have no path: never in the PATH of whoever calls. */
 static const char program_path[] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
-/* ---- who may change a file */
-
-/* Whether nobody but root and the user of this process can change what stands at this path. */
-static bool is_safe_part(const char *path, struct stat *about)
-{
-    if (stat(path, about) < 0)
-        return true; /* the caller finds out why */
-    if (about->st_uid != 0 && about->st_uid != geteuid())
-        return false;
-    /* In a folder with the sticky bit, others can't replace what they don't own. */
-    return (about->st_mode & (S_IWGRP | S_IWOTH)) == 0 ||
-           (S_ISDIR(about->st_mode) && (about->st_mode & S_ISVTX) != 0);
-}
-
-static bool fail_unsafe(const char *path, const char *part, const struct stat *about, cx_err *err)
-{
-    const struct passwd *owner = getpwuid(about->st_uid);
-    bool is_owned = about->st_uid == 0 || about->st_uid == geteuid();
-
-    if (is_owned)
-        cx_fail(err, CX_PERMISSION, "%s is not used: others than its owner may write %s", path,
-                part);
-    else
-        cx_fail(err, CX_PERMISSION, "%s is not used: %s belongs to %s", path, part,
-                owner != NULL ? owner->pw_name : "a user without a name");
-    return cx_hint(err, "as root: chown root %s && chmod go-w %s", part, part);
-}
 
 /* ---- the descriptions of this host */
 
@@ -227,20 +199,31 @@ bool cx_service_program(const char *word, char **path, cx_err *err)
     return cx_fail(err, CX_NOT_FOUND, "%s: no such program in %s", word, program_path);
 }
 
-/* The file and each folder above it, by its real path: links are no way around. */
 bool cx_service_check_safe(const char *path, cx_err *err)
 {
-    char real[PATH_MAX];
+    CX_AUTO(cx_changer_free)
+    cx_changer changer = cx_who_can_change(path, &(cx_change_rules){.trusted_user = geteuid()});
     struct stat about;
 
-    if (realpath(path, real) == NULL)
+    if (stat(path, &about) < 0)
         return cx_fail_errno(err, "%s", path);
-    for (char *end = real + strlen(real); end != real; end = strrchr(real, '/')) {
-        *end = '\0';
-        if (!is_safe_part(real, &about))
-            return fail_unsafe(path, real, &about, err);
-    }
-    return is_safe_part("/", &about) || fail_unsafe(path, "/", &about, err);
+    if (changer.kind == CX_ONLY_TRUSTED)
+        return true;
+
+    CX_AUTO(cx_user_free) cx_user owner = cx_user_by_id(changer.uid, changer.gid);
+
+    if (changer.kind == CX_CHANGER_UNKNOWN)
+        return cx_fail(err, CX_PERMISSION, "%s is not used: %s can't be examined", path,
+                       changer.part);
+    if (changer.kind == CX_OTHER_WRITERS)
+        cx_fail(err, CX_PERMISSION, "%s is not used: others than its owner may write %s", path,
+                changer.part);
+    else
+        cx_fail(err, CX_PERMISSION, "%s is not used: %s belongs to %s", path, changer.part,
+                owner.name != NULL ? owner.name : "a user without a name");
+    return cx_hint(err, "as root: chown %sroot %s && chmod go-w %s",
+                   lstat(changer.part, &about) == 0 && S_ISLNK(about.st_mode) ? "-h " : "",
+                   changer.part, changer.part);
 }
 
 bool cx_service_load(const cx_config *config, const char *path, json_t **service, cx_err *err)
@@ -311,20 +294,27 @@ bool cx_services_load(const cx_config *config, json_t **services, cx_err *err)
     return true;
 }
 
-bool cx_services_exist(const cx_config *config)
+bool cx_services_list(const cx_config *config, cx_list *own, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
-    cx_err ignored;
 
-    if (!list_names(config, &names, &ignored))
+    if (!list_names(config, &names, err))
         return false;
     for (size_t i = 0; i < names.count; i++) {
         CX_AUTO(cx_free) char *path = path_of(config, names.items[i]);
 
         if (is_for_host(config, path))
-            return true;
+            cx_list_add(own, names.items[i]);
     }
-    return false;
+    return true;
+}
+
+bool cx_services_exist(const cx_config *config)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    cx_err ignored;
+
+    return cx_services_list(config, &names, &ignored) && names.count > 0;
 }
 
 char *cx_service_notes(const cx_config *config)

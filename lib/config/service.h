@@ -35,12 +35,15 @@ CX_MUST_CHECK bool cx_services_load(const cx_config *config, json_t **services, 
 uint64_t cx_services_stamp(const cx_config *config);
 /* A check as in a description's document, from its keys. USAGE names the key that is wrong. */
 CX_MUST_CHECK bool cx_service_check_of_options(const json_t *keys, json_t **check, cx_err *err);
+/* Appends the names of the descriptions that cx_services_load would give. */
+CX_MUST_CHECK bool cx_services_list(const cx_config *config, cx_list *names, cx_err *err);
 /* Whether this host has a description at all. */
 bool cx_services_exist(const cx_config *config);
 /* Where a command's program is: a path as it is written, a name in the system's folders for programs; never in the PATH of
  * the caller. */
 CX_MUST_CHECK bool cx_service_program(const char *word, char **path, cx_err *err);
-/* PERMISSION when somebody else than root, or than the user of this process, could change the file. */
+/* PERMISSION when somebody else than root, or than the user of this process, could change the file, or a directory or
+ * link on the way to it. */
 CX_MUST_CHECK bool cx_service_check_safe(const char *path, cx_err *err);
 /* DATA_DIR-services, the directory for notes about services. Root writes them, so the node's user has no say there. Caller owns. */
 char *cx_service_notes(const cx_config *config);

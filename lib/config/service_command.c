@@ -1,6 +1,5 @@
 #include "config/service_command.h"
 
-#include <pwd.h>
 #include <unistd.h>
 
 /* Root's S3 credentials could delete the backups, so other users don't inherit them. A name
@@ -14,32 +13,17 @@ static void hide_credentials(cx_list *env)
         cx_list_add(env, names[i]);
 }
 
-static void add_setpriv_prefix(const struct passwd *user, cx_list *argv)
+bool cx_service_command_as(const json_t *service, const json_t *words, const char *node_id,
+                           const cx_user *user, cx_list *argv, cx_list *env, cx_err *err)
 {
-    cx_list_add(argv, "/usr/bin/setpriv");
-    cx_list_take(argv, cx_format("--reuid=%u", user->pw_uid));
-    cx_list_take(argv, cx_format("--regid=%u", user->pw_gid));
-    cx_list_add(argv, "--init-groups");
-    cx_list_add(argv, "--");
-}
-
-bool cx_service_command(const json_t *service, const json_t *words, const char *node_id,
-                        bool as_root, cx_list *argv, cx_list *env, cx_err *err)
-{
-    const char *user_name = cx_json_text_or_empty(service, "user");
-    const struct passwd *user = as_root ? getpwuid(0) : getpwnam(user_name);
     CX_AUTO(cx_free) char *program = NULL;
     const json_t *word;
     size_t i;
 
-    if (geteuid() != 0)
-        user = getpwuid(geteuid());
-    else if (user == NULL)
-        return cx_fail(err, CX_NOT_FOUND, "this host has no user %s", user_name);
     if (!cx_service_program(json_string_value(json_array_get(words, 0)), &program, err))
         return false;
-    if (geteuid() == 0 && user->pw_uid != 0) {
-        add_setpriv_prefix(user, argv);
+    if (geteuid() == 0 && user->uid != 0) {
+        cx_become_user_by_command(user, argv);
         hide_credentials(env);
     } else if (geteuid() == 0 && !cx_service_check_safe(program, err)) {
         return false;
@@ -50,10 +34,22 @@ bool cx_service_command(const json_t *service, const json_t *words, const char *
             cx_list_add(argv, json_string_value(word));
     cx_list_take(env, cx_format("CX_SERVICE=%s", cx_json_text_or_empty(service, "service")));
     cx_list_take(env, cx_format("CX_NODE=%s", node_id));
-    if (user != NULL) {
-        cx_list_take(env, cx_format("HOME=%s", user->pw_dir));
-        cx_list_take(env, cx_format("USER=%s", user->pw_name));
-        cx_list_take(env, cx_format("LOGNAME=%s", user->pw_name));
+    if (user->name != NULL) {
+        cx_list_take(env, cx_format("HOME=%s", user->home));
+        cx_list_take(env, cx_format("USER=%s", user->name));
+        cx_list_take(env, cx_format("LOGNAME=%s", user->name));
     }
     return true;
+}
+
+bool cx_service_command(const json_t *service, const json_t *words, const char *node_id,
+                        bool as_root, cx_list *argv, cx_list *env, cx_err *err)
+{
+    CX_AUTO(cx_user_free) cx_user user = {0};
+
+    if (as_root || geteuid() != 0)
+        user = cx_user_by_id(geteuid(), getegid());
+    else if (!cx_user_by_name(cx_json_text_or_empty(service, "user"), &user, err))
+        return false;
+    return cx_service_command_as(service, words, node_id, &user, argv, env, err);
 }

@@ -1,6 +1,7 @@
 /* Commands of a service's description: what is run, as whom, and with which environment. */
 #pragma once
 
+#include "base/user.h"
 #include "config/service.h"
 
 /* Fills argv and env for cx_proc_spec from `words`, the command as a JSON list. Both lists
@@ -15,3 +16,7 @@
 CX_MUST_CHECK bool cx_service_command(const json_t *service, const json_t *words,
                                       const char *node_id, bool as_root, cx_list *argv,
                                       cx_list *env, cx_err *err);
+/* The same with the user whom the caller has chosen. */
+CX_MUST_CHECK bool cx_service_command_as(const json_t *service, const json_t *words,
+                                         const char *node_id, const cx_user *user, cx_list *argv,
+                                         cx_list *env, cx_err *err);

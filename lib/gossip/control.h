@@ -8,6 +8,7 @@
  * {"command":"keys","change":"list|install|use|remove|keep_one","key":…,"key_id":…,"without":[…]}
  * (install without a key makes one; keep_one removes all but the primary key),
  * {"command":"monitor","events":[…]} (answers {"ok":true} and then streams one event a line).
+ * Changes of keys, leave, remove and the tags of the daemons take root, the agent's user, or a role (api/local.h).
  * A refusal is {"error":{…}} as in json.h. */
 #pragma once
 

@@ -6,11 +6,6 @@
 
 enum { DAY_SECONDS = 86400 };
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
-}
-
 /* ---- what systemd says */
 
 json_t *cx_systemd_parse_units(const char *text)
@@ -38,11 +33,12 @@ json_t *cx_systemd_parse_units(const char *text)
 /* Why the timer will not start its job, now or after the next boot; NULL: it will. */
 static const char *why_stopped(const json_t *timer, const json_t *service)
 {
-    if (has_text(timer, "LoadState", "masked") || has_text(service, "LoadState", "masked"))
+    if (cx_json_has_text(timer, "LoadState", "masked") ||
+        cx_json_has_text(service, "LoadState", "masked"))
         return "masked";
-    if (!has_text(timer, "ActiveState", "active"))
+    if (!cx_json_has_text(timer, "ActiveState", "active"))
         return "stopped";
-    return has_text(timer, "UnitFileState", "disabled") ? "disabled" : NULL;
+    return cx_json_has_text(timer, "UnitFileState", "disabled") ? "disabled" : NULL;
 }
 
 static void set_state(json_t *item, const char *state, const char *detail)
@@ -61,17 +57,18 @@ static json_t *make_item(const char *name, const json_t *timer, const json_t *se
         cx_format("exit status %s", cx_json_text_or_empty(service, "ExecMainStatus"));
 
     set_state(item, "ok", "");
-    if (has_text(service, "ActiveState", "failed"))
+    if (cx_json_has_text(service, "ActiveState", "failed"))
         set_state(item, "failed",
-                  has_text(service, "Result", "exit-code")
+                  cx_json_has_text(service, "Result", "exit-code")
                       ? exit_status
                       : cx_json_text_or_empty(service, "Result"));
-    else if (has_text(service, "ActiveState", "activating") &&
-             has_text(previous, "state", "failed"))
+    else if (cx_json_has_text(service, "ActiveState", "activating") &&
+             cx_json_has_text(previous, "state", "failed"))
         set_state(item, "failed", cx_json_text_or_empty(previous, "detail"));
     if (stopped != NULL && json_is_true(json_object_get(previous, "is_off")))
         set_state(item, "stopped", stopped);
-    if (has_text(service, "LoadState", "not-found") && has_text(timer, "LoadState", "loaded"))
+    if (cx_json_has_text(service, "LoadState", "not-found") &&
+        cx_json_has_text(timer, "LoadState", "loaded"))
         set_state(item, "missing", "");
     if (stopped != NULL)
         json_object_set_new(item, "is_off", json_true());
@@ -112,7 +109,7 @@ json_t *cx_timers_find(const json_t *items, const char *name)
     size_t i;
 
     json_array_foreach (items, i, item)
-        if (has_text(item, "name", name))
+        if (cx_json_has_text(item, "name", name))
             return item;
     return NULL;
 }
@@ -124,11 +121,11 @@ int64_t cx_backup_period_seconds(const json_t *policy)
     const char *kind;
 
     json_object_foreach (schedule, kind, entry) {
-        int64_t own = has_text(entry, "frequency", "monthly")  ? 31
-                      : has_text(entry, "frequency", "weekly") ? 7
-                                                               : 1;
+        int64_t own = cx_json_has_text(entry, "frequency", "monthly")  ? 31
+                      : cx_json_has_text(entry, "frequency", "weekly") ? 7
+                                                                       : 1;
 
-        if (!has_text(entry, "frequency", "") && (days == 0 || own < days))
+        if (!cx_json_has_text(entry, "frequency", "") && (days == 0 || own < days))
             days = own;
     }
     return (days > 0 ? days : 1) * DAY_SECONDS;

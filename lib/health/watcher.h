@@ -3,7 +3,9 @@
  * A connection has one request and its answer, each a JSON line, as in gossip/control.h:
  * {"command":"test_action","action","dry_run"} answers as `cx-health test-action` prints;
  * {"command":"check_files"} answers {"problems"}, as of cx_action_check_files. Both use the watcher's
- * alerts, or the document in "policy", which only root and the watcher's user may give. */
+ * alerts, or the document in "policy", which only root and the watcher's user may give.
+ * {"command":"dashboard","person","for_ms"} answers as `cx-health dashboard` prints; for_ms 0 asks for no pass.
+ * Other users get a pass, or a test that is no dry run, only with the role operator (api/local.h). */
 #pragma once
 
 #include "base/json.h"

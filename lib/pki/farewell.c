@@ -45,6 +45,7 @@ bool cx_farewell_read(const json_t *order, const cx_trust *trust, int64_t now_ms
                           err) ||
         !cx_order_signer(order, trust, farewell->at_ms, false, &farewell->who, err))
         return false;
+    farewell->expired_ms = cx_order_expired_ms(order, now_ms);
     snprintf(farewell->node_id, sizeof farewell->node_id, "%s", node_id);
     return may_sign(&farewell->who, node_id) ||
            cx_fail(err, CX_PERMISSION,

@@ -1,8 +1,7 @@
 /* Farewell: the proof that a node no longer belongs to the cluster. It is signed by the node
  * itself, or by an operator who removed the node, so it can be checked whoever passes it on. It
- * is an order (order.h) of the text {"farewell":"node-3","at_ms":1766000000000}. Like any order
- * it stays valid after its signer's certificate has expired. So revoke the certificate of an
- * operator whose key was stolen, even if it has expired. */
+ * is an order (order.h) of the text {"farewell":"node-3","at_ms":1766000000000}. Once its
+ * signer's certificate has expired, the signature alone proves nothing: see expired_ms. */
 #pragma once
 
 #include "pki/order.h"
@@ -13,6 +12,8 @@ typedef struct cx_farewell {
     char node_id[CX_ID_SIZE];
     int64_t at_ms;   /* wall time of its signer; a later one goes before an earlier one */
     cx_identity who; /* signed it */
+    int64_t
+        expired_ms; /* cx_order_expired_ms. Unless it is 0, the reader needs witnesses of at_ms */
 } cx_farewell;
 
 /* PERMISSION: whoever signed it may not say farewell for that node. now_ms: the wall time here. */

@@ -119,6 +119,16 @@ bool cx_order_check(const json_t *order, const cx_trust *trust, int64_t at_ms, b
                    who->name);
 }
 
+int64_t cx_order_expired_ms(const json_t *order, int64_t now_ms)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err ignored;
+
+    if (!cx_order_certificate(order, &cert, &ignored) || now_ms < cx_cert_not_after_ms(cert))
+        return 0;
+    return cx_cert_not_after_ms(cert);
+}
+
 bool cx_order_text(const json_t *order, const char **text, cx_err *err)
 {
     if (!json_is_object(order))
@@ -172,43 +182,79 @@ bool cx_order_certificate(const json_t *order, X509 **cert, cx_err *err)
     return *cert != NULL || cx_openssl_fail(err, CX_MALFORMED, "certificate");
 }
 
-bool cx_order_countersign(const json_t *order, EVP_PKEY *authority_key, json_t **countersignature,
-                          cx_err *err)
+static bool sign_as_authority(const char *bytes, EVP_PKEY *key, json_t **signed_by, cx_err *err)
 {
-    CX_AUTO(cx_free) char *bytes = NULL, *signature = NULL;
+    CX_AUTO(cx_free) char *signature = NULL;
     char id[CX_KEY_ID_SIZE];
 
-    if (!make_countersigned_bytes(order, &bytes, err) ||
-        !make_signature(authority_key, bytes, &signature, err))
+    if (!make_signature(key, bytes, &signature, err))
         return false;
-    cx_key_id(authority_key, id);
-    *countersignature = json_pack("{s:s, s:s}", "authority", id, "signature", signature);
+    cx_key_id(key, id);
+    *signed_by = json_pack("{s:s, s:s}", "authority", id, "signature", signature);
     return true;
 }
 
-bool cx_order_check_countersignature(const json_t *order, const json_t *countersignature,
-                                     const cx_trust *trust, cx_identity *who, cx_err *err)
+bool cx_order_countersign(const json_t *order, EVP_PKEY *authority_key, json_t **countersignature,
+                          cx_err *err)
+{
+    CX_AUTO(cx_free) char *bytes = NULL;
+
+    return make_countersigned_bytes(order, &bytes, err) &&
+           sign_as_authority(bytes, authority_key, countersignature, err);
+}
+
+/* signed_by: {"authority","signature"}. */
+static bool check_authority(const char *bytes, const json_t *signed_by, const cx_trust *trust,
+                            cx_err *err)
 {
     CX_AUTO(cx_certs_free)
     STACK_OF(X509) *authorities = X509_STORE_get1_all_certs(cx_trust_store(trust));
-    CX_AUTO(cx_cert_free) X509 *cert = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer signature = {0};
-    CX_AUTO(cx_free) char *bytes = NULL;
 
-    if (!make_countersigned_bytes(order, &bytes, err) || !cx_order_certificate(order, &cert, err))
-        return false;
     for (int i = 0; i < sk_X509_num(authorities); i++) {
         EVP_PKEY *key = X509_get0_pubkey(sk_X509_value(authorities, i));
         char id[CX_KEY_ID_SIZE];
 
         cx_key_id(key, id);
-        if (strcmp(id, cx_json_text_or_empty(countersignature, "authority")) != 0)
-            continue;
-        if (!cx_from_base64(cx_json_text_or_empty(countersignature, "signature"), SIGNATURE_MAX,
-                            &signature, err) ||
-            !check_signature(key, bytes, cx_buffer_bytes(&signature), err))
-            return cx_fail(err, CX_CERT_INVALID, "the CA's countersignature does not match");
-        return cx_cert_identity(cert, who, err);
+        if (strcmp(id, cx_json_text_or_empty(signed_by, "authority")) == 0)
+            return (cx_from_base64(cx_json_text_or_empty(signed_by, "signature"), SIGNATURE_MAX,
+                                   &signature, err) &&
+                    check_signature(key, bytes, cx_buffer_bytes(&signature), err)) ||
+                   cx_fail(err, CX_CERT_INVALID, "the CA's countersignature does not match");
     }
     return cx_fail(err, CX_CERT_INVALID, "it has no countersignature of a trusted CA");
+}
+
+bool cx_order_check_countersignature(const json_t *order, const json_t *countersignature,
+                                     const cx_trust *trust, cx_identity *who, cx_err *err)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    CX_AUTO(cx_free) char *bytes = NULL;
+
+    return make_countersigned_bytes(order, &bytes, err) &&
+           cx_order_certificate(order, &cert, err) &&
+           check_authority(bytes, countersignature, trust, err) && cx_cert_identity(cert, who, err);
+}
+
+static char *stated_bytes(const char *text)
+{
+    return cx_format("cx statement 1\n%s", text);
+}
+
+bool cx_ca_statement_sign(const char *text, EVP_PKEY *authority_key, json_t **statement,
+                          cx_err *err)
+{
+    CX_AUTO(cx_free) char *bytes = stated_bytes(text);
+
+    return sign_as_authority(bytes, authority_key, statement, err) &&
+           json_object_set_new(*statement, "text", json_string(text)) == 0;
+}
+
+bool cx_ca_statement_check(const json_t *statement, const cx_trust *trust, const char **text,
+                           cx_err *err)
+{
+    CX_AUTO(cx_free) char *bytes = stated_bytes(cx_json_text_or_empty(statement, "text"));
+
+    *text = cx_json_text_or_empty(statement, "text");
+    return check_authority(bytes, statement, trust, err);
 }

@@ -20,6 +20,7 @@ struct cx_trust {
     atomic_int owners;
     X509_STORE *store;
     char cluster[CX_ID_SIZE];
+    cx_list distrusted, retired; /* serial numbers of revoked certificates */
     int authority_count;
     bool has_intermediate;
     int64_t end_ms;
@@ -67,10 +68,22 @@ static bool is_signed_by_one_of(X509_CRL *crl, STACK_OF(X509) * roots)
     return false;
 }
 
+static bool is_orderly(cx_crl_reason reason)
+{
+    return reason == CX_REVOKED_CESSATION_OF_OPERATION || reason == CX_REVOKED_SUPERSEDED ||
+           reason == CX_REVOKED_AFFILIATION_CHANGED;
+}
+
 static bool add_crl(cx_trust *trust, X509_CRL *crl, const char *path, cx_err *err)
 {
     int64_t next_ms = cx_crl_next_update_ms(crl);
+    CX_AUTO(cx_free) cx_crl_entry *entries = NULL;
+    size_t count = 0;
 
+    cx_crl_entries(crl, &entries, &count);
+    for (size_t i = 0; i < count; i++)
+        cx_list_add(is_orderly(entries[i].reason) ? &trust->retired : &trust->distrusted,
+                    entries[i].serial);
     if (X509_STORE_add_crl(trust->store, crl) != 1)
         return cx_openssl_fail(err, CX_INTERNAL, "%s", path);
     if (next_ms != 0 && (trust->crl_next_update_ms == 0 || next_ms < trust->crl_next_update_ms))
@@ -322,6 +335,8 @@ void cx_trust_close(cx_trust **owner)
     if (trust == NULL || atomic_fetch_sub(&trust->owners, 1) > 1)
         return;
     X509_STORE_free(trust->store);
+    cx_list_free(&trust->distrusted);
+    cx_list_free(&trust->retired);
     cx_free(&trust);
 }
 
@@ -338,6 +353,16 @@ int cx_trust_authority_count(const cx_trust *trust)
 bool cx_trust_has_intermediate(const cx_trust *trust)
 {
     return trust->has_intermediate;
+}
+
+bool cx_trust_is_distrusted(const cx_trust *trust, const char *serial)
+{
+    return cx_list_has(&trust->distrusted, serial);
+}
+
+bool cx_trust_is_retired(const cx_trust *trust, const char *serial)
+{
+    return cx_list_has(&trust->retired, serial);
 }
 
 int64_t cx_trust_end_ms(const cx_trust *trust)

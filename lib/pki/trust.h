@@ -39,6 +39,10 @@ X509_STORE *cx_trust_store(const cx_trust *trust); /* borrowed */
 int cx_trust_authority_count(const cx_trust *trust);
 /* Whether one of the authorities is not a root, but signed by another CA. */
 bool cx_trust_has_intermediate(const cx_trust *trust);
+/* Why a revocation list has this serial number (cx_cert_serial). Distrusted: its key may be stolen, or no reason is given.
+ * Retired: its holder has gone, or has another certificate. Both are refused from then on. */
+bool cx_trust_is_distrusted(const cx_trust *trust, const char *serial);
+bool cx_trust_is_retired(const cx_trust *trust, const char *serial);
 int64_t cx_trust_end_ms(const cx_trust *trust); /* see cx_authority_end_ms */
 /* When the revocation list should have been replaced, if that is past; 0: it is fresh, or there is
  * none. */

@@ -193,8 +193,8 @@ static int open_entry(cx_item_reader *reader, int flags)
         reader->folder_fd = cx_walk_open_folder(walk, entry, &name);
     }
     return reader->folder_fd < 0 ? -1
-                                 : openat(reader->folder_fd, entry->path + folder.size + 1,
-                                          flags | O_NOFOLLOW | O_CLOEXEC);
+                                 : cx_walk_open_in(walk, entry, reader->folder_fd,
+                                                   entry->path + folder.size + 1, flags);
 }
 
 /* file: what is open of the entry; -1: nothing, or a snapshot of it. Owner, mode and ACL are read from one descriptor, because

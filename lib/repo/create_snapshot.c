@@ -42,6 +42,25 @@ static void save_plain(struct create *create, const struct part *part, cx_record
     item->is_retried = true;
 }
 
+/* Root lets the user who can write a database parse it. An owner who can't reach the file in root's own directory is no such user. */
+static bool take_snapshot(const struct part *part, const cx_walk_entry *entry, int folder,
+                          const char *name, const char *copy, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_beneath_path(folder, name);
+    const cx_user *reader = part->component->roots[entry->root].reader;
+    struct stat above;
+
+    if (reader != NULL)
+        return cx_snapshot_take_as(reader, folder, name, copy, err);
+    if (geteuid() != 0 || entry->identity.uid == 0 ||
+        (fstat(folder, &above) == 0 && above.st_uid == 0 && (above.st_mode & 011) == 0))
+        return cx_snapshot_take(path, copy, err);
+
+    CX_AUTO(cx_user_free) cx_user owner = cx_user_by_id(entry->identity.uid, entry->identity.gid);
+
+    return cx_snapshot_take_as(&owner, folder, name, copy, err);
+}
+
 bool cx_create_snapshot(struct create *create, const struct part *part, cx_record *item,
                         cx_err *err)
 {
@@ -64,7 +83,7 @@ bool cx_create_snapshot(struct create *create, const struct part *part, cx_recor
         return true;
     path = cx_beneath_path(folder, name);
     copy = cx_create_snapshot_path(create, ++create->snapshots);
-    if (!cx_snapshot_take(path, copy, err)) {
+    if (!take_snapshot(part, &item->entry, folder, name, copy, err)) {
         CX_AUTO(cx_free) char *known_as = cx_walk_path(part->component->roots, &item->entry);
 
         unlink(copy);

@@ -89,8 +89,8 @@ static bool is_of_lost_host(const cx_repo *repo, const json_t *mark, int64_t arr
 
     pid_namespace(namespace);
     host_name(host);
-    for (size_t i = 0; i < repo->earlier_count; i++)
-        is_older |= arrived_ms <= repo->earlier_keys[i].replaced_ms;
+    for (size_t i = 0; i < repo->earlier_keys.count; i++)
+        is_older |= arrived_ms <= repo->earlier_keys.items[i].replaced_ms;
     return is_older && (strcmp(cx_json_text_or_empty(mark, "host"), host) != 0 ||
                         strcmp(cx_json_text_or_empty(mark, "pid_namespace"), namespace) != 0);
 }

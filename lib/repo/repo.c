@@ -1,13 +1,11 @@
 #include "repo/repo.h"
 
-#include <glob.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/text.h"
 #include "base/time.h"
@@ -72,30 +70,26 @@ void cx_repo_close(cx_repo **owner)
     cx_free(&repo->cluster);
     cx_free(&repo->node_id);
     cx_free(&repo->name);
-    cx_free(&repo->earlier_keys);
+    cx_earlier_keys_free(&repo->earlier_keys);
     cx_free(&repo);
 }
 
 void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id)
 {
-    CX_AUTO(cx_free) char *pattern = cx_format("%s/earlier-keys/*.pub", key_folder);
-    CX_AUTO(globfree) glob_t files = {0};
+    if (strcmp(repo->node_id, own_node_id) == 0)
+        cx_earlier_keys_read(key_folder, &repo->earlier_keys);
+}
 
-    if (repo->earlier_keys != NULL || strcmp(repo->node_id, own_node_id) != 0 ||
-        glob(pattern, 0, NULL, &files) != 0)
-        return;
-    repo->earlier_keys = cx_alloc(files.gl_pathc, sizeof *repo->earlier_keys);
-    for (size_t i = 0; i < files.gl_pathc; i++) {
-        cx_earlier_key *earlier = &repo->earlier_keys[repo->earlier_count];
-        struct stat about;
-        cx_err ignored;
+bool cx_repo_trust_only(cx_repo *repo, const char *key_file, cx_minisign_public *key, cx_err *err)
+{
+    CX_AUTO(cx_earlier_key_free) cx_earlier_key given = {0};
 
-        if (stat(files.gl_pathv[i], &about) < 0 ||
-            !cx_minisign_read_public(files.gl_pathv[i], &earlier->key, &ignored))
-            continue;
-        earlier->replaced_ms = about.st_mtim.tv_sec * 1000 + about.st_mtim.tv_nsec / 1000000;
-        repo->earlier_count++;
-    }
+    if (!cx_earlier_key_read(key_file, &given, err))
+        return false;
+    *key = given.key;
+    repo->accepts_earlier_keys = false;
+    cx_earlier_keys_trust(&repo->earlier_keys, &given);
+    return true;
 }
 
 char *cx_repo_key(const cx_repo *repo, const char *format, ...)
@@ -151,29 +145,47 @@ static bool check_format(cx_repo *repo, cx_err *err)
     return true;
 }
 
-char *cx_repo_key_line(const cx_minisign_public *sign_key)
+static bool put_repo_json(cx_repo *repo, const json_t *json, cx_put how, cx_err *err)
 {
-    uint8_t bytes[2 + CX_MINISIGN_ID_SIZE + sizeof sign_key->key] = {'E', 'd'};
+    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "repo.json");
+    CX_AUTO(cx_free) char *line = cx_json_line(json);
+    CX_AUTO(cx_free) char *text = cx_format("%s\n", line);
 
-    memcpy(bytes + 2, sign_key->id, CX_MINISIGN_ID_SIZE);
-    memcpy(bytes + 2 + CX_MINISIGN_ID_SIZE, sign_key->key, sizeof sign_key->key);
-    return cx_base64((cx_bytes){bytes, sizeof bytes});
+    return cx_dest_put(repo->dest, key, cx_bytes_of(text), how, err);
+}
+
+/* For readers without keys of their own. A storage that refuses this still gets its backups. */
+static void pass_key_on(cx_repo *repo, json_t *json, const char *sign_text)
+{
+    json_t *old = json_object_get(json, "sign_key");
+    cx_minisign_public key;
+    cx_err ignored;
+
+    if (!cx_minisign_parse_public(cx_bytes_of(cx_json_text_or_empty(json, "sign_key")), "", &key,
+                                  &ignored) ||
+        strcmp(json_string_value(old), sign_text) == 0 ||
+        cx_earlier_keys_find(&repo->earlier_keys, &key) == NULL)
+        return;
+    if (!json_is_array(json_object_get(json, "earlier_keys")))
+        json_object_set_new(json, "earlier_keys", json_array());
+    json_array_append(json_object_get(json, "earlier_keys"), old);
+    json_object_set_new(json, "sign_key", json_string(sign_text));
+    (void)!put_repo_json(repo, json, CX_PUT_REPLACE, &ignored);
 }
 
 bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key, int64_t wall_ms,
                      cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *json = NULL;
-    CX_AUTO(cx_free) char *key = cx_repo_key(repo, "repo.json");
     CX_AUTO(cx_free) char *sign_text = cx_repo_key_line(sign_key);
-    CX_AUTO(cx_free) char *line = NULL;
-    CX_AUTO(cx_free) char *text = NULL;
     cx_put how;
 
     if (!cx_dest_prepare(repo->dest, err))
         return false;
-    if (read_repo_json(repo, &json, err))
+    if (read_repo_json(repo, &json, err)) {
+        pass_key_on(repo, json, sign_text);
         return true;
+    }
     /* A damaged one must not stop all backups. */
     if (err->code == CX_PERMISSION || !cx_content_is_damage(err))
         return false;
@@ -181,10 +193,8 @@ bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key, int64_t 
     json = json_pack("{s:i, s:s, s:s, s:o, s:s}", "format", CX_REPO_FORMAT, "cluster",
                      repo->cluster, "node_id", repo->node_id, "created_at", cx_json_time(wall_ms),
                      "sign_key", sign_text);
-    line = cx_json_line(json);
-    text = cx_format("%s\n", line);
     /* Another first backup may have been faster. */
-    return cx_dest_put(repo->dest, key, cx_bytes_of(text), how, err) || err->code == CX_EXISTS;
+    return put_repo_json(repo, json, how, err) || err->code == CX_EXISTS;
 }
 
 bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)
@@ -197,6 +207,13 @@ bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err)
             cx_fail(err, CX_NOT_FOUND, "%s has no repository of node %s of cluster %s",
                     cx_dest_name(repo->dest), repo->node_id, repo->cluster);
         return false;
+    }
+    for (size_t i = 0; i < json_array_size(json_object_get(json, "earlier_keys")); i++) {
+        cx_earlier_key earlier = {.replaced_ms = INT64_MAX};
+
+        text = json_string_value(json_array_get(json_object_get(json, "earlier_keys"), i));
+        if (text != NULL && cx_minisign_parse_public(cx_bytes_of(text), "", &earlier.key, err))
+            cx_earlier_keys_add(&repo->earlier_keys, &earlier);
     }
     return cx_json_need_text(json, "repo.json", "sign_key", &text, err) &&
            cx_minisign_parse_public(cx_bytes_of(text), "repo.json: sign_key", sign_key, err);
@@ -397,6 +414,19 @@ static bool is_from_before(cx_repo *repo, const char *id, const char *key, int64
            (cx_dest_stat(repo->dest, key, &object, &ignored) && object.arrived_ms <= wall_ms);
 }
 
+static bool check_listed(const cx_earlier_key *earlier, const char *id, cx_bytes text, cx_err *err)
+{
+    if (earlier == NULL || cx_earlier_key_has_listed(earlier, text))
+        return true;
+    cx_fail(err, CX_PERMISSION,
+            "backup %s is signed by a key that the node's user had, not by the trusted key, and "
+            "was not there when root replaced that key",
+            id);
+    return cx_hint(err,
+                   "if you know that it is genuine, give --trusted-key the first two lines of "
+                   "backup/earlier-keys/listed-*.pub; else cx-backup prune --discard removes it");
+}
+
 /* *sign_key becomes the earlier key that has signed it, if there is one. */
 static bool check_signature(cx_repo *repo, const char *id, const char *signature_key,
                             const cx_minisign_public **sign_key, cx_bytes text, cx_bytes signature,
@@ -404,13 +434,15 @@ static bool check_signature(cx_repo *repo, const char *id, const char *signature
 {
     repo->has_used_earlier_key = false;
     if (cx_minisign_verify(*sign_key, text, signature, NULL, err))
-        return true;
-    for (size_t i = 0; repo->accepts_earlier_keys && i < repo->earlier_count; i++) {
-        const cx_earlier_key *earlier = &repo->earlier_keys[i];
+        return check_listed(cx_earlier_keys_find(&repo->earlier_keys, *sign_key), id, text, err);
+    for (size_t i = 0; repo->accepts_earlier_keys && i < repo->earlier_keys.count; i++) {
+        const cx_earlier_key *earlier = &repo->earlier_keys.items[i];
         cx_err why;
 
         if (cx_minisign_verify(&earlier->key, text, signature, NULL, &why)) {
             *sign_key = &earlier->key;
+            if (earlier->manifests != NULL)
+                return repo->has_used_earlier_key = check_listed(earlier, id, text, err);
             if (is_from_before(repo, id, signature_key, earlier->replaced_ms))
                 return repo->has_used_earlier_key = true;
             return cx_wrap(err,
@@ -500,14 +532,18 @@ static bool read_spare(cx_repo *repo, const char *id, const cx_minisign_public *
 }
 
 bool cx_repo_spare_manifest(cx_repo *repo, const char *id, const cx_minisign_public *key,
-                            cx_manifest **manifest, cx_err *err)
+                            cx_manifest **manifest, cx_buffer *text, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer read = {0};
-    cx_bytes text = {0};
+    cx_bytes line = {0};
 
-    return cx_check_backup_id(id, err) && read_spare(repo, id, &key, &read, &text, err) &&
-           parse_manifest(repo, id, "the spare manifest", CX_MANIFEST_FORMAT, key, text, manifest,
-                          err);
+    if (!cx_check_backup_id(id, err) || !read_spare(repo, id, &key, &read, &line, err) ||
+        !parse_manifest(repo, id, "the spare manifest", CX_MANIFEST_FORMAT, key, line, manifest,
+                        err))
+        return false;
+    if (text != NULL)
+        cx_buffer_add(text, line.data, line.size);
+    return true;
 }
 
 bool cx_repo_check_spare(cx_repo *repo, const char *id, const cx_minisign_public *key, cx_err *err)

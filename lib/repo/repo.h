@@ -2,6 +2,7 @@
  * doc/backup-format.md names its objects. It can hold backups of both formats. */
 #pragma once
 
+#include "repo/earlier_keys.h"
 #include "repo/format/manifest.h"
 #include "repo/format/segments.h"
 #include "repo/store/dest.h"
@@ -9,12 +10,6 @@
 
 /* The format in repo.json stays 1: format 2 lies where earlier releases do not look. */
 enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
-
-/* A signing key that the node had before it was recovered. */
-typedef struct cx_earlier_key {
-    cx_minisign_public key;
-    int64_t replaced_ms; /* the time of its file */
-} cx_earlier_key;
 
 typedef struct cx_catalog cx_catalog;
 
@@ -27,9 +22,8 @@ typedef struct cx_repo {
     /* When there is no name and the node has no backups of its own, the name of the others is taken, if they have the
      * same. */
     bool finds_name;
-    bool is_known; /* its format was looked at */
-    cx_earlier_key *earlier_keys;
-    size_t earlier_count;
+    bool is_known;                /* its format was looked at */
+    cx_earlier_keys earlier_keys; /* one with a list signs nothing else, also as the given key */
     /* Set by a reader: a manifest may be signed by an earlier key instead of the given one. A writer builds only on its own. */
     bool accepts_earlier_keys;
     bool has_used_earlier_key; /* for the manifest that was checked last */
@@ -68,23 +62,24 @@ typedef struct cx_stored_backups {
 CX_MUST_CHECK bool cx_repo_open(const char *dest, const cx_repo_owner *owner, cx_repo **repo,
                                 cx_err *err);
 void cx_repo_close(cx_repo **owner);
-/* Reads KEY_FOLDER/earlier-keys/NAME.pub, if the repository is this node's. A stranger may have the lost disk, so such a key
- * counts only for backups from before the time of its file. A lock of another host from before that time is dead. A file that
- * is no key is left out: its backups then show as signed by another key. */
+/* Reads this host's earlier keys, if the repository is this node's. A lock of another host from before such a key was replaced
+ * is dead. */
 void cx_repo_read_earlier_keys(cx_repo *repo, const char *key_folder, const char *own_node_id);
+/* Reads the key that the caller names. It alone counts then, and for what its own file says. */
+CX_MUST_CHECK bool cx_repo_trust_only(cx_repo *repo, const char *key_file, cx_minisign_public *key,
+                                      cx_err *err);
 /* The key of an object: cx_repo_key(repo, "backups/%s/%s", id, name). Caller owns. */
 char *cx_repo_key(const cx_repo *repo, const char *format, ...) CX_PRINTF(2, 3);
 
 /* The key of an object of a backup, such as "manifest.json". Caller owns. */
 char *cx_repo_backup_key(const cx_repo *repo, int format, const char *id, const char *name);
 
-/* The key line of a public key's file, which minisign takes as it is (-P). Caller owns. */
-char *cx_repo_key_line(const cx_minisign_public *sign_key);
-/* Makes destination and repo.json unless they are there; refuses a newer format (CONFIG). */
+/* Makes destination and repo.json unless they are there; refuses a newer format (CONFIG). An earlier key there gives way
+ * to this one. */
 CX_MUST_CHECK bool cx_repo_prepare(cx_repo *repo, const cx_minisign_public *sign_key,
                                    int64_t wall_ms, cx_err *err);
-/* The key in repo.json: proves that what is signed is whole, not who signed it. NOT_FOUND when there is
- * no repository. */
+/* The key in repo.json: proves that what is signed is whole, not who signed it. The earlier keys there are
+ * accepted, too. NOT_FOUND when there is no repository. */
 CX_MUST_CHECK bool cx_repo_sign_key(cx_repo *repo, cx_minisign_public *sign_key, cx_err *err);
 
 /* These, and reading a manifest, refuse a newer format (CONFIG). A repo.json that is lost or damaged
@@ -115,7 +110,7 @@ CX_MUST_CHECK bool cx_repo_manifest(cx_repo *repo, const char *id, const cx_mini
  * check its signature alone, and store it at `to` as made from the two objects of `from`. */
 CX_MUST_CHECK bool cx_repo_spare_manifest(cx_repo *repo, const char *id,
                                           const cx_minisign_public *key, cx_manifest **manifest,
-                                          cx_err *err);
+                                          cx_buffer *text, cx_err *err);
 CX_MUST_CHECK bool cx_repo_check_spare(cx_repo *repo, const char *id, const cx_minisign_public *key,
                                        cx_err *err);
 CX_MUST_CHECK bool cx_repo_copy_spare(cx_repo *from, cx_repo *to, const char *id, cx_err *err);

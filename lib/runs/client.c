@@ -7,9 +7,12 @@
 #include <unistd.h>
 
 #include "base/time.h"
+#include "config/workstation.h"
 #include "http/client.h"
 #include "lease/client.h"
 #include "loop/timer.h"
+#include "pki/order.h"
+#include "runs/merge.h"
 
 enum {
     GRACE_MS = 300, /* for the other living nodes, once a majority has answered */
@@ -28,7 +31,9 @@ struct round {
     size_t open, open_alive; /* questions without an answer yet */
     size_t not_found;
     int64_t expected;
-    json_t *answers;
+    json_t *answers; /* by node id; null: none */
+    size_t answered;
+    bool was_refused;
     cx_err error; /* the first */
 };
 
@@ -67,19 +72,21 @@ static void on_answer(json_t **answer, const cx_err *error, void *arg)
     int64_t expected = cx_json_int_or_zero(*answer, "expected");
 
     if (*answer != NULL) {
-        json_array_append(round->answers, *answer);
+        json_object_set(round->answers, question->node->node_id, *answer);
+        round->answered++;
     } else if (error->code == CX_NOT_FOUND) {
         round->not_found++;
     } else if (round->error.code == CX_OK) {
         round->error = *error;
     }
+    round->was_refused |= *answer == NULL && error->code == CX_PERMISSION;
     if (expected > round->expected)
         round->expected = expected;
     round->open--;
     round->open_alive -= is_alive(question->node);
     if (round->open == 0)
         cx_timer_set(round->grace, 0);
-    else if (is_majority(round, json_array_size(round->answers) + round->not_found))
+    else if (is_majority(round, round->answered + round->not_found))
         cx_timer_set(round->grace, round->open_alive > 0 ? GRACE_MS : 0);
 }
 
@@ -94,11 +101,12 @@ static bool ask_nodes(cx_api *api, const char *path, const json_t *body, int64_t
     if (round->loop == NULL)
         return cx_fail(err, CX_INTERNAL, "no event loop");
     round->grace = evtimer_new(round->loop, on_grace_over, round->loop);
-    round->answers = json_array();
+    round->answers = json_object();
     round->open = round->nodes.count;
     round->questions = cx_alloc(round->open, sizeof *round->questions);
     for (size_t i = 0; i < round->nodes.count; i++) {
         round->questions[i] = (struct question){round, &round->nodes.items[i]};
+        json_object_set_new(round->answers, round->nodes.items[i].node_id, json_null());
         round->open_alive += is_alive(&round->nodes.items[i]);
     }
     http = cx_http_loop_open(round->loop, round->nodes.count);
@@ -107,7 +115,7 @@ static bool ask_nodes(cx_api *api, const char *path, const json_t *body, int64_t
                        timeout_ms, on_answer, &round->questions[i]);
     event_base_dispatch(round->loop);
     cx_http_loop_close(&http);
-    if (json_array_size(round->answers) + round->not_found > 0)
+    if (round->answered + round->not_found > 0)
         return true;
     *err = round->error;
     return false;
@@ -115,38 +123,131 @@ static bool ask_nodes(cx_api *api, const char *path, const json_t *body, int64_t
 
 static cx_runs_reach reach_of(const struct round *round)
 {
-    size_t count = json_array_size(round->answers), in_time = 0, at;
-    const json_t *answer;
+    size_t in_time = 0;
+    const char *node_id;
+    json_t *answer;
 
-    json_array_foreach (round->answers, at, answer)
+    json_object_foreach (round->answers, node_id, answer)
         in_time += llabs(cx_run_time(answer, "time") - cx_wall_ms()) <= CX_RUN_AHEAD_MS;
-    return (cx_runs_reach){.nodes = count,
-                           .is_majority = is_majority(round, count),
+    return (cx_runs_reach){.nodes = round->answered,
+                           .is_majority = is_majority(round, round->answered),
                            .is_in_time = is_majority(round, in_time),
-                           .has_old_node = round->not_found > 0};
+                           .has_old_node = round->not_found > 0,
+                           .was_refused = round->was_refused};
 }
 
-static json_t *merge_answers(const struct round *round)
+/* Our time, or a later one that most answers have reached: a slow clock must not hide the newest runs. */
+static int64_t find_time_ms(const struct round *round)
 {
-    json_t *runs = json_array(), *answer;
+    int64_t latest_ms = cx_wall_ms();
+    const char *node_id, *other_id;
+    json_t *answer, *other;
+
+    json_object_foreach (round->answers, node_id, answer) {
+        int64_t time_ms = cx_run_time(answer, "time");
+        size_t reached = 0;
+
+        if (time_ms <= latest_ms)
+            continue;
+        json_object_foreach (round->answers, other_id, other)
+            reached += cx_run_time(other, "time") >= time_ms;
+        if (reached > round->answered / 2)
+            latest_ms = time_ms;
+    }
+    return latest_ms;
+}
+
+static bool merge_answers(const cx_api *api, const struct round *round, bool has_details,
+                          json_t **runs, cx_err *err)
+{
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+
+    if (!cx_api_trust(api, &trust, err))
+        return false;
+    *runs = cx_runs_from_answers(round->answers,
+                                 &(cx_runs_reader){cx_runs_own_node(cx_api_config(api)), trust,
+                                                   find_time_ms(round), has_details});
+    return true;
+}
+
+static bool sign_text(const cx_api *api, const char *text, bool as_node, json_t **order,
+                      cx_err *err)
+{
+    const cx_config *config = cx_api_config(api);
+    CX_AUTO(cx_free) char *cert = cx_config_cert(config, "node.crt");
+    CX_AUTO(cx_free) char *key = cx_config_cert(config, "node.key");
+
+    if (as_node && !cx_config_is_workstation(config) && access(key, R_OK) == 0)
+        return cx_order_sign(text, cert, key, order, err);
+    return cx_api_sign(api, text, order, err);
+}
+
+static bool sign_and_send(cx_api *api, const json_t *given, bool as_node, int64_t timeout_ms,
+                          cx_runs_reach *reach, cx_err *err)
+{
+    CX_AUTO(round_close) struct round round = {0};
+    CX_AUTO(cx_json_free) json_t *run = json_copy((json_t *)given), *order = NULL;
+    CX_AUTO(cx_free) char *path = cx_format("/api/v1/runs/%s", cx_json_text_or_empty(run, "id"));
+    bool ok;
+
+    *reach = (cx_runs_reach){0};
+    if (!cx_run_is_given_up(run)) { /* that stays the run of its author */
+        CX_AUTO(cx_free) char *text = cx_run_prepare_signature(run);
+
+        if (!sign_text(api, text, as_node, &order, err))
+            return false;
+        cx_run_set_signature(run, order);
+    }
+    ok = ask_nodes(api, path, run, timeout_ms, &round, err);
+    *reach = reach_of(&round);
+    return ok;
+}
+
+static bool ask_for_run(cx_api *api, const char *id, int64_t timeout_ms, struct round *round,
+                        cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_format("/api/v1/runs/%s", id);
+
+    return cx_run_check_id(id, err) && ask_nodes(api, path, NULL, timeout_ms, round, err);
+}
+
+static const json_t *find_by_id(const json_t *runs, const char *id)
+{
+    const json_t *run;
     size_t at;
 
-    json_array_foreach (round->answers, at, answer)
-        cx_runs_merge(runs, json_object_get(answer, "runs"));
-    cx_runs_settle(runs);
-    return runs;
+    json_array_foreach (runs, at, run)
+        if (strcmp(cx_json_text_or_empty(run, "id"), id) == 0)
+            return run;
+    return NULL;
+}
+
+static bool fail_unknown(const char *id, cx_err *err)
+{
+    return cx_fail(err, CX_NOT_FOUND, "there is no run %s", id) ||
+           cx_hint(err, "caxton runs lists the runs");
+}
+
+const char *cx_runs_own_node(const cx_config *config)
+{
+    return cx_config_is_workstation(config) || config->node_id == NULL ? "" : config->node_id;
 }
 
 bool cx_runs_save(cx_api *api, const json_t *run, int64_t timeout_ms, cx_runs_reach *reach,
                   cx_err *err)
 {
-    CX_AUTO(round_close) struct round round = {0};
-    CX_AUTO(cx_free) char *path = cx_format("/api/v1/runs/%s", cx_json_text_or_empty(run, "id"));
+    return sign_and_send(api, run, false, timeout_ms, reach, err);
+}
 
-    if (!ask_nodes(api, path, run, timeout_ms, &round, err))
-        return false;
-    *reach = reach_of(&round);
-    return true;
+bool cx_runs_save_for_host(cx_api *api, const json_t *run, int64_t timeout_ms, cx_runs_reach *reach,
+                           cx_err *err)
+{
+    cx_identity caller;
+
+    *reach = (cx_runs_reach){0};
+    return cx_api_identity(api, &caller, err) &&
+           sign_and_send(api, run, !caller.is_owner || cx_run_time(run, "planned_at") != 0,
+                         timeout_ms, reach, err);
 }
 
 bool cx_runs_list(cx_api *api, const char *query, int64_t timeout_ms, json_t **runs,
@@ -158,24 +259,40 @@ bool cx_runs_list(cx_api *api, const char *query, int64_t timeout_ms, json_t **r
     if (!ask_nodes(api, path, NULL, timeout_ms, &round, err))
         return false;
     *reach = reach_of(&round);
-    *runs = merge_answers(&round);
-    return true;
+    return merge_answers(api, &round, false, runs, err);
 }
 
 bool cx_runs_get(cx_api *api, const char *id, int64_t timeout_ms, json_t **run, cx_err *err)
 {
     CX_AUTO(round_close) struct round round = {0};
-    CX_AUTO(cx_free) char *path = cx_format("/api/v1/runs/%s", id);
     CX_AUTO(cx_json_free) json_t *runs = NULL;
+    const json_t *found;
 
-    if (!cx_run_check_id(id, err) || !ask_nodes(api, path, NULL, timeout_ms, &round, err))
+    if (!ask_for_run(api, id, timeout_ms, &round, err) ||
+        !merge_answers(api, &round, true, &runs, err))
         return false;
-    runs = merge_answers(&round);
-    if (strcmp(cx_json_text_or_empty(json_array_get(runs, 0), "id"), id) != 0)
-        return cx_fail(err, CX_NOT_FOUND, "there is no run %s", id) ||
-               cx_hint(err, "caxton runs lists the runs");
-    *run = json_incref(json_array_get(runs, 0));
+    found = find_by_id(runs, id);
+    if (found == NULL || cx_run_is_removed(found))
+        return fail_unknown(id, err);
+    *run = json_incref((json_t *)found);
     return true;
+}
+
+bool cx_runs_get_any(cx_api *api, const char *id, int64_t timeout_ms, json_t **run, cx_err *err)
+{
+    CX_AUTO(round_close) struct round round = {0};
+    CX_AUTO(cx_json_free) json_t *runs = NULL;
+    const char *node_id;
+    json_t *answer;
+
+    if (!ask_for_run(api, id, timeout_ms, &round, err) ||
+        !merge_answers(api, &round, true, &runs, err))
+        return false;
+    *run = json_incref((json_t *)find_by_id(runs, id));
+    json_object_foreach (round.answers, node_id, answer)
+        if (*run == NULL && find_by_id(json_object_get(answer, "runs"), id) != NULL)
+            *run = json_pack("{s:s}", "id", id);
+    return *run != NULL || fail_unknown(id, err);
 }
 
 void cx_runs_report(const cx_config *config, const json_t *run)

@@ -15,17 +15,27 @@ typedef struct cx_runs_reach {
     bool is_majority;
     bool is_in_time;   /* the clocks of a majority are within CX_RUN_AHEAD_MS of ours */
     bool has_old_node; /* a member is of a release that keeps no runs */
+    bool was_refused;  /* a node has denied the right, as when the id is that of another author */
 } cx_runs_reach;
 
-/* These fail when no node answers. Nodes of earlier releases answer, but do not count in `reach`. */
+const char *cx_runs_own_node(const cx_config *config); /* "" on a workstation */
+
+/* These fail when no node answers. A save signs the run as the caller. Nodes of earlier releases answer, but do not count in `reach`. */
 CX_MUST_CHECK bool cx_runs_save(cx_api *api, const json_t *run, int64_t timeout_ms,
                                 cx_runs_reach *reach, cx_err *err);
-/* query: of GET /api/v1/runs. The runs are settled, and without details. New reference. */
+/* The same for a run of a job or of patching, which counts only from a host or an owner: the host's node signs it, if we can
+ * read its key. An owner signs what it has started by hand. */
+CX_MUST_CHECK bool cx_runs_save_for_host(cx_api *api, const json_t *run, int64_t timeout_ms,
+                                         cx_runs_reach *reach, cx_err *err);
+/* query: of GET /api/v1/runs. The runs are merged (merge.h), and without details; removed ones are among them. New reference. */
 CX_MUST_CHECK bool cx_runs_list(cx_api *api, const char *query, int64_t timeout_ms, json_t **runs,
                                 cx_runs_reach *reach, cx_err *err);
 /* One run with its details, settled. NOT_FOUND when no node that answers has it. New reference. */
 CX_MUST_CHECK bool cx_runs_get(cx_api *api, const char *id, int64_t timeout_ms, json_t **run,
                                cx_err *err);
+/* The same, also for a run that is removed. Of one that cx_run_check refuses, it gives only the id. */
+CX_MUST_CHECK bool cx_runs_get_any(cx_api *api, const char *id, int64_t timeout_ms, json_t **run,
+                                   cx_err *err);
 
 /* Saves a run as this host's node, if that is possible. For work that must not fail or wait because of its record. */
 void cx_runs_report(const cx_config *config, const json_t *run);

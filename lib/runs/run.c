@@ -10,6 +10,9 @@
 enum {
     ID_NAME_MAX = 90,
     FIELDS_MAX = 4096, /* bytes of a run without its details */
+    CALLER_MAX = 512,
+    SIGNATURE_MAX = 16 * 1024,
+    ID_TIME_SIZE = 16, /* 20270131T030000Z */
     UTF8_GROWTH = 3,   /* a byte that is no character becomes U+FFFD */
 };
 
@@ -45,13 +48,50 @@ static bool check_word(const json_t *run, const char *key, size_t size_max, cx_e
                    size_max);
 }
 
-static bool check_time(const json_t *run, const char *key, cx_err *err)
+static bool fail_ahead(const char *key, cx_err *err)
+{
+    return cx_fail(err, CX_INVALID, "run: %s is more than %d minutes in the future", key,
+                   CX_RUN_AHEAD_MS / 60000) ||
+           cx_hint(err, "check the clock of the host that has made the run");
+}
+
+static bool check_time(const json_t *run, const char *key, int64_t now_ms, cx_err *err)
 {
     const char *text = NULL;
-    int64_t at_ms;
+    int64_t at_ms = 0;
 
-    return cx_json_get_text(run, "run", key, &text, err) &&
-           (text == NULL || cx_time_parse(text, &at_ms, err) || cx_wrap(err, "run: %s", key));
+    if (!cx_json_get_text(run, "run", key, &text, err))
+        return false;
+    if (text != NULL && !cx_time_parse(text, &at_ms, err))
+        return cx_wrap(err, "run: %s", key);
+    if (at_ms < 0)
+        return cx_fail(err, CX_INVALID, "run: %s is before 1970", key);
+    return at_ms <= now_ms + CX_RUN_AHEAD_MS || fail_ahead(key, err);
+}
+
+/* Procedures find their last run by the time in its id. */
+static bool check_id_time(const char *id, int64_t now_ms, cx_err *err)
+{
+    CX_AUTO(cx_free) char *latest = cx_run_id(now_ms + CX_RUN_AHEAD_MS, "", NULL);
+    bool has_time = strspn(id, "0123456789") == 8 && id[8] == 'T';
+
+    return !has_time || strncmp(id, latest, ID_TIME_SIZE) <= 0 || fail_ahead("its id", err);
+}
+
+/* A run from the future would stay the newest, and no job or patching would run until then. */
+static bool check_times(const json_t *run, int64_t now_ms, cx_err *err)
+{
+    static const char *const keys[] = {"started_at", "planned_at", "ended_at", "updated_at"};
+    int64_t ended_ms = cx_run_time(run, "ended_at");
+
+    for (size_t i = 0; i < CX_COUNT(keys); i++)
+        if (!check_time(run, keys[i], now_ms, err))
+            return false;
+    if (ended_ms == 0 && !cx_run_has_status(run, "running") && !cx_run_has_status(run, "lost"))
+        ended_ms = cx_run_time(run, "started_at");
+    if (ended_ms != 0 && ended_ms < cx_run_time(run, "planned_at"))
+        return cx_fail(err, CX_INVALID, "run: it has ended before planned_at");
+    return cx_run_is_removed(run) || check_id_time(cx_json_text_or_empty(run, "id"), now_ms, err);
 }
 
 static bool check_size(const json_t *value, const char *what, size_t size_max, cx_err *err)
@@ -62,20 +102,23 @@ static bool check_size(const json_t *value, const char *what, size_t size_max, c
 
 static bool check_sizes(const json_t *run, cx_err *err)
 {
+    static const char *const author_keys[] = {"signature", "author", "by",
+                                              "caller",    "alive",  "proof"};
     CX_AUTO(cx_json_free) json_t *fields = json_copy((json_t *)run);
     CX_AUTO(cx_json_free) json_t *details = cx_run_take_details(fields);
 
     if (json_string_length(json_object_get(details, "output")) > CX_RUN_OUTPUT_MAX * UTF8_GROWTH)
         return cx_fail(err, CX_TOO_LARGE, "run: output: more than %d bytes", CX_RUN_OUTPUT_MAX);
+    /* A node sets these, and that must not make a run too large. */
+    for (size_t i = 0; i < CX_COUNT(author_keys); i++) {
+        size_t size_max = i == 0 ? SIGNATURE_MAX : CALLER_MAX;
+
+        if (!check_size(json_object_get(fields, author_keys[i]), author_keys[i], size_max, err))
+            return false;
+        json_object_del(fields, author_keys[i]);
+    }
     return check_size(fields, "its fields", FIELDS_MAX, err) &&
            check_size(details, "its details", 3 * CX_RUN_FILE_MAX, err);
-}
-
-static bool counts_before(const json_t *run, const json_t *other)
-{
-    int64_t rev = cx_json_int_or_zero(run, "rev"), other_rev = cx_json_int_or_zero(other, "rev");
-
-    return rev != other_rev ? rev > other_rev : json_is_true(json_object_get(run, "alive"));
 }
 
 struct sorted_run {
@@ -132,6 +175,8 @@ char *cx_run_id(int64_t at_ms, const char *name, const char *suffix)
 
 void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes output, int64_t now_ms)
 {
+    if (now_ms < cx_run_time(run, "planned_at")) /* the clock was set back meanwhile */
+        now_ms = cx_run_time(run, "planned_at");
     json_object_set_new(run, "status", json_string(status));
     json_object_set_new(run, "exit", exit_status >= 0 ? json_integer(exit_status) : json_null());
     json_object_set_new(run, "ended_at", cx_json_time(now_ms));
@@ -141,6 +186,29 @@ void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes outpu
     cx_run_set_output(run, output);
     if (cx_run_is_bad(run))
         cx_run_set_summary(run, last_line(output));
+}
+
+json_t *cx_run_new_removal(const json_t *run, const char *by, int64_t now_ms)
+{
+    int64_t started_ms = cx_run_time(run, "started_at"),
+            planned_ms = cx_run_time(run, "planned_at");
+    json_t *removal = cx_run_new("removed", "removed", "", by,
+                                 started_ms > 0 && started_ms < now_ms ? started_ms : now_ms);
+
+    json_object_set(removal, "id", json_object_get(run, "id"));
+    if (cx_run_has_kind(run, "job") && cx_run_is_watched(run) && planned_ms > 0 &&
+        planned_ms <= now_ms) {
+        json_object_set(removal, "name", json_object_get(run, "name"));
+        json_object_set(removal, "kind", json_object_get(run, "kind"));
+        json_object_set(removal, "service", json_object_get(run, "service"));
+        json_object_set(removal, "attempt", json_object_get(run, "attempt"));
+        json_object_set_new(removal, "planned_at", cx_json_time(planned_ms));
+    }
+    /* Nodes of 0.3.0 know no removal: they keep the higher rev, and act on no run that is ok. */
+    cx_run_end(removal, "ok", -1, cx_bytes_of(""), now_ms);
+    json_object_set_new(removal, "rev", json_integer(CX_RUN_REV_MAX));
+    json_object_set_new(removal, "removed", json_true());
+    return removal;
 }
 
 void cx_run_set_output(json_t *run, cx_bytes output)
@@ -186,18 +254,14 @@ bool cx_run_check(const json_t *run, int64_t now_ms, cx_err *err)
         !check_word(run, "name", CX_RUN_NAME_MAX, err) ||
         !check_word(run, "kind", CX_RUN_NAME_MAX, err) ||
         !check_word(run, "status", CX_RUN_NAME_MAX, err) ||
-        !cx_json_need_int(run, "run", "rev", 0, INT64_MAX, &number, err) ||
+        !cx_json_need_int(run, "run", "rev", 0, CX_RUN_REV_MAX, &number, err) ||
         !cx_json_get_int(run, "run", "attempt", 1, INT16_MAX, &number, err) ||
         !cx_json_get_text(run, "run", "service", &text, err) ||
         !cx_json_get_text(run, "run", "output", &text, err) ||
-        !cx_json_need_text(run, "run", "started_at", &text, err) ||
-        !check_time(run, "started_at", err) || !check_time(run, "planned_at", err) ||
-        !check_time(run, "ended_at", err))
+        !cx_json_get_int(run, "run", "attempts", 1, INT16_MAX, &number, err) ||
+        !cx_json_get_text(run, "run", "node_id", &text, err) ||
+        !cx_json_need_text(run, "run", "started_at", &text, err) || !check_times(run, now_ms, err))
         return false;
-    /* No job would run until then. */
-    if (cx_run_time(run, "planned_at") > now_ms + CX_RUN_AHEAD_MS)
-        return cx_fail(err, CX_INVALID, "run: planned_at is in the future") ||
-               cx_hint(err, "check the clock of the host that runs the job");
     return check_sizes(run, err);
 }
 
@@ -236,6 +300,32 @@ bool cx_run_has_status(const json_t *run, const char *status)
     return strcmp(cx_json_text_or_empty(run, "status"), status) == 0;
 }
 
+bool cx_run_has_kind(const json_t *run, const char *kind)
+{
+    return strcmp(cx_json_text_or_empty(run, "kind"), kind) == 0;
+}
+
+bool cx_run_is_watched(const json_t *run)
+{
+    return cx_run_has_kind(run, "patch") ||
+           (cx_run_has_kind(run, "job") && cx_json_text_or_empty(run, "service")[0] != '\0');
+}
+
+bool cx_run_is_given_up(const json_t *run)
+{
+    return cx_run_has_status(run, "lost") && cx_json_int_or_zero(run, "rev") == CX_RUN_GIVEN_UP;
+}
+
+bool cx_run_is_removed(const json_t *run)
+{
+    return json_is_true(json_object_get(run, "removed"));
+}
+
+bool cx_run_is_ignored(const json_t *run)
+{
+    return json_object_get(run, "ignored") != NULL;
+}
+
 bool cx_run_is_bad(const json_t *run)
 {
     return !cx_run_has_status(run, "ok") && !cx_run_has_status(run, "running");
@@ -244,30 +334,6 @@ bool cx_run_is_bad(const json_t *run)
 bool cx_run_has_retries(const json_t *run)
 {
     return cx_json_int_or_zero(run, "attempt") < cx_json_int_or_zero(run, "attempts");
-}
-
-void cx_runs_merge(json_t *runs, const json_t *more)
-{
-    CX_AUTO(cx_json_free) json_t *places = json_object();
-    size_t at;
-    json_t *run;
-
-    json_array_foreach (runs, at, run)
-        json_object_set_new(places, cx_json_text_or_empty(run, "id"), json_integer((json_int_t)at));
-    json_array_foreach (more, at, run) {
-        const char *id = cx_json_text_or_empty(run, "id");
-        const json_t *place = json_object_get(places, id);
-        size_t known_at = (size_t)json_integer_value(place);
-
-        if (id[0] == '\0')
-            continue;
-        if (place == NULL) {
-            json_object_set_new(places, id, json_integer((json_int_t)json_array_size(runs)));
-            json_array_append_new(runs, json_copy(run));
-        } else if (counts_before(run, json_array_get(runs, known_at))) {
-            json_array_set_new(runs, known_at, json_copy(run));
-        }
-    }
 }
 
 void cx_runs_settle(json_t *runs)

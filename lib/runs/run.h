@@ -1,10 +1,13 @@
 /* Runs: what the cluster remembers of a job, a backup, a drill or a procedure. A run is a JSON object:
  *
- *   id, name, kind, node_id, by, started_at, ended_at, updated_at, status, exit
+ *   id, name, kind, node_id, started_at, ended_at, updated_at, status, exit
+ *   author, by, signature                    who has written it, by a certificate: author.h
+ *   caller                                   USER@HOST or "schedule", as the author says
  *   service, planned_at, attempt, attempts   of a job that a description defines
  *   summary                                  one line: why it is not ok
  *   lease: {name, fence}                     it runs as long as this lease is held
- *   rev                                      of two copies of a run, the one with the higher rev counts
+ *   rev                                      of two copies by one author, the one with the higher rev counts
+ *   removed                                  an owner has put this in its place, so that no node brings the run back
  *   output, files, order                     its details, which lists leave out
  *
  * The status is running, ok, failed, timeout, missed, lost or rolled_back. A node adds `alive` to a run that is running.
@@ -20,8 +23,9 @@ enum {
     CX_RUN_SUMMARY_MAX = 300,
     CX_RUN_OUTPUT_MAX = 4096,         /* bytes from the end of the output */
     CX_RUN_FILE_MAX = 1024 * 1024,    /* of a procedure's parameters, and of its journal */
-    CX_RUN_AHEAD_MS = 10 * 60 * 1000, /* how far a planned time may lie in the future */
+    CX_RUN_AHEAD_MS = 10 * 60 * 1000, /* how far any time of a run may lie in the future */
 };
+#define CX_RUN_REV_MAX INT64_C(10000000000)
 
 /* The revs of a run without a journal. Its own host knows best how it has ended. */
 enum { CX_RUN_STARTED = 1, CX_RUN_GIVEN_UP = 2, CX_RUN_ENDED = 3 };
@@ -33,13 +37,15 @@ json_t *cx_run_new(const char *kind, const char *name, const char *node_id, cons
 char *cx_run_id(int64_t at_ms, const char *name, const char *suffix);
 /* Ends the run. exit_status -1: there is none. A run that is not ok gets the last line of the output as its summary. */
 void cx_run_end(json_t *run, const char *status, int exit_status, cx_bytes output, int64_t now_ms);
+/* What replaces a run when an owner removes it. It keeps a planned time that has come, which must not start again. New reference. */
+json_t *cx_run_new_removal(const json_t *run, const char *by, int64_t now_ms);
 void cx_run_set_output(json_t *run, cx_bytes output); /* keeps its end */
 void cx_run_set_lease(json_t *run, const char *name, int64_t fence);
 /* Sets the summary: one line without control characters, cut to CX_RUN_SUMMARY_MAX. */
 void cx_run_set_summary(json_t *run, cx_bytes text);
 
 CX_MUST_CHECK bool cx_run_check_id(const char *id, cx_err *err);
-/* INVALID or TOO_LARGE, with the field, for a run that can't be stored. Unknown fields are allowed. */
+/* INVALID or TOO_LARGE, with the field, for a run that must be neither stored nor used. Unknown fields are allowed. */
 CX_MUST_CHECK bool cx_run_check(const json_t *run, int64_t now_ms, cx_err *err);
 /* Moves the details out of the run. New reference. */
 json_t *cx_run_take_details(json_t *run);
@@ -47,10 +53,14 @@ json_t *cx_run_take_details(json_t *run);
 int64_t cx_run_time(const json_t *run, const char *key); /* 0: it has none */
 int64_t cx_run_order_ms(const json_t *run);              /* its planned time, else its start */
 bool cx_run_has_status(const json_t *run, const char *status);
+bool cx_run_has_kind(const json_t *run, const char *kind);
+bool cx_run_is_watched(
+    const json_t *run); /* of a described job or of patching: root and alerts act on it */
+bool cx_run_is_given_up(const json_t *run); /* another host has marked it as lost */
+bool cx_run_is_removed(const json_t *run);
+bool cx_run_is_ignored(const json_t *run);  /* see merge.h */
 bool cx_run_is_bad(const json_t *run);      /* it has ended, and not well */
 bool cx_run_has_retries(const json_t *run); /* another attempt follows if this one is bad */
 
-/* Adds the runs of one node to those of others. Of each id, the copy that counts stays. */
-void cx_runs_merge(json_t *runs, const json_t *more);
-/* After the last merge: a running run whose lease no node holds is lost. Sorts the newest first. */
+/* After the last merge (merge.h): a running run whose lease no node holds is lost. Sorts the newest first. */
 void cx_runs_settle(json_t *runs);

@@ -21,6 +21,32 @@ has_backups() {
         settings_have_backups
 }
 
+# are_backups_roots: true where the node has a user of its own, who can't change the configuration. Root then has all keys of the
+# backups, and makes them.
+are_backups_roots() {
+    [[ $(stat -c %u "$(cx-config get data_dir --raw)" 2>/dev/null || echo 0) != 0 &&
+    $(stat -c %u "$(dirname "${CX_CONFIG:-/etc/caxton/config.yaml}")") == 0 ]]
+}
+
+# has_exposed_keys: for root. True while the node's user has the keys that a release up to 0.3.0 gave it.
+has_exposed_keys() {
+    local key
+    key=$(backup_key_directory)/sign.key
+    ((EUID == 0)) && [[ -e $key && ! -O $key ]] && are_backups_roots
+}
+
+# record_backup_key: a step. The CA records the first signing key that it gets for a host, and the node's user could send one, too.
+# So root sends its own as early as it can. If the CA does not answer, each backup tries again.
+# shellcheck disable=SC2034,SC2154 # dry, outcome and detail are those of run_step
+record_backup_key() {
+    if ((EUID != 0)) || is_planned || ! are_backups_roots; then
+        ((${#dry[@]})) || outcome=skipped
+        return 0
+    fi
+    tool cx-backup keygen --no-identity --json >/dev/null
+    detail=$({ cx-backup records --json 2>/dev/null || true; } | jq -c '{key_recorded}')
+}
+
 # start_job NAME [OPTION]: starts the timers' job for `cx-backup run OPTION`, if the host has it, and does not wait.
 start_job() {
     local user command

@@ -18,6 +18,7 @@ declare -A step_titles=(
     [start_ca]="start the CA's server"
     [end_removal]="end an earlier removal"
     [synchronize_state]="wait until the nodes see each other"
+    [record_backup_key]="record the key of the backups"
     [take_settings]="take the settings"
     [verify_cluster_health]="check the cluster's health"
     [run_smoke_tests]="test the node"

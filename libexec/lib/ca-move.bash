@@ -109,7 +109,7 @@ ca_fingerprint() {
 
 # continue_records DIR AUDIT_LOG: adds the later lines of this log to the records in DIR. After a failure, DIR is of no use.
 #
-# The node's user signs the backups, and could have forged the records. So the backup's database is never opened: it could
+# Up to 0.3.0 the node's user signed the backups, and could have forged the records. So the backup's database is never opened: it could
 # hold tokens, or triggers that undo revocations. The log holds neither, and a role comes only from a signed certificate.
 continue_records() {
     [[ -f $2 && -f $1/audit.log ]] && cmp -s -n "$(stat -c %s "$1/audit.log")" "$1/audit.log" "$2" || return 1
@@ -211,42 +211,10 @@ activate_ca() {
     sync "$1"
 }
 
-# keep_backup_identity: tells `cx-backup keygen` that backups of this host may hold the CA's key, so the identity stays root's.
-keep_backup_identity() {
-    local keys
-    keys=$(backup_key_directory)
-    [[ -d $keys && ! -e $keys/had-ca ]] || return 0
-    echo "Backups of this host may hold the CA's key: only root may read identity.txt." >"$keys/had-ca"
-    sync "$keys"
-}
-
-# renew_backup_identity: the node's user knows the identity of this host, and must not open a backup with the CA's key. So new
-# backups are for a new identity, which is root's. The file keeps the old one, for the older backups.
+# renew_backup_identity: the node's user may know the identity that an earlier release gave it, and must not open a backup with
+# the CA's key.
 renew_backup_identity() {
-    local keys work old new
-    keys=$(backup_key_directory)
-    work=$keys/.renewal
-    [[ $EUID == 0 && -O $keys && -f $keys/identity.txt ]] || return 0
-    keep_backup_identity
-    if [[ ! -O $keys/identity.txt && ! -e $work/ready ]]; then
-        rm -rf "$work"
-        mkdir -m 0700 "$work" "$work/old"
-        install -m 0600 "$keys"/{identity,recipients}.txt "$work/old"
-        old=$(tool cx-backup keygen --output "$work/old" --json 2>/dev/null | jq -r .recipient)
-        new=$(tool cx-backup keygen --output "$work" --json 2>/dev/null | jq -r .recipient)
-        cat "$work/old/identity.txt" >>"$work/identity.txt"
-        { echo "$new" && sed "/$old/d" "$keys/recipients.txt"; } >"$work/recipients.txt"
-        chmod 0644 "$work/recipients.txt"
-        sync "$work"/*.txt
-        touch "$work/ready"
-        sync "$work"
-    fi
-    if [[ -e $work/ready ]]; then
-        [[ ! -e $work/recipients.txt ]] || mv -T "$work/recipients.txt" "$keys/recipients.txt"
-        [[ ! -e $work/identity.txt ]] || mv -T "$work/identity.txt" "$keys/identity.txt"
-        sync "$keys"
-    fi
-    rm -rf "$work"
+    [[ $EUID != 0 || ! -f $(backup_key_directory)/identity.txt ]] || tool cx-backup keygen --new-identity --json >/dev/null 2>&1
 }
 
 # ---- the new address
@@ -335,11 +303,14 @@ announce_ca() {
     detail=$(printf '%s\n' "${results[@]}" | jq -sc --arg url "$url" '{$url, nodes: .}')
 }
 
-# back_up_ca: a step. The backups of this host don't have the CA yet.
+# back_up_ca: a step. The backups of this host don't have the CA yet. A failure does not stop the procedure: the CA has moved, and
+# the storage may have been on a lost host.
 back_up_ca() {
-    if ! has_backup_jobs; then
-        outcome=skipped
-    elif ! is_planned; then
-        start_job cx-backup
+    if ! has_backups; then
+        outcome=skipped detail="backups are not set up on this host"
+    elif ! is_planned && ! tool cx-backup create --wait 10m --progress none --json >/dev/null; then
+        outcome=skipped detail="the backup has failed, at least at one destination: $(<"$scratch/reason")"
+        : >"$scratch/reason"
+        say "$detail. To save the CA, fix that and run: sudo cx-backup create"
     fi
 }

@@ -18,7 +18,11 @@ set_ca_options() {
 
 # need_ca_key [WORDS]: ends the script if the CA is not on this host. WORDS follow `caxton` in its command.
 need_ca_key() {
+    local verdict
     [[ -e ${ca[1]}/ca.key ]] || need_host "${1:-security ${0##*/}}" "the CA"
+    if [[ -z ${option[ca_dir]} ]] && ! verdict=$(cx-config has-ca --json) && jq -e .unproven_dir <<<"$verdict" >/dev/null; then
+        give_up permission "$(jq -r .reason <<<"$verdict")" "$(jq -r .hint <<<"$verdict")"
+    fi
     [[ -e ${ca[1]}/ca.key ]] || give_up not_found "the CA's key is not on this host: there is no ${ca[1]}/ca.key" \
         "run this on the host of the CA, or name its directory: --ca-dir. If that host is lost: caxton recover --help"
 }

@@ -14,7 +14,7 @@ monitor_canary() {
     ! is_planned || return 0
     release_host
     canary_ms=$(duration_ms "${option[canary_duration]}")
-    watched_ms=$(jq -r '.watched_ms? // 0' <<<"${step_detail["$phase/$step/$node"]:-null}" 2>/dev/null) ||
+    watched_ms=$(jq -r '.watched_ms? // 0' <<<"${step_detail["$phase/$step/$node"]:-null}" 2>/dev/null | integer 0) ||
         watched_ms=0
     ((watch_interval_ms <= canary_ms / 10)) || watch_interval_ms=$((canary_ms / 10))
     recorded_ms=$watched_ms

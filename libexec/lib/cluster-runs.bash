@@ -56,40 +56,61 @@ follow_last_run() {
 
 # fetch_run PROCEDURE ID: sets run_home to the folder that the run has on this host, or would have. Sets run_dir to that folder,
 # or to a temporary copy if the cluster knows more of the run; empty when nobody knows it. The folder itself changes only under
-# the lock, in adopt_run. For a copy it also sets fetched_status, and distrust.
+# the lock, in adopt_run. For a copy it also sets fetched_status, distrust, and other_signer. bad_signature says why the cluster's
+# copy was left aside.
 fetch_run() {
-    local copy=$scratch/fetched/$2 answer
-    run_home=$runs/$1/$2 run_dir="" fetched_status="" distrust=""
+    local copy=$scratch/fetched/$2 answer problem signer status=0
+    run_home=$runs/$1/$2 run_dir="" fetched_status="" distrust="" other_signer="" bad_signature=""
     [[ -e $run_home/run.json || -z $other_runs || ! -e $other_runs/$1/$2/run.json ]] || run_home=$other_runs/$1/$2
     [[ ! -e $run_home/run.json ]] || run_dir=$run_home
     is_cluster_procedure "$1" && ! read_pid "$run_home/pid" >/dev/null || return 0
     rm -rf "$copy"
     mkdir -p "$copy"
     [[ -z $run_dir ]] || cp "$run_dir"/{run.json,journal.ndjson} "$copy"
-    answer=$(cx-runs fetch "$2" "$copy" --allow-untrusted --json 2>"$copy.err" </dev/null) || {
-        (($? == 65)) && [[ -z $run_dir ]] || return 0
-        note_reason "$copy.err" 65 cx-runs
-        give_up invalid "the cluster's copy of run $2 can't be used: $(<"$scratch/reason")" "run this where it began, as the same user"
-    }
-    jq -e .changed <<<"$answer" >/dev/null || return 0
+    answer=$(cx-runs fetch "$2" "$copy" --allow-untrusted --json 2>"$copy.err" </dev/null) || status=$?
+    if ((status == 65 || status == 77)); then
+        note_reason "$copy.err" "$status" cx-runs
+        bad_signature=$(<"$scratch/reason")
+    fi
+    ((status == 0)) && jq -e .changed <<<"$answer" >/dev/null || return 0
     run_dir=$copy
     fetched_status=$(jq -r .status <<<"$answer")
-    jq -e .trusted <<<"$answer" >/dev/null || distrust=$(explain_distrust "$1" "$answer")
+    ! jq -e '.trusted and .signed_by_caller' <<<"$answer" >/dev/null || return 0
+    problem=$(find_more_than_data "$1")
+    [[ -n $problem ]] || return 0
+    signer=$(jq -r '"\(.signed_by.name) has signed it with the role \(.signed_by.role)"
+        + if .signer_expired then ", by a certificate that has expired" else "" end' <<<"$answer")
+    if jq -e .trusted <<<"$answer" >/dev/null; then other_signer=$signer; else distrust="$signer, and $problem"; fi
 }
 
-# explain_distrust PROCEDURE ANSWER: for a run that a node, or somebody with a lower role, may have made up. Prints why we must not
-# act on it; nothing when it is plain data.
-explain_distrust() {
+# find_more_than_data PROCEDURE: prints what in the run could do harm if somebody has made it up; nothing when it is plain data.
+find_more_than_data() {
     local problem
     problem=$(jq -nr --rawfile parameters "$run_dir/run.json" --rawfile journal "$run_dir/journal.ndjson" --arg procedure "$1" \
         --arg id "${run_dir##*/}" --arg id_form "$id_form" -f "$lib/jq/untrusted_run.jq" 2>/dev/null) || problem="it is malformed"
-    [[ -z $problem ]] || jq -r --arg problem "$problem" \
-        '"\(.signed_by.name) has signed it with the role \(.signed_by.role), and \($problem)" | .[:300] | gsub("[[:cntrl:]]"; " ")' <<<"$2"
+    problem=${problem:0:200}
+    echo "${problem//[[:cntrl:]]/ }"
 }
 
 need_trusted_run() {
     [[ -z $distrust ]] || give_up permission "run ${run_dir##*/} can't be taken over: $distrust" \
-        "nothing was changed; run this on the host where it ran last, as the same user, or begin a new run"
+        "nothing was changed; run this on the host where it ran last, as the same user, or begin a new run. Or read its commands (caxton runs show ${run_dir##*/} --json) and make them yours: cx-runs fetch ${run_dir##*/} $run_home --allow-untrusted"
+}
+
+# confirm_commands: another person's commands run only when the caller has seen them. Unlike confirm, no terminal is no yes.
+confirm_commands() {
+    local reply
+    [[ -n $other_signer ]] || return 0
+    (
+        use_terminal
+        complain "run ${run_dir##*/}: $other_signer. It has these commands and parameters:"
+        jq -ac 'if .command_base64 then .command = (.command_base64 | @base64d | split("\u0000") | if last == "" then .[:-1] else . end) else . end
+            | del(.run_id, .procedure, .started_at) | to_entries[] | select(.value != "") | {(.key): .value}' "$run_dir/run.json" | sed 's/^{/  /; s/}$//' >&2
+    )
+    ! ${option[yes]} && ! ${option[dry_run]} || return 0
+    can_ask || give_up permission "run ${run_dir##*/} has the commands of another person" "nothing was changed; read them, and add --yes"
+    ask "run them with your rights? [y/N] "
+    [[ $reply == [yY]* ]] || give_up busy "not confirmed: nothing was done"
 }
 
 # adopt_run: makes the temporary copy the run's folder on this host.

@@ -253,7 +253,7 @@ await_copies() {
 await_services() {
     local seconds
     [[ $2 != "[]" ]] || return 0
-    seconds=$(jq '[.[0].services[].ready_within_seconds | numbers | floor] | [add // 0, 86400] | min' <<<"$hosts")
+    seconds=$(jq '[.[0].services[].ready_within_seconds | numbers | floor] | [add // 0, 86400] | min' <<<"$hosts" | integer)
     hosts="[$(tell_host "$1" $((seconds + command_timeout)) "host_wait $(jq -r 'join(" ")' <<<"$2")")]"
     blocker=$(jq -r '.[0].problem // ""' <<<"$hosts")
     [[ -z $blocker ]] || fail_step "$1 is not healthy within the ready_within of its services: $blocker"

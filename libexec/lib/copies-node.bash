@@ -117,25 +117,26 @@ verify_releases() {
     done
 }
 
-# find_backups NODE: sets has_backups to true when backups are set up there: the node has keys, and a destination that works.
-find_backups() {
-    local status=0 document
-    document=$(on_node "$1" cx-backup run --dry-run --json 2>/dev/null) || status=$? # fails where no backups are set up
-    ((status != 69 && status != 75)) || fail_step "$1 can't be reached for its backup"
-    has_backups=false
-    if ((status <= 1)) && jq -e 'any(.destinations[]?; .id != null)' <<<"$document" >/dev/null 2>&1; then
-        has_backups=true
-    fi
-}
-
-# back_up_copy: one verified copy is enough; other destinations may fail.
+# back_up_copy: one verified copy that lacks no file is enough; other destinations may fail. The host may run an earlier
+# release, so it gets the functions that it needs. A user who can't see the keys must fail, and not be told that there are none.
 back_up_copy() {
     local status=0 document
-    find_backups "$1"
-    $has_backups || return 0
-    document=$(CX_REMOTE_TIMEOUT=$command_timeout on_node "$1" cx-backup run --json) || status=$?
-    ((status <= 1)) || return "$status"
+    # shellcheck disable=SC2016 # expanded on the host
+    document=$(on_node "$1" bash -c "$(<"$lib/../common.sh")
+$(<"$lib/backups.bash")"'
+        keys=$(backup_key_directory)
+        cx-config get data_dir >/dev/null || exit
+        if has_backups || [[ -d $keys && ! -x $keys ]]; then echo true; else echo false; fi' has-backups)
+    has_backups=true
+    if [[ $document == false ]]; then
+        has_backups=false
+        return
+    fi
+    document=$(CX_REMOTE_TIMEOUT=$command_timeout on_node "$1" cx-backup create --wait "${command_timeout}s" --progress none --json) || status=$?
+    ((status <= 1)) || fail_step "no backup: $(<"$scratch/reason"); --backup-command none upgrades without backups"
     jq -e 'any(.destinations[]?; .verified)' <<<"$document" >/dev/null || fail_step "$1 has no verified backup"
+    jq -e '(.missing_count // 0) == 0' <<<"$document" >/dev/null ||
+        fail_step "the backup of $1 lacks files that can't be read: \`sudo cx-backup create\` on that host names them"
 }
 
 # choose_canary: the node with the fewest agents. The node of this host comes last, because we watch the others through it.

@@ -189,7 +189,7 @@ await_turn() { await_copies "$1"; }
 await_copy_ready() {
     local seconds answer
     ! is_planned || return 0
-    seconds=$(ask_copy status "$1" | jq '[(.ready_within_seconds | numbers | floor), 0] | [max, 86400] | min')
+    seconds=$(ask_copy status "$1" | jq '[(.ready_within_seconds | numbers | floor), 0] | [max, 86400] | min' | integer)
     if answer=$(CX_REMOTE_TIMEOUT=$((seconds + command_timeout)) on_node "$1" caxton service wait "$service" 2>/dev/null); then
         read_incidents "$(jq -c --arg node "$1" '[{node_id: $node, incident}]' <<<"$answer")"
         fail_on_incidents

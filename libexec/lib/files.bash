@@ -3,7 +3,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-# write_file FILE: writes stdin to the file: other programs see the old content or the new one, never a part, also after a
+# write_file FILE [MODE]: writes stdin to the file: other programs see the old content or the new one, never a part, also after a
 # power failure. The file gets the owner of its folder (owner.bash). Writes nothing in a dry run. Returns an error status
 # also where `set -e` is off.
 write_file() {
@@ -17,10 +17,10 @@ write_file() {
         mkdir -p "${1%/*}"
         temp=$(mktemp "${1%/*}/.${1##*/}.cxtmp-$$-XXXXXXXXXX")
         cat >"$temp"
-        chmod 0640 "$temp"
+        chmod "$2" "$temp"
         sync "$temp"
         mv -T "$temp" "$1"
-        sync "${1%/*}"' write_file "$1"
+        sync "${1%/*}"' write_file "$1" "${2:-0640}"
 }
 
 # ---- temporary folders of dead processes

@@ -172,23 +172,37 @@ current_user() {
 # find_last_run PROCEDURE [RUN_ID]: sets run_dir to the latest run of this host or the cluster, or to the one with this id; empty
 # when there is none. With --service, only runs for that service count.
 find_last_run() {
-    local path id=${2-} service=${option[service]-}
+    local id ids=${2-} service=${option[service]-}
     find_runs_folder
     run_dir=""
-    if [[ -z $id ]]; then
-        ! is_cluster_procedure "$1" || id=$(list_cluster_runs "$1" "$service" | sed -n 1p)
-        for path in "$runs/$1"/*/run.json ${other_runs:+"$other_runs/$1"/*/run.json}; do
-            [[ -e $path && $path != *.new/run.json ]] || continue
-            path=${path%/run.json}
-            is_later_run "${path##*/}" "$id" || continue
-            [[ -n $service && $(run_dir=$path parameter service) != "$service" ]] || id=${path##*/}
-        done
-    fi
-    is_id "$id" && [[ $id == *-"$1"-???? ]] || return 0
-    fetch_run "$1" "$id"
-    # An older run of this host must not stand in for the newest.
-    [[ -n $run_dir || -n ${2-} ]] || give_up unavailable "the cluster lists the run $id, but can't hand it out" "try again"
+    [[ -n $ids ]] || ids=$(list_run_ids "$1" "$service")
+    while read -r id; do
+        is_id "$id" && [[ $id == *-"$1"-???? ]] || return 0
+        fetch_run "$1" "$id" </dev/null
+        [[ -z $run_dir ]] || break
+        [[ -z ${2-} || -z $bad_signature ]] ||
+            give_up invalid "the cluster's copy of run $id can't be used: $bad_signature" "run this where it began, as the same user"
+        [[ -z ${2-} ]] || return 0
+        # An older run of this host must not stand in for the newest, unless anybody may have made that up.
+        [[ -n $bad_signature ]] || give_up unavailable "the cluster lists the run $id, but can't hand it out" "try again"
+        say "passing over $bad_signature"
+    done <<<"$ids"
     [[ -z $run_dir || -z $service || $(parameter service) == "$service" ]] || run_dir=""
+}
+
+# list_run_ids PROCEDURE SERVICE: prints the ids of the runs of the cluster and the last of this host, the newest first.
+list_run_ids() {
+    local path id=""
+    for path in "$runs/$1"/*/run.json ${other_runs:+"$other_runs/$1"/*/run.json}; do
+        [[ -e $path && $path != *.new/run.json ]] || continue
+        path=${path%/run.json}
+        is_later_run "${path##*/}" "$id" || continue
+        [[ -n $2 && $(run_dir=$path parameter service) != "$2" ]] || id=${path##*/}
+    done
+    {
+        ! is_cluster_procedure "$1" || list_cluster_runs "$1" "$2"
+        [[ -z $id ]] || echo "$id"
+    } | LC_ALL=C sort -ru
 }
 
 # parameter NAME: prints this parameter of the run in $run_dir; empty when there is none.
@@ -224,6 +238,7 @@ begin_run() {
 # resume_run: continues the run in $run_dir.
 resume_run() {
     need_trusted_run
+    confirm_commands
     run_id=${run_dir##*/}
     if ((${#dry[@]})); then # a dry run must not mark steps as done
         mkdir "$scratch/run"
@@ -301,7 +316,7 @@ load_steps() {
 forget_steps() {
     local place
     for place in "${!step_status[@]}"; do
-        [[ $place != "$1/"*"/$2" ]] || unset -v "step_status[$place]" "step_detail[$place]"
+        [[ $place != "$1/"*"/$2" ]] || unset -v 'step_status[$place]' 'step_detail[$place]'
     done
 }
 

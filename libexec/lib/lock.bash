@@ -51,10 +51,20 @@ describe_lease() {
         + " is held by process \(.pid) on \(.host): \(.reason)" | gsub("[[:cntrl:]]"; " ")'
 }
 
-# lock_reason: everybody sees it, so a command after `--` is left out.
+# lock_reason: everybody sees it. So it has no command, neither after `--` nor in an option, and no address, which may hold a password.
 lock_reason() {
-    local words="${0##*/} ${script_arguments[*]}"
-    words=${words%% -- *}
+    local words=${0##*/} word is_private=false
+    for word in "${script_arguments[@]}"; do
+        [[ $word != -- ]] || break
+        if $is_private; then
+            is_private=false
+        elif [[ ${word%%=*} == --@(*command|*url|repo|store|token) ]]; then
+            words+=" ${word%%=*} …"
+            [[ $word == *=* ]] || is_private=true
+        else
+            words+=" $word"
+        fi
+    done
     echo "${words:0:200} by $(current_user)"
 }
 

@@ -32,7 +32,7 @@ look_at_majority() {
         '[.errors[]?.node_id, .unlisted_nodes[]?] - $ARGS.positional | unique[] | select(test($id))' \
         --args "${living_nodes[@]}" <<<"$leases")
     has_majority=false
-    ((${#living_nodes[@]} < $(jq .majority <<<"$leases"))) || has_majority=true
+    ((${#living_nodes[@]} < $(jq .majority <<<"$leases" | integer))) || has_majority=true
 }
 
 # await_silence NODE…: waits until gossip has noticed that their hosts are down.

@@ -74,7 +74,7 @@ opt_in_by() {
     fi
     if [[ $noted == out ]]; then
         outcome=skipped detail="--no-settings"
-    elif ((${#proof[@]} == 0)) && ! { $1 && [[ -e $(cx-config get ca_dir --raw)/ca.key ]]; }; then
+    elif ((${#proof[@]} == 0)) && ! { $1 && cx-config has-ca >/dev/null; }; then
         outcome=skipped detail="certificates that were copied do not prove the CA to root"
         say "this host does not follow the cluster's settings. To opt in: sudo cx-config opt-in --fingerprint SHA256" \
             "(cx-ca authority status on the CA's host prints it)"

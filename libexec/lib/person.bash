@@ -33,7 +33,7 @@ give_certificate() {
         return
     fi
     ca=$(cx-config get ca_dir --raw)
-    if [[ ! -e $ca/ca.key ]]; then
+    if ! cx-config has-ca >/dev/null; then
         outcome=skipped detail="the CA is on another host"
         return
     fi

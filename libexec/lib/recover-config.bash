@@ -56,7 +56,7 @@ choose_address() {
     echo "$address"
 }
 
-# confirm_unusual_values: the node's user has signed the backup that has them. Root will write to the directories and give them
+# confirm_unusual_values: an intruder may have written them, or signed the backup. Root will write to the directories and give them
 # to that user, and a command would let an intruder keep that user on the new host.
 confirm_unusual_values() {
     local key path unusual=() reply

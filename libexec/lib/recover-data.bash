@@ -9,7 +9,7 @@
 # twice. They add "files" and "certificate NAME" to `pending` while those are missing, and keep their progress in `done`.
 # Only restore_node_data ends the script when it fails.
 #
-# The user caxton of the lost host could sign any backup. So what root would run or obey comes back only after a person
+# An intruder on the lost host could sign any backup. So what root would run or obey comes back only after a person
 # has confirmed it, or with --yes. A service's files go only where its description on this host says.
 #
 # The caller sets the variables below, and defines `at_ca COMMAND…`, which runs a command as root on the CA's host, and

@@ -207,12 +207,12 @@ check_backups() {
     reason=$(jq -r '.[] | select(.name == null and (.opens | not)) | .reason // "no reason is known"' "$scratch/backups.json")
     unless_forced permission "the kit does not open the backups of ${option[node_id]}" \
         "give that host's keys with --identity and --trusted-key; or --force makes the node without its data"
-    # A host that was shut out, or a thief, may have gone on making backups.
-    reason=$(jq -r '[.[] | .id as $id | first(.skipped[]? | select(.reason | contains("was revoked") | not))
+    # A host that was shut out, a thief, or the node's user may have made backups. Those must not keep the host from coming back.
+    reason=$(jq -r '[.[] | .id as $id | first(.skipped[]? | select(.signer_refused | not))
         | "\(.id): \(.reason); \($id) is the newest that opens"] | join(". ")' "$scratch/backups.json")
     unless_forced permission "the kit does not open the newest backups of ${option[node_id]}" "use the newest kit; or --force takes the older backups"
-    reason=$(jq -r '[.[].skipped[]? | select(.reason | contains("was revoked")).id] | join(", ")' "$scratch/backups.json")
-    [[ -z $reason ]] || say "these backups arrived after the node was revoked, and are not used: $reason"
+    reason=$(jq -r '[.[].skipped[]? | select(.signer_refused) | "\(.id): \(.reason)"] | join(". ")' "$scratch/backups.json")
+    [[ -z $reason ]] || say "these newer backups are not used: $reason"
 }
 
 # unless_forced CODE MESSAGE HINT: ends the script if there is a $reason. With --force it is only said.
@@ -226,7 +226,7 @@ is_pending() {
     [[ ! -e $CX_CONFIG.recovering ]] || jq -e --arg name "$1" 'any(.pending[]; . == $name)' "$CX_CONFIG.recovering" >/dev/null
 }
 
-# read_old_host: restores the configuration and the certificates into $scratch/old. The node's user signs the backups, so only
+# read_old_host: restores the configuration and the certificates into $scratch/old. The node's user has written some, so only
 # plain files stay.
 read_old_host() {
     local backup=() status

@@ -106,6 +106,19 @@ revoke_lost_node() {
     note_done revocation
 }
 
+# revoke_lost_owners: those that make_owner has left on the lost host. The reason covers their renewals, which have the same key.
+revoke_lost_owners() {
+    local serial serials
+    ! was_done owners || return 0
+    serials=$(at_ca cx-ca list --all --json |
+        jq -r --arg how "kept on ${option[node_id]}" '.certificates[] | select(.how == $how and .reason != "key_compromise").serial')
+    for serial in $serials; do
+        with_ca_key cx-ca revoke --serial "$serial" --reason key_compromise --json >/dev/null 2>&1 || fail_step "$(<"$scratch/reason")"
+    done
+    detail=$(jq -nc --arg serials "$serials" '{revoked: ($serials | split("\n"))}')
+    note_done owners
+}
+
 # certify_node: the key is new, and never leaves this host.
 certify_node() {
     local host directory more=()
@@ -132,18 +145,32 @@ add_old_gossip_keys() {
     done
 }
 
+# certify_owner DIRECTORY NAME [OPTION…]: makes the directory, with a new key and an owner's certificate that the CA has recorded.
+certify_owner() {
+    mkdir -m 0700 "$1"
+    (umask 077 && tool openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$1/operator.key")
+    tool openssl req -new -config /dev/null -key "$1/operator.key" -subj "/CN=${2:0:64}" -out "$scratch/csr.pem"
+    remote_stdin=$scratch/csr.pem with_ca_key cx-ca sign --operator "$2" --role owner "${@:3}" --json >"$scratch/signed.json"
+    jq -j .certificate_pem "$scratch/signed.json" >"$1/operator.crt"
+    jq -j .ca_certificate_pem "$scratch/signed.json" >"$1/ca.crt"
+}
+
+# wants_owner: an owner is root on all hosts. On the CA's host its key gives nothing that the CA's key does not give.
+wants_owner() {
+    [[ $lost != host ]] || ${option[owner]}
+}
+
 # make_owner: a certificate that the caller has here stays beside the new one: the CA's records may not know it.
 make_owner() {
     local home name old new=$scratch/person
     find_person
+    if ! wants_owner; then
+        outcome=skipped detail="no owner's key stays on this host; --owner asks for one"
+        return
+    fi
     ! was_done owner || return 0
     [[ -d $home ]] || fail_step "$name has no home directory for a certificate: $home"
-    mkdir -m 0700 "$new"
-    (umask 077 && tool openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$new/operator.key")
-    tool openssl req -new -config /dev/null -key "$new/operator.key" -subj "/CN=${name:0:64}" -out "$scratch/csr.pem"
-    remote_stdin=$scratch/csr.pem with_ca_key cx-ca sign --operator "$name" --role owner --json >"$scratch/signed.json"
-    jq -j .certificate_pem "$scratch/signed.json" >"$new/operator.crt"
-    jq -j .ca_certificate_pem "$scratch/signed.json" >"$new/ca.crt"
+    certify_owner "$new" "$name" --kept-on "${option[node_id]}"
     cx-config show --json | jq -r '{cluster, node_id, api_addr: .api_advertise_addr, ca_url} | to_entries[]
         | select(.value != "") | "\(.key): \(.value | tojson)"' >"$new/config.yaml"
     if as_owner "$home" [ -e "$own_folder/operator.crt" ]; then
@@ -258,10 +285,14 @@ notify_hosts() {
     ((status == 1)) || note_done revocations
 }
 
+# renew_majority: the CA countersigns only for an owner that it knows, so not for that of the kit. The version outlasts its signer.
 renew_majority() {
     ! is_planned || return 0
     if is_listed pending epoch && follows_settings; then
-        CX_CERT_DIR=$own_folder start_epoch
+        certify_owner "$scratch/signer" recovery --validity 1h
+        CX_CERT_DIR=$scratch/signer start_epoch
+        with_ca_key cx-ca revoke --serial "$(jq -r .serial "$scratch/signed.json")" --reason cessation_of_operation --json >/dev/null 2>&1 ||
+            fail_step "$(<"$scratch/reason")"
     else
         outcome=skipped
     fi
@@ -276,7 +307,7 @@ restore_all_services() {
 # make_backup_keys: the follower makes them only for the settings' backup.yaml, and only with the units' configuration.
 make_backup_keys() {
     ! is_planned || return 0
-    if ! has_backups || [[ -e $(backup_key_directory)/sign.pub ]]; then
+    if ! has_backups || [[ -e $(backup_key_directory)/recipients.txt ]]; then
         outcome=skipped
     elif settings_have_backups; then
         tool follow-settings >/dev/null
@@ -289,12 +320,10 @@ make_backup_keys() {
 
 # start_backups: the next lost host finds this one by its records in the storage, so those are written before the end.
 start_backups() {
-    local data
     ! is_planned || return 0
-    data=$(planned_value data_dir)
     if ! has_backups; then
         outcome=skipped detail="backups are not set up"
-    elif ! tool as_owner "$data" cx-backup records --json >"$scratch/records.json" 2>/dev/null; then
+    elif ! tool cx-backup records --json >"$scratch/records.json" 2>/dev/null; then
         add_missing backups "$(jq -er 'first(.destinations[].reason | strings)' "$scratch/records.json" 2>/dev/null || cat "$scratch/reason")" \
             "fix the destination (caxton edit backup) or its keys (caxton edit secrets/NAME), then: $recover_line"
         return

@@ -27,8 +27,58 @@ address_of() {
 # Otherwise the command runs directly for the node of this host, and another host is reached by ssh ($CX_SSH: ssh with other
 # options), once it has proved that it is the host of NODE. The command gets the file $remote_stdin as stdin. It is stopped
 # after $CX_REMOTE_TIMEOUT seconds (60). Its output is saved in the run's folder.
-# Exit status: that of the command; 65: NODE is no valid name; 69: the host can't be reached; 75: the time is over.
+#
+# The other host chooses what is printed. So the output of a tool with --json, of `caxton service` and of `caxton release` is
+# printed only if it has the types of its schema. Pass numbers from other output through `integer`.
+# Exit status: that of the command; 65: NODE is no valid name; 69: the host can't be reached; 75: the time is over; 76: the
+# output has other types.
 on_node() {
+    local schema
+    choose_schema "${@:2}"
+    reach_and_check "$@"
+}
+
+# reach_and_check NODE COMMAND…: on_node with the schema that the caller has chosen.
+reach_and_check() {
+    local held=$scratch/held-$BASHPID status=0 verdict=0 reason
+    if ((${#schema[@]} == 0)); then
+        reach_node "$@"
+        return
+    fi
+    reach_node "$@" >"$held" || status=$?
+    [[ ! -s $held ]] || cx-config answer -- "${schema[@]}" <"$held" 2>"$held.err" || verdict=$?
+    # 66: no schema has that name. 64: a rollback has just put an earlier cx-config on this host.
+    if [[ $verdict == @(0|64|66) ]]; then
+        cat "$held"
+    elif ((status <= 1)); then
+        note_reason "$held.err" "$verdict" cx-config
+        status=76
+        reason="$1: ${schema[0]}: $(<"$scratch/reason")"
+        echo "$reason" >"$scratch/reason"
+        complain "$reason"
+    fi
+    rm -f "$held" "$held.err"
+    return "$status"
+}
+
+# choose_schema COMMAND…: sets schema to the words that `cx-config answer` needs for the output; to none if that is no JSON.
+choose_schema() {
+    local IFS=' '
+    schema=()
+    # After `--` stands another program, whose output the tool passes on.
+    if [[ " $* " == *\ @(--|-h|--help|--table|--raw|--pem|--format|--format=*)\ * ]]; then
+        return
+    elif [[ ${1##*/} == cx-* && " $* " == *" --json "* ]]; then
+        schema=("${1##*/}" "${@:2:2}")
+    elif [[ "${1##*/} ${2-}" == "caxton service" ]]; then
+        schema=(service-step)
+    elif [[ "${1##*/} ${2-}" == "caxton release" ]]; then
+        schema=("${@:2:2}")
+    fi
+}
+
+# reach_node NODE COMMAND…: on_node without the check.
+reach_node() {
     local target=$1 command=() address output_path status=0 ssh=() no_order="" is_here=false
     local no_login=${scratch%/look-*}/no-login-$1 # looks that run at the same time have a scratch directory each
     shift
@@ -122,9 +172,10 @@ with_remote_stdin() {
 # on_node_in NODE KEY PROGRAM…: runs a program on the host of a node, in the folder that the configuration there has under
 # KEY (cert_dir, log_dir), as the owner of that folder.
 on_node_in() {
-    local folder_command
+    local folder_command schema
     build_command_in "${@:2}"
-    on_node "$1" "${folder_command[@]}"
+    choose_schema "${@:3}"
+    reach_and_check "$1" "${folder_command[@]}"
 }
 
 # build_command_in KEY PROGRAM…: sets folder_command, which on_node_in runs.

@@ -102,6 +102,7 @@ list_later_runs() {
 # describe_change ID: prints who has changed what in that run; nothing when it has ended before it changed a copy.
 describe_change() (
     fetch_run "$(run_id=$1 procedure_name)" "$1"
+    [[ -n $run_dir || -z $bad_signature ]] || exit 0
     [[ -n $run_dir ]] || exec echo "run $1"
     records "$run_dir" | jq -rs --slurpfile run "$run_dir/run.json" --arg id "$1" '
         select(any(.[]; .step | IN("upgrade_canary", "perform_upgrade", "migrate", "perform_restart", "perform_command")))

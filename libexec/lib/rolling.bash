@@ -19,7 +19,7 @@
 #   try_restore_copy NODE               after a failure; false when the copy stays out
 #   check_restart, check_versions       refuse a run before it begins
 #   verify_version_compatibility, await_consistency                            before and after an upgrade
-#   back_up_copy NODE                   makes a backup where backups are set up, and sets has_backups
+#   back_up_copy NODE                   makes a backup now, whatever the schedule says, if backups are set up; sets has_backups
 #   choose_canary                       prints a node
 #   install_version NODE TO FROM NAME   installs and restarts; NAME is upgrade or rollback
 #   order_for_rollback NODES            prints the JSON array in the order for a rollback

@@ -85,11 +85,11 @@ start_ca() {
     [[ -n $url ]] || url=$(default_ca_url)
     if is_planned; then
         detail=$url host=$(host_of_address "${url#https://}") port=${url##*:}
-        [[ -z $(planned_value ca_url) || ! -e $(planned_value ca_dir)/ca.key ]] || ca_listens || changed=true
+        [[ -z $(planned_value ca_url) ]] || ! cx-config has-ca --config "$scratch/config.yaml" >/dev/null || ca_listens || changed=true
         return
     fi
     url=$(cx-config get ca_url --raw)
-    if [[ -z $url || ! -e $(cx-config get ca_dir --raw)/ca.key ]]; then
+    if [[ -z $url ]] || ! cx-config has-ca >/dev/null; then
         outcome=skipped detail="the configuration names no ca_url, or the CA is on another host"
         return
     fi

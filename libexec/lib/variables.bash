@@ -43,6 +43,8 @@ export -n runs_listed=100   # how many runs of one kind or subject are read from
 export -n run_home=""       # see fetch_run
 export -n fetched_status="" # of a run that the cluster knows better than this host
 export -n distrust=""       # why that run must not be acted on; empty: it may
+export -n other_signer=""   # who has signed its commands, if that is not the caller
+export -n bad_signature=""  # why the cluster's copy of a run counts for nothing
 export -n journal=""        # its journal; empty in a dry run
 export -n scratch=""        # temporary folder of this process, removed when it ends
 export -n phase="" step=""  # the step under way; empty between two steps

@@ -1,5 +1,5 @@
 ---
-# Three hosts, one cluster. To add or remove a host, add or delete its lines, and run site.yml again.
+# Three hosts, one cluster. To add a host, add its lines, and run site.yml again. To remove one, delete them, and add -e cx_remove=NAME.
 cx:
   hosts:
     node-1:

@@ -310,7 +310,8 @@ paths:
         agent's `order` is strict. While an agent with placement any
         moves, what is sent to it may reach its new node before what was queued on the old one; what was
         queued keeps its order. A message id that is known already is a duplicate: nothing is worked on
-        again, and the first one's result is given.
+        again, and the first one's result is given. With another receiver or other content it gets 409. The id of a
+        cancelled message can be used again.
 
         A sender's certificate gets 403 for a `receiver` that it does not name, `capability:` included, and for
         another `sender` than `service/NAME`. It gets 409 for an id that somebody else has used.
@@ -391,6 +392,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/MessageId"}, {$ref: "#/components/parameters/DryRun"}]
     post:
       summary: Cancel a delayed, queued or failed message of this node.
+      description: A sender's certificate cancels its own messages, on any node, and gets 404 for others.
       responses:
         "200":
           description: With any other `state` than cancelled, the message was left alone.
@@ -404,6 +406,17 @@ paths:
                   dry_run: {const: true}
                   message_id: {$ref: "#/components/schemas/MessageId"}
                   state: {enum: [cancelled, in_flight, done, queued, delayed]}
+        default: {$ref: "#/components/responses/Error"}
+  /api/v1/messages/{id}/withdraw:
+    parameters: [{$ref: "#/components/parameters/MessageId"}, {$ref: "#/components/parameters/DryRun"}]
+    post:
+      summary: Another node passes on the cancel of a sender.
+      parameters:
+        - {name: by, in: query, required: true, description: "The sender, as `service/NAME`.", schema: {type: string}}
+      responses:
+        "200":
+          description: As of a cancel. Without `state`, this node has no such message of that sender.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Change"}}}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/queues:
     get:
@@ -512,6 +525,7 @@ paths:
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
                   time: {type: string, description: the node's clock}
+                  job_hosts: {$ref: cx-job-hosts.json}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/runs/{id}:
     get:
@@ -531,9 +545,10 @@ paths:
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
                   time: {type: string, description: the node's clock}
+                  job_hosts: {$ref: cx-job-hosts.json}
         default: {$ref: "#/components/responses/Error"}
     put:
-      summary: Store a run, unless the node has it with the same or a higher `rev`.
+      summary: Store a run, unless the node has it with the same or a higher `rev`. Only its author can change a run.
       parameters:
         - {name: id, in: path, required: true, schema: {type: string}}
       requestBody:
@@ -554,6 +569,7 @@ paths:
                   node_id: {type: string}
                   expected: {type: integer, description: nodes of the cluster}
                   time: {type: string, description: the node's clock}
+                  job_hosts: {$ref: cx-job-hosts.json}
         default: {$ref: "#/components/responses/Error"}
   /api/v1/alerts:
     get:
@@ -722,7 +738,7 @@ paths:
     post:
       summary: |
         A node left or was removed, and counts no longer for a majority. The node itself signed that, or an operator; any
-        node may bring it.
+        node may bring it, while the signer's certificate is valid.
       requestBody:
         required: true
         content:
@@ -939,6 +955,11 @@ paths:
                     type: array
                     description: of agents that this node can run; releases without this list know json only
                     items: {enum: [json, lines]}
+                  witness:
+                    type: object
+                    description: for nodes only; this node takes no new order of an expired signer without witnesses
+                    properties:
+                      joined_ms: {type: integer, description: "when it joined or was restored, since 1970; 0: unknown"}
                   placed:
                     type: array
                     description: for nodes only; every agent with placement any of the cluster, as its last version

@@ -118,14 +118,21 @@ three_agents() {
         "GET /api/v1/node": {json: {agents: {total: -5, running: 1e300, max: "many"}}}}'
 
     run --separate-stderr cx-agents list
-    assert_success
+    assert_error protocol
     run --separate-stderr cx-agents slow
-    assert_success
+    assert_error protocol
     run --separate-stderr cx-agents count
-    assert_success
-    assert_json .count 0
+    assert_error protocol
     run --separate-stderr cx-agents suspend --priority low
-    assert_success
+    assert_error protocol
+
+    answers '{"GET /api/v1/agents": {json: {agents: [null, {}], count: -1}},
+        "GET /api/v1/node": {json: {agents: {total: -5, running: 1e300}}}}'
+    run -0 --separate-stderr cx-agents list
+    run -0 --separate-stderr cx-agents slow
+    run -0 --separate-stderr cx-agents count
+    assert_json .count 0
+    run -0 --separate-stderr cx-agents suspend --priority low
     assert_json .count 0
 }
 

@@ -17,12 +17,22 @@ hostvars = {name: {"cx_host": host} if host else {} for name, host in hosts.item
 print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[0], cluster="prod", named=sys.argv[1], is_limited=False)))' "${2-}"
 }
 
-@test "ansible: a deleted line removes that node; a renamed host, a silent one and one that joined by hand are no reason" {
-    run -0 plan '{b: node("b"), a: ca}'
+@test "ansible: a living node that the inventory lacks stays, unless it is named" {
+    local state
+    for state in alive suspect; do
+        run -0 plan '{b: node("b"), a: (ca | .members.c = "'$state'")}'
+        assert_json '[.remove, .listed, .size, any(.remarks[]; endswith("-e cx_remove=c"))]' '[[],["a","b","c"],4,true]'
+    done
+    run -0 plan '{b: node("b"), a: ca}' c
+    assert_json '[.remove, .listed]' '[["c"],["a","b"]]'
+}
+
+@test "ansible: a deleted line removes a dead node; a renamed host, a silent one and one that joined by hand are no reason" {
+    run -0 plan '{b: node("b"), a: (ca | .members.c = "failed")}'
     assert_json '[.ca_host, .remove, .listed]' '["a",["c"],["a","b"]]'
     run -0 plan '{x: ca, y: node("b"), z: node("c")}'
     assert_json '[.remove, .join, .node_ids.z]' '[[],[],"c"]'
-    run -0 plan '{a: ca, b: node("b"), z: null}'
+    run -0 plan '{a: (ca | .members.c = "failed"), b: node("b"), z: null}'
     assert_json '[.remove, .listed]' '[[],["a","b","c"]]'
     run -0 plan '{a: ca, b: node("b"), c: node("c"), used: (blank + {listed: ["by-hand"]})}'
     assert_json '[.remove, .join]' '[[],["used"]]'

@@ -57,7 +57,7 @@ queue_is_empty() {
     start_node
 
     # The queue knows all of them: whoever sends one again is told that it is there.
-    jq -Rc '{message_id: ., receiver: "counter", content: 0}' "$BATS_TEST_TMPDIR/before" |
+    jq -Rc '{message_id: ., receiver: "counter"}' "$BATS_TEST_TMPDIR/before" |
         cx-queue send - >"$BATS_TEST_TMPDIR/again"
     assert_equal "$(jq -r 'select(.duplicate != true).message_id' "$BATS_TEST_TMPDIR/again" | head -n 3)" ""
     wait_until 60 queue_is_empty

@@ -142,7 +142,9 @@ never_answering_node() {
     done
     rm "$1/cx-restore" "$1/cx-node"
     cp "$CX_BUILD/cx-restore" "$1/"
-    printf '%s\n' '#!/bin/bash' 'exec {never}<> <(:)' 'read -rt 300 -u "$never"' >"$1/cx-node"
+    # The real one, at another address than the drill asks.
+    printf '%s\n' '#!/bin/bash' "[[ \$1 != run ]] || sed -i 's/127[.]0[.]0[.]1:/$(free_loopback):/' drill.yaml" \
+        "exec '$CX_BUILD/cx-node' \"\$@\"" >"$1/cx-node"
     chmod +x "$1/cx-node"
 }
 

@@ -590,8 +590,7 @@ END
     assert_json .files 0
     rm -r "$node/data/.cx-backup"
     ln -s "$BATS_TEST_TMPDIR/others" "$node/data/.cx-backup"
-    run --separate-stderr create
-    assert_error permission
+    run -0 create --component configuration
     [[ $(ls -A "$BATS_TEST_TMPDIR/others") == $'empty\nseven\nstate.db' ]]
 }
 

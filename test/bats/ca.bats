@@ -583,6 +583,27 @@ combined() {
     assert_json '.valid, .code' $'false\nrevoked'
 }
 
+@test "revoke and a lower role cover every certificate that a person or node ever had, however long ago it expired" {
+    need faketime
+    local long_ago=(faketime -f -800d) name
+    "${long_ago[@]}" cx-ca init --ca-dir ca >/dev/null
+    for name in leaver demoted robbed; do
+        "${long_ago[@]}" cx-ca issue --ca-dir ca --operator $name --role owner --validity 1d --output $name >/dev/null
+        openssl x509 -in $name/operator.crt -noout -serial | cut -d= -f2 >>serials
+    done
+    "${long_ago[@]}" cx-ca issue --ca-dir ca --node-id node-1 --validity 1d --output node >/dev/null
+    openssl x509 -in node/node.crt -noout -serial | cut -d= -f2 >>serials
+    openssl req -new -key robbed/operator.key -subj /CN=robbed -out robbed.csr
+    cx-ca sign --ca-dir ca --operator robbed --role owner <robbed.csr >/dev/null
+
+    cx-ca revoke --ca-dir ca --operator leaver
+    cx-ca revoke --ca-dir ca --node-id node-1
+    cx-ca issue --ca-dir ca --operator demoted --role viewer --output viewer
+    cx-ca revoke --ca-dir ca --reason key_compromise --serial "$(cx-ca list --ca-dir ca | jq -er '.certificates[] | select(.name == "robbed" and .status == "valid").serial')"
+    run openssl crl -in ca/crl.pem -noout -text
+    assert_equal "$(grep -cFf serials <<<"$output")" 4
+}
+
 @test "revoke: a compromised key gets no certificate any more" {
     new_ca
     issue_node node-1 out

@@ -11,46 +11,8 @@ for library_file in /usr/lib/bats/bats-{support,assert}/src/*.bash; do
     # shellcheck source=/dev/null
     source "$library_file"
 done
-
-# Before each command, bats notes where the test is, so that it can name the line that fails. That takes far longer than most
-# commands. So the line is only noted when a command has failed. `bats --trace` has the usual notes, which also find an `exit`.
-if ((${BATS_TRACE_LEVEL:-0} == 0)); then
-    bats_debug_trap() {
-        trap - DEBUG
-    }
-
-    bats_error_trap() {
-        bats_check_status_from_trap
-        [[ -n ${BATS_DEBUG_LAST_STACK_TRACE_IS_VALID-} ]] || bats_capture_stack_trace
-        BATS_DEBUG_LAST_STACK_TRACE_IS_VALID=1
-    }
-
-    bats_timeout_trap() {
-        echo "the time was over in ${FUNCNAME[1]}, at: $BASH_COMMAND"
-        # shellcheck disable=SC2034 # bats reads it
-        BATS_TIMED_OUT=1
-        exit 1
-    }
-fi
-
-# Replaces bats' function of this name. A countdown that has only just begun would miss the signal, and keep the run waiting
-# until its end. It is ready when it sleeps.
-bats_abort_timeout_countdown() {
-    local try state
-    [[ -n $1 ]] || return 0
-    for ((try = 0; try < 1000; try++)); do
-        { read -r _ _ state _ <"/proc/$1/stat"; } 2>/dev/null || break
-        [[ $state == [RD] ]] || break
-        nap_ms 5
-    done
-    kill -ABRT "$1" 2>/dev/null || true
-}
-
-# Replaces bats' function of this name, which starts `date` twice in each test. Later versions of bats name a variable to set.
-get_mills_since_epoch() {
-    local now_ms=$((${EPOCHREALTIME/[.,]/} / 1000))
-    if (($#)); then printf -v "$1" %d "$now_ms"; else echo "$now_ms"; fi
-}
+# shellcheck source=test/bats/runner.bash
+source "${BASH_SOURCE[0]%/*}/runner.bash"
 
 CX_ROOT=$(cd "${BASH_SOURCE[0]%/*}/../.." && pwd)
 [[ ${CX_BUILD-} == /* ]] || CX_BUILD=$(realpath -m "$CX_ROOT/${CX_BUILD:-build}")
@@ -69,6 +31,23 @@ export CX_CLUSTER_WATCH=no
 if [[ -x $CX_ROOT/build/quick/bin/jq ]]; then
     jq() {
         "$CX_ROOT/build/quick/bin/jq" "$@"
+    }
+else
+    # With -e and no input, the jq of Debian 12 succeeds, and later ones fail. An assertion must not pass on no answer.
+    jq() {
+        local word printed status has_e=false
+        for word; do
+            [[ $word != -*([a-z])e*([a-z]) ]] || has_e=true
+        done
+        if ! $has_e; then
+            command jq "$@"
+            return
+        fi
+        printed=$(command jq "$@" && echo .0 || echo ".$?")
+        status=${printed##*.} printed=${printed%.*}
+        printf %s "$printed"
+        [[ -n $printed || $status != 0 ]] || status=4
+        return "$status"
     }
 fi
 
@@ -111,7 +90,6 @@ nap_ms() {
 wait_until() {
     local deadline=$((SECONDS + $1 * $(patience))) output pause_ms=0 asked_us=${EPOCHREALTIME/[.,]/}
     shift
-    # (jq -e calls no input a success: a command that failed before it must count.)
     until output=$(set -o pipefail && "$@" 2>&1); do
         ((SECONDS < deadline)) || fail "gave up on: $* ($output)" || return
         pause_ms=$((pause_ms + 50 + (${EPOCHREALTIME/[.,]/} - asked_us) * 2 / 1000))
@@ -429,6 +407,14 @@ has_right() {
 # need_right RIGHT: skips the test without it.
 need_right() {
     has_right "$1" || skip "this host does not give the right: $1 (root, and in a container its capability)"
+}
+
+# need_history COMMIT…: skips the test where git lacks one of them, as in a shallow clone or a source tarball.
+need_history() {
+    local commit
+    for commit; do
+        git -C "$CX_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null || skip "needs the commit $commit from the history of git"
+    done
 }
 
 # ---- crashes

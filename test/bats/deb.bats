@@ -45,6 +45,8 @@ installed() {
         exposure=$(systemd-analyze security --offline=yes --no-pager "$unit" | sed -n 's/.*Overall.*: \([0-9.]*\) .*/\1/p')
         [[ ${exposure/./} -lt 20 || $unit == */@(caxton-agents|cx-service-checks).service && ${exposure/./} -lt 32 ]] || fail "$unit: exposure $exposure"
     done
+    # It writes wherever the descriptions say, and runs their reloads.
+    systemd-analyze security --offline=yes --no-pager --threshold=70 "$TREE"/lib/systemd/system/caxton-certificates.service
 }
 
 @test "deb: every program says its version, every script its usage, from where it was unpacked" {

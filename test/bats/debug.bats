@@ -130,7 +130,7 @@ $next accepted, $next delivered, $next done"
 }
 
 @test "trace: in a shared store a message is one copy, though every node finds it" {
-    has_shared_store || skip "scripts/test bats-store"
+    has_shared_store || skip "needs the shared store: scripts/test bats-store debug"
     start_nodes 1 2 3
     on 1 deploy echo
     on 2 deploy counter

@@ -192,8 +192,6 @@ END
     assert_equal "$(jq -r .status "$BATS_TEST_TMPDIR/waited")" cancelled
     run -0 --separate-stderr cx-queue messages cancel late
     assert_json .changed false
-    run -1 say late "done late" --wait 5s
-    assert_json '.status, .duplicate' $'cancelled\ntrue'
 
     run -1 cx-queue messages cancel over
     run -66 cx-queue messages cancel none
@@ -202,6 +200,8 @@ END
     run -0 cx-queue messages list --state cancelled
     assert_json '[.messages[].message_id]' '["late","bad"]'
     assert_equal "$(calls 'done late')" ""
+    run -0 say late "done late" --wait 5s
+    assert_json '.status, .duplicate' $'done\nfalse'
 }
 
 @test "failed messages stay for 30 days, or for a message_retention that is set" {

@@ -116,13 +116,18 @@ END
     validate_schema cx-health-node
 }
 
-@test "node: what a node does not tell, or tells wrongly, is unknown" {
-    start_fake '{"GET /api/v1/node": {json: {node_id: ["x"], system: {cpu_percent: "low", memory_percent: null}}}}'
+@test "node: what a node does not tell is unknown, and an answer of the wrong type is critical" {
+    start_fake '{"GET /api/v1/node": {json: {system: {memory_percent: null}}}}'
 
     run --separate-stderr cx-health node
 
     assert_failure 1
     assert_json '.checks | map(.status) | unique' '["unknown"]'
+    validate_schema cx-health-node
+
+    answers '{"GET /api/v1/node": {json: {system: {cpu_percent: "low"}}}}'
+    run -1 --separate-stderr cx-health node
+    assert_json '[.checks[] | select(.status != "unknown") | .name, .status]' '["node_reachable","critical"]'
     validate_schema cx-health-node
 }
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# scripts/lint and scripts/format-json, in a small checkout of the test's own.
+# scripts/lint, scripts/check-arithmetic and scripts/format-json, in a small checkout of the test's own.
 
 load common
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
     git init -q .
-    (cd "$CX_ROOT" && cp --parents scripts/lint ruff.toml .eslintrc.json test/cppcheck.cfg test/unlinted.txt "$BATS_TEST_TMPDIR")
+    (cd "$CX_ROOT" && cp --parents scripts/{lint,sources} ruff.toml .eslintrc.json test/cppcheck.cfg test/unlinted.txt "$BATS_TEST_TMPDIR")
     mkdir -p build share/www
 }
 
@@ -36,6 +36,45 @@ setup() {
     echo 'import os' >test/new.py
     run -1 scripts/lint python
     assert_line --partial "'os' imported but unused"
+}
+
+@test "check-arithmetic: each place where bash would run text from jq or another host is named, and no other" {
+    need shfmt
+    cat >library.bash <<'END'
+field() { jq -r ".$1" <<<"$answer"; }
+load() { shared=$(on_node "$1" cat file); }
+pause() { sleep $(($1 * 2)); } # bad
+END
+    cat >script <<'END'
+declare -A map
+count=$(cx-drain status | jq .remaining)
+copy=${count:-0}
+((count > 0))                  # bad
+echo $((1 + copy))             # bad
+[[ $count -gt 0 ]]             # bad
+echo "${list[count]}"          # bad
+list[$count]=1                 # bad
+echo "${text:0:count}"         # bad
+declare -i number=$count       # bad
+let "x = $count"; :            # bad
+printf -v "$count" %s 1        # bad
+unset "map[$count]"            # bad
+on_node a bash -c "ls $count"  # bad
+(($(field delayed)))           # bad
+for ((i = 0; i < shared; i++)); do :; done                       # bad
+while read -r word; do ((word)); done < <(jq -r '.[]' file)      # bad
+jq -r '.[]' file | while read -r piped; do ((piped)); done       # bad
+pause "$count"
+checked=$(jq .remaining file | integer) size=$(jq '.nodes | length' file)
+((checked + size + ${#count} > 1))
+[[ $count == 0 ]] && echo "${map[$count]}"
+on_node a bash -c 'ls "$1"' ls "$count"
+other() { local count=1; ((count)); }
+END
+    run -1 "$CX_ROOT/scripts/check-arithmetic" library.bash script
+    diff <(cut -d: -f1,2 <<<"$output") <(grep -n '# bad$' library.bash script | cut -d: -f1,2)
+    sed -i '/# bad$/d' library.bash script
+    run -0 "$CX_ROOT/scripts/check-arithmetic" library.bash script
 }
 
 @test "format-json: what fits into 100 columns is on one line, and --check changes nothing" {

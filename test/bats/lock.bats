@@ -281,7 +281,7 @@ start_at() {
 
     assert_success
     assert_output ""
-    [[ $stderr == *"an earlier run has not ended"*"sleep 600"* ]] || fail "$stderr"
+    [[ $stderr == *"an earlier run has not ended"*": sleep"* && $stderr != *"sleep 600"* ]] || fail "$stderr"
     stop_daemon overlong
 }
 
@@ -613,6 +613,19 @@ CONFIG
     [[ $(jq -c 'select(.target == "audited") | [.action, .result]' "$dir/node-1/data/audit.log" |
         paste -sd' ') == '["lease","ok"] ["lease_release","ok"]' ]]
     grep -q 'for the record' "$dir/node-1/data/audit.log"
+}
+
+@test "run: the lease and the audit log name the program, and none of its arguments" {
+    run --separate-stderr cx-lock run private -- sh -c 'cx-lock list --json # mysqldump -pPlum-77'
+    assert_json '.leases[] | select(.name == "private") | .reason' sh
+    grep -q '"private"' "$dir/node-1/data/audit.log"
+    run -1 grep Plum-77 "$dir/node-1/data/audit.log"
+}
+
+@test "a procedure's lease has its options, but no command and no address" {
+    run -0 bash -c 'source "$1/libexec/lib/lock.bash"; shift; script_arguments=("$@"); current_user() { echo ada; }; lock_reason' \
+        upgrade "$CX_ROOT" --to 2 --backup-command 'dump -pPlum' --restart-command='ssh Plum' --repo sftp://u:Plum@h --yes -- sh Plum
+    assert_output 'upgrade --to 2 --backup-command … --restart-command … --repo … --yes by ada'
 }
 
 @test "the API refuses what is no request for a lease" {

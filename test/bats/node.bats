@@ -31,13 +31,15 @@ teardown() {
     validate_schema cx-queue-send
 
     run send_message '{"receiver":"echo","message_id":"m-1","content":"other"}'
+    assert_equal "$(http_status)" 409
+    run send_message '{"receiver":"echo","message_id":"m-1"}'
     assert_json '.status, .reply.n[0], .duplicate' $'done\n1\ntrue'
 
     run api olga GET /api/v1/messages/m-1
     assert_json '.state, .attempts, .sender, .hops[-1].event' $'done\n1\noperator/olga\ndone'
     validate_schema cx-message
     run api olga GET /api/v1/messages/stats
-    assert_json '[.accepted_total, .processed_total, .duplicates_total, .lost] | @csv' 1,1,1,0
+    assert_json '[.accepted_total, .processed_total, .duplicates_total, .lost] | @csv' 1,1,2,0
 }
 
 @test "a message without wait is accepted at once, and is there after a restart" {

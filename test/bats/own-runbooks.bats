@@ -98,7 +98,7 @@ program() {
 }
 
 @test "a copy of a released runbook or procedure, with the path of the library written into it, works" {
-    git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "this checkout lacks the history"
+    need_history 1a2c60b 34ebdda3
     git -C "$CX_ROOT" show 1a2c60b:runbooks/disk-full | sed "s,^source .*/procedure.bash.*,source $PREFIX/share/cx/scripts/lib/procedure.bash," |
         install /dev/stdin old
     runbook nothing_wrong 0 as_cron ./old node-2 --threshold 99 --yes
@@ -238,7 +238,7 @@ END
         done
         echo '  ]}'
     } >settings/policies/alerts.yaml
-    cx-config apply settings
+    cx-config apply settings --force
 
     run -0 jq -r '.alerts.info[] | select(.name | test("^a[0-9]")) | .runbook_command // .runbook' <(cx-config policy alerts)
     assert_output - <<'END'

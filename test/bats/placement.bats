@@ -568,7 +568,7 @@ END
     stop_daemon "node-$host" TERM 30
 }
 
-@test "a cancelled message that is sent again after its agent has moved is not done" {
+@test "a cancelled message that is sent again after its agent has moved is delivered" {
     embedded_only
     local host other
     up 1 2
@@ -585,5 +585,5 @@ END
     on "$other" send_message '{"receiver":"counter","message_id":"gone"}'
     on "$other" send_message '{"receiver":"counter","message_id":"after"}' 20s
 
-    assert_equal "$(ledgers counter)" after
+    assert_equal "$(ledgers counter | sort | xargs)" "after gone"
 }

@@ -27,7 +27,8 @@ setup() {
     assert_equal "$(cx-config policy backup --json | jq -r '.backup.destinations[].dest')" "$dir/backups"
     user=$(id -un)
     ((EUID != 0)) || user=daemon
-    rm -f "$data/drill.json"
+    note=$data-services/drill.json
+    rm -f "$note" "$data/drill.json"
 }
 
 teardown() {
@@ -47,7 +48,7 @@ back_up() {
 }
 
 assert_note() {
-    output=$(<"$data/drill.json")
+    output=$(<"$note")
     assert_json "$@"
 }
 
@@ -55,7 +56,7 @@ assert_note() {
     describe "[ \$(id -un) = $user ]; [ \$(pwd) = \$CX_RESTORED ]; grep -x rows dump; grep -x saved .$dir/shop/orders"
     rm -f "$data/backup.json"
     run -0 --separate-stderr dr-drill --if-due
-    [[ ! -e $data/drill.json ]]
+    [[ ! -e $note ]]
     back_up
     echo live >"$dir/shop/orders"
     run -0 --separate-stderr dr-drill --if-due
@@ -89,36 +90,97 @@ assert_note() {
     change_note '.at = (now - 8 * 86400 | todate)'
     run -0 --separate-stderr dr-drill --if-due
     assert_json '.facts.services | length' 1
-    echo '{' >"$data/drill.json"
+    echo '{' >"$note"
     dr-drill --if-due
     assert_note .ok true
 
     # Without the identity the timer has nothing to do.
-    rm "$data/drill.json"
+    rm "$note"
     mv "$etc/backup/identity.txt" "$BATS_TEST_TMPDIR"
     run --separate-stderr dr-drill --if-due
     mv "$BATS_TEST_TMPDIR/identity.txt" "$etc/backup"
     assert_success
-    [[ ! -e $data/drill.json ]]
+    [[ ! -e $note ]]
 }
 
 change_note() {
     local text
-    text=$(jq "$1" "$data/drill.json")
-    echo "$text" >"$data/drill.json"
+    text=$(jq "$1" "$note")
+    echo "$text" >"$note"
 }
 
-@test "root starts the scratch node as the node's user, who gets nothing else of the backup" {
+# drill_id: the number of the user that root gives restored databases to.
+drill_id() {
+    id -u caxton-drill 2>/dev/null || echo 65533
+}
+
+# readable_by UID GID: the files of the kept scratch directory that this user can read.
+readable_by() {
+    local path
+    while IFS= read -r path; do
+        if setpriv --reuid "$1" --regid "$2" --clear-groups head -c 0 "$path" 2>/dev/null; then echo "${path#"$kept"/}"; fi
+    done < <(find "$kept" -type f)
+}
+
+@test "root's scratch node has a user and a key of its own, and the node's user gets nothing of the backup" {
     ((EUID == 0)) || skip "needs root"
     cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
     chown daemon "$data"
-    run --separate-stderr cx-restore drill --keep
+    run --separate-stderr cx-restore drill --keep --scratch /var/tmp
     kept=$(jq -r .scratch <<<"$output")
     assert_json '[.ok, .steps[-1].name]' '[true,"messages"]'
-    assert_equal "$(stat -c %U "$kept/node/node.lock")" daemon
-    [[ -n $(find "$kept" -name ca.key) ]]
-    run setpriv --reuid daemon --regid daemon --clear-groups find "$kept/node" "$kept/data" -name ca.key
-    refute_output --partial ca.key
+    assert_equal "$(stat -c %u "$kept/node/node.lock")" "$(drill_id)"
+    [[ -n $(find "$kept/data" -name ca.key) ]]
+    assert_equal "$(readable_by daemon daemon)$(readable_by nobody nogroup)" ""
+    run -0 readable_by "$(drill_id)" "$(stat -c %g "$kept")"
+    assert_line certs/node.key
+    refute_line --regexp '^data/|ca\.key|gossip\.keys'
+    run -1 cmp -s "$kept/certs/node.key" "$kept/data/certs/node.key"
+    run ! openssl verify -CAfile "$kept/data/certs/ca.crt" "$kept/certs/node.crt"
+}
+
+@test "root drills with programs and a scratch directory that no other user can reach" {
+    ((EUID == 0)) || skip "needs root"
+    cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
+    umask 077
+    mkdir "$BATS_TEST_TMPDIR/closed"
+    install -m 0700 "$CX_BUILD"/cx-{restore,node} "$BATS_TEST_TMPDIR/closed"
+    run -0 --separate-stderr "$BATS_TEST_TMPDIR/closed/cx-restore" drill --keep --scratch "$BATS_TEST_TMPDIR/closed"
+    assert_equal "$(stat -c %u "$(jq -r .scratch <<<"$output")/node/node.lock")" "$(drill_id)"
+}
+
+@test "the node's user can't put off root's drill, and can read its outcome" {
+    ((EUID == 0)) || skip "needs root"
+    describe true
+    back_up
+    dr-drill --if-due
+    chown daemon "$data"
+    assert_equal "$(stat -c '%U %a' "$note")" "root 644"
+    [[ $(stat -c '%U %a' "${note%/*}") == "root 75"[15] ]]
+    cmp "$note" "$data/drill.json"
+    # A note that says "passed just now" where 0.3.0 kept it, and no sign of a backup.
+    cp --remove-destination "$note" "$data/drill.json"
+    change_note '.at = (now - 8 * 86400 | todate)'
+    rm "$data/backup.json"
+    run -0 --separate-stderr dr-drill --if-due --dry-run
+    assert_json '.facts.drills | length' 1
+}
+
+@test "while verify runs, other processes of the service's user can't read the restored files" {
+    ((EUID == 0)) || skip "needs root"
+    kept=$(mktemp -d -p /var/tmp)
+    chmod 1777 "$kept"
+    describe "id -Gn | grep -w daemon; cat .$dir/shop/orders; echo \$\$ \$PWD >$kept/at; until [ -e $kept/seen ]; do sleep 0.1; done"
+    back_up
+    local pid place drill
+    cx-restore drill --name shop --timeout 60s --scratch "$kept" >"$BATS_TEST_TMPDIR/out" &
+    drill=$!
+    wait_until 20 test -s "$kept/at"
+    read -r pid place <"$kept/at"
+    run setpriv --reuid daemon --regid daemon --init-groups cat {"$place","/proc/$pid/cwd"}"$dir/shop/orders"
+    touch "$kept/seen"
+    wait "$drill"
+    assert_equal "$(grep -c 'Permission denied' <<<"$output")" 2
 }
 
 # bats test_tags=long
@@ -127,7 +189,7 @@ change_note() {
     describe true
     back_up
     chown daemon "$etc/backup/sign.key"
-    user=root describe "[ \$(id -un) = nobody ]; [ ! -e cx-service ]; cat dump .$dir/shop/orders"
+    user=root describe "[ \$(id -u) = $(drill_id) ]; [ ! -e cx-service ]; cat dump .$dir/shop/orders"
     run -0 --separate-stderr cx-restore drill --name shop
     validate_schema cx-restore-drill
     assert_json '[.steps[].name]' '["restore","verify"]'
@@ -145,7 +207,7 @@ change_note() {
 
 # bats test_tags=long
 @test "a service without a backup is a warning while it is new or its primary is elsewhere, and else a failure" {
-    local note=$data-services/cache.backup.json
+    local saved=$data-services/cache.backup.json
     describe true
     echo '{unit: cache.service, backup: {streams: {dump: {save: [echo]}}}}' >"$etc/services/cache.yaml"
     back_up
@@ -153,22 +215,22 @@ change_note() {
     assert_json '[.findings[] | [.severity, .subject]]' '[["warning","cache"]]'
     assert_note '[.backups[].name]' '[null,"shop"]'
     mkdir -p "$data-services"
-    echo '{"last_success_at":"2026-01-01T00:00:00Z"}' >"$note"
+    echo '{"last_success_at":"2026-01-01T00:00:00Z"}' >"$saved"
     dr-drill --if-due
     assert_note '.backups[-1] | [.name, .id, .ok]' '["cache",null,true]'
-    echo '{"last_success_at":"2026-01-01T00:00:00Z","streams_saved_at":"2026-01-01T00:00:00Z"}' >"$note"
+    echo '{"last_success_at":"2026-01-01T00:00:00Z","streams_saved_at":"2026-01-01T00:00:00Z"}' >"$saved"
     run -1 --separate-stderr dr-drill --if-due
-    rm "$note" "$etc/services/cache.yaml"
+    rm "$saved" "$etc/services/cache.yaml"
     assert_note '[.backups[] | select(.ok | not).name]' '["cache"]'
 }
 
 # bats test_tags=long
-@test "the backup of another node starts as nobody, also on a terminal" {
+@test "the backup of another node starts as the drill's user, also on a terminal" {
     ((EUID == 0)) || skip "needs root"
     cx-backup create --quiet >"$BATS_TEST_TMPDIR/out"
     printf 'node_id: other\ndata_dir: %s\ncluster: %s\n' "$data" "$(cx-config get cluster --raw)" >"$BATS_TEST_TMPDIR/config.yaml"
     script -qec "cx-restore drill --config $BATS_TEST_TMPDIR/config.yaml --repo $dir/backups --node-id node-1 --keep --json \
         --identity $etc/backup/identity.txt --trusted-key $etc/backup/sign.pub >$BATS_TEST_TMPDIR/out" /dev/null </dev/null
     kept=$(jq -r .scratch "$BATS_TEST_TMPDIR/out")
-    assert_equal "$(stat -c %U "$kept/node/node.lock")" nobody
+    assert_equal "$(stat -c %u "$kept/node/node.lock")" "$(drill_id)"
 }

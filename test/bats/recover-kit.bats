@@ -58,7 +58,7 @@ by_hand() {
 }
 
 @test "one kit opens the backups of every host, also by hand, and is verified only when it has" {
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     back_up 2
     run -0 --separate-stderr kit kit.age --retire-old
     validate_schema cx-backup-kit
@@ -120,7 +120,7 @@ by_hand() {
 # bats test_tags=long
 @test "a second kit keeps the identity or adds one; only --retire-old ends earlier kits" {
     local first
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     kit first.age --retire-old &>/dev/null
     first=$(recovery 2 'map(.recipient)')
     kit second.age --from first.age &>/dev/null
@@ -157,7 +157,7 @@ by_hand() {
 # bats test_tags=long
 @test "without an owner's certificate the CA's key signs; another host gets a kit for itself alone" {
     mkdir empty
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     run -0 --separate-stderr on 1 env CX_CERT_DIR="$PWD/empty" cx-backup kit --output kit.age --passphrase-file passphrase --retire-old
     assert_equal "$(recovery 2 'map(.recipient)')" "$(jq -c '[.recovery_recipient]' <<<"$output")"
     assert_equal "$(on 1 cx-config history | jq -r '.versions[0].by')" recovery-kit
@@ -174,7 +174,7 @@ by_hand() {
     local place
     place="type: sftp, host: $sshd_host, port: $sshd_port, user: $(id -un), path: backups"
     echo "backup: {destinations: [{$place, host_key: ssh-ed25519 $host_key, credentials_file: secrets/sftp}]}" >team/policies/backup.yaml
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     run -0 on 1 cx-config policy backup
     validate_schema cx-config-policy-backup
     kit kit.age --retire-old &>/dev/null
@@ -205,7 +205,7 @@ by_hand() {
 @test "the kit has the keys of the bucket, and says when it knows no storage" {
     local address
     rm team/policies/backup.yaml
-    on 1 cx-config apply team --allow-empty >/dev/null
+    on 1 cx-config apply team --force --allow-empty >/dev/null
     run -0 --separate-stderr kit kit.age --retire-old
     [[ $stderr == *"knows no storage"* ]]
 
@@ -215,7 +215,7 @@ by_hand() {
     start_daemon s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" "${address%:*}" "${address#*:}" "$PWD/s3"
     wait_until 10 test -e s3/requests
     echo "backup: {destinations: [{type: s3, bucket: backups, endpoint: 'http://$address', credentials_file: secrets/s3}]}" >team/policies/backup.yaml
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     kit kit.age &>/dev/null
     back_up 2
     run -0 check kit.age
@@ -239,7 +239,7 @@ by_hand() {
 
 # bats test_tags=long
 @test "by hand: a signing key without a proof of that node is refused" {
-    on 1 cx-config apply team >/dev/null
+    on 1 cx-config apply team --force >/dev/null
     kit kit.age --retire-old &>/dev/null
     back_up 1
     back_up 2
@@ -249,4 +249,13 @@ by_hand() {
     cp -r storage/local/node-{1,2}/recovery
     run -1 by_hand node-2
     [[ ! -e restored-node-2 ]]
+}
+
+@test "the identity of a host opens its own backups, and opens none of another host" {
+    local keys=$CX_CLUSTER_DIR/node-@/etc/backup
+    on 1 cx-config apply team --force >/dev/null
+    back_up 2
+    on 2 cx-backup dump --identity "${keys/@/2}/identity.txt" certs/node.key | cmp - "$CX_CLUSTER_DIR/node-2/certs/node.key"
+    run --separate-stderr on 2 cx-backup dump --identity "${keys/@/1}/identity.txt" certs/node.key
+    assert_error permission
 }

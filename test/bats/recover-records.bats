@@ -162,6 +162,52 @@ has_version() {
         '[[],["node-1","node-2"],"node-2","node-9"]'
 }
 
+# by_hand ID: the first three steps of the kit's page, which say whose backup it is.
+by_hand() {
+    sed -n '/^## 4/q; /^```sh$/,/^```$/{/^```/d;p}' "$KIT/restore-by-hand.md" |
+        env -C "$KIT" REPO="$copy/local/node-2" TMPDIR="$BATS_TEST_TMPDIR" ID="$1" bash
+}
+
+trusted_backup() {
+    survey --repo "$copy" | jq -r '.hosts[1] | select(.key_recorded).backups[0].id'
+}
+
+@test "the CA records a host's key once: one that only the node vouches for does not count, until an owner says so" {
+    local honest forged url=https://$NETWORK.11:8443
+    start_daemon ca local-cluster exec 1 -- cx-ca serve --listen "${url#*//}"
+    wait_until 10 grep -qs '"event":"ready"' "$BATS_TEST_TMPDIR/ca.log"
+    copy_storage
+    copy_host
+    honest=$(find "$copy/local/node-2/v2/backups" -mindepth 1 -maxdepth 1 -printf '%f\n' | sort | tail -n 1)
+    echo "ca_url: $url" >>"$CX_CONFIG"
+    run -0 cx-backup records --repo "$copy"
+    assert_json .key_recorded true
+
+    rm "$home"/backup/{sign.*,recorded-keys.json}
+    cx-backup keygen --quiet
+    run -1 --separate-stderr cx-backup records --repo "$copy"
+    [[ $stderr == *--replace-key* ]]
+    # Without the CA's answer, it stores its proof.
+    rm "$home/backup/recorded-keys.json"
+    sed -i /^ca_url/d "$CX_CONFIG"
+    cx-backup records --repo "$copy"
+    forged=$(cx-backup create --quiet --repo "$copy" --type full | jq -r .id)
+    assert_equal "$(trusted_backup)" "$honest"
+    run ! by_hand "$forged"
+    by_hand "$honest"
+    rm "$copy"/local/*/recovery/keys-*
+    assert_equal "$(trusted_backup)" "$honest"
+
+    echo "ca_url: $url" >>"$CX_CONFIG"
+    run --separate-stderr cx-backup records --repo "$copy" --replace-key
+    assert_error permission
+    [[ $stderr == *"you have none on this host"* ]]
+    cp "$CX_CLUSTER_DIR"/operator/operator.* "$home/certs"
+    run -0 cx-backup records --repo "$copy" --replace-key
+    assert_equal "$(trusted_backup)" "$forged"
+    run ! by_hand "$honest"
+}
+
 # bats test_tags=long
 @test "a copy of the backups is enough for a recovery" {
     on 2 cx-backup copy --to "$BATS_TEST_TMPDIR/copy" --quiet

@@ -104,7 +104,7 @@ is_full_member() {
 
 # assert_refused DIRECTORY HOST: the node answers its owner, but not that certificate.
 assert_refused() {
-    ask_as "$2/home/.config/caxton" "$2"
+    ask_as "$(on "$2" printenv CX_CERT_DIR)" "$2"
     run ! ask_as "$1" "$2"
 }
 

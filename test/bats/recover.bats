@@ -42,6 +42,7 @@ revoke_eve() {
     lose old/node-1
     run -0 --separate-stderr recover_on new/node-1 21
     assert_result '[.lost, .node_id, .changed, .missing, .next]' '["cluster","node-1",true,[],[]]'
+    assert_result '.owner_certificate | endswith("/.config/caxton")' true
     assert_whole new/node-1 1
 
     echo changed >srv/shop-1/rows
@@ -70,11 +71,35 @@ revoke_eve() {
 
     run -0 --separate-stderr recover_on new/node-2 22
     assert_result '[.lost, .node_id, .changed, .missing, .next]' '["host","node-2",true,[],[]]'
+    assert_result .owner_certificate null
     assert_whole new/node-2 3
     assert_equal "$(on new/node-2 cx-queue messages list --agent counter | jq .count)" 1
-    [[ ! -e new/node-2/ca && ! -e new/node-2/certs/ca ]]
+    [[ ! -e new/node-2/home/.config && ! -e new/node-2/ca && ! -e new/node-2/certs/ca ]]
     run -1 cx-ca verify --ca-cert old/node-3/certs/ca.crt --cert stolen/node.crt
     assert_no_secret_stays
+}
+
+# bats test_tags=long
+@test "an owner's key stays on an ordinary host only when it is asked for, and ends with that host" {
+    make_cluster 2
+    make_kit
+    back_up old/node-2
+    lose old/node-2
+    run -0 --separate-stderr recover_on first/node-2 22 --owner
+    assert_result .owner_certificate "\"$PWD/first/node-2/home/.config/caxton\""
+    cp -r first/node-2/home/.config/caxton stolen
+    cx-ca renew --force --config /dev/null --cert stolen/operator.crt --key stolen/operator.key --url "https://$CX_NETWORK.11:8443"
+    ask_as stolen old/node-1
+    back_up first/node-2
+    lose first/node-2
+
+    run -0 --separate-stderr recover_on new/node-2 23
+    assert_result .owner_certificate null
+    run ! grep -rl 'PRIVATE KEY' new/node-2/home
+    assert_equal "$(on old/node-1 cx-ca list | jq '[.certificates[] | select(.owner)] | length')" 1
+    assert_whole new/node-2 2
+    assert_refused stolen old/node-1
+    assert_refused stolen new/node-2
 }
 
 # bats test_tags=long

@@ -2,9 +2,11 @@
 # remove-node: the nodes count one less afterwards, or it says that they don't.
 
 load common
+load fake
 
 teardown() {
     local-cluster down --dir "$BATS_TEST_TMPDIR/cluster" --purge >/dev/null || true
+    end_daemons
 }
 
 counts() {
@@ -30,6 +32,21 @@ has_failed() {
     assert_json '[.state, .remaining, .delayed]' '["drained",0,1]'
     run -0 --separate-stderr caxton remove-node node-2 --yes --force
     [[ $stderr == *"1 delayed messages stay on node-2"* ]]
+}
+
+@test "remove-node: shell text in the node's answer is not run" {
+    local dir=$BATS_TEST_TMPDIR/cluster marker=$BATS_TEST_TMPDIR/marker
+    local-cluster up --no-watch --nodes 3 --dir "$dir" --base "$CX_NETWORK" >/dev/null
+    eval "$(local-cluster env node-1 --dir "$dir")"
+    local-cluster kill node-3 node
+    ADDRESS=$CX_NETWORK.13 PORT=8080 CERTS=$dir/node-3/certs TEXT="SECONDS[\$(touch $marker)]" start_fake '
+        {json: {node_id: "node-3", state: "drained", remaining: 0}} as $plain | ($plain | .json.delayed = env.TEXT) as $drain
+        | {"GET /api/v1/node": $plain, "GET /api/v1/node/drain": $drain, "POST /api/v1/node/drain": $drain}'
+
+    run --separate-stderr caxton remove-node node-3 --yes
+    [[ ! -e $marker ]]
+    assert_failure
+    [[ $stderr == *"delayed is not an integer"* ]]
 }
 
 # bats test_tags=long

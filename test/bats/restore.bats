@@ -428,6 +428,48 @@ is_done() {
     assert_json '.messages | [.undone, (.reason | length > 0)]' '[null,true]'
 }
 
+# root_opens_no_database COMMAND…: databases are opened, but only by new programs that have given up root. SQLite begins with
+# the 100 bytes of the header, unless it gets the file as memory.
+root_opens_no_database() {
+    strace -f -y -qq -s 0 -o "$BATS_TEST_TMPDIR/trace" -e trace=setresuid,execve,execveat,pread64,mmap \
+        -E "ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0" "$@" >"$BATS_TEST_TMPDIR/out"
+    awk '/execve/ { fresh[$1] = NR > 1 }
+        /setresuid\([1-9]/ && fresh[$1] { apart[$1] = 1 }
+        /pread64.*\.db[^>]*>.* 100, 0\)|mmap.*\.db>/ { seen = 1; if (!apart[$1]) { print; bad = 1 } }
+        END { exit bad || !seen }' "$BATS_TEST_TMPDIR/trace"
+}
+
+@test "root opens no database of the node: not in a restore, not to verify it, not in a drill" {
+    ((EUID == 0)) || skip "needs root"
+    need strace
+    local data=$BATS_TEST_TMPDIR/node-1/data owner
+    write_node 1
+    start_node 1
+    export CX_CONFIG=$BATS_TEST_TMPDIR/node-1/config.yaml
+    repo=$BATS_TEST_TMPDIR/repo keys=$BATS_TEST_TMPDIR/keys
+    cx-backup keygen --quiet --output "$keys" >"$BATS_TEST_TMPDIR/.keygen"
+    identity=$keys/identity.txt trusted=$keys/sign.pub
+    local from=(--repo "$repo" --identity "$identity" --trusted-key "$trusted" --progress none)
+    deploy counter >"$BATS_TEST_TMPDIR/.deployed"
+    create >"$BATS_TEST_TMPDIR/.created"
+    send_message '{"message_id": "after", "receiver": "counter", "content": 1}' 10s >"$BATS_TEST_TMPDIR/.sent"
+    stop_daemon node-1 KILL # its journals stay
+    chown -R daemon "$data"
+    root_opens_no_database cx-restore verify
+    cp -a "$data" "$data.then"
+    for owner in daemon root; do
+        rm -r "$data"
+        cp -a "$data.then" "$data"
+        chown -R "$owner" "$data"
+        root_opens_no_database cx-restore run "${from[@]}"
+        assert_equal "$(jq -c .messages.undone_ids "$BATS_TEST_TMPDIR/out")" '["after"]'
+        assert_equal "$(find "$data" -name 'queues.db*' -printf '%f %u %n')" "queues.db $owner 1"
+        assert_equal "$(sqlite3 "$data/queues.db" "SELECT state FROM message WHERE id = 'after'")" failed
+    done
+    chown -R daemon "$data"
+    root_opens_no_database cx-restore drill --no-start "${from[@]}"
+}
+
 # bats test_tags=long
 @test "run: messages accepted after the backup are kept also where data_dir is a mount point of the node's user" {
     local data=$BATS_TEST_TMPDIR/node-1/data

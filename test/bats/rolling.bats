@@ -85,6 +85,7 @@ journal() {
 
 # bats test_tags=long
 @test "upgrade: nodes that are set up for backups are backed up before; without a verified one nothing is touched" {
+    install -D /dev/null "$BATS_TEST_TMPDIR/backup/recipients.txt"
     echo '[{"id": "b1", "verified": true}, {"id": null, "verified": false}]' >"$FAKE/backups"
     upgrade >"$BATS_TEST_TMPDIR/out"
     run jq -c 'select(.step == "backup_critical_state" and .status == "ok") | .detail' "$BATS_TEST_TMPDIR/out"
@@ -92,6 +93,9 @@ journal() {
     echo '[{"id": "b1", "verified": false}]' >"$FAKE/backups"
     : >"$FAKE/calls"
     run ! upgrade 0.1.2
+    rm "$FAKE/backups"
+    run ! upgrade 0.1.3
+    assert_output --partial "--backup-command none"
     run ! grep -q '^fake-upgrade' "$FAKE/calls"
 }
 

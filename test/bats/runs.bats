@@ -98,12 +98,12 @@ write_journal() {
 @test "a journal comes back on another host, and a resumed one outranks a longer one" {
     write_journal first shop started failed
     as otto cx-runs save first | jq -e .majority
-    [[ $(newest shop '[.kind, .status, .by, .ended_at]') == '["rolling-run","failed","ada@web","2026-12-27T10:01:00Z"]' ]]
+    [[ $(newest shop '[.kind, .status, .by, .caller, .ended_at]') == '["rolling-run","failed","otto","ada@web","2026-12-27T10:01:00Z"]' ]]
     eval "$(local-cluster env node-2 --dir "$dir")"
     as olga cx-runs fetch 20261227T100000Z-rolling-run-shop second | jq -e '.changed and .trusted and .signed_by == {name: "otto", role: "owner"}'
     diff -r first second
     write_journal second shop resumed 'done'
-    as otto cx-runs save second
+    as olga cx-runs save second
     write_journal first shop started failed failed
     as otto cx-runs save first
     has_status shop ok
@@ -122,6 +122,46 @@ write_journal() {
     done
     run as olga cx-runs fetch "$id" third
     [[ $status == 65 && $output == *"not the one that was signed"* && ! -e third ]]
+}
+
+# save_failed_run PERSON SUFFIX: a rolling-run that has failed before it could make the file marker-SUFFIX.
+save_failed_run() {
+    id=$(date -u +%Y%m%dT%H%M%SZ)-rolling-run-$2
+    mkdir -p "$2"
+    jq -n --arg id "$id" --arg marker "$PWD/marker-$2" '{run_id: $id, procedure: "rolling-run", started_at: (now | todate), by: "ada@web",
+        order: ["node-2"], command: ["touch", $marker], whole_host: true, batch_delay: "0s", drain_deadline: "1m", start_timeout: "1m",
+        health_timeout: "1m", command_timeout: "1m"}' >"$2/run.json"
+    printf '{"phase":"run","step":"rolling-run","status":"%s"}\n' started failed >"$2/journal.ndjson"
+    as "$1" cx-runs save "$2"
+}
+
+@test "--resume shows another person's commands, needs a yes, and passes over a newer run with a bad signature" {
+    local id node
+    export CX_RUNS=$PWD/runs
+    save_failed_run otto 0001
+    save_failed_run otto 0002
+    for node in node-1 node-2 node-3; do
+        sqlite3 -cmd '.timeout 5000' "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'touch', 'mkdir') WHERE id = '$id'"
+    done
+
+    run -77 rolling-run --resume </dev/null
+    [[ $output == *"passing over run $id"*otto*owner*touch*marker-0001*--yes* && ! -e marker-0001 ]]
+    rolling-run --resume --yes
+    [[ -e marker-0001 && ! -e marker-0002 ]]
+}
+
+@test "the commands of a signer whose certificate has expired run only after somebody has taken them over" {
+    local id
+    export CX_RUNS=$PWD/runs
+    cx-ca issue --ca-dir "$dir/node-1/certs/ca" --operator old --role owner --validity 5s --output "$dir/old"
+    save_failed_run old 0003
+    wait_until 20 bash -c "cx-runs fetch $id copy --dry-run | jq -e '.signer_expired and (.trusted | not)'"
+
+    run -77 rolling-run --resume --yes
+    [[ $output == *expired*"cx-runs fetch $id $CX_RUNS/rolling-run/$id --allow-untrusted"* && ! -e marker-0003 ]]
+    cx-runs fetch "$id" "$CX_RUNS/rolling-run/$id" --allow-untrusted
+    rolling-run --resume
+    [[ -e marker-0003 ]]
 }
 
 @test "changes of two services run together, but not beside the lock of the whole cluster" {

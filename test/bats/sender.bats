@@ -63,6 +63,8 @@ keeps_to_its_own() {
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .reply]' '["done","mine"]'
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"again\"}" 10s
+    assert_equal "$(http_status)" 409
+    run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .duplicate, .reply]' '["done",true,"mine"]'
     id=$(post shop "{$to, \"content\": {\"n\": 1.50}}" | jq -r .message_id)
     wait_until 10 is_done shop "$id"
@@ -79,7 +81,7 @@ keeps_to_its_own() {
         assert_equal "$(http_status)" 409
         refute_output --partial secret
     done
-    run post_lines shop "{$to, \"message_id\": \"$1-adam\"}" "{$to, \"message_id\": \"$1-1\"}" "{$to, \"message_id\": \"$1-2\"}" '{"receiver": "other"}'
+    run post_lines shop "{$to, \"message_id\": \"$1-adam\"}" "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" "{$to, \"message_id\": \"$1-2\"}" '{"receiver": "other"}'
     assert_equal "$(jq -sc 'map(.error.code // .duplicate)' <<<"$output")" '["exists",true,false,"permission"]'
 }
 
@@ -115,7 +117,7 @@ answers() {
     local method path count=0
     nodes_up 1
     while read -r method path; do
-        [[ "$method $path" != "POST /api/v1/messages" && "$method $path" != "GET /api/v1/messages/{id}" ]] || continue
+        [[ "$method $path" != "POST /api/v1/messages" && "$method $path" != "GET /api/v1/messages/{id}" && $path != */cancel ]] || continue
         run request shop "$method" "${path/\{id\}/echo}"
         assert_equal "$method $path $(http_status)" "$method $path 403"
         count=$((count + 1))
@@ -168,6 +170,33 @@ answers() {
     assert_equal "$(http_status)" 503
 }
 
+@test "an id names one message: another receiver or content is refused, and its sender can cancel it and use the id again" {
+    local agent
+    nodes_up 1 2
+    deploy_echo slow
+    on 2 deploy_echo echo
+    on 2 deploy_echo roaming '"placement": "any"'
+    on 2 deploy_echo other
+    for agent in slow echo roaming; do
+        wait_until 30 answers shop "{\"receiver\": \"$agent\", \"message_id\": \"$agent\", \"content\": {\"a\": 1, \"b\": \"ä\"}}"
+        run -0 --separate-stderr queue_as shop send --to "$agent" --id "$agent" --content '{"b": "\u00e4", "a": 1}'
+        assert_json .duplicate true
+        run -73 queue_as shop send --to "$agent" --id "$agent" --content '{"a": 2, "b": "ä"}' --wait 10s
+
+        queue_as shop send --to "$agent" --id "$agent-later" --text first --delay 1h
+        run request blog POST "/api/v1/messages/$agent-later/cancel"
+        assert_equal "$(http_status)" 404
+        run -0 --separate-stderr queue_as shop messages cancel "$agent-later"
+        assert_json '[.changed, .messages[0].state]' '[true,"cancelled"]'
+        run -0 --separate-stderr queue_as shop send --to "$agent" --id "$agent-later" --text second --wait 10s
+        assert_json '[.status, .duplicate, .reply]' '["done",false,"second"]'
+        run -1 queue_as shop messages cancel "$agent-later"
+    done
+    run post_lines adam '{"receiver": "echo", "message_id": "x"}' '{"receiver": "other", "message_id": "x"}' '{"receiver": "echo", "message_id": "x"}'
+    assert_equal "$(jq -sc 'map(.error.code // .duplicate)' <<<"$output")" '[false,"exists",true]'
+    on 2 figure_is /api/v1/messages/stats .lost 0
+}
+
 @test "sender: a revocation ends it" {
     cp -r "$PKI" "$BATS_TEST_TMPDIR/pki"
     PKI=$BATS_TEST_TMPDIR/pki
@@ -183,14 +212,17 @@ answers() {
     answers blog '{"receiver": "echo"}'
 }
 
+# is_shut_out WHO: the node ends the handshake, or refuses the request. A slow agent is no refusal.
 is_shut_out() {
-    ! answers "$1" '{"receiver": "echo"}'
+    post "$1" '{"receiver": "echo"}' || true
+    [[ $(http_status) == @(000|401|403) ]]
 }
 
 # bats test_tags=long
 @test "sender: a node that knows no senders refuses it, and its agents serve it through a new node" {
     local earlier
     embedded_only
+    need_history d9b7e257
     earlier=$("$CX_ROOT/test/compat/build-release" d9b7e257 all)
     write_node 1
     write_node 2

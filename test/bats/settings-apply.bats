@@ -23,6 +23,8 @@ teardown_file() {
 setup() {
     export CX_CONFIG=$CX_CLUSTER_DIR/node-1/etc/config.yaml CX_CERT_DIR=$CX_CLUSTER_DIR/olga TMPDIR=$BATS_TEST_TMPDIR/tmp
     cd "$BATS_TEST_TMPDIR" || return
+    cx-config pull team >/dev/null # so that `team` may replace what the last test has applied
+    rm -rf team/*
     mkdir -p tmp team/{services,secrets,files}
     printf 'hosts: [node-2]\nchecks:\n  up: {exec: [files/check]}\n' >team/services/shop.yaml
     printf '#!/bin/sh\n# test %s\n' "$BATS_TEST_NUMBER" >team/files/check
@@ -207,6 +209,67 @@ services/web.yaml:1: hosts: no node has the tag role=wbe"
     tail -n 1 "$2.err" | jq -e --arg winner "$1" '.error.message | startswith($winner)'
     cmp "$1/files/check" "$(tree_of node-2)/files/check"
     assert_equal "$(newest)" $((version + 1))
+}
+
+# start_anew: the cluster has `team`, with a secret and a receiver that `caxton edit` has added since. `clone` is as old as `team`.
+start_anew() {
+    cx-config apply team --force >/dev/null
+    cp -r team clone
+    echo key | caxton edit secrets/sftp --from - >/dev/null
+    version=$(echo 'alerts: {heartbeat: {url: "http://127.0.0.1:1/"}, actions: {send_alert: {type: ntfy, url: "http://127.0.0.1:1/"}}}' |
+        caxton edit alerts --from - | jq .version)
+}
+
+@test "an apply that would undo later versions is refused and names them, also from a clone or the starter" {
+    local directory
+    start_anew
+    cp -r "$CX_ROOT/share/starter" starter
+    for directory in team clone starter; do
+        echo 'hosts: [node-3]' >"$directory/services/nas.yaml"
+        run --separate-stderr cx-config apply "$directory"
+        assert_error exists
+        [[ $stderr == *"secrets/sftp (version $((version - 1)) by olga"* && $stderr == *"policies/alerts.yaml ("*"version $version by"* ]]
+    done
+    assert_equal "$(newest)" "$version"
+
+    cx-config pull pulled
+    cp -r pulled fresh
+    sed -i s/send_alert/page_oncall/ fresh/policies/alerts.yaml
+    rm fresh/services/shop.yaml
+    run -0 cx-config apply fresh --dry-run
+    rm -r fresh/secrets
+    run -73 cx-config apply fresh --dry-run
+    run -0 --separate-stderr cx-config apply team --force
+    assert_json '[.changes[] | select(.change == "removed").path]' '["policies/alerts.yaml","secrets/sftp"]'
+    run -73 cx-config apply pulled
+}
+
+# bats test_tags=long
+@test "a directory may take back its own change, and passes once it has the lines of another's" {
+    seq 5 >team/files/list
+    cx-config apply team --force
+    echo 6 >>team/files/list
+    apply_team
+    sed -i /6/d team/files/list
+    apply_team
+    cp -r team clone
+    printf '%s\n' 1 2 3 4 5 7 | caxton edit files/list --from -
+    sed -i s/1/one/ {team,clone}/files/list
+    refused exists files/list
+    run -73 cx-config apply clone
+    echo 7 >>team/files/list
+    apply_team
+}
+
+@test "caxton edit --from drops no receiver and no heartbeat, unless it is forced" {
+    start_anew
+    echo 'alerts: {actions: {page_oncall: {type: ntfy, url: "http://127.0.0.1:1/"}}}' >recipe
+    run --separate-stderr caxton edit alerts --from - <recipe
+    assert_error exists
+    [[ $stderr == *send_alert*heartbeat* && $(newest) == "$version" ]]
+    caxton edit alerts --from recipe --force
+    sed s/:1/:2/ recipe | caxton edit alerts --from -
+    caxton edit alerts --remove
 }
 
 @test "pull updates a checkout, but destroys no file that only the checkout has" {

@@ -56,6 +56,21 @@ assert_refused() {
     assert_json .error.code "$1"
 }
 
+@test "tables and the CA's audit log call an owner an owner, and programs read what they did" {
+    issue alice owner
+    issue bob admin
+    run cx-ca list --table
+    assert_line --regexp ' alice +owner '
+    assert_line --regexp ' bob +admin '
+    refute_output --partial OWNER
+    run cx-ca show --table alice/operator.crt
+    assert_output --regexp 'role[=:] *owner'
+    run cx-ca list
+    assert_json '[.certificates[] | select(.name == "alice") | .role, .owner]' '["admin",true]'
+    run jq -c 'select(.name == "alice") | [.role, .owner]' "$ca/audit.log"
+    assert_output '["owner",true]'
+}
+
 @test "an owner is an admin with a key of its own; renewal keeps the role, and a lower role revokes it" {
     local serial
     issue alice admin
@@ -181,7 +196,8 @@ assert_refused() {
     for path in "$BATS_RUN_TMPDIR" "${BATS_TEST_TMPDIR%/*}" "$BATS_TEST_TMPDIR"; do chmod o+x "$path"; done
     chown -R nobody first/{certs,data}
     cx-backup keygen
-    assert_equal "$(stat -c %U first/backup/identity.txt)" nobody
+    assert_equal "$(stat -c %U first/backup/* | sort -u)" root
+    chown nobody first/backup/{identity.txt,sign.key} # as up to 0.3.0
 
     run --separate-stderr cx-ca issue --operator alice --role owner --output first/certs
     assert_error permission
@@ -201,12 +217,13 @@ assert_refused() {
     cx-config opt-in
     assert_equal "$(stat -c '%U %a' first/backup/identity.txt)" "root 600"
     cx-backup keygen
-    assert_equal "$(stat -c %U first/backup/{identity.txt,sign.key} | xargs)" "root nobody"
+    assert_equal "$(stat -c %U first/backup/{identity.txt,sign.key} | xargs)" "root root"
 }
 
 # bats test_tags=long
 @test "an earlier release takes an owner's certificate for an admin's, and reads the CA's records" {
     local old
+    need_history 1a2c60b
     old=$("$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-ca)/build/cx-ca
     issue alice owner
     run --separate-stderr "$old" verify --cert alice/operator.crt --purpose client

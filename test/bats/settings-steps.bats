@@ -85,6 +85,14 @@ END
     assert [ -e "$mark" ]
 }
 
+@test "the audit log calls an owner an owner, and names a step by the id in root's log" {
+    local id
+    cx-config step node-2 -- logname-of-this-test </dev/null || true
+    id=$(grep -h '"step_started".*logname-of-this-test' "$CLUSTER"/node-2/log/settings.log | jq -er .id)
+    run jq -c --arg id "$id" 'select(.target == $id) | [.who, .role, .action]' "$CLUSTER/node-2/data/audit.log"
+    assert_output '["operator/the-owner","owner","step"]'
+}
+
 @test "output comes while the command runs, a stdin that never ends does no harm, and the time limit stops the command" {
     mkfifo "$mark.stdin"
     on-node node-2 -- sh -c 'echo early; until [ -e "$0" ]; do sleep 0.1; done' "$mark" <>"$mark.stdin" >"$mark.out" 3>&- &

@@ -50,7 +50,7 @@ on() {
 }
 
 apply() {
-    cx-config apply team "$@" >applied
+    cx-config apply team --force "$@" >applied
 }
 
 # send_to NAME: the receiver is the path /NAME.

@@ -107,6 +107,25 @@ states() {
     cx-drain status --all | jq -r '[.nodes[].state] | unique | join(" ")'
 }
 
+@test "upgrade: each node that has backups gets a new one although none is due, or the run stops" {
+    local node first=(--to "$NEW" --phase pre_upgrade_validation --upgrade-command true --yes --json)
+    for node in node-1 node-3; do
+        local-cluster exec "$node" -- cx-backup keygen
+        install -D -m 644 /dev/stdin "$dir/$node/etc/policies/backup.yaml" <<<"backup: {destinations: [{type: local, path: $dir/$node/saved}]}"
+        local-cluster exec "$node" -- cx-backup run
+    done
+
+    run -0 --separate-stderr rolling-upgrade "${first[@]}"
+
+    assert_equal "$(jq -c 'select(.step == "backup_critical_state" and .status == "ok").detail.backed_up | sort' <<<"$output")" '["node-1","node-3"]'
+    for node in node-1 node-3; do
+        assert_equal "$(local-cluster exec "$node" -- cx-backup list --json | jq '.backups | length')" 2
+    done
+    rm "$dir/node-3/etc/backup/sign.key"
+    run -1 --separate-stderr rolling-upgrade "${first[@]}"
+    assert_regex "$(jq -c 'select(.step == "backup_critical_state" and .status == "failed")' <<<"$output")" 'node-3.*sign.key'
+}
+
 # The next one has it with interruptions, demo.bats without.
 # bats test_tags=long
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {

@@ -615,6 +615,13 @@ teardown() {
     assert_equal "$(pages)" $'firing down node-2\nresolved down node-2'
 }
 
+@test "a node whose answer has a field of the wrong type is down" {
+    write_policies '  critical: [{name: down, condition: node_unreachable > 1s, action: page}]'
+    start_fake "$(all_say '.system.cpu_percent = "low"')"
+    start_watch
+    wait_until 15 alert_is down firing
+}
+
 @test "a node whose API does not answer is down, though its agent is alive, and comes back" {
     write_policies '  critical: [{name: down, condition: node_unreachable > 1s, action: page}]'
     start_receiver
@@ -848,7 +855,7 @@ signal.pause()' "$listen"
     person=$(jq -r .person <<<"$output")
     pass=(-H "Authorization: Bearer $(jq -r '.url | split("token=")[1]' <<<"$output")")
     page_file=$(find "$BATS_TEST_TMPDIR" -name dashboard.json)
-    assert_equal "$(stat -c %a "$page_file")" 640
+    assert_equal "$(stat -c %a "$page_file")" 600
     ask+=("${pass[@]}")
     assert_equal "$(status_of "${pass[@]}" --json '{"name": "disk", "for_seconds": 60}' /api/v1/silence)" 403
     assert_equal "$(status_of "${ask[@]}" -H 'Origin: http://evil.example.com' /api/v1/silence)" 403

@@ -373,7 +373,7 @@ all_come_once() {
 # old_watchers NUMBER…: `three` starts the watcher of 1a2c60b there.
 old_watchers() {
     local tree number
-    git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "the history is not here"
+    need_history 1a2c60b
     tree=$("$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-health)
     for number; do
         PROGRAMS[number]=$tree/build/cx-health

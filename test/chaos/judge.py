@@ -64,11 +64,12 @@ def find_early(ledgers):
 
 
 def find_revived(ledgers):
-    """A message does not come after a node has said that it is cancelled."""
+    """A message does not come after every node that may have it has said that it is cancelled."""
     deliveries = deliveries_of(ledgers)
+    uncancelled = {cancel["message_id"] for cancel in ledgers["cancels"] if cancel["state"] != "cancelled"}
     for cancel in ledgers["cancels"]:
         later = [record for record in deliveries[cancel["message_id"]] if record["at"] > cancel["at"]]
-        if cancel["state"] == "cancelled" and later:
+        if cancel["message_id"] not in uncancelled and later:
             yield "cancelled", f"{cancel['message_id']} comes after it was cancelled", [cancel, later[0]]
 
 

@@ -34,6 +34,7 @@ class Lane(threading.Thread):
         self.node = self.random.choice(load.nodes)
         self.doing = None
         self.messages = {}  # by number: the message, and when it is due at the earliest
+        self.cancelled = set()  # their numbers
 
     def post(self, path, document):
         """The status of the answer and its JSON; 0 and an error when there is none."""
@@ -66,6 +67,8 @@ class Lane(threading.Thread):
 
     def send(self, number):
         """Until it is accepted, or the load is told to give up."""
+        if number in self.cancelled:  # sent again, it would be a new message
+            return
         message, times = self.messages[number]
         self.doing = message_id = message["message_id"]
         while not self.load.gave_up.is_set():
@@ -83,6 +86,7 @@ class Lane(threading.Thread):
     def cancel(self, number):
         """Asks every node once, as cx-queue does. One that gives no clear answer may have cancelled it."""
         message_id = self.messages[number][0]["message_id"]
+        self.cancelled.add(number)
         for node in self.load.nodes:
             self.change_node(node)
             status, answer = self.post(f"/api/v1/messages/{message_id}/cancel", {})

@@ -5,7 +5,7 @@ load compat
 load ../bats/backup-host
 
 setup_file() {
-    git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "needs the history of git"
+    need_history 1a2c60b
     OLD=$("$CX_ROOT/test/compat/build-release" 1a2c60b build/cx-backup)/build/cx-backup
     export OLD
 }

@@ -109,7 +109,7 @@ make_store() {
     cx-agents suspend held
     cx-queue send --to held --id queued-1 --content 1
     local-cluster down
-    "$(postgres_program pg_dump)" --no-owner --schema cx "$url" | grep -v '^\\\(un\)\?restrict ' >"$SCENE/store.sql"
+    "$(postgres_program pg_dump)" --no-owner --schema 'cx*' "$url" | grep -v '^\\\(un\)\?restrict ' >"$SCENE/store.sql"
     store_down
 }
 

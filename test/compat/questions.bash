@@ -186,7 +186,8 @@ ask_messages() {
         ask "message $id" "$message_fields" cx-queue messages show "$id" --json
     done
     ask "message counts" '.nodes[0] | {queued, done, failed, accepted_total, lost}' cx-queue messages stats --json
-    ask "the same id again" '{duplicate, reply}' cx-queue send --to tally --id done-1 --content 1 --wait 60s --json
+    ask "the same id again" '{duplicate, reply}' cx-queue send --to tally --id done-1 --wait 60s --json \
+        --content "$(cx-queue messages show done-1 --json | jq -c .content)"
     ask "the state of an agent" .reply cx-queue send --to capability:count --wait 60s --json
     ask resume .changed cx-agents resume held --json
     ask "after the queued ones" .reply cx-queue send --to held --wait 60s --json
@@ -269,6 +270,7 @@ ask_cluster() {
     ask "message roamed" "$message_fields" cx-queue messages show roamed --all --json
     ask_messages done-1 done-3 refused queued-1 queued-3
     [[ ! -e $SCENE/cluster/node-1/data/starts.db ]] || ask starts . as_json starts_of roamed
+    [[ ! -e $SCENE/cluster/node-1/data/runs.db ]] || ask runs '.runs | sort_by(.id)[] | {id, name, kind, status, node_id}' cx-runs list --json
 
     ask leases '.. | objects | select(.name == "kept") | {owner, fence}' cx-lock list --json
     ask "a held lease" empty cx-lock acquire kept --owner bob --json

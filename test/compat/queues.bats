@@ -10,7 +10,7 @@ load ../bats/node
 setup_file() {
     local program
     need sqlite3
-    git -C "$CX_ROOT" cat-file -e 1a2c60b 2>/dev/null || skip "needs the history of git"
+    need_history 1a2c60b
     for program in node starter queue agents backup; do
         OLD=$("$CX_ROOT/test/compat/build-release" 1a2c60b "build/cx-$program")/build
     done

@@ -98,9 +98,8 @@ end_service() {
     in_root cx-backup keygen --quiet >&2
     run in_root find /etc/caxton/certs ! -user caxton
     assert_output ""
-    # What decides which backups are trusted is not the service's to change.
-    run in_root find /etc/caxton/backup -user root
-    assert_equal "$(sort <<<"$output" | paste -sd' ')" "/etc/caxton/backup /etc/caxton/backup/recipients.txt /etc/caxton/backup/sign.pub"
+    run in_root find /etc/caxton/backup ! -user root
+    assert_output ""
     # The CA's own are root's, where the operators' commands have them.
     run in_root stat -c '%n %U:%G %a' /etc/caxton /etc/caxton/{backup,ca.key,ca.db,certs,config.yaml,policies}
     assert_output "$(printf '/etc/caxton%s\n' " root:caxton 750" "/backup root:caxton 750" "/ca.key root:root 600" "/ca.db root:root 600" \
@@ -108,7 +107,7 @@ end_service() {
     run in_root find /etc/caxton -perm /022
     assert_output ""
     run in_root setpriv --reuid caxton --regid caxton --init-groups bash -c 'cat /etc/caxton/config.yaml /etc/caxton/certs/*.* \
-        /etc/caxton/backup/* >/dev/null && ! : >>/etc/caxton/config.yaml'
+        /etc/caxton/backup/{sign.pub,recipients.txt} >/dev/null && ! cat /etc/caxton/backup/sign.key && ! : >>/etc/caxton/config.yaml'
     assert_success
 }
 
@@ -138,6 +137,11 @@ as_caxton() {
     # As the version before had it, with its timers.
     in_root rmdir /etc/caxton/ca
     in_root cx-ca init --ca-dir /etc/caxton/certs/ca --cluster caxton >&2
+    # After 0.1.0, the node's user alone can have made it.
+    run in_root /usr/libexec/cx/package-hooks installed 0.3.0
+    assert_output --partial "the CA in /etc/caxton/certs/ca is not used"
+    [[ ! -e $ROOT/etc/caxton/ca/ca.key ]]
+    in_root sh -c 'cat /etc/caxton/certs/ca/ca.crt >>/etc/caxton/certs/ca.crt'
     in_root mkdir -p /etc/cron.d
     in_root caxton maintenance schedule --cron --output /etc/cron.d >&2
     grep -q ' caxton .*/rotate-certs ' "$ROOT/etc/cron.d/cx-timers"
@@ -156,10 +160,10 @@ as_caxton() {
     # The timer's own command, with a destination in reach.
     local line
     line=$(grep -m 1 '/cx-backup run ' "$ROOT/etc/cron.d/cx-timers" | cut -d' ' -f7-)
-    [[ $line == setpriv* ]]
+    grep -q ' root .*/cx-backup run --json --no-services' "$ROOT/etc/cron.d/cx-timers"
     mkdir -p "$ROOT/srv/backup"
     in_root chown caxton: /srv/backup
-    run in_root bash -c "${line/cx-backup run --json/cx-backup create --repo \/srv\/backup --component certificates --json}"
+    run in_root bash -c "${line/cx-backup run --json --no-services/cx-backup create --repo \/srv\/backup --component certificates --json}"
     assert_success
     run in_root bash -c 'cx-backup ls --latest --repo /srv/backup --identity /etc/caxton/backup/identity.txt --json'
     assert_output --partial certs/ca/ca.key

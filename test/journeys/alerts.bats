@@ -170,7 +170,7 @@ status_has() {
     follow node-1 doc/runbooks.md "Copy one" >&2
     follow node-1 doc/runbooks.md "Give it to all hosts" >&2
     policy=$(sed -n '/^```yaml/,/^```$/{/^```/!p}' "$CX_ROOT/doc/runbooks.md")
-    as_user node-1 'sudo caxton edit alerts --from -' >&2 <<<"$policy"$'\n'"  actions: {send_alert: {type: ntfy, url: '$HOOK/disk'}}"
+    as_user node-1 'sudo caxton edit alerts --force --from -' >&2 <<<"$policy"$'\n'"  actions: {send_alert: {type: ntfy, url: '$HOOK/disk'}}"
     wait_until 120 has_come /disk "runbook: $command"
     wait_until 30 on node-1 bash -c "curl -sf http://127.0.0.1:9180/api/v1/state | grep -qF '$command'"
 

@@ -10,7 +10,7 @@ setup_file() {
     local commit log=$BATS_FILE_TMPDIR/build.log tree name
     need ansible-playbook ssh-keygen
     commit=$(jq -r .commit "$CX_ROOT/test/compat/releases/0.2.0/release.json")
-    git -C "$CX_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null || skip "this checkout lacks the commit $commit"
+    need_history "$commit"
     tree=$(DPKG_DEB_COMPRESSOR_TYPE=none "$CX_ROOT/test/compat/build-release" "$commit" deb 2>"$log") || fail "$(tail -n 20 "$log")"
     begin_journey 3 --empty
     begin_controller
@@ -73,10 +73,13 @@ value_on() { # NAME KEY
     [[ -e $MACHINES/node-3/var/lib/caxton-settings/current/services/files.yaml && ! -e $MACHINES/node-3/etc/caxton/ca/ca.key ]]
 }
 
-@test "ansible: no node is removed by --limit, by an inventory that lacks the CA or two hosts, or while a host does not answer" {
+@test "ansible: no node is removed by --limit, by an inventory that lacks a living host, the CA or two hosts, or while a host does not answer" {
     list 1 2
     play --limit node-2
     assert_unchanged 1
+    play
+    assert_success
+    assert_output --partial "it is alive. To remove it: -e cx_remove=node-3"
     list 2 3
     play
     assert_failure
@@ -134,7 +137,7 @@ value_on() { # NAME KEY
     as_user node-3 'sudo caxton security move-ca --yes' >&2
     list 2 3
 
-    play -e cx_node_gossip_profile=lan
+    play -e cx_node_gossip_profile=lan -e cx_remove=node-1
 
     assert_success
     wait_until 60 has_members node-3 "node-2 node-3"
@@ -147,8 +150,13 @@ value_on() { # NAME KEY
     [[ ! -e $MACHINES/node-1/etc/caxton/ca/ca.key ]]
 }
 
+is_dead() { # HOST NODE
+    on "$1" cx-gossip members --json | jq -e --arg node "$2" 'any(.members[]; .node_id == $node and .status == "failed")'
+}
+
 @test "ansible: a dead host is removed when its line is deleted" {
     power_off node-2
+    wait_until 120 is_dead node-3 node-2
     list 1 3
 
     play

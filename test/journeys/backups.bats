@@ -66,6 +66,14 @@ AGENT
         tar -xf /root/kit.tar -C /root/kit && grep -qxF "$(grep ^AGE-SECRET /etc/caxton/backup/identity.txt)" /root/kit/identity.txt'
 }
 
+@test "backups: the user caxton has no key, and its daily check verifies root's backups from its sandbox" {
+    assert_equal "$(on node-1 find /etc/caxton/backup ! -user root)" ""
+    on node-1 systemctl start cx-maintenance-daily || true # other tasks may have findings on a busy machine
+    output=$(jq -sc last "$MACHINES"/node-1/var/log/caxton/reports/verify_backups/*.json)
+    assert_json '[.ok, (.facts.destinations[0] | .ok, (.verified | length > 0))]' '[true,true,true]'
+    on node-1 systemctl reset-failed
+}
+
 @test "backups: any directory comes back elsewhere, and a file in its place" {
     local node
     as_user node-1 'echo first >notes.txt; echo scratch >notes.tmp; rm cx_new.deb'
@@ -95,7 +103,13 @@ AGENT
     on node-1 tee /var/www/html/index.html <<<shop
     redis --pass 'two words' set order paid
     as_user node-1 'sudo cp /usr/share/cx/services/{postgresql,nginx,redis}.yaml /etc/caxton/services/'
+    on node-1 cx-backup create --wait 2m # a drill wants the new descriptions in the node's backup
     run_timer cx-backup-services
+
+    # The scratch node and each `verify` work in the sandbox of the drill's unit.
+    run_timer cx-backup-drill
+    run on node-1 cat /var/lib/caxton/drill.json
+    assert_json '[.ok, .reason, [.backups[].name]]' '[true,null,[null,"nginx","postgresql","redis"]]'
 }
 
 @test "backups: nginx serves its page again, and Redis has what it had in memory" {

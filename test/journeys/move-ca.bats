@@ -33,7 +33,6 @@ assert_renews() {
     as_user node-1 'sudo mkdir -p /srv/web; sudo cx-ca certify web --approve' >&2
     as_user node-1 'sudo caxton maintenance schedule --systemd --ca-url https://10.0.0.1:8443 --yes' >&2
     key=$(sed -n 2p "$MACHINES/node-1/etc/caxton/ca/ca.key")
-    before=$(<"$MACHINES/node-2$keys/recipients.txt")
     power_off node-3
     wait_until 60 sees_down node-3
 
@@ -47,10 +46,9 @@ assert_renews() {
     on node-1 curl --fail --silent --cacert /etc/caxton/certs/ca.crt https://10.0.0.2:8443/ca.crt
 
     # The node's user can open no backup that has the CA's key, on either host.
-    run ! grep -F "$before" "$MACHINES/node-2$keys/recipients.txt"
     for name in node-{1,2}; do
         on "$name" cx-backup keygen
-        assert_equal "$(on "$name" stat -c %U $keys/identity.txt)" root
+        assert_equal "$(on "$name" stat -c '%U %a' $keys/identity.txt)" "root 600"
     done
     on node-2 systemctl start cx-backup
     on node-2 cx-restore run --target /root/restored >&2

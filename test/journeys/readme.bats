@@ -151,8 +151,9 @@ as_shop() {
 
     as_user node-1 "cx-queue send --to webhooks --text $HOOK/by-ops --id of-ops" >&2
     assert_equal "$(as_shop GET /api/v1/messages/of-ops)" 404
+    assert_equal "$(as_shop POST /api/v1/messages/of-ops/cancel)" 404
     while read -r method path; do
-        [[ "$method $path" == "POST /api/v1/messages" || "$method $path" == "GET /api/v1/messages/{id}" ]] ||
+        [[ "$method $path" == @("POST /api/v1/messages"|"GET /api/v1/messages/{id}"|"POST /api/v1/messages/{id}/cancel") ]] ||
             assert_equal "$method $path $(as_shop "$method" "${path/\{id\}/webhooks}" </dev/null)" "$method $path 403"
     done < <(sed -n 's/^| `\([A-Z]*\) \(\/[^`]*\)` |.*/\1 \2/p' "$CX_ROOT/doc/api.md")
     run -77 as_user node-2 'sudo -u www-data cx-drain enter node-3'

@@ -163,8 +163,7 @@ assert_data_is_back() {
     assert_equal "$(sha256sum <"$disk/srv/files/data")" "$(<"$BATS_FILE_TMPDIR/$1.sum")"
     assert_equal "$(sql "$1" shop 'SELECT count(*) FROM orders')" "$(<"$BATS_FILE_TMPDIR/$1.rows")"
     assert_equal "$(page_of "$1")" "shop of $1"
-    # By the owner's certificate that recover has given to its caller.
-    at "$1" "cx-agents resume tally-$1" >&2
+    at "$1" "sudo cx-agents resume tally-$1" >&2
     assert_equal "$(count "$1")" $(($(<"$BATS_FILE_TMPDIR/$1.count") + 4))
 }
 

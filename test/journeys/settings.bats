@@ -235,7 +235,7 @@ all_have_round() {
 @test "settings: after a power cut during an apply, a host has the old version or the new one, whole" {
     local round=1 name mark=$BATS_TEST_TMPDIR/mark deadline
     write_round 1
-    as_user node-1 'sudo cx-config apply rounds' >&2
+    as_user node-1 'sudo cx-config apply rounds --force' >&2
     for name in node-2 node-1; do # a host that takes the version, then the host that applies it
         write_round $((++round))
         touch "$mark"

@@ -8,7 +8,7 @@ load journey
 setup_file() {
     local commit=${CX_UPGRADE_FROM-} log=$BATS_FILE_TMPDIR/build.log tree name
     [[ -n $commit ]] || commit=$(jq -r .commit "$(printf '%s\n' "$CX_ROOT"/test/compat/releases/* | sort -V | tail -n 1)/release.json")
-    git -C "$CX_ROOT" cat-file -e "$commit^{commit}" 2>/dev/null || skip "this checkout lacks the commit $commit"
+    need_history "$commit"
     begin_journey 3 --empty
     tree=$(DPKG_DEB_COMPRESSOR_TYPE=none "$CX_ROOT/test/compat/build-release" "$commit" deb 2>"$log") || fail "$(tail -n 20 "$log")"
     for name in node-{1,2,3}; do
@@ -16,6 +16,7 @@ setup_file() {
         on "$name" dpkg --install /root/old.deb >&2
     done
     make_cluster 3
+    [[ ! -e $MACHINES/node-1/var/lib/caxton-settings/trust/ca.crt ]] || touch "$BATS_FILE_TMPDIR/had-settings"
     start_hook
     for name in node-{1,2,3}; do
         as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' >&2 <<<"alerts: {actions: {page_oncall: {type: webhook, url: '$HOOK/'}}}"
@@ -116,7 +117,12 @@ assert_paged_once() {
     done
 }
 
+need_release_without_settings() {
+    [[ ! -e $BATS_FILE_TMPDIR/had-settings ]] || skip "that release has opted in at its bootstrap: CX_UPGRADE_FROM=1a2c60b"
+}
+
 @test "upgrade: the local policies count as before, and bootstrap opts nothing in and makes no owner" {
+    need_release_without_settings
     as_user node-1 'sudo caxton bootstrap' >&2
     as_user node-2 'sudo caxton bootstrap' >&2
     break_services before
@@ -129,6 +135,7 @@ assert_paged_once() {
 
 @test "upgrade: the hosts opt in one after another, and no alert is lost meanwhile" {
     local fingerprint name
+    need_release_without_settings
     fingerprint=$(follow node-1 doc/settings.md "Opt in a cluster" | jq -r '.fingerprint_sha256 // empty')
     for name in node-{2,3,1}; do
         break_services "at${name#node-}"

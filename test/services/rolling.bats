@@ -310,6 +310,13 @@ is_published() { # CHECK STATUS TEXT
         < <(sed "/type: s3/,/region/d; s,/backup/caxton,$shop/backups," "$CX_ROOT/share/policies/backup.yaml")
     run --separate-stderr caxton service backup shop
     assert_json .changed true
+    mv "$CX_CLUSTER_DIR"/node-1/etc/backup/sign.{key,away}
+    run ! caxton service backup shop
+    mv "$CX_CLUSTER_DIR"/node-1/etc/backup/sign.{away,key}
+    rm "$shop/node-1/primary"
+    run -0 --separate-stderr caxton service backup shop
+    assert_json .changed false
+    touch "$shop/node-1/primary"
     rm "$shop/dump"
     run -1 rolling-upgrade "${quick[@]}" --backup-command auto --to 2.0
     assert_output --partial "no verified backup"

@@ -137,6 +137,16 @@ END
     assert_json '.services[0].checks[0] | .status, (.message | test("is not used"))' $'unknown\ntrue'
 }
 
+@test "a program is not used if others can replace a link on the way to it" {
+    mkdir -m 0777 "$BATS_TEST_TMPDIR/open"
+    ln -s /bin/true "$BATS_TEST_TMPDIR/open/leave"
+    describe_service 1 shop <<<"drain: [$BATS_TEST_TMPDIR/open/leave]"
+    run --separate-stderr cx-config services shop
+    assert_error permission
+    chmod 0755 "$BATS_TEST_TMPDIR/open"
+    cx-config services shop
+}
+
 @test "check: a description whose name ends in .yml is not passed over in silence" {
     echo 'unit: nginx' >"$BATS_TEST_TMPDIR/node-1/services/shop.yml"
     run -1 cx-config check

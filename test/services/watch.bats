@@ -37,7 +37,7 @@ reads() {
     write_policies
     start_fake "$(all_say)"
     watch_earlier 25 '.messages.queued = 25'
-    watch_earlier 9 '.messages.queued = 9 | .system.cpu_percent = 77.5 | .latency_ms = {p50: "x", p99: 1e300}'
+    watch_earlier 9 '.messages.queued = 9 | .system.cpu_percent = 77.5 | .latency_ms = {p50: null, p99: 1e300}'
     answers "$(all_say '.messages.queued = 500')"
     start_watch --listen "$listen"
     looked 4

@@ -134,6 +134,7 @@ postgres() {
 # bats test_tags=long
 @test "a released node is not locked out while it comes late, is off or is rolled back; its removal lets the store migrate" {
     local number sender
+    need_history 1a2c60b
     for number in 1 2 3; do
         write_node "$number"
         sed -i 's/^bootstrap_expect: .*/bootstrap_expect: 3/' "$BATS_TEST_TMPDIR/node-$number/config.yaml"

@@ -115,6 +115,91 @@ static void secrets_are_gone_and_the_rest_stays(void **state)
     }
 }
 
+static void assert_only_the_password_goes(const char *text)
+{
+    cx_redactions found = {0}, again = {0};
+    CX_AUTO(cx_free) char *out = redacted(NULL, text, &found);
+    CX_AUTO(cx_free) char *twice = redacted(NULL, out, &again);
+
+    if (strstr(out, "Zq7") != NULL || strstr(out, "Xv9") != NULL ||
+        strstr(out, " box 'a b'") == NULL || again.total != 0)
+        fail_msg("%s: %s", text, out);
+}
+
+static void assert_it_goes_in_text_and_json(const char *command)
+{
+    CX_AUTO(cx_free) char *line = cx_format("+ %s box 'a b'", command);
+    CX_AUTO(cx_free) char *sentence = cx_format("it can't run %s box 'a b'", command);
+    CX_AUTO(cx_json_free)
+    json_t *record = json_pack("{s:s, s:[s, s]}", "message", line, "lines", line, "x");
+    CX_AUTO(cx_free) char *json = cx_json_line(record);
+    CX_AUTO(cx_free) char *out = redacted(NULL, json, &(cx_redactions){0});
+    CX_AUTO(cx_json_free) json_t *parsed = json_loads(out, 0, NULL);
+
+    assert_only_the_password_goes(line);
+    assert_only_the_password_goes(sentence);
+    assert_only_the_password_goes(json);
+    if (parsed == NULL)
+        fail_msg("no JSON: %s", out);
+}
+
+static void a_password_of_an_option_goes_however_a_shell_quotes_it(void **state)
+{
+    static const struct {
+        const char *program, *option, *name;
+        bool joined, apart;
+    } options[] = {
+        {"sshpass", "-p", "", true, true},           {"7z a", "-p", "", true, true},
+        {"mysqldump", "-p", "", true, false},        {"redis-cli", "-a", "", true, true},
+        {"snmpwalk", "-c", "", true, true},          {"ssh-keygen", "-N", "", true, true},
+        {"curl", "-u", "ada:", true, true},          {"curl", "-b", "id=", true, true},
+        {"smbclient", "-U", "ada%", true, true},     {"dig", "-y", "ada:", true, true},
+        {"curl", "--user=", "ada:", true, false},    {"skopeo", "--creds", "ada:", false, true},
+        {"xfreerdp /u:ada", "/p:", "", true, false}, {"openssl enc", "-k", "", false, true},
+        {"ldapsearch", "-w", "", false, true},       {"wget", "--password=", "", true, false},
+        {"mongosh", "--password", "", false, true},
+    };
+    /* What stands before and after the start of the word, which is a name or an option too. */
+    static const char *const forms[][2] = {
+        {"", "Zq7kXv9"},        {"\"", "Zq7 Xv9\""},     {"'", "Zq7 Xv9'"},
+        {"", "\"Zq7 Xv9\""},    {"", "'Zq7;Xv9'"},       {"", "$'Zq7\\' Xv9'"},
+        {"$'", "Zq7\\tXv9'"},   {"", "$\"Zq7 Xv9\""},    {"'", "Zq7'\\''Xv9'"},
+        {"", "'Zq7'\\'' Xv9'"}, {"'", "Zq7'\"'\"'Xv9'"}, {"\"", "Zq7\\\" Xv9\""},
+        {"", "Zq7\\ Xv9"},      {"", "Zq7\\;\\&Xv9"},    {"", "Zq7\\'Xv9"},
+        {"", "Zq7\\\"Xv9"},     {"", "Zq7\\\\Xv9"},      {"", "Zq7\" \"Xv9"},
+        {"", "\"Zq7\"' Xv9'"},  {"", "'Zq7'Xv9"},        {"\"", "\"\"Zq7 Xv9\""},
+        {"", "\",Zq7 Xv9\""},   {"", "'-Zq7 Xv9'"},      {"", "Zq7,Xv9"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(options); i++) {
+        const char *program = options[i].program, *option = options[i].option,
+                   *name = options[i].name;
+
+        for (size_t k = 0; k < CX_COUNT(forms); k++) {
+            const char *open = forms[k][0], *rest = forms[k][1];
+            CX_AUTO(cx_list_free) cx_list commands = {0};
+
+            if (options[i].apart)
+                cx_list_take(&commands,
+                             cx_format("%s %s %s%s%s", program, option, open, name, rest));
+            if (options[i].joined) {
+                cx_list_take(&commands,
+                             cx_format("%s %s%s%s%s", program, option, open, name, rest));
+                cx_list_take(&commands,
+                             cx_format("%s %s%s%s%s", program, open, option, name, rest));
+            }
+            for (size_t n = 0; n < commands.count; n++)
+                assert_it_goes_in_text_and_json(commands.items[n]);
+        }
+    }
+    assert_it_goes_in_text_and_json("PGPASSWORD='Zq7'\\''Xv9' psql");
+    assert_it_goes_in_text_and_json("openssl enc -k'Zq7 Xv9'");
+    assert_it_goes_in_text_and_json("ldapsearch -w\"Zq7 Xv9\"");
+    assert_it_goes_in_text_and_json("sh -c \"sshpass -p\\\"Zq7 Xv9\\\"\"");
+    assert_it_goes_in_text_and_json("sh -c 'mysql -pZq7kXv9'");
+}
+
 static void what_is_no_secret_stays(void **state)
 {
     static const char *const texts[] = {
@@ -364,6 +449,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_word_list_is_sorted_and_each_word_is_found),
         cmocka_unit_test(secrets_are_gone_and_the_rest_stays),
+        cmocka_unit_test(a_password_of_an_option_goes_however_a_shell_quotes_it),
         cmocka_unit_test(what_is_no_secret_stays),
         long_unit_test(what_real_programs_write_loses_its_secrets_and_nothing_else),
         cmocka_unit_test(what_the_caller_knows_is_found_anywhere),

@@ -49,8 +49,18 @@ static json_t *runs_of(const char *runs)
 {
     CX_AUTO(cx_free) char *text = cx_format("{'runs':[%s]}", runs);
     CX_AUTO(cx_json_free) json_t *node = parse(text);
+    json_t *run;
+    size_t at;
 
-    return cx_health_runs(&(cx_health_node){.node_id = "two", .node = node}, 1);
+    json_object_set_new(node, "job_hosts", json_object());
+    json_array_foreach (json_object_get(node, "runs"), at, run) {
+        json_object_set_new(run, "id", json_sprintf("run-%zu", at));
+        json_object_update_missing_new(run,
+                                       json_pack("{s:i, s:O*}", "rev", CX_RUN_STARTED, "started_at",
+                                                 json_object_get(run, "planned_at")));
+    }
+    return cx_health_runs(&(cx_health_node){.node_id = "two", .node = node}, 1,
+                          &(cx_runs_reader){.node_id = "two", .now_ms = ms_at("23:00:00")});
 }
 
 /* NULL: that node does not answer. */
@@ -82,6 +92,12 @@ static void a_job_is_judged_by_its_runs_and_its_planned_times(void **state)
         const char *name, *one, *two, *runs, *now, *status, *words;
     } rows[] = {
         {"it worked", HOURLY, HOURLY, RUN("12:00:00", "ok", ""), "12:30:00", "ok", "13:00:00"},
+        {"a revoked run clears no failure", HOURLY, "{}",
+         RUN("11:00:00", "failed", "") "," RUN("12:00:00", "ok", ",'author':{'revoked':true}"),
+         "12:30:00", "critical", "11:00:00Z failed"},
+        {"an operator's run is not ok", HOURLY, "{}",
+         RUN("12:00:00", "ok", ",'author':{'role':'operator'}"), "12:30:00", "warning",
+         "does not count"},
         {"it runs", HOURLY, "{}", RUN("12:00:00", "running", ",'alive':true"), "12:30:00", "ok",
          ""},
         {"it failed", HOURLY, "{}",

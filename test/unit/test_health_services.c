@@ -278,6 +278,25 @@ static void a_failed_beat_names_host_and_exit_status(void **state)
                         "the job failed on c with exit status 3 at 2026-02-02T02:30:00Z");
 }
 
+static void a_revoked_beat_warns_until_the_next_is_due(void **state)
+{
+    static const char *const by_hour[] = {"warning", "critical"};
+
+    (void)state;
+    for (int64_t hour = 0; hour < 2; hour++) {
+        int64_t wall_ms = INT64_C(1770000000000) + hour * HOUR_MS;
+        CX_AUTO(cx_json_free) json_t *node = node_with(wall_ms, "2026-02-02T02:30:00Z", false);
+        CX_AUTO(cx_json_free) json_t *checks = json_array();
+
+        json_object_set_new(json_array_get(json_object_get(node, "beats"), 0), "author",
+                            json_pack("{s:b}", "revoked", true));
+        cx_health_check_services(&(cx_health_node){.node_id = "a", .node = node}, 1, wall_ms,
+                                 checks);
+        assert_string_equal(cx_json_text_or_empty(json_array_get(checks, 0), "status"),
+                            by_hour[hour]);
+    }
+}
+
 static void checks_that_ended_are_unknown(void **state)
 {
     int64_t wall_ms = INT64_C(1770000000000);
@@ -300,6 +319,7 @@ int main(void)
         cmocka_unit_test(a_certificate_warns_long_before_it_expires),
         cmocka_unit_test(the_newest_beat_of_any_host_counts),
         cmocka_unit_test(a_failed_beat_names_host_and_exit_status),
+        cmocka_unit_test(a_revoked_beat_warns_until_the_next_is_due),
         cmocka_unit_test(checks_that_ended_are_unknown),
     };
 

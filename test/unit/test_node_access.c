@@ -60,6 +60,14 @@ static void each_role_may_what_the_contract_says(void **state)
     assert_int_equal(known, CX_COUNT(rows));
 }
 
+static void a_viewer_may_only_read(void **state)
+{
+    (void)state;
+    for (const node_route *route = node_routes; route->method != NULL; route++)
+        if (strcmp(route->method, "GET") != 0 && may(&viewer, route))
+            fail_msg("%s %s", route->method, route->path);
+}
+
 static void another_cluster_may_nothing(void **state)
 {
     cx_identity stranger = admin;
@@ -72,6 +80,12 @@ static void another_cluster_may_nothing(void **state)
         assert_false(may(&stranger, route));
         assert_false(may(&same_name, route));
     }
+}
+
+static bool is_for_senders(const node_route *route)
+{
+    return route->handle == node_post_messages || route->handle == node_get_message ||
+           route->handle == node_cancel_message;
 }
 
 static void a_service_may_nothing_and_hears_what_is_needed(void **state)
@@ -89,15 +103,12 @@ static void a_service_may_nothing_and_hears_what_is_needed(void **state)
 
             if (node_access_check(route, &services[i], "prod", "node-1", &err) ||
                 err.code != CX_PERMISSION || strstr(err.message, "service") == NULL ||
-                strstr(err.hint,
-                       route->handle == node_post_messages || route->handle == node_get_message
-                           ? "sends_to"
-                           : "--operator") == NULL)
+                strstr(err.hint, is_for_senders(route) ? "sends_to" : "--operator") == NULL)
                 fail_msg("%s %s: %s (%s)", route->method, route->path, err.message, err.hint);
         }
 }
 
-static void a_sender_may_send_and_read_one_message_and_nothing_else(void **state)
+static void a_sender_may_send_read_and_cancel_and_nothing_else(void **state)
 {
     /* The role does not count, nor does the node's name. */
     static const cx_identity sender = {"prod",        "node-1", CX_IDENTITY_SERVICE,
@@ -107,9 +118,7 @@ static void a_sender_may_send_and_read_one_message_and_nothing_else(void **state
     (void)state;
     strcpy(stranger.cluster, "test");
     for (const node_route *route = node_routes; route->method != NULL; route++)
-        if (may(&sender, route) !=
-                (route->handle == node_post_messages || route->handle == node_get_message) ||
-            may(&stranger, route))
+        if (may(&sender, route) != is_for_senders(route) || may(&stranger, route))
             fail_msg("%s %s", route->method, route->path);
 }
 
@@ -189,9 +198,10 @@ int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_role_may_what_the_contract_says),
+        cmocka_unit_test(a_viewer_may_only_read),
         cmocka_unit_test(another_cluster_may_nothing),
         cmocka_unit_test(a_service_may_nothing_and_hears_what_is_needed),
-        cmocka_unit_test(a_sender_may_send_and_read_one_message_and_nothing_else),
+        cmocka_unit_test(a_sender_may_send_read_and_cancel_and_nothing_else),
         cmocka_unit_test(a_change_has_a_word_for_the_audit_log),
         cmocka_unit_test(paths_are_matched_whole),
         cmocka_unit_test(an_id_that_is_too_long_is_no_path),

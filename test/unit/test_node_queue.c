@@ -168,6 +168,13 @@ static void on_measured(const cx_list *lanes, const int64_t *oldest_ms, int64_t 
     w->answers++;
 }
 
+static const char *receiver_of(const char *lane)
+{
+    size_t size = strlen(NODE_LANE_OUT);
+
+    return strncmp(lane, NODE_LANE_OUT, size) == 0 ? lane + size : lane;
+}
+
 /* Messages with the ids PREFIX0, PREFIX1, … for a lane. */
 static void start_accept(world *w, const char *lane, const char *prefix, size_t count)
 {
@@ -177,7 +184,7 @@ static void start_accept(world *w, const char *lane, const char *prefix, size_t 
         messages[i] = (node_message){
             .id = cx_format("%s%zu", prefix, i),
             .lane = cx_strdup(lane),
-            .receiver = cx_strdup(lane),
+            .receiver = cx_strdup(receiver_of(lane)),
             .sender = cx_strdup("test"),
             .performative = cx_strdup("request"),
             .content = cx_format("%zu", i),
@@ -567,7 +574,7 @@ static void accept_on_its_way(world *w, const char *node, const char *lane, cons
     forget(w);
     *message = (node_message){.id = cx_strdup(id),
                               .lane = cx_strdup(lane),
-                              .receiver = cx_strdup(lane),
+                              .receiver = cx_strdup(receiver_of(lane)),
                               .sender = cx_strdup("test"),
                               .performative = cx_strdup("request"),
                               .content = cx_strdup("1"),

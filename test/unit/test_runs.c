@@ -1,4 +1,4 @@
-/* lib/runs/run, the plan of a job, and the bounds of runs.db. */
+/* lib/runs/run and merge, the plan of a job, and the bounds of runs.db. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "node/runs/runs_db.h"
+#include "runs/merge.h"
 #include "runs/plan.h"
-#include "runs/run.h"
 
 enum { SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE };
 
@@ -119,9 +119,15 @@ static void a_job_at_half_past_two_runs_once_when_the_clocks_change(void **state
     assert_int_equal(count_starts("2027-10-30T12:00:00Z"), 1);
 }
 
+static json_t *read_answers(const json_t *answers)
+{
+    return cx_runs_from_answers(answers,
+                                &(cx_runs_reader){.node_id = "one", .now_ms = noon + HOUR});
+}
+
 static void the_copy_that_knows_most_counts(void **state)
 {
-    CX_AUTO(cx_json_free) json_t *runs = json_array();
+    CX_AUTO(cx_json_free) json_t *runs = NULL, *answers = NULL;
     CX_AUTO(cx_json_free)
     json_t *stale = json_pack("[o, o, o]", run_of("shop.a", noon, "running", CX_RUN_STARTED),
                               run_of("shop.b", noon + 1 * SECOND, "running", CX_RUN_STARTED),
@@ -131,25 +137,100 @@ static void the_copy_that_knows_most_counts(void **state)
     (void)state;
     cx_run_end(json_array_get(fresh, 0), "ok", 0, cx_bytes_of(""), noon);
     json_object_set_new(json_array_get(fresh, 1), "alive", json_true());
-    cx_runs_merge(runs, stale);
-    cx_runs_merge(runs, fresh);
-    cx_runs_merge(runs, stale);
-    cx_runs_settle(runs);
+    answers = json_pack("{s:{s:O}, s:{s:O}, s:{s:O}}", "one", "runs", stale, "two", "runs", fresh,
+                        "three", "runs", stale);
+    runs = read_answers(answers);
     assert_int_equal(json_array_size(runs), 3);
     assert_true(cx_run_has_status(json_array_get(runs, 0), "lost"));
     assert_true(cx_run_has_status(json_array_get(runs, 1), "running"));
     assert_true(cx_run_has_status(json_array_get(runs, 2), "ok"));
 }
 
+/* The run of noon, as that node has stored it. */
+static json_t *run_by(const char *node_id, const char *status, int rev)
+{
+    json_t *run = run_of("shop.a", noon, status, rev);
+
+    json_object_set_new(run, "node_id", json_string(node_id));
+    json_object_set_new(run, "author", json_pack("{s:s, s:s}", "kind", "node", "name", node_id));
+    return run;
+}
+
+/* Takes the runs. Node two says that it has the service; the settings list only node one. */
+static json_t *read_from_two_nodes(json_t *own_run, json_t *other_run)
+{
+    CX_AUTO(cx_json_free)
+    json_t *answers = json_pack("{s:{s:[o*], s:{s:{s:[s]}}}, s:{s:[o], s:{s:[s]}}}", "one", "runs",
+                                own_run, "job_hosts", "listed", "shop", "one", "two", "runs",
+                                other_run, "job_hosts", "services", "shop");
+
+    return read_answers(answers);
+}
+
+static void a_node_that_lies_changes_no_run_of_another(void **state)
+{
+    static const char *const claims[] = {"one", "two", "nobody"};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(claims); i++) {
+        CX_AUTO(cx_json_free)
+        json_t *both = read_from_two_nodes(run_by("one", "failed", 3), run_by(claims[i], "ok", 9));
+        CX_AUTO(cx_json_free) json_t *alone = read_from_two_nodes(NULL, run_by(claims[i], "ok", 9));
+        CX_AUTO(cx_json_free) json_t *stored = run_by("one", "failed", 3), *updated = NULL;
+        CX_AUTO(cx_json_free) json_t *lie = run_by(claims[i], "ok", 9);
+        CX_AUTO(cx_json_free)
+        json_t *answer = json_pack("{s:s, s:{}}", "node_id", "two", "job_hosts");
+        CX_AUTO(cx_json_free)
+        json_t *pulled = cx_run_from_answer(lie, answer, &(cx_runs_reader){0});
+        cx_err err;
+
+        assert_int_equal(json_array_size(both), 1);
+        assert_true(cx_run_has_status(json_array_get(both, 0), "failed"));
+        assert_int_equal(json_array_size(alone), 1);
+        assert_null(plan_newest(alone, "shop.a", noon));
+        (void)!cx_run_update(stored, pulled, &updated, &err);
+        assert_null(updated);
+    }
+}
+
+static void an_ignored_run_holds_back_no_start_and_its_past_is_not_missed(void **state)
+{
+    CX_AUTO(cx_json_free) json_t *runs = read_from_two_nodes(NULL, run_by("two", "ok", 3));
+    plan_job job = job_of("0 * * * *", "UTC", noon, 0);
+    plan_job in_time = plan_after_ignored(job, runs, "shop.a", noon + MINUTE);
+    plan_job later = plan_after_ignored(job, runs, "shop.a", noon + 3 * MINUTE);
+
+    (void)state;
+    assert_step(plan_next(&in_time, NULL, noon + MINUTE), PLAN_START, noon, 1);
+    assert_step(plan_next(&later, NULL, noon + 3 * MINUTE), PLAN_NOTHING, 0, 0);
+}
+
+static void every_time_and_the_rev_of_a_run_are_bounded(void **state)
+{
+    static const char *const changes[] = {
+        "{\"started_at\":\"2099-01-01T00:00:00Z\"}", "{\"updated_at\":\"2099-01-01T00:00:00Z\"}",
+        "{\"ended_at\":\"2099-01-01T00:00:00Z\"}",   "{\"ended_at\":\"2001-01-01T00:00:00Z\"}",
+        "{\"id\":\"20990101T000000Z-patch\"}",       "{\"rev\":9000000000000000000}"};
+
+    (void)state;
+    for (size_t i = 0; i < CX_COUNT(changes); i++) {
+        CX_AUTO(cx_json_free) json_t *run = run_by("one", "ok", 3);
+        cx_err err;
+
+        assert_true(cx_run_check(run, noon, &err));
+        json_object_update_new(run, json_loads(changes[i], 0, NULL));
+        assert_false(cx_run_check(run, noon, &err));
+    }
+}
+
 static void put_series(cx_db *db, const char *name, int count, const char *status, int64_t from_ms)
 {
-    CX_AUTO(cx_json_free) json_t *runs = json_array();
-    bool changed;
+    CX_AUTO(cx_json_free) json_t *runs = json_array(), *touched = json_array();
     cx_err err;
 
     for (int i = 0; i < count; i++)
         json_array_append_new(runs, run_of(name, from_ms + i * SECOND, status, CX_RUN_ENDED));
-    assert_true(node_runs_db_put(db, runs, NULL, &changed, &err));
+    assert_true(node_runs_db_put(db, runs, NULL, touched, &err));
 }
 
 static size_t count_runs(cx_db *db, const char *name)
@@ -203,6 +284,9 @@ int main(void)
         cmocka_unit_test(a_lost_run_repeats_only_with_retries),
         cmocka_unit_test(a_job_at_half_past_two_runs_once_when_the_clocks_change),
         cmocka_unit_test(the_copy_that_knows_most_counts),
+        cmocka_unit_test(a_node_that_lies_changes_no_run_of_another),
+        cmocka_unit_test(an_ignored_run_holds_back_no_start_and_its_past_is_not_missed),
+        cmocka_unit_test(every_time_and_the_rev_of_a_run_are_bounded),
         cmocka_unit_test(frequent_jobs_push_out_neither_failures_nor_rare_runs),
     };
 

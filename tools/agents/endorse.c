@@ -4,6 +4,7 @@
 
 #include "agents.h"
 #include "base/text.h"
+#include "base/time.h"
 #include "pki/order.h"
 #include "pki/peer.h"
 
@@ -36,17 +37,89 @@ static bool open_node_tls(const cx_config *config, cx_tls **tls, X509 **authorit
            cx_cert_read(ca, authority, err);
 }
 
+static bool read_registry(const cx_api_scope *scope, const cx_api_node *node, cx_tls *tls,
+                          json_t **registry, cx_err *err)
+{
+    const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
+                          "/api/v1/registry"};
+
+    return cx_peer_call(&peer, NULL, scope->timeout_ms, registry, err) || cx_api_wrap(err, node);
+}
+
+/* What the signer of a spec is judged by. */
+typedef struct signer_check {
+    cx_tls *tls;
+    const cx_list *keys;
+    /* {NODE_ID: its orders} of all nodes that answer, read once, when the first expired signer is met; and how many nodes there
+     * are. */
+    json_t *orders_by_node;
+    int64_t node_count;
+} signer_check;
+
+static void free_signer_check(signer_check *check)
+{
+    cx_json_free(&check->orders_by_node);
+    cx_tls_close(&check->tls);
+}
+
+static bool ask_witnesses(const cx_api_scope *scope, signer_check *check, cx_err *err)
+{
+    CX_AUTO(cx_api_nodes_free) cx_api_nodes nodes = {0};
+    int64_t least = cx_api_config(scope->api)->bootstrap_expect;
+
+    if (!cx_api_targets(scope->api, &(cx_target){.all = true}, NULL, &nodes, err))
+        return false;
+    check->node_count = (int64_t)nodes.count > least ? (int64_t)nodes.count : least;
+    check->orders_by_node = json_object();
+    for (size_t i = 0; i < nodes.count; i++) {
+        CX_AUTO(cx_json_free) json_t *registry = NULL;
+        cx_err ignored;
+
+        if (read_registry(scope, &nodes.items[i], check->tls, &registry, &ignored))
+            json_object_set(check->orders_by_node, nodes.items[i].node_id,
+                            json_object_get(registry, "orders"));
+    }
+    return true;
+}
+
+/* The key of an expired certificate can sign any date. But nodes take no such order from each other, so one that most of them
+ * have was signed in time. */
+static bool check_witnesses(const cx_api_scope *scope, signer_check *check, const char *id,
+                            const json_t *order, cx_err *err)
+{
+    const char *node_id;
+    int64_t have = 0;
+    json_t *all;
+
+    if (cx_order_expired_ms(order, cx_wall_ms()) == 0)
+        return true;
+    if (check->orders_by_node == NULL && !ask_witnesses(scope, check, err))
+        return false;
+    json_object_foreach (check->orders_by_node, node_id, all) {
+        CX_AUTO(cx_json_free) json_t *orders = json_loads(cx_json_text_or_empty(all, id), 0, NULL);
+
+        have += strcmp(cx_json_text_or_empty(json_object_get(orders, "deploy"), "text"),
+                       cx_json_text_or_empty(order, "text")) == 0;
+    }
+    return have * 2 > check->node_count ||
+           cx_fail(err, CX_CERT_EXPIRED,
+                   "its signer's certificate has expired, and only %lld of %lld nodes confirm that "
+                   "it was signed in time",
+                   (long long)have, (long long)check->node_count);
+}
+
 /* The node's word is not enough: a spec is signed again only if an administrator has signed it. */
-static bool check_deploy(const json_t *order, const json_t *words, const char *id, cx_tls *tls,
-                         const cx_list *signers, cx_err *err)
+static bool check_deploy(const cx_api_scope *scope, signer_check *check, const char *id,
+                         const json_t *order, const json_t *words, cx_err *err)
 {
     int64_t version = cx_json_int_or_zero(words, "version");
     cx_identity who;
 
     if (!cx_check_id("agent", id, err) ||
-        !cx_order_check(order, cx_tls_trust(tls), version, false, &who, err))
+        !cx_order_check(order, cx_tls_trust(check->tls), version, false, &who, err) ||
+        !check_witnesses(scope, check, id, order, err))
         return cx_hint(err, "if its spec is right: cx-agents remove, then cx-agents deploy");
-    if (signers->count > 0 && !cx_order_has_key(order, signers)) {
+    if (check->keys->count > 0 && !cx_order_has_key(order, check->keys)) {
         cx_fail(err, CX_PERMISSION, "the CA has no record of its signer, %s", who.name);
         return cx_hint(err,
                        "somebody else may have the CA's key: look at the agent, and remove it");
@@ -56,7 +129,7 @@ static bool check_deploy(const json_t *order, const json_t *words, const char *i
 }
 
 static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                          cx_tls *tls, const cx_list *signers, const char *id, const json_t *order,
+                          signer_check *check, const char *id, const json_t *order,
                           agents_change *change)
 {
     CX_AUTO(cx_json_free) json_t *words = json_loads(cx_json_text_or_empty(order, "text"), 0, NULL);
@@ -67,7 +140,7 @@ static void endorse_agent(const cx_run *run, cx_api_scope *scope, const cx_api_n
 
     if (!json_is_object(deploy.spec))
         return; /* the agent was removed */
-    if (check_deploy(order, words, id, tls, signers, &error) &&
+    if (check_deploy(scope, check, id, order, words, &error) &&
         (run->dry_run || cx_api_change_agent(scope->api, node, &deploy, "PUT", path,
                                              scope->timeout_ms, &answer, &error))) {
         agents_change_add(change, node, id, json_object_get(answer, "agent"), true);
@@ -122,18 +195,16 @@ static void refuse_unsigned(const cx_api_node *node, const char *id, agents_chan
 
 /* vouched: the agents of the vouching node, which comes first. The others get their signatures from it. */
 static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_node *node,
-                         cx_tls *tls, X509 *authority, const struct endorse_options *option,
+                         signer_check *check, X509 *authority, const struct endorse_options *option,
                          cx_list *vouched, agents_change *change, cx_err *err)
 {
-    const cx_peer peer = {tls, node->node_id[0] != '\0' ? node->node_id : NULL, node->api_addr,
-                          "/api/v1/registry"};
     CX_AUTO(cx_json_free) json_t *registry = NULL;
     const char *id;
     json_t *text, *placed;
     size_t at;
 
-    if (!cx_peer_call(&peer, NULL, scope->timeout_ms, &registry, err))
-        return cx_api_wrap(err, node);
+    if (!read_registry(scope, node, check->tls, &registry, err))
+        return false;
     json_object_foreach (json_object_get(registry, "orders"), id, text) {
         CX_AUTO(cx_json_free) json_t *orders = json_loads(json_string_value(text), 0, NULL);
         const json_t *deploy = json_object_get(orders, "deploy");
@@ -141,7 +212,7 @@ static bool endorse_node(const cx_run *run, cx_api_scope *scope, const cx_api_no
 
         if (!cx_order_is_under(deploy, authority) ||
             (suspend != NULL && !cx_order_is_under(suspend, authority)))
-            endorse_agent(run, scope, node, tls, &option->signers, id, deploy, change);
+            endorse_agent(run, scope, node, check, id, deploy, change);
     }
     json_array_foreach (json_object_get(registry, "placed"), at, placed) {
         const json_t *spec = json_object_get(placed, "spec");
@@ -167,17 +238,17 @@ static bool endorse_agents(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_api_scope_close) cx_api_scope scope = {0};
     CX_AUTO(agents_change_free) agents_change change = {0};
     CX_AUTO(cx_list_free) cx_list vouched = {0};
-    CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
+    CX_AUTO(free_signer_check) signer_check check = {.keys = &option->signers};
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
 
     if (!cx_api_scope_open(run, &option->target, &scope, err) ||
-        !open_node_tls(cx_api_config(scope.api), &tls, &authority, err))
+        !open_node_tls(cx_api_config(scope.api), &check.tls, &authority, err))
         return false;
     for (int round = 0; round < 2; round++)
         for (size_t i = 0; i < scope.nodes.count; i++)
             if (is_vouching(&scope, &scope.nodes.items[i]) == (round == 0) &&
-                !endorse_node(run, &scope, &scope.nodes.items[i], tls, authority, option, &vouched,
-                              &change, err))
+                !endorse_node(run, &scope, &scope.nodes.items[i], &check, authority, option,
+                              &vouched, &change, err))
                 return false;
     return agents_change_emit(run, &change, err);
 }
@@ -188,7 +259,8 @@ const cx_command agents_endorse = {
     .description =
         "A step of `caxton security rotate-ca`, for agents with placement any. No agent "
         "is restarted. It needs the key of this host's node, and your certificate, "
-        "which must be an administrator's and of the new authority.\nAgents with placement any "
+        "which must be an administrator's and of the new authority. A spec whose signer's "
+        "certificate has expired is signed only if most nodes have it.\nAgents with placement any "
         "that 0.1.0 deployed are unsigned, and a node that joins later does not run them. When all "
         "nodes are upgraded, look at them with --unsigned --all --dry-run, then sign them.",
     .options = options,

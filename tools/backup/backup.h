@@ -45,6 +45,9 @@ typedef struct backup_place {
 /* The configuration; all defaults where no file was named and none is there. */
 CX_MUST_CHECK bool backup_config(const cx_run *run, cx_config **config, cx_err *err);
 
+/* The node's user decides where the files in data_dir and cert_dir lead, so root uses them with that user's rights. */
+CX_MUST_CHECK bool backup_act_as_node(const cx_config *config, cx_acting *acting, cx_err *err);
+
 typedef struct backup_repos {
     cx_repo **items;
     size_t count;
@@ -83,7 +86,7 @@ void backup_remark_other_names(const cx_run *run, const cx_repo *repo, const cx_
 /* ---- keys */
 
 extern const char backup_identity_file[], backup_recipients_file[], backup_sign_file[],
-    backup_trusted_file[], backup_naming_file[];
+    backup_trusted_file[], backup_naming_file[], backup_names_file[];
 
 /* The folder `backup` beside the configuration, where a node's keys are, and a file in it; caller owns. */
 char *backup_key_folder(const cx_run *run);
@@ -94,6 +97,8 @@ typedef struct backup_keys {
     cx_age_recipients recipients;
     cx_minisign_secret *sign_key;
     cx_naming naming;
+    cx_naming
+        names; /* for the names and paths of backups: it stays when the naming key is replaced */
 } backup_keys;
 
 typedef struct backup_key_options {
@@ -125,6 +130,8 @@ CX_MUST_CHECK bool backup_make_keys(const cx_run *run, cx_err *err);
 CX_MUST_CHECK bool backup_trusted_key(const cx_run *run, const char *file, cx_repo *repo,
                                       cx_minisign_public *key, bool *is_trusted, cx_err *err);
 
+/* The text of a new identity's file, and its recipient; the caller owns both, and wipes the text. */
+char *backup_new_identity(char **recipient);
 /* The naming key of a node that has no file for it. */
 void backup_derive_naming_key(const cx_minisign_secret *sign_key, cx_naming *naming);
 /* Whether one of the identities opens what is encrypted for these recipients. */

@@ -1,5 +1,6 @@
 /* Opens what most commands of cx-backup need: configuration, repositories and keys. */
 #include <string.h>
+#include <unistd.h>
 
 #include <sodium.h>
 
@@ -19,10 +20,18 @@ const char backup_recipients_file[] = "recipients.txt";
 const char backup_sign_file[] = "sign.key";
 const char backup_trusted_file[] = "sign.pub";
 const char backup_naming_file[] = "naming.key";
+const char backup_names_file[] = "names.key";
 
 bool backup_config(const cx_run *run, cx_config **config, cx_err *err)
 {
     return cx_config_load(run->config_path, run->config_is_default, config, err);
+}
+
+bool backup_act_as_node(const cx_config *config, cx_acting *acting, cx_err *err)
+{
+    CX_AUTO(cx_user_free) cx_user node = cx_user_below_root(config->data_dir);
+
+    return node.uid == 0 || cx_act_as_user(&node, acting, err);
 }
 
 char *backup_cache_dir(const cx_config *config)
@@ -318,16 +327,27 @@ bool backup_open_keys(const cx_run *run, const backup_key_options *options, back
               : read_own_recipients(run, &keys->recipients, err)) ||
         !cx_minisign_read_secret(sign, &keys->sign_key, err)) {
         if (err->code == CX_NOT_FOUND)
-            return cx_hint(err, "cx-backup keygen makes the keys");
+            return geteuid() == 0
+                       ? cx_hint(err, "cx-backup keygen makes the keys")
+                       : cx_hint(err, "root backs up an installed host: run this with sudo. For "
+                                      "files of your own, cx-backup keygen makes the keys");
         return false;
     }
-    return open_naming_key(options->naming_key, sign, keys, err);
+    if (!open_naming_key(options->naming_key, sign, keys, err))
+        return false;
+
+    CX_AUTO(cx_free) char *names = backup_sibling_path(sign, backup_names_file);
+
+    keys->names = keys->naming;
+    return options->naming_key != NULL || !cx_exists(names) ||
+           read_naming_key(names, &keys->names, err);
 }
 
 void backup_close_keys(backup_keys *keys)
 {
     cx_minisign_secret_free(&keys->sign_key);
     sodium_memzero(&keys->naming, sizeof keys->naming);
+    sodium_memzero(&keys->names, sizeof keys->names);
 }
 
 bool backup_read_newest(cx_repo *repo, const cx_stored_backups *stored,
@@ -366,10 +386,11 @@ bool backup_is_for(const cx_manifest *manifest, const cx_age_recipients *recipie
 bool backup_trusted_key(const cx_run *run, const char *file, cx_repo *repo, cx_minisign_public *key,
                         bool *is_trusted, cx_err *err)
 {
-    CX_AUTO(cx_free)
-    char *path = file != NULL ? cx_strdup(file) : backup_key_path(run, backup_trusted_file);
+    CX_AUTO(cx_free) char *path = backup_key_path(run, backup_trusted_file);
 
     *is_trusted = file != NULL || cx_exists(path);
-    repo->accepts_earlier_keys = file == NULL;
+    repo->accepts_earlier_keys = true;
+    if (file != NULL)
+        return cx_repo_trust_only(repo, file, key, err);
     return *is_trusted ? cx_minisign_read_public(path, key, err) : cx_repo_sign_key(repo, key, err);
 }

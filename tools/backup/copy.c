@@ -133,10 +133,11 @@ static bool choose_backups(const cx_run *run, const struct copy_options *option,
     return ids->count > 0 || backup_choose_ids(from, option->all, ids, err);
 }
 
-static bool prepare_copy(const cx_config *config, struct copying *copying, cx_err *err)
+static bool prepare_copy(struct copying *copying, cx_err *err)
 {
     cx_dest_allow_new(copying->to->dest);
-    backup_read_earlier_keys(config, copying->to);
+    for (size_t i = 0; i < copying->from->earlier_keys.count; i++)
+        cx_earlier_keys_add(&copying->to->earlier_keys, &copying->from->earlier_keys.items[i]);
     copying->to->accepts_earlier_keys = copying->from->accepts_earlier_keys;
     return (copying->dry_run || cx_repo_prepare(copying->to, &copying->key, cx_wall_ms(), err)) &&
            cx_repo_all_backups(copying->to, &copying->there, err);
@@ -156,7 +157,7 @@ static bool open_copying(const cx_run *run, const struct copy_options *option,
                                          .node_id = copying->from->node_id},
                         &copying->to, err) &&
            backup_limit(config, &option->place.limits, copying->to, err) &&
-           prepare_copy(config, copying, err);
+           prepare_copy(copying, err);
 }
 
 static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)

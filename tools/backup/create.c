@@ -57,7 +57,8 @@ static const cx_option options[] = {
     CX_DEST_DOWNLOAD_OPTION(struct create_options, place.limits),
     BACKUP_KEY_OPTIONS(struct create_options, keys),
     {"cache-dir", CX_TEXT(struct create_options, cache_dir), "DIR", NULL,
-     "directory for what the node remembers of its last backup; default: .cx-backup in data_dir"},
+     "directory for what the node remembers of its last backup; default: .cx-backup in data_dir, "
+     "or root's own ~/.cache/caxton/backup"},
     {"progress", CX_CHOICE(struct create_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {"wait", CX_DURATION(struct create_options, wait_ms), "DUR", "0s",

@@ -10,23 +10,31 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
-#include "config/settings.h"
+#include "take_keys.h"
 
 struct keygen_options {
     const char *output;
+    cx_list repos;
+    bool no_identity, new_identity;
 };
 
 static const cx_option options[] = {
     {"output", CX_TEXT(struct keygen_options, output), "DIR", NULL,
      "directory for the keys, made with mode 0700 when it is missing (default: `backup` beside the "
      "configuration, where the node looks for them)"},
+    {"no-identity", CX_FLAG(struct keygen_options, no_identity), NULL, NULL,
+     "only the keys that sign and name: that does not set backups up"},
+    {"new-identity", CX_FLAG(struct keygen_options, new_identity), NULL, NULL,
+     "replace an identity that the node's user has known, also without a kit of the cluster"},
+    {"repo", CX_LIST(struct keygen_options, repos), "DEST", NULL,
+     "accept the backups there that the key of the node's user has signed; those at the policy's "
+     "destinations are accepted when root takes the keys"},
     {0},
 };
 
 struct keygen {
     const char *folder;
     bool dry_run;
-    bool has_no_node; /* the keys are for whoever makes them */
     bool changed;
     bool lacks_identity; /* it is kept elsewhere */
     char *old_trusted;   /* where a sign.pub without its secret key was moved */
@@ -48,15 +56,20 @@ static bool write_key(struct keygen *keygen, const char *name, mode_t mode, cons
     return keygen->dry_run || cx_create(path, mode, cx_bytes_of(text), err);
 }
 
-static bool make_identity(struct keygen *keygen, cx_err *err)
+char *backup_new_identity(char **recipient)
 {
     CX_AUTO(cx_free_secret) char *identity = NULL;
-    CX_AUTO(cx_free_secret) char *text = NULL;
     char time[CX_TIME_TEXT_SIZE];
 
-    cx_age_generate(&identity, &keygen->recipient);
-    text = cx_format("# created: %s\n# public key: %s\n%s\n", cx_time_text(cx_wall_ms(), time),
-                     keygen->recipient, identity);
+    cx_age_generate(&identity, recipient);
+    return cx_format("# created: %s\n# public key: %s\n%s\n", cx_time_text(cx_wall_ms(), time),
+                     *recipient, identity);
+}
+
+static bool make_identity(struct keygen *keygen, cx_err *err)
+{
+    CX_AUTO(cx_free_secret) char *text = backup_new_identity(&keygen->recipient);
+
     return write_key(keygen, backup_identity_file, 0600, text, err);
 }
 
@@ -79,7 +92,7 @@ static bool read_recipient(struct keygen *keygen, const char *path, const cx_age
     }
     if (keygen->recipient != NULL)
         return true;
-    /* It is not added: the node's user can change this file, and who may open backups is for root to say. */
+    /* It is not added: who may open backups is for recipients.txt to say. */
     cx_fail(err, CX_INVALID, "%s does not open the backups: its public key is not in %s", path,
             backup_recipients_file);
     return cx_hint(err,
@@ -166,55 +179,51 @@ static bool make_sign_files(struct keygen *keygen, cx_err *err)
            write_key(keygen, backup_trusted_file, 0644, public, err);
 }
 
-/* The folder with the node's keys belongs to root, because sign.pub in it decides which backups
- * are trusted. The secret files belong to the owner of the node's data, who makes the backups. But the
- * identity opens the CA's key, which is root on every host that has opted in. */
-static bool give_to_service(const cx_run *run, struct keygen *keygen, cx_err *err)
+/* Only the node's own directory can have keys of the node's user. */
+static bool take_from_node(const cx_run *run, const struct keygen_options *option,
+                           struct keygen *keygen, cx_err *err)
 {
-    const char *const names[] = {backup_identity_file, backup_sign_file, backup_naming_file};
     CX_AUTO(cx_free) char *own = backup_key_folder(run);
+    CX_AUTO(cx_free) char *earlier = cx_path_join(own, "earlier-keys");
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    struct stat folder, own_folder, data, key;
+    CX_AUTO(cx_fd_close) int lock = -1;
 
-    if (geteuid() != 0 || keygen->dry_run || stat(keygen->folder, &folder) < 0 ||
-        stat(own, &own_folder) < 0 || folder.st_ino != own_folder.st_ino ||
-        folder.st_dev != own_folder.st_dev || folder.st_uid != 0)
+    if (geteuid() != 0 || !cx_path_is_within(keygen->folder, own) ||
+        !cx_path_is_within(own, keygen->folder) ||
+        !(backup_keys_are_exposed(own) || cx_exists(earlier)))
         return true;
+    if (!run->dry_run && !backup_lock_keys(own, &lock, err))
+        return false;
+
+    const bool is_exposed = backup_keys_are_exposed(own);
+
+    keygen->changed |= is_exposed;
     if (!cx_config_load(run->config_path, true, &config, err))
         return false;
-    if (stat(config->data_dir, &data) < 0 || data.st_uid == 0)
-        return true;
-
-    CX_AUTO(cx_free) char *ca_key = cx_path_join(config->ca_dir, "ca.key");
-    CX_AUTO(cx_free) char *had_ca = cx_path_join(keygen->folder, "had-ca"); /* of move-ca */
-    bool root_keeps_identity =
-        (cx_settings_opted_in(config) && cx_exists(ca_key)) || cx_exists(had_ca);
-
-    for (size_t i = root_keeps_identity ? 1 : 0; i < CX_COUNT(names); i++) {
-        CX_AUTO(cx_free) char *path = cx_path_join(keygen->folder, names[i]);
-
-        if (lstat(path, &key) < 0 || key.st_uid != 0)
-            continue;
-        if (lchown(path, data.st_uid, data.st_gid) < 0)
-            return cx_fail_errno(err, "give %s to the owner of %s", path, config->data_dir);
-        keygen->changed = true;
+    if (is_exposed && !run->dry_run) {
+        if (!backup_take_keys(config, own, err) || !make_sign_files(keygen, err))
+            return false;
+        cx_remark(run,
+                  "the keys of the backups are now root's, and new. The node's user could "
+                  "read the older backups. Timers of that user need: caxton maintenance schedule");
     }
-    return true;
+    return backup_renew_identity(run, config, own, option->new_identity, &keygen->changed, err) &&
+           backup_list_old_backups(run, config, own, &option->repos, !is_exposed, &keygen->changed,
+                                   err);
 }
 
-static bool make_keys(const cx_run *run, struct keygen *keygen, cx_err *err)
+static bool make_keys(struct keygen *keygen, bool with_identity, cx_err *err)
 {
     return (keygen->dry_run || cx_make_folders(keygen->folder, 0700, NULL, err)) &&
-           make_age_files(keygen, err) && make_sign_files(keygen, err) &&
-           (keygen->has_no_node || give_to_service(run, keygen, err));
+           (!with_identity || make_age_files(keygen, err)) && make_sign_files(keygen, err);
 }
 
 bool backup_make_keys(const cx_run *run, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = backup_key_folder(run);
-    CX_AUTO(free_keygen) struct keygen keygen = {.folder = folder, .has_no_node = true};
+    CX_AUTO(free_keygen) struct keygen keygen = {.folder = folder};
 
-    if (!make_keys(run, &keygen, err))
+    if (!make_keys(&keygen, true, err))
         return false;
     cx_remark(run,
               "the keys of the backups are new, in %s: keep a copy of the directory elsewhere, "
@@ -238,12 +247,14 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(free_keygen) struct keygen keygen = {.folder = folder, .dry_run = run->dry_run};
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
-    if (!make_keys(run, &keygen, err))
+    if (!take_from_node(run, option, &keygen, err) ||
+        !make_keys(&keygen, !option->no_identity, err))
         return false;
-    document = json_pack("{s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "changed", keygen.changed,
+    document = json_pack("{s:b, s:s?, s:o, s:o, s:o, s:o, s:o}", "changed", keygen.changed,
                          "recipient", keygen.recipient, "identity",
-                         keygen.lacks_identity ? json_null()
-                                               : path_json(keygen.folder, backup_identity_file),
+                         keygen.lacks_identity || option->no_identity
+                             ? json_null()
+                             : path_json(keygen.folder, backup_identity_file),
                          "recipients_file", path_json(keygen.folder, backup_recipients_file),
                          "sign_key", path_json(keygen.folder, backup_sign_file), "trusted_key",
                          path_json(keygen.folder, backup_trusted_file), "naming_key",
@@ -256,7 +267,7 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
                   "no identity was made: the backups are for %s, whose identity is not on this "
                   "host; if it is lost, move %s elsewhere and run this again",
                   keygen.recipient, backup_recipients_file);
-    else
+    else if (!option->no_identity)
         cx_remark(run, "the identity opens every backup that is made for it: keep it off the node, "
                        "and in a recovery kit (cx-backup kit)");
     return cx_emit(run, document, err);
@@ -265,11 +276,14 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
 const cx_command backup_keygen = {
     .name = "keygen",
     .summary = "make the keys for a node's backups",
-    .description = "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
-                   "sign.key (minisign) and naming.key go to the node, into the directory `backup` "
-                   "beside its configuration: with them it writes backups that it can't read "
-                   "itself. sign.pub proves which node made a backup. Existing files are kept, and "
-                   "must fit each other. Where recipients.txt exists, no new identity is made.",
+    .description =
+        "identity.txt (age) opens backups and belongs to the operator. recipients.txt, "
+        "sign.key (minisign) and naming.key go to the host, into the directory `backup` "
+        "beside its configuration: with them it writes backups that it can't read "
+        "itself. sign.pub proves which node made a backup. Existing files are kept, and "
+        "must fit each other. Where recipients.txt exists, no new identity is made. What "
+        "root makes stays root's. Keys that an earlier release has given to the node's user are "
+        "replaced; the old sign key then counts only for the backups that exist.",
     .options = options,
     .options_size = sizeof(struct keygen_options),
     .changes = true,

@@ -6,18 +6,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/own_ca.h"
 #include "backup.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
 #include "config/share.h"
+#include "key_record.h"
 #include "repo/files/beneath.h"
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "seal/sha256.h"
 
-enum { PASSPHRASE_MIN = 8, ROOTS_MAX = 16, WAIT_MS = 60000 };
+enum { PASSPHRASE_MIN = 8, ROOTS_MAX = 20, WAIT_MS = 60000 };
 
 struct kit_options {
     const char *output;
@@ -140,6 +142,8 @@ static void lay_out(const cx_run *run, const cx_config *config, const struct kit
         add_root(kit, cx_settings_path(config, tree), "cluster-settings", NULL);
     add_root(kit, backup_key_path(run, backup_sign_file), "backup/sign.key", NULL);
     add_root(kit, backup_key_path(run, backup_naming_file), "backup/naming.key", NULL);
+    add_root(kit, backup_key_path(run, backup_names_file), "backup/names.key", NULL);
+    add_root(kit, backup_key_path(run, backup_recorded_file), KIT_RECORDED_KEYS, NULL);
     add_root(kit, find_recipients(run, option), "backup/recipients.txt", NULL);
     add_root(kit, cx_share_path("restore-by-hand.md"), "restore-by-hand.md", NULL);
     add_root(kit, cx_share_path(KIT_SCRIPT), KIT_SCRIPT, "restore_by_hand");
@@ -422,6 +426,7 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
     CX_AUTO(cx_free) char *ca_key = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
+    const char *unproven;
 
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "kit: --output is missing");
@@ -434,6 +439,8 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
     kit.ca_dir = option->ca_dir ?: config->ca_dir;
     ca_key = cx_path_join(kit.ca_dir, "ca.key");
     kit.is_for_cluster = cx_exists(ca_key) && cx_settings_opted_in(config);
+    if (kit.is_for_cluster && option->ca_dir == NULL && !api_has_own_ca(config, &unproven, err))
+        return false;
     lay_out(run, config, option, &kit);
     if (kit.is_for_cluster ? !prepare_for_cluster(run, config, option, passphrase, &kit, err)
                            : !prepare_for_host(run, config, option, &kit, err))

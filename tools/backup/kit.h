@@ -19,10 +19,11 @@ enum { KIT_MAX = 64 * 1024 * 1024, KIT_FORMAT = 2, KIT_BACKUP_FORMAT = 2 };
 
 extern const cx_command backup_kit_open;
 
-#define KIT_INVENTORY   "kit.json"
-#define KIT_IDENTITY    "identity.txt"
-#define KIT_SCRIPT      "restore-by-hand"
-#define KIT_CREDENTIALS "&credentials_file="
+#define KIT_INVENTORY     "kit.json"
+#define KIT_RECORDED_KEYS "backup/recorded-keys.json"
+#define KIT_IDENTITY      "identity.txt"
+#define KIT_SCRIPT        "restore-by-hand"
+#define KIT_CREDENTIALS   "&credentials_file="
 
 typedef struct kit_file {
     char *path;
@@ -43,6 +44,8 @@ void kit_content_free(kit_content *kit);
  * stands, which 0.2.0 and older sealed with. */
 CX_MUST_CHECK bool kit_read_passphrase(const char *path, char **passphrase, char **untrimmed,
                                        cx_err *err);
+/* Reads the tar stream inside the seal, and compares it with its inventory. */
+CX_MUST_CHECK bool kit_parse(cx_bytes stream, kit_content *kit, cx_err *err);
 /* Opens a kit of any release, and compares it with its inventory. untrimmed (may be NULL) is tried second. PERMISSION:
  * the passphrase is wrong. */
 CX_MUST_CHECK bool kit_read(const char *path, const char *passphrase, const char *untrimmed,

@@ -26,9 +26,9 @@ static const cx_option options[] = {
 /* Only what the survey reads from files: the CA's key and the identities stay in memory. */
 static bool unpack_for_survey(const kit_content *kit, const char *directory, cx_err *err)
 {
-    static const char *const needed[] = {KIT_INVENTORY,      "sign.pub", "ca/ca.crt",
-                                         "ca/crl.pem",       "storage/", "policies/",
-                                         "cluster-settings/"};
+    static const char *const needed[] = {KIT_INVENTORY,       "sign.pub",       "ca/ca.crt",
+                                         "ca/crl.pem",        "storage/",       "policies/",
+                                         "cluster-settings/", KIT_RECORDED_KEYS};
     CX_AUTO(cx_free) kit_file *files = cx_alloc(kit->count, sizeof *files);
     kit_content part = {.files = files};
 

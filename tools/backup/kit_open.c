@@ -48,6 +48,8 @@ static bool read_files(cx_bytes stream, kit_content *kit, cx_err *err)
             return true;
         if (entry.kind != CX_TAR_FILE)
             continue;
+        if (kit_find(kit, entry.path) != NULL)
+            return cx_fail(err, CX_CORRUPT, "the kit has %s twice", entry.path);
 
         kit_file *file = kit_add(kit, entry.path);
         cx_bytes piece;
@@ -73,6 +75,8 @@ static bool read_inventory(kit_content *kit, cx_err *err)
         return cx_fail(err, CX_CORRUPT, "the kit has no " KIT_INVENTORY);
     if (!cx_json_parse(cx_buffer_bytes(&file->content), KIT_MAX, file->path, &kit->inventory, err))
         return false;
+    if (!json_is_object(kit->inventory))
+        return cx_fail(err, CX_CORRUPT, "the kit's " KIT_INVENTORY " is not a JSON object");
     if (cx_json_int_or_zero(kit->inventory, "format") > KIT_FORMAT)
         return cx_fail(err, CX_INVALID, "a later release has made the kit: upgrade cx");
     json_array_foreach (json_object_get(kit->inventory, "files"), at, listed) {
@@ -198,6 +202,11 @@ bool kit_read_passphrase(const char *path, char **passphrase, char **untrimmed, 
     return true;
 }
 
+bool kit_parse(cx_bytes stream, kit_content *kit, cx_err *err)
+{
+    return read_files(stream, kit, err) && read_inventory(kit, err);
+}
+
 bool kit_read(const char *path, const char *passphrase, const char *untrimmed, kit_content *kit,
               cx_err *err)
 {
@@ -212,8 +221,7 @@ bool kit_read(const char *path, const char *passphrase, const char *untrimmed, k
         return err->code == CX_PERMISSION
                    ? cx_fail(err, CX_PERMISSION, "%s: the passphrase does not open it", path)
                    : cx_wrap(err, "%s", path);
-    return (read_files(cx_buffer_bytes(&stream), kit, err) && read_inventory(kit, err)) ||
-           cx_wrap(err, "%s", path);
+    return kit_parse(cx_buffer_bytes(&stream), kit, err) || cx_wrap(err, "%s", path);
 }
 
 kit_file *kit_add(kit_content *kit, const char *path)

@@ -1,7 +1,12 @@
 /* cx-backup: backups that plain tools can read. */
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "backup.h"
+#include "config/agent_specs.h"
 #include "kit.h"
 #include "look.h"
+#include "repo/files/snapshot.h"
 
 int main(int argc, char **argv)
 {
@@ -26,7 +31,15 @@ int main(int argc, char **argv)
         &backup_status,
         NULL,
     };
+    cx_err err;
 
+    /* Timers that 0.3.0 has written give the node's user the right to read every file. */
+    if (!cx_drop_capabilities(&err)) {
+        fprintf(stderr, "cx-backup: %s\n", err.message);
+        return EXIT_FAILURE;
+    }
+    cx_confined_serve((const cx_confined_job *const[]){&cx_snapshot_job, &cx_agent_specs_job, NULL},
+                      argc, argv);
     return cx_tool_main("back up a node, and check, copy and remove its backups", commands, argc,
                         argv);
 }

@@ -39,6 +39,7 @@ struct layout { /* components of a node and where they are */
     cx_walk_root *files;
     cx_named_files named;
     cx_walk_root *named_roots;
+    cx_user data_user, certs_user; /* whose rights root uses for these directories */
 };
 
 static void free_layout(struct layout *layout)
@@ -54,6 +55,8 @@ static void free_layout(struct layout *layout)
     cx_free(&layout->files);
     cx_named_files_free(&layout->named);
     cx_free(&layout->named_roots);
+    cx_user_free(&layout->data_user);
+    cx_user_free(&layout->certs_user);
 }
 
 static void add_component(struct layout *layout, const char *name, cx_walk_root first,
@@ -79,7 +82,7 @@ static bool is_below(const char *path, const char *folder)
 }
 
 /* The CA has a folder and, in the package, a user of its own. Its files alone are taken: the folder may
- * hold the whole configuration. A restore puts them into cert_dir/ca, where cx-ca finds them. What this
+ * hold the whole configuration. A restore puts them into cert_dir/ca, where adopt-ca finds them. What this
  * user may not read is named as missing; but a CA that is root's was never in the backups of others, which
  * stay good ones. */
 static void add_ca(const cx_config *config, struct layout *layout)
@@ -118,20 +121,31 @@ static void lay_out(const cx_config *config, struct layout *layout)
     const char *slash = strrchr(config->path, '/');
     const cx_walk_root none = {0};
 
+    layout->data_user = cx_user_below_root(config->data_dir);
+    layout->certs_user = cx_user_below_root(config->cert_dir);
+
+    const cx_user *node = layout->data_user.uid != 0 ? &layout->data_user : NULL;
+
     layout->registry = cx_config_data(config, "registry.db");
     layout->queues = cx_config_data(config, "queues.db");
     layout->config_name = cx_format("config/%s", slash != NULL ? slash + 1 : config->path);
-    add_component(layout, "agent_registry",
-                  (cx_walk_root){.path = layout->registry, .name = "registry.db", .optional = true},
+    add_component(
+        layout, "agent_registry",
+        (cx_walk_root){
+            .path = layout->registry, .name = "registry.db", .optional = true, .reader = node},
+        none);
+    add_component(layout, "agent_state",
+                  (cx_walk_root){.path = config->data_dir,
+                                 .name = "",
+                                 .except = not_agent_state,
+                                 .every_kind = true,
+                                 .reader = node},
                   none);
     add_component(
-        layout, "agent_state",
+        layout, "message_queues",
         (cx_walk_root){
-            .path = config->data_dir, .name = "", .except = not_agent_state, .every_kind = true},
+            .path = layout->queues, .name = "queues.db", .optional = true, .reader = node},
         none);
-    add_component(layout, "message_queues",
-                  (cx_walk_root){.path = layout->queues, .name = "queues.db", .optional = true},
-                  none);
     if (config->path[0] != '\0')
         add_component(layout, "configuration",
                       (cx_walk_root){.path = config->path, .name = layout->config_name},
@@ -141,8 +155,11 @@ static void lay_out(const cx_config *config, struct layout *layout)
                                      .every_kind = true});
     add_component(
         layout, "certificates",
-        (cx_walk_root){
-            .path = config->cert_dir, .name = "certs", .optional = true, .every_kind = true},
+        (cx_walk_root){.path = config->cert_dir,
+                       .name = "certs",
+                       .optional = true,
+                       .every_kind = true,
+                       .reader = layout->certs_user.uid != 0 ? &layout->certs_user : NULL},
         none);
     add_ca(config, layout);
 }
@@ -430,16 +447,21 @@ static void close_cache(struct cache *cache)
     cx_free(&cache->path);
 }
 
-/* Where the cache is. The data folder is for the node's own backups only: what its user can change must not decide what
- * root backs up. */
-static char *cache_path(const cx_config *config, const backup_job *job, const char *name)
+/* Where the cache is. What the node's user can change must not decide what root backs up: so the data folder has it only for
+ * that user's own backups of the node. Root's name for that cache is no service's. */
+static char *cache_path(const cx_config *config, const backup_job *job, const char *name,
+                        bool is_in_data)
 {
     CX_AUTO(cx_free)
     char *folder = job->cache_dir != NULL ? cx_strdup(job->cache_dir)
-                   : name != NULL         ? cx_backup_cache_folder()
-                                          : backup_cache_dir(config);
+                   : is_in_data           ? backup_cache_dir(config)
+                                          : cx_backup_cache_folder();
 
-    return name != NULL ? cx_path_join(folder, name) : CX_TAKE(folder);
+    if (name != NULL)
+        return cx_path_join(folder, name);
+    return job->cache_dir != NULL || is_in_data
+               ? CX_TAKE(folder)
+               : cx_format("%s/.node-%s-%s", folder, config->cluster, config->node_id);
 }
 
 /* The data folder may be read-only, like a mounted snapshot. Then the cache needs another place. */
@@ -447,15 +469,16 @@ static bool choose_cache(const cx_run *run, const cx_config *config, const backu
                          const char *name, struct cache *cache, cx_err *err)
 {
     const char *place = getenv("TMPDIR");
+    CX_AUTO(cx_user_free) cx_user node = cx_user_below_root(config->data_dir);
+    const bool is_in_data = name == NULL && node.uid == 0;
     cx_err ignored;
 
-    cache->path = cache_path(config, job, name);
+    cache->path = cache_path(config, job, name, is_in_data);
     if (job->cache_dir != NULL ||
-        (name != NULL && cx_make_folders(cache->path, 0700, NULL, &ignored)))
+        (!is_in_data && cx_make_folders(cache->path, 0700, NULL, &ignored)))
         return true;
-    if (name == NULL &&
-        (access(cx_exists(cache->path) ? cache->path : config->data_dir, W_OK) == 0 ||
-         (errno != EROFS && errno != EACCES)))
+    if (is_in_data && (access(cx_exists(cache->path) ? cache->path : config->data_dir, W_OK) == 0 ||
+                       (errno != EROFS && errno != EACCES)))
         return true;
     cx_remark(run,
               "%s can't be written to, so every file is read each time: choose another directory "
@@ -526,7 +549,7 @@ static bool choose_content(const cx_config *config, const backup_repos *repos,
     lay_out_files(job->content, layout);
     if (job->content->service != NULL)
         add_description(config, job->content->service, layout);
-    name = name_files(layout, &keys->naming);
+    name = name_files(layout, &keys->names);
     for (size_t i = 0; i < repos->count; i++)
         if (repos->items[i]->name == NULL)
             repos->items[i]->name = cx_strdup(name);
@@ -566,7 +589,7 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         return false;
     name = repos->items[0]->name;
     if (layout.paths.count > 0)
-        spec.sealed_paths = sealed_paths = backup_seal_paths(&keys->naming, &layout.paths);
+        spec.sealed_paths = sealed_paths = backup_seal_paths(&keys->names, &layout.paths);
     spec.component_count = layout.count;
     spec.replaced = name == NULL ? replaced : NULL;
     spec.type = choose_type(repos, keys, job->type, &recipients_changed);
@@ -578,9 +601,7 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
     if (recipients_changed)
         remark_keys(run);
     if (layout.lacks_ca)
-        cx_remark(run,
-                  "not in the backup: the CA in %s, which is root's; the timer that caxton "
-                  "maintenance schedule writes has the right to read it",
+        cx_remark(run, "not in the backup: the CA in %s, which is root's. With sudo it is saved",
                   config->ca_dir);
     remark_results(run, &created);
     backup_remark_left_out(run, layout.named.left_out);

@@ -2,32 +2,30 @@
 #include "records.h"
 
 #include <errno.h>
-#include <grp.h>
-#include <linux/capability.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
+#include "api/own_ca.h"
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "config/settings.h"
+#include "key_record.h"
 #include "kit.h"
 #include "pki/crl.h"
 #include "pki/order.h"
 #include "repo/store/s3.h"
 
 enum { PATIENCE_MS = 8000, CHILD_MS = 60 * 1000, RECHECK_MS = 60 * 60 * 1000 };
-enum { WANTED_MAX = 6, KEPT = 10, NOTE_MAX = 256 * 1024 };
+enum { KEPT = 10, NOTE_MAX = 256 * 1024 };
 
 struct records_options {
     cx_list repos;
     const char *crl;
-    bool if_due;
+    bool if_due, replace_key;
 };
 
 static const cx_option options[] = {
@@ -37,22 +35,26 @@ static const cx_option options[] = {
      "a revocation list to store besides those of this host"},
     {"if-due", CX_FLAG(struct records_options, if_due), NULL, NULL,
      "do not ask the storage if it had the same records within the last hour"},
+    {"replace-key", CX_FLAG(struct records_options, replace_key), NULL, NULL,
+     "with an owner's certificate: the CA records this host's signing key in place of another, "
+     "whose backups a recovery then refuses"},
     {0},
 };
 
 struct wanted {
-    const char *kind; /* proof, crl, settings */
+    const char *kind; /* proof, keys, earlier, crl, settings */
     const char *suffix;
     char *prefix; /* of its name, up to DIGEST */
     cx_buffer bytes;
 };
 
 struct records {
-    struct wanted items[WANTED_MAX];
+    struct wanted *items;
     size_t count;
     json_t *earlier;  /* the note of the last run; NULL: none */
     json_t *problems; /* {KIND: why its record can't be made} */
     char *settings_id;
+    backup_key_record key;
     bool has_ca, dry_run, changed;
 };
 
@@ -62,32 +64,11 @@ static void free_records(struct records *records)
         cx_free(&records->items[i].prefix);
         cx_buffer_free(&records->items[i].bytes);
     }
+    cx_free(&records->items);
+    backup_key_record_free(&records->key);
     cx_json_free(&records->earlier);
     cx_json_free(&records->problems);
     cx_free(&records->settings_id);
-}
-
-/* The node's user decides where the files in cert_dir lead, so they are read with no right beyond that user's: neither root's,
- * nor the right of the backup's timer to read all files. */
-static bool become_node_user(const cx_config *config, cx_err *err)
-{
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {0};
-    const struct passwd *user;
-    struct stat data;
-
-    if (stat(config->data_dir, &data) < 0)
-        return cx_fail_errno(err, "%s", config->data_dir);
-    if (geteuid() == 0 && data.st_uid == 0)
-        return true;
-    if (geteuid() == 0) {
-        user = getpwuid(data.st_uid);
-        if ((user != NULL ? initgroups(user->pw_name, data.st_gid) : setgroups(0, NULL)) < 0 ||
-            setgid(data.st_gid) < 0 || setuid(data.st_uid) < 0)
-            return cx_fail_errno(err, "become the owner of %s", config->data_dir);
-        setenv("HOME", user != NULL ? user->pw_dir : "/", 1);
-    }
-    return syscall(SYS_capset, &header, none) == 0 || cx_fail_errno(err, "drop capabilities");
 }
 
 /* ---- what this host has */
@@ -101,6 +82,7 @@ static void add_wanted(struct records *records, const char *kind, const char *gr
     for (size_t i = 0; i < records->count; i++)
         if (strcmp(records->items[i].prefix, prefix) == 0)
             return;
+    records->items = cx_realloc(records->items, records->count + 1, sizeof *records->items);
     records->items[records->count] = (struct wanted){kind, suffix, CX_TAKE(prefix), {0}};
     cx_buffer_add(&records->items[records->count++].bytes, bytes.data, bytes.size);
 }
@@ -141,9 +123,17 @@ static bool add_proof(const cx_run *run, const cx_config *config, struct records
     CX_AUTO(cx_free) char *cert = cx_config_cert(config, "node.crt");
     CX_AUTO(cx_free) char *cert_key = cx_config_cert(config, "node.key");
     CX_AUTO(cx_json_free) json_t *order = NULL;
+    CX_AUTO(cx_stop_acting) cx_acting acting = {0};
     cx_minisign_public key;
 
-    if (!backup_check_not_replaced(config, err) || !cx_minisign_read_public(key_path, &key, err))
+    if (records->key.is_refused)
+        return cx_fail(err, CX_PERMISSION,
+                       "the CA has recorded another signing key for %s, so a recovery would refuse "
+                       "its backups. An owner replaces it: sudo cx-backup records --replace-key. A "
+                       "key that was replaced once does not count again: make a new one",
+                       config->node_id);
+    if (!cx_minisign_read_public(key_path, &key, err) ||
+        !backup_act_as_node(config, &acting, err) || !backup_check_not_replaced(config, err))
         return false;
 
     CX_AUTO(cx_free) char *key_text = cx_repo_key_line(&key);
@@ -194,18 +184,57 @@ static bool add_settings(const cx_config *config, struct records *records, cx_er
     return true;
 }
 
+static void add_keys(const cx_run *run, struct records *records)
+{
+    CX_AUTO(cx_free) char *folder = backup_key_folder(run);
+    CX_AUTO(cx_free) char *sign_path = backup_key_path(run, backup_sign_file);
+    CX_AUTO(cx_minisign_secret_free) cx_minisign_secret *sign_key = NULL;
+    CX_AUTO(cx_earlier_keys_free) cx_earlier_keys earlier = {0};
+    const json_t *statement = records->key.statement;
+    cx_err ignored;
+
+    if (statement != NULL) {
+        CX_AUTO(cx_free) char *line = cx_json_line(statement);
+        CX_AUTO(cx_free)
+        char *subject = cx_format("%s%s", cx_json_text_or_empty(statement, "authority"),
+                                  cx_json_text_or_empty(statement, "text"));
+
+        add_wanted(records, "keys", "", cx_bytes_of(subject), "json", cx_bytes_of(line));
+    }
+    if (cx_minisign_read_secret(sign_path, &sign_key, &ignored))
+        cx_earlier_keys_read(folder, &earlier);
+    for (size_t i = 0; i < earlier.count; i++) {
+        CX_AUTO(cx_free) char *text = record_earlier_text(&earlier.items[i], sign_key);
+        CX_AUTO(cx_free)
+        char *id = cx_hex((cx_bytes){earlier.items[i].key.id, CX_MINISIGN_ID_SIZE});
+        CX_AUTO(cx_free) char *group = cx_format("%s-", id);
+
+        add_wanted(records, "earlier", group, cx_bytes_of(text), "json", cx_bytes_of(text));
+    }
+}
+
+static bool add_node_crl(const cx_config *config, struct records *records, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "crl.pem");
+    CX_AUTO(cx_stop_acting) cx_acting acting = {0};
+
+    return !cx_exists(path) ||
+           (backup_act_as_node(config, &acting, err) && add_crl(records, path, err));
+}
+
+/* The keys come before the proof: no reader must find a new key without what limits the old one. */
 static void add_own_records(const cx_run *run, const cx_config *config, struct records *records)
 {
     CX_AUTO(cx_free) char *pinned = cx_settings_path(config, "trust/crl.pem");
-    CX_AUTO(cx_free) char *of_node = cx_config_cert(config, "crl.pem");
-    const char *const lists[] = {of_node, pinned};
     cx_err err;
 
+    add_keys(run, records);
     if (!add_proof(run, config, records, &err))
         json_object_set_new(records->problems, "proof", cx_json_text(err.message));
-    for (size_t i = 0; i < CX_COUNT(lists); i++)
-        if (cx_exists(lists[i]) && !add_crl(records, lists[i], &err))
-            json_object_set_new(records->problems, "crl", cx_json_text(err.message));
+    if (!add_node_crl(config, records, &err))
+        json_object_set_new(records->problems, "crl", cx_json_text(err.message));
+    if (cx_exists(pinned) && !add_crl(records, pinned, &err))
+        json_object_set_new(records->problems, "crl", cx_json_text(err.message));
     if (!add_settings(config, records, &err))
         json_object_set_new(records->problems, "settings", cx_json_text(err.message));
 }
@@ -375,6 +404,28 @@ static json_t *store_everywhere(const cx_config *config, const cx_list *dests, c
                      records->has_ca, "digest", digest, "destinations", results);
 }
 
+static bool write_note(const cx_config *config, const char *folder, const char *path,
+                       const json_t *note, cx_err *err)
+{
+    CX_AUTO(cx_free) char *line = cx_json_line(note);
+    CX_AUTO(cx_stop_acting) cx_acting acting = {0};
+
+    return backup_act_as_node(config, &acting, err) && cx_make_folders(folder, 0700, NULL, err) &&
+           cx_replace(path, 0600, cx_bytes_of(line), err);
+}
+
+static json_t *read_note(const cx_config *config, const char *path)
+{
+    CX_AUTO(cx_stop_acting) cx_acting acting = {0};
+    json_t *note = NULL;
+    cx_err ignored;
+
+    return backup_act_as_node(config, &acting, &ignored) &&
+                   cx_json_read_file(path, NOTE_MAX, &note, &ignored)
+               ? note
+               : NULL;
+}
+
 static bool records_run(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct records_options *option = parsed;
@@ -396,15 +447,18 @@ static bool records_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_free) char *path = cx_path_join(folder, "records.json");
     struct stat about;
     bool is_ca_hidden = !(records.has_ca = stat(ca_key, &about) == 0) && errno == EACCES;
+    const char *unproven;
 
+    records.has_ca &= geteuid() != 0 || api_has_own_ca(config, &unproven, &ignored);
     /* Right after a revocation, only the CA has the new list. */
     if (access(of_ca, R_OK) == 0 && !add_crl(&records, of_ca, &ignored))
         json_object_set_new(records.problems, "crl", cx_json_text(ignored.message));
     if ((dests == &own && policy != NULL && !backup_policy_destinations(config, &own, err)) ||
-        (dests->count > 0 && !become_node_user(config, err)))
+        !backup_record_key(run, config, option->replace_key, &records.key, err))
         return false;
     if (dests->count > 0) {
-        if (cx_json_read_file(path, NOTE_MAX, &records.earlier, &ignored) && is_ca_hidden)
+        records.earlier = read_note(config, path);
+        if (records.earlier != NULL && is_ca_hidden)
             records.has_ca = json_is_true(json_object_get(records.earlier, "has_ca"));
         add_own_records(run, config, &records);
     }
@@ -414,20 +468,18 @@ static bool records_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free)
     json_t *note =
         is_due ? store_everywhere(config, dests, digest, &records) : json_incref(records.earlier);
-    CX_AUTO(cx_free) char *line = cx_json_line(note);
 
-    if (is_due && own.count > 0 && !run->dry_run &&
-        !(cx_make_folders(folder, 0700, NULL, err) &&
-          cx_replace(path, 0600, cx_bytes_of(line), err)))
+    if (is_due && own.count > 0 && !run->dry_run && !write_note(config, folder, path, note, err))
         return false;
     run->answer_no = !json_is_true(json_object_get(note, "ok"));
     if (run->answer_no)
         cx_remark(run, "%s", cx_json_text_or_empty(note, "reason"));
 
     CX_AUTO(cx_json_free)
-    json_t *document = json_pack("{s:b, s:b, s:b, s:O?}", "ok", !run->answer_no, "changed",
-                                 records.changed && !run->dry_run, "configured", dests->count > 0,
-                                 "destinations", json_object_get(note, "destinations"));
+    json_t *document =
+        json_pack("{s:b, s:b, s:b, s:b, s:O?}", "ok", !run->answer_no, "changed",
+                  records.changed && !run->dry_run, "configured", dests->count > 0, "key_recorded",
+                  records.key.is_recorded, "destinations", json_object_get(note, "destinations"));
 
     return cx_emit(run, document, err);
 }
@@ -458,11 +510,13 @@ const cx_command backup_records = {
     .name = "records",
     .summary = "store beside the backups what a recovery needs to trust them",
     .description =
-        "At each destination: a proof of this host's signing key and addresses, signed with the "
-        "node's certificate; the revocation list; and the cluster's settings, encrypted for the "
-        "recovery kit. It runs by itself before a backup, and after a change of the settings or "
-        "of the list. Root runs it as the node's user. It gives up on a destination after a few "
-        "seconds. Exit status 1: something is not stored.",
+        "It has the CA record this host's signing key, once. At each destination it stores: the "
+        "keys that the CA has recorded; this host's earlier keys; a proof of its key and "
+        "addresses, "
+        "signed with the node's certificate; the revocation list; and the cluster's settings, "
+        "encrypted for the recovery kit. It runs by itself before a backup, and after a change of "
+        "the settings or of the list. It gives up on the CA and on a destination after a few "
+        "seconds. Exit status 1: something is not stored, or the CA has another key of this host.",
     .options = options,
     .options_size = sizeof(struct records_options),
     .changes = true,

@@ -3,8 +3,13 @@
  *
  *     proof-KEY-SUBJECT-DIGEST.json   an order (pki/order.h) of the node's certificate: {"kind":"backup_key","format":1,
  *                                     "cluster","node_id","sign_key","advertise_addr","api_addr","ca_url","has_ca","tags","at"}
+ *     keys-SUBJECT-DIGEST.json        the signing keys that the CA has recorded for all hosts (pki/recorded_keys.h)
+ *     earlier-KEY-SUBJECT-DIGEST.json {"text","signature"}: the file of an earlier key (repo/earlier_keys.h), signed with today's
  *     crl-SUBJECT-DIGEST.pem          a revocation list
  *     settings-SUBJECT-DIGEST.age     the package of a version of the settings, encrypted for the recovery recipients
+ *
+ * A proof names a key, but the node's user can make one. So where the CA has recorded a key of the host, only recorded keys count,
+ * and the earlier keys that they have signed.
  *
  * KEY is the id of the signing key. SUBJECT stands for what the record says, DIGEST for its bytes: a proof or a package has
  * other bytes each time it is made. Anybody who can write to the storage can add a record, so names prove nothing. */
@@ -53,6 +58,16 @@ CX_MUST_CHECK bool record_proof_check_host(const json_t *fields, cx_err *err);
  * revocations are left to the caller, who owns proof->fields. */
 CX_MUST_CHECK bool record_proof_parse(cx_bytes bytes, const cx_trust *trust, const char *cluster,
                                       const char *node_id, record_proof *proof, cx_err *err);
+
+/* Adds a record `keys-` to `recorded`, if a trusted CA has signed it. */
+void record_keys_merge(cx_bytes bytes, const cx_trust *trust, json_t *recorded);
+bool record_keys_allow(const json_t *recorded, const char *node_id, const cx_minisign_public *key);
+/* The text of a record `earlier-`; caller owns. */
+char *record_earlier_text(const cx_earlier_key *earlier, const cx_minisign_secret *sign_key);
+/* Adds the key of such a record to `keys`, if the signer has signed it. */
+void record_earlier_merge(cx_bytes bytes, const cx_minisign_public *signer, cx_earlier_keys *keys);
+/* The most bytes that a record of this name may have. */
+size_t record_size_max(const record_entry *record);
 
 /* For a machine that lacks the node's public keys: the key of its newest proof, and the others as the repository's earlier
  * keys. NOT_FOUND: the CA of this file has signed none. */

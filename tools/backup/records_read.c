@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
-#include "pki/order.h"
+#include "pki/recorded_keys.h"
 #include "records.h"
 #include "repo/content.h"
 
@@ -61,6 +61,14 @@ bool record_has_prefix(const record_entry *record, const char *prefix)
     return strncmp(record->name, prefix, strlen(prefix)) == 0;
 }
 
+size_t record_size_max(const record_entry *record)
+{
+    return record_has_prefix(record, "proof-")  ? RECORD_PROOF_MAX
+           : record_has_prefix(record, "crl-")  ? CX_CERTS_BYTES_MAX
+           : record_has_prefix(record, "keys-") ? 2 * CX_RECORDED_KEYS_MAX
+                                                : RECORD_SETTINGS_MAX;
+}
+
 bool record_read(cx_repo *repo, const char *name, size_t size_max, cx_buffer *bytes, cx_err *err)
 {
     CX_AUTO(cx_free) char *key = cx_repo_key(repo, "recovery/%s", name);
@@ -92,7 +100,7 @@ bool record_copy_all(cx_repo *from, cx_repo *to, cx_err *err)
             is_there = strcmp(copied.items[j].name, name) == 0;
         if (is_there)
             continue;
-        if (record_read(from, name, RECORD_SETTINGS_MAX, &bytes, err)
+        if (record_read(from, name, record_size_max(&records.items[i]), &bytes, err)
                 ? !cx_dest_put(to->dest, key, cx_buffer_bytes(&bytes), CX_PUT_REPLACE, err)
                 : !cx_content_is_damage(err))
             return false;
@@ -164,48 +172,123 @@ bool record_proof_parse(cx_bytes bytes, const cx_trust *trust, const char *clust
     return true;
 }
 
-bool record_proven_keys(cx_repo *repo, const char *ca_file, cx_minisign_public *key, cx_err *err)
+void record_keys_merge(cx_bytes bytes, const cx_trust *trust, json_t *recorded)
 {
-    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
-    CX_AUTO(record_list_free) record_list records = {0};
+    CX_AUTO(cx_json_free) json_t *statement = NULL;
+    cx_err ignored;
+
+    (void)!(cx_json_parse(bytes, 2 * CX_RECORDED_KEYS_MAX, "record", &statement, &ignored) &&
+            cx_recorded_keys_merge(statement, trust, recorded, &ignored));
+}
+
+bool record_keys_allow(const json_t *recorded, const char *node_id, const cx_minisign_public *key)
+{
+    CX_AUTO(cx_free) char *line = cx_repo_key_line(key);
+
+    return cx_recorded_keys_allow(recorded, node_id, line);
+}
+
+char *record_earlier_text(const cx_earlier_key *earlier, const cx_minisign_secret *sign_key)
+{
+    CX_AUTO(cx_free) char *text = cx_earlier_key_text(earlier);
+    CX_AUTO(cx_free)
+    char *signature = cx_minisign_sign(sign_key, cx_bytes_of(text), "cx earlier key");
+    CX_AUTO(cx_json_free)
+    json_t *record = json_pack("{s:s, s:s}", "text", text, "signature", signature);
+
+    return cx_json_line(record);
+}
+
+void record_earlier_merge(cx_bytes bytes, const cx_minisign_public *signer, cx_earlier_keys *keys)
+{
+    CX_AUTO(cx_json_free) json_t *record = NULL;
+    CX_AUTO(cx_earlier_key_free) cx_earlier_key earlier = {0};
+    cx_err ignored;
+
+    if (!cx_json_parse(bytes, RECORD_SETTINGS_MAX, "record", &record, &ignored))
+        return;
+
+    cx_bytes text = cx_bytes_of(cx_json_text_or_empty(record, "text"));
+
+    if (cx_minisign_verify(signer, text, cx_bytes_of(cx_json_text_or_empty(record, "signature")),
+                           NULL, &ignored) &&
+        cx_earlier_key_parse(text, "record", &earlier, &ignored))
+        cx_earlier_keys_add(keys, &earlier);
+}
+
+/* A record of another kind, or one that is damaged, stays empty. */
+static bool read_kind(cx_repo *repo, const record_entry *record, const char *prefix,
+                      cx_buffer *bytes, cx_err *err)
+{
+    cx_buffer_clear(bytes);
+    if (!record_has_prefix(record, prefix) ||
+        record_read(repo, record->name, record_size_max(record), bytes, err))
+        return true;
+    cx_buffer_clear(bytes);
+    return cx_content_is_damage(err);
+}
+
+/* Each key that counts by its proof becomes an earlier key, as of the arrival of the newest. */
+static bool read_proofs(cx_repo *repo, const record_list *records, const cx_trust *trust,
+                        const json_t *recorded, cx_minisign_public *key, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
     record_proof newest = {0};
     int64_t replaced_ms = 0;
 
-    if (!cx_trust_open(ca_file, NULL, repo->cluster, &trust, err) ||
-        !record_list_read(repo, &records, err))
-        return false;
-    repo->earlier_keys = cx_realloc(repo->earlier_keys, records.count + 1, sizeof(cx_earlier_key));
-    repo->earlier_count = 0;
-    for (size_t i = records.count; i-- > 0;) {
-        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+    for (size_t i = records->count; i-- > 0;) {
         record_proof proof = {0};
 
-        if (!record_has_prefix(&records.items[i], "proof-"))
-            continue;
-        if (!record_read(repo, records.items[i].name, RECORD_PROOF_MAX, &bytes, err)) {
-            if (err->code == CX_INVALID || cx_content_is_damage(err))
-                continue;
+        if (!read_kind(repo, &records->items[i], "proof-", &bytes, err))
             return false;
-        }
         if (!record_proof_parse(cx_buffer_bytes(&bytes), trust, repo->cluster, repo->node_id,
                                 &proof, err))
             continue;
         cx_json_free(&proof.fields);
-        repo->earlier_keys[repo->earlier_count++].key = proof.sign_key;
+        if (!record_keys_allow(recorded, repo->node_id, &proof.sign_key))
+            continue;
+        cx_earlier_keys_add(&repo->earlier_keys, &(cx_earlier_key){.key = proof.sign_key});
         /* The certificate decides first: a host that was replaced can still sign with its old one. */
         if (proof.issued_ms != newest.issued_ms ? proof.issued_ms < newest.issued_ms
                                                 : proof.at_ms < newest.at_ms)
             continue;
         if (memcmp(&proof.sign_key, &newest.sign_key, sizeof proof.sign_key) != 0)
-            replaced_ms = records.items[i].arrived_ms;
+            replaced_ms = records->items[i].arrived_ms;
         newest = proof;
     }
-    for (size_t i = 0; i < repo->earlier_count; i++)
-        repo->earlier_keys[i].replaced_ms = replaced_ms;
-    repo->accepts_earlier_keys = true;
+    for (size_t i = 0; i < repo->earlier_keys.count; i++)
+        repo->earlier_keys.items[i].replaced_ms = replaced_ms;
     *key = newest.sign_key;
-    return repo->earlier_count > 0 ||
-           cx_fail(err, CX_NOT_FOUND, "node %s has stored no proof of its key that fits %s",
-                   repo->node_id, ca_file) ||
-           cx_hint(err, "prune it by --node-id and --trusted-key");
+    return true;
+}
+
+bool record_proven_keys(cx_repo *repo, const char *ca_file, cx_minisign_public *key, cx_err *err)
+{
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    CX_AUTO(record_list_free) record_list records = {0};
+    CX_AUTO(cx_json_free) json_t *recorded = json_object();
+    CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+
+    if (!cx_trust_open(ca_file, NULL, repo->cluster, &trust, err) ||
+        !record_list_read(repo, &records, err))
+        return false;
+    for (size_t i = 0; i < records.count; i++) {
+        if (!read_kind(repo, &records.items[i], "keys-", &bytes, err))
+            return false;
+        record_keys_merge(cx_buffer_bytes(&bytes), trust, recorded);
+    }
+    cx_earlier_keys_free(&repo->earlier_keys);
+    if (!read_proofs(repo, &records, trust, recorded, key, err))
+        return false;
+    if (repo->earlier_keys.count == 0)
+        return cx_fail(err, CX_NOT_FOUND, "node %s has stored no proof of its key that fits %s",
+                       repo->node_id, ca_file) ||
+               cx_hint(err, "prune it by --node-id and --trusted-key");
+    for (size_t i = 0; i < records.count; i++) {
+        if (!read_kind(repo, &records.items[i], "earlier-", &bytes, err))
+            return false;
+        record_earlier_merge(cx_buffer_bytes(&bytes), key, &repo->earlier_keys);
+    }
+    repo->accepts_earlier_keys = true;
+    return true;
 }

@@ -12,6 +12,7 @@
 #include "config/workstation.h"
 #include "records.h"
 #include "repo/schedule.h"
+#include "take_keys.h"
 
 enum { DESTINATIONS_MAX = 16, WAIT_MS = 10 * 60 * 1000 };
 enum { SETTINGS_SYNC_MS = 30 * 1000, FOLLOWER_START_MS = 5 * 1000 };
@@ -23,7 +24,7 @@ struct run_options {
     backup_key_options keys;
     int64_t grace_ms;
     const char *progress;
-    bool services;
+    bool services, no_services;
     cx_dest_limits limits;
 };
 
@@ -38,6 +39,7 @@ static const cx_option options[] = {
      "remove stored data after no backup has used it for this long"},
     {"services", CX_FLAG(struct run_options, services), NULL, NULL,
      "only the services of this host, not the node"},
+    {"no-services", CX_FLAG(struct run_options, no_services), NULL, NULL, "only the node"},
     CX_DEST_UPLOAD_OPTION(struct run_options, limits),
     CX_DEST_DOWNLOAD_OPTION(struct run_options, limits),
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "none",
@@ -433,7 +435,7 @@ static bool run_services(const struct session *like, struct outcome *outcome, cx
     const json_t *service;
     size_t at;
 
-    if (geteuid() != 0 && !like->option->services)
+    if (like->option->no_services || (geteuid() != 0 && !like->option->services))
         return true;
     if (!cx_services_load(like->config, &services, err))
         return false;
@@ -488,6 +490,7 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     CX_AUTO(cx_json_free) json_t *policy = NULL;
     CX_AUTO(cx_list_free) cx_list dests = {0};
     CX_AUTO(backup_close_keys) backup_keys keys = {0};
+    CX_AUTO(cx_free) char *folder = backup_key_folder(run);
     CX_AUTO(close_session) struct session session = {.run = run, .option = option, .keys = &keys};
     struct outcome outcome = {.destinations = json_array(), .ok = true};
     CX_AUTO(cx_json_free)
@@ -497,6 +500,7 @@ static bool follow_policy(cx_run *run, const struct run_options *option, const c
     if (!await_settings(run, config, err) || !backup_check_not_replaced(config, err) ||
         !cx_policy_load("backup", option->policy, config, &policy, err) ||
         (option->policy == NULL && !cx_policy_destinations(config, &dests, err)) ||
+        !backup_finish_taking_keys(run, config, folder, err) ||
         !backup_open_keys(run, &option->keys, &keys, err))
         return false;
     session.config = config;
@@ -524,6 +528,8 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     const struct run_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
 
+    if (option->services && option->no_services)
+        return cx_fail(err, CX_USAGE, "--services and --no-services exclude each other");
     if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
         !backup_config(run, &config, err))
         return false;

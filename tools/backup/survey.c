@@ -8,6 +8,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "config/settings.h"
+#include "key_record.h"
 #include "kit.h"
 #include "pki/crl.h"
 #include "records.h"
@@ -18,6 +19,8 @@ enum {
     NODES_MAX = 10000,
     PACKAGES_MAX = 16, /* of a host at one destination; it keeps fewer */
     SKIPPED_MAX = 10,
+    CA_URLS_MAX = 4,
+    EARLIER_MAX = 64, /* records of a host, at all destinations */
     SECOND_MS = 1000, /* a revocation list has whole seconds */
     PARTIAL_BEHIND_MS = 7 * 86400 * 1000,
 };
@@ -26,12 +29,21 @@ struct proof {
     record_proof record; /* without fields: a key that the caller knows */
     int64_t arrived_ms;
     int64_t until_ms; /* when it was revoked; INT64_MAX: never */
+    bool is_refused;  /* the CA has recorded other keys */
+};
+
+struct earlier_record {
+    cx_buffer bytes;
+    int64_t arrived_ms;
 };
 
 struct host {
     char *node_id;
     struct proof *proofs;
     size_t proof_count;
+    struct earlier_record *earlier_records;
+    size_t earlier_count;
+    cx_earlier_keys earlier_keys; /* of those records, once their signers are judged */
 };
 
 struct survey {
@@ -44,6 +56,7 @@ struct survey {
     size_t host_count;
     backup_repos repos; /* each node at each destination */
     json_t *revoked;    /* {SERIAL: ms} */
+    json_t *recorded;   /* the keys that the CA has recorded */
     json_t *taken;      /* {NAME: true}: all hosts store the same lists and packages */
     json_t *crls, *settings, *unreachable;
     cx_list clusters; /* that the storage has */
@@ -55,6 +68,10 @@ static void free_survey(struct survey *survey)
     for (size_t i = 0; i < survey->host_count; i++) {
         for (size_t j = 0; j < survey->hosts[i].proof_count; j++)
             cx_json_free(&survey->hosts[i].proofs[j].record.fields);
+        for (size_t j = 0; j < survey->hosts[i].earlier_count; j++)
+            cx_buffer_free(&survey->hosts[i].earlier_records[j].bytes);
+        cx_free(&survey->hosts[i].earlier_records);
+        cx_earlier_keys_free(&survey->hosts[i].earlier_keys);
         cx_free(&survey->hosts[i].proofs);
         cx_free(&survey->hosts[i].node_id);
     }
@@ -63,6 +80,7 @@ static void free_survey(struct survey *survey)
     cx_trust_close(&survey->trust);
     backup_close_repos(&survey->repos);
     cx_json_free(&survey->revoked);
+    cx_json_free(&survey->recorded);
     cx_json_free(&survey->taken);
     cx_json_free(&survey->inventory);
     cx_list_free(&survey->clusters);
@@ -158,11 +176,11 @@ static void add_proof(struct host *host, struct proof proof)
 
 /* False: the destination has stopped answering. A record that is damaged or forged only stays empty. */
 static bool fetch_record(struct survey *survey, cx_repo *repo, const record_entry *record,
-                         size_t size_max, cx_buffer *bytes)
+                         cx_buffer *bytes)
 {
     cx_err err;
 
-    if (record_read(repo, record->name, size_max, bytes, &err))
+    if (record_read(repo, record->name, record_size_max(record), bytes, &err))
         return true;
     cx_buffer_clear(bytes);
     if (cx_content_is_damage(&err))
@@ -185,7 +203,7 @@ static bool read_packages(struct survey *survey, cx_repo *repo, const record_lis
 
         if (!record_has_prefix(record, "settings-") || json_object_get(survey->taken, name) != NULL)
             continue;
-        if (!fetch_record(survey, repo, record, RECORD_SETTINGS_MAX, &sealed))
+        if (!fetch_record(survey, repo, record, &sealed))
             return true;
         if (!cx_age_open(survey->spec->identities, cx_buffer_bytes(&sealed), RECORD_SETTINGS_MAX,
                          &text, &refusal) ||
@@ -207,6 +225,31 @@ static bool read_packages(struct survey *survey, cx_repo *repo, const record_lis
     return true;
 }
 
+static bool take_record(struct survey *survey, cx_repo *repo, const record_entry *record,
+                        cx_buffer *bytes, cx_err *err)
+{
+    struct host *host = find_host(survey, repo->node_id);
+    struct proof proof = {.arrived_ms = record->arrived_ms, .until_ms = INT64_MAX};
+
+    if (record_has_prefix(record, "crl-") || record_has_prefix(record, "keys-"))
+        json_object_set_new(survey->taken, record->name, json_true());
+    if (record_has_prefix(record, "crl-"))
+        return take_crl(survey, cx_buffer_bytes(bytes), survey->crls, err);
+    if (record_has_prefix(record, "keys-")) {
+        record_keys_merge(cx_buffer_bytes(bytes), survey->trust, survey->recorded);
+    } else if (record_has_prefix(record, "earlier-") && host->earlier_count < EARLIER_MAX) {
+        host->earlier_records = cx_realloc(host->earlier_records, host->earlier_count + 1,
+                                           sizeof *host->earlier_records);
+        host->earlier_records[host->earlier_count++] =
+            (struct earlier_record){*bytes, record->arrived_ms};
+        *bytes = (cx_buffer){0};
+    } else if (record_proof_parse(cx_buffer_bytes(bytes), survey->trust, repo->cluster,
+                                  repo->node_id, &proof.record, err)) {
+        add_proof(host, proof);
+    }
+    return true;
+}
+
 static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
 {
     CX_AUTO(record_list_free) record_list records = {0};
@@ -218,23 +261,15 @@ static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
     for (size_t i = 0; i < records.count && survey->trust != NULL; i++) {
         const record_entry *record = &records.items[i];
         CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
-        struct proof proof = {.arrived_ms = record->arrived_ms, .until_ms = INT64_MAX};
-        bool is_crl = record_has_prefix(record, "crl-");
 
-        if ((!is_crl && !record_has_prefix(record, "proof-")) ||
+        if (!(record_has_prefix(record, "crl-") || record_has_prefix(record, "proof-") ||
+              record_has_prefix(record, "keys-") || record_has_prefix(record, "earlier-")) ||
             json_object_get(survey->taken, record->name) != NULL)
             continue;
-        if (!fetch_record(survey, repo, record, is_crl ? CX_CERTS_BYTES_MAX : RECORD_PROOF_MAX,
-                          &bytes))
+        if (!fetch_record(survey, repo, record, &bytes))
             return true;
-        if (is_crl && bytes.size > 0) {
-            json_object_set_new(survey->taken, record->name, json_true());
-            if (!take_crl(survey, cx_buffer_bytes(&bytes), survey->crls, err))
-                return false;
-        }
-        if (!is_crl && record_proof_parse(cx_buffer_bytes(&bytes), survey->trust, repo->cluster,
-                                          repo->node_id, &proof.record, &refusal))
-            add_proof(host, proof);
+        if (bytes.size > 0 && !take_record(survey, repo, record, &bytes, err))
+            return false;
     }
     survey->has_trace |= host->proof_count > 0 || json_array_size(survey->crls) > 0;
     return host->proof_count == 0 || survey->spec->output == NULL ||
@@ -267,38 +302,123 @@ static int64_t key_valid_until(const struct host *host, const cx_minisign_public
 
     for (size_t i = 0; i < host->proof_count; i++)
         if (memcmp(&host->proofs[i].record.sign_key, key, sizeof *key) == 0 &&
-            host->proofs[i].until_ms > until_ms)
+            !host->proofs[i].is_refused && host->proofs[i].until_ms > until_ms)
             until_ms = host->proofs[i].until_ms;
     return until_ms;
 }
 
-static bool add_known_keys(const struct survey *survey, struct host *host, cx_err *err)
+static bool add_kit_key(const struct survey *survey, struct host *host, cx_err *err)
 {
-    const backup_survey_spec *spec = survey->spec;
-    const char *kit_node_id = cx_json_text_or_empty(survey->inventory, "node_id");
-    CX_AUTO(cx_free) char *kit_key = cx_path_join(spec->kit_dir, backup_trusted_file);
+    CX_AUTO(cx_free) char *path = cx_path_join(survey->spec->kit_dir, backup_trusted_file);
     struct proof proof = {.until_ms = INT64_MAX};
 
-    if (strcmp(kit_node_id, host->node_id) == 0 && cx_exists(kit_key)) {
-        if (!cx_minisign_read_public(kit_key, &proof.record.sign_key, err))
-            return false;
-        if (key_valid_until(host, &proof.record.sign_key) == 0) /* else its revocation counts */
-            add_proof(host, proof);
-    }
-    if (spec->trusted_key == NULL ||
-        strcmp(spec->trusted_node_id ?: kit_node_id, host->node_id) != 0)
+    if (strcmp(cx_json_text_or_empty(survey->inventory, "node_id"), host->node_id) != 0 ||
+        !cx_exists(path))
         return true;
-    if (!cx_minisign_read_public(spec->trusted_key, &proof.record.sign_key, err))
+    if (!cx_minisign_read_public(path, &proof.record.sign_key, err))
         return false;
-    add_proof(host, proof);
+    if (key_valid_until(host, &proof.record.sign_key) == 0) /* else its revocation counts */
+        add_proof(host, proof);
     return true;
+}
+
+/* The key of a lost host counts by its proofs again, once a recorded key has named it. A key with a list needs no proof. */
+static void apply_recorded_keys(const struct survey *survey, struct host *host)
+{
+    for (size_t i = 0; i < host->proof_count; i++)
+        host->proofs[i].is_refused =
+            !record_keys_allow(survey->recorded, host->node_id, &host->proofs[i].record.sign_key);
+    for (size_t i = 0; i < host->proof_count; i++)
+        for (size_t j = 0; j < host->earlier_count; j++)
+            if (!host->proofs[i].is_refused &&
+                host->earlier_records[j].arrived_ms < host->proofs[i].until_ms)
+                record_earlier_merge(cx_buffer_bytes(&host->earlier_records[j].bytes),
+                                     &host->proofs[i].record.sign_key, &host->earlier_keys);
+    for (size_t i = 0; i < host->proof_count; i++) {
+        const cx_earlier_key *earlier =
+            cx_earlier_keys_find(&host->earlier_keys, &host->proofs[i].record.sign_key);
+
+        if (earlier != NULL)
+            host->proofs[i].is_refused = earlier->manifests != NULL;
+    }
+    for (size_t i = 0; i < host->earlier_keys.count; i++)
+        if (host->earlier_keys.items[i].manifests != NULL)
+            add_proof(host, (struct proof){.record.sign_key = host->earlier_keys.items[i].key,
+                                           .until_ms = INT64_MAX});
+}
+
+static bool add_given_key(const struct survey *survey, struct host *host, cx_err *err)
+{
+    const backup_survey_spec *spec = survey->spec;
+    CX_AUTO(cx_earlier_key_free) cx_earlier_key given = {0};
+
+    if (spec->trusted_key == NULL ||
+        strcmp(spec->trusted_node_id ?: cx_json_text_or_empty(survey->inventory, "node_id"),
+               host->node_id) != 0)
+        return true;
+    if (!cx_earlier_key_read(spec->trusted_key, &given, err))
+        return false;
+    cx_earlier_keys_trust(&host->earlier_keys, &given);
+    add_proof(host, (struct proof){.record.sign_key = given.key, .until_ms = INT64_MAX});
+    return true;
+}
+
+/* Whoever can delete in the storage can remove the records of keys there. The kit and a living CA still have them. */
+static void read_recorded_elsewhere(struct survey *survey)
+{
+    CX_AUTO(cx_free) char *of_kit = cx_path_join(survey->spec->kit_dir, KIT_RECORDED_KEYS);
+    CX_AUTO(cx_free) char *ca_file = cx_path_join(survey->spec->kit_dir, "ca/ca.crt");
+    CX_AUTO(cx_free) char *config_file = cx_path_join(survey->spec->kit_dir, "config.yaml");
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
+    CX_AUTO(cx_json_free) json_t *node_ids = json_array(), *urls = json_array();
+    cx_err ignored;
+
+    if (cx_read_file(of_kit, KIT_MAX, &bytes, &ignored))
+        record_keys_merge(cx_buffer_bytes(&bytes), survey->trust, survey->recorded);
+    if (survey->spec->output == NULL)
+        return;
+    if (cx_config_load(config_file, false, &config, &ignored))
+        add_once(urls, config->configured_ca_url);
+    for (size_t i = 0; i < survey->host_count; i++) {
+        const struct host *host = &survey->hosts[i];
+
+        json_array_append_new(node_ids, json_string(host->node_id));
+        for (size_t j = 0; j < host->proof_count; j++)
+            if (json_is_string(json_object_get(host->proofs[j].record.fields, "ca_url")))
+                add_once(urls, cx_json_text_or_empty(host->proofs[j].record.fields, "ca_url"));
+    }
+    for (size_t i = 0; i < json_array_size(urls) && i < CA_URLS_MAX; i++)
+        if (backup_ask_recorded_keys(json_string_value(json_array_get(urls, i)), ca_file,
+                                     survey->cluster, node_ids, survey->recorded, &ignored))
+            return;
 }
 
 /* ---- backups */
 
+/* Why a key that has signed this backup does not count for it. NULL: it does. */
+static const char *judge_signer(const struct host *host, const cx_minisign_public *key,
+                                const cx_stored_backup *backup, cx_bytes manifest)
+{
+    const cx_earlier_key *earlier = cx_earlier_keys_find(&host->earlier_keys, key);
+    const int64_t until_ms = key_valid_until(host, key);
+
+    if (until_ms == 0)
+        return "only the node vouches for the key that signed it, and the CA has recorded another. "
+               "If root had that key";
+    if (earlier != NULL && !cx_earlier_key_has_listed(earlier, manifest))
+        return "root did not find it when it took the key that signed it from the node's user. If "
+               "it was elsewhere then";
+    if (backup->arrived_ms >= until_ms)
+        return "it arrived after the host's certificate was revoked. If that is because the "
+               "storage is a later copy";
+    return NULL;
+}
+
+/* is_refused: its signer is known, and does not count. */
 static bool read_signed_manifest(const struct host *host, cx_repo *repo,
                                  const cx_stored_backup *backup, cx_manifest **manifest,
-                                 const cx_minisign_public **key, cx_err *err)
+                                 const cx_minisign_public **key, bool *is_refused, cx_err *err)
 {
     cx_fail(err, CX_PERMISSION, "the storage has no proof of this host's signing key");
     for (size_t i = host->proof_count; i-- > 0;) {
@@ -309,22 +429,24 @@ static bool read_signed_manifest(const struct host *host, cx_repo *repo,
             is_tried |= memcmp(&host->proofs[j].record.sign_key, candidate, sizeof *candidate) == 0;
         if (is_tried)
             continue;
-        if (!cx_repo_manifest(repo, backup->id, candidate, manifest, NULL, err)) {
+
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+        if (!cx_repo_manifest(repo, backup->id, candidate, manifest, &text, err)) {
             if (!cx_minisign_is_other_key(err))
                 return false;
             cx_fail(err, CX_PERMISSION, "the storage has no proof of the key that signed it");
-        } else if (backup->arrived_ms < key_valid_until(host, candidate)) {
-            *key = candidate;
-            return true;
-        } else {
-            CX_AUTO(cx_free) char *line = cx_repo_key_line(candidate);
-
-            return cx_fail(
-                err, CX_PERMISSION,
-                "it arrived after the host's certificate was revoked. If that is because the "
-                "storage is a later copy, give --trusted-key a file with the line %s",
-                line);
+            continue;
         }
+
+        const char *refusal = judge_signer(host, candidate, backup, cx_buffer_bytes(&text));
+        CX_AUTO(cx_free) char *line = cx_repo_key_line(candidate);
+
+        *is_refused = refusal != NULL;
+        *key = *is_refused ? NULL : candidate;
+        return !*is_refused ||
+               cx_fail(err, CX_PERMISSION, "%s, give --trusted-key a file with the line %s",
+                       refusal, line);
     }
     return false;
 }
@@ -367,11 +489,16 @@ static bool try_to_open(const struct survey *survey, cx_repo *repo, const cx_man
                                                 component, err);
 }
 
-static bool save_key(const struct survey *survey, const cx_minisign_public *key, json_t *keys,
-                     json_t **path, cx_err *err)
+/* A list goes with its key. */
+static bool save_key(const struct survey *survey, const struct host *host,
+                     const cx_minisign_public *key, json_t *keys, json_t **path, cx_err *err)
 {
+    const cx_earlier_key *earlier = cx_earlier_keys_find(&host->earlier_keys, key);
     CX_AUTO(cx_free) char *line = cx_repo_key_line(key);
-    CX_AUTO(cx_free) char *text = cx_format("untrusted comment: minisign public key\n%s\n", line);
+    CX_AUTO(cx_free)
+    char *text = earlier != NULL && earlier->manifests != NULL
+                     ? cx_earlier_key_text(earlier)
+                     : cx_format("untrusted comment: minisign public key\n%s\n", line);
 
     return save_file(survey, "key", "pub", cx_bytes_of(text), keys, path, err);
 }
@@ -415,6 +542,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
         CX_AUTO(cx_manifest_free) cx_manifest *manifest = NULL;
         const cx_minisign_public *key = NULL;
         json_t *key_file = NULL;
+        bool is_refused = false;
 
         if (!backup->is_complete || backup->is_removed ||
             (survey->spec->at_ms != 0 && backup->created_ms > survey->spec->at_ms) ||
@@ -422,7 +550,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
             !is_better(survey, json_object_get(found, name), backup->created_ms, true))
             continue;
 
-        bool opens = read_signed_manifest(host, repo, backup, &manifest, &key, &why) &&
+        bool opens = read_signed_manifest(host, repo, backup, &manifest, &key, &is_refused, &why) &&
                      try_to_open(survey, repo, manifest, &why);
         int64_t rank = rank_backup(backup, manifest);
 
@@ -431,7 +559,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
             return true;
         }
         survey->has_trace |= key != NULL;
-        if (key != NULL && !save_key(survey, key, keys, &key_file, err))
+        if (key != NULL && !save_key(survey, host, key, keys, &key_file, err))
             return false;
 
         CX_AUTO(cx_json_free)
@@ -443,6 +571,8 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
 
         if (manifest != NULL)
             json_object_set_new(entry, "format", json_integer(manifest->format));
+        if (!opens)
+            json_object_set_new(entry, "signer_refused", json_boolean(is_refused));
         if (!opens && json_object_get(skipped, name) == NULL)
             json_object_set_new(skipped, name, json_array());
         if (!opens && json_array_size(json_object_get(skipped, name)) < SKIPPED_MAX)
@@ -465,9 +595,10 @@ static json_t *backups_to_json(json_t *found, const json_t *skipped)
         json_array_foreach (json_object_get(skipped, name), i, other)
             if (json_is_true(json_object_get(best, "opens")) &&
                 cx_json_int_or_zero(other, "rank") >= cx_json_int_or_zero(best, "rank"))
-                json_array_append_new(newer,
-                                      json_pack("{s:O, s:O}", "id", json_object_get(other, "id"),
-                                                "reason", json_object_get(other, "reason")));
+                json_array_append_new(
+                    newer, json_pack("{s:O, s:O, s:O}", "id", json_object_get(other, "id"),
+                                     "reason", json_object_get(other, "reason"), "signer_refused",
+                                     json_object_get(other, "signer_refused")));
         json_object_del(best, "rank");
         json_object_set_new(best, "skipped", newer);
         json_array_insert(backups, name[0] == '\0' ? 0 : json_array_size(backups), best);
@@ -496,7 +627,10 @@ static bool describe_host(struct survey *survey, struct host *host, json_t *host
     bool is_revoked = false;
 
     apply_revocations(survey, host);
-    if (!add_known_keys(survey, host, err))
+    if (!add_kit_key(survey, host, err))
+        return false;
+    apply_recorded_keys(survey, host);
+    if (!add_given_key(survey, host, err))
         return false;
     for (size_t i = 0; i < host->proof_count; i++) {
         const struct proof *proof = &host->proofs[i];
@@ -504,9 +638,9 @@ static bool describe_host(struct survey *survey, struct host *host, json_t *host
         is_revoked |= proof->until_ms != INT64_MAX;
         if (proof->record.fields != NULL)
             add_once(serials, proof->record.serial);
-        if (proof->arrived_ms >= proof->until_ms)
+        if (proof->is_refused || proof->arrived_ms >= proof->until_ms)
             continue;
-        if (!save_key(survey, &proof->record.sign_key, keys, NULL, err))
+        if (!save_key(survey, host, &proof->record.sign_key, keys, NULL, err))
             return false;
         if (proof->record.fields != NULL && is_newer_proof(proof, newest))
             newest = proof;
@@ -522,14 +656,15 @@ static bool describe_host(struct survey *survey, struct host *host, json_t *host
 
     json_array_append_new(
         hosts,
-        json_pack("{s:s, s:O?, s:O?, s:O?, s:b, s:o, s:O?, s:b, s:O, s:O, s:o}", "node_id",
+        json_pack("{s:s, s:O?, s:O?, s:O?, s:b, s:o, s:O?, s:b, s:b, s:O, s:O, s:o}", "node_id",
                   host->node_id, "advertise_addr", json_object_get(fields, "advertise_addr"),
                   "api_addr", json_object_get(fields, "api_addr"), "ca_url",
                   json_object_get(fields, "ca_url"), "has_ca",
                   json_is_true(json_object_get(fields, "has_ca")), "tags",
                   fields != NULL ? json_copy(json_object_get(fields, "tags")) : json_object(),
                   "seen_at", json_object_get(fields, "at"), "revoked",
-                  newest != NULL ? newest->until_ms != INT64_MAX : is_revoked, "serials", serials,
+                  newest != NULL ? newest->until_ms != INT64_MAX : is_revoked, "key_recorded",
+                  json_object_get(survey->recorded, host->node_id) != NULL, "serials", serials,
                   "trusted_keys", keys, "backups", backups_to_json(found, skipped)));
     return true;
 }
@@ -624,6 +759,7 @@ bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx
     CX_AUTO(free_survey)
     struct survey survey = {.spec = spec,
                             .revoked = json_object(),
+                            .recorded = json_object(),
                             .taken = json_object(),
                             .crls = json_array(),
                             .settings = json_array(),
@@ -647,6 +783,8 @@ bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx
     for (size_t i = 0; i < survey.repos.count && !cx_interrupted(); i++)
         if (!read_records(&survey, survey.repos.items[i], err))
             return false;
+    if (survey.trust != NULL)
+        read_recorded_elsewhere(&survey);
     for (size_t i = 0; i < survey.host_count && !cx_interrupted(); i++)
         if (!describe_host(&survey, &survey.hosts[i], hosts, err))
             return false;

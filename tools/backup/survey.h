@@ -1,14 +1,15 @@
 /* Survey: what a recovery kit finds in the storage. It changes nothing there, and trusts nothing that it reads.
  *
  * A signing key counts for a node when a proof (records.h) verifies up to the kit's CA, also by an expired certificate. A
- * revocation ends that certificate and the node's earlier ones: their keys count only for backups that arrived before it. */
+ * revocation ends that certificate and the node's earlier ones: their keys count only for backups that arrived before it.
+ * Where the CA has recorded a key of the node, a proof of any other counts for nothing. A survey with output asks the CA, if it lives. */
 #pragma once
 
 #include "base/json.h"
 #include "seal/age.h"
 
 typedef struct backup_survey_spec {
-    const char *kit_dir; /* of it, only kit.json, sign.pub, ca/ca.crt and ca/crl.pem are read */
+    const char *kit_dir; /* of it, no secret is read */
     const cx_list *repos;
     const cx_age_identities *identities;
     /* The file of a key that counts whatever proofs and lists say, and its node (NULL: the kit's). NULL: none. */

@@ -170,8 +170,9 @@ static bool check_none_remains(ca_store *store, cx_err *err)
     if (!ca_change_list_remaining(store, remaining, err))
         return false;
     json_array_foreach (remaining, i, holder)
-        cx_buffer_addf(&names, "%s%s %s", i > 0 ? ", " : "", cx_json_text_or_empty(holder, "kind"),
-                       cx_json_text_or_empty(holder, "name"));
+        cx_buffer_addf(&names, "%s%s %s (serial %s)", i > 0 ? ", " : "",
+                       cx_json_text_or_empty(holder, "kind"), cx_json_text_or_empty(holder, "name"),
+                       cx_json_text_or_empty(holder, "serial"));
     if (names.size == 0)
         return true;
     cx_fail(err, CX_BUSY, "certificates of the old authority are still in use: %s",

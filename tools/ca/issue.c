@@ -11,6 +11,7 @@
 #include "config/config.h"
 #include "config/sender.h"
 #include "config/workstation.h"
+#include "emit.h"
 #include "leaf.h"
 #include "pki/san.h"
 #include "withdraw.h"
@@ -265,7 +266,7 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
         ca_leaf_describe(cert, &leaf_request.identity, changed || json_array_size(revoked) > 0);
     ca_tell_revoked(run, &leaf_request.identity, revoked, document);
     add_paths(document, &files, store, changed);
-    return cx_emit(run, document, err);
+    return ca_emit_with_roles(run, document, err);
 }
 
 const cx_command ca_issue = {

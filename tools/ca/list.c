@@ -4,6 +4,7 @@
 
 #include "base/time.h"
 #include "commands.h"
+#include "emit.h"
 #include "leaf.h"
 
 #define DAY_MS INT64_C(86400000)
@@ -135,7 +136,7 @@ static bool list_certificates(cx_run *run, const void *parsed, cx_err *err)
         return false;
     document = json_pack("{s:O, s:I}", "certificates", certificates, "count",
                          (json_int_t)json_array_size(certificates));
-    return cx_emit(run, document, err);
+    return ca_emit_with_roles(run, document, err);
 }
 
 const cx_command ca_list = {

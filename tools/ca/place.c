@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/own_ca.h"
 #include "base/io.h"
+#include "config/ca_dir.h"
 #include "config/config.h"
 
 static void set_paths(ca_place *place, char *folder, char *cert, char *key)
@@ -22,10 +24,16 @@ static void set_paths(ca_place *place, char *folder, char *cert, char *key)
 static bool find_by_config(const cx_run *run, ca_place *place, cx_err *err)
 {
     CX_AUTO(cx_config_free) cx_config *config = NULL;
+    const char *unproven;
 
     if (!cx_config_load(run->config_path, run->config_is_default, &config, err))
         return false;
     set_paths(place, cx_strdup(config->ca_dir), NULL, NULL);
+    /* Other users can't read the key that would prove the CA. */
+    if (geteuid() == 0 ? !api_has_own_ca(config, &unproven, &place->refusal) && unproven != NULL
+                       : config->unproven_ca_dir != NULL &&
+                             !cx_ca_dir_refuse(config->unproven_ca_dir, &place->refusal))
+        place->is_refused = true;
     return true;
 }
 
@@ -61,7 +69,7 @@ static bool find_as_named(const cx_run *run, const ca_place_options *options, ca
     return find_by_config(run, place, err);
 }
 
-bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place *place, cx_err *err)
+bool ca_place_look(const cx_run *run, const ca_place_options *options, ca_place *place, cx_err *err)
 {
     if (!find_as_named(run, options, place, err))
         return false;
@@ -72,6 +80,15 @@ bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place 
         set_paths(place, folder, NULL, NULL);
     }
     return true;
+}
+
+bool ca_place_find(const cx_run *run, const ca_place_options *options, ca_place *place, cx_err *err)
+{
+    if (!ca_place_look(run, options, place, err))
+        return false;
+    if (place->is_refused)
+        *err = place->refusal;
+    return !place->is_refused;
 }
 
 void ca_place_free(ca_place *place)

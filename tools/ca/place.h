@@ -30,8 +30,14 @@ typedef struct ca_place {
     char *audit;
     char *lock;
     char *crl;
+    bool is_refused; /* the host has a CA that does not count (api/own_ca.h), */
+    cx_err refusal;  /* for this reason */
 } ca_place;
 
+/* For a command that also works without a CA. */
+CX_MUST_CHECK bool ca_place_look(const cx_run *run, const ca_place_options *options,
+                                 ca_place *place, cx_err *err);
+/* The same, but PERMISSION if a CA was passed over. */
 CX_MUST_CHECK bool ca_place_find(const cx_run *run, const ca_place_options *options,
                                  ca_place *place, cx_err *err);
 void ca_place_free(ca_place *place);

@@ -12,6 +12,7 @@
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
+#include "emit.h"
 #include "leaf.h"
 
 enum { CALL_MS = 15000 };
@@ -155,7 +156,7 @@ static bool find_url(const cx_run *run, const struct renew_options *option, char
     if (place_option->ca_dir != NULL || place_option->ca_cert != NULL ||
         place_option->ca_key != NULL)
         return true;
-    if (!ca_place_find(run, place_option, &place, err) ||
+    if (!ca_place_look(run, place_option, &place, err) ||
         !cx_config_load(run->config_path, run->config_is_default, &config, err))
         return false;
     if (access(place.key, R_OK) != 0 && config->ca_url[0] != '\0')
@@ -205,7 +206,7 @@ static bool renew_certificate(cx_run *run, const void *parsed, cx_err *err)
     json_object_set_new(document, "certificate", cx_json_text(option->cert));
     if (changed && run->dry_run)
         json_object_set_new(document, "serial", json_null());
-    return cx_emit(run, document, err);
+    return ca_emit_with_roles(run, document, err);
 }
 
 const cx_command ca_renew = {

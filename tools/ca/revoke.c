@@ -1,4 +1,4 @@
-/* revoke: certificates that must no longer be trusted. By name, all valid ones are revoked, so
+/* revoke: certificates that must no longer be trusted. By name, all of them are revoked, so
  * that none is forgotten. Of a compromised key, all certificates with that key are. The record
  * comes first, then the audit log, then crl.pem. */
 #include <ctype.h>
@@ -74,7 +74,7 @@ static bool find_by_name(ca_store *store, cx_identity_kind kind, const char *nam
     if (!ca_find_by_name(store, kind, name, serials, err))
         return false;
     if (serials->count == 0) {
-        cx_fail(err, CX_NOT_FOUND, "%s %s has no valid certificate in the record",
+        cx_fail(err, CX_NOT_FOUND, "%s %s has no certificate to revoke in the record",
                 cx_identity_kind_word(kind), name);
         return cx_hint(err, "cx-ca list --all shows the record; --serial S --force revokes what is "
                             "not in it");
@@ -222,7 +222,8 @@ const cx_command ca_revoke = {
         "Records the revocation and signs a new list. Nodes read it from crl.pem in their "
         "cert_dir; `caxton security distribute-crl` copies it there. The list is also put beside "
         "the backups: `stored` says whether that has worked. With a name, every "
-        "certificate of that name is revoked that is valid or could be renewed. A key that was "
+        "certificate that this person or node ever had is revoked, since an expired one can still "
+        "sign; of a service, every one that is valid or could be renewed. A key that was "
         "revoked as compromised never gets a certificate again, under any name.",
     .options = options,
     .options_size = sizeof(struct revoke_options),

@@ -54,6 +54,15 @@ CX_MUST_CHECK bool serve_trust(ca_store *store, const json_t *body, json_t **ans
 /* {"order","countersignature"?}: a version of the settings. Answers {"countersignature","uri"}. */
 CX_MUST_CHECK bool serve_countersign(ca_store *store, const json_t *body, json_t **answer,
                                      cx_err *err);
+/* {"order"} of a node or an owner, with {"kind":"record_backup_key","node_id","sign_key"}; or {"node_ids"}, which only asks.
+ * Answers with the statement of pki/recorded_keys.h. */
+CX_MUST_CHECK bool serve_backup_keys(ca_store *store, const json_t *body, json_t **answer,
+                                     cx_err *err);
+/* Fails unless an owner has signed the order, by the CA's own records, which are newer than any revocation list. */
+CX_MUST_CHECK bool serve_check_owner(ca_store *store, const json_t *order, const cx_trust *trust,
+                                     cx_identity *who, cx_err *err);
+/* Adds a line to the audit log, durably. Takes `fields`. */
+CX_MUST_CHECK bool serve_audit(ca_store *store, const char *event, json_t *fields, cx_err *err);
 /* For a command that changes the authorities: gives the server, if there is one, the new ca.crt and a
  * certificate of `authority`. */
 CX_MUST_CHECK bool serve_follow(const cx_run *run, const ca_store *store, const X509 *authority,

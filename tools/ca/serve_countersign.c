@@ -18,9 +18,8 @@ static bool check_is_version(const ca_store *store, const char *text, cx_err *er
                    store->cluster);
 }
 
-/* By the CA's own records, which are newer than any revocation list. */
-static bool check_owner(ca_store *store, const json_t *order, const cx_trust *trust,
-                        cx_identity *who, cx_err *err)
+bool serve_check_owner(ca_store *store, const json_t *order, const cx_trust *trust,
+                       cx_identity *who, cx_err *err)
 {
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
     char serial[CX_SERIAL_SIZE];
@@ -62,18 +61,10 @@ static bool audit_once(ca_store *store, const char *text, const cx_identity *who
     if (!cx_step(statement, &is_known, err))
         return false;
     cx_statement_done(&statement);
-    if (is_known)
-        return true;
-    if (!cx_db_begin(store->db, err))
-        return false;
-    if (audit_add(store->db, "settings_countersigned",
-                  json_pack("{s:s, s:s, s:s, s:s}", "id", id, "name", who->name, "key_sha256",
-                            authority, "from", store->peer),
-                  store->now_ms, err) &&
-        cx_db_commit(store->db, err))
-        return audit_flush(store->db, store->place.audit, err);
-    cx_db_rollback(store->db);
-    return false;
+    return is_known || serve_audit(store, "settings_countersigned",
+                                   json_pack("{s:s, s:s, s:s, s:s}", "id", id, "name", who->name,
+                                             "key_sha256", authority, "from", store->peer),
+                                   err);
 }
 
 bool serve_countersign(ca_store *store, const json_t *body, json_t **answer, cx_err *err)
@@ -93,7 +84,7 @@ bool serve_countersign(ca_store *store, const json_t *body, json_t **answer, cx_
     /* What the old authority has countersigned, the new one countersigns too. */
     if (!cx_order_check_countersignature(order, json_object_get(body, "countersignature"), trust,
                                          &who, err) &&
-        !check_owner(store, order, trust, &who, err))
+        !serve_check_owner(store, order, trust, &who, err))
         return false;
     if (!cx_order_countersign(order, store->key, &countersignature, err) ||
         !audit_once(store, text, &who, countersignature, err))

@@ -6,7 +6,7 @@
 #include "base/time.h"
 #include "serve.h"
 
-enum serve_work { JOIN, RENEW, CERTIFY, TRUST, COUNTERSIGN };
+enum serve_work { JOIN, RENEW, CERTIFY, TRUST, COUNTERSIGN, BACKUP_KEYS };
 
 /* One request on its way through the worker. */
 struct job {
@@ -29,6 +29,7 @@ static const char *work_word(enum serve_work work)
     case CERTIFY: return "certify";
     case TRUST: return "trust";
     case COUNTERSIGN: return "countersign";
+    case BACKUP_KEYS: return "backup_keys";
     }
     return NULL;
 }
@@ -77,6 +78,10 @@ static void do_work(void *arg)
         if (!serve_countersign(store, job->body, &job->answer, &job->err))
             job->answer = NULL;
         return;
+    case BACKUP_KEYS:
+        if (!serve_backup_keys(store, job->body, &job->answer, &job->err))
+            job->answer = NULL;
+        return;
     case RENEW:
         if (!serve_renew(self, store, job->has_who ? &job->who : NULL, job->body, &job->answer,
                          &job->err))
@@ -108,7 +113,7 @@ static void answer_job(void *arg)
 
     if (job->answer == NULL)
         hide_own_fault(job);
-    if (job->answer != NULL && job->work != TRUST)
+    if (job->answer != NULL && job->work != TRUST && job->work != BACKUP_KEYS)
         cx_log_write(&job->self->log, CX_INFO, work_word(job->work), "{s:s, s:O?, s:O?, s:O?}",
                      "from", job->from, "uri", json_object_get(job->answer, "uri"), "serial",
                      json_object_get(job->answer, "serial"), "changed",
@@ -220,10 +225,12 @@ void serve_on_request(cx_exchange *exchange, void *arg)
         start_job(self, exchange, TRUST);
     } else if (is_post && strcmp(path, "/countersign") == 0) {
         start_job(self, exchange, COUNTERSIGN);
+    } else if (is_post && strcmp(path, "/backup-keys") == 0) {
+        start_job(self, exchange, BACKUP_KEYS);
     } else {
         cx_fail(&err, CX_NOT_FOUND,
                 "no such request (GET /ca.crt, GET /crl.pem, POST /join, POST "
-                "/renew, POST /certify, POST /trust, POST /countersign)");
+                "/renew, POST /certify, POST /trust, POST /countersign, POST /backup-keys)");
         refuse_request(self, exchange, "unknown", &err);
     }
 }

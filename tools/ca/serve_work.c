@@ -36,6 +36,19 @@ static bool make_answer(const serve_self *self, const ca_store *store, X509 *cer
     return true;
 }
 
+bool serve_audit(ca_store *store, const char *event, json_t *fields, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *owned = fields;
+
+    if (!cx_db_begin(store->db, err))
+        return false;
+    if (audit_add(store->db, event, CX_TAKE(owned), store->now_ms, err) &&
+        cx_db_commit(store->db, err))
+        return audit_flush(store->db, store->place.audit, err);
+    cx_db_rollback(store->db);
+    return false;
+}
+
 /* A refusal is written to the audit log if it concerns a known token, or a right that somebody
  * no longer has. */
 static void audit_refusal(ca_store *store, const char *event, const char *node_id,
@@ -46,18 +59,11 @@ static void audit_refusal(ca_store *store, const char *event, const char *node_i
     if (reason->code != CX_TOKEN_USED && reason->code != CX_TOKEN_EXPIRED &&
         reason->code != CX_REVOKED && reason->code != CX_PERMISSION)
         return;
-    if (!cx_db_begin(store->db, &unused))
-        return;
-    if (!audit_add(store->db, event,
-                   json_pack("{s:o, s:s, s:o, s:s}", "name", cx_json_text(node_id), "code",
-                             cx_code_word(reason->code), "reason", cx_json_text(reason->message),
-                             "from", store->peer),
-                   store->now_ms, &unused) ||
-        !cx_db_commit(store->db, &unused)) {
-        cx_db_rollback(store->db);
-        return;
-    }
-    (void)!audit_flush(store->db, store->place.audit, &unused);
+    (void)!serve_audit(store, event,
+                       json_pack("{s:o, s:s, s:o, s:s}", "name", cx_json_text(node_id), "code",
+                                 cx_code_word(reason->code), "reason",
+                                 cx_json_text(reason->message), "from", store->peer),
+                       &unused);
 }
 
 bool serve_join(const serve_self *self, ca_store *store, const json_t *body, json_t **answer,

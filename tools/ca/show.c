@@ -4,6 +4,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "commands.h"
+#include "emit.h"
 #include "pki/cert.h"
 #include "pki/key.h"
 
@@ -26,7 +27,7 @@ static bool show_files(cx_run *run, const void *parsed, cx_err *err)
         if (!show_file(run->args[i], now_ms, items, err))
             return false;
     document = json_pack("{s:O, s:I}", "items", items, "count", (json_int_t)json_array_size(items));
-    return cx_emit(run, document, err);
+    return ca_emit_with_roles(run, document, err);
 }
 
 const cx_command ca_show = {

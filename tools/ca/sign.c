@@ -5,8 +5,10 @@
 
 #include "admission.h"
 #include "base/io.h"
+#include "base/text.h"
 #include "base/time.h"
 #include "commands.h"
+#include "emit.h"
 #include "pki/csr.h"
 #include "pki/san.h"
 #include "withdraw.h"
@@ -15,6 +17,7 @@ struct sign_options {
     ca_key_options ca;
     ca_leaf_subject subject;
     cx_list sans;
+    const char *kept_on;
     int64_t validity_ms;
     bool accept_names;
     bool pem;
@@ -30,6 +33,9 @@ static const cx_option options[] = {
      "also the host names and addresses that the request asks for; --dry-run shows them"},
     {"validity", CX_DURATION(struct sign_options, validity_ms), "DUR", "90d",
      "how long it is valid, at most as long as the CA"},
+    {"kept-on", CX_TEXT(struct sign_options, kept_on), "HOST", NULL,
+     "record that the key is on this node's host: `caxton recover` revokes it when that host is "
+     "lost"},
     {"pem", CX_FLAG(struct sign_options, pem), NULL, NULL, "print only the certificate"},
     {"force", CX_FLAG(struct sign_options, force), NULL, NULL,
      "make a new certificate even if the last one for this request is valid for long"},
@@ -126,7 +132,7 @@ static bool print_result(cx_run *run, const struct sign_options *option, const c
         json_object_set_new(document, "serial", json_null());
         json_object_del(document, "certificate_pem");
     }
-    return cx_emit(run, document, err);
+    return ca_emit_with_roles(run, document, err);
 }
 
 static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
@@ -145,6 +151,13 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
     bool changed;
     char name[CX_ID_SIZE];
 
+    if (option->kept_on != NULL && !cx_check_id("--kept-on", option->kept_on, err))
+        return false;
+
+    CX_AUTO(cx_free)
+    char *how =
+        option->kept_on != NULL ? cx_format("kept on %s", option->kept_on) : cx_strdup("signed");
+
     if (!cx_read_file(path, CX_CSR_BYTES_MAX, &request, err) ||
         !cx_csr_parse(cx_buffer_bytes(&request), path, &key, name, err))
         return false;
@@ -160,7 +173,7 @@ static bool sign_request(cx_run *run, const void *parsed, cx_err *err)
         return false;
     ca_leaf_request_bind(&leaf_request, store);
     if ((is_proposed && !check_proposed(store, &leaf_request, key, err)) ||
-        !ca_leaf_make(store, key, &leaf_request, "signed", option->force, &cert, &changed, err) ||
+        !ca_leaf_make(store, key, &leaf_request, how, option->force, &cert, &changed, err) ||
         !ca_withdraw_higher_roles(store, &leaf_request.identity, revoked, err))
         return false;
     return print_result(run, option, store, &leaf_request, cert, changed, revoked, err);

@@ -149,8 +149,8 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
                        cx_json_time(cx_cert_not_before_ms(cert)), "not_after",
                        cx_json_time(cx_cert_not_after_ms(cert)));
     if (identity->kind == CX_IDENTITY_OPERATOR)
-        json_object_set_new(fields, "role", json_string(cx_role_word(identity->role)));
-    if (identity->is_owner)
+        json_object_set_new(fields, "role", json_string(cx_identity_role_word(identity)));
+    if (identity->is_owner) /* lines of 0.3.0 say "admin" for an owner, so readers go by this */
         json_object_set_new(fields, "owner", json_true());
     if (identity->is_sender)
         json_object_set_new(fields, "sends_to", cx_json_texts(&agents));

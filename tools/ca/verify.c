@@ -46,7 +46,7 @@ static bool find_trust_files(const cx_run *run, const struct verify_options *opt
     CX_AUTO(ca_place_free) ca_place place = {0};
     CX_AUTO(cx_free) char *folder = NULL;
 
-    if (!ca_place_find(run, &option->place, &place, err))
+    if (!ca_place_look(run, &option->place, &place, err))
         return false;
     *ca = cx_strdup(place.cert);
     if (!cx_exists(*ca) && option->place.ca_dir == NULL && option->place.ca_cert == NULL &&
@@ -80,7 +80,7 @@ static bool look_up_revocation(const cx_run *run, const struct verify_options *o
     char serial[CX_SERIAL_SIZE];
 
     *revoked = false;
-    if (!ca_place_find(run, &option->place, &place, err))
+    if (!ca_place_look(run, &option->place, &place, err))
         return false;
     if (!cx_exists(place.db))
         return true;

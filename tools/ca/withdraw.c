@@ -6,6 +6,10 @@
  * for, and more. */
 #define RENEWABLE_MS (INT64_C(366) * 24 * 60 * 60 * 1000)
 
+/* The certificates that can still do harm; its parameter is now - RENEWABLE_MS. What a person or a node has signed outlives
+ * the certificate (pki/order.h), so theirs never stop counting. A service signs nothing that is kept. */
+#define STILL_COUNTS "(kind != 'service' OR not_after_ms > ?)"
+
 enum { SERIALS_MAX = 10000 };
 
 /* Adds the first column of all rows to the list. */
@@ -78,13 +82,12 @@ static bool find_higher_roles(ca_store *store, const cx_identity *identity, cx_l
 
         if (!cx_db_prepare(store->db,
                            "SELECT serial FROM issued WHERE uri = ? AND role = ? "
-                           "AND not_after_ms > ? AND serial NOT IN (SELECT serial FROM revoked) "
+                           "AND serial NOT IN (SELECT serial FROM revoked) "
                            "ORDER BY issued_at_ms, serial",
                            &statement, err))
             return false;
         cx_bind_text(statement, 1, uri);
         cx_bind_text(statement, 2, higher);
-        cx_bind_int(statement, 3, store->now_ms - RENEWABLE_MS);
         if (!collect_serials(statement, serials, err))
             return false;
     }
@@ -113,7 +116,7 @@ bool ca_find_by_name(ca_store *store, cx_identity_kind kind, const char *name, c
         return true;
     if (!cx_db_prepare(store->db,
                        "SELECT serial FROM issued WHERE kind = ? AND name = ? "
-                       "AND not_after_ms > ? ORDER BY issued_at_ms, serial",
+                       "AND " STILL_COUNTS " ORDER BY issued_at_ms, serial",
                        &statement, err))
         return false;
     cx_bind_text(statement, 1, cx_identity_kind_word(kind));
@@ -143,8 +146,8 @@ bool ca_find_same_key(ca_store *store, cx_list *serials, bool *unknown, cx_err *
             continue;
         }
         if (!cx_db_prepare(store->db,
-                           "SELECT serial FROM issued WHERE key_sha256 = ? AND not_after_ms > ? "
-                           "ORDER BY issued_at_ms, serial",
+                           "SELECT serial FROM issued WHERE key_sha256 = ? AND " STILL_COUNTS
+                           " ORDER BY issued_at_ms, serial",
                            &same_key, err))
             return false;
         cx_bind_text(same_key, 1, cx_column_text(key, 0));

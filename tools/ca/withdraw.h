@@ -9,11 +9,12 @@
  * *changed is set when one of them was not revoked before. A dry run records nothing. */
 CX_MUST_CHECK bool ca_withdraw(ca_store *store, const cx_list *serials, cx_crl_reason reason,
                                json_t *revoked, bool *changed, cx_err *err);
-/* Adds all certificates of a name that are in date or could be renewed, revoked ones too. */
+/* Adds all certificates that a person or a node ever had, revoked ones too. Of a service: those that are in date or could
+ * be renewed. */
 CX_MUST_CHECK bool ca_find_by_name(ca_store *store, cx_identity_kind kind, const char *name,
                                    cx_list *serials, cx_err *err);
-/* Adds to the serials all certificates that have the key of one of them and that are in date or could be
- * renewed, whoever they are for. *unknown is set when the key of one is not in the record. */
+/* Adds to the serials all certificates that have the key of one of them, whoever they are for, as far back as
+ * ca_find_by_name goes. *unknown is set when the key of one is not in the record. */
 CX_MUST_CHECK bool ca_find_same_key(ca_store *store, cx_list *serials, bool *unknown, cx_err *err);
 /* Whoever is given a role loses every higher one: revokes the operator's certificates with a higher role
  * and brings the list up to date. Does nothing for other identities. `revoked` as above, of those that

@@ -5,11 +5,12 @@
 #include "config/settings.h"
 #include "settings/directory.h"
 #include "settings/publish.h"
+#include "settings/stale.h"
 
 struct apply_options {
     const char *parent;
     const char *message;
-    bool allow_empty;
+    bool allow_empty, force;
 };
 
 static const cx_option options[] = {
@@ -18,6 +19,8 @@ static const cx_option options[] = {
     {"message", CX_TEXT(struct apply_options, message), "TEXT", NULL, "why, for the history"},
     {"allow-empty", CX_FLAG(struct apply_options, allow_empty), NULL, NULL,
      "accept a directory without files, which removes all settings"},
+    {"force", CX_FLAG(struct apply_options, force), NULL, NULL,
+     "also undo changes that the cluster has and the directory lacks"},
     {0},
 };
 
@@ -81,6 +84,7 @@ static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct apply_options *option = parsed;
     const char *directory = run->args[0], *parent = option->parent;
+    bool checks_base = parent == NULL && !option->force; /* else the person has named the base */
     CX_AUTO(settings_files_free) settings_files files = {0};
     CX_AUTO(settings_survey_close) settings_survey survey = {0};
 
@@ -96,13 +100,17 @@ static bool run_apply(cx_run *run, const void *parsed, cx_err *err)
     if (files.count == 0 && !option->allow_empty)
         return cx_fail(err, CX_INVALID, "%s has no settings", directory) ||
                cx_hint(err, "--allow-empty removes all settings from the cluster");
-    if (!settings_survey_ask(&survey, false, err))
+    checks_base &= files.count > 0; /* --allow-empty says that all is to go */
+    if (!settings_survey_ask(&survey, checks_base, err) ||
+        (checks_base && !settings_check_not_stale(&survey, directory, &files, err)))
         return false;
     for (size_t i = 0; i < files.count; i++)
         remark_unknown_hosts(&survey, &files.items[i]);
     return settings_publish(
         run, &survey,
-        &(settings_change){.files = &files, .parent = parent, .message = option->message}, err);
+        &(settings_change){
+            .files = &files, .directory = directory, .parent = parent, .message = option->message},
+        err);
 }
 
 const cx_command config_apply = {
@@ -117,7 +125,8 @@ const cx_command config_apply = {
         "editors' backups and a README are ignored. The command checks all files, signs a new "
         "version with an owner's certificate, and waits until every living host uses it. A host "
         "that is down is `pending`, and gets the version when it is back. Exit status 1: a host "
-        "has `failed`, and its entry says why. 75: somebody else has applied a version meanwhile, "
+        "has `failed`, and its entry says why. 73: DIR began with an older version, and would undo "
+        "later changes; the error names them. 75: somebody else has applied a version meanwhile, "
         "or no majority answers.",
     .options = options,
     .options_size = sizeof(struct apply_options),

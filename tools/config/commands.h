@@ -6,11 +6,13 @@
 
 extern const cx_command config_show;
 extern const cx_command config_get;
+extern const cx_command config_has_ca;
 extern const cx_command config_check;
 extern const cx_command config_policy;
 extern const cx_command config_services;
 extern const cx_command config_keys;
 extern const cx_command config_ids;
+extern const cx_command config_answer;
 extern const cx_command config_exec;
 extern const cx_command config_step_command;
 extern const cx_command config_apply;

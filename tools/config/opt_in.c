@@ -5,6 +5,7 @@
 
 #include <openssl/x509.h>
 
+#include "api/own_ca.h"
 #include "base/io.h"
 #include "base/secret.h"
 #include "base/time.h"
@@ -98,7 +99,7 @@ static X509 *find_authority(const char *path, char wanted[CX_FINGERPRINT_SIZE])
     CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
     cx_err ignored;
 
-    settings_read_plain_file(path, CX_CERTS_BYTES_MAX, &pem);
+    cx_read_plain_file(path, CX_CERTS_BYTES_MAX, &pem);
     if (pem.size == 0 || !cx_certs_from_pem(cx_buffer_bytes(&pem), path, &certs, &ignored))
         return NULL;
     if (wanted[0] == '\0')
@@ -115,17 +116,19 @@ static X509 *find_authority(const char *path, char wanted[CX_FINGERPRINT_SIZE])
 
 /* What to pin: all authorities of this host's CA, else only the one with the fingerprint, because the node's
  * user may have added others to its file. The CA names the rest at the first refresh. */
-static bool choose_authorities(const cx_config *config, bool has_ca, bool has_fingerprint,
+static bool choose_authorities(const cx_config *config, bool has_fingerprint,
                                char wanted[CX_FINGERPRINT_SIZE], cx_buffer *pem, cx_err *err)
 {
     CX_AUTO(cx_free) char *of_ca = cx_path_join(config->ca_dir, "ca.crt");
     CX_AUTO(cx_free) char *of_node = cx_config_cert(config, "ca.crt");
     CX_AUTO(cx_cert_free) X509 *authority = NULL;
+    const char *unproven;
 
-    if (!has_ca && !has_fingerprint)
-        return cx_fail(err, CX_USAGE,
-                       "the CA is not on this host: --fingerprint or --token-file is needed") ||
-               advise_fingerprint(err);
+    if (!has_fingerprint && !api_has_own_ca(config, &unproven, err))
+        return unproven == NULL &&
+               (cx_fail(err, CX_USAGE,
+                        "the CA is not on this host: --fingerprint or --token-file is needed") ||
+                advise_fingerprint(err));
     if (!has_fingerprint)
         return cx_read_file(of_ca, CX_CERTS_BYTES_MAX, pem, err) &&
                settings_trust_check_server(config, of_ca, err);
@@ -209,16 +212,17 @@ static bool opt_in(cx_run *run, const void *parsed, cx_err *err)
         return false;
 
     CX_AUTO(cx_free) char *pinned_path = cx_settings_path(config, SETTINGS_TRUST_CA);
-    CX_AUTO(cx_free) char *ca_key = cx_path_join(config->ca_dir, "ca.key");
-    CX_AUTO(cx_free) char *ca_cert = cx_path_join(config->ca_dir, "ca.crt");
+    /* A CA that does not count may still be the one to be pinned, and its key within the node's reach. */
+    const char *ca_dir = config->unproven_ca_dir ?: config->ca_dir;
+    CX_AUTO(cx_free) char *ca_key = cx_path_join(ca_dir, "ca.key");
+    CX_AUTO(cx_free) char *ca_cert = cx_path_join(ca_dir, "ca.crt");
     bool has_ca = cx_exists(ca_key), has_fingerprint = wanted[0] != '\0';
     CX_AUTO(cx_cert_free) X509 *pinned = find_authority(pinned_path, wanted);
     CX_AUTO(cx_cert_free) X509 *own = has_ca ? find_authority(ca_cert, wanted) : NULL;
 
     has_ca = own != NULL; /* the key of another CA opens nothing here */
-    if ((!option->force && !settings_check_exposure(config, has_ca, err)) ||
-        (pinned == NULL &&
-         !choose_authorities(config, has_ca, has_fingerprint, wanted, &pem, err)) ||
+    if ((!option->force && !settings_check_exposure(config, has_ca ? ca_dir : NULL, err)) ||
+        (pinned == NULL && !choose_authorities(config, has_fingerprint, wanted, &pem, err)) ||
         (has_ca && !settings_protect_identity(config, run->dry_run, &took_identity, err)) ||
         (pinned == NULL && !run->dry_run && !pin_anew(run, config, cx_buffer_bytes(&pem), err)))
         return advise_root(err);

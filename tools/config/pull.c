@@ -4,7 +4,7 @@
 #include "base/io.h"
 #include "commands.h"
 #include "settings/directory.h"
-#include "settings/survey.h"
+#include "settings/stale.h"
 
 struct pull_options {
     bool force, policies;
@@ -142,6 +142,8 @@ static bool run_pull(cx_run *run, const void *parsed, cx_err *err)
 
     if (!run->dry_run && !write_changes(directory, changes, &newest.files, err))
         return false;
+    if (!run->dry_run && !option->policies && json_array_size(left_out) == 0)
+        settings_note_base(&survey, directory, newest.id, newest.number);
     if (newest.number == 0)
         cx_remark(run, "the cluster has no settings yet");
     if (!settings_survey_has_majority(&survey, 0))

@@ -55,7 +55,7 @@ void agent_net_stream_close(struct agent_net *net, uint64_t stream);
 CX_MUST_CHECK bool agent_net_own_address(const struct agent_net *net, cx_gossip_addr *addr,
                                          cx_err *err);
 
-/* agent_control.c, agent_control_requests.c: the control socket. */
+/* agent_control*.c: the control socket. */
 struct agent_control;
 CX_MUST_CHECK bool agent_control_open(struct agent *agent, const char *path,
                                       struct agent_control **control, cx_err *err);

@@ -8,6 +8,7 @@
 #include <event2/bufferevent.h>
 
 #include "agent_control_private.h"
+#include "api/local.h"
 #include "base/io.h"
 #include "base/text.h"
 
@@ -127,6 +128,7 @@ static void on_client(int fd, const struct sockaddr *from, socklen_t from_size, 
     struct client *client = cx_alloc(1, sizeof *client);
 
     client->control = control;
+    client->is_own = cx_local_is_own(fd);
     client->id = ++control->next_client;
     client->io = bufferevent_socket_new(control->agent->loop, fd,
                                         BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS);

@@ -1,4 +1,4 @@
-/* What the two files of the control socket share. agent_control.c keeps the connections, and gives each line that it
+/* What the files of the control socket share. agent_control.c keeps the connections, and gives each line that it
  * reads to agent_control_requests.c. */
 #pragma once
 
@@ -11,6 +11,7 @@ struct client {
     struct agent_control *control;
     struct bufferevent *io;
     uint64_t id;
+    bool is_own; /* root, or the user of this agent */
     bool monitor, ending;
     bool dropped;   /* is freed by on_sweep: callbacks further up may still hold it */
     cx_list lent;   /* keys of tags that are there while it is connected */
@@ -31,6 +32,12 @@ struct agent_control {
     TAILQ_HEAD(, client) clients;
     TAILQ_HEAD(, pending) pending;
 };
+
+/* ---- agent_control_rights.c */
+
+/* PERMISSION when the request reaches beyond this host, and the client has not shown the role for it (api/local.h). */
+CX_MUST_CHECK bool agent_check_rights(const struct client *client, const json_t *request,
+                                      cx_err *err);
 
 /* ---- agent_control_requests.c */
 

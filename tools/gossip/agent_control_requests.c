@@ -584,7 +584,8 @@ bool agent_serve_request(struct client *client, cx_bytes line, cx_err *err)
         return cx_fail(err, CX_UNAVAILABLE, "the agent has left the cluster");
     for (size_t i = 0; i < CX_COUNT(requests); i++)
         if (strcmp(command, requests[i].name) == 0)
-            return requests[i].run(client, request, err);
+            return agent_check_rights(client, request, err) &&
+                   requests[i].run(client, request, err);
     return cx_fail(err, CX_USAGE, "unknown command '%s'", command);
 }
 

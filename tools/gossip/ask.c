@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "api/entry.h"
+#include "api/local.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "config/workstation.h"
@@ -68,12 +69,15 @@ bool gossip_ask(cx_run *run, const char *run_dir, json_t *request, json_t **answ
     CX_AUTO(cx_json_free) json_t *owned = request;
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
+    int64_t timeout_ms = cx_timeout_within(run, GOSSIP_ASK_TIMEOUT_MS);
 
     if (is_passed_on(cx_json_text_or_empty(request, "command")) &&
         gossip_is_remote(run, run_dir, &config))
         return ask_node(run, config, request, answer, err);
     return gossip_socket(run, run_dir, &path, err) &&
-           cx_control_once(path, owned, cx_timeout_within(run, GOSSIP_ASK_TIMEOUT_MS), answer, err);
+           (cx_control_once(path, owned, timeout_ms, answer, err) ||
+            (cx_local_show_role(run->config_path, owned, err) &&
+             cx_control_once(path, owned, timeout_ms, answer, err)));
 }
 
 bool gossip_parse_tag(const char *text, json_t *tags, cx_err *err)

@@ -369,6 +369,7 @@ const cx_command gossip_keys_rotate = {
     .name = "keys rotate",
     .summary = "give the cluster a new gossip key while it runs, and remove all others",
     .description =
+        "Every change of keys takes root or an admin's certificate. "
         "Whoever has the gossip key is a member. After a host was removed or stolen: revoke its "
         "certificate (cx-ca revoke), bring the revocation list to all nodes, then rotate.\nNodes "
         "with certificates fetch the new key from the API of this one, and a node that was "

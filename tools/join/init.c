@@ -3,6 +3,7 @@
 
 #include "base/io.h"
 #include "base/text.h"
+#include "config/ca_dir.h"
 #include "pki/cert.h"
 #include "place.h"
 
@@ -100,13 +101,18 @@ static bool make_node_certificate(struct place *place, const char *ca_dir, const
 
 static bool make_certificates(struct place *place, const struct init_options *option, cx_err *err)
 {
-    CX_AUTO(cx_free) char *ca_dir = cx_config_ca_dir(place->cert_dir);
+    CX_AUTO(cx_free) char *pinned = cx_format("%s-settings/trust/ca.crt", place->data_dir);
+    CX_AUTO(cx_ca_dir_free)
+    cx_ca_dir found = cx_ca_dir_find(place->cert_dir, place->config_path, pinned);
+    const char *ca_dir = found.path;
     CX_AUTO(cx_free) char *ca_cert = cx_path_join(ca_dir, "ca.crt");
     CX_AUTO(cx_free) char *operator_cert = place_cert(place, "operator.crt");
     const char *ca[] = {"init", "--cluster", place->option->cluster, "--ca-dir", ca_dir, NULL};
     const char *admin[] = {"issue",    "--operator", "admin",    "--role",        "admin",
                            "--ca-dir", ca_dir,       "--output", place->cert_dir, NULL};
 
+    if (found.unproven != NULL)
+        return cx_ca_dir_refuse(found.unproven, err);
     return run_ca(place, "ca", ca, ca_cert, err) &&
            make_node_certificate(place, ca_dir, &option->sans, err) &&
            (option->no_operator ||

@@ -1,4 +1,5 @@
 /* run: run a command under a lease that is renewed while it runs. */
+#include <string.h>
 #include <unistd.h>
 
 #include "base/text.h"
@@ -34,7 +35,8 @@ static const cx_option options[] = {
     {"wait", CX_DURATION(struct run_options, wait_ms), "DUR", "0s",
      "wait this long for another holder to end"},
     {"reason", CX_TEXT(struct run_options, reason), "TEXT", NULL,
-     "shown to others who wait for the lease; default: the command"},
+     "shown to everybody who has a certificate, and kept in the audit log; default: the program's "
+     "name, without its arguments"},
     LOCK_NODE_OPTION(struct run_options, place),
     {0},
 };
@@ -81,13 +83,11 @@ static bool supervise_command(struct locked_command locked, cx_lease_client *lea
     return true;
 }
 
-static char *words_of(const cx_run *run)
+/* Viewers and the audit log get the reason, and arguments may hold passwords. So may a first word with blanks or `=`,
+ * which is a line for a shell that was given by mistake. */
+static char *program_name_of(const cx_run *run)
 {
-    cx_buffer text = {0};
-
-    for (size_t i = 1; i < run->arg_count; i++)
-        cx_buffer_addf(&text, "%s%s", i > 1 ? " " : "", run->args[i]);
-    return cx_buffer_take_text(&text);
+    return cx_strndup(run->args[1], strcspn(run->args[1], " \t\r\n="));
 }
 
 static bool release_lease(const cx_run *run, cx_lease_client *lease, bool done)
@@ -173,9 +173,9 @@ static bool run_command(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(lock_close) lock_scope scope = {0};
     CX_AUTO(cx_lease_close) cx_lease_client *lease = NULL;
     CX_AUTO(cx_free) char *owner = NULL;
-    CX_AUTO(cx_free) char *words = words_of(run);
+    CX_AUTO(cx_free) char *program = program_name_of(run);
     cx_lease_request request = {.name = run->args[0],
-                                .reason = option->reason != NULL ? option->reason : words,
+                                .reason = option->reason != NULL ? option->reason : program,
                                 .ttl_ms = option->ttl_ms};
 
     if (option->once_ms != 0 &&

@@ -22,6 +22,7 @@ static void free_agent_send(agent_send *done)
 }
 
 static void accept_agent_send(agent_send *sent);
+static node_queue_accepted on_agent_accepted;
 
 static void on_resend(evutil_socket_t fd, short what, void *arg)
 {
@@ -46,12 +47,40 @@ static node_message copy_of(const node_message *message)
     };
 }
 
+static void on_id_freed(bool changed, const cx_err *err, void *arg)
+{
+    (void)changed;
+    if (err == NULL)
+        accept_agent_send(arg);
+    else
+        on_agent_accepted(&(node_acceptance){.err = *err}, 1, arg);
+}
+
+/* An agent gets no answer to a send, so only the log can tell. */
+static void log_taken_id(const agent_send *sent, const node_message *kept)
+{
+    cx_err err;
+
+    if (node_message_has_same_receiver(&sent->message, kept) &&
+        node_message_has_same_content(&sent->message, kept))
+        return;
+    cx_fail(&err, CX_EXISTS, "message_id: %s is taken by another message", sent->message.id);
+    cx_log_error(&sent->node->log, CX_WARN, "agent_send_refused", &err);
+}
+
 /* While its queue is full, or the disk refuses, the message waits here and its agent is held. */
 static void on_agent_accepted(node_acceptance *results, size_t count, void *arg)
 {
     agent_send *sent = arg;
+    bool is_known = results[0].err.code == CX_OK && results[0].duplicate;
 
     (void)count;
+    if (is_known && results[0].message.state == NODE_CANCELLED && !sent->node->stopping) {
+        node_queue_free_id(sent->node->queue, sent->message.id, on_id_freed, sent);
+        return;
+    }
+    if (is_known)
+        log_taken_id(sent, &results[0].message);
     if (results[0].err.code == CX_OK || sent->node->stopping) {
         node_agent_sent(sent->from);
         free_agent_send(sent);

@@ -1,4 +1,5 @@
 /* cx-node: the daemon of a cluster node. */
+#include "base/confined.h"
 #include "command/guard.h"
 #include "node/commands/commands.h"
 
@@ -21,5 +22,5 @@ static const cx_command *const commands[] = {
 int main(int argc, char **argv)
 {
     return cx_tool_main("the daemon of a cluster node: agents, durable queues, management API",
-                        commands, argc, argv);
+                        commands, cx_confined_enter(argc, argv), argv);
 }

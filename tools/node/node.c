@@ -1,5 +1,6 @@
 #include "node.h"
 
+#include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -228,6 +229,9 @@ static bool open_data_dir(node_self *node, cx_err *err)
     if (!cx_make_folders(node->config->data_dir, 0700, NULL, err))
         return false;
     node->data_dir = realpath(node->config->data_dir, NULL);
+    /* A drill's node may reach its data only through /proc/self/cwd. */
+    if (node->data_dir == NULL && errno == EACCES && node->config->data_dir[0] == '/')
+        node->data_dir = cx_strdup(node->config->data_dir);
     if (node->data_dir == NULL)
         return cx_fail_errno(err, "%s", node->config->data_dir);
     lock = cx_path_join(node->data_dir, "node.lock");
@@ -553,6 +557,7 @@ static bool open_runs(node_self *node, cx_err *err)
                                        .log = &node->log,
                                        .router = node->router,
                                        .leases = node->leases,
+                                       .tls = node->tls,
                                        .data_dir = node->data_dir,
                                        .node_id = node->config->node_id};
 
@@ -649,6 +654,7 @@ void node_self_end(node_self *node, const char *why)
     }
     node->stopping = true;
     node_hosting_stop(node->hosting);
+    node_recovery_stop(node_leases_recovery(node->leases));
 
     /* systemd's own limit is a guess; drain_timeout is not. */
     CX_AUTO(cx_free)

@@ -5,6 +5,7 @@
 #include "api/accepted.h"
 #include "base/json_exact.h"
 #include "base/json_scan.h"
+#include "base/json_types.h"
 
 /* Bytes of a line that is sent as it is. A longer line is written anew, without blanks, to fit the node's limit. */
 enum { VERBATIM_MAX = 256 * 1024 };
@@ -221,6 +222,8 @@ static bool read_result(cx_bytes *rest, const char *message_id, struct result *r
         return true;
     if (!cx_json_parse(result->line, CX_BATCH_LINE_MAX, "the node's answer", &result->parsed, err))
         return false;
+    if (!cx_json_types_check(cx_json_types_find("cx-queue-send-bulk"), result->parsed, err))
+        return cx_wrap(err, "invalid answer about message %s", message_id);
     cx_json_keep_payloads(result->parsed, result->line);
     if (strcmp(cx_json_text_or_empty(result->parsed, "message_id"), message_id) != 0)
         return cx_fail(err, CX_PROTOCOL, "the answer is not about message %s", message_id);

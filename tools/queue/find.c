@@ -2,13 +2,15 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "config/sender.h"
 #include "queue.h"
 
 bool queue_widen_scope(const cx_target *target, cx_api_scope *scope, cx_err *err)
 {
     cx_api_nodes members = {0};
 
-    if (target->node != NULL || target->all || scope->config->store[0] != '\0')
+    if (target->node != NULL || target->all || scope->config->store[0] != '\0' ||
+        cx_config_is_sender(scope->config))
         return true;
     if (!cx_api_targets(scope->api, &(cx_target){.all = true}, NULL, &members, err))
         return false;

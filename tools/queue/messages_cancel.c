@@ -189,7 +189,8 @@ const cx_command queue_messages_cancel = {
     .summary = "take back messages that wait, or give up failed ones",
     .description =
         "A delayed, queued or failed message becomes `cancelled`: no agent gets it, and it is kept "
-        "as long as a done one. Without --node an id is looked for on every alive member, and "
+        "as long as a done one. Its id can be used again. Without --node an id is looked for on "
+        "every alive member, and "
         "--failed takes those of this node. Exit status 1: a message is in flight or done, so it "
         "could not be cancelled.",
     .options = options,

@@ -1,13 +1,9 @@
 /* drill: the whole way from a backup to a node that answers, or to a verified service, in a scratch folder. */
 #include "drill.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <netinet/in.h>
-#include <pwd.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -16,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "apart.h"
 #include "api/client.h"
-#include "base/db_files.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/proc.h"
@@ -61,8 +57,7 @@ struct drill {
     char *scratch; /* made by mkdtemp */
     int lock_fd;   /* of drill.lock in it: whoever clears up sees that we live */
     char *data;
-    drill_user user; /* of the scratch node */
-    char *home;      /* its data directory: `data`, unless it runs as another user */
+    cx_user user; /* of the scratch node */
     json_t *steps;
     int64_t step_started_ms;
     pid_t pid; /* of the node; 0: none */
@@ -83,7 +78,7 @@ static void close_drill(struct drill *drill)
     cx_fd_close(&drill->lock_fd);
     cx_free(&drill->scratch);
     cx_free(&drill->data);
-    cx_free(&drill->home);
+    cx_user_free(&drill->user);
     cx_json_free(&drill->steps);
 }
 
@@ -105,43 +100,6 @@ static bool note_step(struct drill *drill, const char *name, bool done, const cx
 
 /* ---- the scratch node */
 
-static bool has_table(sqlite3 *database, const char *name)
-{
-    sqlite3_stmt *statement = NULL;
-    bool found = sqlite3_prepare_v2(database, "SELECT 1 FROM sqlite_master WHERE name = ?", -1,
-                                    &statement, NULL) == SQLITE_OK &&
-                 sqlite3_bind_text(statement, 1, name, -1, SQLITE_STATIC) == SQLITE_OK &&
-                 sqlite3_step(statement) == SQLITE_ROW;
-
-    sqlite3_finalize(statement);
-    return found;
-}
-
-/* Its agents stay suspended, the cluster's (placed) among them: what they have done is not done again. */
-static bool suspend_agents(const struct drill *drill, cx_err *err)
-{
-    static const struct {
-        const char *table, *change;
-    } tables[] = {
-        {"agent", "UPDATE agent SET suspended = 1"},
-        {"placed", "UPDATE placed SET suspended = 1"}, /* not in the oldest backups */
-    };
-    CX_AUTO(cx_free) char *path = cx_path_join(drill->home, "registry.db");
-    CX_AUTO(cx_db_disconnect) sqlite3 *database = NULL;
-    bool done = true;
-
-    if (!cx_exists(path))
-        return true;
-    if (!cx_db_connect(path, CX_DB_WRITE, &database, err))
-        return false;
-    for (size_t i = 0; done && i < CX_COUNT(tables); i++)
-        done = !has_table(database, tables[i].table) ||
-               sqlite3_exec(database, tables[i].change, NULL, NULL, NULL) == SQLITE_OK;
-    if (!done)
-        cx_fail(err, CX_CORRUPT, "registry.db: %s", sqlite3_errmsg(database));
-    return done;
-}
-
 static bool free_port(uint16_t *port, cx_err *err)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -155,76 +113,62 @@ static bool free_port(uint16_t *port, cx_err *err)
     return true;
 }
 
-/* Alone on the loopback interface: no seeds, no gossip agent, a run folder of its own. */
-static bool write_config(const struct drill *drill, const cx_config *config,
-                         const cx_manifest *manifest, char **path, cx_err *err)
+/* How the scratch node names the scratch directory. It starts in there, so it needs no way through the directories above. */
+static const char *scratch_for_node(const struct drill *drill)
 {
-    CX_AUTO(cx_free) char *restored_certs = cx_path_join(drill->home, "certs");
-    const char *writable = drill->user.is_other ? drill->home : drill->scratch;
-    CX_AUTO(cx_free) char *run_dir = cx_path_join(writable, "run");
+    CX_AUTO(cx_free) char *place = restore_parent(drill->scratch);
+
+    return drill->user.uid == geteuid() || drill_is_reachable(place) ? drill->scratch
+                                                                     : "/proc/self/cwd";
+}
+
+/* Alone on the loopback interface: no seeds, no gossip agent, a run folder of its own. */
+static bool write_config(const struct drill *drill, const cx_manifest *manifest, char **path,
+                         cx_err *err)
+{
+    const char *scratch = scratch_for_node(drill);
+    CX_AUTO(cx_free) char *home = cx_path_join(scratch, "node");
+    CX_AUTO(cx_free) char *certs = cx_path_join(scratch, "certs");
+    CX_AUTO(cx_free) char *run_dir = cx_path_join(home, "run");
     CX_AUTO(cx_json_free) json_t *values = NULL;
     uint16_t api_port = 0, gossip_port = 0;
 
-    if (!cx_make_folders(run_dir, 0700, NULL, err) || !free_port(&api_port, err) ||
-        !free_port(&gossip_port, err))
+    if (!free_port(&api_port, err) || !free_port(&gossip_port, err))
         return false;
 
     CX_AUTO(cx_free) char *api_addr = cx_format("127.0.0.1:%u", api_port);
     CX_AUTO(cx_free) char *bind_addr = cx_format("127.0.0.1:%u", gossip_port);
 
-    values = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:i}", "cluster",
-                       manifest->cluster, "node_id", manifest->node_id, "bind_addr", bind_addr,
-                       "api_addr", api_addr, "data_dir", cx_json_text(drill->home), "cert_dir",
-                       cx_json_text(cx_exists(restored_certs) ? restored_certs : config->cert_dir),
-                       "log_dir", cx_json_text(writable), "run_dir", cx_json_text(run_dir),
-                       "bootstrap_expect", 1);
+    values =
+        json_pack("{s:s, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:i}", "cluster", manifest->cluster,
+                  "node_id", manifest->node_id, "bind_addr", bind_addr, "api_addr", api_addr,
+                  "data_dir", cx_json_text(home), "cert_dir", cx_json_text(certs), "log_dir",
+                  cx_json_text(home), "run_dir", cx_json_text(run_dir), "bootstrap_expect", 1);
     *path = cx_path_join(drill->scratch, "drill.yaml");
     return cx_config_write(*path, values, err) &&
            (chmod(*path, 0644) == 0 || cx_fail_errno(err, "chmod %s", *path));
 }
 
-/* In the child: it dies with us, so that a drill that is killed leaves no node behind. Ends with 127 as a
- * shell does. A database can have triggers, so the agents are suspended here, with the node's rights. */
-static void become_node(const struct drill *drill, char **argv, const char *log, pid_t parent)
+static bool spawn_node(struct drill *drill, const char *path, cx_err *err)
 {
-    const drill_user *user = &drill->user;
-    char *plain_env[] = {"PATH=/usr/local/bin:/usr/bin:/bin", NULL}; /* root's may have secrets */
-    cx_err err;
-    int null = open("/dev/null", O_RDWR);
-    int errors = open(log, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW, 0600);
-
-    if (null < 0 || errors < 0 || dup2(null, STDIN_FILENO) < 0 || dup2(null, STDOUT_FILENO) < 0 ||
-        dup2(errors, STDERR_FILENO) < 0)
-        _exit(127);
-    signal(SIGPIPE, SIG_DFL);
-    closefrom(STDERR_FILENO + 1);
-    if (user->is_other && (setgroups(0, NULL) < 0 || setgid(user->gid) < 0 ||
-                           setuid(user->uid) < 0 || chdir(drill->home) < 0)) {
-        cx_fail_errno(&err, "become the user %u", user->uid);
-    } else if (!cx_proc_end_with_parent(parent, SIGKILL)) {
-        _exit(127);
-    } else if (suspend_agents(drill, &err)) {
-        execvpe(argv[0], argv, user->is_other ? plain_env : environ);
-        cx_fail_errno(&err, "%s", argv[0]);
-    }
-    dprintf(STDERR_FILENO, "%s\n", err.message);
-    _exit(127);
-}
-
-static bool spawn_node(struct drill *drill, const char *config_path, cx_err *err)
-{
-    CX_AUTO(cx_free) char *program = cx_proc_sibling("cx-node");
+    CX_AUTO(cx_free) char *config = cx_path_join(scratch_for_node(drill), "drill.yaml");
+    CX_AUTO(cx_free) char *certs = cx_path_join(drill->scratch, "certs");
     CX_AUTO(cx_free) char *log = cx_path_join(drill->scratch, "node.log");
-    char *argv[] = {program, "run", "--config", (char *)(uintptr_t)config_path, NULL};
-    pid_t parent = getpid();
-    pid_t pid = fork();
+    CX_AUTO(cx_fd_close)
+    int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
+    CX_AUTO(cx_fd_close) int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(cx_list_free) cx_list env = {0};
+    const int fds[] = {nothing, log_fd, log_fd};
+    /* The last one counts. The first tells in ps(1) which drill the node belongs to. */
+    const char *const args[] = {"run", "--config", path, "--config", config, NULL};
 
-    if (pid < 0)
-        return cx_fail_errno(err, "start %s", program);
-    if (pid == 0)
-        become_node(drill, argv, log, parent);
-    drill->pid = pid;
-    return true;
+    if (log_fd < 0)
+        return cx_fail_errno(err, "create %s", log);
+    setenv("CX_CERT_DIR", certs, 1); /* the node knows no other certificate, such as the caller's */
+    cx_confined_command("cx-node", args, &drill->user, &argv, &env);
+    return cx_proc_start_with((const char *const *)argv.items, (const char *const *)env.items,
+                              drill->scratch, fds, CX_COUNT(fds), &drill->pid, err);
 }
 
 /* Why it ended is in the last lines of its log. */
@@ -403,23 +347,25 @@ static bool check_named_files(const struct drill *drill, const cx_config *config
 /* Only root can run the command as the service's user. As another user it would fail for no fault of the backup. */
 static bool can_verify(const json_t *service)
 {
-    const struct passwd *user = getpwnam(cx_json_text_or_empty(service, "user"));
+    CX_AUTO(cx_user_free) cx_user user = {0};
+    cx_err ignored;
 
     return json_object_get(json_object_get(service, "backup"), "verify") != NULL &&
-           (geteuid() == 0 || (user != NULL && user->pw_uid == geteuid()));
+           (geteuid() == 0 ||
+            (cx_user_by_name(cx_json_text_or_empty(service, "user"), &user, &ignored) &&
+             user.uid == geteuid()));
 }
 
-static void run_node(struct drill *drill, const cx_run *run, const cx_config *config,
-                     const cx_manifest *manifest, json_t **answer, int64_t *answered_ms)
+static void run_node(struct drill *drill, const cx_run *run, const cx_manifest *manifest,
+                     json_t **answer, int64_t *answered_ms)
 {
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_config_free) cx_config *scratch_config = NULL;
     cx_err err = {0};
-    bool started =
-        (!drill->user.is_other ||
-         drill_make_home(drill->scratch, drill->data, drill->home, &drill->user, &err)) &&
-        write_config(drill, config, manifest, &path, &err) &&
-        cx_config_load(path, false, &scratch_config, &err) && spawn_node(drill, path, &err);
+    bool started = write_config(drill, manifest, &path, &err) &&
+                   drill_make_home(drill->scratch, drill->data, manifest, &drill->user, &err) &&
+                   cx_config_load(path, false, &scratch_config, &err) &&
+                   spawn_node(drill, path, &err);
 
     if (!note_step(drill, "start", started, &err) ||
         !note_step(drill, "answer",
@@ -450,7 +396,6 @@ static bool make_scratch(struct drill *drill, bool is_shared, cx_err *err)
     if (drill->scratch == NULL)
         return cx_fail_errno(err, "%s", pattern);
     drill->data = cx_path_join(drill->scratch, "data");
-    drill->home = cx_path_join(drill->scratch, drill->user.is_other ? "node" : "data");
 
     CX_AUTO(cx_free) char *lock = cx_path_join(drill->scratch, "drill.lock");
 
@@ -492,13 +437,12 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
     if (!restore_config(run, &config, err) ||
         !restore_open(run, config, &source, true, &backup, err))
         return false;
-    if (!option->no_start)
-        drill.user = drill_node_user(config, &backup);
+    drill.user = apart_user();
 
     bool is_described = find_service(config, backup.manifest, &service, &failure);
     bool verifies = can_verify(service);
 
-    if (!make_scratch(&drill, drill.user.is_other || (verifies && geteuid() == 0), err))
+    if (!make_scratch(&drill, verifies && geteuid() == 0, err))
         return false;
     rpo_ms = cx_wall_ms() - backup.manifest->created_ms;
     drill.step_started_ms = cx_now_ms();
@@ -512,7 +456,7 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
                                run->timeout_ms > 0 ? run->timeout_ms : VERIFY_TIMEOUT_MS, &failure),
                   &failure);
     else if (drill.ok && !option->no_start)
-        run_node(&drill, run, config, backup.manifest, &answer, &answered_ms);
+        run_node(&drill, run, backup.manifest, &answer, &answered_ms);
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED, "interrupted");
     if (answered_ms == 0)
@@ -543,7 +487,8 @@ const cx_command restore_drill = {
         "listens on the loopback "
         "interface alone, has no gossip, and its agents stay suspended, so that no "
         "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "
-        "time until the node answered. If root drills, the node runs as the node's user. "
+        "time until the node answered. If root drills, the node runs as the user caxton-drill. Its "
+        "key and certificate are made for this drill. "
         "For a service whose description has backup.verify, that command runs instead "
         "of a node, for at most 30 minutes or --timeout; it needs root or the "
         "service's user. Exit status 1 when it did not work, or when the "

@@ -22,11 +22,10 @@ struct walk {
     bool is_shared; /* somebody else than root can change some part of it */
 };
 
-/* In a folder with the sticky bit, others can only replace what is theirs. */
-static bool may_others_replace(const struct stat *folder, uid_t entry_owner)
+/* For a directory that must stay empty, the sticky bit is no help. */
+static bool is_closed_to_others(const struct stat *folder)
 {
-    return folder->st_uid != 0 || ((folder->st_mode & (S_IWGRP | S_IWOTH)) != 0 &&
-                                   ((folder->st_mode & S_ISVTX) == 0 || entry_owner != 0));
+    return cx_only_root_can_change_part(folder) && (folder->st_mode & S_ISVTX) == 0;
 }
 
 /* Does not follow a link. A folder that is missing is made, for the owner of the folder above. */
@@ -53,10 +52,11 @@ static bool take_step(struct walk *walk, const char *name, char target[PATH_MAX]
     if (fstat(walk->fd, &folder) < 0 || fstat(fd, &entry) < 0)
         return cx_fail_errno(err, "stat %s", walk->goal);
     if (!S_ISLNK(entry.st_mode)) {
-        walk->is_shared |= may_others_replace(&entry, 0);
+        walk->is_shared |= !cx_only_root_can_change_part(&entry);
         return dup3(fd, walk->fd, O_CLOEXEC) >= 0 || cx_fail_errno(err, "open %s", walk->goal);
     }
-    if (may_others_replace(&folder, entry.st_uid)) {
+    if (!cx_only_root_can_change_part(&folder) ||
+        ((folder.st_mode & (S_IWGRP | S_IWOTH)) != 0 && !cx_only_root_can_change_part(&entry))) {
         cx_fail(err, CX_PERMISSION, "%s leads through the link %s, which another user can change",
                 walk->goal, name);
         return cx_hint(err, "remove the link, or restore with --target and a path without it");
@@ -90,7 +90,7 @@ static bool keeps_owners(int folder)
     CX_AUTO(cx_fd_close)
     int fd = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     struct stat about;
-    bool keeps = fd < 0 || fstat(fd, &about) < 0 || !may_others_replace(&about, 0);
+    bool keeps = fd < 0 || fstat(fd, &about) < 0 || cx_only_root_can_change_part(&about);
 
     cx_fd_close(&fd);
     (void)unlinkat(folder, name, 0);
@@ -152,8 +152,7 @@ bool restore_hold_stage(restore_place *place, const char *stage, cx_err *err)
     if (place->stage_fd < 0 || fstat(place->stage_fd, &about) < 0)
         return cx_fail_errno(err, "open directory %s", stage);
     place->inside = cx_beneath_path(place->stage_fd, ".");
-    if (!is_empty(place->inside) ||
-        (may_others_replace(&about, (uid_t)-1) && keeps_owners(place->stage_fd)))
+    if (!is_empty(place->inside) || (!is_closed_to_others(&about) && keeps_owners(place->stage_fd)))
         return cx_fail(err, CX_PERMISSION, "somebody has replaced the new directory %s", stage);
     return true;
 }

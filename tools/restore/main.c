@@ -11,6 +11,7 @@ int main(int argc, char **argv)
         &restore_plan, &restore_run, &restore_verify, &restore_drill, NULL,
     };
 
+    cx_confined_serve(restore_database_jobs, argc, argv);
     /* Buffers of a few MiB come and go all the time. The kernel would clear each anew. */
     mallopt(M_MMAP_THRESHOLD, KEPT_MEMORY_BYTES / 2);
     mallopt(M_TRIM_THRESHOLD, KEPT_MEMORY_BYTES);

@@ -1,8 +1,10 @@
 /* cx-restore: what its commands share. */
 #pragma once
 
+#include "base/confined.h"
 #include "base/map.h"
 #include "base/progress.h"
+#include "base/user.h"
 #include "command/source.h"
 #include "config/policy.h"
 #include "repo/files/exclude.h"
@@ -176,6 +178,17 @@ CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_e
 CX_MUST_CHECK bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count,
                                        cx_err *err);
 
+/* ---- databases: each is opened in a confined process, which does one of these jobs */
+
+extern const cx_confined_job *const restore_database_jobs[];
+
+/* Whether a database that nobody uses, and that has no journal, is whole: CORRUPT else. */
+CX_MUST_CHECK bool restore_check_database(const char *path, cx_err *err);
+/* The same for one with a journal; its owner reads it. */
+CX_MUST_CHECK bool restore_check_database_in_use(int folder_fd, const char *name, cx_err *err);
+/* In a data directory of that user: what the agents have done is not done again. */
+CX_MUST_CHECK bool restore_suspend_agents(int folder_fd, const cx_user *user, cx_err *err);
+
 /* ---- damage */
 
 /* Once for each path. Without a reason the path is not named: only its present file stays. */
@@ -227,6 +240,7 @@ CX_MUST_CHECK bool restore_switch_units(const cx_run *run, const json_t *service
 /* Restores one component into SCRATCH/COMPONENT, in a new temporary directory. */
 CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
                                    const char *component, char **scratch, cx_err *err);
+CX_MUST_CHECK bool restore_make_scratch(char **path, cx_err *err);
 void restore_remove_scratch(char **path);
 /* Whether FOLDER/BELOW is in DATA_DIR-settings. No restore writes there: root's trust never comes from a backup. */
 bool restore_is_settings(const restore_job *job, const char *folder, const char *below);

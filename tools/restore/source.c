@@ -29,16 +29,19 @@ static void list_needed(const cx_config *config, const char *keys, restore_backu
             cx_list_add(&backup->needed, dests.items[i]); /* of a bucket there is no such file */
 }
 
-/* Who can make such a signature on this host. Nobody knows who could sign on a lost one. */
-static void judge_key(const char *keys, restore_backup *backup)
+/* Who has a say in what this key signs. A node with a user of its own writes much of what root saves, and an earlier release
+ * gave it the key. Nobody knows who could sign on a lost host. */
+static void judge_key(const cx_config *config, const char *keys, restore_backup *backup)
 {
     CX_AUTO(cx_free) char *sign_key = cx_path_join(keys, "sign.key");
     bool is_own = backup->source.options.trusted_key == NULL;
     bool is_earlier = backup->repo->has_used_earlier_key;
     struct stat info;
+    bool has_node_user =
+        config->path[0] != '\0' && stat(config->data_dir, &info) == 0 && info.st_uid != 0;
 
-    backup->is_roots = is_own && !is_earlier && stat(sign_key, &info) == 0 && info.st_uid == 0 &&
-                       (info.st_mode & 077) == 0;
+    backup->is_roots = is_own && !is_earlier && !has_node_user && stat(sign_key, &info) == 0 &&
+                       info.st_uid == 0 && (info.st_mode & 077) == 0;
     backup->is_key_shared = is_earlier || (is_own && cx_exists(sign_key) && !backup->is_roots);
 }
 
@@ -57,7 +60,7 @@ bool restore_open(const cx_run *run, const cx_config *config, const cx_source_op
         return false;
     backup->repo = source->repo;
     backup->identities = source->identities;
-    judge_key(keys, backup);
+    judge_key(config, keys, backup);
     list_needed(config, keys, backup);
     return backup->identities == NULL ||
            cx_source_index(source, backup->manifest, &backup->index, err);

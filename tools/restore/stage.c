@@ -305,7 +305,7 @@ static bool check_databases(restore_job *job, const char *component, size_t firs
         const char *path = job->databases.items[i];
 
         if (!cx_exists(path) /* it is lost */ || cx_db_has_companions(path) ||
-            cx_snapshot_check(path, err))
+            restore_check_database(path, err))
             continue;
         if (err->code != CX_CORRUPT || strcmp(component, "agent_state") != 0)
             return cx_wrap(err, "what was restored");

@@ -90,7 +90,7 @@ void restore_remove_scratch(char **path)
     cx_free(path);
 }
 
-static bool make_scratch(char **path, cx_err *err)
+bool restore_make_scratch(char **path, cx_err *err)
 {
     const char *folder = getenv("TMPDIR");
     CX_AUTO(cx_free)
@@ -111,7 +111,7 @@ bool restore_extract(const cx_config *config, restore_backup *backup, const char
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config, .backup = backup, .lock_fd = -1, .node_lock_fd = -1};
 
-    if (!make_scratch(scratch, err))
+    if (!restore_make_scratch(scratch, err))
         return false;
     job.target = folder = cx_path_join(*scratch, component);
     cx_list_add(&components, component);

@@ -44,23 +44,6 @@ static void add_problem(struct verifying *verifying, const char *path, const cha
             json_pack("{s:o, s:o}", "path", cx_json_text(path), "reason", cx_json_text(reason)));
 }
 
-/* A database that a node writes to is looked at as a snapshot of this moment. */
-static bool check_database(const char *path, bool is_in_use, cx_err *err)
-{
-    CX_AUTO(cx_free) char *copy = NULL;
-    cx_err ignored;
-    bool is_whole;
-
-    if (!is_in_use)
-        return cx_snapshot_check(path, err);
-    copy = cx_format("%s.cx-verify", path);
-    if (!cx_remove_file(copy, err) || !cx_snapshot_take(path, copy, err))
-        return false;
-    is_whole = cx_snapshot_check(copy, err);
-    (void)!cx_remove_file(copy, &ignored);
-    return is_whole;
-}
-
 static bool check_databases(struct verifying *verifying, cx_err *err)
 {
     CX_AUTO(cx_walk_free) cx_walk walk = {0};
@@ -82,7 +65,8 @@ static bool check_databases(struct verifying *verifying, cx_err *err)
         CX_AUTO(cx_free) char *path = cx_beneath_path(folder, name);
 
         verifying->databases++;
-        if (check_database(path, entry->is_database, &failure))
+        if (entry->is_database ? restore_check_database_in_use(folder, name, &failure)
+                               : restore_check_database(path, &failure))
             continue;
         cx_beneath_explain(path, entry->path, &failure);
         add_problem(verifying, entry->path, failure.message);

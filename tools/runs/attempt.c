@@ -1,8 +1,6 @@
 #include "attempt.h"
 
 #include <fcntl.h>
-#include <grp.h>
-#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +11,7 @@
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "base/user.h"
 #include "config/service.h"
 #include "runs/tap.h"
 
@@ -26,9 +25,7 @@ enum {
 struct launch {
     const cx_run *run;
     cx_list argv, environment;
-    char *user; /* NULL: ours stays */
-    uid_t uid;
-    gid_t gid;
+    cx_user user;
     cx_tap *tap;
 };
 
@@ -36,7 +33,7 @@ static void launch_free(struct launch *launch)
 {
     cx_list_free(&launch->argv);
     cx_list_free(&launch->environment);
-    cx_free(&launch->user);
+    cx_user_free(&launch->user);
     cx_tap_close(&launch->tap);
 }
 
@@ -54,17 +51,17 @@ static char *lease_name_of(const char *name)
 static bool choose_user(const json_t *service, struct launch *launch, cx_err *err)
 {
     const char *name = cx_json_text_or_empty(service, "user");
-    const struct passwd *user = geteuid() == 0 ? getpwnam(name) : getpwuid(geteuid());
+    cx_user *user = &launch->user;
 
-    if (user == NULL)
-        return cx_fail(err, CX_NOT_FOUND, "this host has no user %s", name);
-    if (geteuid() == 0)
-        launch->user = cx_strdup(name);
-    launch->uid = user->pw_uid;
-    launch->gid = user->pw_gid;
-    cx_list_take(&launch->environment, cx_format("HOME=%s", user->pw_dir));
-    cx_list_take(&launch->environment, cx_format("USER=%s", user->pw_name));
-    cx_list_take(&launch->environment, cx_format("LOGNAME=%s", user->pw_name));
+    if (geteuid() != 0)
+        *user = cx_user_by_id(geteuid(), getegid());
+    else if (!cx_user_by_name(name, user, err))
+        return false;
+    if (user->name == NULL)
+        return cx_fail(err, CX_NOT_FOUND, "this host has no user with the id %u", user->uid);
+    cx_list_take(&launch->environment, cx_format("HOME=%s", user->home));
+    cx_list_take(&launch->environment, cx_format("USER=%s", user->name));
+    cx_list_take(&launch->environment, cx_format("LOGNAME=%s", user->name));
     return true;
 }
 
@@ -111,6 +108,7 @@ static void leave_terminal(void)
 static bool become_job(void *arg)
 {
     const struct launch *launch = arg;
+    cx_err ignored; /* the caller reports errno */
 
     leave_terminal();
     cx_tap_attach(launch->tap);
@@ -118,8 +116,7 @@ static bool become_job(void *arg)
     for (size_t i = 0; i < launch->environment.count; i++)
         putenv(launch->environment.items[i]);
     return freopen("/dev/null", "r", stdin) != NULL && chdir("/") == 0 &&
-           (launch->user == NULL || (initgroups(launch->user, launch->gid) == 0 &&
-                                     setgid(launch->gid) == 0 && setuid(launch->uid) == 0));
+           (geteuid() != 0 || cx_become_user(&launch->user, &ignored));
 }
 
 static void remark(const char *text, void *launch)
@@ -154,7 +151,7 @@ static void save_end(const job_holder *holder, const json_t *record)
     cx_err err;
 
     for (int i = 0; i < END_TRIES; i++) {
-        if (cx_runs_save(holder->api, record, CX_RUNS_CALL_MS, &reach, &err) &&
+        if (cx_runs_save_for_host(holder->api, record, CX_RUNS_CALL_MS, &reach, &err) &&
             (reach.is_majority || cx_fail(&err, CX_NO_MAJORITY, "no majority has answered")))
             return;
         if (holder->was_signalled)
@@ -222,11 +219,28 @@ json_t *job_new_run(const job_holder *holder, plan_step step)
     return record;
 }
 
-bool job_save_run(job_holder *holder, const json_t *record, cx_err *err)
+/* Anybody can foresee the id of a planned run, and store a run under it first. */
+static void change_id(json_t *record)
+{
+    uint8_t random[3];
+
+    cx_random(random, sizeof random);
+    json_object_set_new(record, "id",
+                        json_sprintf("%s-%02x%02x%02x", cx_json_text_or_empty(record, "id"),
+                                     random[0], random[1], random[2]));
+}
+
+bool job_save_run(job_holder *holder, json_t *record, cx_err *err)
 {
     cx_runs_reach reach;
+    bool ok = cx_runs_save_for_host(holder->api, record, CX_RUNS_CALL_MS, &reach, err);
 
-    if (!cx_runs_save(holder->api, record, CX_RUNS_CALL_MS, &reach, err))
+    if (reach.was_refused && !reach.is_majority && !cx_run_is_given_up(record) &&
+        cx_run_time(record, "planned_at") != 0) {
+        change_id(record);
+        ok = cx_runs_save_for_host(holder->api, record, CX_RUNS_CALL_MS, &reach, err);
+    }
+    if (!ok)
         return false;
     if (!reach.is_majority)
         return cx_fail(err, CX_NO_MAJORITY, "job %s: only %zu of the nodes have recorded the run",

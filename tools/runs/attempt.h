@@ -25,8 +25,8 @@ void job_holder_close(job_holder *holder); /* releases the lease */
 
 /* A run for that step, which is not saved yet; planned_ms 0: by hand. New reference. */
 json_t *job_new_run(const job_holder *holder, plan_step step);
-/* NO_MAJORITY unless a majority has stored the run and the lease is still held. */
-CX_MUST_CHECK bool job_save_run(job_holder *holder, const json_t *record, cx_err *err);
+/* NO_MAJORITY unless a majority has stored the run and the lease is still held. A planned run gets another id if its own is taken. */
+CX_MUST_CHECK bool job_save_run(job_holder *holder, json_t *record, cx_err *err);
 /* Saves the run, runs the command, and ends the run. Fails when the command was not tried; how that went is in the run.
  * Our stdout is for the document, so all output of the command goes to stderr. */
 CX_MUST_CHECK bool job_attempt(job_holder *holder, json_t *record, cx_err *err);

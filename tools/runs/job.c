@@ -72,7 +72,8 @@ static bool read_runs(cx_api *api, const described_job *job, int limit, json_t *
 }
 
 /* *newest stays NULL if the job has no run yet. Starts by hand may fill the first list. */
-static bool read_newest(cx_api *api, const described_job *job, json_t **newest, cx_err *err)
+static bool read_newest(cx_api *api, const described_job *job, json_t **newest, plan_job *plan,
+                        cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *runs = NULL;
 
@@ -85,6 +86,7 @@ static bool read_newest(cx_api *api, const described_job *job, json_t **newest, 
         if (!read_runs(api, job, ALL_RUNS, &runs, err))
             return false;
     }
+    *plan = plan_after_ignored(job->plan, runs, job->name, cx_wall_ms());
     *newest = json_copy((json_t *)plan_newest(runs, job->name, cx_wall_ms()));
     return true;
 }
@@ -131,15 +133,17 @@ static bool work_under_lease(const cx_run *run, cx_api *api, const described_job
 {
     CX_AUTO(job_holder_close) job_holder holder = {0};
     CX_AUTO(cx_json_free) json_t *newest = NULL;
+    plan_job plan;
     plan_step step;
 
-    if (!job_holder_open(run, api, job, &holder, err) || !read_newest(api, job, &newest, err))
+    if (!job_holder_open(run, api, job, &holder, err) ||
+        !read_newest(api, job, &newest, &plan, err))
         return false;
     /* We hold the lease, whatever a node that has missed its release still believes. */
     if (cx_run_has_status(newest, "running"))
         json_object_set_new(newest, "status", json_string("lost"));
     do {
-        step = plan_next(&job->plan, newest, cx_wall_ms());
+        step = plan_next(&plan, newest, cx_wall_ms());
         if (step.action == PLAN_NOTHING || step.action == PLAN_WAIT)
             break;
         if (!take_step(&holder, step, &newest, err))
@@ -157,6 +161,7 @@ static bool look_and_work(const cx_run *run, cx_api *api, bool gives_way, struct
     CX_AUTO(described_jobs_free) described_jobs jobs = {0};
     CX_AUTO(cx_json_free) json_t *newest = NULL;
     const described_job *job = NULL;
+    plan_job plan;
     plan_step step;
 
     if (!described_jobs_load(cx_api_config(api), cx_wall_ms(), &jobs, err) ||
@@ -164,9 +169,9 @@ static bool look_and_work(const cx_run *run, cx_api *api, bool gives_way, struct
         progress->is_over = true;
         return progress->steps > 0;
     }
-    if (!read_newest(api, job, &newest, err))
+    if (!read_newest(api, job, &newest, &plan, err))
         return false;
-    step = plan_next(&job->plan, newest, cx_wall_ms());
+    step = plan_next(&plan, newest, cx_wall_ms());
     progress->is_over = step.action == PLAN_NOTHING || run->dry_run;
     progress->steps += run->dry_run && step.action != PLAN_NOTHING;
     if (progress->is_over || step.action == PLAN_WAIT || (gives_way && is_drained(api, job)))

@@ -36,6 +36,13 @@ static char *query_of(const cx_run *run, const char *kind, int64_t limit)
     return cx_buffer_take_text(&query);
 }
 
+static void drop_removed(json_t *runs)
+{
+    for (size_t at = json_array_size(runs); at > 0; at--)
+        if (cx_run_is_removed(json_array_get(runs, at - 1)))
+            json_array_remove(runs, at - 1);
+}
+
 static bool list_runs(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct list_options *option = parsed;
@@ -55,6 +62,7 @@ static bool list_runs(cx_run *run, const void *parsed, cx_err *err)
         !cx_runs_list(api, query, cx_timeout_for(run, CX_RUNS_CALL_MS), &runs, &reach, err))
         return false;
     has_more = json_array_size(runs) > (size_t)limit;
+    drop_removed(runs);
     while (json_array_size(runs) > (size_t)limit)
         json_array_remove(runs, json_array_size(runs) - 1);
     document = json_pack("{s:O, s:b, s:b, s:b}", "runs", runs, "more", has_more, "complete",

@@ -3,7 +3,7 @@
 #include "commands.h"
 
 static const cx_command *const commands[] = {
-    &runs_list, &runs_show,  &runs_start,  &runs_tick,        &runs_job,
+    &runs_list, &runs_show,  &runs_start,  &runs_remove,      &runs_tick, &runs_job,
     &runs_save, &runs_fetch, &runs_report, &cx_guard_command, NULL,
 };
 

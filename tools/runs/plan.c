@@ -36,18 +36,37 @@ static int64_t oldest_to_record(const plan_job *job, int64_t covered_ms, int64_t
     return due_ms;
 }
 
+static bool is_planned_run_of(const json_t *run, const char *name)
+{
+    return strcmp(cx_json_text_or_empty(run, "name"), name) == 0 && cx_run_has_kind(run, "job") &&
+           cx_run_is_watched(run) && cx_run_time(run, "planned_at") != 0;
+}
+
 const json_t *plan_newest(const json_t *runs, const char *name, int64_t now_ms)
 {
     const json_t *run;
     size_t at;
 
     json_array_foreach (runs, at, run)
-        if (strcmp(cx_json_text_or_empty(run, "name"), name) == 0 &&
-            json_is_string(json_object_get(run, "service")) &&
-            cx_run_time(run, "planned_at") != 0 &&
+        if (is_planned_run_of(run, name) && !cx_run_is_ignored(run) &&
             cx_run_time(run, "planned_at") <= now_ms + CX_RUN_AHEAD_MS)
             return run;
     return NULL;
+}
+
+plan_job plan_after_ignored(plan_job job, const json_t *runs, const char *name, int64_t now_ms)
+{
+    const json_t *run;
+    size_t at;
+
+    json_array_foreach (runs, at, run) {
+        int64_t planned_ms = cx_run_time(run, "planned_at");
+
+        if (is_planned_run_of(run, name) && cx_run_is_ignored(run) && planned_ms >= job.since_ms &&
+            now_ms - planned_ms > PLAN_LATE_MS)
+            job.since_ms = planned_ms + 1;
+    }
+    return job;
 }
 
 plan_step plan_next(const plan_job *job, const json_t *newest, int64_t now_ms)

@@ -29,7 +29,9 @@ typedef struct plan_step {
     int64_t attempt;
 } plan_step;
 
-/* The newest run of this job that has a planned time, among settled runs; NULL: none. Borrowed. A run that
+/* The newest run of this job that has a planned time and is not ignored, among settled runs; NULL: none. Borrowed. A run that
  * a wrong clock has put far into the future does not count: no other would start until then. */
 const json_t *plan_newest(const json_t *runs, const char *name, int64_t now_ms);
+/* The job without the past of its ignored runs: what a former host has run was not missed. This never holds back a start. */
+plan_job plan_after_ignored(plan_job job, const json_t *runs, const char *name, int64_t now_ms);
 plan_step plan_next(const plan_job *job, const json_t *newest, int64_t now_ms);

@@ -36,7 +36,7 @@ static bool report_run(cx_run *run, const void *parsed, cx_err *err)
     if (!cx_config_load(run->config_path, false, &config, err) ||
         !cx_read_file("-", INPUT_MAX, &output, err))
         return false;
-    record = cx_run_new(run->args[0], run->args[0], config->node_id, by, started_ms);
+    record = cx_run_new(run->args[0], run->args[0], cx_runs_own_node(config), by, started_ms);
     cx_run_end(record, option->exit == 0 ? "ok" : "failed", (int)option->exit,
                (cx_bytes){output.data, output.size}, cx_wall_ms());
     if (!cx_run_check(record, cx_wall_ms(), err) ||

@@ -8,11 +8,11 @@
 #include "commands.h"
 #include "config/settings.h"
 #include "config/workstation.h"
-#include "journal.h"
 #include "pki/order.h"
 #include "runs/client.h"
+#include "runs/journal.h"
 
-static const char *const file_names[] = {JOURNAL_RECORDS, JOURNAL_PARAMETERS};
+static const char *const file_names[] = {CX_JOURNAL_RECORDS, CX_JOURNAL_PARAMETERS};
 
 struct fetch_options {
     bool allow_untrusted;
@@ -20,7 +20,7 @@ struct fetch_options {
 
 static const cx_option fetch_options[] = {
     {"allow-untrusted", CX_FLAG(struct fetch_options, allow_untrusted), NULL, NULL,
-     "write the files although the signer has fewer rights than you; run no command of them"},
+     "write the files although they are not trusted; read their commands before you run any"},
     {0},
 };
 
@@ -38,7 +38,7 @@ static bool read_directory(const char *directory, const char *node_id, json_t **
             files, file_names[i],
             cx_json_text_n(text.size > 0 ? (const char *)text.data : "", text.size));
     }
-    return journal_to_run(files, node_id, cx_wall_ms(), record, err);
+    return cx_journal_to_run(files, node_id, cx_wall_ms(), record, err);
 }
 
 static bool save_directory(cx_run *run, const void *parsed, cx_err *err)
@@ -54,17 +54,16 @@ static bool save_directory(cx_run *run, const void *parsed, cx_err *err)
 
     (void)parsed;
     if (!cx_api_start(run->config_path, &config, &api, err) ||
-        !read_directory(run->args[0], cx_config_is_workstation(config) ? "" : config->node_id,
-                        &record, err))
+        !read_directory(run->args[0], cx_runs_own_node(config), &record, err))
         return false;
     if (lock != NULL && fence != NULL)
         cx_run_set_lease(record, lock, strtoll(fence, NULL, 10));
-    text = journal_signed_text(record);
+    text = cx_journal_signed_text(record);
     if (!cx_api_sign(api, text, &order, err))
         return false;
     json_object_set_new(record, "order", order);
-    if (!run->dry_run &&
-        !cx_runs_save(api, record, cx_timeout_for(run, CX_RUNS_CALL_MS), &reach, err))
+    if (!run->dry_run && !(cx_run_is_watched(record) ? cx_runs_save_for_host : cx_runs_save)(
+                             api, record, cx_timeout_for(run, CX_RUNS_CALL_MS), &reach, err))
         return false;
     document = json_pack("{s:b, s:O, s:I, s:b, s:b}", "changed", run->dry_run || reach.nodes > 0,
                          "run_id", json_object_get(record, "id"), "nodes", (json_int_t)reach.nodes,
@@ -85,19 +84,27 @@ static bool open_trust(const cx_api *api, cx_trust **trust, cx_err *err)
     return cx_trust_open(ca, crl, config->cluster, trust, err);
 }
 
-static bool find_signer(const cx_api *api, const json_t *record, cx_identity *signer, cx_err *err)
+/* The certificate is judged now. One that has expired still says who has signed, but gives the journal no trust. */
+static bool find_signer(const cx_api *api, const json_t *record, cx_identity *signer,
+                        bool *has_expired, cx_err *err)
 {
     CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
-    CX_AUTO(cx_free) char *wanted = journal_signed_text(record);
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    CX_AUTO(cx_free) char *wanted = cx_journal_signed_text(record);
     const json_t *order = json_object_get(record, "order");
     const char *text = NULL;
+    int64_t now_ms = cx_wall_ms(), last_ms;
 
     if (json_object_get(record, "files") == NULL)
         return cx_fail(err, CX_INVALID, "it has no journal that you may read");
-    return open_trust(api, &trust, err) && cx_order_text(order, &text, err) &&
-           (strcmp(text, wanted) == 0 ||
-            cx_fail(err, CX_INVALID, "its journal is not the one that was signed")) &&
-           cx_order_signer(order, trust, cx_run_time(record, "updated_at"), false, signer, err);
+    if (!open_trust(api, &trust, err) || !cx_order_text(order, &text, err) ||
+        !cx_order_certificate(order, &cert, err))
+        return false;
+    if (strcmp(text, wanted) != 0)
+        return cx_fail(err, CX_INVALID, "its journal is not the one that was signed");
+    last_ms = cx_cert_not_after_ms(cert) - 1;
+    *has_expired = now_ms > last_ms;
+    return cx_order_signer(order, trust, *has_expired ? last_ms : now_ms, false, signer, err);
 }
 
 /* The caller's rights must not serve somebody who has fewer. A caller with a node's certificate is root on a host. */
@@ -115,7 +122,7 @@ static bool is_further(const json_t *record, const char *directory, bool *result
     CX_AUTO(cx_json_free) json_t *local = NULL;
     cx_err ignored;
 
-    if (!journal_to_run(json_object_get(record, "files"), "", cx_wall_ms(), &fetched, err))
+    if (!cx_journal_to_run(json_object_get(record, "files"), "", cx_wall_ms(), &fetched, err))
         return false;
     *result = !read_directory(directory, "", &local, &ignored) ||
               cx_json_int_or_zero(fetched, "rev") > cx_json_int_or_zero(local, "rev");
@@ -146,16 +153,16 @@ static bool fetch_directory(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *record = NULL;
     CX_AUTO(cx_json_free) json_t *document = NULL;
     cx_identity signer = {0}, caller;
-    bool is_newer = false, is_trusted, changes;
+    bool is_newer = false, has_expired = false, is_trusted, changes;
 
     if (!cx_api_start(run->config_path, &config, &api, err) ||
         !cx_api_identity(api, &caller, err) ||
         !cx_runs_get(api, run->args[0], cx_timeout_for(run, CX_RUNS_CALL_MS), &record, err))
         return false;
-    if (!find_signer(api, record, &signer, err) ||
+    if (!find_signer(api, record, &signer, &has_expired, err) ||
         !is_further(record, run->args[1], &is_newer, err))
         return cx_wrap(err, "run %s", run->args[0]);
-    is_trusted = is_trusted_by(&signer, &caller);
+    is_trusted = !has_expired && is_trusted_by(&signer, &caller);
     changes = is_newer && (is_trusted || option->allow_untrusted);
     if (changes && !run->dry_run && !write_directory(record, run->args[1], err))
         return false;
@@ -165,6 +172,10 @@ static bool fetch_directory(cx_run *run, const void *parsed, cx_err *err)
                          "role",
                          signer.kind == CX_IDENTITY_OPERATOR ? cx_identity_role_word(&signer)
                                                              : cx_identity_kind_word(signer.kind));
+    json_object_set_new(document, "signer_expired", json_boolean(has_expired));
+    json_object_set_new(
+        document, "signed_by_caller",
+        json_boolean(signer.kind == caller.kind && strcmp(signer.name, caller.name) == 0));
     run->answer_no = is_newer && !changes;
     return cx_emit(run, document, err);
 }
@@ -190,7 +201,8 @@ const cx_command runs_fetch = {
     .arguments_max = 2,
     .summary = "write the journal of a procedure to DIR, if it is newer; procedures call it",
     .description = "A journal is trusted if an owner has signed it, or an operator with at least "
-                   "your role. The exit status is 1 when a newer journal is not written because it "
+                   "your role, and if that certificate is still valid. The exit status is 1 when a "
+                   "newer journal is not written because it "
                    "is not trusted.",
     .options = fetch_options,
     .options_size = sizeof(struct fetch_options),

@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "journal.h"
+#include "runs/journal.h"
 #include "runs/run.h"
 
 static void drop_inner_fields(json_t *record)
 {
-    static const char *const keys[] = {"rev", "alive", "lease", "files", "order"};
+    static const char *const keys[] = {"rev", "alive", "lease", "files", "order", "signature"};
 
     for (size_t i = 0; i < CX_COUNT(keys); i++)
         json_object_del(record, keys[i]);
@@ -36,12 +36,14 @@ static json_t *row_of(const json_t *record)
     CX_AUTO(cx_buffer_free) cx_buffer took = {0};
     const char *service = cx_json_text_or_empty(record, "service");
     bool is_job = strcmp(cx_json_text_or_empty(record, "kind"), "job") == 0;
+    const char *status =
+        cx_run_is_ignored(record) ? "ignored" : cx_json_text_or_empty(record, "status");
 
     add_duration(&took, record);
-    return json_pack("{s:O?, s:o, s:O?, s:O?, s:s}", "id", json_object_get(record, "id"), "service",
+    return json_pack("{s:O?, s:o, s:O?, s:s, s:s}", "id", json_object_get(record, "id"), "service",
                      cx_json_text_or_null(is_job ? "" : service), "host",
-                     json_object_get(record, "node_id"), "status",
-                     json_object_get(record, "status"), "took", (const char *)took.data);
+                     json_object_get(record, "node_id"), "status", status, "took",
+                     (const char *)took.data);
 }
 
 static void add_lines(cx_buffer *out, const char *text)
@@ -59,8 +61,8 @@ static void add_lines(cx_buffer *out, const char *text)
 
 static void add_fields(cx_buffer *out, const json_t *record)
 {
-    static const char *const keys[] = {"id",         "name",    "kind",       "node_id",
-                                       "by",         "status",  "summary",    "exit",
+    static const char *const keys[] = {"id",         "name",    "kind",       "node_id", "by",
+                                       "caller",     "ignored", "status",     "summary", "exit",
                                        "planned_at", "attempt", "started_at", "ended_at"};
 
     for (size_t i = 0; i < CX_COUNT(keys); i++) {
@@ -83,7 +85,7 @@ bool view_emit_run(cx_run *run, json_t *record, cx_err *err)
     const char *output = cx_json_text_or_empty(record, "output");
 
     if (!run->table) {
-        journal_unfold(record);
+        cx_journal_unfold(record);
         drop_inner_fields(record);
         return cx_emit(run, record, err);
     }

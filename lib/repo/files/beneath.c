@@ -2,11 +2,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <linux/openat2.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -24,13 +22,6 @@ int cx_open_beneath(int folder, const char *path, int flags, mode_t mode)
     return (int)syscall(SYS_openat2, folder, path, &how, sizeof how);
 }
 
-/* Root, or a job that systemd has given the right to read every file. */
-static bool can_read_everything(void)
-{
-    return geteuid() == 0 ||
-           prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_IS_SET, CAP_DAC_READ_SEARCH, 0, 0) == 1;
-}
-
 int cx_open_above(const char *path, const char **name, int *nofollow)
 {
     const char *slash = strrchr(path, '/');
@@ -42,9 +33,8 @@ int cx_open_above(const char *path, const char **name, int *nofollow)
     *name = slash == NULL ? path : slash + 1;
     if ((*name)[0] == '\0')
         *name = ".";
-    *nofollow = !can_read_everything() || (fd >= 0 && fstat(fd, &info) == 0 && info.st_uid == 0)
-                    ? 0
-                    : O_NOFOLLOW;
+    *nofollow =
+        geteuid() != 0 || (fd >= 0 && fstat(fd, &info) == 0 && info.st_uid == 0) ? 0 : O_NOFOLLOW;
     return fd;
 }
 

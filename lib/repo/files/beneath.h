@@ -12,8 +12,8 @@
 /* -1 with errno: ELOOP, ENOTDIR or EXDEV when the way leads through a link. */
 int cx_open_beneath(int folder, const char *path, int flags, mode_t mode);
 /* Opens (O_PATH) the folder that a path is in; *name, in the path, is the name there, "." at the top. Who may put a
- * link there decides where it leads, and root can open everything: *nofollow is O_NOFOLLOW for root (and with
- * CAP_DAC_READ_SEARCH) where that is somebody else, else 0. */
+ * link there decides where it leads, and root can open everything: *nofollow is O_NOFOLLOW for root
+ * where that is somebody else, else 0. */
 int cx_open_above(const char *path, const char **name, int *nofollow);
 /* Holds open a folder in which root works and that may belong to somebody else; *held is its path from the descriptor.
  * PERMISSION: it is a link in a folder of another user. */

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -13,6 +14,7 @@
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
+#include "repo/files/beneath.h"
 
 enum {
     BUSY_TIMEOUT_MS = 10000,
@@ -276,15 +278,62 @@ bool cx_snapshot_take(const char *path, const char *copy, cx_err *err)
     }
 }
 
-bool cx_snapshot_check(const char *path, cx_err *err)
+/* ---- as another user */
+
+static const char copy_name[] = "copy";
+
+/* SQLite would look at each directory above the working one, which this user can't enter. */
+static bool take_into_work_dir(const char *path, json_t **result, cx_err *err)
 {
-    CX_AUTO(cx_db_disconnect) sqlite3 *database = NULL;
+    CX_AUTO(cx_fd_close) int folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    CX_AUTO(cx_free) char *copy = cx_beneath_path(folder, copy_name);
+
+    (void)result;
+    return cx_snapshot_take(path, copy, err);
+}
+
+const cx_confined_job cx_snapshot_job = {"snapshot", take_into_work_dir, "cx-backup"};
+
+static void remove_work_dir(char **path)
+{
+    cx_err ignored;
+
+    (void)!cx_remove_tree(*path, &ignored);
+    cx_free(path);
+}
+
+bool cx_snapshot_take_as(const cx_user *user, int folder, const char *name, const char *copy,
+                         cx_err *err)
+{
+    CX_AUTO(remove_work_dir) char *work_dir = cx_format("%s.work", copy);
+    CX_AUTO(cx_free) char *confined_path = cx_beneath_path(STDIN_FILENO, name);
+    CX_AUTO(cx_free) char *path = cx_beneath_path(folder, name);
+    CX_AUTO(cx_fd_close) int work = -1;
+    CX_AUTO(cx_free) char *held = NULL;
+    struct stat copy_info;
+
+    if (mkdir(work_dir, 0700) < 0 ||
+        (work = open(work_dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)) < 0 ||
+        fchown(work, user->uid, user->gid) < 0)
+        return cx_fail_errno(err, "make directory %s", work_dir);
+    held = cx_beneath_path(work, NULL);
+    if (!cx_confined_run(&cx_snapshot_job, user, folder, name, held, NULL, err)) {
+        cx_beneath_explain(confined_path, path, err);
+        return false;
+    }
+    /* It is looked at only once that user can't replace it. */
+    if (renameat(work, copy_name, AT_FDCWD, copy) < 0 || lstat(copy, &copy_info) < 0)
+        return cx_fail_errno(err, "the snapshot of %s", path);
+    return (S_ISREG(copy_info.st_mode) && copy_info.st_uid == user->uid) ||
+           cx_fail(err, CX_PERMISSION, "the snapshot of %s is not a file of its user", path);
+}
+
+bool cx_snapshot_check_open(sqlite3 *database, const char *path, cx_err *err)
+{
     sqlite3_stmt *statement = NULL;
     bool is_whole = false;
     int fault;
 
-    if (!cx_db_connect(path, CX_DB_READ_ALONE, &database, err))
-        return false;
     /* Rules in an agent's database say nothing about damage, and checking them could take for
      * ever. */
     sqlite3_exec(database, "PRAGMA ignore_check_constraints=ON", NULL, NULL, NULL);
@@ -302,4 +351,12 @@ bool cx_snapshot_check(const char *path, cx_err *err)
     }
     sqlite3_finalize(statement);
     return is_whole;
+}
+
+bool cx_snapshot_check(const char *path, cx_err *err)
+{
+    CX_AUTO(cx_db_disconnect) sqlite3 *database = NULL;
+
+    return cx_db_connect(path, CX_DB_READ_ALONE, &database, err) &&
+           cx_snapshot_check_open(database, path, err);
 }

@@ -364,7 +364,7 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
         return true;
 
     CX_AUTO(cx_fd_close)
-    int fd = openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = cx_walk_open_in(walk, &entry, folder, name, O_RDONLY | O_DIRECTORY);
 
     if (fd < 0)
         return errno == ENOENT || cx_fail_errno(err, "open directory %s", path) ||
@@ -482,7 +482,9 @@ bool cx_walk_run(const cx_walk_root *roots, size_t count, cx_walk *walk, cx_err 
     walk->tops = cx_alloc(count, sizeof *walk->tops);
     for (; walk->top_count < count; walk->top_count++)
         walk->tops[walk->top_count] =
-            (cx_walk_top){.folder = -1, .name_size = strlen(roots[walk->top_count].name)};
+            (cx_walk_top){.folder = -1,
+                          .name_size = strlen(roots[walk->top_count].name),
+                          .reader = roots[walk->top_count].reader};
     for (size_t i = 0; i < count; i++) {
         forget_names(walk);
         walk->names = cx_map_open();
@@ -575,12 +577,21 @@ int cx_walk_open_folder(const cx_walk *walk, const cx_walk_entry *entry, const c
     return cx_open_beneath(top->folder, path, O_PATH | O_DIRECTORY, 0);
 }
 
+int cx_walk_open_in(const cx_walk *walk, const cx_walk_entry *entry, int folder, const char *name,
+                    int flags)
+{
+    CX_AUTO(cx_thread_stop_acting)
+    cx_acting acting = cx_thread_act_as_user(walk->tops[entry->root].reader);
+
+    return openat(folder, name, flags | O_NOFOLLOW | O_CLOEXEC);
+}
+
 int cx_walk_open(const cx_walk *walk, const cx_walk_entry *entry, int flags)
 {
     const char *name;
     CX_AUTO(cx_fd_close) int folder = cx_walk_open_folder(walk, entry, &name);
 
-    return folder < 0 ? -1 : openat(folder, name, flags | O_NOFOLLOW | O_CLOEXEC);
+    return folder < 0 ? -1 : cx_walk_open_in(walk, entry, folder, name, flags);
 }
 
 char *cx_walk_path(const cx_walk_root *roots, const cx_walk_entry *entry)

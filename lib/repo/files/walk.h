@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/map.h"
+#include "base/user.h"
 #include "repo/files/exclude.h"
 #include "repo/files/fault.h"
 #include "repo/files/stat_ahead.h"
@@ -61,12 +62,15 @@ typedef struct cx_walk_root {
                                   folder that nobody uses */
     /* Pipes and devices too, and hard links as what they are, not as copies of the file. */
     bool every_kind;
+    /* For root: the files and folders below it are opened with this user's rights. NULL: with the process's. */
+    const cx_user *reader;
 } cx_walk_root;
 
 typedef struct cx_walk_top { /* what a root is below */
     int folder;              /* held open; -1: the root is not there */
     char *file;              /* a root that is no folder: its name there; else NULL */
     size_t name_size;        /* of the root's name in the stream */
+    const cx_user *reader;   /* the root's */
 } cx_walk_top;
 
 typedef struct cx_walk_folder {
@@ -108,6 +112,9 @@ int cx_walk_open_folder(const cx_walk *walk, const cx_walk_entry *entry, const c
 /* The same for the entry itself. It may be another file than the walk saw, also of another kind: what is
  * true of it is true of the descriptor. */
 int cx_walk_open(const cx_walk *walk, const cx_walk_entry *entry, int flags);
+/* The same in the entry's folder, which is open already. */
+int cx_walk_open_in(const cx_walk *walk, const cx_walk_entry *entry, int folder, const char *name,
+                    int flags);
 /* Where an entry is on disk, for messages; caller owns. */
 char *cx_walk_path(const cx_walk_root *roots, const cx_walk_entry *entry);
 /* The type in a file's mode that such an entry has (S_IFREG, …). */

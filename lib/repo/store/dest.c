@@ -57,7 +57,7 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
     bool is_s3 = strncmp(text, "s3://", 5) == 0, is_sftp = cx_sftp_is_url(text);
     const cx_dest_kind *kind = is_s3     ? &cx_dest_s3_kind
                                : is_sftp ? &cx_dest_sftp_kind
-                                         : &cx_dest_dir_kind;
+                                         : &cx_dest_owned_dir_kind;
     void *self = NULL;
 
     if (is_sftp) {
@@ -65,7 +65,8 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
             return cx_wrap(err, "destination " CX_SFTP_SCHEME "…");
     } else if (!is_s3 && (strstr(text, "://") != NULL || text[strcspn(text, ":/")] == ':')) {
         return refuse_address(text, err);
-    } else if (is_s3 ? !cx_dest_s3_open(text, &self, err) : !cx_dest_dir_open(text, &self, err)) {
+    } else if (is_s3 ? !cx_dest_s3_open(text, &self, err)
+                     : !cx_dest_owned_dir_open(text, &self, err)) {
         return cx_wrap(err, "destination %s", text);
     }
     *dest = cx_alloc(1, sizeof **dest);
@@ -101,14 +102,14 @@ const char *cx_dest_text(const cx_dest *dest)
 
 const char *cx_dest_folder(const cx_dest *dest)
 {
-    return dest->kind == &cx_dest_dir_kind ? dest->name : NULL;
+    return dest->kind == &cx_dest_owned_dir_kind ? dest->name : NULL;
 }
 
 const char *cx_dest_endpoint(const cx_dest *dest)
 {
     if (dest->kind == &cx_dest_sftp_kind)
         return cx_dest_sftp_endpoint(dest->self);
-    return dest->kind == &cx_dest_dir_kind ? NULL : cx_s3_get_place(dest->self)->endpoint;
+    return dest->kind == &cx_dest_owned_dir_kind ? NULL : cx_s3_get_place(dest->self)->endpoint;
 }
 
 bool cx_dest_has_whole_seconds(const cx_dest *dest)

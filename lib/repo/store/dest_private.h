@@ -21,9 +21,12 @@ typedef struct cx_dest_kind {
     void (*set_pace)(void *self, cx_pace *upload, cx_pace *download);
 } cx_dest_kind;
 
-extern const cx_dest_kind cx_dest_dir_kind, cx_dest_s3_kind, cx_dest_sftp_kind;
+extern const cx_dest_kind cx_dest_dir_kind, cx_dest_owned_dir_kind, cx_dest_s3_kind,
+    cx_dest_sftp_kind;
 
 CX_MUST_CHECK bool cx_dest_dir_open(const char *path, void **self, cx_err *err);
+/* The same, but where root is refused it acts as the owner. */
+CX_MUST_CHECK bool cx_dest_owned_dir_open(const char *path, void **self, cx_err *err);
 CX_MUST_CHECK bool cx_dest_s3_open(const char *url, void **self, cx_err *err);
 CX_MUST_CHECK bool cx_dest_sftp_open(const char *url, void **self, cx_err *err);
 const char *cx_dest_sftp_endpoint(const void *self);

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/capability.h>
 #include <poll.h>
 #include <pthread.h>
 #include <pwd.h>
@@ -13,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -89,12 +87,9 @@ static bool add_login(const cx_sftp_place *place, int *key_fd, cx_list *argv, cx
         cx_list_take(argv, cx_format("-l%s", place->user));
     if (place->port != 0)
         cx_list_take(argv, cx_format("-p%u", place->port));
-    /* A destination with its own key means the same for every user, and on the empty host of a recovery. And the
-     * configuration can name commands, which must not get a timer's right to read all files. */
-    if (place->credentials_file != NULL ||
-        prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_IS_SET, CAP_DAC_READ_SEARCH, 0, 0) == 1)
-        cx_list_add(argv, "-Fnone");
+    /* A destination with its own key means the same for every user, and on the empty host of a recovery. */
     if (place->credentials_file != NULL) {
+        cx_list_add(argv, "-Fnone");
         cx_list_add(argv, "-oIdentitiesOnly=yes");
         return cx_sftp_read_key(place->credentials_file, &key, err) &&
                make_memory_file(&key, key_fd, err);

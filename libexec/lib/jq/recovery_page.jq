@@ -8,6 +8,7 @@ def plain: tostring | gsub("[\u0000-\u001f\u007f]"; "?"); # names and reasons ma
    else "This host is \(.node_id) already: nothing has changed." end),
 (select(.restored != []) | if $dry then "Would be restored:" else "Restored:" end),
 (.restored[] | "  \(.what | plain)\(if .created_at then ", as of \(.created_at[:19] | sub("T"; " ")) UTC" else "" end)"),
+(.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is lost and recovered."),
 (select(.missing != []) | "Still missing:"),
 (.missing[] | "  \(.what | plain): \(.reason | plain)", "    \(.command | plain)"),
 (select(.next != []) | "For each further lost host, install the package on an empty one, and run there:"),

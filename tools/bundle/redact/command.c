@@ -6,101 +6,26 @@
 
 enum { COMMAND_MAX = 400, TOKEN_MIN = 15, KEY_MIN = 20 };
 
-/* ---- arguments */
-
-static bool ends_argument(cx_bytes text, size_t at)
-{
-    return at >= text.size || text.data[at] == '\0' || redact_is_space(text.data[at]) ||
-           redact_is_any(text, at, "|;&)`") || redact_escape(text, at) > 0;
-}
-
-void redact_take_argument(cx_bytes text, size_t at, redact_argument *argument)
-{
-    size_t quote = redact_quote(text, at);
-
-    argument->at = at + quote;
-    argument->size = 0;
-    if (quote > 0) {
-        argument->size = redact_quoted(text, argument->at, quote);
-    } else {
-        while (!ends_argument(text, at + argument->size) &&
-               !(redact_is_any(text, at + argument->size, ",\"'")))
-            argument->size++;
-    }
-    argument->end = argument->at + argument->size;
-    argument->end += quote > 0 ? redact_quote(text, argument->end) : 0;
-}
-
-/* Whether `at` is in a list such as [notify, --key, …], as YAML has it without quotes. */
-static bool is_in_list(cx_bytes text, size_t at)
-{
-    for (size_t from = at; from > 0 && at - from < COMMAND_MAX; from--) {
-        if (text.data[from - 1] == '[')
-            return true;
-        if (text.data[from - 1] == ']' || text.data[from - 1] == '\n')
-            return false;
-    }
-    return false;
-}
-
-bool redact_next_argument(cx_bytes text, size_t end, redact_argument *next)
-{
-    size_t quote = redact_quote(text, end), at = end + quote;
-    size_t blanks = redact_blanks(text, at), line;
-    bool listed = false;
-
-    if (at < text.size && text.data[at] == '\0') {
-        at++;
-        return !redact_is_any(text, at, "-") &&
-               (redact_take_argument(text, at, next), next->size > 0);
-    }
-    at += blanks;
-    if (redact_is_any(text, at, ",") && (quote > 0 || is_in_list(text, end))) {
-        listed = quote > 0;
-        at++;
-        at += redact_span(text, at, REDACT_NAME_MAX, redact_is_space);
-    } else if (redact_is_any(text, at, "\\\r\n") &&
-               redact_quote(text, at) == 0) { /* the next line */
-        bool goes_on = text.data[at] == '\\' && redact_is_any(text, at + 1, "\r\n");
-
-        if (text.data[at] == '\\' && !goes_on)
-            return false;
-        line = redact_line_end(text, at) + 1;
-        at = line + redact_blanks(text, line);
-        if (redact_is_at(text, at, "- ", false))
-            at += 1 + redact_blanks(text, at + 1);
-        else if (!goes_on)
-            return false;
-    } else if (blanks == 0) {
-        return false;
-    }
-    if (at >= text.size || (listed && redact_quote(text, at) == 0))
-        return false;
-    redact_take_argument(text, at, next);
-    return next->size > 0 && text.data[next->at] != '-';
-}
-
 /* ---- options of one letter */
 
 static const struct {
     const char *program;
     char letter;
     char before; /* what ends the user's name, or 0: all of it is the secret */
-    bool apart;  /* an argument of its own; else also attached */
 } options[] = {
-    {"curl", 'b', '=', true},       {"curl", 'u', ':', false},      {"curl", 'U', ':', false},
-    {"curl", 'E', ':', true},       {"http", 'a', ':', true},       {"https", 'a', ':', true},
-    {"ab", 'A', ':', true},         {"ab", 'P', ':', true},         {"etcdctl", 'u', ':', true},
-    {"smbclient", 'U', '%', false}, {"rpcclient", 'U', '%', false}, {"net", 'U', '%', false},
-    {"sshpass", 'p', 0, false},     {"redis-cli", 'a', 0, true},    {"valkey-cli", 'a', 0, true},
-    {"ldappasswd", 's', 0, true},   {"snmpwalk", 'c', 0, true},     {"snmpget", 'c', 0, true},
-    {"snmpset", 'c', 0, true},      {"snmpwalk", 'A', 0, true},     {"snmpget", 'A', 0, true},
-    {"snmpget", 'X', 0, true},      {"snmpset", 'A', 0, true},      {"snmpset", 'X', 0, true},
-    {"snmpwalk", 'X', 0, true},     {"winexe", 'U', '%', false},    {"ssh-keygen", 'N', 0, true},
-    {"7z", 'p', 0, false},          {"7za", 'p', 0, false},         {"rar", 'p', 0, false},
-    {"unrar", 'p', 0, false},       {"openssl", 'k', 0, true},      {"openssl", 'K', 0, true},
-    {"nsupdate", 'y', ':', true},   {"dig", 'y', ':', true},        {"check_http", 'a', ':', true},
-    {"ss-server", 'k', 0, true},    {"ss-local", 'k', 0, true},
+    {"curl", 'b', '='},      {"curl", 'u', ':'},      {"curl", 'U', ':'},
+    {"curl", 'E', ':'},      {"http", 'a', ':'},      {"https", 'a', ':'},
+    {"ab", 'A', ':'},        {"ab", 'P', ':'},        {"etcdctl", 'u', ':'},
+    {"smbclient", 'U', '%'}, {"rpcclient", 'U', '%'}, {"net", 'U', '%'},
+    {"sshpass", 'p', 0},     {"redis-cli", 'a', 0},   {"valkey-cli", 'a', 0},
+    {"ldappasswd", 's', 0},  {"snmpwalk", 'c', 0},    {"snmpget", 'c', 0},
+    {"snmpset", 'c', 0},     {"snmpwalk", 'A', 0},    {"snmpget", 'A', 0},
+    {"snmpget", 'X', 0},     {"snmpset", 'A', 0},     {"snmpset", 'X', 0},
+    {"snmpwalk", 'X', 0},    {"winexe", 'U', '%'},    {"ssh-keygen", 'N', 0},
+    {"7z", 'p', 0},          {"7za", 'p', 0},         {"rar", 'p', 0},
+    {"unrar", 'p', 0},       {"openssl", 'k', 0},     {"openssl", 'K', 0},
+    {"nsupdate", 'y', ':'},  {"dig", 'y', ':'},       {"check_http", 'a', ':'},
+    {"ss-server", 'k', 0},   {"ss-local", 'k', 0},
 };
 
 /* These take the password in the same argument only: `-p shop` is a question and a database. */
@@ -159,6 +84,15 @@ static bool is_number(cx_bytes text, size_t at, size_t size)
     return true;
 }
 
+/* Then the name goes with the secret, or a quote would be left without its partner. */
+static bool has_quote_in_name(cx_bytes text, size_t at, size_t end, char before)
+{
+    for (; at < end && text.data[at] != (uint8_t)before; at++)
+        if (redact_is_any(text, at, "\"'"))
+            return true;
+    return false;
+}
+
 static bool hit_part(cx_bytes text, size_t begin, size_t at, size_t size, char before,
                      redact_hit *hit)
 {
@@ -174,23 +108,32 @@ static bool hit_part(cx_bytes text, size_t begin, size_t at, size_t size, char b
             end -= text.data[end - 1] == ':';
         }
     }
+    if (from < end && redact_quote(text, from) > 0) { /* ada:"…" */
+        redact_argument rest;
+
+        redact_take_argument(text, from, &rest);
+        if (rest.end == end) {
+            from = rest.at;
+            end = rest.at + rest.size;
+        }
+    }
     if (from >= end || redact_mark_size(text, from) == end - from ||
         redact_is_nothing(text, from, end - from) ||
         (before != 0 && is_number(text, from, end - from)))
         return false;
+    if (before != 0 && has_quote_in_name(text, at, from, before))
+        return redact_set_hit(hit, at - begin, size, CX_SECRET_ARGUMENT);
     *hit = (redact_hit){.keep = from - begin, .cut = end - from, .kind = CX_SECRET_ARGUMENT};
     return true;
 }
 
-static bool option_value(cx_bytes text, size_t at, bool apart, char before, redact_hit *hit)
+/* The value of the option of one letter at `at`. Unless `may_join`, more letters make another option, as in
+ * `openssl -key`: only quotes set a value off. */
+static bool take_value(cx_bytes text, size_t at, bool may_join, redact_argument *value)
 {
-    redact_argument value;
-
-    redact_take_argument(text, at, &value);
-    if (value.size > 2)
-        return !apart && hit_part(text, at, at + 2, value.size - 2, before, hit);
-    return redact_next_argument(text, at + 2, &value) &&
-           hit_part(text, at, value.at, value.size, before, hit);
+    if (redact_joined_argument(text, at, at + 2, value))
+        return may_join || value->at > at + 2 || redact_quote(text, at + 2) > 0;
+    return redact_next_argument(text, at + 2, value);
 }
 
 /* Where the word before `at` begins; *end is where it ends. */
@@ -284,6 +227,7 @@ static bool letter_option(cx_bytes text, size_t at, redact_hit *hit)
 {
     size_t from = SIZE_MAX;
     char letter = (char)text.data[at + 1];
+    redact_argument value;
 
     if (at > 0 && text.data[at - 1] != '\0' && !redact_is_space(text.data[at - 1]) &&
         !redact_is_any(text, at - 1, "\"'!")) /* Nagios has ! between arguments */
@@ -293,41 +237,25 @@ static bool letter_option(cx_bytes text, size_t at, redact_hit *hit)
             continue;
         from = from == SIZE_MAX ? command_start(text, at) : from;
         if (has_word(text, from, at, options[i].program) &&
-            option_value(text, at, options[i].apart, options[i].before, hit))
+            take_value(text, at, strcmp(options[i].program, "openssl") != 0, &value) &&
+            hit_part(text, at, value.at, value.size, options[i].before, hit))
             return true;
     }
-    if (strchr("kta", letter) != NULL) { /* a token, whatever the program */
-        redact_argument value;
-
-        redact_take_argument(text, at, &value);
-        if (value.size == 2 && redact_next_argument(text, at + 2, &value) &&
-            value.size >= TOKEN_MIN &&
-            redact_span(text, value.at, value.size, redact_is_url64) == value.size &&
-            redact_is_random(text, value.at, value.size))
-            return hit_part(text, at, value.at, value.size, 0, hit);
-    }
-    if (strchr("pPwW", letter) != NULL && !has_attached(text, at)) {
-        redact_argument value;
-
-        redact_take_argument(text, at, &value);
-        if (value.size == 2 && redact_next_argument(text, at + 2, &value) &&
-            is_word(text, value.at, value.size) &&
-            !has_one_of(text, at, others, CX_COUNT(others)) &&
-            (!redact_is_ordinary(text, value.at, value.size) ||
-             has_one_of(text, at, users, CX_COUNT(users))))
-            return hit_part(text, at, value.at, value.size, 0, hit);
-    }
-    if (letter != 'p' || ends_argument(text, at + 2) || redact_is_any(text, at + 2, "\","))
+    if (strchr("kta", letter) != NULL) /* a token, whatever the program */
+        return take_value(text, at, false, &value) && value.size >= TOKEN_MIN &&
+               redact_span(text, value.at, value.size, redact_is_url64) == value.size &&
+               redact_is_random(text, value.at, value.size) &&
+               hit_part(text, at, value.at, value.size, 0, hit);
+    if (strchr("pPwW", letter) == NULL)
         return false;
-    if (has_attached(text, at)) {
-        size_t quote = redact_quote(text, at + 2);
-        redact_argument value;
-
-        redact_take_argument(text, quote > 0 ? at + 2 : at, &value);
-        return quote > 0 ? hit_part(text, at, value.at, value.size, 0, hit)
-                         : hit_part(text, at, at + 2, value.size - 2, 0, hit);
-    }
-    return false;
+    if (has_attached(text, at))
+        return letter == 'p' && redact_joined_argument(text, at, at + 2, &value) &&
+               hit_part(text, at, value.at, value.size, 0, hit);
+    return take_value(text, at, false, &value) && is_word(text, value.at, value.size) &&
+           !has_one_of(text, at, others, CX_COUNT(others)) &&
+           (!redact_is_ordinary(text, value.at, value.size) ||
+            has_one_of(text, at, users, CX_COUNT(users))) &&
+           hit_part(text, at, value.at, value.size, 0, hit);
 }
 
 /* `--user name:…`, as curl, etcdctl, skopeo and others have it. */
@@ -343,9 +271,8 @@ static bool login_option(cx_bytes text, size_t at, redact_hit *hit)
         if (!redact_is_at(text, at, names[i], false) ||
             (end < text.size && redact_is_name(text.data[end])))
             continue;
-        if (redact_is_any(text, end, "="))
-            redact_take_argument(text, end + 1, &value);
-        else if (!redact_next_argument(text, end, &value))
+        if (redact_is_any(text, end, "=") ? !redact_joined_argument(text, at, end + 1, &value)
+                                          : !redact_next_argument(text, end, &value))
             return false;
         return hit_part(text, at, value.at, value.size, ':', hit);
     }
@@ -449,8 +376,8 @@ static bool slash_option(cx_bytes text, size_t at, redact_hit *hit)
     if (memmem(text.data + from, redact_line_end_within(text, at, COMMAND_MAX) - from, "/u:", 3) ==
         NULL)
         return false;
-    redact_take_argument(text, at + 3, &value);
-    return hit_part(text, at, value.at, value.size, 0, hit);
+    return redact_joined_argument(text, at, at + 3, &value) &&
+           hit_part(text, at, value.at, value.size, 0, hit);
 }
 
 bool redact_command(cx_bytes text, size_t at, redact_hit *hit)

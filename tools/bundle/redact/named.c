@@ -598,6 +598,37 @@ static bool find_triple_quoted(cx_bytes text, const redact_key *named, redact_hi
     return redact_is_secret(text, named, from, size) && hit_value(text, named, from, size, hit);
 }
 
+static bool is_variable_name(cx_bytes text, const redact_key *named)
+{
+    for (size_t i = named->at; i < named->at + named->size; i++)
+        if (!redact_is_word(text.data[i]) || (text.data[i] >= 'a' && text.data[i] <= 'z'))
+            return false;
+    return true;
+}
+
+/* The value of an option or a variable that only a shell's rules keep together: `'it'\''s'`, `a\ b`, `'--name=a b'`. */
+static bool find_shell_value(cx_bytes text, const redact_key *named, redact_hit *hit)
+{
+    bool is_option = text.data[named->at] == '-', has_parts = false;
+    redact_argument value;
+
+    if (named->quoted || (!is_option && !is_variable_name(text, named)))
+        return false;
+    if (named->separator == '=' && !named->spaced
+            ? !redact_joined_argument(text, is_option ? named->at : named->value - 1, named->value,
+                                      &value)
+            : !is_option || named->separator != ' ' ||
+                  !redact_next_argument(text, named->at + named->size, &value))
+        return false;
+    for (size_t i = value.at; i < value.at + value.size && !has_parts; i++)
+        has_parts = redact_is_any(text, i, "\\\"'") || (is_option && redact_is_any(text, i, ", "));
+    return (has_parts || redact_is_at(text, named->value, "$'", false) ||
+            redact_is_at(text, named->value, "$\"", false)) &&
+           redact_mark_size(text, value.at) == 0 &&
+           redact_is_secret(text, named, value.at, value.size) &&
+           hit_value(text, named, value.at, value.size, hit);
+}
+
 bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
 {
     redact_key named;
@@ -622,8 +653,8 @@ bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
     if (named.separator == ':' && named.leads &&
         (redact_is_any(text, named.value, "\r\n#") || is_block_sign(text, named.value)))
         return named.kind >= REDACT_CODE_NAME && find_yaml_block(text, &named, hit);
-    if (redact_is_at(text, named.value, "\"\"\"", false) ||
-        redact_is_at(text, named.value, "'''", false))
+    if (text.data[at] != '-' && (redact_is_at(text, named.value, "\"\"\"", false) ||
+                                 redact_is_at(text, named.value, "'''", false)))
         return find_triple_quoted(text, &named, hit);
     quote = redact_quote(text, named.value);
     if (quote > 0 && !named.quoted && named.separator == ':' && at > 0 &&
@@ -632,6 +663,8 @@ bool redact_named(cx_bytes text, size_t at, redact_hit *hit)
     if (quote == 0 && redact_is_any(text, named.value, "[{") &&
         !redact_is_at(text, named.value, "{{", false) && !is_scheme(text, named.value))
         return find_nested_value(text, &named, hit);
+    if (find_shell_value(text, &named, hit))
+        return true;
     if (quote > 0 ? find_quoted_value(text, &named, quote, hit)
                   : find_bare_value(text, &named, hit))
         return true;

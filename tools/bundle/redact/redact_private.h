@@ -271,13 +271,15 @@ size_t redact_quoted(cx_bytes text, size_t from, size_t quote);
 /* Whether a text in JSON begins there: `"message":"…`. */
 bool redact_begins_text(cx_bytes text, size_t at);
 
-/* An argument of a command, as a shell, a list in JSON or YAML and /proc/PID/cmdline write it. */
+/* An argument of a command, as a shell, a list in JSON or YAML and /proc/PID/cmdline write it (argument.c). */
 typedef struct redact_argument {
-    size_t at, size; /* without its quotes */
+    size_t at, size; /* without the quotes around it; those between its parts are in it */
     size_t end;      /* after them */
 } redact_argument;
 
 void redact_take_argument(cx_bytes text, size_t at, redact_argument *argument);
+/* The value at `at` that is one word with the option that begins at `option`: `-p…`, `-p"…"`, `'-p…'`. */
+bool redact_joined_argument(cx_bytes text, size_t option, size_t at, redact_argument *value);
 /* The argument after the one that ends at `end`, also on the next line. */
 bool redact_next_argument(cx_bytes text, size_t end, redact_argument *next);
 

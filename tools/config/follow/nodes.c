@@ -1,11 +1,10 @@
 #include "nodes.h"
 
-#include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/io.h"
-#include "base/proc.h"
+#include "base/user.h"
 #include "config/settings.h"
 #include "config/settings/trust.h"
 #include "gossip/control.h"
@@ -15,32 +14,17 @@
 
 enum { LOCAL_MS = 2000, PARALLEL_MAX = 64, SMALL_ANSWER_MAX = 4096 };
 
-typedef struct own_rights {
-    follow_user user;
-    pid_t parent;
-} own_rights;
-
-/* A change of the user cancels the signal that ends this process with the follower. */
-static void check_switch(bool is_switched, pid_t parent)
+/* Going on as root would read the node's files with root's rights. */
+static cx_acting act_as_node(const cx_config *config)
 {
-    if (!is_switched || !cx_proc_end_with_parent(parent, SIGKILL))
+    follow_user ids = follow_node_user(config);
+    CX_AUTO(cx_user_free) cx_user node = cx_user_by_id(ids.uid, ids.gid);
+    cx_acting acting = {0};
+    cx_err ignored;
+
+    if (node.uid != geteuid() && !cx_act_as_user(&node, &acting, &ignored))
         _exit(EX_OSERR);
-}
-
-static own_rights act_as_node(const cx_config *config)
-{
-    own_rights own = {{geteuid(), getegid()}, getppid()};
-    follow_user node = follow_node_user(config);
-
-    if (node.uid != own.user.uid)
-        check_switch(setegid(node.gid) == 0 && seteuid(node.uid) == 0, own.parent);
-    return own;
-}
-
-static void take_rights_back(own_rights *own)
-{
-    if (geteuid() != own->user.uid)
-        check_switch(seteuid(own->user.uid) == 0 && setegid(own->user.gid) == 0, own->parent);
+    return acting;
 }
 
 static bool open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
@@ -55,7 +39,7 @@ static bool open_tls(const cx_config *config, cx_tls **tls, cx_err *err)
 
 static bool is_news_for_node(const cx_config *config, const char *pem)
 {
-    CX_AUTO(take_rights_back) own_rights own = act_as_node(config);
+    CX_AUTO(cx_stop_acting) cx_acting acting = act_as_node(config);
     CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
     CX_AUTO(cx_free) char *crl = cx_config_cert(config, "crl.pem");
     bool is_newer = false;
@@ -66,7 +50,7 @@ static bool is_news_for_node(const cx_config *config, const char *pem)
 
 json_t *follow_members(const cx_config *config)
 {
-    CX_AUTO(take_rights_back) own_rights own = act_as_node(config);
+    CX_AUTO(cx_stop_acting) cx_acting acting = act_as_node(config);
     CX_AUTO(cx_free) char *socket_path = cx_config_run(config, "gossip.sock");
     CX_AUTO(cx_json_free) json_t *request = json_pack("{s:s}", "command", "members");
     CX_AUTO(cx_json_free) json_t *answer = NULL;
@@ -82,7 +66,7 @@ json_t *follow_ask(const cx_config *config, const cx_api_node *nodes, size_t cou
                    const follow_question *question)
 {
     static const char *const headers[] = {"Content-Type: application/json", NULL};
-    CX_AUTO(take_rights_back) own_rights own = act_as_node(config);
+    CX_AUTO(cx_stop_acting) cx_acting acting = act_as_node(config);
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_free) cx_tls_peer *peers = cx_alloc(count, sizeof *peers);
     CX_AUTO(cx_free) cx_http_request *requests = cx_alloc(count, sizeof *requests);

@@ -1,15 +1,11 @@
 #include "exposure.h"
 
 #include <fcntl.h>
-#include <grp.h>
-#include <pwd.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/io.h"
+#include "base/user.h"
 #include "config/settings.h"
 
 static bool find_node_user(const cx_config *config, struct stat *data)
@@ -17,55 +13,37 @@ static bool find_node_user(const cx_config *config, struct stat *data)
     return geteuid() == 0 && stat(config->data_dir, data) == 0 && data->st_uid != 0;
 }
 
-/* Whether the user can replace the file, or a directory on the way to it. An owner can change any mode. */
-static bool can_replace(const char *path)
+/* In doubt: true. */
+static bool can_read(const cx_user *user, const char *path)
 {
-    CX_AUTO(cx_free) char *part = cx_strdup(path);
+    CX_AUTO(cx_stop_acting) cx_acting acting = {0};
+    cx_err ignored;
 
-    for (char *slash = part + strlen(part); slash != NULL; slash = strrchr(part, '/')) {
-        struct stat info;
-
-        *slash = '\0';
-        if (stat(part[0] != '\0' ? part : "/", &info) == 0 &&
-            (info.st_uid == getuid() || (!(S_ISDIR(info.st_mode) && (info.st_mode & S_ISVTX)) &&
-                                         access(part[0] != '\0' ? part : "/", W_OK) == 0)))
-            return true;
-    }
-    return false;
+    return !cx_act_as_user(user, &acting, &ignored) ||
+           faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0;
 }
 
-/* A child becomes the user, so that the kernel judges groups and access lists. In doubt: true. */
 static bool is_exposed(const struct stat *data, const char *path, bool is_secret)
 {
-    CX_AUTO(cx_free) char *real = realpath(path, NULL);
-    int status = 1;
-    pid_t child = fork();
+    CX_AUTO(cx_user_free) cx_user node = cx_user_by_id(data->st_uid, data->st_gid);
 
-    if (child == 0) {
-        const struct passwd *user = getpwuid(data->st_uid);
-        gid_t group = user != NULL ? user->pw_gid : data->st_gid;
-
-        _exit((user != NULL ? initgroups(user->pw_name, group) : setgroups(0, NULL)) < 0 ||
-              setgid(group) < 0 || setuid(data->st_uid) < 0 || can_replace(path) ||
-              (real != NULL && can_replace(real)) || (is_secret && access(path, R_OK) == 0));
-    }
-    return child < 0 || waitpid(child, &status, 0) < 0 || status != 0;
+    return cx_user_can_change(&node, path) || (is_secret && can_read(&node, path));
 }
 
-bool settings_check_exposure(const cx_config *config, bool has_ca, cx_err *err)
+bool settings_check_exposure(const cx_config *config, const char *ca_dir, cx_err *err)
 {
     static const char *const ca_files[] = {"ca.key", "serve/node.key", "ca.crt", "ca.db",
                                            "audit.log"};
     enum { SECRET_CA_FILES = 2 };
     CX_AUTO(cx_free) char *pinned = cx_settings_path(config, "trust/ca.crt");
     CX_AUTO(cx_free) char *recipients = cx_config_beside(config, "backup/recipients.txt");
-    const char *const root_files[] = {pinned, config->path, has_ca ? recipients : ""};
+    const char *const root_files[] = {pinned, config->path, ca_dir != NULL ? recipients : ""};
     struct stat data;
 
     if (!find_node_user(config, &data))
         return true;
-    for (size_t i = 0; has_ca && i < CX_COUNT(ca_files); i++) {
-        CX_AUTO(cx_free) char *path = cx_path_join(config->ca_dir, ca_files[i]);
+    for (size_t i = 0; ca_dir != NULL && i < CX_COUNT(ca_files); i++) {
+        CX_AUTO(cx_free) char *path = cx_path_join(ca_dir, ca_files[i]);
 
         if (is_exposed(&data, path, i < SECRET_CA_FILES))
             return cx_fail(err, CX_PERMISSION,

@@ -7,8 +7,10 @@
 
 #include "config/config.h"
 
-/* PERMISSION names the first file that the node's user can reach, and how to protect it. */
-CX_MUST_CHECK bool settings_check_exposure(const cx_config *config, bool has_ca, cx_err *err);
+/* PERMISSION names the first file that the node's user can reach, and how to protect it. ca_dir: NULL on a host
+ * without the CA. */
+CX_MUST_CHECK bool settings_check_exposure(const cx_config *config, const char *ca_dir,
+                                           cx_err *err);
 /* The backups of the CA's host hold the CA's key. Gives the identity that opens them to root alone, and
  * sets *changed if it was not root's alone. */
 CX_MUST_CHECK bool settings_protect_identity(const cx_config *config, bool dry_run, bool *changed,

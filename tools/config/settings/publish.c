@@ -12,6 +12,7 @@
 #include "difference.h"
 #include "http/client.h"
 #include "lease/client.h"
+#include "stale.h"
 #include "trust.h"
 
 enum {
@@ -400,6 +401,10 @@ bool settings_publish(cx_run *run, settings_survey *survey, const settings_chang
 
     if (run->dry_run || settings_survey_voters(survey) == 0)
         return compare_with_newest(&publication, parent, err) && print_result(&publication, err);
-    return (change->starts_epoch ? publish_epoch : publish_in_turn)(&publication, parent, err) &&
-           wait_for_use(&publication, err) && print_result(&publication, err);
+    if (!(change->starts_epoch ? publish_epoch : publish_in_turn)(&publication, parent, err))
+        return false;
+    if (change->directory != NULL)
+        settings_note_base(survey, change->directory, publication.target->id,
+                           publication.target->number);
+    return wait_for_use(&publication, err) && print_result(&publication, err);
 }

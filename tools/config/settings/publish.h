@@ -11,6 +11,7 @@
 
 typedef struct settings_change {
     const settings_files *files;
+    const char *directory; /* that has these files, and gets the version as its base; may be NULL */
     const char
         *parent; /* number or id of the version that was changed; NULL: the survey's newest */
     const char *message; /* NULL: none */

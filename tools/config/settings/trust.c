@@ -129,7 +129,7 @@ static void take_node_list(const cx_config *config)
     bool has_diverged = false;
     cx_err ignored; /* the CA's list meets the same error */
 
-    settings_read_plain_file(path, CX_CERTS_BYTES_MAX, &pem);
+    cx_read_plain_file(path, CX_CERTS_BYTES_MAX, &pem);
     if (cx_certs_read(ca, &authorities, &ignored) && read_pinned(crl, &present, &ignored) &&
         choose_lists(authorities, cx_buffer_bytes(&pem), cx_buffer_bytes(&present), &chosen,
                      &has_diverged, &ignored) &&
@@ -147,7 +147,7 @@ static char *read_found_url(const cx_config *config)
     CX_AUTO(cx_buffer_free) cx_buffer line = {0};
 
     if (cx_settings_opted_in(config))
-        settings_read_plain_file(path, NOTE_MAX, &line);
+        cx_read_plain_file(path, NOTE_MAX, &line);
     return line.size > 1 ? cx_strndup((const char *)line.data, line.size - 1) : NULL;
 }
 
@@ -396,19 +396,6 @@ bool settings_trust_check_server(const cx_config *config, const char *ca_file, c
     return cx_peer_call(&ca, NULL, ASK_MS, &answer, err) || err->code != CX_CERT_INVALID ||
            cx_wrap(err, "%s is not the CA that answers at %s", ca_file, urls.items[0]) ||
            cx_hint(err, "give the fingerprint of the cluster's CA with --fingerprint");
-}
-
-void settings_read_plain_file(const char *path, size_t size_max, cx_buffer *data)
-{
-    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    struct stat info;
-    char piece[4096];
-    ssize_t size;
-
-    if (fd < 0 || fstat(fd, &info) < 0 || !S_ISREG(info.st_mode))
-        return;
-    while (data->size < size_max && (size = read(fd, piece, sizeof piece)) > 0)
-        cx_buffer_add(data, piece, (size_t)size);
 }
 
 bool settings_trust_refresh(const cx_config *config, const settings_ca_search *search, cx_err *err)

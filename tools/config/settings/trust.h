@@ -26,10 +26,6 @@ CX_MUST_CHECK bool settings_trust_unpin(const cx_config *config, cx_err *err);
 /* CERT_INVALID if a server answers at ca_url and is not that of a CA in ca_file. No answer is fine. */
 CX_MUST_CHECK bool settings_trust_check_server(const cx_config *config, const char *ca_file,
                                                cx_err *err);
-/* For files that the node's user may have written: never through a link, and a pipe does not block. Reads
- * about size_max bytes at most, and nothing of what is missing or no regular file. */
-void settings_read_plain_file(const char *path, size_t size_max, cx_buffer *data);
-
 /* Where else to look for the CA. Each address is only a guess, and may come from the node. */
 typedef struct settings_ca_search {
     const char *url; /* https://HOST:PORT, or NULL */

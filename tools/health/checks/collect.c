@@ -109,11 +109,13 @@ bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
 cx_health_node health_answer(const health_answers *answers, size_t at)
 {
     const json_t *node = answers->node_documents[at];
-    const char *told = cx_json_text_or_empty(node, "node_id");
+    const cx_api_node *asked =
+        &answers->nodes->items[at]; /* TLS has checked its id, if it has one */
+    const char *told = asked->node_id[0] == '\0' ? cx_json_text_or_empty(node, "node_id") : "";
     bool agents = answers->agent_documents != NULL;
 
     return (cx_health_node){
-        .node_id = told[0] != '\0' ? told : cx_api_node_name(&answers->nodes->items[at]),
+        .node_id = told[0] != '\0' ? told : cx_api_node_name(asked),
         .node = node,
         .agents = agents ? answers->agent_documents[at] : NULL,
         .error = node != NULL && agents ? &answers->agent_errors[at] : &answers->node_errors[at],

@@ -5,7 +5,6 @@
 
 #include "base/time.h"
 #include "judge.h"
-#include "runs/run.h"
 
 enum {
     /* The timer learns of a new job at its next tick, and may not start what was planned before. */
@@ -20,11 +19,6 @@ static int64_t time_of(const json_t *text)
     cx_err ignored;
 
     return json_is_string(text) && cx_time_parse(json_string_value(text), &ms, &ignored) ? ms : 0;
-}
-
-static bool has_text(const json_t *run, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(run, key), text) == 0;
 }
 
 /* "failed on node-2 with exit status 3: LAST LINE" */
@@ -158,7 +152,7 @@ static bool add_disagreement(cx_buffer *text, const json_t *hosts)
         if (job == first || !(has_other_time(first, job) || has_other_time(job, first)))
             continue;
 
-        bool is_zone = has_text(job, "schedule", cx_json_text_or_empty(first, "schedule"));
+        bool is_zone = cx_json_has_text(job, "schedule", cx_json_text_or_empty(first, "schedule"));
         const char *key = is_zone ? "timezone" : "schedule";
 
         cx_buffer_addf(text, "its hosts have different %s, so it runs at the times of each: ",
@@ -191,6 +185,7 @@ static bool has_retry(const json_t *run)
 struct history {
     const json_t *newest;
     const json_t *failure; /* one that has just ended badly for good */
+    const json_t *ignored; /* the newest that does not count, and is not from the future */
     int64_t covered_ms;    /* the latest planned time that has a run */
 };
 
@@ -204,10 +199,15 @@ static struct history read_history(const json_t *runs, const char *name, int64_t
         int64_t ago_ms = wall_ms - over_ms(run);
 
         /* A line of cron may use the same name for its lock. */
-        if (!has_text(run, "name", name) || !has_text(run, "kind", "job") ||
-            has_text(run, "service", ""))
+        if (!cx_json_has_text(run, "name", name) || !cx_json_has_text(run, "kind", "job") ||
+            cx_json_has_text(run, "service", ""))
             continue;
-        if (history.newest == NULL)
+        if (cx_run_is_ignored(run)) {
+            if (history.ignored == NULL && cx_run_order_ms(run) <= wall_ms)
+                history.ignored = run;
+            continue;
+        }
+        if (history.newest == NULL && !cx_run_is_removed(run))
             history.newest = run;
         if (cx_run_order_ms(run) > history.covered_ms)
             history.covered_ms = cx_run_order_ms(run);
@@ -282,7 +282,7 @@ static cx_health judge_job(const json_t *hosts, struct history history, int64_t 
     bool has_failed = newest != NULL && cx_run_is_bad(newest);
     char time[CX_TIME_TEXT_SIZE];
 
-    if (plan.due_ms > history.covered_ms) {
+    if (plan.due_ms > history.covered_ms && plan.due_ms > cx_run_order_ms(history.ignored)) {
         add_absence(text, hosts, plan.due_ms, newest);
         return CX_HEALTH_CRITICAL;
     }
@@ -302,6 +302,13 @@ static cx_health judge_job(const json_t *hosts, struct history history, int64_t 
         cx_buffer_add_text(text, "; it will be tried again");
         return CX_HEALTH_WARNING;
     }
+    if (plan.due_ms >
+        history.covered_ms) { /* no page: its host may have had the job at that time */
+        cx_buffer_addf(text, "the run %s does not count: %s",
+                       cx_json_text_or_empty(history.ignored, "id"),
+                       cx_json_text_or_empty(history.ignored, "ignored"));
+        return CX_HEALTH_WARNING;
+    }
     if (add_disagreement(text, hosts))
         return CX_HEALTH_WARNING;
     if (newest != NULL)
@@ -315,14 +322,14 @@ static cx_health judge_job(const json_t *hosts, struct history history, int64_t 
 
 /* ---- public */
 
-json_t *cx_health_runs(const cx_health_node *nodes, size_t count)
+json_t *cx_health_runs(const cx_health_node *nodes, size_t count, const cx_runs_reader *reader)
 {
-    json_t *runs = json_array();
+    CX_AUTO(cx_json_free) json_t *answers = json_object();
 
     for (size_t i = 0; i < count; i++)
-        cx_runs_merge(runs, json_object_get(nodes[i].node, "runs"));
-    cx_runs_settle(runs);
-    return runs;
+        json_object_set(answers, nodes[i].node_id,
+                        nodes[i].node != NULL ? (json_t *)nodes[i].node : json_null());
+    return cx_runs_from_answers(answers, reader);
 }
 
 void cx_health_note_jobs(const cx_health_node *nodes, size_t count, json_t *jobs)
@@ -370,7 +377,9 @@ bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs
     const json_t *run;
     size_t at = 0, place = json_array_size(checks);
 
-    while ((run = json_array_get(runs, at)) != NULL && !has_text(run, "kind", "patch"))
+    while ((run = json_array_get(runs, at)) != NULL &&
+           (!cx_json_has_text(run, "kind", "patch") || cx_run_is_ignored(run) ||
+            cx_run_is_removed(run)))
         at++;
     if (run == NULL)
         return false;

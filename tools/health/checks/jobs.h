@@ -5,6 +5,7 @@
 #pragma once
 
 #include "check.h"
+#include "runs/merge.h"
 
 enum {
     /* A job may start 2 minutes late, and the hosts' clocks differ. */
@@ -17,7 +18,7 @@ enum {
 };
 
 /* The runs that the nodes report, merged, newest first. New reference. */
-json_t *cx_health_runs(const cx_health_node *nodes, size_t count);
+json_t *cx_health_runs(const cx_health_node *nodes, size_t count, const cx_runs_reader *reader);
 
 /* Updates `jobs`, {"NODE":{"SERVICE":{"JOB":{"schedule","timezone","since","planned"}}}}, by what the nodes say. A node that
  * can't tell keeps what it had: that is how the job of a dead host stays expected. A node that is not among `nodes` is dropped. */

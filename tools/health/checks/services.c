@@ -182,6 +182,7 @@ static void collect_expected(const json_t *results, json_t *expected)
 struct newest_beat {
     int64_t at_ms;
     bool failed;
+    bool is_revoked;      /* its author: it tells only since when a true report is missing */
     const json_t *origin; /* a report of it that says where the job ran; NULL: none */
 };
 
@@ -204,8 +205,11 @@ static struct newest_beat find_newest(const cx_health_node *nodes, size_t count,
                 continue;
             if (at_ms > newest.at_ms || newest.origin == NULL)
                 newest.origin = json_object_get(beat, "node_id") != NULL ? beat : NULL;
+            newest.is_revoked =
+                (at_ms == newest.at_ms && newest.is_revoked) ||
+                json_is_true(json_object_get(json_object_get(beat, "author"), "revoked"));
             newest.at_ms = at_ms;
-            newest.failed = json_is_true(json_object_get(beat, "failed"));
+            newest.failed = !newest.is_revoked && json_is_true(json_object_get(beat, "failed"));
         }
     }
     return newest;
@@ -218,6 +222,8 @@ static char *describe_beat(struct newest_beat newest)
     const char *node_id = cx_json_text_or_empty(newest.origin, "node_id");
     int64_t exit_status = cx_json_int_or_zero(newest.origin, "exit_status");
 
+    if (newest.is_revoked)
+        return cx_strdup("a revoked certificate has made the last report");
     if (!newest.failed)
         return cx_strdup("last report");
     cx_buffer_addf(&text, "the job failed%s%s", node_id[0] != '\0' ? " on " : "", node_id);
@@ -235,6 +241,7 @@ static void check_beat(const char *name, const json_t *beat, struct newest_beat 
     CX_AUTO(cx_free) char *message = NULL;
     CX_AUTO(cx_free) char *what = describe_beat(newest);
     cx_err ignored;
+    cx_health in_time = newest.is_revoked ? CX_HEALTH_WARNING : CX_HEALTH_OK;
     bool is_late;
 
     /* A job that is new has time for its first run. */
@@ -247,8 +254,8 @@ static void check_beat(const char *name, const json_t *beat, struct newest_beat 
         message = cx_format("%s at %s%s%s", what, cx_time_text(newest.at_ms, at),
                             is_late ? ", expected every " : "",
                             is_late ? cx_duration_text(every_ms, every) : "");
-    add_check(NULL, name, NULL, is_late || newest.failed ? CX_HEALTH_CRITICAL : CX_HEALTH_OK,
-              message, checks);
+    add_check(NULL, name, NULL, is_late || newest.failed ? CX_HEALTH_CRITICAL : in_time, message,
+              checks);
 }
 
 /* ---- public */

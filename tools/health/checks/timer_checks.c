@@ -12,11 +12,6 @@ enum {
     USUAL_ALERT_SECONDS = 30 * DAY_SECONDS, /* of certificate_expiring */
 };
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
-}
-
 static const json_t *items_of(const json_t *node)
 {
     return json_object_get(json_object_get(node, "timers"), "items");
@@ -55,7 +50,8 @@ static void describe_fault(const json_t *item, struct findings *findings)
 {
     const char *name = cx_json_text_or_empty(item, "name");
     const char *detail = cx_json_text_or_empty(item, "detail");
-    bool is_cron = has_text(item, "by", "cron"), is_failed = has_text(item, "state", "failed");
+    bool is_cron = cx_json_has_text(item, "by", "cron"),
+         is_failed = cx_json_has_text(item, "state", "failed");
     cx_buffer *message = add_finding(findings, name);
 
     if (is_cron && is_failed)
@@ -84,11 +80,12 @@ static bool has_own_alert(const json_t *item, const json_t *node)
     const json_t *service;
     size_t i;
 
-    if (has_text(item, "name", "cx-maintenance-sample"))
-        return has_text(item, "detail", "exit status 69"); /* EX_UNAVAILABLE */
-    if (has_text(item, "name", "cx-backup-drill"))
-        return has_text(item, "detail", "exit status 1");
-    if (!has_text(item, "name", "cx-backup-services") || !has_text(item, "state", "failed"))
+    if (cx_json_has_text(item, "name", "cx-maintenance-sample"))
+        return cx_json_has_text(item, "detail", "exit status 69"); /* EX_UNAVAILABLE */
+    if (cx_json_has_text(item, "name", "cx-backup-drill"))
+        return cx_json_has_text(item, "detail", "exit status 1");
+    if (!cx_json_has_text(item, "name", "cx-backup-services") ||
+        !cx_json_has_text(item, "state", "failed"))
         return false;
     json_array_foreach (json_object_get(json_object_get(node, "services"), "services"), i, service)
         if (json_is_string(json_object_get(json_object_get(service, "backup"), "failure")))
@@ -110,9 +107,9 @@ static void find_faults(const cx_health_node *node, cx_check_kind kind, struct f
         if (kind_of(item) != kind)
             continue;
         findings->count++;
-        if (has_text(item, "state", "ok") || has_own_alert(item, node->node))
+        if (cx_json_has_text(item, "state", "ok") || has_own_alert(item, node->node))
             continue;
-        if (!has_text(item, "state", "missing")) {
+        if (!cx_json_has_text(item, "state", "missing")) {
             describe_fault(item, findings);
         } else if (kind != CX_CHECK_RENEWAL || !node->is_renewed_elsewhere) {
             cx_buffer_addf(&missing, "%s%s", missing.size > 0 ? ", " : "", name);
@@ -203,7 +200,7 @@ static bool is_renewal_unknown(const cx_health_node *node)
     const json_t *item = cx_timers_find(items_of(node->node), "cx-renew");
 
     return node->is_other_silent && !node->is_renewed_elsewhere &&
-           has_text(item, "state", "missing") && !has_text(item, "detail", "");
+           cx_json_has_text(item, "state", "missing") && !cx_json_has_text(item, "detail", "");
 }
 
 /* ---- public */
@@ -262,7 +259,7 @@ bool cx_health_is_renewal_pending(const cx_health_node *node, double seconds_lef
     double before = json_number_value(
         json_object_get(json_object_get(node->node, "timers"), "renew_before_seconds"));
 
-    if (!has_text(item, "state", "ok") && !(item != NULL && node->is_renewed_elsewhere))
+    if (!cx_json_has_text(item, "state", "ok") && !(item != NULL && node->is_renewed_elsewhere))
         return false;
     /* Somebody who asks for an alert even earlier than usual gets it. */
     return before > 0 && seconds_left > before - RENEWAL_LATE_SECONDS &&

@@ -49,18 +49,13 @@ static service_state parse_state(const char *word)
     return UNKNOWN;
 }
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
-}
-
 static const json_t *find_item(const json_t *list, const char *key, const char *text)
 {
     const json_t *item;
     size_t at;
 
     json_array_foreach (list, at, item)
-        if (has_text(item, key, text))
+        if (cx_json_has_text(item, key, text))
             return item;
     return NULL;
 }
@@ -155,7 +150,8 @@ static void note_check(json_t *found, const json_t *check)
 
     if (copies == NULL || (is_backup_check(check) && json_is_integer(worst)))
         return;
-    while (health < CX_HEALTH_CRITICAL && !has_text(check, "status", cx_health_word(health)))
+    while (health < CX_HEALTH_CRITICAL &&
+           !cx_json_has_text(check, "status", cx_health_word(health)))
         health++;
     if (health != CX_HEALTH_OK && json_is_true(json_object_get(check, "advisory")))
         health = CX_HEALTH_WARNING;
@@ -193,7 +189,7 @@ static service_state judge_copy(const health_uptime_round *round, const char *na
         return MAINTENANCE;
     /* A host that is there, and only does not answer, may well serve. */
     if (json_is_null(worst))
-        return has_text(find_item(round->members, "node_id", node_id), "status", "failed")
+        return cx_json_has_text(find_item(round->members, "node_id", node_id), "status", "failed")
                    ? DOWN
                    : UNKNOWN;
     switch ((cx_health)json_integer_value(worst)) {
@@ -258,9 +254,9 @@ static void note_response(struct service *service, const json_t *check, const js
     double ms = json_number_value(duration);
 
     if (json_is_number(duration) && ms > service->response_ms && ms <= RESPONSE_MAX_MS &&
-        !has_text(check, "status", "critical") &&
-        (has_text(spec, "kind", "http") || has_text(spec, "kind", "tcp") ||
-         has_text(spec, "kind", "dns")))
+        !cx_json_has_text(check, "status", "critical") &&
+        (cx_json_has_text(spec, "kind", "http") || cx_json_has_text(spec, "kind", "tcp") ||
+         cx_json_has_text(spec, "kind", "dns")))
         service->response_ms = ms;
 }
 

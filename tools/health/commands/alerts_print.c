@@ -10,18 +10,15 @@ typedef enum section { FIRING, PENDING, QUIET, OVER, SECTIONS } section;
 
 static const char *const titles[SECTIONS] = {"Firing", "Pending", "Quiet", "Over"};
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
-}
-
 static section section_of(const json_t *alert)
 {
-    if (has_text(alert, "state", "resolved") || json_is_true(json_object_get(alert, "recovering")))
+    if (cx_json_has_text(alert, "state", "resolved") ||
+        json_is_true(json_object_get(alert, "recovering")))
         return OVER;
-    if (has_text(alert, "state", "silenced") || !has_text(alert, "inhibited_by", ""))
+    if (cx_json_has_text(alert, "state", "silenced") ||
+        !cx_json_has_text(alert, "inhibited_by", ""))
         return QUIET;
-    return has_text(alert, "state", "pending") ? PENDING : FIRING;
+    return cx_json_has_text(alert, "state", "pending") ? PENDING : FIRING;
 }
 
 /* Appends any text, broken at blanks. The first line has `indent` blanks, the others INDENT. Takes `text`. */
@@ -75,8 +72,8 @@ static bool is_listed_by_cause(const json_t *alerts, const json_t *alert)
 
     json_array_foreach (alerts, i, cause)
         if (section_of(cause) != OVER &&
-            has_text(cause, "name", cx_json_text_or_empty(alert, "inhibited_by")) &&
-            has_text(cause, "subject", cx_json_text_or_empty(alert, "cause_subject")))
+            cx_json_has_text(cause, "name", cx_json_text_or_empty(alert, "inhibited_by")) &&
+            cx_json_has_text(cause, "subject", cx_json_text_or_empty(alert, "cause_subject")))
             json_array_foreach (json_object_get(cause, "affected"), j, name)
                 if (json_equal(name, json_object_get(alert, "subject")))
                     return true;
@@ -103,7 +100,7 @@ static void add_alert(cx_buffer *out, const json_t *alert)
     if (!is_over && cause[0] != '\0')
         cx_buffer_addf(&label, ", follows from %s %s", cause,
                        cx_json_text_or_empty(alert, "cause_subject"));
-    else if (has_text(alert, "state", "silenced"))
+    else if (cx_json_has_text(alert, "state", "silenced"))
         cx_buffer_add_text(&label, ", silenced");
     add_wrapped(out, INDENT, cx_buffer_take_text(&label));
 }
@@ -116,7 +113,8 @@ static void add_section(cx_buffer *out, const json_t *alerts, section wanted)
 
     for (size_t i = 0; i < CX_COUNT(severities); i++)
         json_array_foreach (alerts, at, alert) {
-            if (section_of(alert) != wanted || !has_text(alert, "severity", severities[i]) ||
+            if (section_of(alert) != wanted ||
+                !cx_json_has_text(alert, "severity", severities[i]) ||
                 is_listed_by_cause(alerts, alert))
                 continue;
             if (out->size == start)

@@ -11,6 +11,7 @@
 #include "health/checks/timer_checks.h"
 #include "health/checks/watchers.h"
 #include "health/summary/summary.h"
+#include "runs/client.h"
 
 enum { CALL_MS = 5000, REFRESH_MS = 20 * 1000 };
 
@@ -108,14 +109,18 @@ static void check_together(struct session *session, const health_answers *answer
 {
     CX_AUTO(cx_free) cx_health_node *nodes = cx_alloc(count, sizeof *nodes);
     CX_AUTO(cx_json_free) json_t *jobs = json_object(), *runs = NULL;
+    CX_AUTO(cx_trust_close) cx_trust *trust = NULL;
+    cx_err ignored; /* the calls have just worked with these files */
 
+    (void)!cx_api_trust(session->api, &trust, &ignored);
     for (size_t i = 0; i < count; i++)
         nodes[i] = health_answer(answers, i);
     if (parts.cluster)
         cx_health_check_settings(&session->policy, nodes, count, session->cluster, wall_ms,
                                  session->checks, NULL);
     cx_health_check_services(nodes, count, wall_ms, session->checks);
-    runs = cx_health_runs(nodes, count);
+    runs = cx_health_runs(
+        nodes, count, &(cx_runs_reader){cx_runs_own_node(session->config), trust, wall_ms, false});
     cx_health_note_jobs(nodes, count, jobs);
     cx_health_check_jobs(jobs, runs, wall_ms, session->checks);
     if (parts.cluster)

@@ -1,19 +1,23 @@
 /* dashboard: print a link to the dashboard that allows silencing alerts. */
-#include <errno.h>
+#include "dashboard.h"
+
 #include <string.h>
-#include <unistd.h>
 
 #include <sodium.h>
 
+#include "api/local.h"
 #include "base/io.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "commands.h"
 #include "config/config.h"
 #include "guard.h"
+#include "health/watcher.h"
 #include "silence.h"
 
-enum { FILE_MAX = 4096 };
+enum { FILE_MAX = 4096, ANSWER_MS = 5000 };
+
+const char health_dashboard_file[] = "dashboard.json";
 
 struct dashboard_options {
     int64_t for_ms;
@@ -43,24 +47,55 @@ static bool read_dashboard(const cx_config *config, json_t **dashboard, cx_err *
     return good;
 }
 
+/* For a person who can't read the key. One who shows no operator's certificate gets a link for viewing. */
+static bool ask_watcher(const cx_run *run, const cx_config *config, const char *person,
+                        int64_t for_ms, json_t **link, cx_err *err)
+{
+    CX_AUTO(cx_json_free)
+    json_t *request = json_pack("{s:s, s:o, s:I}", "command", "dashboard", "person",
+                                cx_json_text(person), "for_ms", (json_int_t)for_ms);
+    int64_t timeout_ms = cx_timeout_or(run, ANSWER_MS);
+    cx_err refusal = {0};
+
+    if (!cx_watcher_ask(config->run_dir, request, timeout_ms, link, &refusal) &&
+        !(cx_local_show_role(run->config_path, request, &refusal) &&
+          cx_watcher_ask(config->run_dir, request, timeout_ms, link, &refusal))) {
+        json_object_set_new(request, "for_ms", json_integer(0));
+        if (!cx_watcher_ask(config->run_dir, request, timeout_ms, link, err))
+            return false;
+        cx_remark(run, "this link is only for viewing: %s; %s", refusal.message, refusal.hint);
+    }
+    return *link != NULL; /* without a watcher, err still says that the file is closed */
+}
+
 static bool dashboard(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct dashboard_options *option = parsed;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_json_free) json_t *dashboard = NULL;
-    CX_AUTO(cx_json_free) json_t *document = NULL;
+    CX_AUTO(cx_json_free) json_t *link = NULL;
     CX_AUTO(cx_free) char *person = health_person();
+
+    if (option->for_ms <= 0 || option->for_ms > HEALTH_PASS_MAX_MS)
+        return cx_fail(err, CX_USAGE, "--for: more than 0 and at most 90d");
+    return cx_config_load(run->config_path, run->config_is_default, &config, err) &&
+           (health_dashboard_link(config, person, option->for_ms, &link, err) ||
+            (err->code == CX_PERMISSION &&
+             ask_watcher(run, config, person, option->for_ms, &link, err))) &&
+           cx_emit(run, link, err);
+}
+
+bool health_dashboard_link(const cx_config *config, const char *person, int64_t for_ms,
+                           json_t **link, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *dashboard = NULL;
     CX_AUTO(cx_free) char *pass = NULL;
     CX_AUTO(cx_free) char *url = NULL;
-    int64_t until_ms = cx_wall_ms() + option->for_ms;
+    int64_t until_ms = cx_wall_ms() + for_ms;
     uint8_t key[HEALTH_GUARD_KEY_SIZE];
     const char *hex, *address;
     size_t size = 0;
 
-    if (option->for_ms <= 0 || option->for_ms > INT64_C(90) * 86400 * 1000)
-        return cx_fail(err, CX_USAGE, "--for: more than 0 and at most 90d");
-    if (!cx_config_load(run->config_path, run->config_is_default, &config, err) ||
-        !read_dashboard(config, &dashboard, err))
+    if (!read_dashboard(config, &dashboard, err))
         return false;
     hex = cx_json_text_or_empty(dashboard, "key");
     address = cx_json_text_or_empty(dashboard, "url");
@@ -68,22 +103,23 @@ static bool dashboard(cx_run *run, const void *parsed, cx_err *err)
         (sodium_hex2bin(key, sizeof key, hex, strlen(hex), NULL, &size, NULL) != 0 ||
          size != sizeof key))
         return cx_fail(err, CX_MALFORMED, "%s: the key is damaged", health_dashboard_file);
-    if (size > 0)
+    if (size > 0 && for_ms > 0)
         pass = health_guard_pass(key, person, until_ms);
     sodium_memzero(key, sizeof key);
     /* Browsers send nobody the part of a link behind the #, so the token is in no log. */
     url = pass != NULL ? cx_format("%s#token=%s", address, pass) : cx_strdup(address);
-    document = json_pack("{s:o, s:b, s:o, s:o}", "url", cx_json_text(url), "may_silence",
-                         pass != NULL, "person", cx_json_text(person), "expires_at",
-                         pass != NULL ? cx_json_time(until_ms) : json_null());
-    return cx_emit(run, document, err);
+    *link = json_pack("{s:o, s:b, s:o, s:o}", "url", cx_json_text(url), "may_silence", pass != NULL,
+                      "person", cx_json_text(person), "expires_at",
+                      pass != NULL ? cx_json_time(until_ms) : json_null());
+    return true;
 }
 
 const cx_command health_dashboard = {
     .name = "dashboard",
     .summary = "a link to this host's dashboard that may silence alerts",
     .description = "Everybody who reaches the dashboard may read it. Changes need the token in "
-                   "this link, which names you as the owner of a silence. The link is valid until "
+                   "this link, which names you as the owner of a silence. It takes root or an "
+                   "operator's certificate; others get a link for viewing. The link is valid until "
                    "`expires_at` or until the watcher starts again. Keep it to yourself. From "
                    "another host: ssh -L 9180:127.0.0.1:9180 HOST, with the port of --listen.",
     .options = options,

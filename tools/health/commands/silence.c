@@ -13,8 +13,6 @@
 #include "config/workstation.h"
 #include "health/alerts/alert.h"
 
-const char health_dashboard_file[] = "dashboard.json";
-
 struct silence_options {
     const char *subject, *reason;
     int64_t for_ms;

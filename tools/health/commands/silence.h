@@ -5,9 +5,6 @@
 #include "config/config.h"
 #include "health/silence.h"
 
-/* A file in run_dir, {"url","key"}: where the dashboard is, and the key of its passes. Without a
- * key the dashboard is read-only. */
-extern const char health_dashboard_file[];
 /* Whether the command goes through the node's API: on a workstation, and for a person who may not open health.db. */
 bool health_asks_node(const cx_config *config);
 /* cx_health_report of this host, or of `node` (NULL: none is named). A workstation gets that of its entry. */

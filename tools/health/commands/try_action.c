@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "api/local.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "commands.h"
@@ -115,7 +116,9 @@ static bool try_in_watcher(const cx_run *run, const cx_config *config, const jso
         return true;
     cx_json_free(result);
     json_object_del(request, "dry_run");
-    return cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, SEND_MS), result, err);
+    return cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, SEND_MS), result, err) ||
+           (cx_local_show_role(run->config_path, request, err) &&
+            cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, SEND_MS), result, err));
 }
 
 static const char *find_warning(const json_t *result, bool is_by_watcher)

@@ -11,7 +11,7 @@
 #include "base/time.h"
 #include "config/share.h"
 #include "dashboard_private.h"
-#include "health/commands/silence.h"
+#include "health/commands/dashboard.h"
 
 enum { FILE_MAX = 512 * 1024, HOST_SIZE = 256 };
 
@@ -147,10 +147,9 @@ void watch_access_announce(watch_dashboard *dashboard)
     url = cx_format("http://%s:%u/", host, (unsigned)cx_httpd_port(dashboard->httpd));
     document = json_pack("{s:o, s:s?}", "url", cx_json_text(url), "key", key);
     text = json_dumps(document, JSON_COMPACT);
-    /* Readable for the group, which administers the cluster, like the sockets in the same
-     * folder. */
+    /* Not for the group: a silence counts on all hosts. The watcher's socket gives passes to those who show a role. */
     if (!cx_make_folders(dashboard->options.config->run_dir, 0750, NULL, &err) ||
-        !cx_replace(path, 0640, cx_bytes_of(text), &err)) {
+        !cx_replace(path, 0600, cx_bytes_of(text), &err)) {
         cx_log_error(dashboard->options.log, CX_WARN, "dashboard_without_pass", &err);
         guard->has_key = false;
     } else {

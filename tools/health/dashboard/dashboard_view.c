@@ -2,6 +2,7 @@
 #include "base/time.h"
 #include "dashboard_private.h"
 #include "health/checks/print.h"
+#include "runs/run.h"
 
 enum { RUNS_MAX = 50 };
 
@@ -79,7 +80,8 @@ static json_t *runs_json(const json_t *runs)
                               cx_json_text_or_empty(run, "name"));
         json_t *shown;
 
-        if (seen.count == RUNS_MAX || cx_list_has(&seen, key))
+        if (seen.count == RUNS_MAX || cx_list_has(&seen, key) || cx_run_is_ignored(run) ||
+            cx_run_is_removed(run))
             continue;
         cx_list_add(&seen, key);
         shown = json_object();

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <math.h>
 #include <string.h>
-#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -12,6 +11,7 @@
 #include "base/io.h"
 #include "base/map.h"
 #include "base/time.h"
+#include "base/user.h"
 #include "forecast.h"
 #include "loop/pool.h"
 #include "mounts.h"
@@ -48,22 +48,13 @@ struct host_filesystems {
 
 /* ---- in a worker */
 
-/* Root without capabilities can't pass through a private directory, such as that of a database. Its owner can, and
- * setfsuid(2) changes only this thread. */
+/* Root without capabilities can't pass through a private directory, such as that of a database. Its owner can. */
 static int open_below(int dir_fd, const char *name)
 {
     const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-    int fd = openat(dir_fd, name, flags), error;
-    struct stat about;
+    int fd = openat(dir_fd, name, flags);
 
-    if (fd >= 0 || errno != EACCES || fstat(dir_fd, &about) < 0)
-        return fd;
-    setfsuid(about.st_uid);
-    fd = openat(dir_fd, name, flags);
-    error = errno;
-    setfsuid(geteuid());
-    errno = error;
-    return fd;
+    return fd >= 0 || errno != EACCES ? fd : cx_open_as_owner(dir_fd, name, flags);
 }
 
 static measurement measure_path(int root_fd, const char *path)

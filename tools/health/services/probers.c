@@ -60,8 +60,8 @@ static bool start_process(const service_probers *probers, const json_t *service,
 
     const int fds[] = {pair[1], pair[1], STDERR_FILENO};
     bool is_started =
-        cx_proc_start_with((const char *const *)argv.items, (const char *const *)env.items, fds,
-                           CX_COUNT(fds), &started->pid, err);
+        cx_proc_start_with((const char *const *)argv.items, (const char *const *)env.items, NULL,
+                           fds, CX_COUNT(fds), &started->pid, err);
 
     cx_fd_close(&pair[1]);
     if (!is_started)

@@ -6,8 +6,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/local.h"
 #include "base/io.h"
 #include "health/action_files.h"
+#include "health/commands/dashboard.h"
 #include "health/commands/try_action.h"
 #include "health/watcher.h"
 #include "loop/listener.h"
@@ -51,14 +53,36 @@ static bool read_request(int fd, json_t **request, cx_err *err)
     return cx_json_parse(cx_buffer_bytes(&line), REQUEST_MAX, "request", request, err);
 }
 
-/* A policy names programs and secrets, which the watcher would run and send with its own rights. */
-static bool may_give_policy(int fd)
+/* Alerts and receivers are the whole cluster's. who->name stays empty for root and the watcher's user. */
+static bool check_operator(const struct request_job *job, const json_t *request, const char *action,
+                           cx_identity *who, cx_err *err)
 {
-    struct ucred peer;
-    socklen_t size = sizeof peer;
+    return cx_local_is_own(job->fd) ||
+           cx_local_check_role(job->options->config, request, CX_ROLE_OPERATOR, action, who, err);
+}
 
-    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-           (peer.uid == 0 || peer.uid == geteuid());
+static bool make_link(const struct request_job *job, const json_t *request, json_t **answer,
+                      cx_err *err)
+{
+    const char *person = cx_json_text_or_empty(request, "person");
+    int64_t for_ms = 0;
+    cx_identity who = {0};
+
+    return cx_json_need_int(request, "request", "for_ms", 0, HEALTH_PASS_MAX_MS, &for_ms, err) &&
+           (for_ms == 0 || check_operator(job, request, "silence alerts", &who, err)) &&
+           health_dashboard_link(job->options->config, who.name[0] != '\0' ? who.name : person,
+                                 for_ms, answer, err);
+}
+
+static bool test_action(const struct request_job *job, const json_t *request, const json_t *policy,
+                        json_t **answer, cx_err *err)
+{
+    bool dry_run = json_is_true(json_object_get(request, "dry_run"));
+    cx_identity who;
+
+    return (dry_run || check_operator(job, request, "notify a receiver", &who, err)) &&
+           health_try_action(job->options->config, policy, cx_json_text_or_empty(request, "action"),
+                             dry_run, job->options->log, answer, err);
 }
 
 static bool serve_request(const struct request_job *job, json_t **answer, cx_err *err)
@@ -70,17 +94,18 @@ static bool serve_request(const struct request_job *job, json_t **answer, cx_err
     if (!read_request(job->fd, &request, err))
         return false;
     command = cx_json_text_or_empty(request, "command");
+    if (strcmp(command, "dashboard") == 0)
+        return make_link(job, request, answer, err);
+    /* A policy names programs and secrets, which the watcher would run and send with its own rights. */
     policy = json_object_get(request, "policy");
-    if (policy != NULL && !may_give_policy(job->fd))
+    if (policy != NULL && !cx_local_is_own(job->fd))
         return cx_fail(err, CX_PERMISSION, "only root may try another policy in the watcher");
     if (policy == NULL && (policy = job->policy) == NULL) {
         *err = job->policy_error;
         return false;
     }
     if (strcmp(command, "test_action") == 0)
-        return health_try_action(
-            job->options->config, policy, cx_json_text_or_empty(request, "action"),
-            json_is_true(json_object_get(request, "dry_run")), job->options->log, answer, err);
+        return test_action(job, request, policy, answer, err);
     if (strcmp(command, "check_files") != 0)
         return cx_fail(err, CX_USAGE, "unknown command \"%.64s\"", command);
     *answer = json_pack("{s:[]}", "problems");

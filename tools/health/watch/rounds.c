@@ -230,8 +230,8 @@ static void see_node(struct round_job *job, health_session *session, const healt
     health_check_one(session, &node, job->round->parts, cx_wall_ms(), seen->checks);
     seen->max_agents =
         json_number_value(json_object_get(json_object_get(node.node, "agents"), "max"));
-    /* A node that answers with a refusal counts as reachable. */
-    seen->is_judged = node.node != NULL || failed || silent;
+    /* A node that answers with a refusal counts as reachable; one whose answer is invalid does not. */
+    seen->is_judged = node.node != NULL || failed || silent || error->code == CX_PROTOCOL;
     seen->is_down = node.node == NULL;
     seen->down_since_ms = failed ? failed_since_ms(job->found.cluster, seen->node_id) : 0;
     seen->why = cx_format(node.node != NULL ? "it answers" : "%s", error->message);
@@ -242,6 +242,7 @@ static void ask_for_runs(struct round_job *job, const health_answers *answers)
 {
     cx_err ignored;
 
+    (void)!cx_api_trust(job->round->api, &job->found.trust, &ignored);
     for (size_t i = 0; i < job->nodes.count; i++)
         if (strcmp(job->nodes.items[i].node_id, job->config->node_id) == 0 &&
             json_object_get(answers->node_documents[i], "runs") != NULL)
@@ -314,6 +315,7 @@ static void job_free(struct round_job *job)
     cx_json_free(&job->found.cluster);
     cx_json_free(&job->found.checks);
     cx_json_free(&job->found.runs);
+    cx_trust_close(&job->found.trust);
     cx_api_nodes_free(&job->nodes);
     cx_free(&job);
 }

@@ -27,6 +27,7 @@ typedef struct watch_found {
     json_t *cluster;  /* the membership; NULL: the gossip agent did not tell it */
     json_t *checks;   /* of the cluster; NULL: this was a round of nodes */
     json_t *runs;     /* {"runs"}: the newest of each name, by this host's node; NULL: not known */
+    cx_trust *trust;  /* judges the authors of runs and beats; may be NULL */
     watch_node_found *nodes;
     size_t node_count;
     bool for_nodes;    /* all nodes were asked about themselves */

@@ -156,16 +156,29 @@ static bool has_answer(const cx_health_node *nodes, size_t count)
 }
 
 /* Appends to the checks of the services. When no node tells of runs, nothing is known of them: that does not mean there are none. */
-static void take_runs(watch_self *watch, const cx_health_node *nodes, size_t count, int64_t wall_ms,
-                      json_t *changes)
+static void take_runs(watch_self *watch, const cx_health_node *nodes, size_t count,
+                      const cx_trust *trust, int64_t wall_ms, json_t *changes)
 {
     note_jobs(watch, nodes, count);
     if (!has_answer(nodes, count))
         return;
     cx_json_free(&watch->runs);
-    watch->runs = cx_health_runs(nodes, count);
+    watch->runs = cx_health_runs(nodes, count,
+                                 &(cx_runs_reader){watch->config->node_id, trust, wall_ms, false});
     cx_health_check_jobs(watch->jobs, watch->runs, wall_ms, watch->service_checks);
     take_patching(watch, wall_ms, changes);
+}
+
+/* The other kinds of runs, which no check judges. */
+static void add_shown_runs(json_t *runs, const json_t *newest)
+{
+    json_t *run;
+    size_t at;
+
+    json_array_foreach (newest, at, run)
+        if (!cx_run_is_watched(run))
+            json_array_append(runs, run);
+    cx_runs_settle(runs);
 }
 
 /* The checks that need the answers of all nodes. */
@@ -185,14 +198,12 @@ static void take_all_nodes(watch_self *watch, watch_found *found, int64_t wall_m
     cx_json_free(&watch->service_checks);
     watch->service_checks = json_array();
     cx_health_check_services(nodes, found->node_count, wall_ms, watch->service_checks);
-    take_runs(watch, nodes, found->node_count, wall_ms, changes);
+    take_runs(watch, nodes, found->node_count, found->trust, wall_ms, changes);
     cx_alerts_look_at_services(watch->alerts, &watch->policies.rules, watch->service_checks,
                                wall_ms, changes);
     watch_note_uptime(watch, nodes, found->node_count, wall_ms);
-    if (watch->runs != NULL) { /* the other kinds of runs, which are only shown */
-        cx_runs_merge(watch->runs, json_object_get(found->runs, "runs"));
-        cx_runs_settle(watch->runs);
-    }
+    if (watch->runs != NULL)
+        add_shown_runs(watch->runs, json_object_get(found->runs, "runs"));
 }
 
 static void take_hosts(watch_self *watch, const watch_found *found, int64_t wall_ms)

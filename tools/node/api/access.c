@@ -32,6 +32,7 @@ static bool matches_pattern(const char *pattern, const char *path, char id[NODE_
 static bool is_for_senders(const node_route *route)
 {
     return (strcmp(route->method, "POST") == 0 && strcmp(route->path, "/api/v1/messages") == 0) ||
+           strcmp(route->path, "/api/v1/messages/{id}/cancel") == 0 ||
            (strcmp(route->method, "GET") == 0 && strcmp(route->path, "/api/v1/messages/{id}") == 0);
 }
 

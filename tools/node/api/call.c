@@ -2,6 +2,10 @@
 
 #include <string.h>
 
+#include <openssl/ssl.h>
+
+#include "runs/author.h"
+
 static void free_call(node_call *call)
 {
     cx_json_free(&call->document);
@@ -28,9 +32,7 @@ static void audit_and_answer(node_call *call, const char *result, const char *de
     }
     node_audit_write(call->node->audit,
                      &(node_audit_entry){.who = call->who_text,
-                                         .role = call->who.kind == CX_IDENTITY_NODE
-                                                     ? "node"
-                                                     : cx_role_word(call->who.role),
+                                         .role = node_role(&call->who),
                                          .from = call->from,
                                          .action = call->route->verb,
                                          .target = call->id,
@@ -123,4 +125,12 @@ void node_hide_run(const node_call *call, json_t *run)
     node_hide(run, "output");
     json_object_del(run, "files");
     json_object_del(run, "order");
+}
+
+json_t *node_call_author(const node_call *call)
+{
+    char serial[CX_SERIAL_SIZE];
+
+    cx_cert_serial(SSL_get0_peer_certificate(cx_exchange_ssl(call->exchange)), serial);
+    return cx_author_new(&call->who, serial);
 }

@@ -197,6 +197,7 @@ node_hosting *node_hosting_open(const node_hosting_options *options)
 
     hosting->options = *options;
     hosting->by_id = cx_map_open();
+    hosting->witnesses = node_witnesses_open();
     hosting->generation = 1;
     hosting->timer = evtimer_new(options->loop, on_look, hosting);
     hosting->announce_timer = evtimer_new(options->loop, on_announce_timer, hosting);
@@ -228,6 +229,7 @@ void node_hosting_close(node_hosting **owner)
         cx_free(&hosted);
     }
     cx_map_close(&hosting->by_id);
+    node_witnesses_close(&hosting->witnesses);
     cx_list_free(&hosting->candidates);
     cx_json_free(&hosting->members);
     event_free(hosting->timer);

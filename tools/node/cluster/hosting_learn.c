@@ -67,36 +67,80 @@ static void accept_version(node_hosting *hosting, const char *node_id, node_plac
     learned->agent = cx_strdup(placed->id);
     learned->detail =
         cx_format("version %lld, reported by %s", (long long)placed->version, node_id);
-    learned->role = cx_role_word(who->role);
+    learned->role = node_role(who);
     learned->verb = node_orders_verb(placed);
     node_who(who, learned->who);
     node_registry_merge(hosting->options.registry, placed, on_merged, learned);
 }
 
-/* Each refused version is logged and announced once. */
-static void refuse_version(node_hosting *hosting, const char *node_id, const node_placed *offered,
-                           bool is_signed, const cx_err *why)
+static void learn_again_in(node_hosting *hosting, int64_t wait_ms)
+{
+    if (hosting->learn_ms == 0 || hosting->learn_ms > cx_now_ms() + wait_ms)
+        hosting->learn_ms = cx_now_ms() + wait_ms;
+}
+
+/* Tells the other nodes that this one does not run the version. NULL: there is no room to note that. */
+static hosted_agent *decline_version(node_hosting *hosting, const node_placed *offered)
 {
     bool has_room = cx_map_count(hosting->by_id) < (size_t)NODE_PLACED_MAX * 2;
     hosted_agent *hosted =
         has_room ? node_hosted_find(hosting, offered->id) : cx_map_get(hosting->by_id, offered->id);
+
+    if (hosted != NULL && hosted->refused_version != offered->version) {
+        hosted->refused_version = offered->version;
+        hosted->refused_ms = 0;
+        node_hosting_announce(hosting);
+    }
+    return hosted;
+}
+
+/* Each refused version is logged once. */
+static void refuse_version(node_hosting *hosting, const char *node_id, const node_placed *offered,
+                           bool has_bad_signature, const cx_err *why)
+{
+    hosted_agent *hosted = decline_version(hosting, offered);
     CX_AUTO(cx_free) char *who = cx_format("node/%s", node_id);
     cx_err err = *why;
 
-    if (is_signed && hosting->learn_ms == 0)
-        hosting->learn_ms = cx_now_ms() + CHECK_NEXT_MS;
+    if (has_bad_signature)
+        learn_again_in(hosting, CHECK_NEXT_MS);
     if (hosted == NULL)
         return;
-    hosted->refused_ms = is_signed ? cx_now_ms() : 0;
-    if (hosted->refused_version == offered->version)
+    hosted->refused_ms = has_bad_signature ? cx_now_ms() : 0;
+    if (hosted->reported_version == offered->version)
         return;
-    hosted->refused_version = offered->version;
+    hosted->reported_version = offered->version;
     cx_wrap(&err, "agent %s, reported by %s", offered->id, node_id);
     if (err.hint[0] == '\0')
         cx_hint(&err, "an administrator deploys it again: cx-agents deploy");
     cx_log_error(hosting->options.log, CX_WARN, "agent_refused", &err);
     audit_version(hosting, node_id, who, "", "deploy", offered->id, why->message);
-    node_hosting_announce(hosting);
+}
+
+/* False: the version is refused, until more nodes have told it. */
+static bool has_witnesses(node_hosting *hosting, const char *node_id, const node_placed *placed,
+                          int64_t expired_ms)
+{
+    char id[CX_FINGERPRINT_SIZE];
+    bool is_early = false;
+    cx_err err;
+
+    node_orders_id(placed, id);
+    node_witnesses_add(hosting->witnesses, node_id, id);
+    if (node_recovery_check_witnesses(
+            node_leases_recovery(hosting->options.leases), hosting->witnesses,
+            &(node_late_order){.id = id, .expired_ms = expired_ms}, &is_early, &err))
+        return true;
+    learn_again_in(hosting, is_early ? LEARN_MS : CHECK_NEXT_MS);
+    cx_hint(&err,
+            "start the nodes that are off; or, if the change is yours, make it again with "
+            "cx-agents --node %s",
+            hosting->options.node_id);
+    if (is_early)
+        decline_version(hosting, placed);
+    else
+        refuse_version(hosting, node_id, placed, false, &err);
+    return false;
 }
 
 static bool was_just_refused(const node_hosting *hosting, const node_placed *offered)
@@ -134,7 +178,9 @@ static bool learn_agent(node_hosting *hosting, const char *node_id, const json_t
     const char *id = cx_json_text_or_empty(item, "id");
     const char *signed_orders = cx_json_text_or_empty(orders, id);
     const node_placed *known = node_registry_placed(options->registry, id);
-    const node_orders_check check = {cx_tls_trust(options->tls), cx_wall_ms(), .was_kept = false};
+    int64_t expired_ms = 0;
+    const node_orders_check check = {cx_tls_trust(options->tls), cx_wall_ms(),
+                                     .expired_ms = &expired_ms};
     CX_AUTO(node_placed_free) node_placed offered = {0};
     CX_AUTO(node_placed_free) node_placed placed = {0};
     cx_identity who = {0};
@@ -158,9 +204,9 @@ static bool learn_agent(node_hosting *hosting, const char *node_id, const json_t
         refuse_version(hosting, node_id, &offered, true, &err);
         return false;
     }
-    if (!node_placed_is_newer(&placed, known))
-        return true;
-    accept_version(hosting, node_id, &placed, &who);
+    if (node_placed_is_newer(&placed, known) &&
+        (expired_ms == 0 || has_witnesses(hosting, node_id, &placed, expired_ms)))
+        accept_version(hosting, node_id, &placed, &who);
     return true;
 }
 
@@ -172,6 +218,7 @@ void node_hosting_learn(node_hosting *hosting, const char *node_id, const json_t
 
     if (json_array_size(list) > NODE_PLACED_MAX * 2)
         return;
+    node_witnesses_begin(hosting->witnesses, node_id, registry);
     hosting->generation++; /* the peer may be able to run other agents now */
     json_array_foreach (list, i, item)
         if (wrong < CHECKS_MAX)

@@ -27,6 +27,7 @@ typedef struct hosted_agent {
     /* Versions of its spec for which this node does not run it; 0: none. */
     int64_t refused_version;  /* not signed as it must be */
     int64_t refused_ms;       /* when its signature was last checked; 0: it has none */
+    int64_t reported_version; /* its refusal is in the logs */
     int64_t disowned_version; /* the agent was pinned to this node: it is no longer our concern */
     int64_t unable_version;   /* it can't run here: no such program, or max_agents */
     bool no_room;             /* the reason is max_agents */
@@ -36,12 +37,13 @@ typedef struct hosted_agent {
 
 struct node_hosting {
     node_hosting_options options;
-    cx_map *by_id;           /* hosted_agent */
-    json_t *members;         /* as the gossip agent last told them; NULL: not yet */
-    cx_list candidates;      /* ids of the nodes that can host */
-    uint64_t generation;     /* grows when the candidates change, or what they can run */
-    int64_t reachable_count; /* nodes that answer, with this one */
-    bool ready;              /* this node knows what its peers know */
+    cx_map *by_id;             /* hosted_agent */
+    node_witnesses *witnesses; /* of versions whose signer has expired */
+    json_t *members;           /* as the gossip agent last told them; NULL: not yet */
+    cx_list candidates;        /* ids of the nodes that can host */
+    uint64_t generation;       /* grows when the candidates change, or what they can run */
+    int64_t reachable_count;   /* nodes that answer, with this one */
+    bool ready;                /* this node knows what its peers know */
     bool stopping;
     int64_t room_ms; /* when the next agent may come that max_agents kept away */
     int64_t

@@ -349,7 +349,7 @@ void node_router_forward(node_router *router, const node_forward *forward, cx_ht
                 done, arg);
 }
 
-void node_router_ask(node_router *router, const char *node, const char *path,
+void node_router_ask(node_router *router, const char *node, const char *method, const char *path,
                      node_router_asked *done, void *arg)
 {
     const peer *host = cx_map_get(router->peers, node);
@@ -366,7 +366,8 @@ void node_router_ask(node_router *router, const char *node, const char *path,
     started->done = done;
     started->arg = arg;
     cx_peer_ask(router->options.http, &(cx_peer){router->options.tls, node, host->api, path},
-                &(cx_http_request){.answer_max = ANSWER_MAX,
+                &(cx_http_request){.method = method,
+                                   .answer_max = ANSWER_MAX,
                                    .timeout_ms = ASK_MS,
                                    .connect_timeout_ms = ROUTER_CONNECT_MS},
                 on_asked, started);

@@ -134,9 +134,9 @@ typedef void node_line_forwarded(const cx_http_answer *answer, cx_bytes line, vo
 void node_router_forward_line(node_router *router, const char *node, cx_bytes line,
                               node_line_forwarded *done, void *arg);
 
-/* GET of a path of the node's API. answer NULL: err says why. Called once, from the loop. */
+/* A request without a body, to a path of the node's API. answer NULL: err says why. Called once, from the loop. */
 typedef void node_router_asked(const json_t *answer, const cx_err *err, void *arg);
-void node_router_ask(node_router *router, const char *node, const char *path,
+void node_router_ask(node_router *router, const char *node, const char *method, const char *path,
                      node_router_asked *done, void *arg);
 
 json_t *node_router_to_json(const node_router *router); /* for debugging; new reference */

@@ -4,7 +4,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/io.h"
 #include "config/policy.h"
+#include "config/service.h"
 #include "config/settings.h"
 #include "pki/cert.h"
 
@@ -110,7 +112,10 @@ static json_t *find_unstored(const cx_config *config, const json_t *note)
 
 static json_t *describe_drill(const cx_config *config)
 {
-    CX_AUTO(cx_json_free) json_t *note = read_note(cx_config_data(config, "drill.json"));
+    CX_AUTO(cx_free) char *notes = cx_service_notes(config);
+    CX_AUTO(cx_json_free) /* 0.3.0 kept it in data_dir */
+    json_t *note = read_note(cx_path_join(notes, "drill.json"))
+                       ?: read_note(cx_config_data(config, "drill.json"));
     const json_t *backup;
     json_t *names;
     size_t at;

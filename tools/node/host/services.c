@@ -6,6 +6,8 @@
 #include "base/map.h"
 #include "base/time.h"
 #include "config/service.h"
+#include "config/settings.h"
+#include "runs/author.h"
 
 enum { RESULTS_MAX = 4 * 1024 * 1024 };
 
@@ -16,20 +18,28 @@ struct node_services {
     json_t *results; /* of the file as it was at changed_at */
     struct timespec changed_at;
     ino_t inode;
+    json_t *job_hosts;
+    uint64_t job_hosts_stamp;
     cx_map *beats; /* node_beat, by name */
 };
 
-/* No migration makes the table: the version before this one must be able to open the file. */
+/* No migration makes the tables: the version before this one must be able to open the file. */
 static const char beat_table[] = "CREATE TABLE IF NOT EXISTS beat"
                                  " (name TEXT PRIMARY KEY, at_ms INTEGER NOT NULL,"
-                                 " failed INTEGER NOT NULL) STRICT, WITHOUT ROWID";
+                                 " failed INTEGER NOT NULL) STRICT, WITHOUT ROWID;"
+                                 "CREATE TABLE IF NOT EXISTS beat_author"
+                                 " (name TEXT PRIMARY KEY, at_ms INTEGER NOT NULL,"
+                                 " author TEXT NOT NULL) STRICT, WITHOUT ROWID";
 
 static bool load_beats(node_services *services, cx_db *db, cx_err *err)
 {
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
     bool row = false;
 
-    if (!cx_db_prepare(db, "SELECT name, at_ms, failed FROM beat", &rows, err))
+    if (!cx_db_prepare(db,
+                       "SELECT name, at_ms, failed, coalesce(author, '') FROM beat"
+                       " LEFT JOIN beat_author USING (name, at_ms)",
+                       &rows, err))
         return false;
     while (cx_step(rows, &row, err)) {
         node_beat *beat;
@@ -39,6 +49,7 @@ static bool load_beats(node_services *services, cx_db *db, cx_err *err)
         beat = cx_alloc(1, sizeof *beat);
         *beat = (node_beat){.at_ms = cx_column_int(rows, 1), .failed = cx_column_int(rows, 2) != 0};
         snprintf(beat->name, sizeof beat->name, "%s", cx_column_text(rows, 0));
+        snprintf(beat->author, sizeof beat->author, "%s", cx_column_text(rows, 3));
         cx_map_put(services->beats, beat->name, beat);
     }
     return false;
@@ -53,13 +64,22 @@ typedef struct beat_job {
 
 static bool store_beat(node_storage *storage, node_job *base, cx_err *err)
 {
-    const beat_job *job = (const beat_job *)base;
+    const node_beat *beat = &((const beat_job *)base)->beat;
+    cx_db *db = node_storage_db(storage, NODE_REGISTRY_DB);
 
     return cx_db_run(
-        node_storage_db(storage, NODE_REGISTRY_DB),
-        "INSERT OR REPLACE INTO beat (name, at_ms, failed) VALUES (?, ?, ?)",
-        CX_ARGS(cx_text(job->beat.name), cx_integer(job->beat.at_ms), cx_integer(job->beat.failed)),
-        err);
+               db, "INSERT OR REPLACE INTO beat (name, at_ms, failed) VALUES (?, ?, ?)",
+               CX_ARGS(cx_text(beat->name), cx_integer(beat->at_ms), cx_integer(beat->failed)),
+               err) &&
+           cx_db_run(db, "INSERT OR REPLACE INTO beat_author VALUES (?, ?, ?)",
+                     CX_ARGS(cx_text(beat->name), cx_integer(beat->at_ms), cx_text(beat->author)),
+                     err);
+}
+
+/* NULL: it has none. New reference. */
+static json_t *parse_author(const node_beat *beat)
+{
+    return json_loads(beat->author, 0, NULL);
 }
 
 static void on_beat_stored(node_job *base)
@@ -100,6 +120,7 @@ void node_services_close(node_services **owner)
         cx_free(&value);
     cx_map_close(&services->beats);
     cx_json_free(&services->results);
+    cx_json_free(&services->job_hosts);
     cx_free(&services->results_path);
     cx_free(owner);
 }
@@ -137,7 +158,39 @@ json_t *node_services_results(node_services *services)
     return json_incref(services->results);
 }
 
-json_t *node_services_beats(const node_services *services)
+static json_t *read_job_hosts(const cx_config *config)
+{
+    CX_AUTO(cx_list_free) cx_list names = {0};
+    json_t *listed = cx_settings_hosts(config), *hosts, *own = NULL;
+    const char *service;
+    void *next;
+    cx_err ignored; /* readers then assume that it has every service */
+
+    json_object_foreach_safe(listed, next, service, hosts)
+    {
+        if (!json_is_array(hosts))
+            json_object_del(listed, service);
+    }
+    if (cx_services_list(config, &names, &ignored))
+        own = json_array();
+    for (size_t i = 0; i < names.count; i++)
+        json_array_append_new(own, cx_json_text(names.items[i]));
+    return json_pack("{s:o*, s:o}", "services", own, "listed", listed);
+}
+
+json_t *node_services_job_hosts(node_services *services)
+{
+    uint64_t stamp = cx_services_stamp(services->config);
+
+    if (stamp == 0 || stamp != services->job_hosts_stamp) {
+        cx_json_free(&services->job_hosts);
+        services->job_hosts = read_job_hosts(services->config);
+        services->job_hosts_stamp = stamp;
+    }
+    return json_incref(services->job_hosts);
+}
+
+json_t *node_services_beats(const node_services *services, const cx_trust *trust)
 {
     json_t *beats = json_array();
     size_t cursor = 0;
@@ -145,9 +198,12 @@ json_t *node_services_beats(const node_services *services)
 
     while (cx_map_next(services->beats, &cursor, NULL, &value)) {
         const node_beat *beat = value;
-        json_t *json = json_pack("{s:s, s:o, s:b}", "name", beat->name, "at",
-                                 cx_json_time(beat->at_ms), "failed", beat->failed);
+        CX_AUTO(cx_json_free) json_t *author = parse_author(beat);
+        json_t *json =
+            json_pack("{s:s, s:o, s:b, s:O*}", "name", beat->name, "at", cx_json_time(beat->at_ms),
+                      "failed", beat->failed, "author", author);
 
+        cx_author_mark_revoked(json, trust);
         if (beat->node_id[0] != '\0')
             json_object_set_new(json, "node_id", cx_json_text(beat->node_id));
         if (beat->exit_status != 0)
@@ -157,6 +213,25 @@ json_t *node_services_beats(const node_services *services)
     return beats;
 }
 
+/* A job may run on any host. But once the hosts of its service report it, no other node may speak for them. */
+static bool check_author(node_services *services, const node_beat *known, const node_beat *beat,
+                         cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *last = parse_author(known), *author = parse_author(beat);
+    CX_AUTO(cx_json_free) json_t *job_hosts = node_services_job_hosts(services);
+    CX_AUTO(cx_free) char *service = cx_strndup(beat->name, strcspn(beat->name, "."));
+    const json_t *hosts = json_object_get(json_object_get(job_hosts, "listed"), service);
+    const char *name = cx_json_text_or_empty(author, "name");
+
+    if (!cx_author_is_node(last) || !cx_author_is_node(author) ||
+        !cx_settings_hosts_match(hosts, cx_json_text_or_empty(last, "name"), NULL) ||
+        cx_settings_hosts_match(hosts, name, NULL))
+        return true;
+    return cx_fail(err, CX_PERMISSION, "the hosts of %s report this beat, and %s is none of them",
+                   service, name) ||
+           cx_hint(err, "add it to `hosts`, or report once with an operator's certificate");
+}
+
 void node_services_beat(node_services *services, const node_beat *beat, node_beat_done *done,
                         void *arg)
 {
@@ -164,6 +239,10 @@ void node_services_beat(node_services *services, const node_beat *beat, node_bea
     beat_job *job;
     cx_err err;
 
+    if (known != NULL && !check_author(services, known, beat, &err)) {
+        done(false, &err, arg);
+        return;
+    }
     if (known != NULL && known->at_ms >= beat->at_ms &&
         known->at_ms <= cx_wall_ms() + NODE_BEAT_AHEAD_MS) {
         done(false, NULL, arg);

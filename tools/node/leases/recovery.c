@@ -19,7 +19,8 @@ enum {
     LOOK_MS = 1000,
     MS_PER_MINUTE = 60000,
     FENCE_FILE_MAX = 1024,
-    ASK_AGAIN_MS = 60000, /* whether others know a farewell that is missing here */
+    ASK_AGAIN_MS = 60000,             /* whether others know a farewell that is missing here */
+    NOTE_RUNNING_MS = 60 * 60 * 1000, /* after a crash, the time of the stop is this exact */
     LEAVING_MS = 30000, /* gossip may still tell of a node that said farewell as if it were there */
 };
 
@@ -34,6 +35,10 @@ struct node_recovery {
     bool saving, warned;
     node_hearsay *hearsay;
     node_farewells *farewells;
+    node_witnesses *witnesses; /* of farewells */
+    json_t *early; /* {NODE_ID: true}: told a farewell before this one could judge its witnesses */
+    int64_t joined_ms; /* wall: this memory's first birth, which no other node can change */
+    int64_t stopped_ms, started_ms, noted_ms; /* wall: off from, off until, last noted as running */
     cx_list unsaid; /* members that gossip says have left, without a farewell */
     cx_list asked;  /* nodes that were asked for it since asked_ms */
     int64_t asked_ms;
@@ -240,6 +245,8 @@ static bool load_state(node_recovery *recovery, cx_err *err)
         !node_recovery_get(db, "members", &recovery->counted, err) ||
         !node_recovery_get(db, "birth", &birth, err) ||
         !node_recovery_get(db, "file", &file, err) ||
+        !node_recovery_get(db, "joined", &recovery->joined_ms, err) ||
+        !node_recovery_get(db, "ran_until", &recovery->stopped_ms, err) ||
         !node_recovery_get(db, "remembers", &remembers, err))
         return false;
     if (recovery->counted > 0) /* 0.1.0 was here, and has stored whatever it granted */
@@ -247,8 +254,12 @@ static bool load_state(node_recovery *recovery, cx_err *err)
     recovery->file = name_file(path);
     is_copy = file != 0 && file != recovery->file && !is_last;
     /* The old folder of a restore may be put back: then the others know of a newer birth. */
-    if (remembers == 0 || is_copy || is_last || birth == 0)
+    if (remembers == 0 || is_copy || is_last || birth == 0) {
         birth = cx_wall_ms();
+        recovery->joined_ms = recovery->counted > 0 ? 0 : birth;
+        if (!set_number(db, "joined", recovery->joined_ms, err))
+            return false;
+    }
     recovery->core = cx_recovery_open(&(cx_recovery_options){.node_id = options->node_id,
                                                              .least = options->bootstrap_expect,
                                                              .kept = remembers != 0,
@@ -256,6 +267,8 @@ static bool load_state(node_recovery *recovery, cx_err *err)
                                                              .birth = birth},
                                       cx_now_ms());
     recovery->hearsay = node_hearsay_open();
+    recovery->witnesses = node_witnesses_open();
+    recovery->early = json_object();
     recovery->unseen_seeds = options->has_seeds; /* until the gossip agent tells */
     count_unseen(recovery);
     return load_members(recovery, db, err) &&
@@ -357,6 +370,7 @@ static json_t *answer_json(const node_recovery *recovery, const char *node_id)
         json_array_append_new(members,
                               json_pack("{s:s, s:I}", "node_id", member, "birth",
                                         (json_int_t)cx_recovery_birth(recovery->core, member)));
+    node_witnesses_mark(answer, recovery->joined_ms);
     json_object_set_new(answer, "farewells",
                         node_farewells_latest(recovery->farewells, is_gone, (void *)recovery));
     if (recovery->least_fence > 0)
@@ -416,20 +430,74 @@ static void forget_old_notes(node_recovery *recovery)
         cx_list_free(&recovery->leaving);
 }
 
+static void take_farewell(node_recovery *recovery, const json_t *order, const cx_farewell *read,
+                          node_farewells_done *done, void *arg)
+{
+    if (cx_now_ms() - recovery->left_ms >= LEAVING_MS)
+        cx_list_free(&recovery->leaving);
+    recovery->left_ms = cx_now_ms();
+    cx_list_add(&recovery->leaving, read->node_id);
+    if (strcmp(read->node_id, recovery->options.node_id) != 0)
+        remove_member(recovery, read->node_id);
+    node_farewells_keep(recovery->farewells, read, order, done, arg);
+    cx_log_write(recovery->options.log, CX_INFO, "node_left", "{s:s, s:s, s:I}", "node",
+                 read->node_id, "by", read->who.name, "expected",
+                 (json_int_t)node_recovery_expected(recovery));
+    review(recovery);
+}
+
+static bool learn_farewell(node_recovery *recovery, const char *teller, const json_t *order,
+                           bool *is_early, cx_err *err)
+{
+    char id[CX_FINGERPRINT_SIZE];
+    bool is_news = false;
+    cx_farewell read;
+
+    if (!node_farewells_read(recovery->farewells, order, &read, &is_news, err))
+        return false;
+    if (!is_news)
+        return true;
+    if (read.expired_ms != 0) {
+        const node_late_order late = {id, read.expired_ms, read.node_id};
+
+        cx_order_id(cx_json_text_or_empty(order, "text"), id);
+        node_witnesses_add(recovery->witnesses, teller, id);
+        if (!node_recovery_check_witnesses(recovery, recovery->witnesses, &late, is_early, err))
+            return cx_wrap(err, "the farewell of %s", read.node_id);
+    }
+    take_farewell(recovery, order, &read, NULL, NULL);
+    return true;
+}
+
 static void learn_farewells(node_recovery *recovery, const char *node_id, const json_t *answer)
 {
     const json_t *order;
     size_t i;
 
+    json_object_del(recovery->early, node_id);
+    node_witnesses_begin(recovery->witnesses, node_id, answer);
     json_array_foreach (json_object_get(answer, "farewells"), i, order) {
-        bool changed = false;
-        cx_farewell read;
+        bool is_early = false;
         cx_err err;
 
-        if (!node_recovery_farewell(recovery, order, &read, &changed, NULL, NULL, &err))
+        if (learn_farewell(recovery, node_id, order, &is_early, &err))
+            continue;
+        if (is_early)
+            json_object_set_new(recovery->early, node_id, json_true());
+        else
             cx_log_write(recovery->options.log, CX_WARN, "farewell_refused", "{s:s, s:o}", "node",
                          node_id, "reason", cx_json_text(err.message));
     }
+}
+
+/* For the witnesses after the next start, which a node without peers does not need. */
+static void note_running(node_recovery *recovery)
+{
+    size_t cursor = 0;
+
+    recovery->noted_ms = cx_wall_ms();
+    if (cx_recovery_next(recovery->core, &cursor) != NULL)
+        save_members(recovery, (member_job){.name = "ran_until", .number = recovery->noted_ms});
 }
 
 /* ---- public */
@@ -440,6 +508,7 @@ bool node_recovery_open(const node_recovery_options *options, node_recovery **re
 
     recovery->options = *options;
     recovery->opened_ms = cx_now_ms();
+    recovery->started_ms = recovery->noted_ms = cx_wall_ms();
     recovery->timer = evtimer_new(options->loop, on_timer, recovery);
     if (recovery->timer == NULL)
         return cx_fail(err, CX_INTERNAL, "can't create a timer for the leases");
@@ -462,11 +531,18 @@ void node_recovery_close(node_recovery **owner)
     cx_list_free(&recovery->unsaid);
     cx_list_free(&recovery->asked);
     cx_list_free(&recovery->leaving);
+    cx_json_free(&recovery->early);
     node_hearsay_close(&recovery->hearsay);
+    node_witnesses_close(&recovery->witnesses);
     node_farewells_close(&recovery->farewells);
     if (recovery->timer != NULL)
         event_free(recovery->timer);
     cx_free(owner);
+}
+
+void node_recovery_stop(node_recovery *recovery)
+{
+    note_running(recovery);
 }
 
 void node_recovery_members(node_recovery *recovery, const json_t *answer)
@@ -480,6 +556,8 @@ void node_recovery_members(node_recovery *recovery, const json_t *answer)
     cx_list_free(&recovery->unproven);
     recovery->unsaid = (cx_list){0};
     forget_old_notes(recovery);
+    if (cx_wall_ms() - recovery->noted_ms >= NOTE_RUNNING_MS)
+        note_running(recovery);
     json_array_foreach (gone, i, member)
         note_left(recovery, &before, json_string_value(member));
     json_array_foreach (json_object_get(answer, "members"), i, member) {
@@ -579,6 +657,32 @@ bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id
            cx_recovery_birth(recovery->core, node_id) == CX_RECOVERY_REMOVED;
 }
 
+int64_t node_recovery_joined_ms(const node_recovery *recovery)
+{
+    return recovery->joined_ms;
+}
+
+bool node_recovery_check_witnesses(const node_recovery *recovery, const node_witnesses *witnesses,
+                                   const node_late_order *order, bool *is_early, cx_err *err)
+{
+    int64_t expected = node_recovery_expected(recovery);
+    CX_AUTO(cx_free) node_witness *nodes = cx_alloc((size_t)expected, sizeof *nodes);
+    node_witness_roll roll = {.nodes = nodes,
+                              .expected = expected,
+                              .is_complete = cx_recovery_grants(recovery->core),
+                              .joined_ms = recovery->joined_ms,
+                              .stopped_ms = recovery->stopped_ms,
+                              .started_ms = recovery->started_ms};
+    const char *node_id;
+    size_t cursor = 0;
+
+    nodes[roll.count++] =
+        (node_witness){recovery->options.node_id, node_recovery_name_of(recovery).birth};
+    while ((node_id = cx_recovery_next(recovery->core, &cursor)) != NULL)
+        nodes[roll.count++] = (node_witness){node_id, cx_recovery_birth(recovery->core, node_id)};
+    return node_witnesses_judge(witnesses, &roll, order, cx_wall_ms(), is_early, err);
+}
+
 bool node_recovery_grants(const node_recovery *recovery, cx_err *err)
 {
     const cx_recovery_state state = cx_recovery_look(recovery->core, cx_now_ms());
@@ -623,6 +727,7 @@ bool node_recovery_wants(const node_recovery *recovery, const char *node_id)
 {
     return cx_recovery_wants(recovery->core, node_id) ||
            cx_list_has(&recovery->unproven, node_id) ||
+           json_object_get(recovery->early, node_id) != NULL ||
            (recovery->unsaid.count > 0 && !cx_list_has(&recovery->asked, node_id));
 }
 
@@ -694,16 +799,11 @@ bool node_recovery_farewell(node_recovery *recovery, const json_t *order, cx_far
         return false;
     if (!*changed)
         return true;
-    if (cx_now_ms() - recovery->left_ms >= LEAVING_MS)
-        cx_list_free(&recovery->leaving);
-    recovery->left_ms = cx_now_ms();
-    cx_list_add(&recovery->leaving, read->node_id);
-    if (strcmp(read->node_id, recovery->options.node_id) != 0)
-        remove_member(recovery, read->node_id);
-    node_farewells_keep(recovery->farewells, read, order, done, arg);
-    cx_log_write(recovery->options.log, CX_INFO, "node_left", "{s:s, s:s, s:I}", "node",
-                 read->node_id, "by", read->who.name, "expected",
-                 (json_int_t)node_recovery_expected(recovery));
-    review(recovery);
+    if (read->expired_ms != 0)
+        return cx_fail(err, CX_CERT_EXPIRED,
+                       "farewell: the certificate of its signer, %s, has expired",
+                       read->who.name) ||
+               cx_hint(err, "with a valid certificate: cx-gossip remove %s", read->node_id);
+    take_farewell(recovery, order, read, done, arg);
     return true;
 }

@@ -21,6 +21,7 @@
 #include "farewells.h"
 #include "lease/grant.h"
 #include "node/store/storage.h"
+#include "witnesses.h"
 
 #define NODE_LEASES_CARRIED "leases.carried"
 #define NODE_LEAST_FENCE    ".fence" /* added to the path of config.yaml */
@@ -49,6 +50,8 @@ typedef struct node_recovery_options {
 CX_MUST_CHECK bool node_recovery_open(const node_recovery_options *options,
                                       node_recovery **recovery, cx_err *err);
 void node_recovery_close(node_recovery **owner);
+/* The node ends. Its next start will know since when it was off. */
+void node_recovery_stop(node_recovery *recovery);
 /* The members (members.h). */
 void node_recovery_members(node_recovery *recovery, const json_t *members);
 bool node_recovery_has_seeds(const node_recovery *recovery); /* as in the options */
@@ -66,6 +69,12 @@ bool node_recovery_counts(const node_recovery *recovery, const char *node_id);
 void node_recovery_list(const node_recovery *recovery, cx_list *nodes);
 /* Whether this node has proof that the other one left, or was removed. */
 bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id);
+int64_t node_recovery_joined_ms(const node_recovery *recovery); /* for node_witnesses_mark */
+/* node_witnesses_judge, with the nodes that count. */
+CX_MUST_CHECK bool node_recovery_check_witnesses(const node_recovery *recovery,
+                                                 const node_witnesses *witnesses,
+                                                 const node_late_order *order, bool *is_early,
+                                                 cx_err *err);
 /* False: not yet, and why. */
 CX_MUST_CHECK bool node_recovery_grants(const node_recovery *recovery, cx_err *err);
 /* For `known`: the leases and the mark that they are whole (node_recovery_mark) are on disk, or could not
@@ -92,7 +101,7 @@ void node_recovery_answer(node_recovery *recovery, const char *node_id, const js
                           node_recovery_done *done, void *arg);
 
 /* A node left or was removed: the order that proves it. *changed: that is news. Then `done` (may be NULL) is told when it
- * is on disk; else it is not called. */
+ * is on disk; else it is not called. CERT_EXPIRED: it is news, and its signer's certificate has expired. */
 CX_MUST_CHECK bool node_recovery_farewell(node_recovery *recovery, const json_t *order,
                                           cx_farewell *read, bool *changed,
                                           node_farewells_done *done, void *arg, cx_err *err);

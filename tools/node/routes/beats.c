@@ -23,7 +23,7 @@ static void on_kept(bool changed, const cx_err *err, void *arg)
 /* {"at","failed","node_id","exit_status"}; all may be missing. A beat from the future would hide that later ones are missing. */
 static bool read_beat(const node_call *call, node_beat *beat, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *body = NULL;
+    CX_AUTO(cx_json_free) json_t *body = NULL, *author = node_call_author(call);
     const char *at, *node_id = "";
     int64_t exit_status = 0;
 
@@ -32,7 +32,9 @@ static bool read_beat(const node_call *call, node_beat *beat, cx_err *err)
         !cx_json_get_int(body, "beat", "exit_status", 0, UINT8_MAX, &exit_status, err) ||
         (node_id[0] != '\0' && !cx_check_id("node_id", node_id, err)))
         return false;
-    snprintf(beat->node_id, sizeof beat->node_id, "%s", node_id);
+    snprintf(beat->node_id, sizeof beat->node_id, "%s",
+             call->who.kind == CX_IDENTITY_NODE && node_id[0] != '\0' ? call->who.name : node_id);
+    json_dumpb(author, beat->author, sizeof beat->author - 1, JSON_COMPACT);
     beat->exit_status = (int)exit_status;
     at = cx_json_text_or_empty(body, "at");
     beat->at_ms = cx_wall_ms();
@@ -40,8 +42,11 @@ static bool read_beat(const node_call *call, node_beat *beat, cx_err *err)
     if (at[0] != '\0' && !cx_time_parse(at, &beat->at_ms, err))
         return cx_wrap(err, "at");
     snprintf(beat->name, sizeof beat->name, "%.*s", CX_ID_SIZE - 1, call->id);
-    return beat->at_ms <= cx_wall_ms() + NODE_BEAT_AHEAD_MS ||
-           cx_fail(err, CX_INVALID, "at: %s is in the future", at);
+    if (beat->at_ms > cx_wall_ms() + NODE_BEAT_AHEAD_MS)
+        return cx_fail(err, CX_INVALID, "at: %s is in the future", at);
+    if (beat->at_ms > cx_wall_ms()) /* or the next beat would count as older */
+        beat->at_ms = cx_wall_ms();
+    return true;
 }
 
 void node_post_beat(node_call *call)

@@ -69,14 +69,13 @@ static void on_audited(void *arg)
 static node_audit_entry audit_entry(const node_call *call, const char *action, const char *result,
                                     const char *detail)
 {
-    return (node_audit_entry){
-        .who = call->who_text,
-        .role = call->who.kind == CX_IDENTITY_NODE ? "node" : cx_role_word(call->who.role),
-        .from = call->from,
-        .action = action,
-        .target = call->id,
-        .result = result,
-        .detail = detail};
+    return (node_audit_entry){.who = call->who_text,
+                              .role = node_role(&call->who),
+                              .from = call->from,
+                              .action = action,
+                              .target = call->id,
+                              .result = result,
+                              .detail = detail};
 }
 
 static void audit_and_answer(node_call *call, const char *action, const char *detail,

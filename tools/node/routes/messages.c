@@ -210,7 +210,7 @@ void node_retry_message(node_call *call)
         node_queue_retry(call->node->queue, call->id, on_retried, call);
 }
 
-static void answer_cancel(node_call *call, bool changed, node_message_state state)
+void node_answer_cancel(node_call *call, bool changed, node_message_state state)
 {
     json_t *document = json_pack("{s:b, s:s, s:s}", "changed", changed, "message_id", call->id,
                                  "state", node_message_state_word(state));
@@ -229,25 +229,9 @@ static void on_uncancelled(node_message *messages, size_t count, const cx_err *e
     if (count == 0 || (messages->state == NODE_DONE && node_outbox_owns(messages->lane)))
         on_found(NULL, 0, err, call);
     else if (call->dry_run && node_queue_may_cancel(messages))
-        answer_cancel(call, true, NODE_CANCELLED);
+        node_answer_cancel(call, true, NODE_CANCELLED);
     else
-        answer_cancel(call, false, messages->state);
-}
-
-/* Its sender may send it again after the agent has moved. So it counts as finished for later hosts, too (once.h). */
-static void on_cancelled_found(node_message *messages, size_t count, const cx_err *err, void *arg)
-{
-    node_call *call = arg;
-    const char *agent = count > 0 ? messages->lane : "";
-
-    (void)err; /* it is cancelled in any case */
-    if (node_outbox_owns(agent))
-        agent += strlen(NODE_LANE_OUT);
-    if (count > 0 && node_router_is_placed(call->node->router, agent)) {
-        node_starts_finish(call->node->starts, messages);
-        node_starts_flush(call->node->starts);
-    }
-    answer_cancel(call, true, NODE_CANCELLED);
+        node_answer_cancel(call, false, messages->state);
 }
 
 static void on_cancelled(bool changed, const cx_err *err, void *arg)
@@ -261,10 +245,7 @@ static void on_cancelled(bool changed, const cx_err *err, void *arg)
     } else {
         node_waiters_finished(call->node->waiters,
                               &(node_finished){.id = call->id, .state = NODE_CANCELLED});
-        if (call->node->shared == NULL)
-            node_queue_find(call->node->queue, call->id, on_cancelled_found, call);
-        else
-            answer_cancel(call, true, NODE_CANCELLED);
+        node_answer_cancel(call, true, NODE_CANCELLED);
     }
 }
 
@@ -272,8 +253,10 @@ void node_cancel_message(node_call *call)
 {
     cx_err err;
 
-    if (!node_check_message_id(call->id, &err) ||
-        !node_queue_has_due_times(call->node->queue, &err))
+    if (call->who.is_sender)
+        node_cancel_own_message(call);
+    else if (!node_check_message_id(call->id, &err) ||
+             !node_queue_has_due_times(call->node->queue, &err))
         node_answer_error(call, &err);
     else if (call->dry_run)
         node_queue_find(call->node->queue, call->id, on_uncancelled, call);

@@ -222,8 +222,10 @@ static json_t *node_figures(const node_self *node)
     if (node->shared != NULL)
         json_object_set_new(json, "store", node_shared_to_json(node->shared));
     json_object_set_new(json, "services", node_services_results(node->services));
-    json_object_set_new(json, "beats", node_services_beats(node->services));
+    json_object_set_new(json, "beats",
+                        node_services_beats(node->services, cx_tls_trust(node->tls)));
     json_object_set_new(json, "runs", node_runs_watched(node->runs));
+    json_object_set_new(json, "job_hosts", node_services_job_hosts(node->services));
     json_object_set(json, "file_warnings", node_files_warnings(node->files));
     json_object_set_new(json, "settings", node_settings_summary(node->settings));
     json_object_set_new(json, "addresses", list_addresses());
@@ -302,6 +304,8 @@ void node_get_registry(node_call *call)
     /* Whole specs, whose environment may hold secrets: for nodes only, each of which may have to run any of
      * these agents. */
     if (call->who.kind == CX_IDENTITY_NODE) {
+        node_witnesses_mark(registry,
+                            node_recovery_joined_ms(node_leases_recovery(call->node->leases)));
         json_object_set_new(registry, "placed", placed_json(call->node));
         json_object_set_new(registry, "orders", orders_json(call->node));
     }

@@ -9,7 +9,7 @@
 #include "routes.h"
 
 /* How much a copy tells. Several nodes may have one (once.h). */
-typedef enum worth { NOTHING, UNFINISHED, GIVEN_UP, DONE, DONE_WITH_REPLY } worth;
+typedef enum worth { NOTHING, CANCELLED, UNFINISHED, FAILED, DONE, DONE_WITH_REPLY } worth;
 
 typedef struct search {
     node_call *call;
@@ -41,8 +41,8 @@ static worth worth_of(const node_call *call, const json_t *message)
     if (!node_message_state_parse(cx_json_text_or_empty(message, "state"), &state, &ignored) ||
         !node_message_is_over(state))
         return UNFINISHED;
-    if (state != NODE_DONE)
-        return GIVEN_UP;
+    if (state != NODE_DONE) /* a cancelled id may be in use again elsewhere */
+        return state == NODE_CANCELLED ? CANCELLED : FAILED;
     /* A node that has given a message away is done with it, but the agent may not be. */
     if (strcmp(cx_json_text_or_empty(last, "event"), "forwarded") == 0)
         return NOTHING;
@@ -162,7 +162,7 @@ static void ask_peers(search *sought)
         *asked = (question){sought, cx_strdup(nodes.items[i])};
         sought->outstanding++;
         if (node_router_reach(router, asked->node) == NODE_REACH_THERE)
-            node_router_ask(router, asked->node, path, on_asked, asked);
+            node_router_ask(router, asked->node, "GET", path, on_asked, asked);
         else
             on_asked(NULL, &(cx_err){.code = CX_UNAVAILABLE}, asked);
     }
@@ -186,7 +186,7 @@ static void on_found(node_message *messages, size_t count, const cx_err *err, vo
     offer_copy(sought, here, NULL);
     found = worth_of(call, here);
     /* Done without a reply: another node may have done it before, and has the reply. */
-    if (call->node->shared == NULL && (found == NOTHING || found == DONE))
+    if (call->node->shared == NULL && (found <= CANCELLED || found == DONE))
         ask_peers(sought);
     end_question(sought);
 }

@@ -293,7 +293,7 @@ static void check_and_remove(removal *asked)
         free_removal(asked);
     } else if (node_router_entry(node->router, call->id, &host) != NULL &&
                node_agents_find(node->agents, call->id) == NULL) {
-        node_router_ask(node->router, host, path, on_host_asked, asked);
+        node_router_ask(node->router, host, "GET", path, on_host_asked, asked);
     } else {
         remove_now(asked);
     }

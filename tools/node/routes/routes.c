@@ -24,6 +24,8 @@ const node_route node_routes[] = {
     {"POST", "/api/v1/messages/{id}/retry", CX_ROLE_OPERATOR, false, "retry", node_retry_message},
     {"POST", "/api/v1/messages/{id}/cancel", CX_ROLE_OPERATOR, false, "cancel",
      node_cancel_message},
+    {"POST", "/api/v1/messages/{id}/withdraw", NODE_NO_OPERATOR, true, "cancel",
+     node_cancel_own_message},
     {"GET", "/api/v1/queues", CX_ROLE_VIEWER, true, NULL, node_get_queues},
     {"GET", "/api/v1/cluster", CX_ROLE_VIEWER, true, NULL, node_get_cluster},
     {"GET", "/api/v1/cluster/members/{id}/ping", CX_ROLE_VIEWER, false, NULL, node_get_ping},
@@ -50,7 +52,7 @@ const node_route node_routes[] = {
     {"POST", "/api/v1/beats/{id}", CX_ROLE_OPERATOR, true, "beat", node_post_beat},
     {"GET", "/api/v1/runs", CX_ROLE_VIEWER, true, NULL, node_get_runs},
     {"GET", "/api/v1/runs/{id}", CX_ROLE_VIEWER, true, NULL, node_get_run},
-    /* Not audited: a run is a record itself, and its lease is in the audit log. */
+    /* It audits only refusals and removals. */
     {"PUT", "/api/v1/runs/{id}", CX_ROLE_OPERATOR, true, NULL, node_put_run},
     {"POST", "/api/v1/steps", CX_ROLE_ADMIN, false, "step", node_post_step},
     {"POST", "/api/v1/steps/{id}", CX_ROLE_ADMIN, false, NULL, node_post_step_message},

@@ -21,6 +21,8 @@ void node_get_own_message(node_call *call); /* its part for a sender; the id is 
 void node_get_stats(node_call *call);
 void node_retry_message(node_call *call);
 void node_cancel_message(node_call *call);
+void node_cancel_own_message(node_call *call); /* of a sender, or of a peer that asks for one */
+void node_answer_cancel(node_call *call, bool changed, node_message_state state);
 void node_get_queues(node_call *call);
 void node_get_healthz(node_call *call);
 void node_get_readyz(node_call *call);

@@ -5,7 +5,7 @@
 #include "base/time.h"
 #include "node/runs/runs_db.h"
 #include "routes.h"
-#include "runs/run.h"
+#include "runs/author.h"
 
 enum { BODY_MAX = 4 * CX_RUN_FILE_MAX, LIMIT_DEFAULT = 200 };
 
@@ -24,6 +24,7 @@ static void on_answer(json_t *answer, const cx_err *err, void *arg)
         node_hide_run(call, run);
     json_object_set_new(answer, "node_id", json_string(call->node->config->node_id));
     json_object_set_new(answer, "expected", json_integer(node_leases_expected(call->node->leases)));
+    json_object_set_new(answer, "job_hosts", node_services_job_hosts(call->node->services));
     json_object_set_new(answer, "time", cx_json_time(cx_wall_ms()));
     node_answer(call, 200, answer);
 }
@@ -86,16 +87,66 @@ static bool read_run(const node_call *call, json_t **run, cx_err *err)
             cx_fail(err, CX_INVALID, "run: its id is not the one in the path"));
 }
 
+/* A run is a record itself, so the audit log gets only what leaves no run: a refusal, and a removal. */
+static node_audit_entry audit_entry(const node_call *call, const char *action, const char *result,
+                                    const char *detail)
+{
+    return (node_audit_entry){.who = call->who_text,
+                              .role = node_role(&call->who),
+                              .from = call->from,
+                              .action = action,
+                              .target = call->id,
+                              .result = result,
+                              .detail = detail};
+}
+
+static void on_stored(json_t *answer, const cx_err *err, void *arg)
+{
+    const node_call *call = arg;
+
+    if (err != NULL && err->code == CX_PERMISSION) {
+        node_audit_entry entry = audit_entry(call, "store_run", "refused", err->message);
+
+        node_audit_refusal(call->node->audit, &entry);
+    }
+    on_answer(answer, err, arg);
+}
+
+static void on_removal_audited(void *arg)
+{
+    node_call *call = arg;
+
+    on_answer(CX_TAKE(call->document), NULL, call);
+}
+
+static void on_removed(json_t *answer, const cx_err *err, void *arg)
+{
+    node_call *call = arg;
+    node_audit_entry entry = audit_entry(call, "remove_run", "ok", "");
+
+    if (!json_is_true(json_object_get(answer, "changed"))) {
+        on_stored(answer, err, call);
+        return;
+    }
+    call->document = answer;
+    node_audit_write(call->node->audit, &entry, on_removal_audited, call);
+}
+
 void node_put_run(node_call *call)
 {
     CX_AUTO(cx_json_free) json_t *run = NULL;
     cx_err err;
 
-    if (!read_run(call, &run, &err))
+    if (!read_run(call, &run, &err)) {
         node_answer_error(call, &err);
-    else if (call->dry_run)
+    } else if (call->dry_run) {
         node_answer(call, 200, json_pack("{s:b, s:b}", "changed", 1, "dry_run", 1));
-    else
-        node_runs_ask(call->node->runs, NODE_RUNS_PUT, json_pack("{s:[o]}", "runs", CX_TAKE(run)),
-                      on_answer, call);
+    } else {
+        node_runs_done *done = cx_run_is_removed(run) ? on_removed : on_stored;
+
+        node_runs_ask(
+            call->node->runs, NODE_RUNS_PUT,
+            json_pack("{s:[o], s:o}", "runs", CX_TAKE(run), "sender", node_call_author(call)), done,
+            call);
+    }
 }

@@ -127,6 +127,7 @@ static void start_local(group *started)
         message->accepted_at_ms = cx_wall_ms();
         message->placed = node_router_is_placed(batch->call->node->router, message->lane);
         if (batch->call->is_peer) {
+            cx_free(&message->node);
             message->node = cx_strdup(batch->call->who.name);
             message->left_ms = node_message_left_ms(message, batch->call->node->config->node_id);
         }
@@ -235,6 +236,25 @@ static void find_message(sending *batch, size_t at)
     node_queue_find(batch->call->node->queue, batch->items[at].id, on_looked, started);
 }
 
+static void on_id_freed(bool changed, const cx_err *err, void *arg)
+{
+    CX_AUTO(cx_free) looking *freeing = arg;
+
+    (void)changed;
+    if (err != NULL)
+        send_fail(&freeing->batch->items[freeing->at], err);
+    end_part(freeing->batch);
+}
+
+static void free_id(sending *batch, size_t at)
+{
+    looking *started = cx_alloc(1, sizeof *started);
+
+    *started = (looking){batch, at};
+    batch->items[at].frees_id = false;
+    node_queue_free_id(batch->call->node->queue, batch->items[at].id, on_id_freed, started);
+}
+
 /* ---- routing */
 
 /* A peer forwarded it: it is for an agent of ours or for nobody, so nothing goes in circles. */
@@ -336,7 +356,7 @@ static void start_groups(sending *batch, group **groups, size_t count)
             start_peer(groups[i]);
 }
 
-/* Starts looking for those that may have been here before; they are routed again after that. */
+/* Starts looking for those that may have been here before, and freeing ids; they are routed again after that. */
 static bool start_looks(sending *batch)
 {
     size_t count = 0;
@@ -348,11 +368,11 @@ static bool start_looks(sending *batch)
         if (!batch->items[i].open)
             continue;
         target = find_target(batch, &batch->items[i]);
-        if (!needs_look(batch, &batch->items[i], &target))
+        if (!batch->items[i].frees_id && !needs_look(batch, &batch->items[i], &target))
             continue;
         count++;
         batch->outstanding++;
-        find_message(batch, i);
+        (batch->items[i].frees_id ? free_id : find_message)(batch, i);
     }
     if (count == 0)
         batch->outstanding = 0;
@@ -473,6 +493,9 @@ static void read_item(sending *batch, cx_bytes text, const char *where, send_ite
         item->id = CX_TAKE(item->message.id);
         return;
     }
+    item->is_question = call->is_peer && item->message.hops == NULL &&
+                        node_capability_of(item->message.receiver) != NULL &&
+                        strcmp(item->message.content, "null") == 0;
     node_message_prove(&item->message, call->who_text, call->is_peer ? call->who.name : NULL,
                        call->node->config->node_id, cx_wall_ms());
     item->given = item->message.id != NULL;

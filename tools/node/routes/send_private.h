@@ -18,9 +18,11 @@ typedef struct send_item {
     bool looked;    /* it is known whether it was */
     bool known;     /* it was, or nobody looked: with err, only false says that it isn't here */
     bool over;      /* a peer finished it before: it is asked again, for the reply */
-    int turns;      /* how often it was routed */
-    char *id_node;  /* of a sender: the peer that is asked whose id this is, or was asked last */
-    bool asks_id;   /* it is still to be asked */
+    bool frees_id;  /* a cancelled message here has its id, and must give that up first */
+    bool is_question; /* a peer only asks for the reply to this id (own_message.c) */
+    int turns;        /* how often it was routed */
+    char *id_node;    /* of a sender: the peer that is asked whose id this is, or was asked last */
+    bool asks_id;     /* it is still to be asked */
 } send_item;
 
 typedef struct sending {
@@ -59,8 +61,9 @@ void send_fail(send_item *item, const cx_err *err);
 /* That node may have the message, or has it. See router.h, "not twice". */
 void send_set_may_have(const sending *batch, const send_item *item, const char *node);
 /* The queue of this node has it, now or since an earlier time. */
-void send_take_acceptance(const sending *batch, send_item *item, const node_acceptance *accepted);
-/* A row of an earlier time, when the message is not accepted now. */
+void send_take_acceptance(const sending *batch, send_item *item, node_acceptance *accepted);
+/* A row of an earlier time has the id of item->message. Only the same message is a duplicate; another one is refused. After a
+ * cancelled row the item stays open, with frees_id. */
 void send_take_known(const sending *batch, send_item *item, const node_message *kept);
 /* What a peer answered for one message. */
 void send_take_line(const sending *batch, send_item *item, const char *node, cx_bytes line);

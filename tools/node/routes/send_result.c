@@ -133,6 +133,15 @@ static bool was_given_away(const node_message *kept)
     return kept->state == NODE_DONE && kept->node != NULL && node_outbox_owns(kept->lane);
 }
 
+static void fail_differs(send_item *item, const char *what)
+{
+    cx_err err;
+
+    cx_fail(&err, CX_EXISTS, "message_id: %s is taken by a message with %s", item->id, what);
+    cx_hint(&err, "choose another id; or cancel that message, if it still waits");
+    send_fail(item, &err);
+}
+
 void send_take_known(const sending *batch, send_item *item, const node_message *kept)
 {
     bool is_over = node_message_is_over(kept->state);
@@ -141,10 +150,27 @@ void send_take_known(const sending *batch, send_item *item, const node_message *
         send_fail_taken(item);
         return;
     }
+    /* A peer that forwards one send twice, as after a lost answer, must not undo its cancel. */
+    if (kept->state == NODE_CANCELLED && !item->is_question &&
+        !(batch->call->is_peer && node_message_is_same_send(&item->message, kept))) {
+        item->frees_id = true;
+        item->known = false;
+        return;
+    }
     item->open = false;
     item->known = true;
-    if (was_given_away(kept)) {
+    if (!item->is_question && !node_message_has_same_receiver(&item->message, kept)) {
+        fail_differs(item, "another receiver");
+        return;
+    }
+    if (was_given_away(kept)) { /* that node knows whether it is cancelled */
         fail_moved(batch, item, kept->node);
+        return;
+    }
+    /* A repeat without content asks for the result. */
+    if (strcmp(item->message.content, "null") != 0 &&
+        !node_message_has_same_content(&item->message, kept)) {
+        fail_differs(item, "other content");
         return;
     }
     if (is_over && !batch->bulk) {
@@ -158,11 +184,13 @@ void send_take_known(const sending *batch, send_item *item, const node_message *
     item->agent = cx_strdup(kept->lane); /* it will be finished here */
 }
 
-void send_take_acceptance(const sending *batch, send_item *item, const node_acceptance *accepted)
+void send_take_acceptance(const sending *batch, send_item *item, node_acceptance *accepted)
 {
     if (accepted->err.code != CX_OK) {
         send_fail(item, &accepted->err);
     } else if (accepted->duplicate) {
+        item->message = accepted->repeated;
+        accepted->repeated = (node_message){0};
         send_take_known(batch, item, &accepted->message);
     } else {
         item->open = false;

@@ -63,8 +63,8 @@ static void ask_next(asking *walk)
 
     CX_AUTO(cx_free) char *path = cx_format("/api/v1/messages/%s", batch->items[walk->at].id);
 
-    node_router_ask(batch->call->node->router, batch->items[walk->at].id_node, path, on_asked,
-                    walk);
+    node_router_ask(batch->call->node->router, batch->items[walk->at].id_node, "GET", path,
+                    on_asked, walk);
 }
 
 static bool check_rights(const sending *batch, const node_message *message, cx_err *err)

@@ -1,7 +1,17 @@
 /* /api/v1/steps: the node carries signed orders to this host's follower, and their output back. The follower decides. */
+#include "pki/order.h"
 #include "routes.h"
 
 enum { BODY_MAX = 2 * 1024 * 1024, ANSWER_MS = 12000 };
+
+/* The audit log gets the id that root's own log has for this step. */
+static void name_step(node_call *call, const json_t *order)
+{
+    const char *text = json_string_value(json_object_get(order, "text"));
+
+    if (text != NULL)
+        cx_order_id(text, call->id);
+}
 
 /* Hands over one field of the body, beside those that the request has. Takes the request. */
 static void relay_field(node_call *call, const char *key, json_t *request)
@@ -11,10 +21,12 @@ static void relay_field(node_call *call, const char *key, json_t *request)
 
     if (!cx_json_parse(cx_exchange_body(call->exchange), BODY_MAX, "body", &body, &err) ||
         (json_object_set(request, key, json_object_get(body, key)) != 0 &&
-         !cx_fail(&err, CX_INVALID, "body: %s is missing", key)))
+         !cx_fail(&err, CX_INVALID, "body: %s is missing", key))) {
         node_answer_error(call, &err);
-    else
-        node_answer_by_follower(call, CX_TAKE(owned), ANSWER_MS);
+        return;
+    }
+    name_step(call, json_object_get(request, "order"));
+    node_answer_by_follower(call, CX_TAKE(owned), ANSWER_MS);
 }
 
 void node_post_step(node_call *call)

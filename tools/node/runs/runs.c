@@ -9,7 +9,7 @@
 #include "base/time.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
-#include "runs/run.h"
+#include "runs/merge.h"
 #include "runs_db.h"
 
 enum {
@@ -37,6 +37,7 @@ struct runs_job {
     node_runs *runs;
     node_runs_verb verb;
     json_t *request, *answer, *watched;
+    cx_trust *trust;
     bool ok, was_damaged;
     cx_err err;
     node_runs_done *done;
@@ -45,19 +46,40 @@ struct runs_job {
 
 /* ---- the thread */
 
-static bool store_runs(cx_db *db, struct runs_job *job, cx_err *err)
+/* Here, as checking signatures takes time. */
+static bool find_authors(const struct runs_job *job, json_t *runs, cx_err *err)
 {
-    const json_t *list = json_object_get(job->request, "runs"), *run;
-    bool changed;
+    const cx_runs_reader reader = {job->runs->options.node_id, job->trust, cx_wall_ms(), true};
+    const json_t *sender = json_object_get(job->request, "sender"), *given;
     size_t at;
 
-    if (!node_runs_db_put(db, list, json_object_get(job->request, "cursor"), &changed, err))
+    json_array_foreach (json_object_get(job->request, "runs"), at, given) {
+        json_t *run = NULL;
+
+        if (sender == NULL)
+            run = cx_run_from_answer(given, json_object_get(job->request, "teller"), &reader);
+        else if (!cx_run_from_sender(given, sender, &reader, &run, err))
+            return false;
+        if (run != NULL)
+            json_array_append_new(runs, run);
+    }
+    return true;
+}
+
+static bool store_runs(cx_db *db, struct runs_job *job, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *runs = json_array(), *touched = json_array();
+    const json_t *run;
+    size_t at;
+
+    if (!find_authors(job, runs, err) ||
+        !node_runs_db_put(db, runs, json_object_get(job->request, "cursor"), touched, err))
         return false;
-    json_object_set_new(job->answer, "changed", json_boolean(changed));
-    json_array_foreach (list, at, run) {
+    json_object_set_new(job->answer, "changed", json_boolean(json_array_size(touched) > 0));
+    json_array_foreach (touched, at, run) {
         const char *name = cx_json_text_or_empty(run, "name");
 
-        if (changed && node_runs_is_watched(run) && json_object_get(job->watched, name) == NULL &&
+        if (cx_run_is_watched(run) && json_object_get(job->watched, name) == NULL &&
             !node_runs_db_watched(db, name, job->watched, err))
             return false;
     }
@@ -174,6 +196,7 @@ static void finish_job(void *arg)
     job->done(job->answer, job->ok ? NULL : &job->err, job->arg);
     cx_json_free(&job->request);
     cx_json_free(&job->watched);
+    cx_trust_close(&job->trust);
 }
 
 /* ---- catching up */
@@ -221,7 +244,9 @@ static void on_page(const json_t *answer, const cx_err *err, void *arg)
             json_array_append_new(checked, json_deep_copy(run));
     node_runs_ask(
         runs, NODE_RUNS_PUT,
-        json_pack("{s:o, s:{s:s, s:o, s:I}}", "runs", checked, "cursor", "node_id",
+        json_pack("{s:o, s:{s:s, s:o*}, s:{s:s, s:o, s:I}}", "runs", checked, "teller", "node_id",
+                  runs->pulled_from, "job_hosts",
+                  json_deep_copy(json_object_get(answer, "job_hosts")), "cursor", "node_id",
                   runs->pulled_from, "store", cx_json_text_n(store, strnlen(store, STORE_ID_MAX)),
                   "seq", (json_int_t)cx_json_int_or_zero(answer, "seq")),
         json_is_true(json_object_get(answer, "more")) ? on_page_stored : on_last_stored, runs);
@@ -239,7 +264,7 @@ static void on_cursor(json_t *answer, const cx_err *err, void *arg)
     if (err != NULL)
         end_pull(runs, true, false);
     else
-        node_router_ask(runs->options.router, runs->pulled_from, path, on_page, runs);
+        node_router_ask(runs->options.router, runs->pulled_from, "GET", path, on_page, runs);
 }
 
 static void on_pull(evutil_socket_t fd, short what, void *arg)
@@ -347,6 +372,8 @@ void node_runs_ask(node_runs *runs, node_runs_verb verb, json_t *request, node_r
                              .watched = json_object(),
                              .done = done,
                              .arg = arg};
+    if (verb == NODE_RUNS_PUT)
+        job->trust = cx_trust_keep((cx_trust *)cx_tls_trust(runs->options.tls));
     if (runs->pool != NULL && cx_pool_add(runs->pool, work, finish_job, job))
         return;
     cx_fail(&job->err, CX_BUSY, "too many requests for runs are waiting");

@@ -7,6 +7,7 @@
 
 #include "node/cluster/router.h"
 #include "node/leases/leases.h"
+#include "pki/tls.h"
 
 typedef struct node_runs node_runs;
 
@@ -14,6 +15,7 @@ typedef struct node_runs_options {
     struct event_base *loop;
     const cx_log *log;
     node_router *router;
+    cx_tls *tls;
     const node_leases *leases;
     const char *data_dir, *node_id;
 } node_runs_options;
@@ -24,7 +26,7 @@ void node_runs_close(node_runs **owner); /* after the HTTP loop, before the rout
 void node_runs_members(node_runs *runs, const json_t *members);
 
 typedef enum node_runs_verb {
-    NODE_RUNS_PUT,     /* {"runs":[checked runs]} → {"changed"} */
+    NODE_RUNS_PUT,     /* {"runs":[checked runs],"sender":author} → {"changed"} */
     NODE_RUNS_GET,     /* {"id"} → {"runs"}, with details; empty when it is unknown */
     NODE_RUNS_LIST,    /* {"name"?,"kind"?,"limit"} → {"runs"} */
     NODE_RUNS_NEWEST,  /* {"limit"} → {"runs"} */

@@ -3,9 +3,12 @@
 #include <string.h>
 
 #include "base/time.h"
-#include "runs/run.h"
+#include "runs/merge.h"
+
+#define AUTHOR "coalesce(json_extract(fields, '$.author.name'), '')"
 
 enum {
+    WATCHED_AUTHORS = 3,
     BOUND_EVERY = 64, /* changes between two looks at the total; a large run is looked at at once */
     LARGE_BYTES = 16 * 1024,
     PAGE_BYTES = 512 * 1024,
@@ -86,13 +89,25 @@ static bool read_store_id(cx_db *db, char **id, cx_err *err)
     return true;
 }
 
+/* A run of a wrong clock must hide no other. */
+static int64_t latest_order_ms(void)
+{
+    return cx_wall_ms() + CX_RUN_AHEAD_MS;
+}
+
 static bool read_watched(cx_db *db, const char *name, json_t *watched, cx_err *err)
 {
-#define NEWEST(condition)                                                                \
-    "(SELECT seq FROM run WHERE watched AND name = ?1 AND order_ms <= ?2 AND " condition \
-    " ORDER BY order_ms DESC, attempt DESC LIMIT 1)"
-    static const char sql[] = "SELECT fields, NULL FROM run WHERE seq IN (" NEWEST("1") ", " NEWEST(
-        "planned") ", " NEWEST("bad AND last_attempt") ")";
+#define NEWEST(condition)                                                       \
+    "SELECT (SELECT seq FROM known WHERE author = recent.author AND " condition \
+    " ORDER BY order_ms DESC, attempt DESC LIMIT 1) FROM recent"
+    static const char sql[] =
+        "WITH known AS MATERIALIZED (SELECT seq, order_ms, attempt, planned, bad, "
+        "last_attempt, " AUTHOR
+        " AS author FROM run WHERE watched AND name = ?1 AND order_ms <= ?2),"
+        " recent AS MATERIALIZED (SELECT author FROM known GROUP BY author"
+        "  ORDER BY max(order_ms) DESC LIMIT ?3)"
+        " SELECT fields, NULL FROM run WHERE seq IN (" NEWEST("1") " UNION " NEWEST(
+            "planned") " UNION " NEWEST("bad AND last_attempt") ")";
 #undef NEWEST
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
     CX_AUTO(cx_json_free) json_t *runs = json_array();
@@ -100,8 +115,8 @@ static bool read_watched(cx_db *db, const char *name, json_t *watched, cx_err *e
     if (!cx_db_prepare(db, sql, &rows, err))
         return false;
     cx_bind_text(rows, 1, name);
-    cx_bind_int(rows, 2,
-                cx_wall_ms() + CX_RUN_AHEAD_MS); /* a run of a wrong clock must hide no other */
+    cx_bind_int(rows, 2, latest_order_ms());
+    cx_bind_int(rows, 3, WATCHED_AUTHORS);
     if (!add_rows(rows, runs, err))
         return false;
     json_object_set(watched, name, runs);
@@ -145,7 +160,25 @@ static bool keep_bounds(cx_db *db, cx_err *err)
     }
 }
 
-static bool put_run(cx_db *db, const json_t *given, bool *changed, cx_err *err)
+/* The author with the most runs gives one up, so that nobody can push out those of another. */
+static bool keep_series_bound(cx_db *db, const char *name, const char *kind, bool is_bad,
+                              cx_err *err)
+{
+    static const char sql[] =
+        "WITH series AS (SELECT seq, order_ms, fields FROM run"
+        "  WHERE name = ?1 AND kind = ?2 AND bad = ?3)"
+        " DELETE FROM run WHERE seq = CASE WHEN"
+        "  (SELECT count(*) FROM run WHERE name = ?1 AND kind = ?2 AND bad = ?3) > ?4"
+        " THEN (SELECT seq FROM (SELECT seq, min(order_ms), count(*) AS runs FROM series"
+        "  GROUP BY " AUTHOR " ORDER BY runs DESC LIMIT 1)) END";
+
+    return cx_db_run(
+        db, sql,
+        CX_ARGS(cx_text(name), cx_text(kind), cx_integer(is_bad), cx_integer(NODE_RUNS_SERIES_MAX)),
+        err);
+}
+
+static bool put_run(cx_db *db, const json_t *given, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *run = json_copy((json_t *)given);
     CX_AUTO(cx_json_free) json_t *details = cx_run_take_details(run);
@@ -162,42 +195,49 @@ static bool put_run(cx_db *db, const json_t *given, bool *changed, cx_err *err)
     if (!cx_db_run(db,
                    "INSERT OR REPLACE INTO run (id, rev, name, kind, service, order_ms, attempt,"
                    " bad, watched, planned, last_attempt, size, fields, details)"
-                   " SELECT ?1, ?2, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
-                   " WHERE NOT EXISTS (SELECT 1 FROM run WHERE id = ?1 AND rev >= ?2)",
+                   " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
                    CX_ARGS(cx_text(cx_json_text_or_empty(run, "id")),
                            cx_integer(cx_json_int_or_zero(run, "rev")), cx_text(name),
                            cx_text(kind), cx_text(cx_json_text_or_empty(run, "service")),
                            cx_integer(cx_run_order_ms(run)),
                            cx_integer(cx_json_int_or_zero(run, "attempt")), cx_integer(is_bad),
-                           cx_integer(node_runs_is_watched(run)),
+                           cx_integer(cx_run_is_watched(run)),
                            cx_integer(cx_run_time(run, "planned_at") != 0),
                            cx_integer(!cx_run_has_retries(run)), cx_integer(size),
                            cx_text(fields_text), cx_text(details_text)),
                    err))
         return false;
-    if (cx_db_changes(db) == 0)
-        return true;
-    *changed = true;
 
     bool is_total_due =
         size > LARGE_BYTES || sqlite3_last_insert_rowid(cx_db_handle(db)) % BOUND_EVERY == 0;
 
-    return cx_db_run(db,
-                     "DELETE FROM run WHERE seq IN (SELECT seq FROM run WHERE name = ? AND"
-                     " kind = ? AND bad = ? ORDER BY order_ms DESC LIMIT -1 OFFSET ?)",
-                     CX_ARGS(cx_text(name), cx_text(kind), cx_integer(is_bad),
-                             cx_integer(NODE_RUNS_SERIES_MAX)),
-                     err) &&
+    return keep_series_bound(db, name, kind, is_bad, err) &&
            (!is_total_due || keep_bounds(db, err));
 }
 
-static bool put_all(cx_db *db, const json_t *runs, const json_t *cursor, bool *changed, cx_err *err)
+static bool update_run(cx_db *db, const json_t *run, bool is_pulled, json_t *touched, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *found = json_array(), *updated = NULL;
+
+    if (!node_runs_db_get(db, cx_json_text_or_empty(run, "id"), found, err))
+        return false;
+    if (!cx_run_update(json_array_get(found, 0), run, &updated, err))
+        return is_pulled;
+    if (updated == NULL)
+        return true;
+    json_array_extend(touched, found);
+    json_array_append(touched, updated);
+    return put_run(db, updated, err);
+}
+
+static bool put_all(cx_db *db, const json_t *runs, const json_t *cursor, json_t *touched,
+                    cx_err *err)
 {
     size_t at;
     const json_t *run;
 
     json_array_foreach (runs, at, run)
-        if (!put_run(db, run, changed, err))
+        if (!update_run(db, run, cursor != NULL, touched, err))
             return false;
     return cursor == NULL || cx_db_run(db, "INSERT OR REPLACE INTO peer VALUES (?, ?, ?)",
                                        CX_ARGS(cx_text(cx_json_text_or_empty(cursor, "node_id")),
@@ -214,11 +254,10 @@ bool node_runs_db_open(const char *path, cx_db **db, cx_err *err)
            cx_db_exec(*db, "PRAGMA cache_size = -512", err);
 }
 
-bool node_runs_db_put(cx_db *db, const json_t *runs, const json_t *cursor, bool *changed,
+bool node_runs_db_put(cx_db *db, const json_t *runs, const json_t *cursor, json_t *touched,
                       cx_err *err)
 {
-    *changed = false;
-    if (cx_db_begin(db, err) && put_all(db, runs, cursor, changed, err) && cx_db_commit(db, err))
+    if (cx_db_begin(db, err) && put_all(db, runs, cursor, touched, err) && cx_db_commit(db, err))
         return true;
     cx_db_rollback(db);
     return false;
@@ -243,12 +282,14 @@ bool node_runs_db_list(cx_db *db, const char *name, const char *kind, int64_t li
                        "SELECT fields, NULL FROM run INDEXED BY run_by_time"
                        " WHERE (?1 IS NULL OR ?1 IN (name, service, kind)"
                        "  OR name = service || '.' || ?1) AND (?2 IS NULL OR kind = ?2)"
+                       " AND order_ms <= ?4"
                        " ORDER BY order_ms DESC, attempt DESC LIMIT ?3",
                        &rows, err))
         return false;
     cx_bind_text(rows, 1, name);
     cx_bind_text(rows, 2, kind);
     cx_bind_int(rows, 3, limit);
+    cx_bind_int(rows, 4, latest_order_ms());
     return add_rows(rows, runs, err);
 }
 
@@ -257,13 +298,15 @@ bool node_runs_db_newest(cx_db *db, int64_t limit, json_t *runs, cx_err *err)
     CX_AUTO(cx_statement_done) cx_statement *rows = NULL;
 
     /* Beside max(), SQLite takes seq from the row that has the maximum. */
-    if (!cx_db_prepare(db,
-                       "SELECT fields, NULL FROM (SELECT seq, max(order_ms) AS newest_ms FROM run"
-                       "  GROUP BY name, kind ORDER BY newest_ms DESC LIMIT ?)"
-                       " CROSS JOIN run USING (seq) ORDER BY newest_ms DESC",
-                       &rows, err))
+    if (!cx_db_prepare(
+            db,
+            "SELECT fields, NULL FROM (SELECT seq, max(order_ms) AS newest_ms FROM run"
+            "  WHERE order_ms <= ?2 GROUP BY name, kind ORDER BY newest_ms DESC LIMIT ?1)"
+            " CROSS JOIN run USING (seq) ORDER BY newest_ms DESC",
+            &rows, err))
         return false;
     cx_bind_int(rows, 1, limit);
+    cx_bind_int(rows, 2, latest_order_ms());
     return add_rows(rows, runs, err);
 }
 
@@ -310,14 +353,6 @@ bool node_runs_db_cursor(cx_db *db, json_t *cursor, cx_err *err)
     json_object_set_new(cursor, "store", cx_json_text(has_row ? cx_column_text(row, 0) : ""));
     json_object_set_new(cursor, "seq", json_integer(has_row ? cx_column_int(row, 1) : 0));
     return true;
-}
-
-bool node_runs_is_watched(const json_t *run)
-{
-    const char *kind = cx_json_text_or_empty(run, "kind");
-
-    return strcmp(kind, "patch") == 0 ||
-           (strcmp(kind, "job") == 0 && cx_json_text_or_empty(run, "service")[0] != '\0');
 }
 
 bool node_runs_db_watched(cx_db *db, const char *name, json_t *watched, cx_err *err)

@@ -1,7 +1,7 @@
 /* runs.db: the runs (runs/run.h) that this node knows, bounded in number and size. The functions block.
  *
  * Runs of one name and kind are a series, and the bad ones among them another, so that successes don't push failures out. A
- * series keeps its newest NODE_RUNS_SERIES_MAX runs. When all together are too many or too large, the largest series loses its
+ * series keeps NODE_RUNS_SERIES_MAX runs; the author with the most loses its oldest. When all together are too many or too large, the largest series loses its
  * oldest. */
 #pragma once
 
@@ -15,10 +15,11 @@ enum {
 };
 
 CX_MUST_CHECK bool node_runs_db_open(const char *path, cx_db **db, cx_err *err);
-/* Stores checked runs durably, each unless it is known with the same or a higher rev. `cursor` (may be NULL) is
- * {"node_id","store","seq"}: how far that node's changes have been taken. */
+/* Stores checked runs durably, as cx_run_update decides. Appends to `touched` each run that has changed, as it was and as it is.
+ * `cursor` is NULL, or for pulled runs {"node_id","store","seq"}: how far that node's changes have been taken. A pulled run
+ * that is refused is no error. */
 CX_MUST_CHECK bool node_runs_db_put(cx_db *db, const json_t *runs, const json_t *cursor,
-                                    bool *changed, cx_err *err);
+                                    json_t *touched, cx_err *err);
 
 /* The following functions append to the array `runs`. */
 CX_MUST_CHECK bool node_runs_db_get(cx_db *db, const char *id, json_t *runs, cx_err *err);
@@ -33,8 +34,6 @@ CX_MUST_CHECK bool node_runs_db_changes(cx_db *db, json_t *cursor, json_t *runs,
 /* Sets "store" and "seq" of the cursor, which has "node_id", as they were stored. */
 CX_MUST_CHECK bool node_runs_db_cursor(cx_db *db, json_t *cursor, cx_err *err);
 
-/* Checks watch the runs of described jobs, and of patching. */
-bool node_runs_is_watched(const json_t *run);
 /* Sets watched[NAME] to the newest run, the newest planned one, and the newest that is bad with no retry to come; each once.
- * name NULL: for every name. */
+ * It does so for each of the last three authors, as the runs of one may not count. name NULL: for every name. */
 CX_MUST_CHECK bool node_runs_db_watched(cx_db *db, const char *name, json_t *watched, cx_err *err);

@@ -308,6 +308,7 @@ static const queue_engine engine = {
     .finish = shared_finish,
     .retry = shared_retry,
     .cancel = shared_cancel,
+    .free_id = shared_free_id,
     .drop = shared_drop,
     .find = shared_find,
     .list = shared_list,

@@ -42,6 +42,7 @@ typedef struct call {
     char *lane;    /* take, claim */
     int64_t fence; /* take, claim */
     char *id;      /* of a message that is no longer in flight afterwards */
+    char *sql;     /* free id */
     json_t *step;  /* drop: what it asks for next */
     union {
         node_queue_accepted *accepted;
@@ -68,6 +69,7 @@ static void free_call(call *ended)
 {
     cx_free(&ended->lane);
     cx_free(&ended->id);
+    cx_free(&ended->sql);
     cx_json_free(&ended->step);
     cx_free(&ended);
 }
@@ -181,14 +183,15 @@ static void accept_done(shared_job *job, const json_t *answers, const cx_err *er
         if (err != NULL && job->sent > 0)
             cx_hint(&results[i].err, "it may be stored: try again in a second, with message_id %s",
                     sent->id);
-        if (!results[i].duplicate) { /* the caller may route a refused message again */
-            results[i].message = *sent;
-            *sent = (node_message){0};
-        }
+        /* The caller may route it again. */
+        *(results[i].duplicate ? &results[i].repeated : &results[i].message) = *sent;
+        *sent = (node_message){0};
     }
     ended->accepted(results, ended->count, ended->arg);
-    for (size_t i = 0; i < ended->count; i++)
+    for (size_t i = 0; i < ended->count; i++) {
         node_message_free(&results[i].message);
+        node_message_free(&results[i].repeated);
+    }
     node_messages_free(ended->messages, ended->count);
     free_call(ended);
 }
@@ -421,6 +424,21 @@ void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, 
         (node_shared *)queue,
         json_pack("[{s:s, s:s, s:I}]", "verb", "cancel", "id", id, "at", (json_int_t)cx_wall_ms()),
         SHARED_HURRIED, done, arg);
+}
+
+/* It changes no lane and no count, so it needs neither a lock nor a verb that earlier releases lack. */
+void shared_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    call *started = new_call(queue, SHARED_HURRIED, change_done, arg);
+
+    started->changed = done;
+    assert(node_check_message_id(id, &(cx_err){0})); /* so it has no quote */
+    started->sql = cx_format(
+        "UPDATE cx.message m SET id = " QUEUE_FREED_ID_SQL " WHERE id = '%s'"
+        " AND EXISTS (SELECT FROM cx.outcome o WHERE o.seq = m.seq AND state = 'cancelled')",
+        id);
+    started->job.command = started->sql;
+    shared_link_add(started->shared->writer, &started->job, NULL);
 }
 
 static void drop_done(shared_job *job, const json_t *answers, const cx_err *err);

@@ -87,6 +87,7 @@ void shared_take(node_queue *queue, const char *lane_name, int64_t fence, size_t
 void shared_finish(node_queue *queue, const node_outcome *outcome, node_queue_changed *done,
                    void *arg);
 void shared_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+void shared_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 void shared_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 void shared_drop(node_queue *queue, const char *lane_name, const char *error,
                  node_queue_changed *done, void *arg);

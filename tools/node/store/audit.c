@@ -203,6 +203,6 @@ const char *node_who(const cx_identity *identity, char text[NODE_WHO_SIZE])
 
 const char *node_role(const cx_identity *identity)
 {
-    return identity->kind == CX_IDENTITY_OPERATOR ? cx_role_word(identity->role)
+    return identity->kind == CX_IDENTITY_OPERATOR ? cx_identity_role_word(identity)
                                                   : cx_identity_kind_word(identity->kind);
 }

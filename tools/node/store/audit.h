@@ -37,5 +37,5 @@ void node_audit_refusal(node_audit *audit, const node_audit_entry *entry);
 /* "operator/alice", "node/node-2", "service/www": how the audit log and senders name an identity. */
 enum { NODE_WHO_SIZE = CX_ID_SIZE + 16 };
 const char *node_who(const cx_identity *identity, char text[NODE_WHO_SIZE]);
-/* An operator's role; of others the kind: "node", "service". */
+/* An operator's role, "owner" for an owner; of others the kind: "node", "service". */
 const char *node_role(const cx_identity *identity);

@@ -23,6 +23,22 @@ static void free_words(words *read)
     cx_json_free(&read->json);
 }
 
+static bool check_expiry(const json_t *order, const node_orders_check *check,
+                         const cx_identity *who, cx_err *err)
+{
+    int64_t expired_ms = check->was_kept ? 0 : cx_order_expired_ms(order, check->now_ms);
+
+    if (expired_ms == 0)
+        return true;
+    if (check->expired_ms == NULL)
+        return cx_fail(err, CX_CERT_EXPIRED,
+                       "order: the certificate of its signer, %s, has expired", who->name) ||
+               cx_hint(err, "sign it with a valid certificate");
+    if (*check->expired_ms == 0) /* the spec's comes first, and matters more */
+        *check->expired_ms = expired_ms;
+    return true;
+}
+
 static bool read_words(const json_t *order, const char *const *keys, cx_role role,
                        const node_orders_check *check, words *read, cx_identity *who, cx_err *err)
 {
@@ -37,7 +53,8 @@ static bool read_words(const json_t *order, const char *const *keys, cx_role rol
                           &read->version, err) ||
         !node_placed_check_version(read->version, check->now_ms, err) ||
         !cx_json_get_bool(read->json, "order", "suspended", &read->suspended, err) ||
-        !cx_order_check(order, check->trust, read->version, check->was_kept, who, err))
+        !cx_order_check(order, check->trust, read->version, check->was_kept, who, err) ||
+        !check_expiry(order, check, who, err))
         return false;
     return who->role >= role ||
            cx_fail(err, CX_PERMISSION, "%s is signed by %s, whose role is %s, not %s", read->agent,
@@ -162,6 +179,17 @@ bool node_orders_take(const json_t *order, const char *agent, const node_placed 
     *placed = result;
     result = (node_placed){0};
     return true;
+}
+
+void node_orders_id(const node_placed *placed, char id[CX_FINGERPRINT_SIZE])
+{
+    CX_AUTO(cx_json_free) json_t *orders = json_loads(placed->orders, 0, NULL);
+    CX_AUTO(cx_free)
+    char *texts = cx_format("%s\n%s\n%s", placed->by,
+                            cx_json_text_or_empty(json_object_get(orders, "deploy"), "text"),
+                            cx_json_text_or_empty(json_object_get(orders, "suspend"), "text"));
+
+    cx_order_id(texts, id);
 }
 
 const char *node_orders_verb(const node_placed *placed)

@@ -15,17 +15,17 @@
  * A version more than NODE_PLACED_AHEAD_MS ahead of the clock is refused: none is so high that no later one
  * could follow.
  *
- * When the signer's certificate expires, what it signed stays. When it is revoked, agents that run go on, since
- * nobody stops a cluster's work by dismissing a colleague; but no node takes anything new that it signed. Each
- * node's audit log names who signed what; another administrator deploys such an agent again, or removes it.
+ * When the signer's certificate expires, what it signed stays, and reaches other nodes by witnesses
+ * (leases/witnesses.h). When it is revoked, agents that run go on, since nobody stops a cluster's work by
+ * dismissing a colleague; but no node takes anything new that it signed. Each node's audit log names who signed
+ * what; another administrator deploys such an agent again, or removes it.
  *
  * So a node that was broken into can deploy nothing, change no spec, and suspend, resume or remove no agent of
  * the cluster. What it still can do, until its certificate is revoked: read the specs with their env (each node
  * may have to run each of these agents: a secret that only some hosts may know belongs to a pinned agent); treat
  * the agents that placement gives to it, and their messages, as it likes, and claim the leases of others;
  * keep from the others what was changed by its own API; and bring back an agent that was removed more than
- * NODE_PLACED_KEEP_MS ago. With the key of an administrator's expired certificate it can also deploy as of the
- * time when that was valid: revoke also expired certificates whose key was stolen.
+ * NODE_PLACED_KEEP_MS ago.
  *
  * Versions that 0.1.0 made are not signed. Those that a node has in its registry.db stay and run;
  * no node takes one from another node, or from an API client, and there is no date for that to change. A node

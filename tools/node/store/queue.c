@@ -86,6 +86,11 @@ void node_queue_retry(node_queue *queue, const char *id, node_queue_changed *don
     queue->engine->retry(queue, id, done, arg);
 }
 
+void node_queue_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    queue->engine->free_id(queue, id, done, arg);
+}
+
 void node_queue_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     queue->engine->cancel(queue, id, done, arg);

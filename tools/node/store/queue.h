@@ -64,13 +64,14 @@ typedef struct node_acceptance {
     cx_err err;     /* code CX_OK: accepted, durably */
     bool duplicate; /* it was known already: `message` is what is kept of the first one */
     node_message message;
+    node_message repeated; /* of a duplicate: the message that was not stored; it may differ */
 } node_acceptance;
 
 /* One that this node gave to another comes back from there (message.node), or from one to which it went
  * on (message.left_ms), or is for an agent with placement any: it is queued here again, and no duplicate. */
 typedef void node_queue_accepted(node_acceptance *results, size_t count, void *arg);
 /* Takes the messages over (id, lane and accepted_at_ms are set). results[i] belongs to messages[i];
- * `done` may take results[i].message away. All are committed together. One with due_at_ms is delayed. */
+ * `done` may take the messages of results[i] away. All are committed together. One with due_at_ms is delayed. */
 void node_queue_accept(node_queue *queue, node_message *messages, size_t count,
                        node_queue_accepted *done, void *arg);
 
@@ -106,6 +107,9 @@ void node_queue_finish(node_queue *queue, const node_outcome *outcome, node_queu
 void node_queue_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 /* A message for which node_queue_may_cancel holds is cancelled. Any other id changes nothing, and is no error. */
 void node_queue_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+/* A cancelled message gives its id up for a new one, and is kept as ID:cancelled-NUMBER. Any other id changes nothing.
+ * `done` learns only of errors. */
+void node_queue_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 /* It is delayed, queued or failed, and no other node may have it. */
 bool node_queue_may_cancel(const node_message *message);
 /* All queued and delayed messages of a lane fail with this error. */

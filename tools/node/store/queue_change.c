@@ -8,7 +8,7 @@ typedef struct change_job {
     node_job job;
     node_queue *queue;
     node_message_state from_state, to_state; /* of what is changed, for the counts */
-    char *id;                                /* retry, cancel, move */
+    char *id;                                /* retry, cancel, free id, move */
     char *lane;                              /* from which it is changed */
     char *to;                                /* move, hand over */
     char *error;                             /* drop */
@@ -77,6 +77,14 @@ static bool cancel_work(node_storage *storage, node_job *base, cx_err *err)
     return job->changed == 0 ||
            cx_db_run(db, "UPDATE message SET state = 'cancelled', done_at = ? WHERE id = ?",
                      CX_ARGS(cx_integer(job->now_ms), cx_text(job->id)), err);
+}
+
+static bool free_id_work(node_storage *storage, node_job *base, cx_err *err)
+{
+    return cx_db_run(node_storage_db(storage, NODE_QUEUES_DB),
+                     "UPDATE message SET id = " QUEUE_FREED_ID_SQL
+                     " WHERE id = ? AND state = 'cancelled'",
+                     CX_ARGS(cx_text(((change_job *)base)->id)), err);
 }
 
 static bool move_work(node_storage *storage, node_job *base, cx_err *err)
@@ -242,6 +250,14 @@ void embedded_retry(node_queue *queue, const char *id, node_queue_changed *done,
 void embedded_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
 {
     change_job *job = new_change(queue, cancel_work, NODE_QUEUED, NODE_CANCELLED, done, arg);
+
+    job->id = cx_strdup(id);
+    node_storage_add(queue->storage, &job->job);
+}
+
+void embedded_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg)
+{
+    change_job *job = new_change(queue, free_id_work, NODE_CANCELLED, NODE_CANCELLED, done, arg);
 
     job->id = cx_strdup(id);
     node_storage_add(queue->storage, &job->job);

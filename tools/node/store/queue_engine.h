@@ -15,6 +15,7 @@ typedef struct queue_engine {
                    void *arg);
     void (*retry)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
     void (*cancel)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+    void (*free_id)(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
     void (*drop)(node_queue *queue, const char *lane_name, const char *error,
                  node_queue_changed *done, void *arg);
     void (*find)(node_queue *queue, const char *id, node_queue_found *done, void *arg);
@@ -22,6 +23,9 @@ typedef struct queue_engine {
     void (*measure)(node_queue *queue, bool counts_lost, node_queue_measured *done, void *arg);
     void (*close)(node_queue *queue);
 } queue_engine;
+
+/* The new id of a row for node_queue_free_id, in the SQL of both stores. It stays within NODE_MESSAGE_ID_MAX. */
+#define QUEUE_FREED_ID_SQL "substr(id, 1, 96) || ':cancelled-' || seq"
 
 typedef struct lane {
     node_counts counts;

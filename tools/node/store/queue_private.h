@@ -20,6 +20,7 @@ enum { QUEUE_PURGE_AGAIN_MS = 5 };
 void queue_add_totals(node_queue *queue, node_totals *delta);
 void queue_on_purge(evutil_socket_t fd, short what, void *arg);
 void embedded_retry(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
+void embedded_free_id(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 void embedded_cancel(node_queue *queue, const char *id, node_queue_changed *done, void *arg);
 void embedded_drop(node_queue *queue, const char *lane_name, const char *error,
                    node_queue_changed *done, void *arg);

@@ -167,24 +167,28 @@ static bool was_given_away(const node_message *kept)
  * placed agent it is queued again in any case: what became of it is asked before it is delivered. */
 static bool comes_back(const node_message *message, const node_message *kept)
 {
-    return was_given_away(kept) &&
+    return was_given_away(kept) && node_message_has_same_receiver(message, kept) &&
            (message->placed ||
             (message->node != NULL &&
              (strcmp(message->node, kept->node) == 0 ||
               (kept->started_at_ms > 0 && message->left_ms >= kept->started_at_ms))));
 }
 
+/* What comes back may be a new message: the first one may have been cancelled where it went. */
 static bool take_back(cx_db *db, const node_message *message, cx_err *err)
 {
-    return cx_db_run(db,
-                     "UPDATE message SET lane = ?, state = ?, attempts = 0, error = NULL,"
-                     " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?,"
-                     " due_at = coalesce(nullif(?, 0), min(due_at, ?)) WHERE id = ?",
-                     CX_ARGS(cx_text(message->lane),
-                             cx_text(node_message_state_word(first_state(message))),
-                             cx_text(message->hops), cx_integer(message->due_at_ms),
-                             cx_integer(message->accepted_at_ms), cx_text(message->id)),
-                     err);
+    return cx_db_run(
+        db,
+        "UPDATE message SET lane = ?, state = ?, attempts = 0, error = NULL,"
+        " started_at = NULL, done_at = NULL, node = NULL, handed = 0, hops = ?,"
+        " due_at = coalesce(nullif(?, 0), min(due_at, ?)), receiver = ?,"
+        " sender = ?, conversation_id = ?, performative = ?, content = ? WHERE id = ?",
+        CX_ARGS(cx_text(message->lane), cx_text(node_message_state_word(first_state(message))),
+                cx_text(message->hops), cx_integer(message->due_at_ms),
+                cx_integer(message->accepted_at_ms), cx_text(message->receiver),
+                cx_text(message->sender), cx_text(message->conversation_id),
+                cx_text(message->performative), cx_text(message->content), cx_text(message->id)),
+        err);
 }
 
 static bool accept_known(cx_db *db, accept_job *job, size_t at, cx_err *err)
@@ -282,6 +286,8 @@ static void accept_done(node_job *base)
 
         if (result->err.code == CX_OK && !result->duplicate)
             result->message = job->messages[i];
+        else if (result->err.code == CX_OK)
+            result->repeated = job->messages[i];
         else
             node_message_free(&job->messages[i]);
     }
@@ -290,8 +296,10 @@ static void accept_done(node_job *base)
         if (job->results[i].err.code == CX_OK && !job->results[i].duplicate)
             queue_tell(queue, job->results[i].message.lane);
     job->done(job->results, job->count, job->arg);
-    for (size_t i = 0; i < job->count; i++)
+    for (size_t i = 0; i < job->count; i++) {
         node_message_free(&job->results[i].message);
+        node_message_free(&job->results[i].repeated);
+    }
     cx_free(&job->results);
     cx_free(&job->returned);
     cx_free(&job->messages);
@@ -678,6 +686,7 @@ static const queue_engine engine = {
     .finish = embedded_finish,
     .retry = embedded_retry,
     .cancel = embedded_cancel,
+    .free_id = embedded_free_id,
     .drop = embedded_drop,
     .find = embedded_find,
     .list = embedded_list,

@@ -89,17 +89,21 @@ def find_ca_address(ca: Host, ca_host: str, wanted: str) -> str:
     return wanted or present
 
 
-def choose_removals(missing: set[str], listed_before: set[str], named: set[str], doubt: str) -> tuple[list[str], list[str]]:
-    """Returns the nodes to remove, and a remark for each other node that the inventory lacks."""
+def choose_removals(missing: set[str], listed_before: set[str], named: set[str], living: set[str], doubt: str) -> tuple[list[str], list[str]]:
+    """Returns the nodes to remove, and a remark for each other node that the inventory lacks.
+
+    An inventory may lack a host by mistake, so a living node is removed only when it is named.
+    """
     deleted = sorted((missing & listed_before) - named)
     if len(deleted) > 1 and not doubt:
         raise Misfit(
             f"the inventory lacks the nodes {', '.join(deleted)}: is it the right one? "
             f"To remove more than one node in a run, add -e cx_remove={','.join(sorted(missing & (listed_before | named)))}"
         )
-    remove = (missing & named) | (set() if doubt else set(deleted))
+    remove = (missing & named) | (set() if doubt else set(deleted) - living)
+    reasons = {node: doubt or "it is alive" for node in deleted}
     remarks = [
-        f"{node} is not in the inventory, and stays in the cluster: {doubt if node in deleted else 'no earlier run has listed it'}. "
+        f"{node} is not in the inventory, and stays in the cluster: {reasons.get(node, 'no earlier run has listed it')}. "
         f"To remove it: -e cx_remove={node}"
         for node in sorted(missing - remove)
     ]
@@ -131,7 +135,8 @@ def make_plan(
         doubt = f"{', '.join(unseen)} did not answer, and may be that node under another name"
     elif not ca.get("members"):
         doubt = f"the node of {ca_host} was not running"
-    remove, remarks = ([], []) if is_limited else choose_removals(missing, listed_before, named, doubt)
+    living = {node for node, status in (ca.get("members") or {}).items() if status not in ("failed", "left")}
+    remove, remarks = ([], []) if is_limited else choose_removals(missing, listed_before, named, living, doubt)
     return {
         "error": "",
         "ca_host": ca_host,

@@ -46,6 +46,12 @@ def read_config(module: Any, path: Path, is_installed: bool) -> dict[str, Any]:
     return {**config, **dict(re.findall(r"""^(cluster|node_id|\w+_dir): *["']?([^"'\s]+)""", read(path), re.M))}
 
 
+def has_ca(module: Any, ca_dir: Path, can_ask: bool) -> bool:
+    """Releases up to 0.3.0 don't know the question, and say nothing on stdout. The roles look again after the upgrade."""
+    stdout = module.run_command(["cx-config", "has-ca", "--json", "--config", module.params["config"]], expand_user_and_vars=False)[1] if can_ask else ""
+    return bool(json.loads(stdout)["has_ca"]) if stdout else (ca_dir / "ca.key").exists()
+
+
 def look_at_cluster(module: Any) -> dict[str, Any]:
     members = ask(module, "cx-gossip", "members", may_fail=True)
     certificates = ask(module, "cx-ca", "list", "--all")["certificates"]
@@ -68,7 +74,7 @@ def look(module: Any) -> dict[str, Any]:
     host = {
         "is_installed": is_installed,
         "is_node": path.exists() and certificate.exists(),
-        "has_ca": Path(config["ca_dir"], "ca.key").exists(),
+        "has_ca": has_ca(module, Path(config["ca_dir"]), is_installed and path.exists()),
         "authorities": [hashlib.sha256(base64.b64decode(text)).hexdigest() for text in authorities],
         "follows_settings": Path(f"{config['data_dir']}-settings/trust/ca.crt").exists(),
         "listed": read_listed(path.parent / "ansible-nodes"),

@@ -1,4 +1,4 @@
-#include "journal.h"
+#include "runs/journal.h"
 
 #include <string.h>
 
@@ -7,15 +7,10 @@
 
 enum { REVS_PER_RESUME = 1000000, OUTPUT_RECORDS = 20, DETAIL_MAX = 1000 };
 
-static bool has_text(const json_t *object, const char *key, const char *text)
-{
-    return strcmp(cx_json_text_or_empty(object, key), text) == 0;
-}
-
 /* A line that a crash has cut off is left out. */
 static json_t *parse_records(const json_t *files)
 {
-    const char *text = cx_json_text_or_empty(files, JOURNAL_RECORDS);
+    const char *text = cx_json_text_or_empty(files, CX_JOURNAL_RECORDS);
     json_t *records = json_array();
 
     while (*text != '\0') {
@@ -23,8 +18,8 @@ static json_t *parse_records(const json_t *files)
         CX_AUTO(cx_json_free) json_t *record = NULL;
         cx_err ignored;
 
-        if (cx_json_parse((cx_bytes){(const uint8_t *)text, size}, size, JOURNAL_RECORDS, &record,
-                          &ignored) &&
+        if (cx_json_parse((cx_bytes){(const uint8_t *)text, size}, size, CX_JOURNAL_RECORDS,
+                          &record, &ignored) &&
             json_is_object(record))
             json_array_append(records, record);
         text += size + (text[size] == '\n');
@@ -34,8 +29,8 @@ static json_t *parse_records(const json_t *files)
 
 static bool parse_parameters(const json_t *files, json_t **parameters, cx_err *err)
 {
-    return cx_json_parse(cx_bytes_of(cx_json_text_or_empty(files, JOURNAL_PARAMETERS)),
-                         CX_RUN_FILE_MAX, JOURNAL_PARAMETERS, parameters, err);
+    return cx_json_parse(cx_bytes_of(cx_json_text_or_empty(files, CX_JOURNAL_PARAMETERS)),
+                         CX_RUN_FILE_MAX, CX_JOURNAL_PARAMETERS, parameters, err);
 }
 
 /* The words of a record for people: its detail if that is a text, or the reason in it. */
@@ -75,16 +70,18 @@ static void set_outcome(json_t *run, const json_t *records, int64_t now_ms)
     size_t at;
 
     json_array_foreach (records, at, record) {
-        resumes += has_text(record, "phase", "run") && has_text(record, "status", "resumed");
-        if (has_text(record, "phase", "run"))
+        resumes += cx_json_has_text(record, "phase", "run") &&
+                   cx_json_has_text(record, "status", "resumed");
+        if (cx_json_has_text(record, "phase", "run"))
             last = record;
-        if (has_text(record, "status", "failed") && reason_of(record)[0] != '\0')
+        if (cx_json_has_text(record, "status", "failed") && reason_of(record)[0] != '\0')
             reason = reason_of(record);
     }
-    if (has_text(last, "status", "done")) {
+    if (cx_json_has_text(last, "status", "done")) {
         cx_run_end(run, "ok", 0, cx_bytes_of(output), now_ms);
-    } else if (has_text(last, "status", "failed") || has_text(last, "status", "rolled_back")) {
-        bool has_failed = reason[0] != '\0' || has_text(last, "status", "failed");
+    } else if (cx_json_has_text(last, "status", "failed") ||
+               cx_json_has_text(last, "status", "rolled_back")) {
+        bool has_failed = reason[0] != '\0' || cx_json_has_text(last, "status", "failed");
 
         cx_run_end(run, cx_json_text_or_empty(last, "status"), has_failed ? 1 : 0,
                    cx_bytes_of(output), now_ms);
@@ -110,8 +107,8 @@ static void add_digest(cx_buffer *text, const json_t *run, const char *file)
     cx_buffer_addf(text, "%s %s\n", file, hex);
 }
 
-bool journal_to_run(json_t *files, const char *node_id, int64_t now_ms, json_t **result,
-                    cx_err *err)
+bool cx_journal_to_run(json_t *files, const char *node_id, int64_t now_ms, json_t **result,
+                       cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *records = parse_records(files);
     CX_AUTO(cx_json_free) json_t *parameters = NULL;
@@ -119,9 +116,9 @@ bool journal_to_run(json_t *files, const char *node_id, int64_t now_ms, json_t *
     const char *id = NULL, *kind = NULL, *started_at = NULL, *service, *to;
 
     if (!parse_parameters(files, &parameters, err) ||
-        !cx_json_need_text(parameters, JOURNAL_PARAMETERS, "run_id", &id, err) ||
-        !cx_json_need_text(parameters, JOURNAL_PARAMETERS, "procedure", &kind, err) ||
-        !cx_json_need_text(parameters, JOURNAL_PARAMETERS, "started_at", &started_at, err))
+        !cx_json_need_text(parameters, CX_JOURNAL_PARAMETERS, "run_id", &id, err) ||
+        !cx_json_need_text(parameters, CX_JOURNAL_PARAMETERS, "procedure", &kind, err) ||
+        !cx_json_need_text(parameters, CX_JOURNAL_PARAMETERS, "started_at", &started_at, err))
         return false;
     service = cx_json_text_or_empty(parameters, "service");
     to = cx_json_text_or_empty(parameters, "to");
@@ -141,18 +138,18 @@ bool journal_to_run(json_t *files, const char *node_id, int64_t now_ms, json_t *
     return true;
 }
 
-char *journal_signed_text(const json_t *run)
+char *cx_journal_signed_text(const json_t *run)
 {
     cx_buffer text = {0};
 
     cx_buffer_addf(&text, "cx run 1\nid %s\nat %s\n", cx_json_text_or_empty(run, "id"),
                    cx_json_text_or_empty(run, "updated_at"));
-    add_digest(&text, run, JOURNAL_PARAMETERS);
-    add_digest(&text, run, JOURNAL_RECORDS);
+    add_digest(&text, run, CX_JOURNAL_PARAMETERS);
+    add_digest(&text, run, CX_JOURNAL_RECORDS);
     return cx_buffer_take_text(&text);
 }
 
-void journal_unfold(json_t *run)
+void cx_journal_unfold(json_t *run)
 {
     const json_t *files = json_object_get(run, "files");
     json_t *parameters = NULL;
@@ -162,4 +159,22 @@ void journal_unfold(json_t *run)
         return;
     json_object_set_new(run, "parameters", parameters);
     json_object_set_new(run, "journal", parse_records(files));
+}
+
+int64_t cx_journal_resumes(const json_t *run)
+{
+    return cx_json_int_or_zero(run, "rev") / REVS_PER_RESUME;
+}
+
+bool cx_journal_matches(const json_t *run)
+{
+    static const char *const keys[] = {"id", "kind", "status", "rev"};
+    CX_AUTO(cx_json_free) json_t *made = NULL;
+    cx_err ignored;
+    bool is_same = cx_journal_to_run(json_object_get(run, "files"), "",
+                                     cx_run_time(run, "updated_at"), &made, &ignored);
+
+    for (size_t i = 0; is_same && i < CX_COUNT(keys); i++)
+        is_same = json_equal(json_object_get(made, keys[i]), json_object_get(run, keys[i]));
+    return is_same;
 }

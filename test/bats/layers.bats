@@ -1,0 +1,46 @@
+#!/usr/bin/env bats
+# scripts/layers, on a tree of a few small files.
+
+load common
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    install -D "$CX_ROOT/scripts/layers" scripts/layers
+    add_source lib/base/user.c 'int become(void) { return setuid(1) + (int)syscall(SYS_setgroups, 0, 0); }'
+    add_source tools/starter/main.c 'int become(void); int main(void) { return become() + setresuid(1, 1, 1); }'
+    add_source tools/other/main.c 'int become(void); int main(void) { return become() + (int)getuid(); } /* not setuid(1) */'
+}
+
+# add_source FILE TEXT…: writes the lines, and compiles them.
+add_source() {
+    mkdir -p "${1%/*}" "build/${1%/*}"
+    { printf '#include <%s.h>\n' grp sys/fsuid sys/syscall unistd && printf '%s\n' "${@:2}"; } >"$1"
+    gcc -D_GNU_SOURCE -c -o "build/${1%.c}.o" "$1"
+}
+
+layers() {
+    CX_BUILD=build scripts/layers
+}
+
+@test "layers: only lib/base/user.c and cx-starter may change the user" {
+    local calls=(set{,e,re,res,fs}{u,g}id setgroups initgroups) call
+    run -0 layers
+
+    add_source tools/other/copy.c "void *calls[] = {$(printf '(void *)%s, ' "${calls[@]}")};"
+    run -1 layers
+    for call in "${calls[@]}"; do
+        assert_line --partial "tools/other/copy.c: must not use $call:"
+    done
+}
+
+@test "layers: a change of the user is found behind a macro, by its number, and in a file of the same name" {
+    add_source tools/other/user.c '#define CALL(id) set##id' 'int hidden(void) { return CALL(uid)(1); }'
+    run -1 layers
+    assert_line --partial "tools/other/user.c: must not use setuid:"
+
+    add_source tools/other/user.c 'long direct(void) { return syscall(SYS_setresuid, 1, 1, 1); }'
+    echo '#define NUMBER __NR_setgroups32' >lib/base/numbers.h
+    run -1 layers
+    assert_line --partial "tools/other/user.c:5: must not use SYS_setresuid:"
+    assert_line --partial "lib/base/numbers.h:1: must not use __NR_setgroups32:"
+}

@@ -1,0 +1,124 @@
+#!/usr/bin/env bats
+# What a run of the tests says when a test fails, or when this host can't run it. Each test has a small source tree of its own.
+# shellcheck disable=SC2016 # the code of inner tests
+
+load common
+
+setup() {
+    cd "$BATS_TEST_TMPDIR" || return
+    mkdir -p tree/test/{bats,journeys,compat}
+    (cd "$CX_ROOT" && cp --parents .gitignore scripts/{test,sources} test/bats/{common,runner}.bash "$BATS_TEST_TMPDIR/tree")
+    cd tree || return
+    echo 'all:' >Makefile
+}
+
+# write_tests FILE LINE…: the first LINE is line 2 of the file.
+write_tests() {
+    printf '%s\n' 'load ../bats/common' "${@:2}" >"test/$1.bats"
+}
+
+# apart [VARIABLE=VALUE…] COMMAND…: with this run's bats, but without its variables.
+apart() {
+    env -i PATH="$BATS_ROOT/bin:/usr/sbin:/usr/bin:/sbin:/bin" "$@" 3>&- 4>&-
+}
+
+write_skipped_file() {
+    write_tests "$1" 'setup_file() { skip "needs a lighthouse"; touch went-on; }' 'teardown_file() { touch ended; false; }' \
+        'setup() { touch went-on; }' 'teardown() { touch went-on; }' '@test "first: a test" { false; }' '@test "second" { false; }'
+}
+
+@test "a skip in setup_file skips each test by name, with its reason, and runs nothing of them" {
+    write_skipped_file journeys/far
+
+    run -0 apart bats --tap test/journeys/far.bats
+
+    assert_output "1..2
+ok 1 first: a test # skip needs a lighthouse
+ok 2 second # skip needs a lighthouse"
+    [[ -e ended && ! -e went-on ]]
+}
+
+@test "with CI=true, a skipped journey or test of compatibility fails, and no other" {
+    write_skipped_file journeys/far
+    write_tests compat/old '@test "old" { need_history 1a2c60b; }'
+    write_tests bats/plain 'setup() { skip "needs root"; }' 'teardown() { false; }' '@test "plain" { false; }'
+
+    run -1 apart CI=true bats --tap test/{journeys/far,compat/old,bats/plain}.bats
+
+    assert_line "not ok 1 first: a test"
+    assert_line "not ok 2 second"
+    assert_line "not ok 3 old"
+    assert_line "ok 4 plain # skip needs root"
+    assert_line --partial "must not be skipped: needs a lighthouse"
+    assert_line --partial "must not be skipped: needs the commit 1a2c60b"
+}
+
+@test "scripts/test names what it skipped, and ends by saying how to run that" {
+    write_skipped_file journeys/far
+    write_tests compat/old '@test "old" { need_history 1a2c60b; }'
+    write_tests compat/new '@test "new" { true; }'
+
+    run -0 apart scripts/test journeys compat
+
+    assert_line "  skipped: first: a test # skip needs a lighthouse"
+    assert_line --partial "  skipped: old # skip needs the commit"
+    assert_line "  scripts/test journeys far"
+    assert_line "  scripts/test compat old"
+    assert_line --partial "use a full clone"
+    assert_equal "${lines[-1]}" "2 passed, 0 failed"
+}
+
+# bats test_tags=long
+@test "scripts/test says how a shallow clone gets its history, and fails there with CI=true" {
+    write_tests compat/old '@test "old" { need_history HEAD~; }'
+    git init -q
+    git add -A
+    git -c user.name=test -c user.email=test@example.com commit -qm first
+    git -c user.name=test -c user.email=test@example.com commit -qm second --allow-empty
+    git clone -q --depth 1 "file://$PWD" ../shallow
+    cd ../shallow
+
+    run -0 apart scripts/test compat
+    assert_line --partial "git fetch --unshallow"
+    run -1 apart CI=true scripts/test compat
+
+    git fetch -q --unshallow
+    run -0 apart CI=true scripts/test compat
+    refute_output --partial skip
+}
+
+@test "a failure names the line that failed, however the test ends" {
+    write_tests bats/faulty 'give_up() {' 'exit 3' '}' \
+        '@test "the same command twice" {' 'mkdir twice' 'mkdir twice' '}' \
+        '@test "exit" {' give_up '}' \
+        '@test "a variable without a value" {' ': "${nothing:?}"' '}' \
+        '@test "the status of the last line" {' 'false && true' '}' \
+        '@test "teardown" { true; }' 'teardown() {' '[[ $BATS_TEST_NUMBER != 5 ]]' '}'
+    write_tests bats/unready 'setup_file() {' 'exit 2' '}' 'teardown_file() { true; }' '@test "never" { true; }'
+
+    run -1 apart BATS_TEST_TIMEOUT=100 bats --tap test/bats/{faulty,unready}.bats
+
+    assert_equal "$(grep -oE '\w+\.ba\w+, line [0-9]+' <<<"$output" | sed 's/\.bats, line /:/' | xargs)" \
+        "faulty:7 faulty:10 faulty:13 faulty:16 faulty:20 unready:3"
+}
+
+@test "jq -e fails on no input, with every version of jq, and is otherwise unchanged" {
+    write_tests bats/jq '@test "jq" {' 'run -4 jq -e . </dev/null' 'run -1 jq -ne false' 'run -0 jq -n empty' \
+        '[[ $(jq -ner "\"a.1\"" | od -An -c | xargs) == "a . 1 n" ]]' '}'
+
+    apart bats test/bats/jq.bats
+}
+
+@test "scripts/sources lists the same files in a source tarball and in a clone" {
+    local listed
+    mkdir build lib
+    touch build/made.c lib/new.c lib/new.o
+
+    listed=$(scripts/sources)
+    assert_equal "$(scripts/sources '*.c')" lib/new.c
+    [[ ! -e .git ]]
+
+    git init -q
+    git add -A
+    assert_equal "$(scripts/sources)" "$listed"
+}

@@ -1,0 +1,140 @@
+#!/usr/bin/env bats
+# In 0.3.0 the user caxton had the keys of the backups. Two hosts with backups and a kit are upgraded from it; that user has kept
+# copies of all keys. The backups lie in a real S3 server.
+# bats file_tags=long
+# shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+
+load journey
+
+page=doc/disaster-recovery.md
+release=c694def
+
+setup_file() {
+    local log=$BATS_FILE_TMPDIR/build.log tree name
+    need_history "$release"
+    begin_journey 2 --empty
+    tree=$(DPKG_DEB_COMPRESSOR_TYPE=none "$CX_ROOT/test/compat/build-release" "$release" deb 2>"$log") || fail "$(tail -n 20 "$log")"
+    for name in node-{1,2}; do
+        install -m 644 "$tree"/build/cx_*.deb "$MACHINES/$name/root/old.deb"
+        on "$name" dpkg --install /root/old.deb >&2
+    done
+    S3_ADDRESS=10.0.0.254 outside "$CX_ROOT/test/s3-rgw.sh" start "$BATS_FILE_TMPDIR/s3" 9000 3>&- 4>&- ||
+        fail "$(tail "$BATS_FILE_TMPDIR/s3/setup.log")"
+}
+
+teardown_file() {
+    "$CX_ROOT/test/s3-rgw.sh" stop "$BATS_FILE_TMPDIR/s3"
+    [[ -z ${MACHINES-} ]] || end_network
+}
+
+# as_node COMMANDS: the user caxton runs them on node-2.
+as_node() {
+    on node-2 setpriv --reuid caxton --regid caxton --init-groups env -C /var/lib/caxton HOME=/var/lib/caxton bash -ec "$1"
+}
+
+write_note() {
+    on node-2 install -D -m 600 /dev/stdin /srv/files/note <<<"$1"
+}
+
+# run_timers NAME UNIT…: what they start, now.
+run_timers() {
+    local unit
+    for unit in "${@:2}"; do
+        on "$1" systemctl is-active --quiet "$unit.timer"
+        on "$1" systemctl start "$unit" || fail "$(on "$1" journalctl --lines 20 --unit "$unit")"
+    done
+}
+
+newest_files() {
+    on node-2 cx-backup list --name files --json | jq -r '.backups | max_by(.created_at).id'
+}
+
+is_recoverable() {
+    as_user node-1 'sudo caxton status --json || true' | jq -c '[.checks[] | select(.name == "recoverable")]' | tee /dev/stderr |
+        jq -e 'length == 2 and all(.status == "ok")'
+}
+
+@test "upgrade of backups: in 0.3.0 the user caxton reads root's files from a backup" {
+    local name
+    make_cluster 2
+    write_note old
+    as_user node-1 'sudo caxton edit services/files --from - <<<"{hosts: [node-2], backup: {paths: [/srv/files]}}"' >&2
+    follow node-1 "$page" "What to keep" 1 's/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/
+        s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|' >&2
+    follow node-1 "$page" "What to keep" 2 >&2
+    as_user node-1 'tar -c recovery-kit.age passphrase' >"$BATS_FILE_TMPDIR/kept.tar"
+    for name in node-{1,2}; do
+        wait_until 60 on "$name" systemctl is-active --quiet cx-backup-drill.timer
+        run_timers "$name" cx-backup cx-backup-services cx-backup-drill
+    done
+    newest_files >"$BATS_FILE_TMPDIR/old"
+    assert_equal "$(as_node 'cx-backup dump --name files /srv/files/note')" old
+    as_node 'mkdir agents/.kept && cp /etc/caxton/backup/*.{txt,key,pub} agents/.kept'
+}
+
+@test "upgrade of backups: that user reads neither the old nor a new one, root reads both, and the timers work" {
+    local name old new
+    old=$(<"$BATS_FILE_TMPDIR/old")
+    for name in node-{2,1}; do
+        follow "$name" doc/upgrading.md "Upgrade" >&2
+    done
+    write_note new
+    on node-2 cx-backup create --service files --wait 2m >&2
+    on node-2 cx-backup create --wait 2m >&2
+    new=$(newest_files)
+    for name in node-{1,2}; do
+        run_timers "$name" cx-backup cx-backup-services cx-backup-drill cx-renew
+        assert_equal "$(on "$name" find /etc/caxton/backup ! -user root)" ""
+    done
+    wait_until 60 is_recoverable
+
+    assert_equal "$(on node-2 cx-backup dump --name files "$old" /srv/files/note)" old
+    assert_equal "$(on node-2 cx-backup dump --name files "$new" /srv/files/note)" new
+    for name in "--name files $old /srv/files/note" "--name files $new /srv/files/note" config/config.yaml; do
+        run --separate-stderr as_node "cx-backup dump $name"
+        assert_failure
+        [[ $stderr == *"run this with sudo"* ]]
+        run --separate-stderr as_node "cx-backup dump $name --config /etc/caxton/config.yaml"
+        assert_error permission
+    done
+    run --separate-stderr as_node "cx-backup dump --name files $new /srv/files/note --config /etc/caxton/config.yaml --identity agents/.kept/identity.txt"
+    assert_error permission
+}
+
+@test "upgrade of backups: nothing that this user signs is accepted, and the old kit recovers the host" {
+    local forged
+    # With the old key, and with a new one that node.key vouches for.
+    forged=$(as_node 'echo forged >agents/forged
+        cx-backup create --quiet --type full --sign-key agents/.kept/sign.key --recipients-file agents/.kept/recipients.txt | jq -r .id
+        mkdir -p agents/.own/policies
+        cp /var/lib/caxton-settings/current/policies/backup.yaml agents/.own/policies
+        cp -r /var/lib/caxton-settings/current/secrets agents/.own
+        { grep -v "^ca_url:" /etc/caxton/config.yaml; echo "cert_dir: /etc/caxton/certs"; } | awk -F: "!/^cert_dir/ || !seen++" >agents/.own/config.yaml
+        export CX_CONFIG=$PWD/agents/.own/config.yaml
+        cx-backup keygen --quiet >/dev/null
+        cx-backup records --quiet | jq -e ".destinations[0].proof" >&2
+        cx-backup create --quiet --type full --wait 2m | jq -r .id')
+    assert_equal "$(wc -l <<<"$forged")" 2
+    for forged in $forged; do
+        run ! on node-2 cx-restore run "$forged" --target /root/out
+    done
+
+    power_off node-2
+    new_machines node-3
+    as_user node-3 'tar -x' <"$BATS_FILE_TMPDIR/kept.tar"
+    output=$(follow node-3 "$page" "The one command" 1 | tail -n 1)
+    assert_json '(.detail // .) | [.lost, .node_id, .missing]' '["host","node-2",[]]'
+    assert_equal "$(<"$MACHINES/node-3/srv/files/note")" new
+    [[ ! -e $MACHINES/node-3/var/lib/caxton/agents/forged ]]
+    as_user node-3 'cx-backup kit open recovery-kit.age --passphrase-file passphrase --output kit' >&2
+    assert_equal "$(on node-3 cx-backup dump --name files "$(<"$BATS_FILE_TMPDIR/old")" /srv/files/note --identity /home/ops/kit/identity.txt)" old
+    assert_equal "$(on node-3 cx-backup records | jq .key_recorded)" true
+}
+
+@test "upgrade of backups: an owner replaces the signing key of a host, and keeps its older backups" {
+    follow node-1 doc/backups.md "Old backups" >&2
+    as_user node-1 'sudo install -D -m 644 /etc/caxton/backup/sign.pub.old-1 /etc/caxton/backup/earlier-keys/old-1.pub'
+    run_timers node-1 cx-backup
+    on node-1 cx-backup verify --all >&2
+    assert_equal "$(on node-1 cx-backup records | jq .key_recorded)" true
+}

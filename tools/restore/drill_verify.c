@@ -1,0 +1,122 @@
+/* A service's `verify` on its restored files. */
+#include <fts.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "apart.h"
+#include "base/io.h"
+#include "base/proc.h"
+#include "config/service_command.h"
+#include "drill.h"
+
+enum { OUTPUT_MAX = 16 * 1024 };
+
+/* Whether the description names the path, a directory above it, or something in it. */
+static bool is_described(const json_t *backup, const char *path, bool is_folder)
+{
+    const json_t *named;
+    size_t i;
+
+    json_array_foreach (json_object_get(backup, "paths"), i, named) {
+        CX_AUTO(cx_free) char *clean = cx_strdup(json_string_value(named) + 1);
+
+        for (size_t size = strlen(clean); size > 0 && clean[size - 1] == '/';)
+            clean[--size] = '\0';
+        if (restore_below(path, clean) != NULL || (is_folder && restore_below(clean, path) != NULL))
+            return true;
+    }
+    return !is_folder && json_object_get(json_object_get(backup, "streams"), path) != NULL;
+}
+
+/* A forged backup can reuse the encrypted parts of another one, so what is not this service's is removed. */
+static bool give_files(const char *data, const json_t *backup, const cx_user *user, cx_err *err)
+{
+    char *roots[] = {(char *)(uintptr_t)data, NULL};
+    FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    bool done = tree != NULL;
+
+    for (FTSENT *entry; done && (entry = fts_read(tree)) != NULL;) {
+        if (entry->fts_level == 0 || entry->fts_info == FTS_D)
+            continue;
+        if (is_described(backup, entry->fts_path + strlen(data) + 1, entry->fts_info == FTS_DP))
+            done = lchown(entry->fts_path, user->uid, user->gid) == 0;
+        else
+            done = remove(entry->fts_path) == 0;
+    }
+    if (!done)
+        cx_fail_errno(err, "give %s to the service's user", data);
+    if (tree != NULL)
+        fts_close(tree);
+    return done;
+}
+
+/* The command gets the drill's group as its own, beside the groups of its user. So the user's other processes, such as a web
+ * server, can neither enter the scratch directory nor look into the command by /proc or ptrace(2). */
+static bool choose_user(const restore_backup *backup, const json_t *service, cx_user *user,
+                        cx_err *err)
+{
+    CX_AUTO(cx_user_free) cx_user apart = apart_user();
+
+    if (apart.uid != geteuid() &&
+        !cx_user_by_name(cx_json_text_or_empty(service, "user"), user, err))
+        return false;
+    /* Many programs obey the files that they check, as a web server loads the modules that its configuration names. */
+    if (apart.uid == geteuid() || (user->uid == 0 && !backup->is_roots)) {
+        cx_user_free(user);
+        *user = apart_user();
+    } else if (user->uid != 0) {
+        user->gid = apart.gid;
+    }
+    return true;
+}
+
+static bool let_user_in(const char *scratch, const char *data, const json_t *backup,
+                        const cx_user *user, cx_err *err)
+{
+    CX_AUTO(cx_free) char *place = restore_parent(scratch);
+
+    if (!drill_is_reachable(place))
+        return cx_fail(err, CX_PERMISSION,
+                       "other users than root can't reach %s: choose another place with --scratch",
+                       scratch);
+    cx_confined_leave_terminal();
+    if (!give_files(data, backup, user, err))
+        return false;
+    if (chown(data, user->uid, 0) < 0 || chmod(data, 0700) < 0)
+        return cx_fail_errno(err, "set the permissions of %s", data);
+    return drill_open_scratch(scratch, user, err);
+}
+
+bool drill_verify(const cx_config *config, const restore_backup *backup, const json_t *service,
+                  const char *scratch, const char *data, int64_t timeout_ms, cx_err *err)
+{
+    const json_t *described = json_object_get(service, "backup");
+    CX_AUTO(cx_list_free) cx_list argv = {0};
+    CX_AUTO(cx_list_free) cx_list env = {0};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+    CX_AUTO(cx_user_free) cx_user user = {0};
+
+    cx_list_take(&env, cx_format("CX_RESTORED=%s", data));
+    cx_list_take(&env, cx_format("PWD=%s", data));
+    if (!choose_user(backup, service, &user, err) ||
+        !cx_service_command_as(service, json_object_get(described, "verify"), config->node_id,
+                               &user, &argv, &env, err) ||
+        (user.uid != geteuid() && !let_user_in(scratch, data, described, &user, err)) ||
+        !cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
+                                     .env = (const char *const *)env.items,
+                                     .folder = data,
+                                     .timeout_ms = timeout_ms,
+                                     .output_max = OUTPUT_MAX},
+                     &result, err))
+        return false;
+    if (result.timed_out)
+        return cx_fail(err, CX_TIMEOUT, "timed out after %lld s", (long long)timeout_ms / 1000);
+
+    const cx_buffer *said = result.errors.size > 0 ? &result.errors : &result.output;
+
+    return result.status == 0 ||
+           cx_fail(err, CX_CORRUPT, "exit status %d: %.300s", result.status,
+                   said->size > 0 ? (const char *)said->data : "it says nothing");
+}
