@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/json_scan.h"
+#include "base/json_types.h"
 
 static void any_bytes_become_text(cx_bytes bytes)
 {
@@ -54,6 +55,22 @@ static void scan_agrees_with_parser(cx_bytes bytes)
     }
 }
 
+/* An answer that is admitted passes the check of what is printed. */
+static void admitted_answer_has_its_types(cx_bytes bytes)
+{
+    cx_json_types types = cx_json_types_find("GET /api/v1/node");
+    CX_AUTO(cx_json_free) json_t *json = NULL;
+    cx_err err;
+    bool is_good_text = cx_json_types_check_text(types, bytes, &err);
+
+    if (!cx_json_parse(bytes, 4096, "answer", &json, &err))
+        return;
+    if (cx_json_types_admit(types, json, &err))
+        assert(cx_json_types_check(types, json, &err));
+    else
+        assert(!is_good_text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     cx_bytes bytes = {data, size};
@@ -65,6 +82,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     any_bytes_become_text(bytes);
     scan_agrees_with_parser(bytes);
+    admitted_answer_has_its_types(bytes);
     if (!cx_json_parse(bytes, 4096, "input", &json, &err)) {
         assert(json == NULL && (err.code == CX_MALFORMED || err.code == CX_TOO_LARGE));
         return 0;
