@@ -127,6 +127,25 @@ static size_t find_holder(const cx_lease_vote *votes, size_t count, int64_t *nam
     return best;
 }
 
+/* Until when a round without a majority waits for the missing votes. */
+static int64_t wait_for_votes_until_ms(cx_claim *claim, const cx_lease_vote *votes, size_t count,
+                                       const struct tally *tally, int64_t now_ms)
+{
+    int64_t named = 0;
+    size_t vote = find_holder(votes, count, &named);
+    bool is_split = vote < count && votes[vote].holder_fence == 0 &&
+                    tally->granted + tally->refused >= cx_claim_majority(claim);
+
+    if (claim->phase == CX_CLAIM_HOLDING)
+        return cx_claim_stop_at_ms(claim);
+    if (claim->phase != CX_CLAIM_ASKING || !is_split ||
+        (claim->tries + 1) % CX_CLAIM_SPLIT_TRIES == 0)
+        return INT64_MAX;
+    if (claim->split_ms < 0)
+        claim->split_ms = now_ms;
+    return claim->split_ms + CX_CLAIM_STRAGGLERS_MS;
+}
+
 /* A random wait that doubles with each try, so that two clients that compete don't ask at the
  * same moment again. */
 static int64_t back_off_ms(cx_claim *claim)
@@ -221,6 +240,7 @@ cx_claim cx_claim_new(int64_t ttl_ms, int64_t expected, cx_rng rng)
         .known = known,
         .expected = known,
         .majority_ms = -1,
+        .split_ms = -1,
         .rng = rng,
     };
 }
@@ -229,6 +249,7 @@ int64_t cx_claim_begin(cx_claim *claim, int64_t now_ms)
 {
     claim->round_ms = now_ms;
     claim->majority_ms = -1;
+    claim->split_ms = -1;
     return claim->fence;
 }
 
@@ -256,11 +277,12 @@ cx_claim_verdict cx_claim_judge(cx_claim *claim, const cx_lease_vote *votes, siz
                                       .wake_at_ms = claim->majority_ms + CX_CLAIM_STRAGGLERS_MS};
         return advance_claim(claim, &tally, now_ms);
     }
-    if (!too_late && may_succeed(claim, votes, count, &tally))
-        return (cx_claim_verdict){
-            .kind = CX_CLAIM_WAIT,
-            .wake_at_ms = holding ? cx_claim_stop_at_ms(claim) : INT64_MAX,
-        };
+    if (!too_late && may_succeed(claim, votes, count, &tally)) {
+        int64_t until_ms = wait_for_votes_until_ms(claim, votes, count, &tally, now_ms);
+
+        if (now_ms < until_ms)
+            return (cx_claim_verdict){.kind = CX_CLAIM_WAIT, .wake_at_ms = until_ms};
+    }
     return holding ? fail_renewal(claim, votes, count, &tally, now_ms)
                    : fail_claim(claim, votes, count, &tally, now_ms);
 }

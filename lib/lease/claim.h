@@ -13,7 +13,10 @@
 
 enum {
     CX_CLAIM_NODES_MAX = 10000,   /* a node that says that it expects more is not believed */
-    CX_CLAIM_STRAGGLERS_MS = 100, /* once a majority granted, the others are given so long */
+    CX_CLAIM_STRAGGLERS_MS = 100, /* once a majority has voted, the others are given so long */
+    /* Contenders who share the votes of the living must not each wait for a dead node: they give back and try again. Only the
+     * last of every so many tries waits for all votes, in case the contender is dead and the missing node only slow. */
+    CX_CLAIM_SPLIT_TRIES = 8,
     /* A round that takes longer gives no lease: so a node without memory knows from when on the answers of
      * the others are complete (recovery_rules.h). */
     CX_CLAIM_ROUND_MAX_MS = 5000,
@@ -55,7 +58,8 @@ typedef struct cx_claim {
     bool had_term;    /* some granter had it for the owner: an earlier claim of the same owner may
                          still count on it, so a claim that fails must not give it back */
     int64_t round_ms; /* when this round was sent */
-    int64_t majority_ms;    /* since when this round has its majority; -1: it has none */
+    int64_t majority_ms; /* since when this round has its majority; -1: it has none */
+    int64_t split_ms;    /* since when contenders share the votes of this round; -1: they don't */
     int64_t valid_until_ms; /* HOLDING */
     unsigned tries;         /* rounds without success, for the back-off */
     cx_rng rng;

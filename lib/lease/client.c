@@ -356,6 +356,12 @@ static bool is_passing(const cx_lease_client *client)
     return client->verdict.kind == CX_CLAIM_SPLIT;
 }
 
+/* Counted in tries, since slow rounds could use up the time of all contenders, and none would get the lease. */
+static bool is_still_contending(const cx_lease_client *client)
+{
+    return client->verdict.kind == CX_CLAIM_SPLIT && client->claim.tries < CX_CLAIM_SPLIT_TRIES;
+}
+
 /* ---- opening */
 
 static char *clean_reason(const char *reason)
@@ -485,7 +491,8 @@ bool cx_lease_acquire(cx_lease_client *client, int64_t wait_ms, cx_lease_remark 
         if (client->verdict.kind == CX_CLAIM_HELD)
             return true;
         cx_lease_fail_verdict(client, err);
-        if (cx_boot_ms() >= (is_passing(client) ? last_ms : deadline_ms) ||
+        if ((cx_boot_ms() >= (is_passing(client) ? last_ms : deadline_ms) &&
+             !is_still_contending(client)) ||
             cx_lease_is_permanent(err->code))
             break;
         tell_waiting(&waiting, err);

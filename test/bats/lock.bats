@@ -484,6 +484,14 @@ SCRIPT
     ((spent < 2500)) || fail "$spent ms"
 }
 
+@test "while a node hangs, a contender who had one of the two other votes does not cost the lease" {
+    local-cluster pause node-3 node --dir "$dir"
+    api POST /api/v1/leases/split '{"owner":"contender","ttl":"2s"}'
+
+    run -0 cx-lock run --once 1m split -- echo "has run"
+    assert_output "has run"
+}
+
 @test "nodes killed with -9 and started again keep what they granted, and the fence" {
     cx-lock acquire kept --ttl 120s --owner keeper
     cx-lock acquire gone --owner keeper

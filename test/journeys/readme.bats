@@ -42,13 +42,18 @@ has_run_this_minute() {
     [[ $(ledger | tail -n 1) == $((EPOCHSECONDS / 60)) ]]
 }
 
+# A job that dies with its host is not repeated, so no host may lose power around the start of a minute.
+is_between_runs() {
+    has_run_this_minute && ((EPOCHSECONDS % 60 < 50))
+}
+
 # break_three_things STOPPED FROZEN NODE: two services of node-2 and a host. Each must be notified.
 break_three_things() {
     start_site node-2 "$1" "$((3000 + BATS_TEST_NUMBER))"
     start_site node-2 "$2" "$((4000 + BATS_TEST_NUMBER))"
     wait_until 60 is_up_for_cx "$1"
     wait_until 60 is_up_for_cx "$2"
-    wait_until 90 has_run_this_minute # a job that dies with its host is not repeated
+    wait_until 90 is_between_runs
 
     on node-2 systemctl stop "$1"
     on node-2 systemctl kill --signal STOP "$2"

@@ -339,6 +339,26 @@ static void the_votes_decide_what_asking_leads_to(void **state)
     }
 }
 
+static void contenders_wait_for_a_silent_node_only_in_their_last_try(void **state)
+{
+    cx_claim claimed = new_claim(3);
+
+    (void)state;
+    cx_claim_begin(&claimed, 0);
+    assert_int_equal(judge(&claimed, "gH-", 10).wake_at_ms, INT64_MAX); /* H may be a rest */
+    assert_int_equal(judge(&claimed, "h--", 10).wake_at_ms, INT64_MAX);
+    for (int64_t tries = 1; tries < CX_CLAIM_SPLIT_TRIES; tries++) {
+        int64_t now_ms = tries * 1000, end_ms = now_ms + CX_CLAIM_STRAGGLERS_MS;
+
+        cx_claim_begin(&claimed, now_ms);
+        assert_int_equal(judge(&claimed, "gh-", now_ms).wake_at_ms, end_ms);
+        assert_int_equal(judge(&claimed, "gh-", end_ms).kind, CX_CLAIM_SPLIT);
+    }
+    cx_claim_begin(&claimed, 20000);
+    assert_int_equal(judge(&claimed, "gh-", 20010).wake_at_ms, INT64_MAX);
+    assert_int_equal(judge(&claimed, "ghg", 22000).kind, CX_CLAIM_CONFIRM);
+}
+
 static void whoever_expects_the_most_nodes_is_believed(void **state)
 {
     cx_claim claimed = new_claim(1);
@@ -539,6 +559,7 @@ int main(void)
         cmocka_unit_test(expired_leases_are_told_once),
         cmocka_unit_test(free_names_make_room_and_their_fences_are_never_used_again),
         cmocka_unit_test(the_votes_decide_what_asking_leads_to),
+        cmocka_unit_test(contenders_wait_for_a_silent_node_only_in_their_last_try),
         cmocka_unit_test(whoever_expects_the_most_nodes_is_believed),
         cmocka_unit_test(no_single_node_makes_the_cluster_too_large_for_a_majority),
         cmocka_unit_test(the_fence_is_above_the_last_of_the_majority),
