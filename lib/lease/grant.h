@@ -29,7 +29,9 @@
  * the cluster grows. It gets smaller only by nodes that left or were removed, and these grant nothing.
  *
  * What this cannot do: clearing by force frees a name while its holder may still believe in it; the
- * fence is what protects then. Removing live nodes during a partition splits the cluster in two.
+ * fence is what protects then. Removing live nodes during a partition splits the cluster in two. And a fence can
+ * come again when one node that knew it was removed, and all others that knew it have lost their disks; so `caxton recover` raises
+ * the fences where it finds no majority.
  *
  * Pure: no clock, no I/O. Times are milliseconds of the caller's monotonic clock, never of the wall. */
 #pragma once

@@ -499,6 +499,21 @@ static bool may_forget(struct world *world, size_t at)
     return remember >= (members + 1) / 2 || (remember > 0 && chance(world, 5));
 }
 
+/* The limit that grant.h names: of the nodes that knew the last fence, one was removed and the others have lost their disks. */
+static void excuse_lost_fence(struct world *world)
+{
+    int64_t of_members = 0, of_removed = 0;
+
+    for (size_t i = 0; i < GRANTERS_MAX; i++) {
+        int64_t *highest = world->granter[i].member ? &of_members : &of_removed;
+
+        if (world->granter[i].disk.lease.last_fence > *highest)
+            *highest = world->granter[i].disk.lease.last_fence;
+    }
+    if (of_members < world->last_fence && of_removed >= world->last_fence)
+        world->last_fence = of_members;
+}
+
 /* An emptied or replaced disk, or one that an old copy was put on. */
 static void forget(struct world *world, size_t at)
 {
@@ -511,6 +526,7 @@ static void forget(struct world *world, size_t at)
     granter->is_copy = granter->has_copy && chance(world, 50);
     if (granter->is_copy)
         granter->disk = copy_disk(&granter->copy);
+    excuse_lost_fence(world);
     world->forgot++;
 }
 
