@@ -268,9 +268,68 @@ static void the_table_has_values_as_people_say_them(void **state)
     assert_true(json_equal(rows, wanted));
 }
 
+/* Each entry as "RUN_ON NODE: COMMAND". */
+static void assert_advice(struct scene *scene, const char *expected)
+{
+    CX_AUTO(cx_json_free)
+    json_t *advice = summary_advice(
+        &(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts, NOW_MS});
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    json_t *entry;
+    size_t at;
+
+    json_array_foreach (advice, at, entry)
+        cx_buffer_addf(&text, "%s %s: %s\n", cx_json_text_or_empty(entry, "run_on"),
+                       cx_json_text_or_empty(entry, "node_id"),
+                       cx_json_text_or_empty(entry, "command"));
+    assert_string_equal(text.size > 0 ? (const char *)text.data : "", expected);
+}
+
+static void a_script_gets_each_command_with_its_place(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(true);
+
+    (void)state;
+    assert_advice(&scene, "");
+    add_check(&scene, "node", "a", "recoverable", "warning",
+              "old: `sudo cx-backup kit`; `sudo cx-backup create --service shop`");
+    add_check(&scene, "node", "b", "recoverable", "warning", "old: `sudo cx-backup kit`");
+    add_check(&scene, "service", "a", "shop.in_service", "warning", "out");
+    add_check(&scene, "service", "b", "shop.in_service", "warning", "out");
+    add_check(&scene, "node", "c", "node_reachable", "critical", "no answer");
+    json_array_append_new(scene.checks,
+                          parse("{'scope':'service','name':'pay.dump','kind':'job',"
+                                "'status':'critical','message':'lost','repeat_on':'b'}"));
+    assert_advice(&scene, "any : caxton runbook node-failure c\n"
+                          "any : caxton runs pay.dump\n"
+                          "host b: sudo caxton runs start pay.dump\n"
+                          "ca : sudo cx-backup kit\n"
+                          "host a: sudo cx-backup create --service shop\n"
+                          "host a: sudo caxton service resume shop\n"
+                          "host b: sudo caxton service resume shop\n");
+    assert_has(summarize(&scene), "To repeat it, on b: sudo caxton runs start pay.dump\n");
+}
+
+static void what_a_node_or_a_plugin_says_becomes_no_advice(void **state)
+{
+    CX_AUTO(scene_free) struct scene scene = new_scene(false);
+
+    (void)state;
+    add_check(
+        &scene, "node", "a", "recoverable", "warning",
+        "the last drill failed (`touch x` `sudo cx-backup run; id` `sudo journalctl -u $(id)` "
+        "`sudo journalctl -u --rotate` `sudo systemctl start poweroff.target` `): "
+        "`sudo caxton backup drill`");
+    add_check(&scene, "service", "a;id", "s$(id).page", "warning", "`sudo cx-backup run`");
+    assert_advice(&scene, "host a: sudo caxton backup drill\n"
+                          "host NAME: sudo caxton service check NAME\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_script_gets_each_command_with_its_place),
+        cmocka_unit_test(what_a_node_or_a_plugin_says_becomes_no_advice),
         cmocka_unit_test(a_healthy_cluster_takes_a_few_lines),
         cmocka_unit_test(receivers_count_only_if_a_living_watcher_has_them),
         cmocka_unit_test(the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry),

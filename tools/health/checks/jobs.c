@@ -358,14 +358,18 @@ void cx_health_check_jobs(const json_t *jobs, const json_t *runs, int64_t wall_m
 
     json_object_foreach (grouped, name, hosts) {
         CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-        cx_health health = judge_job(hosts, read_history(runs, name, wall_ms), wall_ms, &text);
+        struct history history = read_history(runs, name, wall_ms);
+        cx_health health = judge_job(hosts, history, wall_ms, &text);
+        bool needs_run =
+            health == CX_HEALTH_CRITICAL && history.newest != NULL && cx_run_is_bad(history.newest);
 
-        json_array_append_new(checks,
-                              json_pack("{s:s, s:n, s:o, s:s, s:n, s:s, s:s, s:s, s:o, s:b}",
-                                        "scope", "service", "node_id", "name", cx_json_text(name),
-                                        "kind", "job", "value", "unit", "", "threshold", "",
-                                        "status", cx_health_word(health), "message",
-                                        cx_json_text((const char *)text.data), "advisory", true));
+        json_array_append_new(
+            checks,
+            json_pack("{s:s, s:n, s:o, s:s, s:n, s:s, s:s, s:s, s:o, s:b, s:s*}", "scope",
+                      "service", "node_id", "name", cx_json_text(name), "kind", "job", "value",
+                      "unit", "", "threshold", "", "status", cx_health_word(health), "message",
+                      cx_json_text((const char *)text.data), "advisory", true, "repeat_on",
+                      needs_run ? json_object_iter_key(json_object_iter(hosts)) : NULL));
     }
 }
 
@@ -403,5 +407,7 @@ bool cx_health_check_patching(const cx_health_policy *policy, const json_t *runs
     cx_judge_as(policy, (cx_judged){"cluster", NULL, CX_CHECK_PATCHING}, NULL, "",
                 has_stopped ? CX_HEALTH_CRITICAL : CX_HEALTH_OK, (const char *)text.data, checks);
     json_object_set_new(json_array_get(checks, place), "advisory", json_true());
+    if (has_stopped)
+        json_object_set_new(json_array_get(checks, place), "repeat_on", cx_json_text(node_id));
     return true;
 }

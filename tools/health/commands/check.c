@@ -214,16 +214,11 @@ static bool print_reasons(cx_run *run, const json_t *checks, cx_err *err)
     return text.size == 0 || cx_emit_text(run, (const char *)text.data, err);
 }
 
-static bool print_summary(cx_run *run, const struct session *session, cx_err *err)
+static bool print_summary(cx_run *run, const summary_facts *facts, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
-    summary_facts facts = {.checks = session->checks,
-                           .cluster = session->cluster,
-                           .nodes = session->nodes,
-                           .alerts = session->alerts,
-                           .wall_ms = cx_wall_ms()};
 
-    summary_write(&facts, &text);
+    summary_write(facts, &text);
     return cx_emit_text(run, (const char *)text.data, err);
 }
 
@@ -234,6 +229,12 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     CX_AUTO(cx_json_free) json_t *document = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     cx_health health = cx_health_of(checks);
+    bool has_summary = parts.node && parts.cluster;
+    summary_facts facts = {.checks = session->checks,
+                           .cluster = session->cluster,
+                           .nodes = session->nodes,
+                           .alerts = session->alerts,
+                           .wall_ms = cx_wall_ms()};
 
     run->answer_no = health != CX_HEALTH_OK;
     if (option->nagios) {
@@ -248,11 +249,13 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     }
     if (option->full && !run->is_format_given)
         run->table = true;
-    else if (run->table && !run->is_format_given && parts.node && parts.cluster)
-        return print_summary(run, session, err);
+    else if (run->table && !run->is_format_given && has_summary)
+        return print_summary(run, &facts, err);
     document = json_pack("{s:s, s:o, s:I}", "status", cx_health_word(health), "checks",
                          run->table ? summary_rows(checks) : json_incref(checks), "count",
                          (json_int_t)json_array_size(checks));
+    if (has_summary && !run->table)
+        json_object_set_new(document, "advice", summary_advice(&facts));
     return cx_emit(run, document, err) && (!run->table || print_reasons(run, checks, err));
 }
 

@@ -1,10 +1,11 @@
 /* The command that helps with a problem. */
 #include "base/text.h"
+#include "quoted.h"
 #include "summary_private.h"
 
 enum place {
     ANYWHERE,
-    WITH_HOST, /* anywhere, with the host as the last argument */
+    WITH_HOST, /* anywhere, with the host as an argument */
     ON_HOST,
 };
 
@@ -57,23 +58,17 @@ static const char *safe_name(const char *name)
     return cx_check_id("name", name, &ignored) ? name : "NAME";
 }
 
-static void add_command(const summary_problem *problem, enum place place, const char *command,
-                        cx_buffer *out)
-{
-    const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
-    bool has_many = problem->hosts.count > 1;
-    CX_AUTO(cx_free)
-    char *full_command =
-        place == WITH_HOST ? cx_format("%s %s", command, host) : cx_strdup(command);
-    CX_AUTO(cx_free)
-    char *lead = place == ON_HOST
-                     ? cx_format("Run on %s:", has_many ? "each" : host)
-                     : cx_strdup(place == WITH_HOST && has_many ? "Run for each:" : "Run:");
+struct remedy {
+    enum place place;
+    char *command;
+};
 
-    layout_command(out, lead, full_command);
+static void remedy_free(struct remedy *remedy)
+{
+    cx_free(&remedy->command);
 }
 
-static void advise_on_service(const summary_problem *problem, cx_buffer *out)
+static struct remedy choose_for_service(const summary_problem *problem)
 {
     const char *name = cx_json_text_or_empty(problem->check, "name"), *dot = strrchr(name, '.');
     CX_AUTO(cx_free) char *service = summary_service_of(problem->check);
@@ -89,43 +84,111 @@ static void advise_on_service(const summary_problem *problem, cx_buffer *out)
         place = ANYWHERE;
     } else if (dot != NULL && strcmp(dot, ".backup_age") == 0) {
         command = "sudo cx-backup create --service";
+    } else if (dot != NULL && strcmp(dot, ".in_service") == 0) {
+        command = "sudo caxton service resume";
     } else if (problem->health == CX_HEALTH_CRITICAL) {
         command = "caxton runbook service-down";
         place = ANYWHERE;
     }
-
-    CX_AUTO(cx_free) char *full_command = cx_format("%s %s", command, safe_name(argument));
-
-    add_command(problem, place, full_command, out);
+    return (struct remedy){place, cx_format("%s %s", command, safe_name(argument))};
 }
 
-/* A plain reboot would drain nothing, and page. */
-static void advise_on_reboot(const summary_problem *problem, cx_buffer *out)
+/* For the problem's host of that index. */
+static struct remedy choose_remedy(const summary_problem *problem, size_t index)
 {
-    const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
-    CX_AUTO(cx_free)
-    char *command = cx_format("caxton rolling-run --nodes %s -- systemctl reboot", host);
+    const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[index]) : "NAME";
 
-    layout_command(out, problem->hosts.count > 1 ? "Run for each:" : "Run:", command);
+    for (size_t i = 0; i < CX_COUNT(advice); i++)
+        if (summary_has(problem->check, "name", advice[i].check))
+            return (struct remedy){advice[i].place,
+                                   advice[i].place == WITH_HOST
+                                       ? cx_format("%s %s", advice[i].command, host)
+                                       : cx_strdup(advice[i].command)};
+    if (summary_has(problem->check, "scope", "service"))
+        return choose_for_service(problem);
+    /* A plain reboot would drain nothing, and page. */
+    if (summary_has(problem->check, "name", "reboot_due"))
+        return (struct remedy){
+            WITH_HOST, cx_format("caxton rolling-run --nodes %s -- systemctl reboot", host)};
+    return (struct remedy){problem->hosts.count > 0 ? ON_HOST : ANYWHERE,
+                           cx_strdup("sudo caxton logs")};
 }
+
+/* A job that has failed stays critical until a run works, and the next planned one may be months away. NULL: it is no such job. */
+static char *format_repeat(const json_t *check)
+{
+    if (!summary_has(check, "kind", "job") || summary_has(check, "repeat_on", ""))
+        return NULL;
+    return cx_format("sudo caxton runs start %s", safe_name(cx_json_text_or_empty(check, "name")));
+}
+
+/* The message of a service is what its check has printed, not cx's advice. */
+static bool quotes_commands(const summary_problem *problem, size_t index)
+{
+    return !summary_has(problem->check, "scope", "service") &&
+           strchr(problem->messages.items[index], '`') != NULL;
+}
+
+static void list_command(const summary_problem *problem, const char *command, const char *run_on,
+                         const char *host, json_t *list)
+{
+    bool has_host = strcmp(run_on, "host") == 0 && host != NULL;
+    CX_AUTO(cx_json_free)
+    json_t *entry = json_pack("{s:O, s:s, s:s, s:s?}", "check",
+                              json_object_get(problem->check, "name"), "command", command, "run_on",
+                              run_on, "node_id", has_host ? safe_name(host) : NULL);
+
+    for (size_t i = 0; i < json_array_size(list); i++)
+        if (json_equal(json_array_get(list, i), entry))
+            return;
+    json_array_append(list, entry);
+}
+
+/* ---- public */
 
 void summary_add_advice(const summary_problem *problem, cx_buffer *out)
 {
-    const json_t *check = problem->check;
-    bool is_of_service = summary_has(check, "scope", "service");
-
-    if (!is_of_service && strchr(problem->messages.items[0], '`') != NULL)
+    if (quotes_commands(problem, 0))
         return;
-    for (size_t i = 0; i < CX_COUNT(advice); i++)
-        if (summary_has(check, "name", advice[i].check)) {
-            add_command(problem, advice[i].place, advice[i].command, out);
-            return;
+
+    CX_AUTO(remedy_free) struct remedy remedy = choose_remedy(problem, 0);
+    const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
+    bool has_many = problem->hosts.count > 1;
+    CX_AUTO(cx_free)
+    char *lead = remedy.place == ON_HOST
+                     ? cx_format("Run on %s:", has_many ? "each" : host)
+                     : cx_strdup(remedy.place == WITH_HOST && has_many ? "Run for each:" : "Run:");
+    CX_AUTO(cx_free) char *repeat = format_repeat(problem->check);
+
+    layout_command(out, lead, remedy.command);
+    if (repeat != NULL) {
+        cx_free(&lead);
+        lead = cx_format("To repeat it, on %s:",
+                         safe_name(cx_json_text_or_empty(problem->check, "repeat_on")));
+        layout_command(out, lead, repeat);
+    }
+}
+
+void summary_list_advice(const summary_problem *problem, json_t *list)
+{
+    const char *repeat_on = json_string_value(json_object_get(problem->check, "repeat_on"));
+    CX_AUTO(cx_free) char *repeat = format_repeat(problem->check);
+
+    for (size_t i = 0; i < problem->messages.count; i++) {
+        const char *host = problem->hosts.count > 0 ? problem->hosts.items[i] : repeat_on;
+        const char *rest = problem->messages.items[i];
+        quoted_command quoted;
+
+        if (quotes_commands(problem, i)) {
+            while (quoted_next_command(&rest, &quoted))
+                list_command(problem, quoted.text, quoted.run_on, host, list);
+        } else if (!problem->is_note) {
+            CX_AUTO(remedy_free) struct remedy remedy = choose_remedy(problem, i);
+
+            list_command(problem, remedy.command, remedy.place == ON_HOST ? "host" : "any", host,
+                         list);
         }
-    if (is_of_service)
-        advise_on_service(problem, out);
-    else if (summary_has(check, "name", "reboot_due"))
-        advise_on_reboot(problem, out);
-    else
-        add_command(problem, problem->hosts.count > 0 ? ON_HOST : ANYWHERE, "sudo caxton logs",
-                    out);
+    }
+    if (repeat != NULL)
+        list_command(problem, repeat, "host", repeat_on, list);
 }

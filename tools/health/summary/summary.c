@@ -255,6 +255,16 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
     }
 }
 
+json_t *summary_advice(const summary_facts *facts)
+{
+    CX_AUTO(summary_problems_free) summary_problems problems = summary_find_problems(facts);
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < problems.count; i++)
+        summary_list_advice(&problems.items[i], list);
+    return list;
+}
+
 json_t *summary_rows(const json_t *checks)
 {
     json_t *rows = json_array(), *check;

@@ -16,5 +16,9 @@ typedef struct summary_facts {
 
 void summary_write(const summary_facts *facts, cx_buffer *out);
 
+/* The commands of the summary, for scripts: [{check, command, run_on, node_id}], as share/schemas/cx-health.json describes them.
+ * No problem or host is left out for lack of room. New reference. */
+json_t *summary_advice(const summary_facts *facts);
+
 /* The rows of the full table: the checks, with "90 days" or "12.5%" in place of value and unit. New reference. */
 json_t *summary_rows(const json_t *checks);

@@ -34,6 +34,8 @@ bool summary_share_block(const summary_problem *a, const summary_problem *b);
 
 /* advice.c: appends the command that helps, unless the message has one. */
 void summary_add_advice(const summary_problem *problem, cx_buffer *out);
+/* Appends the entries of summary_advice for each of its hosts. */
+void summary_list_advice(const summary_problem *problem, json_t *list);
 
 /* overview.c */
 void summary_add_overview(const summary_facts *facts, cx_buffer *out);
