@@ -14,13 +14,13 @@ end_as_skipped() {
     exit 0
 }
 
-# skip REASON: also in setup_file, where it skips each test of the file by name. With CI=true, a journey or a test of
+# skip REASON: also in setup_file, where it skips each test of the file by name. With CI=true, a journey, a life or a test of
 # compatibility fails instead: no other test checks what these do.
 skip() {
     local reason=${1:-no reason given}
     if [[ " ${FUNCNAME[*]} " == *" setup_file "* ]]; then
         skip_file "$reason"
-    elif [[ ${CI-} == true && $BATS_TEST_FILENAME == */test/@(journeys|compat)/* ]]; then
+    elif [[ ${CI-} == true && $BATS_TEST_FILENAME == */test/@(journeys|compat|life)/* ]]; then
         echo "with CI=true this test must not be skipped: $reason"
         exit 1
     fi

@@ -1,0 +1,221 @@
+"""cluster: the hosts, and the sudo user who sets them up and replaces them as the manual says."""
+import concurrent.futures
+import dataclasses
+import itertools
+import json
+import os
+import threading
+import time
+
+from life import machines, outside
+
+KIT = "--kit recovery-kit.age --passphrase-file passphrase"
+DOWNLOADS = f"http://{machines.OUTSIDE}:8000"
+UNIT = "[Service]\nUser=www-data\nNice=-10\nExecStart=/srv/shop/current/serve\nRestart=always\n[Install]\nWantedBy=multi-user.target\n"
+
+
+def for_each(function, items):
+    """Side by side. The first failure is raised when all have ended."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return list(pool.map(function, items))
+
+
+@dataclasses.dataclass
+class Host:
+    """A node, and the machine that it has today."""
+    name: str
+    machine: machines.Machine | None
+    end_loss: object = None  # while it is lost: ends that trouble
+    has_clerk: bool = False  # an agent is pinned to it
+
+
+class Cluster:
+    def __init__(self, history, base_disk, first_package, package, has_small_disks):
+        self.history, self.base_disk, self.has_small_disks = history, base_disk, has_small_disks
+        self.package, self.next_package = first_package, package
+        self.hosts, self.ca_host = {}, "node-1"
+        self.joining = None  # a host whose join has not ended
+        self.version = "1"  # of the shop, for a new host
+        self.kit = {}  # its files, kept outside the cluster
+        self.numbers, self.machine_numbers = itertools.count(2), itertools.count(1)
+        self.keyboard = threading.local()  # ctrl_c and interrupted of the step that this thread takes
+        self.outside = outside.Outside(history, base_disk)
+        self.outside.publish_shop(self.version)
+        self.outside.publish_update(1)
+
+    def living(self):
+        return [host for host in list(self.hosts.values()) if not host.end_loss]
+
+    def lost(self):
+        """The CA's host first, as they are to be recovered."""
+        return sorted((host for host in list(self.hosts.values()) if host.end_loss), key=lambda host: host.name != self.ca_host)
+
+    def agents(self):
+        return ["roamer", *(f"clerk-{host.name}" for host in list(self.hosts.values()) if host.has_clerk)]
+
+    def note_members(self):
+        self.history.write("members", hosts=sorted(self.hosts))
+
+    # ---- the person
+
+    def type(self, command, host=None, is_main=False, **options):
+        """Types it on that host, or on the CA's, where the owner's certificate is. A step's Ctrl-C hits only a main command."""
+        host, began = host or self.hosts[self.ca_host], time.time()
+        ctrl_c = getattr(self.keyboard, "ctrl_c", None) if is_main else None
+        result = host.machine.as_user(command, ctrl_c=ctrl_c, **options) if host.machine else machines.Result(255, "", "it is lost")
+        if result.interrupted:
+            self.keyboard.ctrl_c, self.keyboard.interrupted = None, True
+        output = {} if result.status == 0 else {"err": result.err[-1500:], "out": result.out[-1500:]}
+        self.history.write("commands", began=began, host=host.name, command=command, status=result.status, **output)
+        return result
+
+    def run(self, command, host=None, **options):
+        """Types a step's main command, which must work."""
+        result = self.type(command, host, is_main=True, **options)
+        assert result.status != os.EX_USAGE, f"a step has a wrong command: {command}: {result.err}"
+        return result.check()
+
+    def ask(self, command):
+        """The JSON of the first host that gives one, or None."""
+        for host in sorted(self.living(), key=lambda host: host.name != self.ca_host):
+            if (machine := host.machine) and (answer := machine.as_user(f"sudo {command} --json", timeout=90).json()):
+                return answer
+        return None
+
+    def status(self):
+        answer = self.ask("caxton status") or {"status": None, "checks": []}
+        return self.history.write(
+            "statuses", healthy=answer["status"] and answer["status"] == "ok", advice=answer.get("advice"),
+            recoverable=[check["node_id"] for check in answer["checks"] if check["name"] == "recoverable" and check["status"] == "ok"],
+            failing=[{name: check[name] for name in ["name", "node_id", "status", "message"]} for check in answer["checks"]
+                     if check["status"] != "ok" and not check.get("informational")])
+
+    # ---- hosts
+
+    def new_machine(self, name):
+        """With cx, and with a shop that runs and is empty."""
+        machine = machines.Machine(next(self.machine_numbers), self.base_disk)
+        if self.has_small_disks:
+            machine.add_disk("/var/lib/caxton", "600M")
+        machine.write("/root/cx.deb", self.package.read_bytes())
+        machine.write("/root/base.deb", self.outside.downloads["base-1.deb"])
+        machine.write("/opt/shop/work", (machines.HERE / "shop/work").read_bytes(), 0o755)
+        machine.write("/etc/systemd/system/shop.service", UNIT)
+        machine.write("/etc/apt/sources.list", f"deb [trusted=yes] {DOWNLOADS} ./\n")
+        machine.write("/srv/data/host", name)
+        machine.power_on()
+        machine.as_root(f"""dpkg --install /root/cx.deb /root/base.deb
+            mkdir -p /srv/shop/releases/{self.version} /srv/data/db /srv/data/uploads
+            ln -s releases/{self.version} /srv/shop/current
+            curl -fsS {DOWNLOADS}/shop-{self.version}.tar.gz | tar -xz -C /srv/shop/current/
+            sqlite3 /srv/data/db/shop 'CREATE TABLE uploads (name TEXT)'
+            chown -R www-data: /srv/data/db /srv/data/uploads
+            systemctl enable --now shop""").check()
+        return machine
+
+    def new_host(self, name):
+        host = Host(name, self.new_machine(name))
+        host.machine.write("/srv/data/uploads/first", "first")
+        return host
+
+    def make_token(self, options):
+        return self.type(f"sudo cx-ca token create {options}").check().json()["token"]
+
+    def join(self, host):
+        self.run(f"sudo caxton bootstrap --node-id {host.name} --token-file -", host, stdin=self.make_token(f"--node-id {host.name}"))
+
+    def open_shop(self, host):
+        agents = ["roamer", *(f"clerk-node-{number}" for number in range(1, outside.HOSTS_MAX + 1))]
+        token = self.make_token("--service shop" + "".join(f" --sends-to {agent}" for agent in agents))
+        self.type("sudo cx-ca certify shop --token-file -", host, stdin=token).check()
+        self.outside.balance(host.name, host.machine.address)
+
+    def deploy_agent(self, name, node, placement):
+        spec = {"id": name, "command": ["/opt/shop/work", "agent"], "placement": placement, "read": ["/srv/data"]}
+        self.type(f"cx-agents deploy --node {node} -", stdin=json.dumps(spec)).check()
+
+    def apply_settings(self):
+        folder = machines.HERE / "settings"
+        files = {str(path.relative_to(folder)): path.read_text() for path in folder.glob("*/*")}
+
+        def text_of(*place):
+            return machines.block(*place).split("<<'END'\n")[1].split("END\n")[0]
+
+        files["files/shop-deploy"] = text_of("doc/deploy.md", "From a tarball").replace("https://downloads.example.com", DOWNLOADS)
+        files["policies/backup.yaml"] = text_of("doc/backup-storage.md", "An SFTP server", 2).replace(
+            "backup.example.org", outside.EDGE).replace("ssh-ed25519 AAAA…", self.outside.storage_host_key)
+        files["secrets/sftp"] = self.outside.storage_key
+        window = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))  # only a step begins a turn
+        files["policies/maintenance.yaml"] = f"maintenance: {{patching: {{time: '{window}', duration: 1h, watch: 5s}}}}\n"
+        for name, text in files.items():
+            mode = {"files": 0o755, "secrets": 0o600}.get(name.split("/")[0], 0o644)
+            self.hosts[self.ca_host].machine.write(f"/home/ops/settings/{name}", text, mode)
+        self.type("sudo cx-config apply settings").check()
+
+    def set_up(self, count):
+        """All but the first backups, which are to have some uploads."""
+        first, *others = hosts = for_each(self.new_host, [f"node-{number}" for number in range(1, count + 1)])
+        self.hosts = {host.name: host for host in hosts}
+        self.note_members()
+        self.type(f"sudo caxton bootstrap --node-id {first.name} --hosts 0").check()
+        for_each(self.join, others)
+        self.apply_settings()
+        for_each(self.open_shop, hosts)
+        for host in hosts:
+            self.deploy_agent(f"clerk-{host.name}", host.name, "pinned")
+            host.has_clerk = True
+        self.deploy_agent("roamer", first.name, "any")
+        self.make_kit()
+
+    # ---- backups and recoveries
+
+    def back_up(self, host):
+        began = time.time()
+        self.run("sudo cx-backup create --wait 2m && sudo cx-backup create --service shop --wait 2m", host)
+        self.history.write("backups", began=began, host=host.name)
+
+    def drill(self, host):
+        self.type("sudo caxton backup drill", host).check()
+
+    def run_with_kit(self, command, host):
+        """The kit is on that host only meanwhile. Returns its files as the command has left them."""
+        if not host.machine:
+            raise machines.Failure(f"{host.name} is lost")
+        files = [host.machine.disk / "home/ops" / name for name in ["recovery-kit.age", "passphrase"]]
+        for name, content in self.kit.items():
+            host.machine.write(f"/home/ops/{name}", content, 0o600)
+        try:
+            self.run(command, host)
+            return {file.name: file.read_bytes() for file in files}
+        finally:
+            for file in files:
+                file.unlink(missing_ok=True)
+
+    def make_kit(self):
+        first_time = machines.block("doc/disaster-recovery.md", "What to keep", 2).strip()
+        again = f"{first_time.splitlines()[-1]} --from recovery-kit.age"
+        self.kit = self.run_with_kit(again if self.kit else first_time, self.hosts[self.ca_host])
+
+    def destroy(self, host):
+        is_recoverable = host.name in self.status()["recoverable"]
+        host.end_loss = self.history.begin_trouble("off", "lost_disk", host.name)
+        machine, host.machine = host.machine, None
+        machine.power_off()
+        self.history.write("losses", host=host.name, recoverable=is_recoverable)
+
+    def recover(self, host):
+        """On a new machine; a second try is on the same one."""
+        host.machine = host.machine or self.new_machine(host.name)
+        record = {"began": time.time(), "host": host.name}
+        try:
+            self.run_with_kit(f"sudo caxton recover {KIT} --node-id {host.name} --yes", host)
+        except machines.Failure as failure:
+            is_interrupted = getattr(self.keyboard, "interrupted", False)
+            self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure))
+            raise
+        rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").out.split()
+        files = [file.name for file in (host.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
+        self.history.write("recoveries", **record, outcome="done", rows=rows, files=files)
+        self.outside.balance(host.name, host.machine.address)
+        host.end_loss()
+        host.end_loss = None

@@ -1,0 +1,190 @@
+"""operators: the kinds of steps that people take, with the commands of the manual."""
+import functools
+import time
+
+from life import machines, outside
+from life.cluster import KIT, Host, for_each
+from life.steps import Skipped, kind
+
+operator = functools.partial(kind, "operator")
+
+
+def run_across_reboot(cluster, command, run_kind, host=None):
+    """A command that reboots its own host dies with it, and its run goes on after the boot."""
+    machine = (host or cluster.hosts[cluster.ca_host]).machine
+    boot_id = machine and machine.boot_id()
+    result = cluster.type(command, host, is_main=True)
+    if not boot_id or not machines.poll(15, lambda: not machine.is_up() or machine.boot_id() != boot_id):
+        result.check()
+        return
+
+    def end_of_run():
+        runs = (cluster.ask(f"caxton runs --kind {run_kind} --limit 1") or {}).get("runs")
+        return runs and runs[0]["status"] not in ["running", "lost"] and runs[0]
+
+    run = machines.poll(240, end_of_run, 5)
+    if not run or run["status"] != "ok":
+        raise machines.Failure(f"the run has not ended well: {run and run.get('summary')}")
+
+
+@operator(costs=10)
+def edit_settings(cluster):
+    cluster.run("sudo caxton edit files/note --from -", stdin=f"#!/bin/sh\necho {next(cluster.numbers)}\n")
+
+
+@operator(costs=60, hosts=(1, 2, 3), owns="the members", must_finish=True)
+def add_host(cluster):
+    if not cluster.joining:
+        number = 1 + max(int(name[5:]) for record in cluster.history.ledgers()["members"] for name in record["hosts"])
+        if number > outside.HOSTS_MAX:
+            raise Skipped("all names are used")
+        cluster.joining = cluster.new_host(f"node-{number}")
+    host = cluster.joining
+    # The shop's certificate can be approved only once the host has the settings.
+    with cluster.history.trouble("maintenance", "add_host", host.name):
+        cluster.join(host)
+        cluster.open_shop(host)
+    cluster.hosts[host.name], cluster.joining = host, None
+    cluster.note_members()
+
+
+@operator(costs=40, hosts=(3, 4), owns="host", must_finish=True)
+def remove_host(cluster, host):
+    if host.name == cluster.ca_host:
+        raise Skipped("it has the CA")
+    host.has_clerk = False
+    cluster.outside.balance(host.name, None)
+    with cluster.history.trouble("maintenance", "remove_host", host.name):
+        cluster.run(f"sudo caxton remove-node {host.name} --yes")
+    del cluster.hosts[host.name]
+    cluster.note_members()
+    host.machine.power_off()
+
+
+@operator(costs=15, hosts=(3, 4), seconds=[20, 100])
+def drain(cluster, host, seconds):
+    cluster.run(f"caxton drain enter {host.name}")
+    time.sleep(seconds)
+    cluster.type(f"caxton drain exit {host.name}").check()
+
+
+def deploy_version(cluster, version):
+    cluster.outside.publish_shop(version)
+    with cluster.history.trouble("maintenance", "deploy"):
+        cluster.run(f"caxton rolling-upgrade --service shop --to {version} --canary-duration 10s --batch-delay 0s --health-timeout 45s --yes")
+    cluster.version = version
+
+
+@operator(costs=90)
+def deploy(cluster):
+    deploy_version(cluster, str(next(cluster.numbers)))
+
+
+@operator(costs=80)
+def deploy_bad(cluster):
+    with cluster.history.trouble("bad_version", "deploy_bad"):
+        deploy_version(cluster, f"{next(cluster.numbers)}-bad")
+
+
+@operator(costs=80, hosts=(3, 4))
+def restart(cluster):
+    with cluster.history.trouble("maintenance", "restart"):
+        cluster.run("caxton rolling-restart --health-timeout 45s --yes")
+
+
+@operator(costs=40)
+def restart_shop(cluster):
+    with cluster.history.trouble("maintenance", "restart_shop"):
+        cluster.run("caxton rolling-restart --service shop --health-timeout 45s --yes")
+
+
+@operator(costs=80, hosts=(3, 4))
+def reboot(cluster, host):
+    with cluster.history.trouble("maintenance", "reboot", host.name):
+        run_across_reboot(cluster, f"caxton rolling-run --nodes {host.name} --start-timeout 3m --yes -- systemctl reboot", "rolling-run")
+
+
+@operator(costs=80)
+def patch(cluster, host):
+    cluster.outside.publish_update(next(cluster.numbers))
+    with cluster.history.trouble("maintenance", "patch", host.name):
+        run_across_reboot(cluster, "sudo caxton maintenance patch --now --yes", "patch", host)
+
+
+@operator(costs=120)
+def start_job(cluster, host):
+    cluster.run("sudo caxton runs start chores.export", host)
+
+
+@operator(costs=15)
+def back_up(cluster):
+    for_each(cluster.back_up, cluster.living())
+
+
+@operator(costs=10)
+def prune(cluster, host):
+    cluster.run("sudo cx-backup prune --all-names --keep-last 2 --grace 0s", host)
+
+
+@operator(costs=20, owns="the kit")
+def new_kit(cluster):
+    cluster.make_kit()
+
+
+@operator(costs=90, owns="the kit", must_finish=True)
+def new_ca(cluster):
+    is_under_way = len(cluster.type("sudo cx-ca authority status").check().json()["authorities"]) > 1
+    cluster.run("sudo caxton security rotate-ca --yes --force " + ("--resume" if is_under_way else "--reload-delay 1s"))
+    back_up(cluster)
+    cluster.make_kit()
+
+
+@operator(costs=10, must_finish=True)
+def new_gossip_key(cluster):
+    cluster.run("sudo caxton cluster keys rotate")
+
+
+@operator(costs=90, owns="host")
+def recover(cluster, host):
+    if not host.end_loss:
+        cluster.destroy(host)
+    cluster.recover(host)
+
+
+@operator(costs=130, hosts=(2,), owns="host")
+def take_over(cluster, host):
+    """The other host goes on without this one."""
+    survivors = [other for other in cluster.living() if other is not host]
+    if len(survivors) != 1:
+        raise Skipped("it is for the survivor of two")
+    if not host.end_loss:
+        cluster.destroy(host)
+    machines.poll(60, lambda: (cluster.ask("caxton cluster members --status failed") or {}).get("count"), 3)
+    cluster.run_with_kit(f"sudo caxton recover --take-over {KIT} --yes", survivors[0])
+    cluster.ca_host = survivors[0].name
+
+
+@operator(costs=90, owns="the kit")
+def rehearse(cluster):
+    """The kit is tried on a spare machine, which reaches only the storage and is thrown away."""
+    spare = Host("spare", cluster.new_machine("spare"))
+    try:
+        spare.machine.as_root("nft -f -", stdin=f"""table ip spare {{ chain out {{ type filter hook output priority 0;
+            ip daddr {outside.EDGE} tcp dport 22 accept; oif eth0 reject; }}; }}\n""").check()
+        cluster.run_with_kit(f"sudo caxton recover {KIT} --node-id {cluster.ca_host} --yes", spare)
+        cluster.type("sudo systemctl start cx-backup cx-backup-services", spare)
+    finally:
+        spare.machine.power_off()
+
+
+@operator(costs=60, owns="the package", must_finish=True)
+def upgrade(cluster):
+    """A plan with this step begins with the last release."""
+    cluster.package = cluster.next_package
+    for host in sorted(cluster.living(), key=lambda host: host.name == cluster.ca_host):
+        if not (machine := host.machine):
+            continue
+        machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
+        cluster.type("sudo dpkg --configure -a", host)  # as apt asks for after Ctrl-C
+        with cluster.history.trouble("maintenance", "upgrade", host.name):
+            cluster.run(machines.block("doc/upgrading.md", "Upgrade"), host, stdin="y\n")

@@ -1,0 +1,89 @@
+"""plan: what is to happen in a run. Pure.
+
+  {"hosts": 3, "last_loss": "node-2", "steps": [{"kind": "power_cut", "host": "node-2", "seconds": 100}, {"kind": "deploy", "after": 10}]}
+
+A step begins when all earlier ones have ended; with `after`, so many seconds after the begin of the one before it. `ctrl_c` interrupts
+an operator after so many seconds, or when the command prints that text. The other keys are the choices of its kind.
+`last_loss` is the host that is destroyed in the end, if cx calls it recoverable; otherwise another one is.
+A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: how release 0.3.0 fails it.
+"""
+import json
+import random
+
+from life import operators, world  # noqa: F401 they declare the kinds
+from life.outside import HOSTS_MAX
+from life.steps import KINDS
+
+PLAN_SECONDS = 300  # with the set-up, the advice and the last loss, a run takes about twice that
+SECONDS_MAX = 3600
+HOST_NAMES = [f"node-{number}" for number in range(1, HOSTS_MAX + 1)]
+
+
+def draw(seed):
+    """A seed has only four kinds, so that each pair of them is likely to meet."""
+    rng = random.Random(seed)
+    count = rng.choice([1, 2, 2, 3, 3, 3, 3, 4])
+    hosts = HOST_NAMES[:count]
+    kinds = [name for by in ["operator", "world"]
+             for name in rng.sample(sorted(name for name, kind in KINDS.items() if kind.by == by and count in kind.hosts), 2)]
+    unused = rng.sample(kinds, len(kinds))
+    steps, began, busy_until, host = [], 0, 0, rng.choice(hosts)
+    while unused or busy_until < PLAN_SECONDS:
+        name = unused.pop() if unused else rng.choice(kinds)
+        kind = KINDS[name]
+        step = {"kind": name, **{choice: rng.choice(values) for choice, values in kind.choices.items()}}
+        if kind.has_host:  # often that of the step before
+            host = step["host"] = rng.choice([host, *hosts])
+        if kind.by == "operator" and rng.random() < 0.25:
+            step["ctrl_c"] = rng.randint(1, kind.costs // 2)
+        if steps and "after" not in steps[-1] and steps[-1]["kind"] != name and rng.random() < 0.6:
+            step["after"] = rng.randint(0, (busy_until - began) // 3)
+        began = began + step["after"] if "after" in step else busy_until
+        busy_until = max(busy_until, began + kind.costs + step.get("seconds", 0))
+        steps.append(step)
+    return {"seed": seed, "hosts": count, "last_loss": rng.choice(hosts), "steps": steps}
+
+
+def require_one_of(value, allowed, place):
+    if not any(value == each and type(value) is type(each) for each in allowed):
+        raise ValueError(f"{place}: {json.dumps(value)} is none of: {', '.join(map(str, dict.fromkeys(allowed)))}")
+
+
+def check_step(step, place):
+    if not isinstance(step, dict):
+        raise ValueError(f"{place}: must be an object")
+    require_one_of(step.get("kind"), KINDS, f"{place}.kind")
+    kind = KINDS[step["kind"]]
+    if kind.has_host:
+        require_one_of(step.get("host"), HOST_NAMES, f"{place}.host")
+    for key, value in step.items():
+        require_one_of(key, ["kind", "after", *kind.choices, *["host"] * kind.has_host, *["ctrl_c"] * (kind.by == "operator")], place)
+        if key in ["after", "seconds"] or key == "ctrl_c" and not isinstance(value, str):
+            if type(value) not in [int, float] or not 0 <= value <= SECONDS_MAX:
+                raise ValueError(f"{place}.{key}: must be 0 to {SECONDS_MAX} seconds")
+        elif key in kind.choices:
+            require_one_of(value, kind.choices[key], f"{place}.{key}")
+
+
+def parse(text):
+    """ValueError names what is wrong, and where."""
+    plan = json.loads(text.removeprefix("\ufeff"))
+    if not isinstance(plan, dict) or not isinstance(plan.get("steps"), list):
+        raise ValueError("steps: must be a list")
+    for key in plan:
+        require_one_of(key, ["hosts", "last_loss", "steps", "seed", "about", "fault", "breaks"], "key")
+    require_one_of(plan.get("hosts"), range(1, HOSTS_MAX + 1), "hosts")
+    require_one_of(plan.setdefault("last_loss", HOST_NAMES[plan["hosts"] - 1]), HOST_NAMES, "last_loss")
+    for index, step in enumerate(plan["steps"]):
+        check_step(step, f"steps[{index}]")
+    return plan
+
+
+def has_kind(plan, name):
+    return any(step["kind"] == name for step in plan["steps"])
+
+
+def as_text(plan):
+    """JSON with one step a line."""
+    head = json.dumps({key: value for key, value in plan.items() if key != "steps"})[:-1]
+    return head + ', "steps": [' + ",".join(f"\n  {json.dumps(step)}" for step in plan["steps"]) + "]}"

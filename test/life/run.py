@@ -1,0 +1,120 @@
+"""run: one life from its first day to its last loss. It only records; judge.py decides."""
+import contextlib
+import time
+
+from life import judge, load, machines, outside, plan, steps
+from life.cluster import Cluster, for_each
+
+ADVICE_SECONDS = 330  # some checks look back for five minutes
+ADVICE_TRIES = 2  # of one command
+STRAY_KEYS = """grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca \
+    --exclude-dir=settings --exclude-dir=journal --exclude-dir=systemd"""
+KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/")
+
+
+def type_advice(cluster, advice):
+    """The operator says yes when a command asks, and knows where the kit is."""
+    command = advice["command"]
+    if command == "sudo cx-backup kit":
+        with contextlib.suppress(machines.Failure):
+            cluster.make_kit()
+    else:
+        is_asking = command.startswith(("caxton runbook", "caxton rolling-"))
+        cluster.type(command + " --yes" * (is_asking and " -- " not in command), cluster.hosts.get(advice["node_id"]), timeout=300)
+
+
+def follow_advice(cluster):
+    """Types what `caxton status` prints, until that is healthy. Returns the last status."""
+    deadline, typed = time.monotonic() + ADVICE_SECONDS, []
+    while not (status := cluster.status())["healthy"] and time.monotonic() < deadline:
+        if status["healthy"] is not None and status["advice"] is None and status["recoverable"]:
+            break  # release 0.3.0
+        time.sleep(10)  # what is about to end by itself needs no command
+        for advice in cluster.status()["advice"] or []:
+            if advice in (status["advice"] or []) and typed.count(advice) < ADVICE_TRIES:
+                typed.append(advice)
+                type_advice(cluster, advice)
+    return status
+
+
+def find_leftovers(cluster):
+    """[KIND, WHAT] for each. Only cx knows its locks and silences; the rest is seen from outside."""
+    def items(command, key):
+        answer = cluster.ask(command)
+        if answer is None:
+            found.append(["no_answer", command])
+        return answer[key] if answer else []
+
+    found = []
+    found += [["lock", lease["name"]] for lease in items("caxton lock list", "leases")
+              if not any(name in lease["name"] for name in ["roamer", "chores"])]
+    found += [["silence", f"{silence['subject']}: {silence['reason']}"] for silence in items("cx-health alerts", "silences")]
+    found += [["drain", member["node_id"]] for member in items("caxton cluster members --status alive", "members")
+              if member["tags"].get("state", "active") != "active"]
+    found += [["gossip_key", member["node_id"]] for member in items("caxton cluster keys list", "members") if len(member["key_ids"]) > 1]
+    for host in cluster.living():
+        if not cluster.outside.is_balanced(host.name):
+            found.append(["copy_out", host.name])
+        units = host.machine.as_root("systemctl --failed --plain --no-legend").out
+        found += [["failed_unit", f"{host.name}: {line.split()[0]}"] for line in units.splitlines()]
+        found += [["key", f"{host.name}: {path}"] for path in host.machine.as_root(STRAY_KEYS).out.splitlines()
+                  if host.name != cluster.ca_host or not path.startswith(KEYS_OF_CA_HOST)]
+    return found
+
+
+def note_ending(cluster):
+    status = follow_advice(cluster)
+    is_clean = machines.poll(40, lambda: not find_leftovers(cluster), 10)
+    runs = cluster.ask("caxton runs chores --limit 9999")
+    cluster.history.write(
+        "ending", status=status, leftovers=[] if is_clean else find_leftovers(cluster),
+        versions={host.name: load.ask(host.machine.address, "/")[1].get("version") for host in cluster.living()},
+        reported=runs and [[run["name"], outside.seconds_of(run["planned_at"])] for run in runs["runs"]
+                           if run.get("planned_at") and run["status"] not in ["ok", "running"]])
+
+
+def lose_last_host(cluster, wanted):
+    recoverable = cluster.status()["recoverable"]
+    hosts = sorted((host for host in cluster.living() if host.name in recoverable), key=lambda host: host.name != wanted)
+    if hosts:
+        cluster.destroy(hosts[0])
+        with contextlib.suppress(machines.Failure):  # the history has it
+            cluster.recover(hosts[0])
+
+
+def keep_logs(cluster, folder):
+    for host in cluster.hosts.values():
+        if host.machine:
+            logs = host.machine.as_root("journalctl -q -o short-unix; cat /var/log/caxton/*.log")
+            (folder / f"{host.name}-{host.machine.name}.log").write_text(logs.out)
+
+
+def live_on(cluster, chosen, folder):
+    history = cluster.history
+    cluster.set_up(chosen["hosts"])
+    visitors = load.Load(history, cluster.agents)
+    machines.wait_until(60, lambda: {request.get("host") for request in history.ledgers()["requests"]} >= set(cluster.hosts), "uploads")
+    for_each(lambda host: (cluster.back_up(host), cluster.drill(host)), cluster.living())
+    machines.wait_until(240, lambda: cluster.status()["healthy"], "the new cluster to be healthy", 3)
+
+    history.write("phases", name="living")
+    steps.Performer(cluster).take_all(chosen["steps"])
+    history.write("phases", name="calm")
+    if not cluster.lost():
+        note_ending(cluster)
+        keep_logs(cluster, folder)
+        history.write("phases", name="last_loss")
+        lose_last_host(cluster, chosen["last_loss"])
+    visitors.over.set()
+    history.write("phases", name="quiet")
+    machines.poll(120, lambda: not list(judge.find_lost_messages(history.ledgers())), 2)
+    history.write("phases", name="over")
+
+
+def live(chosen, history, folder, base_disk, first_package, package):
+    with machines.network():
+        cluster = Cluster(history, base_disk, first_package, package, plan.has_kind(chosen, "full_disk"))
+        try:
+            live_on(cluster, chosen, folder)
+        finally:
+            keep_logs(cluster, folder)
