@@ -34,7 +34,7 @@ CX_MUST_CHECK bool cx_lease_open(cx_api *api, const cx_api_nodes *nodes, int64_t
 /* Does not release the lease: if it is held, it expires. */
 void cx_lease_close(cx_lease_client **owner);
 
-/* Blocks until the lease is held or wait_ms is over. BUSY names the holder, NO_MAJORITY the nodes
+/* Blocks until the lease is held or wait_ms is over; a tie may take some seconds more. BUSY names the holder, NO_MAJORITY the nodes
  * that did not answer; then nothing is held. `remark` (may be NULL) is told now and then whom we wait
  * for. */
 typedef void cx_lease_remark(const char *text, void *arg);

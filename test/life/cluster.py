@@ -1,10 +1,10 @@
 """cluster: the hosts, and the sudo user who sets them up and replaces them as the manual says."""
 import concurrent.futures
+import contextvars
 import dataclasses
 import itertools
 import json
 import os
-import threading
 import time
 
 from life import machines, outside
@@ -17,14 +17,25 @@ UNIT = "[Service]\nUser=www-data\nNice=-10\nExecStart=/srv/shop/current/serve\nR
 def for_each(function, items):
     """Side by side. The first failure is raised when all have ended."""
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        return list(pool.map(function, items))
+        futures = [pool.submit(contextvars.copy_context().run, function, item) for item in items]
+    return [future.result() for future in futures]
+
+
+@dataclasses.dataclass
+class Keyboard:
+    """Of one step."""
+    ctrl_c: float | str | None = None
+    interrupted: bool = False
+
+
+KEYBOARD = contextvars.ContextVar("keyboard")
 
 
 @dataclasses.dataclass
 class Host:
     """A node, and the machine that it has today."""
     name: str
-    machine: machines.Machine | None
+    machine: machines.Machine  # of a lost host: the destroyed one, until a recovery begins
     end_loss: object = None  # while it is lost: ends that trouble
     has_clerk: bool = False  # an agent is pinned to it
 
@@ -38,7 +49,6 @@ class Cluster:
         self.version = "1"  # of the shop, for a new host
         self.kit = {}  # its files, kept outside the cluster
         self.numbers, self.machine_numbers = itertools.count(2), itertools.count(1)
-        self.keyboard = threading.local()  # ctrl_c and interrupted of the step that this thread takes
         self.outside = outside.Outside(history, base_disk)
         self.outside.publish_shop(self.version)
         self.outside.publish_update(1)
@@ -61,10 +71,11 @@ class Cluster:
     def type(self, command, host=None, is_main=False, **options):
         """Types it on that host, or on the CA's, where the owner's certificate is. A step's Ctrl-C hits only a main command."""
         host, began = host or self.hosts[self.ca_host], time.time()
-        ctrl_c = getattr(self.keyboard, "ctrl_c", None) if is_main else None
-        result = host.machine.as_user(command, ctrl_c=ctrl_c, **options) if host.machine else machines.Result(255, "", "it is lost")
+        keyboard = KEYBOARD.get(Keyboard())
+        ctrl_c = keyboard.ctrl_c if is_main else None
+        result = host.machine.as_user(command, ctrl_c=ctrl_c, **options)
         if result.interrupted:
-            self.keyboard.ctrl_c, self.keyboard.interrupted = None, True
+            keyboard.ctrl_c, keyboard.interrupted = None, True
         output = {} if result.status == 0 else {"err": result.err[-1500:], "out": result.out[-1500:]}
         self.history.write("commands", began=began, host=host.name, command=command, status=result.status, **output)
         return result
@@ -78,7 +89,7 @@ class Cluster:
     def ask(self, command):
         """The JSON of the first host that gives one, or None."""
         for host in sorted(self.living(), key=lambda host: host.name != self.ca_host):
-            if (machine := host.machine) and (answer := machine.as_user(f"sudo {command} --json", timeout=90).json()):
+            if answer := host.machine.as_user(f"sudo {command} --json", timeout=90).json():
                 return answer
         return None
 
@@ -179,8 +190,6 @@ class Cluster:
 
     def run_with_kit(self, command, host):
         """The kit is on that host only meanwhile. Returns its files as the command has left them."""
-        if not host.machine:
-            raise machines.Failure(f"{host.name} is lost")
         files = [host.machine.disk / "home/ops" / name for name in ["recovery-kit.age", "passphrase"]]
         for name, content in self.kit.items():
             host.machine.write(f"/home/ops/{name}", content, 0o600)
@@ -199,21 +208,21 @@ class Cluster:
     def destroy(self, host):
         is_recoverable = host.name in self.status()["recoverable"]
         host.end_loss = self.history.begin_trouble("off", "lost_disk", host.name)
-        machine, host.machine = host.machine, None
-        machine.power_off()
+        host.machine.power_off()
         self.history.write("losses", host=host.name, recoverable=is_recoverable)
 
     def recover(self, host):
         """On a new machine; a second try is on the same one."""
-        host.machine = host.machine or self.new_machine(host.name)
+        if not host.machine.init_pid():
+            host.machine = self.new_machine(host.name)
         record = {"began": time.time(), "host": host.name}
         try:
             self.run_with_kit(f"sudo caxton recover {KIT} --node-id {host.name} --yes", host)
+            rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").check().out.split()
         except machines.Failure as failure:
-            is_interrupted = getattr(self.keyboard, "interrupted", False)
+            is_interrupted = KEYBOARD.get(Keyboard()).interrupted
             self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure))
             raise
-        rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").out.split()
         files = [file.name for file in (host.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
         self.history.write("recoveries", **record, outcome="done", rows=rows, files=files)
         self.outside.balance(host.name, host.machine.address)

@@ -23,14 +23,16 @@ RULES = {
 }
 PAGE_SECONDS = 90  # node_down waits for 30 in settings/policies/alerts.yaml
 SETTLE_SECONDS = 60  # after a trouble, until gossip, leases and the balancer have caught up
+EDGE_SECONDS = 15  # the ends of a span are not sharp: a boot, for example, is noted only when it is over
 RECEIVER_SECONDS = 300  # a receiver that has refused is tried again every few minutes
 LATE_JOB_SECONDS = 200  # a planned time without a run is critical after 3 minutes
 DUMP_SECONDS = 30  # from the begin of a backup to its dump, at most
 BEAT_SECONDS = 15  # a job that is silent for longer has ended
+RELEASE_WITHOUT_ADVICE = "0.3.0"
 PERIODS = {"chores.tick": 60, "chores.import": 180}  # settings/services/chores.yaml
 
 UNUSABLE = {"off", "node", "cut", "disk"}  # effects by which a node may fail its work
-# For each effect, the alerts that tell of it. A warning is enough where the application still works.
+# For each effect, the alerts that tell of it.
 TOLD_BY = {
     "off": {"node_down", "cluster_split_brain"},
     "node": {"node_down", "cluster_split_brain"},
@@ -40,6 +42,7 @@ TOLD_BY = {
     "watcher": {"watcher_down"},
     "checks": {"host_not_watched", "service_down", "timer_failed"},
 }
+WARNING_IS_ENOUGH = {"watcher", "checks"}  # the application still works
 
 
 @dataclasses.dataclass(frozen=True)
@@ -71,15 +74,17 @@ def begin_of(ledgers, phase):
     return next((record["at"] for record in ledgers["phases"] if record["name"] == phase), math.inf)
 
 
+def unfinished_kinds(ledgers, at):
+    """The operators' kinds whose last step by then has not ended well."""
+    last = {step["kind"]: step for step in taken_steps(ledgers) if step["by"] == "operator" and step["until"] <= at}
+    return {kind for kind, step in last.items() if step.get("outcome") != "done"}
+
+
 def with_context(cause, ledgers, begin, end):
-    """Adds the troubles and the operators' steps of that time. A step that stopped half-way counts from then on."""
+    """Adds the troubles and the operators' steps of that time, and what was unfinished by then."""
     words = {trouble["cause"] for trouble in overlapping(ledgers["troubles"], begin, end) if trouble["effect"] != "maintenance"}
-    for step in taken_steps(ledgers):
-        if step["by"] == "operator" and step["at"] <= end:
-            if step.get("outcome") in ["failed", "interrupted"]:
-                words.add(f"unfinished_{step['kind']}")
-            elif begin <= step["until"]:
-                words.add(step["kind"])
+    words |= {step["kind"] for step in overlapping(taken_steps(ledgers), begin, end) if step["by"] == "operator"}
+    words |= {f"unfinished_{kind}" for kind in unfinished_kinds(ledgers, end)}
     words.discard(cause)
     return f"{cause} with {' '.join(sorted(words))}" if words else cause
 
@@ -99,10 +104,22 @@ def is_firing_in(notices, begin, end):
 
 def may_be_quiet(ledgers, trouble, at):
     """Nobody can send, the host is in maintenance, or the alert of a dead host stands for this one."""
-    folded_into = set() if trouble["effect"] in ["off", "node", "cut"] else {"off", "node", "cut"}
-    return (troubles_in(ledgers, {"receiver"}, at - RECEIVER_SECONDS, at)
-            or troubles_in(ledgers, {"maintenance", *folded_into}, at, at, trouble["host"])
-            or all(troubles_in(ledgers, {"off", "watcher"}, at, at, host) for host in members_at(ledgers, at)))
+    effect, host = trouble["effect"], trouble["host"]
+    folded_into = set() if effect in ["off", "node", "cut"] else {"off", "node", "cut"}
+    # A change of all copies of the shop excuses no host's death.
+    return (any(other["host"] or effect == "service" for other in troubles_in(ledgers, {"maintenance", *folded_into}, at, at, host))
+            or any(at - RECEIVER_SECONDS <= refusal["at"] <= at for refusal in ledgers["refusals"])
+            or all(troubles_in(ledgers, {"off", "watcher"}, at, at, member) for member in members_at(ledgers, at)))
+
+
+def page_deadline(ledgers, trouble):
+    """None: no page is due."""
+    loud_seconds = 0
+    for at in range(math.ceil(trouble["at"]), int(trouble["until"])):
+        loud_seconds = 0 if may_be_quiet(ledgers, trouble, at) else loud_seconds + 1
+        if loud_seconds == PAGE_SECONDS:
+            return at
+    return None
 
 
 def as_seen(ledgers):
@@ -116,16 +133,12 @@ def as_seen(ledgers):
 
 def find_unpaged(ledgers):
     for trouble in as_seen(ledgers):
-        if trouble["effect"] not in TOLD_BY:
-            continue
-        seconds = range(math.ceil(trouble["at"]), int(trouble["until"]))
-        is_due = any(not is_quiet and len(list(run)) >= PAGE_SECONDS
-                     for is_quiet, run in itertools.groupby(bool(may_be_quiet(ledgers, trouble, at)) for at in seconds))
-        notices = [notice for notice in ledgers["notices"] if tells_of(notice, trouble)]
-        # A page that only the host's return sets off is too late.
-        if is_due and not is_firing_in(notices, trouble["at"], max(trouble["at"] + PAGE_SECONDS, trouble["until"] - SETTLE_SECONDS / 2)):
+        deadline = trouble["effect"] in TOLD_BY and page_deadline(ledgers, trouble)
+        notices = [notice for notice in ledgers["notices"]
+                   if tells_of(notice, trouble) and (notice["severity"] == "critical" or trouble["effect"] in WARNING_IS_ENOUGH)]
+        if deadline and not is_firing_in(notices, trouble["at"], deadline):
             yield Finding("paged", with_context(trouble["cause"], ledgers, trouble["at"], trouble["until"]), trouble["at"],
-                          f"{trouble['cause']} on {trouble['host']} lasted {len(seconds)} s, and the receiver did not hear of it in time")
+                          f"{trouble['cause']} on {trouble['host']} lasted {trouble['until'] - trouble['at']:.0f} s, and no alert came in time")
 
 
 def has_cause(ledgers, page):
@@ -156,15 +169,19 @@ def has_cause(ledgers, page):
 def find_false_pages(ledgers):
     for page in ledgers["notices"]:
         if page["severity"] == "critical" and page["status"] == "firing" and not has_cause(ledgers, page):
-            yield Finding("page_has_cause", with_context(page["name"], ledgers, page["since"] - 10, page["at"]), page["at"],
+            yield Finding("page_has_cause", with_context(page["name"], ledgers, page["since"] - EDGE_SECONDS, page["at"]), page["at"],
                           f"{page['name']} {page['subject']}: {page['message']}")
 
 
 def find_early_all_clears(ledgers):
-    """The ends of a trouble are not sharp: an all-clear may be on its way as it begins, and a boot is noted only when it is over."""
     for notice, trouble in itertools.product(ledgers["notices"], as_seen(ledgers)):
-        if (notice["status"] == "resolved" and notice["name"] not in ["cluster_split_brain", "timer_failed"] and tells_of(notice, trouble)
-                and trouble["at"] + SETTLE_SECONDS < notice["at"] < trouble["until"] - 10 and trouble["effect"] != "checks"):
+        if notice["status"] != "resolved" or not tells_of(notice, trouble) or notice["at"] >= trouble["until"] - EDGE_SECONDS:
+            continue
+        told = [other for other in ledgers["notices"] if tells_of(other, trouble) and other["at"] <= notice["at"] + 1]
+        # The all-clear of an earlier failure may be on its way as this one begins.
+        is_about_it = (notice["at"] > trouble["at"] + SETTLE_SECONDS
+                       or any(other["status"] == "firing" and other["at"] > trouble["at"] for other in told))
+        if is_about_it and not is_firing_in(told, math.inf, math.inf):
             yield Finding("all_clear", with_context(trouble["cause"], ledgers, notice["at"], notice["at"]), notice["at"],
                           f"{notice['name']} {notice['subject']} is resolved while {trouble['cause']} lasts on {trouble['host']}")
 
@@ -191,10 +208,13 @@ def rows_to_expect(ledgers, loss, recovery):
               if request["result"] == "ok" and request["host"] == loss["host"] and since < request["at"] < until)}
 
 
-def is_hindered(ledgers, loss, recovery):
-    """The storage was away or has lost backups since cx last looked, or another fault struck meanwhile."""
-    during = troubles_in(ledgers, {"storage", "daemon", "maintenance", *UNUSABLE}, recovery["began"], recovery["at"])
-    return (any(trouble["cause"] != "lost_disk" for trouble in during) or troubles_in(ledgers, {"backups_gone"}, loss["at"], recovery["at"]))
+def is_owed(ledgers, loss, recovery):
+    """cx has called the host recoverable, or the storage has all its backups. And no other fault has struck meanwhile."""
+    during = troubles_in(ledgers, {"storage", "daemon", *UNUSABLE}, recovery["began"], recovery["at"])
+    if any(trouble["cause"] != "lost_disk" for trouble in during):
+        return False
+    return (last_before(ledgers["backups"], loss["host"], loss["at"]) or loss["recoverable"]) and not troubles_in(
+        ledgers, {"backups_gone"}, loss["at"] if loss["recoverable"] else 0, recovery["at"])
 
 
 def find_false_recoveries(ledgers):
@@ -202,8 +222,8 @@ def find_false_recoveries(ledgers):
         host, at = recovery["host"], recovery["at"]
         loss = last_before(ledgers["losses"], host, at)
         is_last_try = not any(other["host"] == host and other["at"] > at for other in ledgers["recoveries"])
-        if recovery["outcome"] == "failed" and is_last_try and loss["recoverable"] and not is_hindered(ledgers, loss, recovery):
-            yield Finding("ok_is_true", with_context("recovery_fails", ledgers, 0, at), at, f"{host} was recoverable: {recovery['error']}")
+        if recovery["outcome"] == "failed" and is_last_try and is_owed(ledgers, loss, recovery):
+            yield Finding("ok_is_true", with_context("recovery_fails", ledgers, 0, at), at, f"{host} stays lost: {recovery['error']}")
         if recovery["outcome"] != "done":
             continue
         if missing := rows_to_expect(ledgers, loss, recovery) - set(recovery["rows"]):
@@ -225,9 +245,10 @@ def find_false_recoveries(ledgers):
 
 def find_false_health(ledgers):
     for trouble in troubles_in(ledgers, {"backups_gone"}, 0, math.inf):
-        statuses = [status for status in ledgers["statuses"] if status["at"] > trouble["at"] and status["healthy"] is not None]
+        begin, end = trouble["at"], trouble["until"] + PAGE_SECONDS
+        statuses = [status for status in ledgers["statuses"] if begin < status["at"] <= end and status["healthy"] is not None]
         names = [check["name"] for status in statuses for check in status["failing"]]
-        names += [notice["name"] for notice in ledgers["notices"] if notice["at"] > trouble["at"]]
+        names += [notice["name"] for notice in ledgers["notices"] if begin < notice["at"] <= end]
         if statuses and not any("backup" in name or "recoverable" in name for name in names):
             yield Finding("ok_is_true", f"unnoticed_{trouble['cause']}", trouble["at"], "backups are gone, and no status or alert says so")
     for ending in ledgers["ending"]:
@@ -245,7 +266,7 @@ def find_lost_messages(ledgers):
     for loss in ledgers["losses"]:
         recovery = next((record for record in ledgers["recoveries"]
                          if record["host"] == loss["host"] and record["at"] > loss["at"] and record["outcome"] == "done"), None)
-        since, until = (saved_until(ledgers, loss, recovery["at"]) - SETTLE_SECONDS / 6, loss["at"]) if recovery else (0, math.inf)
+        since, until = (saved_until(ledgers, loss, recovery["at"]) - EDGE_SECONDS, loss["at"]) if recovery else (0, math.inf)
         undone += [message for message in ledgers["accepted"] if since <= message["at"] and message["began"] <= until
                    and (message["via"] == loss["host"] or message["agent"] in ["roamer", f"clerk-{loss['host']}"])]
     accepted = [message for message in ledgers["accepted"] if message["at"] < begin_of(ledgers, "quiet")]
@@ -263,8 +284,9 @@ def find_wrong_planned_times(ledgers):
     pages = [notice for notice in ledgers["notices"] if notice["subject"] == "chores"]
     for ending, (job, period) in itertools.product(ledgers["ending"], PERIODS.items()):
         for planned in range(math.ceil(begin_of(ledgers, "living") / period) * period, int(ending["at"] - LATE_JOB_SECONDS), period):
+            told_by = max([planned + LATE_JOB_SECONDS, *(each["until"] for each in troubles_in(ledgers, UNUSABLE, planned, planned + period))])
             if not (starts[job, planned] or ending["reported"] is None or [job, planned] in ending["reported"]
-                    or is_firing_in(pages, planned, ending["at"])):
+                    or is_firing_in(pages, planned, told_by + PAGE_SECONDS)):
                 yield Finding("planned_times", with_context("unreported", ledgers, planned, planned + period), planned,
                               f"{job} did not run, and neither `caxton runs` nor an alert says so")
 
@@ -280,7 +302,7 @@ def find_cut_off_work(ledgers):
         begin, end = run["at"], run["at"] + BEAT_SECONDS
         is_called_off = not run["planned"] and any(step["kind"] == "start_job" and step.get("outcome") == "interrupted"
                                                    for step in overlapping(ledgers["steps"], begin, end))
-        if not is_called_off and not troubles_in(ledgers, UNUSABLE, begin - SETTLE_SECONDS / 2, end):
+        if not is_called_off and not troubles_in(ledgers, UNUSABLE, begin - 2 * EDGE_SECONDS, end):
             yield Finding("changes", with_context("job_cut_off", ledgers, begin, end), begin, f"{run['job']} on {run['host']} did not end")
 
 
@@ -291,11 +313,10 @@ def find_failed_calls(ledgers):
             if call["result"] != "failed" or begin < begin_of(ledgers, "living"):
                 continue
             # A single host has no other copy to serve while it is changed.
-            is_alone = len(members_at(ledgers, begin)) == 1 and any(
-                trouble["at"] <= end for trouble in ledgers["troubles"] if trouble["effect"] == "maintenance"
-                and (begin - 15 <= trouble["until"] or "unfinished" in with_context("", ledgers, begin, end)))
+            is_alone = len(members_at(ledgers, begin)) == 1 and (
+                troubles_in(ledgers, {"maintenance"}, begin - EDGE_SECONDS, end) or unfinished_kinds(ledgers, end))
             if not is_alone and not troubles_in(ledgers, effects, begin - SETTLE_SECONDS, end):
-                yield Finding("changes", with_context(cause, ledgers, begin - 15, end), begin, call["error"])
+                yield Finding("changes", with_context(cause, ledgers, begin - EDGE_SECONDS, end), begin, call["error"])
 
 
 # ---- the end
@@ -305,8 +326,10 @@ def find_bad_ending(ledgers):
         status, at = ending["status"], ending["at"]
         if status["healthy"] is None:
             yield Finding("advice", with_context("no_status", ledgers, 0, at), at, "`caxton status` answers on no host")
-        if status["advice"] is None and not status["healthy"]:
+        if status["advice"] is None and not status["healthy"] and ending["release"] == RELEASE_WITHOUT_ADVICE:
             continue
+        if status["healthy"] and not status["recoverable"]:
+            yield Finding("advice", with_context("recoverable", ledgers, 0, at), at, "all is healthy, and no host is recoverable")
         for check in status["failing"]:
             yield Finding("advice", with_context(check["name"], ledgers, 0, at), at, f"{check['node_id'] or 'cluster'}: {check['message']}")
         for kind, what in ending["leftovers"]:
@@ -319,11 +342,14 @@ def find_unknown(ledgers):
         if count := sum(call["result"] == "unknown" for call in ledgers[ledger]):
             yield f"{count} {ledger} got no answer"
     if not ledgers["ending"]:
-        yield "advice and leftovers: a host stayed lost"
-    elif ledgers["ending"][0]["status"]["advice"] is None:
-        yield "advice: this status has none"
-    if not any(loss["at"] > begin_of(ledgers, "last_loss") for loss in ledgers["losses"]):
-        yield "the last loss: no host was recoverable"
+        yield "advice, leftovers, missed times and the last loss: a host stayed lost"
+    for ending in ledgers["ending"]:
+        if ending["status"]["advice"] is None:
+            yield "advice: the status has none"
+        if ending["reported"] is None:
+            yield "missed times: `caxton runs` gave no answer"
+        if not any(loss["at"] > ending["at"] for loss in ledgers["losses"]):
+            yield "the last loss: no host was recoverable"
 
 
 def count_overlaps(ledgers):

@@ -81,7 +81,7 @@ def journey(*arguments, stdin="", timeout=600, ctrl_c=None):
                 send(signal.SIGKILL)
                 process.wait()
                 return Result(None, read_all(out), read_all(err), interrupted)
-            if ctrl_c and not interrupted and (ctrl_c in read_all(out) if isinstance(ctrl_c, str) else seconds > ctrl_c):
+            if ctrl_c is not None and not interrupted and (ctrl_c in read_all(out) if isinstance(ctrl_c, str) else seconds > ctrl_c):
                 interrupted = send(signal.SIGINT)
             time.sleep(min(0.2, 0.02 + seconds / 10))
         return Result(process.returncode, read_all(out), read_all(err), interrupted)
@@ -130,7 +130,7 @@ class Machine:
         file.write_bytes(content if isinstance(content, bytes) else content.encode())
         file.chmod(mode)
 
-    def boot_id(self):
+    def init_pid(self):
         """The process id of its systemd; None while it is off."""
         try:
             pid = int(self.disk.with_suffix(".pid").read_text())
@@ -149,14 +149,14 @@ class Machine:
         self.wait_for_boot()
 
     def power_off(self):
-        wait_until(60, self.boot_id, f"{self.name} to end its reboot", 0.2)
-        pid = self.boot_id()
+        wait_until(60, self.init_pid, f"{self.name} to end its reboot", 0.2)
+        pid = self.init_pid()
         journey("power_off", self.name).check()
         wait_until(60, lambda: not os.path.exists(f"/proc/{pid}"), f"{self.name} to end", 0.2)
 
     def call(self, function, *arguments, **options):
         # The process id of a machine that is off may by now belong to another process.
-        return journey(function, self.name, *arguments, **options) if self.boot_id() else Result(255, "", f"{self.name} is off")
+        return journey(function, self.name, *arguments, **options) if self.init_pid() else Result(255, "", f"{self.name} is off")
 
     def as_root(self, commands, **options):
         return self.call("on", "bash", "-ec", commands, **options)

@@ -12,9 +12,9 @@ operator = functools.partial(kind, "operator")
 def run_across_reboot(cluster, command, run_kind, host=None):
     """A command that reboots its own host dies with it, and its run goes on after the boot."""
     machine = (host or cluster.hosts[cluster.ca_host]).machine
-    boot_id = machine and machine.boot_id()
+    init_pid = machine.init_pid()
     result = cluster.type(command, host, is_main=True)
-    if not boot_id or not machines.poll(15, lambda: not machine.is_up() or machine.boot_id() != boot_id):
+    if not init_pid or not machines.poll(15, lambda: not machine.is_up() or machine.init_pid() != init_pid):
         result.check()
         return
 
@@ -55,7 +55,11 @@ def remove_host(cluster, host):
     host.has_clerk = False
     cluster.outside.balance(host.name, None)
     with cluster.history.trouble("maintenance", "remove_host", host.name):
-        cluster.run(f"sudo caxton remove-node {host.name} --yes")
+        try:
+            cluster.run(f"sudo caxton remove-node {host.name} --yes")
+        except machines.Failure:
+            cluster.outside.balance(host.name, host.machine.address)
+            raise
     del cluster.hosts[host.name]
     cluster.note_members()
     host.machine.power_off()
@@ -63,9 +67,11 @@ def remove_host(cluster, host):
 
 @operator(costs=15, hosts=(3, 4), seconds=[20, 100])
 def drain(cluster, host, seconds):
-    cluster.run(f"caxton drain enter {host.name}")
-    time.sleep(seconds)
-    cluster.type(f"caxton drain exit {host.name}").check()
+    try:
+        cluster.run(f"caxton drain enter {host.name}")
+        time.sleep(seconds)
+    finally:  # the operator does not forget it, though the host may be away for a while
+        machines.poll(180, lambda: host.end_loss or cluster.type(f"caxton drain exit {host.name}").status == 0, 15)
 
 
 def deploy_version(cluster, version):
@@ -182,9 +188,7 @@ def upgrade(cluster):
     """A plan with this step begins with the last release."""
     cluster.package = cluster.next_package
     for host in sorted(cluster.living(), key=lambda host: host.name == cluster.ca_host):
-        if not (machine := host.machine):
-            continue
-        machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
+        host.machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
         cluster.type("sudo dpkg --configure -a", host)  # as apt asks for after Ctrl-C
         with cluster.history.trouble("maintenance", "upgrade", host.name):
             cluster.run(machines.block("doc/upgrading.md", "Upgrade"), host, stdin="y\n")

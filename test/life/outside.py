@@ -56,6 +56,7 @@ class Web(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         alerts = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["alerts"]
         if self.server.outside.is_receiver_away:
+            self.server.outside.history.write("refusals")
             self.answer(503)
             return
         for alert in alerts:

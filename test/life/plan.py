@@ -5,7 +5,8 @@
 A step begins when all earlier ones have ended; with `after`, so many seconds after the begin of the one before it. `ctrl_c` interrupts
 an operator after so many seconds, or when the command prints that text. The other keys are the choices of its kind.
 `last_loss` is the host that is destroyed in the end, if cx calls it recoverable; otherwise another one is.
-A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: how release 0.3.0 fails it.
+A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: the rule and cause by which
+it fails while cx has that fault, as release 0.3.0 has.
 """
 import json
 import random
@@ -19,17 +20,28 @@ SECONDS_MAX = 3600
 HOST_NAMES = [f"node-{number}" for number in range(1, HOSTS_MAX + 1)]
 
 
+def deal_kinds(seed, by):
+    """Two kinds. Seeds take them in turn from a shuffled deck, so that a few seeds in a row have all kinds."""
+    deck = sorted(name for name, kind in KINDS.items() if kind.by == by)
+    round_number, turn = divmod(seed - 1, (len(deck) + 1) // 2)
+    rng = random.Random(f"{by} {round_number}")
+    while True:
+        rng.shuffle(deck)
+        pairs = list(zip(deck[::2], [*deck[1::2], deck[0]], strict=False))
+        if all(set(KINDS[first].hosts) & set(KINDS[second].hosts) for first, second in pairs):
+            return pairs[turn]
+
+
 def draw(seed):
     """A seed has only four kinds, so that each pair of them is likely to meet."""
     rng = random.Random(seed)
-    count = rng.choice([1, 2, 2, 3, 3, 3, 3, 4])
+    kinds = [*deal_kinds(seed, "operator"), *deal_kinds(seed, "world")]
+    count = rng.choice([count for count in [1, 2, 2, 3, 3, 3, 3, 4] if all(count in KINDS[name].hosts for name in kinds)])
     hosts = HOST_NAMES[:count]
-    kinds = [name for by in ["operator", "world"]
-             for name in rng.sample(sorted(name for name, kind in KINDS.items() if kind.by == by and count in kind.hosts), 2)]
     unused = rng.sample(kinds, len(kinds))
     steps, began, busy_until, host = [], 0, 0, rng.choice(hosts)
     while unused or busy_until < PLAN_SECONDS:
-        name = unused.pop() if unused else rng.choice(kinds)
+        name = unused.pop() if unused else rng.choice([name for name in kinds if name != "upgrade"])
         kind = KINDS[name]
         step = {"kind": name, **{choice: rng.choice(values) for choice, values in kind.choices.items()}}
         if kind.has_host:  # often that of the step before

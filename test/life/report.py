@@ -59,7 +59,8 @@ def report(chosen, records, known):
             new.append(first)
             lines += [f"BROKEN: {line}", f"  the rule: {judge.RULES[first.rule]}", *events_around(records, first.at)]
     expected = [entry for entry in known if entry.fault == chosen.get("fault")]
-    is_fixed = expected and not any(entry.covers(finding) for entry in expected for finding in findings)
+    is_fixed = expected and not any(entry.covers(finding) and f"{finding.rule} {finding.cause}".startswith(chosen.get("breaks", ""))
+                                    for entry in expected for finding in findings)
     if is_fixed:
         lines.append(f"NOT SEEN: {chosen['fault']} is known, and its plan passes. If it is fixed, remove it from test/life/known")
     lines += [f"unknown: {text}" for text in judge.find_unknown(ledgers)]

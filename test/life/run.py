@@ -7,9 +7,8 @@ from life.cluster import Cluster, for_each
 
 ADVICE_SECONDS = 330  # some checks look back for five minutes
 ADVICE_TRIES = 2  # of one command
-STRAY_KEYS = """grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca \
-    --exclude-dir=settings --exclude-dir=journal --exclude-dir=systemd"""
-KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/")
+FIND_KEYS = "grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca"
+KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/", "/home/ops/settings/secrets/")
 
 
 def type_advice(cluster, advice):
@@ -46,8 +45,9 @@ def find_leftovers(cluster):
         return answer[key] if answer else []
 
     found = []
+    busy_jobs = {run["job"] for run in cluster.history.ledgers()["jobs"] if run["at"] > time.time() - judge.BEAT_SECONDS}
     found += [["lock", lease["name"]] for lease in items("caxton lock list", "leases")
-              if not any(name in lease["name"] for name in ["roamer", "chores"])]
+              if not any(name in lease["name"] for name in busy_jobs)]
     found += [["silence", f"{silence['subject']}: {silence['reason']}"] for silence in items("cx-health alerts", "silences")]
     found += [["drain", member["node_id"]] for member in items("caxton cluster members --status alive", "members")
               if member["tags"].get("state", "active") != "active"]
@@ -57,17 +57,22 @@ def find_leftovers(cluster):
             found.append(["copy_out", host.name])
         units = host.machine.as_root("systemctl --failed --plain --no-legend").out
         found += [["failed_unit", f"{host.name}: {line.split()[0]}"] for line in units.splitlines()]
-        found += [["key", f"{host.name}: {path}"] for path in host.machine.as_root(STRAY_KEYS).out.splitlines()
+        found += [["key", f"{host.name}: {path}"] for path in host.machine.as_root(FIND_KEYS).out.splitlines()
                   if host.name != cluster.ca_host or not path.startswith(KEYS_OF_CA_HOST)]
     return found
 
 
 def note_ending(cluster):
     status = follow_advice(cluster)
-    is_clean = machines.poll(40, lambda: not find_leftovers(cluster), 10)
+    leftovers = find_leftovers(cluster)
+    for _ in range(4):  # what only passes is not left over
+        if leftovers:
+            time.sleep(10)
+            leftovers = [each for each in find_leftovers(cluster) if each in leftovers]
     runs = cluster.ask("caxton runs chores --limit 9999")
     cluster.history.write(
-        "ending", status=status, leftovers=[] if is_clean else find_leftovers(cluster),
+        "ending", status=status, release=cluster.hosts[cluster.ca_host].machine.as_root("dpkg-query -W -f '${Version}' cx").out,
+        leftovers=leftovers,
         versions={host.name: load.ask(host.machine.address, "/")[1].get("version") for host in cluster.living()},
         reported=runs and [[run["name"], outside.seconds_of(run["planned_at"])] for run in runs["runs"]
                            if run.get("planned_at") and run["status"] not in ["ok", "running"]])
@@ -84,18 +89,26 @@ def lose_last_host(cluster, wanted):
 
 def keep_logs(cluster, folder):
     for host in cluster.hosts.values():
-        if host.machine:
+        if host.machine.init_pid():
             logs = host.machine.as_root("journalctl -q -o short-unix; cat /var/log/caxton/*.log")
             (folder / f"{host.name}-{host.machine.name}.log").write_text(logs.out)
+
+
+def is_at_work(cluster):
+    ledgers = cluster.history.ledgers()
+    return ({request.get("host") for request in ledgers["requests"]} >= set(cluster.hosts)
+            and {work["agent"] for work in ledgers["done"]} >= set(cluster.agents()))
 
 
 def live_on(cluster, chosen, folder):
     history = cluster.history
     cluster.set_up(chosen["hosts"])
     visitors = load.Load(history, cluster.agents)
-    machines.wait_until(60, lambda: {request.get("host") for request in history.ledgers()["requests"]} >= set(cluster.hosts), "uploads")
+    machines.wait_until(90, lambda: is_at_work(cluster), "uploads on each host, and work of each agent")
     for_each(lambda host: (cluster.back_up(host), cluster.drill(host)), cluster.living())
-    machines.wait_until(240, lambda: cluster.status()["healthy"], "the new cluster to be healthy", 3)
+    # The daily timer may have come before the first backup.
+    if not machines.poll(20, lambda: cluster.status()["healthy"], 3) and (failing := follow_advice(cluster)["failing"]):
+        raise machines.Failure(f"the new cluster is not healthy: {failing}")
 
     history.write("phases", name="living")
     steps.Performer(cluster).take_all(chosen["steps"])

@@ -7,6 +7,7 @@ import threading
 import time
 
 from life import machines
+from life.cluster import KEYBOARD, Keyboard
 
 KINDS = {}
 
@@ -70,9 +71,9 @@ class Performer:
 
     def take(self, step):
         """A command that fails is no broken rule: cx may refuse. The judge looks at what follows from it."""
-        declared, keyboard = KINDS[step["kind"]], self.cluster.keyboard
+        declared, keyboard = KINDS[step["kind"]], Keyboard(step.get("ctrl_c"))
         end = self.cluster.history.begin("steps", by=declared.by, **{"host": None, **step})
-        keyboard.ctrl_c, keyboard.interrupted = step.get("ctrl_c"), False
+        KEYBOARD.set(keyboard)
         try:
             self.call(step)
             end(outcome="done")
@@ -83,8 +84,6 @@ class Performer:
             end(outcome="interrupted" if keyboard.interrupted else "failed", reason=str(failure))
             if declared.must_finish:
                 self.unfinished[step["kind"], step.get("host")] = {**step, "ctrl_c": None}
-        finally:
-            keyboard.ctrl_c = None
 
     def take_all(self, steps):
         """Afterwards no fault lasts, and the operator has tried to replace each lost host and to finish what was begun."""

@@ -57,11 +57,12 @@ def job(time, *events, run="r", planned=None):
 
 
 def status(*failing, advice=()):
-    return {"healthy": not failing, "advice": advice, "failing": [{"name": name, "node_id": "b", "message": ""} for name in failing]}
+    return {"healthy": not failing, "advice": advice, "recoverable": ["a"],
+            "failing": [{"name": name, "node_id": "b", "message": ""} for name in failing]}
 
 
 def ending(time=150, **fields):
-    return at(time, "ending", **{"status": status(), "versions": {"a": "1", "b": "1"}, "leftovers": [], "reported": [], **fields})
+    return at(time, "ending", **{"status": status(), "release": "0.4.0", "versions": {"a": "1", "b": "1"}, "leftovers": [], "reported": [], **fields})
 
 
 def framed(records):
@@ -79,25 +80,28 @@ FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 TABLE = [
     ("paged shutdown", SHUTDOWN,
      [SHUTDOWN + notice(240, "node_down"), trouble(200, 250, "off", "shutdown"), SHUTDOWN + trouble(190, 400, "maintenance", "reboot"),
-      SHUTDOWN + trouble(190, 400, "receiver", "away", None), SHUTDOWN + trouble(200, 400, "off", "power_cut", "a")]),
-    ("paged shutdown", SHUTDOWN + notice(399, "node_down"), []),
+      SHUTDOWN + at(240, "refusals"), SHUTDOWN + trouble(200, 400, "off", "power_cut", "a")]),
+    ("paged shutdown", SHUTDOWN + notice(300, "node_down"), []),
+    ("paged shutdown", SHUTDOWN + notice(240, "node_down", severity="warning"), []),
+    ("paged shutdown", SHUTDOWN + trouble(190, 400, "maintenance", "deploy", None) + trouble(150, 165, "receiver", "away", None), []),
     ("paged shutdown", trouble(110, 150, "off", "power_cut") + notice(145, "node_down") + notice(180, "node_down", status="resolved") + SHUTDOWN,
      [trouble(110, 150, "off", "power_cut") + notice(145, "node_down") + SHUTDOWN]),
     ("paged stopped_shop with frozen", SHOP_DOWN + FROZEN, [SHOP_DOWN + FROZEN + notice(250, "service_down", "shop")]),
     ("page_has_cause node_down with reboot", step(200, 300, "reboot") + notice(240, "node_down"),
      [notice(240, "unit_failed", severity="warning"), trouble(200, 235, "off", "power_cut") + notice(240, "node_down")]),
     ("page_has_cause node_down with power_cut", trouble(200, 250, "off", "power_cut", "a") + notice(240, "node_down"), []),
-    ("all_clear stopped_shop", SHOP_DOWN + notice(220, "service_down", "shop") + notice(350, "service_down", "shop", "resolved"),
+    ("all_clear stopped_shop", SHOP_DOWN + notice(220, "service_down", "shop") + notice(250, "service_down", "shop", "resolved"),
      [SHOP_DOWN + notice(220, "service_down", "shop") + notice(700, "service_down", "shop", "resolved")]),
     ("ok_is_true rows_lost with lost_disk", upload(150, "x") + recovery(),
      [upload(150, "x") + recovery("x"), upload(300, "x") + recovery(), upload(150, "x", "unknown") + recovery()]),
     ("ok_is_true file_of_new_row_missing", upload(203, "x") + recovery("x", ""), [upload(203, "x") + recovery("", "x")]),
     ("ok_is_true file_missing", upload(110, "x") + recovery("x", ""), []),
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed"),
-     [recovery(outcome="failed", recoverable=False), recovery(outcome="failed") + trouble(505, 570, "storage", "away", None)]),
+     [recovery(outcome="failed", recoverable=False) + GONE, recovery(outcome="failed") + trouble(505, 570, "storage", "away", None)]),
+    ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed", recoverable=False), []),
     ("ok_is_true work_before_data", recovery() + done(540, has_data=False), [recovery() + done(540)]),
     ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status()), [GONE + at(240, "statuses", **status("backup")), GONE]),
-    ("ok_is_true versions_differ with unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
+    ("ok_is_true versions_differ with deploy unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
      [step(110, 120, "deploy", "interrupted") + ending()]),
     ("messages lost", message(150), [message(150) + done(155)]),
     ("messages lost", message(150) + recovery(), [message(300) + recovery()]),
@@ -111,7 +115,7 @@ TABLE = [
     ("changes request_fails with deploy", step(200, 300, "deploy") + upload(210, "x", "failed"),
      [step(200, 300, "deploy") + upload(210, "x", "unknown"), trouble(200, 220, "service", "stopped_shop") + upload(210, "x", "failed")]),
     ("changes send_fails with restart", step(200, 300, "restart") + FAILED_SEND, [trouble(200, 220, "cut", "cut") + FAILED_SEND]),
-    ("advice backup", ending(status=status("backup")), [ending(), ending(status=status("backup", advice=None))]),
+    ("advice backup", ending(status=status("backup", advice=None)), [ending(), ending(status=status("backup", advice=None), release="0.3.0")]),
     ("leftovers silence", ending(leftovers=[["silence", "b"]]), [ending()]),
 ]
 

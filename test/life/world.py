@@ -35,10 +35,10 @@ def shutdown(cluster, host, seconds):
     host.machine.wait_for_boot()
     with cluster.history.trouble("off", "shutdown", host.name):
         host.machine.as_root("systemctl poweroff")
-        if not machines.poll(180, lambda: not host.machine.boot_id()):
+        if not machines.poll(180, lambda: not host.machine.init_pid()):
             host.machine.power_off()
         time.sleep(seconds)
-        if not host.machine.boot_id():  # a reboot may have come first
+        if not host.machine.init_pid():  # a reboot may have come first
             host.machine.power_on()
 
 
@@ -108,8 +108,9 @@ def certificate_ends(cluster, host, seconds):
     """Afterwards the daily renewal comes."""
     is_over = "! openssl x509 -checkend 0 -in /etc/caxton/certs/node.crt"
     host.machine.as_root("cx-ca renew --force --validity 10s --cert /etc/caxton/certs/node.crt --key /etc/caxton/certs/node.key").check()
+    time.sleep(8)
     with cluster.history.trouble("node", "certificate_ends", host.name):
-        machines.poll(20, lambda: host.machine.as_root(is_over).status == 0, 2)
+        machines.poll(20, lambda: host.machine.as_root(is_over).status == 0)
         hold(seconds, host.machine, is_over)
         machines.poll(180, lambda: host.machine.as_root("systemctl start cx-renew").status == 0, 10)
 

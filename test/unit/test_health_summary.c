@@ -310,7 +310,7 @@ static void a_script_gets_each_command_with_its_place(void **state)
     assert_has(summarize(&scene), "To repeat it, on b: sudo caxton runs start pay.dump\n");
 }
 
-static void what_a_node_or_a_plugin_says_becomes_no_advice(void **state)
+static void only_known_commands_with_plain_names_become_advice(void **state)
 {
     CX_AUTO(scene_free) struct scene scene = new_scene(false);
 
@@ -329,7 +329,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_script_gets_each_command_with_its_place),
-        cmocka_unit_test(what_a_node_or_a_plugin_says_becomes_no_advice),
+        cmocka_unit_test(only_known_commands_with_plain_names_become_advice),
         cmocka_unit_test(a_healthy_cluster_takes_a_few_lines),
         cmocka_unit_test(receivers_count_only_if_a_living_watcher_has_them),
         cmocka_unit_test(the_gravest_comes_first_and_one_failure_of_many_hosts_is_one_entry),

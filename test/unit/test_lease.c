@@ -345,7 +345,7 @@ static void contenders_wait_for_a_silent_node_only_in_their_last_try(void **stat
 
     (void)state;
     cx_claim_begin(&claimed, 0);
-    assert_int_equal(judge(&claimed, "gH-", 10).wake_at_ms, INT64_MAX); /* H may be a rest */
+    assert_int_equal(judge(&claimed, "gH-", 10).wake_at_ms, INT64_MAX); /* H may be left over */
     assert_int_equal(judge(&claimed, "h--", 10).wake_at_ms, INT64_MAX);
     for (int64_t tries = 1; tries < CX_CLAIM_SPLIT_TRIES; tries++) {
         int64_t now_ms = tries * 1000, end_ms = now_ms + CX_CLAIM_STRAGGLERS_MS;
