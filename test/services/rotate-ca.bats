@@ -100,6 +100,17 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     run -1 grep -rlF --include=ca.crt -e "$(tail -n 3 old/ca.crt | head -n 1)" c nginx haproxy
 }
 
+@test "without a person's certificate to sign the agents again, it does not begin" {
+    up 1
+    cx-agents deploy - <<<'{"id": "roams", "command": ["cat"], "protocol": "lines", "placement": "any"}'
+    rm c/node-1/certs/operator.*
+
+    run --separate-stderr -77 env -u CX_CERT_DIR -u SUDO_USER HOME="$PWD" rotate-ca --yes
+
+    assert_error permission
+    assert_equal "$(cx-ca authority status | jq -r .state)" single
+}
+
 # bats test_tags=long
 @test "killed in every round, it is resumed; agents that were deployed before survive a restart" {
     local moment resume=() id
