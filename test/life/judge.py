@@ -22,6 +22,7 @@ RULES = {
     "leftovers": "nothing is left over",
 }
 PAGE_SECONDS = 90  # node_down waits for 30 in settings/policies/alerts.yaml
+CHECKS_SECONDS = 180  # results count for a minute, and host_not_watched waits for another
 SETTLE_SECONDS = 60  # after a trouble, until gossip, leases and the balancer have caught up
 EDGE_SECONDS = 15  # the ends of a span are not sharp: a boot, for example, is noted only when it is over
 RECEIVER_SECONDS = 300  # a receiver that has refused is tried again every few minutes
@@ -117,7 +118,7 @@ def page_deadline(ledgers, trouble):
     loud_seconds = 0
     for at in range(math.ceil(trouble["at"]), int(trouble["until"])):
         loud_seconds = 0 if may_be_quiet(ledgers, trouble, at) else loud_seconds + 1
-        if loud_seconds == PAGE_SECONDS:
+        if loud_seconds == (CHECKS_SECONDS if trouble["effect"] == "checks" else PAGE_SECONDS):
             return at
     return None
 
@@ -275,6 +276,13 @@ def find_lost_messages(ledgers):
                       f"{text}: for {message['agent']}, by {message['via']}")
 
 
+def is_forgotten(ledgers, at):
+    """All hosts were lost then or later, and with them what cx knew of that time."""
+    lost = [trouble for trouble in ledgers["troubles"] if trouble["cause"] == "lost_disk" and trouble["at"] < begin_of(ledgers, "last_loss")]
+    return any(at <= last["until"] + SETTLE_SECONDS
+               and {other["host"] for other in overlapping(lost, last["at"], last["at"])} >= set(members_at(ledgers, last["at"])) for last in lost)
+
+
 def find_wrong_planned_times(ledgers):
     starts = collections.Counter((run["job"], run["planned"]) for run in ledgers["jobs"] if run["event"] == "begin" and run["planned"])
     for (job, planned), count in starts.items():
@@ -286,7 +294,7 @@ def find_wrong_planned_times(ledgers):
         for planned in range(math.ceil(begin_of(ledgers, "living") / period) * period, int(ending["at"] - LATE_JOB_SECONDS), period):
             told_by = max([planned + LATE_JOB_SECONDS, *(each["until"] for each in troubles_in(ledgers, UNUSABLE, planned, planned + period))])
             if not (starts[job, planned] or ending["reported"] is None or [job, planned] in ending["reported"]
-                    or is_firing_in(pages, planned, told_by + PAGE_SECONDS)):
+                    or is_forgotten(ledgers, planned) or is_firing_in(pages, planned, told_by + PAGE_SECONDS)):
                 yield Finding("planned_times", with_context("unreported", ledgers, planned, planned + period), planned,
                               f"{job} did not run, and neither `caxton runs` nor an alert says so")
 
@@ -310,7 +318,8 @@ def find_failed_calls(ledgers):
     for ledger, cause, effects in [("requests", "request_fails", {"off", "service"}), ("sends", "send_fails", UNUSABLE)]:
         for call in ledgers[ledger]:
             begin, end = call["began"], call["at"]
-            if call["result"] != "failed" or begin < begin_of(ledgers, "living"):
+            lacks_certificate = "via" in call and call["via"] not in members_at(ledgers, begin)  # its host is still being added
+            if call["result"] != "failed" or lacks_certificate or begin < begin_of(ledgers, "living"):
                 continue
             # A single host has no other copy to serve while it is changed.
             is_alone = len(members_at(ledgers, begin)) == 1 and (

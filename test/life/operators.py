@@ -40,6 +40,7 @@ def add_host(cluster):
             raise Skipped("all names are used")
         cluster.joining = cluster.new_host(f"node-{number}")
     host = cluster.joining
+    cluster.outside.balance(host.name, host.machine.address, "maint")
     # The shop's certificate can be approved only once the host has the settings.
     with cluster.history.trouble("maintenance", "add_host", host.name):
         cluster.join(host)
@@ -53,7 +54,7 @@ def remove_host(cluster, host):
     if host.name == cluster.ca_host:
         raise Skipped("it has the CA")
     host.has_clerk = False
-    cluster.outside.balance(host.name, None)
+    cluster.outside.balance(host.name, host.machine.address, "maint")
     with cluster.history.trouble("maintenance", "remove_host", host.name):
         try:
             cluster.run(f"sudo caxton remove-node {host.name} --yes")
@@ -167,7 +168,9 @@ def take_over(cluster, host):
         cluster.destroy(host)
     machines.poll(60, lambda: (cluster.ask("caxton cluster members --status failed") or {}).get("count"), 3)
     cluster.run_with_kit(f"sudo caxton recover --take-over {KIT} --yes", survivors[0])
-    cluster.ca_host = survivors[0].name
+    if cluster.ca_host == host.name:  # as the command says at its end
+        cluster.ca_host = survivors[0].name
+        cluster.type("sudo cx-ca issue --operator ops --role owner --output ~/.config/caxton").check()
 
 
 @operator(costs=90, owns="the kit")

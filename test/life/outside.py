@@ -107,10 +107,9 @@ class Outside:
             balancer.sendall(f"{command}\n".encode())
             return balancer.makefile().read()
 
-    def balance(self, host, address):
-        """Sends requests to that address; None: to no address."""
-        self.ask_balancer(f"set server shop/{host} addr {address}; set server shop/{host} state ready" if address
-                          else f"set server shop/{host} state maint")
+    def balance(self, host, address, state="ready"):
+        """In the state `maint` the host gets no requests."""
+        self.ask_balancer(f"set server shop/{host} addr {address}; set server shop/{host} state {state}")
 
     def is_balanced(self, host):
         return any(row.startswith(f"shop,{host},") and row.split(",")[17].startswith("UP") for row in self.ask_balancer("show stat").splitlines())

@@ -35,6 +35,16 @@ def parse_known(text):
     return known
 
 
+def find_unseen(chosen, known, findings):
+    """What the plan of a known fault must break, and has not."""
+    expected = [entry for entry in known if entry.fault == chosen.get("fault")]
+    for entry in expected:
+        if not any(map(entry.covers, findings)):
+            yield f"{entry.rule} {entry.cause.pattern}"
+    if expected and "breaks" in chosen and not any(f"{finding.rule} {finding.cause}".startswith(chosen["breaks"]) for finding in findings):
+        yield chosen["breaks"]
+
+
 def events_around(records, at):
     near = [record for record in records if record["ledger"] in SHOWN_LEDGERS and abs(record["at"] - at) <= EVENTS_SECONDS]
     for record in sorted(sorted(near, key=lambda record: abs(record["at"] - at))[:EVENTS_MAX], key=lambda record: record["at"]):
@@ -58,16 +68,13 @@ def report(chosen, records, known):
         else:
             new.append(first)
             lines += [f"BROKEN: {line}", f"  the rule: {judge.RULES[first.rule]}", *events_around(records, first.at)]
-    expected = [entry for entry in known if entry.fault == chosen.get("fault")]
-    is_fixed = expected and not any(entry.covers(finding) and f"{finding.rule} {finding.cause}".startswith(chosen.get("breaks", ""))
-                                    for entry in expected for finding in findings)
-    if is_fixed:
-        lines.append(f"NOT SEEN: {chosen['fault']} is known, and its plan passes. If it is fixed, remove it from test/life/known")
+    unseen = list(find_unseen(chosen, known, findings))
+    lines += [f"NOT SEEN: {chosen['fault']} {what}. If that is fixed, remove it from test/life/known" for what in unseen]
     lines += [f"unknown: {text}" for text in judge.find_unknown(ledgers)]
-    if new or is_fixed:
+    if new or unseen:
         lines.append(f"the plan: {plan.as_text(chosen)}")
     lines.append(json.dumps({
         "seed": chosen.get("seed"), "seconds": round(records[-1]["at"] - records[0]["at"]), "broken": len(new), "known": len(groups) - len(new),
         "steps": [f"{step['kind']} {step['outcome']}" for step in ledgers["steps"]], "overlaps": judge.count_overlaps(ledgers),
         **{ledger: len(ledgers[ledger]) for ledger in ["requests", "accepted", "notices", "recoveries"]}}))
-    return new, not new and not is_fixed, lines
+    return new, not new and not unseen, lines

@@ -5,7 +5,7 @@ import time
 from life import judge, load, machines, outside, plan, steps
 from life.cluster import Cluster, for_each
 
-ADVICE_SECONDS = 330  # some checks look back for five minutes
+ADVICE_SECONDS = 120  # after the last command; a job that has failed stays critical for 90
 ADVICE_TRIES = 2  # of one command
 FIND_KEYS = "grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca"
 KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/", "/home/ops/settings/secrets/")
@@ -33,6 +33,7 @@ def follow_advice(cluster):
             if advice in (status["advice"] or []) and typed.count(advice) < ADVICE_TRIES:
                 typed.append(advice)
                 type_advice(cluster, advice)
+                deadline = time.monotonic() + ADVICE_SECONDS
     return status
 
 
