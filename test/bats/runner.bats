@@ -68,6 +68,15 @@ ok 2 second # skip needs a lighthouse"
     assert_equal "${lines[-1]}" "2 passed, 0 failed"
 }
 
+@test "scripts/test names each failed test again before its last line" {
+    write_tests compat/bad '@test "bad" { false; }' '@test "good" { true; }'
+
+    run -1 apart scripts/test compat
+
+    assert_regex "${lines[-2]}" '^build/log/compat.log:not ok 1 bad'
+    assert_equal "${lines[-1]}" "2 passed, 1 failed"
+}
+
 # bats test_tags=long
 @test "scripts/test says how a shallow clone gets its history, and fails there with CI=true" {
     write_tests compat/old '@test "old" { need_history HEAD~; }'
