@@ -248,7 +248,7 @@ def find_false_health(ledgers):
     for trouble in troubles_in(ledgers, {"backups_gone"}, 0, math.inf):
         begin, end = trouble["at"], trouble["until"] + PAGE_SECONDS
         statuses = [status for status in ledgers["statuses"] if begin < status["at"] <= end and status["healthy"] is not None]
-        names = [check["name"] for status in statuses for check in status["failing"]]
+        names = [check["name"] for status in statuses for check in status["failing"] if check["status"] != "unknown"]
         names += [notice["name"] for notice in ledgers["notices"] if begin < notice["at"] <= end]
         if statuses and not any("backup" in name or "recoverable" in name for name in names):
             yield Finding("ok_is_true", f"unnoticed_{trouble['cause']}", trouble["at"], "backups are gone, and no status or alert says so")

@@ -57,8 +57,9 @@ def job(time, *events, run="r", planned=None):
 
 
 def status(*failing, advice=()):
+    """The check `recoverable` fails as for a host that does not answer."""
     return {"healthy": not failing, "advice": advice, "recoverable": ["a"],
-            "failing": [{"name": name, "node_id": "b", "message": ""} for name in failing]}
+            "failing": [{"name": name, "node_id": "b", "status": "unknown" if name == "recoverable" else "warning", "message": ""} for name in failing]}
 
 
 def ending(time=150, **fields):
@@ -101,7 +102,7 @@ TABLE = [
      [recovery(outcome="failed", recoverable=False) + GONE, recovery(outcome="failed") + trouble(505, 570, "storage", "away", None)]),
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed", recoverable=False), []),
     ("ok_is_true work_before_data", recovery() + done(540, has_data=False), [recovery() + done(540)]),
-    ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status()), [GONE + at(240, "statuses", **status("backup")), GONE]),
+    ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status("recoverable")), [GONE + at(240, "statuses", **status("backup")), GONE]),
     ("ok_is_true versions_differ with deploy unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
      [step(110, 120, "deploy", "interrupted") + ending()]),
     ("messages lost", message(150), [message(150) + done(155)]),
