@@ -3,64 +3,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <openssl/x509.h>
-
 #include "base/io.h"
 #include "base/text.h"
 #include "config/settings.h"
 #include "key_record.h"
 #include "kit.h"
-#include "pki/crl.h"
-#include "records.h"
 #include "repo/content.h"
+#include "survey_private.h"
 
 enum {
     PATIENCE_MS = 30 * 1000, /* for the first answer of a destination */
     NODES_MAX = 10000,
-    PACKAGES_MAX = 16, /* of a host at one destination; it keeps fewer */
     SKIPPED_MAX = 10,
-    CA_URLS_MAX = 4,
-    EARLIER_MAX = 64, /* records of a host, at all destinations */
-    SECOND_MS = 1000, /* a revocation list has whole seconds */
     PARTIAL_BEHIND_MS = 7 * 86400 * 1000,
-};
-
-struct proof {
-    record_proof record; /* without fields: a key that the caller knows */
-    int64_t arrived_ms;
-    int64_t until_ms; /* when it was revoked; INT64_MAX: never */
-    bool is_refused;  /* the CA has recorded other keys */
-};
-
-struct earlier_record {
-    cx_buffer bytes;
-    int64_t arrived_ms;
-};
-
-struct host {
-    char *node_id;
-    struct proof *proofs;
-    size_t proof_count;
-    struct earlier_record *earlier_records;
-    size_t earlier_count;
-    cx_earlier_keys earlier_keys; /* of those records, once their signers are judged */
-};
-
-struct survey {
-    const backup_survey_spec *spec;
-    json_t *inventory; /* the kit's */
-    const char *cluster;
-    STACK_OF(X509) * authorities; /* NULL: the kit has no CA */
-    cx_trust *trust;
-    struct host *hosts;
-    size_t host_count;
-    backup_repos repos; /* each node at each destination */
-    json_t *revoked;    /* {SERIAL: ms} */
-    json_t *recorded;   /* the keys that the CA has recorded */
-    json_t *taken;      /* {NAME: true}: all hosts store the same lists and packages */
-    json_t *crls, *settings, *unreachable;
-    cx_list clusters; /* that the storage has */
-    bool has_trace;   /* something is signed by this CA or by a known key */
 };
 
 static void free_survey(struct survey *survey)
@@ -86,7 +41,7 @@ static void free_survey(struct survey *survey)
     cx_list_free(&survey->clusters);
 }
 
-static void note_unreachable(struct survey *survey, const char *name, const cx_err *err)
+void survey_note_unreachable(struct survey *survey, const char *name, const cx_err *err)
 {
     const json_t *known;
     size_t at;
@@ -98,8 +53,7 @@ static void note_unreachable(struct survey *survey, const char *name, const cx_e
                                                          "reason", cx_json_text(err->message)));
 }
 
-/* Returns the text in the list, borrowed. */
-static json_t *add_once(json_t *list, const char *text)
+json_t *survey_add_once(json_t *list, const char *text)
 {
     for (size_t i = 0; i < json_array_size(list); i++)
         if (strcmp(json_string_value(json_array_get(list, i)), text) == 0)
@@ -108,8 +62,7 @@ static json_t *add_once(json_t *list, const char *text)
     return json_array_get(list, json_array_size(list) - 1);
 }
 
-/* Writes a file that is named by its content, and adds its path to the list. *path (may be NULL) is borrowed from that. */
-static bool save_file(const struct survey *survey, const char *kind, const char *suffix,
+bool survey_save_file(const struct survey *survey, const char *kind, const char *suffix,
                       cx_bytes bytes, json_t *list, json_t **path, cx_err *err)
 {
     const char *output = survey->spec->output;
@@ -121,277 +74,11 @@ static bool save_file(const struct survey *survey, const char *kind, const char 
     CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){digest, sizeof digest});
     CX_AUTO(cx_free)
     char *file = cx_format("%s/%s-%.32s.%s", output != NULL ? output : ".", kind, hex, suffix);
-    json_t *listed = add_once(list, file);
+    json_t *listed = survey_add_once(list, file);
 
     if (path != NULL)
         *path = listed;
     return output == NULL || json_array_size(list) == count || cx_replace(file, 0600, bytes, err);
-}
-
-/* ---- revocation lists and proofs */
-
-/* Only what the CA has signed is passed on, without any text around it. */
-static bool take_crl(struct survey *survey, cx_bytes pem, json_t *list, cx_err *err)
-{
-    CX_AUTO(cx_buffer_free) cx_buffer verified = {0};
-
-    for (int i = 0; i < sk_X509_num(survey->authorities); i++) {
-        CX_AUTO(cx_crl_free)
-        X509_CRL *crl = cx_crl_find(pem, sk_X509_value(survey->authorities, i));
-        CX_AUTO(cx_free) cx_crl_entry *entries = NULL;
-        size_t count = 0;
-
-        if (crl == NULL)
-            continue;
-        if (!cx_crl_to_pem(crl, &verified, err))
-            return false;
-        cx_crl_entries(crl, &entries, &count);
-        for (size_t j = 0; j < count; j++) {
-            int64_t known_ms = cx_json_int_or_zero(survey->revoked, entries[j].serial);
-
-            if (known_ms == 0 || entries[j].revoked_at_ms < known_ms)
-                json_object_set_new(survey->revoked, entries[j].serial,
-                                    json_integer(entries[j].revoked_at_ms));
-        }
-    }
-    return verified.size == 0 || list == NULL ||
-           save_file(survey, "crl", "pem", cx_buffer_bytes(&verified), list, NULL, err);
-}
-
-static struct host *find_host(struct survey *survey, const char *node_id)
-{
-    for (size_t i = 0; i < survey->host_count; i++)
-        if (strcmp(survey->hosts[i].node_id, node_id) == 0)
-            return &survey->hosts[i];
-    survey->hosts = cx_realloc(survey->hosts, survey->host_count + 1, sizeof *survey->hosts);
-    survey->hosts[survey->host_count] = (struct host){.node_id = cx_strdup(node_id)};
-    return &survey->hosts[survey->host_count++];
-}
-
-static void add_proof(struct host *host, struct proof proof)
-{
-    host->proofs = cx_realloc(host->proofs, host->proof_count + 1, sizeof *host->proofs);
-    host->proofs[host->proof_count++] = proof;
-}
-
-/* False: the destination has stopped answering. A record that is damaged or forged only stays empty. */
-static bool fetch_record(struct survey *survey, cx_repo *repo, const record_entry *record,
-                         cx_buffer *bytes)
-{
-    cx_err err;
-
-    if (record_read(repo, record->name, record_size_max(record), bytes, &err))
-        return true;
-    cx_buffer_clear(bytes);
-    if (cx_content_is_damage(&err))
-        return true;
-    note_unreachable(survey, cx_dest_name(repo->dest), &err);
-    return err.code == CX_IO;
-}
-
-/* Anybody can encrypt for the kit, so only the directories of real hosts may fill the output. */
-static bool read_packages(struct survey *survey, cx_repo *repo, const record_list *records,
-                          cx_err *err)
-{
-    for (size_t i = 0, count = 0; i < records->count && count < PACKAGES_MAX; i++) {
-        const record_entry *record = &records->items[i];
-        CX_AUTO(cx_free)
-        char *name = cx_strndup(record->name, strlen("settings-") + RECORD_DIGEST_LENGTH);
-        CX_AUTO(cx_buffer_free) cx_buffer sealed = {0}, text = {0};
-        CX_AUTO(cx_json_free) json_t *package = NULL;
-        cx_err refusal;
-
-        if (!record_has_prefix(record, "settings-") || json_object_get(survey->taken, name) != NULL)
-            continue;
-        if (!fetch_record(survey, repo, record, &sealed))
-            return true;
-        if (!cx_age_open(survey->spec->identities, cx_buffer_bytes(&sealed), RECORD_SETTINGS_MAX,
-                         &text, &refusal) ||
-            !cx_json_parse(cx_buffer_bytes(&text), RECORD_SETTINGS_MAX, "package", &package,
-                           &refusal) ||
-            !json_is_object(json_object_get(package, "order")))
-            continue;
-
-        /* By its content: under a false name, a package could hide another one. */
-        CX_AUTO(cx_free) char *subject = record_digest(cx_buffer_bytes(&text));
-        CX_AUTO(cx_free) char *true_name = cx_format("settings-%s", subject);
-
-        json_object_set_new(survey->taken, true_name, json_true());
-        count++;
-        if (!save_file(survey, "settings", "json", cx_buffer_bytes(&text), survey->settings, NULL,
-                       err))
-            return false;
-    }
-    return true;
-}
-
-static bool take_record(struct survey *survey, cx_repo *repo, const record_entry *record,
-                        cx_buffer *bytes, cx_err *err)
-{
-    struct host *host = find_host(survey, repo->node_id);
-    struct proof proof = {.arrived_ms = record->arrived_ms, .until_ms = INT64_MAX};
-
-    if (record_has_prefix(record, "crl-") || record_has_prefix(record, "keys-"))
-        json_object_set_new(survey->taken, record->name, json_true());
-    if (record_has_prefix(record, "crl-"))
-        return take_crl(survey, cx_buffer_bytes(bytes), survey->crls, err);
-    if (record_has_prefix(record, "keys-")) {
-        record_keys_merge(cx_buffer_bytes(bytes), survey->trust, survey->recorded);
-    } else if (record_has_prefix(record, "earlier-") && host->earlier_count < EARLIER_MAX) {
-        host->earlier_records = cx_realloc(host->earlier_records, host->earlier_count + 1,
-                                           sizeof *host->earlier_records);
-        host->earlier_records[host->earlier_count++] =
-            (struct earlier_record){*bytes, record->arrived_ms};
-        *bytes = (cx_buffer){0};
-    } else if (record_proof_parse(cx_buffer_bytes(bytes), survey->trust, repo->cluster,
-                                  repo->node_id, &proof.record, err)) {
-        add_proof(host, proof);
-    }
-    return true;
-}
-
-static bool read_records(struct survey *survey, cx_repo *repo, cx_err *err)
-{
-    CX_AUTO(record_list_free) record_list records = {0};
-    struct host *host = find_host(survey, repo->node_id);
-    cx_err refusal;
-
-    if (!record_list_read(repo, &records, &refusal))
-        note_unreachable(survey, cx_dest_name(repo->dest), &refusal);
-    for (size_t i = 0; i < records.count && survey->trust != NULL; i++) {
-        const record_entry *record = &records.items[i];
-        CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
-
-        if (!(record_has_prefix(record, "crl-") || record_has_prefix(record, "proof-") ||
-              record_has_prefix(record, "keys-") || record_has_prefix(record, "earlier-")) ||
-            json_object_get(survey->taken, record->name) != NULL)
-            continue;
-        if (!fetch_record(survey, repo, record, &bytes))
-            return true;
-        if (bytes.size > 0 && !take_record(survey, repo, record, &bytes, err))
-            return false;
-    }
-    survey->has_trace |= host->proof_count > 0 || json_array_size(survey->crls) > 0;
-    return host->proof_count == 0 || survey->spec->output == NULL ||
-           read_packages(survey, repo, &records, err);
-}
-
-/* A list names no certificate that had expired, and a stolen disk has the key of those, too. So a revocation also ends the
- * node's earlier certificates. */
-static void apply_revocations(const struct survey *survey, struct host *host)
-{
-    for (size_t i = 0; i < host->proof_count; i++) {
-        const record_proof *revoked = &host->proofs[i].record;
-        int64_t at_ms = cx_json_int_or_zero(survey->revoked, revoked->serial);
-
-        for (size_t j = 0; at_ms != 0 && j < host->proof_count; j++) {
-            struct proof *proof = &host->proofs[j];
-
-            if (at_ms + SECOND_MS < proof->until_ms &&
-                (proof->record.issued_ms < revoked->issued_ms ||
-                 strcmp(proof->record.serial, revoked->serial) == 0))
-                proof->until_ms = at_ms + SECOND_MS;
-        }
-    }
-}
-
-/* Until when the key's backups may have arrived; 0: the host has no such key. */
-static int64_t key_valid_until(const struct host *host, const cx_minisign_public *key)
-{
-    int64_t until_ms = 0;
-
-    for (size_t i = 0; i < host->proof_count; i++)
-        if (memcmp(&host->proofs[i].record.sign_key, key, sizeof *key) == 0 &&
-            !host->proofs[i].is_refused && host->proofs[i].until_ms > until_ms)
-            until_ms = host->proofs[i].until_ms;
-    return until_ms;
-}
-
-static bool add_kit_key(const struct survey *survey, struct host *host, cx_err *err)
-{
-    CX_AUTO(cx_free) char *path = cx_path_join(survey->spec->kit_dir, backup_trusted_file);
-    struct proof proof = {.until_ms = INT64_MAX};
-
-    if (strcmp(cx_json_text_or_empty(survey->inventory, "node_id"), host->node_id) != 0 ||
-        !cx_exists(path))
-        return true;
-    if (!cx_minisign_read_public(path, &proof.record.sign_key, err))
-        return false;
-    if (key_valid_until(host, &proof.record.sign_key) == 0) /* else its revocation counts */
-        add_proof(host, proof);
-    return true;
-}
-
-/* The key of a lost host counts by its proofs again, once a recorded key has named it. A key with a list needs no proof. */
-static void apply_recorded_keys(const struct survey *survey, struct host *host)
-{
-    for (size_t i = 0; i < host->proof_count; i++)
-        host->proofs[i].is_refused =
-            !record_keys_allow(survey->recorded, host->node_id, &host->proofs[i].record.sign_key);
-    for (size_t i = 0; i < host->proof_count; i++)
-        for (size_t j = 0; j < host->earlier_count; j++)
-            if (!host->proofs[i].is_refused &&
-                host->earlier_records[j].arrived_ms < host->proofs[i].until_ms)
-                record_earlier_merge(cx_buffer_bytes(&host->earlier_records[j].bytes),
-                                     &host->proofs[i].record.sign_key, &host->earlier_keys);
-    for (size_t i = 0; i < host->proof_count; i++) {
-        const cx_earlier_key *earlier =
-            cx_earlier_keys_find(&host->earlier_keys, &host->proofs[i].record.sign_key);
-
-        if (earlier != NULL)
-            host->proofs[i].is_refused = earlier->manifests != NULL;
-    }
-    for (size_t i = 0; i < host->earlier_keys.count; i++)
-        if (host->earlier_keys.items[i].manifests != NULL)
-            add_proof(host, (struct proof){.record.sign_key = host->earlier_keys.items[i].key,
-                                           .until_ms = INT64_MAX});
-}
-
-static bool add_given_key(const struct survey *survey, struct host *host, cx_err *err)
-{
-    const backup_survey_spec *spec = survey->spec;
-    CX_AUTO(cx_earlier_key_free) cx_earlier_key given = {0};
-
-    if (spec->trusted_key == NULL ||
-        strcmp(spec->trusted_node_id ?: cx_json_text_or_empty(survey->inventory, "node_id"),
-               host->node_id) != 0)
-        return true;
-    if (!cx_earlier_key_read(spec->trusted_key, &given, err))
-        return false;
-    cx_earlier_keys_trust(&host->earlier_keys, &given);
-    add_proof(host, (struct proof){.record.sign_key = given.key, .until_ms = INT64_MAX});
-    return true;
-}
-
-/* Whoever can delete in the storage can remove the records of keys there. The kit and a living CA still have them. */
-static void read_recorded_elsewhere(struct survey *survey)
-{
-    CX_AUTO(cx_free) char *of_kit = cx_path_join(survey->spec->kit_dir, KIT_RECORDED_KEYS);
-    CX_AUTO(cx_free) char *ca_file = cx_path_join(survey->spec->kit_dir, "ca/ca.crt");
-    CX_AUTO(cx_free) char *config_file = cx_path_join(survey->spec->kit_dir, "config.yaml");
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_buffer_free) cx_buffer bytes = {0};
-    CX_AUTO(cx_json_free) json_t *node_ids = json_array(), *urls = json_array();
-    cx_err ignored;
-
-    if (cx_read_file(of_kit, KIT_MAX, &bytes, &ignored))
-        record_keys_merge(cx_buffer_bytes(&bytes), survey->trust, survey->recorded);
-    if (survey->spec->output == NULL)
-        return;
-    if (cx_config_load(config_file, false, &config, &ignored))
-        add_once(urls, config->configured_ca_url);
-    for (size_t i = 0; i < survey->host_count; i++) {
-        const struct host *host = &survey->hosts[i];
-
-        json_array_append_new(node_ids, json_string(host->node_id));
-        for (size_t j = 0; j < host->proof_count; j++)
-            if (json_is_string(json_object_get(host->proofs[j].record.fields, "ca_url")))
-                add_once(urls, cx_json_text_or_empty(host->proofs[j].record.fields, "ca_url"));
-    }
-    for (size_t i = 0; i < json_array_size(urls) && i < CA_URLS_MAX; i++)
-        if (backup_ask_recorded_keys(json_string_value(json_array_get(urls, i)), ca_file,
-                                     survey->cluster, node_ids, survey->recorded, &ignored))
-            return;
 }
 
 /* ---- backups */
@@ -401,7 +88,7 @@ static const char *judge_signer(const struct host *host, const cx_minisign_publi
                                 const cx_stored_backup *backup, cx_bytes manifest)
 {
     const cx_earlier_key *earlier = cx_earlier_keys_find(&host->earlier_keys, key);
-    const int64_t until_ms = key_valid_until(host, key);
+    const int64_t until_ms = survey_key_valid_until(host, key);
 
     if (until_ms == 0)
         return "only the node vouches for the key that signed it, and the CA has recorded another. "
@@ -500,7 +187,7 @@ static bool save_key(const struct survey *survey, const struct host *host,
                      ? cx_earlier_key_text(earlier)
                      : cx_format("untrusted comment: minisign public key\n%s\n", line);
 
-    return save_file(survey, "key", "pub", cx_bytes_of(text), keys, path, err);
+    return survey_save_file(survey, "key", "pub", cx_bytes_of(text), keys, path, err);
 }
 
 /* The later backup wins. created_ms is never after the arrival, so a time in the future does not win for long. A backup of only
@@ -533,7 +220,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
     cx_err why;
 
     if (!cx_repo_all_backups(repo, &stored, &why)) {
-        note_unreachable(survey, dest, &why);
+        survey_note_unreachable(survey, dest, &why);
         return true;
     }
     for (size_t i = stored.count; i-- > 0;) {
@@ -555,7 +242,7 @@ static bool read_backups(struct survey *survey, const struct host *host, cx_repo
         int64_t rank = rank_backup(backup, manifest);
 
         if (!opens && (why.code == CX_UNAVAILABLE || why.code == CX_TIMEOUT || cx_interrupted())) {
-            note_unreachable(survey, dest, &why);
+            survey_note_unreachable(survey, dest, &why);
             return true;
         }
         survey->has_trace |= key != NULL;
@@ -626,18 +313,14 @@ static bool describe_host(struct survey *survey, struct host *host, json_t *host
     const struct proof *newest = NULL;
     bool is_revoked = false;
 
-    apply_revocations(survey, host);
-    if (!add_kit_key(survey, host, err))
-        return false;
-    apply_recorded_keys(survey, host);
-    if (!add_given_key(survey, host, err))
+    if (!survey_judge_keys(survey, host, err))
         return false;
     for (size_t i = 0; i < host->proof_count; i++) {
         const struct proof *proof = &host->proofs[i];
 
         is_revoked |= proof->until_ms != INT64_MAX;
         if (proof->record.fields != NULL)
-            add_once(serials, proof->record.serial);
+            survey_add_once(serials, proof->record.serial);
         if (proof->is_refused || proof->arrived_ms >= proof->until_ms)
             continue;
         if (!save_key(survey, host, &proof->record.sign_key, keys, NULL, err))
@@ -722,7 +405,7 @@ static bool read_kit(struct survey *survey, cx_err *err)
     return cx_certs_read(ca_file, &survey->authorities, err) &&
            cx_trust_open(ca_file, NULL, survey->cluster, &survey->trust, err) &&
            (!cx_exists(crl_file) || (cx_read_file(crl_file, CX_CERTS_BYTES_MAX, &pem, err) &&
-                                     take_crl(survey, cx_buffer_bytes(&pem), NULL, err)));
+                                     survey_take_crl(survey, cx_buffer_bytes(&pem), NULL, err)));
 }
 
 static bool fail_without_trace(const struct survey *survey, cx_err *err)
@@ -777,14 +460,14 @@ bool backup_survey_storage(const backup_survey_spec *spec, json_t **document, cx
         CX_AUTO(cx_free) char *name = cx_settings_destination(spec->repos->items[i]);
 
         if (!find_nodes(&survey, spec->repos->items[i], err))
-            note_unreachable(&survey, name, err);
+            survey_note_unreachable(&survey, name, err);
     }
     /* All lists must be known before any key is judged. */
     for (size_t i = 0; i < survey.repos.count && !cx_interrupted(); i++)
-        if (!read_records(&survey, survey.repos.items[i], err))
+        if (!survey_read_records(&survey, survey.repos.items[i], err))
             return false;
     if (survey.trust != NULL)
-        read_recorded_elsewhere(&survey);
+        survey_read_recorded_elsewhere(&survey);
     for (size_t i = 0; i < survey.host_count && !cx_interrupted(); i++)
         if (!describe_host(&survey, &survey.hosts[i], hosts, err))
             return false;
