@@ -31,6 +31,8 @@ import json
 import threading
 import time
 
+LEDGERS = ["steps", "troubles", "members", "phases", "commands", "backups", "losses", "recoveries", "requests", "sends", "accepted",
+           "done", "jobs", "dumps", "notices", "refusals", "statuses", "ending"]
 EFFECTS = {
     "off": "the host does not run",
     "node": "the host runs, but its node can't be used",
@@ -115,7 +117,7 @@ def read_records(path):
             record = json.loads(line)
         except ValueError:
             record = None
-        if not isinstance(record, dict) or not {"at", "ledger"} <= record.keys():
-            raise ValueError(f"{path}:{number}: not a JSON object with `at` and `ledger`")
+        if not isinstance(record, dict) or type(record.get("at")) not in [int, float] or record.get("ledger") not in LEDGERS:
+            raise ValueError(f"{path}:{number}: not a JSON object with a time `at` and a known `ledger`")
         records.append(record)
     return records

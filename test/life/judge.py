@@ -14,7 +14,7 @@ RULES = {
     "paged": "a failure that lasts reaches the receiver",
     "page_has_cause": "no page is without a cause",
     "all_clear": "no all-clear comes while the cause lasts",
-    "ok_is_true": "a recoverable host comes back with all that was backed up, and a healthy cluster is healthy",
+    "ok_is_true": "a recoverable host comes back with all that was backed up, and the status hides no lost backup and no odd copy",
     "messages": "no acknowledged message is lost",
     "planned_times": "each planned time runs once, or is reported",
     "changes": "cx's own changes cut off no work, and fail no request and no send",
@@ -349,7 +349,7 @@ def find_unknown(ledgers):
     """What the history can't say, in words."""
     for ledger in ["requests", "sends"]:
         if count := sum(call["result"] == "unknown" for call in ledgers[ledger]):
-            yield f"{count} {ledger} got no answer"
+            yield f"{count} {ledger} got no answer from the shop, as when its host is off"
     if not ledgers["ending"]:
         yield "advice, leftovers, missed times and the last loss: a host stayed lost"
     for ending in ledgers["ending"]:

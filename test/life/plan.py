@@ -3,8 +3,9 @@
   {"hosts": 3, "last_loss": "node-2", "steps": [{"kind": "power_cut", "host": "node-2", "seconds": 100}, {"kind": "deploy", "after": 10}]}
 
 A step begins when all earlier ones have ended; with `after`, so many seconds after the begin of the one before it. `ctrl_c` interrupts
-an operator after so many seconds, or when the command prints that text. The other keys are the choices of its kind.
-`last_loss` is the host that is destroyed in the end, if cx calls it recoverable; otherwise another one is.
+an operator after so many seconds, or when the command prints that text. The other keys are the choices of its kind
+(`life --kinds`). The first value is the default, and `seconds` takes any number.
+`last_loss` is the host that is destroyed in the end, if cx calls it recoverable; otherwise another one is. Default: the last.
 A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: the rule and cause by which
 it fails while cx has that fault, as release 0.3.0 has.
 """
@@ -12,6 +13,7 @@ import json
 import random
 
 from life import operators, world  # noqa: F401 they declare the kinds
+from life.judge import RULES
 from life.outside import HOSTS_MAX
 from life.steps import KINDS
 
@@ -58,7 +60,7 @@ def draw(seed):
 
 def require_one_of(value, allowed, place):
     if not any(value == each and type(value) is type(each) for each in allowed):
-        raise ValueError(f"{place}: {json.dumps(value)} is none of: {', '.join(map(str, dict.fromkeys(allowed)))}")
+        raise ValueError(f"{place}: {'is missing; one of' if value is None else json.dumps(value) + ' is none of'}: {', '.join(map(str, dict.fromkeys(allowed)))}")
 
 
 def check_step(step, place):
@@ -77,6 +79,18 @@ def check_step(step, place):
             require_one_of(value, kind.choices[key], f"{place}.{key}")
 
 
+def named_hosts(plan):
+    return {"last_loss": plan["last_loss"], **{f"steps[{index}].host": step["host"] for index, step in enumerate(plan["steps"]) if "host" in step}}
+
+
+def possible_hosts(plan):
+    return HOST_NAMES[:plan["hosts"] + sum(step["kind"] == "add_host" for step in plan["steps"])]
+
+
+def has_its_hosts(plan):
+    return set(named_hosts(plan).values()) <= set(possible_hosts(plan))
+
+
 def parse(text):
     """ValueError names what is wrong, and where."""
     plan = json.loads(text.removeprefix("\ufeff"))
@@ -85,9 +99,15 @@ def parse(text):
     for key in plan:
         require_one_of(key, ["hosts", "last_loss", "steps", "seed", "about", "fault", "breaks"], "key")
     require_one_of(plan.get("hosts"), range(1, HOSTS_MAX + 1), "hosts")
-    require_one_of(plan.setdefault("last_loss", HOST_NAMES[plan["hosts"] - 1]), HOST_NAMES, "last_loss")
+    plan.setdefault("last_loss", HOST_NAMES[plan["hosts"] - 1])
     for index, step in enumerate(plan["steps"]):
         check_step(step, f"steps[{index}]")
+    for place, host in named_hosts(plan).items():
+        require_one_of(host, possible_hosts(plan), place)
+    if not isinstance(plan.get("fault", ""), str):
+        raise ValueError("fault: must be a name")
+    if "fault" in plan or "breaks" in plan:
+        require_one_of(str(plan.get("breaks", "")).partition(" ")[0] or None, RULES, "breaks: its first word")
     return plan
 
 

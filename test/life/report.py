@@ -7,7 +7,7 @@ from life import history, judge, plan
 
 EVENTS_SECONDS = 120  # before and after a finding
 EVENTS_MAX = 20
-SHOWN_LEDGERS = ["phases", "steps", "troubles", "commands", "notices", "losses", "recoveries", "backups"]
+SHOWN_LEDGERS = ["phases", "steps", "troubles", "commands", "notices", "losses", "recoveries", "backups", "statuses"]
 
 
 @dataclasses.dataclass(frozen=True)

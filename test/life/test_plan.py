@@ -32,6 +32,7 @@ class Plans(unittest.TestCase):
 
     def test_a_mistake_is_named_with_its_place(self):
         for step, place in [({"kind": "dance"}, "steps[0].kind"), ({"kind": "cut"}, "steps[0].host"), ("deploy", "steps[0]"),
+                            ({"kind": "reboot", "host": "node-3"}, "steps[0].host"),
                             ({"kind": "deploy", "after": -1}, "steps[0].after"), ({"kind": "deploy", "afer": 1}, '"afer"'),
                             ({"kind": "storage_away", "ctrl_c": 1}, '"ctrl_c"'), ({"kind": "storage_clock", "wrong_by": 1}, "steps[0].wrong_by")]:
             self.assertRaisesRegex(ValueError, re.escape(place), plan.parse, json.dumps({"hosts": 1, "steps": [step]}))
