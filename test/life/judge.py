@@ -182,7 +182,8 @@ def find_early_all_clears(ledgers):
         # The all-clear of an earlier failure may be on its way as this one begins.
         is_about_it = (notice["at"] > trouble["at"] + SETTLE_SECONDS
                        or any(other["status"] == "firing" and other["at"] > trouble["at"] for other in told))
-        if is_about_it and not is_firing_in(told, math.inf, math.inf):
+        is_replaced = is_firing_in([other for other in told if other["name"] != notice["name"]], math.inf, math.inf)
+        if is_about_it and not is_replaced:
             yield Finding("all_clear", with_context(trouble["cause"], ledgers, notice["at"], notice["at"]), notice["at"],
                           f"{notice['name']} {notice['subject']} is resolved while {trouble['cause']} lasts on {trouble['host']}")
 

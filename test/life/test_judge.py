@@ -94,6 +94,8 @@ TABLE = [
     ("page_has_cause node_down with power_cut", trouble(200, 250, "off", "power_cut", "a") + notice(240, "node_down"), []),
     ("all_clear stopped_shop", SHOP_DOWN + notice(220, "service_down", "shop") + notice(250, "service_down", "shop", "resolved"),
      [SHOP_DOWN + notice(220, "service_down", "shop") + notice(700, "service_down", "shop", "resolved")]),
+    ("all_clear shutdown", SHUTDOWN + notice(240, "node_down") + notice(300, "node_down", status="resolved") + notice(300.5, "node_down"),
+     [SHUTDOWN + notice(240, "node_down") + notice(300, "node_down", status="resolved") + notice(300.5, "cluster_split_brain")]),
     ("ok_is_true rows_lost with lost_disk", upload(150, "x") + recovery(),
      [upload(150, "x") + recovery("x"), upload(300, "x") + recovery(), upload(150, "x", "unknown") + recovery()]),
     ("ok_is_true file_of_new_row_missing", upload(203, "x") + recovery("x", ""), [upload(203, "x") + recovery("", "x")]),
