@@ -46,7 +46,7 @@ def groups_of(path):
     if path.startswith("test/services/"):
         return ("build", "runtime", "test", "services")
     if path.startswith("test/") or path in ("scripts/test", "scripts/layers", "scripts/lint", "scripts/packages", "scripts/in-debian", "scripts/shell-files",
-                                            "scripts/sources"):
+                                            "scripts/sources", "scripts/apt-repository"):
         return ("build", "runtime", "test")
     if path == "share/restore-by-hand":  # it is for machines without cx, and its page names what to install
         return ("build", "runtime", "test")
