@@ -169,6 +169,37 @@ follows_settings() {
     [[ -e $(cx-config get data_dir --raw)-settings/trust/ca.crt ]] && ! is_workstation
 }
 
+# ---- this host
+
+# for_others COMMAND…: runs a command that makes files or directories which other users must read, whatever the caller's umask.
+# All else keeps that umask: secrets, the caller's own files, and the commands of users.
+for_others() {
+    (umask 022 && "$@")
+}
+
+# start_units start|restart|try-restart UNIT…: as systemctl. After a failure, the last line on stderr names a unit that does not
+# run, with its last log line. It needs no other function, so `declare -f` can send it to another host.
+start_units() {
+    local since=$EPOCHSECONDS status=0 units=("${@:2}") match unit line
+    timeout "${start_seconds:-600}" systemctl "$1" -- "${units[@]}" || status=$?
+    ((status != 0)) || return 0
+    # The unit caxton only starts these.
+    [[ ${2%.service} != caxton ]] || units=(cx-gossip cx-node cx-health-watch cx-settings cx-service-checks "${units[@]}")
+    timeout 5 journalctl --sync 2>/dev/null || true
+    for match in _SYSTEMD_UNIT UNIT; do # what the program has said, else what systemd says about it
+        for unit in "${units[@]}"; do
+            ! systemctl is-active --quiet -- "$unit" || continue
+            unit=$(systemctl show --property Id --value -- "$unit") || continue
+            line=$(timeout 10 journalctl --quiet --output cat --lines 1 --since "@$since" "$match=$unit" 2>/dev/null) || continue
+            [[ -n $line ]] || continue
+            line=$(jq -Rr '(fromjson? | .error? | objects | .message) // .' <<<"$line")
+            echo "$unit did not start: ${line//[[:cntrl:]]/ }" >&2
+            return "$status"
+        done
+    done
+    return "$status"
+}
+
 # ---- workstations: machines with a person's certificate and no node
 
 is_workstation() {
