@@ -58,6 +58,20 @@ assert_backlog() { # UPDATES FINDINGS
     assert_backlog "" "problem: no source has the origin securty; excluded: game ssl"
 }
 
+@test "a new release of cx is named with its command, whatever the origins are, and is never patched" {
+    publish cx 1.0.0 && install_packages cx
+    publish cx 1.0.0+deb13 && apt-get update -qq
+    assert_backlog "" "excluded: cx"
+    publish cx 1.0.1+deb13 && suite=stable-security publish ssl 1 && apt-get update -qq
+    assert_backlog "" "release: cx 1.0.1"
+    validate_schema cx-health-updates
+    assert_json '.findings[] | select(.reason == "release") | [.since != null, .command]' '[true,"caxton rolling-upgrade --to VERSION"]'
+    policy "origins: [security]"
+    assert_backlog "" "release: cx 1.0.1"
+    policy "exclude: [cx]"
+    assert_backlog "" "excluded: cx"
+}
+
 @test "a deploy passes a hold and keeps it, and its version stays" {
     local version
     for version in 1 2; do publish web "$version" && publish web-data "$version" "Source: web"; done

@@ -27,6 +27,8 @@ static const struct {
     [BACKLOG_HELD] = {"held", "held: ", "sudo apt-mark unhold PACKAGE", true},
     [BACKLOG_CHOSEN] = {"chosen", "left at the deployed version: ",
                         "caxton rolling-upgrade --service NAME --to VERSION", true},
+    [BACKLOG_RELEASE] = {"release", "a new release waits: ", "caxton rolling-upgrade --to VERSION",
+                         true},
     [BACKLOG_EXCLUDED] = {"excluded", "left out by the policy or a pin: ", NULL, false},
     [BACKLOG_REMARK] = {"remark", "", NULL, false},
 };
@@ -148,7 +150,7 @@ static const json_t *find_package(const backlog *log, const char *name)
     return json_object_get(log->packages, plain);
 }
 
-/* Says who keeps patching away from a package; BACKLOG_PENDING: nobody. cx has an upgrade of its own. */
+/* Says who keeps patching away from a package; BACKLOG_PENDING: nobody. */
 static backlog_reason find_keeper(const backlog *log, const char *name, const json_t *exclude,
                                   const cx_list *chosen)
 {
@@ -156,11 +158,11 @@ static backlog_reason find_keeper(const backlog *log, const char *name, const js
     const json_t *package = find_package(log, name), *pattern;
     size_t i;
 
-    if (strcmp(plain, "cx") == 0)
-        return BACKLOG_EXCLUDED;
     json_array_foreach (exclude, i, pattern)
         if (fnmatch(json_string_value(pattern), plain, 0) == 0)
             return BACKLOG_EXCLUDED;
+    if (strcmp(plain, "cx") == 0)
+        return BACKLOG_RELEASE;
     for (i = 0; i < chosen->count; i++)
         if (json_equal(json_object_get(find_package(log, chosen->items[i]), "source"),
                        json_object_get(package, "source")))
@@ -176,13 +178,28 @@ static void pin_version(backlog *log, const char *name, const char *version)
                    name, version, name);
 }
 
+/* Notes the cx that apt offers. Another build of the installed release, such as 1.0.0+deb13, is no reason to upgrade. */
+static void note_release(backlog *log, const offer *package)
+{
+    size_t length = strcspn(package->candidate, "+");
+
+    if (length == strcspn(package->installed, "+") &&
+        strncmp(package->candidate, package->installed, length) == 0)
+        cx_list_add(&log->names[BACKLOG_EXCLUDED], package->name);
+    else
+        cx_list_take(&log->names[BACKLOG_RELEASE],
+                     cx_format("cx %.*s", (int)length, package->candidate));
+}
+
 static void decide_update(backlog *log, const offer *package, backlog_reason keeper)
 {
     bool is_offered = strcmp(package->candidate, package->installed) != 0 &&
                       strcmp(package->candidate, "(none)") != 0;
     bool is_wanted = is_offered && package->allowed != NULL;
 
-    if (is_wanted)
+    if (is_offered && keeper == BACKLOG_RELEASE) /* `origins` must not hide a fix of cx */
+        note_release(log, package);
+    else if (is_wanted)
         cx_list_add(&log->names[keeper], package->name);
     else if (is_offered || package->has_newer)
         cx_list_add(&log->names[BACKLOG_EXCLUDED], package->name);

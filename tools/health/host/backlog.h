@@ -14,6 +14,7 @@ typedef enum backlog_reason {
     BACKLOG_KEPT_BACK,
     BACKLOG_HELD,
     BACKLOG_CHOSEN,   /* rolling-upgrade owns the version */
+    BACKLOG_RELEASE,  /* a newer cx, which has an upgrade of its own */
     BACKLOG_EXCLUDED, /* by the policy, or by a pin */
     BACKLOG_REMARK,
     BACKLOG_REASONS,
