@@ -5,3 +5,11 @@ cx_install_package: ""
 # The signature is checked if the package has one (PACKAGE.minisig, or SHA256SUMS.minisig beside it), or if you have a key. The key is
 # /etc/caxton/release.pub on the controller, or the file that cx_install_key names.
 # cx_install_unsigned: false refuses a package without a signature, and true accepts it although you have a key.
+
+# The URL of an apt repository that `make release` has written. Every host gets it as a source. Without cx_install_package, a host that
+# lacks cx installs it from there.
+cx_install_repository: ""
+# Its public key, on the controller.
+cx_install_repository_key: cx.asc
+# The release that such a host installs, such as 0.4.0. Empty: the newest.
+cx_install_version: ""

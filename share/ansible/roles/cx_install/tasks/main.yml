@@ -1,6 +1,10 @@
 ---
-- name: Install cx
-  when: cx_install_package | length > 0 or not cx_host.is_installed
+- name: Use the apt repository
+  ansible.builtin.include_tasks: repository.yml
+  when: cx_install_repository | length > 0
+
+- name: Install cx from a file
+  when: cx_install_package | length > 0 or not (cx_host.is_installed or cx_install_repository | length > 0)
   block:
     - name: Stop without one package
       ansible.builtin.fail:
