@@ -14,7 +14,7 @@
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
 #   make deb                          build/cx_VERSION_ARCH.deb
-#   make release RELEASE_KEY=FILE     signed packages for each Debian and CPU, into build/release
+#   make release RELEASE_KEY=FILE     signed packages for each Debian and CPU, and their apt repository, into build/release
 
 # ---- what
 
@@ -59,14 +59,21 @@ HARDEN   := -fstack-protector-strong -fstack-clash-protection -fPIE $(if $(SANIT
 HARDEN_x86_64  := -fcf-protection
 HARDEN_aarch64 := -mbranch-protection=standard
 HARDEN   += $(HARDEN_$(call cpu_of,$(CC)))
-# Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.
-HARDEN   += $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-U_FORTIFY_SOURCE $(if $(SANITIZE)$(DEBUG),,-D_FORTIFY_SOURCE=2))
-ifeq ($(SANITIZE)$(DEBUG),)
-# -g1 names functions and lines in a backtrace. Full debug information (DEBUG=1) makes the build a fifth slower.
-CFLAGS   ?= -O2 -g1
-else
+# Unless the user gives CFLAGS, the usual build has Debian's flags, so the tests and the package share its objects.
+# Ubuntu's link-time optimisation would compile the library again for each program.
+debian_flags = $(shell $(if $(CROSS),DEB_HOST_ARCH=$(ARCHITECTURE)) DEB_BUILD_MAINT_OPTIONS='hardening=+all optimize=-lto' \
+                 dpkg-buildflags --get $(1) 2>/dev/null)
+ifneq ($(SANITIZE)$(DEBUG),)
 CFLAGS   ?= -O1 -g -fno-omit-frame-pointer
+else ifeq ($(origin CFLAGS),undefined)
+DEBIAN_CPPFLAGS := $(call debian_flags,CPPFLAGS)
+# -g1 names functions and lines in a backtrace. Full debug information (DEBUG=1) makes the build a fifth slower.
+CFLAGS   := $(or $(call debian_flags,CFLAGS),-O2) -g1 $(filter-out -D_FORTIFY_SOURCE=%,$(DEBIAN_CPPFLAGS))
+override LDFLAGS := $(call debian_flags,LDFLAGS) $(LDFLAGS)
 endif
+# Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.
+FORTIFY  := $(if $(SANITIZE)$(DEBUG),,$(or $(filter -D_FORTIFY_SOURCE=%,$(DEBIAN_CPPFLAGS)),-D_FORTIFY_SOURCE=2))
+HARDEN   += $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-U_FORTIFY_SOURCE $(FORTIFY))
 INCLUDES := $(shell $(PKG_CONFIG) --cflags $(PACKAGES) 2>/dev/null)
 override CFLAGS += -std=gnu11 $(WARNINGS) $(HARDEN) $(INCLUDES) \
                    $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=all)
@@ -372,9 +379,8 @@ deb: all manual
 	cp share/logrotate/caxton $(DEB)/debian/cx.logrotate
 	cp -R README.md doc $(DEB)
 	cp CHANGELOG.md $(DEB)/NEWS.md
-	printf 'cx (%s) stable; urgency=medium\n\n  * See NEWS.md.gz beside this file.\n\n -- %s  %s\n' $(DEB_VERSION) \
-	  "$$(sed -n 's/^Maintainer: //p' share/debian/control)" "$(DEB_DATE)" >$(DEB)/debian/changelog
-	cd $(DEB) && CX_SOURCE=$(CURDIR) CX_VERSION=$(VERSION) CX_BUILD=$(BUILD) \
+	for file in changelog NEWS; do scripts/debian-notes $$file $(DEB_VERSION) "$(DEB_DATE)" >$(DEB)/debian/$$file || exit; done
+	umask 022 && cd $(DEB) && CX_SOURCE=$(CURDIR) CX_VERSION=$(VERSION) CX_BUILD=$(BUILD) \
 	  $(if $(CROSS),dpkg-architecture -a$(ARCHITECTURE) -c) debian/rules binary
 	rm -f $(BUILD)/cx_*.deb
 	mv $(BUILD)/deb/cx_$(DEB_VERSION)_*.deb $(BUILD)

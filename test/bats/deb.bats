@@ -30,6 +30,21 @@ installed() {
     refute_output --regexp '^[EW]:'
 }
 
+@test "deb: NEWS.Debian has what everybody must do, for this version, and the changelog has every release" {
+    local docs=$TREE/usr/share/doc/cx version word
+    for version in $(dpkg-deb -f "$PACKAGE" Version) $(grep -o '^[0-9.]*' "$CX_ROOT/test/releases.txt"); do
+        run -0 --separate-stderr dpkg-parsechangelog -l "$docs/changelog.gz" --from "$version" --to "$version" -S Changes
+        assert_equal "$stderr" ""
+        assert_output --regexp "cx \\($version\\).*(Added:|Changed:|Fixed:|Security:|first version)"
+    done
+
+    run -0 --separate-stderr dpkg-parsechangelog -l "$docs/NEWS.Debian.gz"
+    assert_equal "$stderr" ""
+    assert_line "Version: $(dpkg-deb -f "$PACKAGE" Version)"
+    sed -n '/^### What everybody must do/,/^##/{/^##\|```/d; s/\]([^)]*)//g; p}' "$CX_ROOT/doc/upgrading.md" | grep -oE '[a-z]+' >"$BATS_TEST_TMPDIR/words"
+    while read -r word; do [[ $output == *"$word"* ]] || fail "NEWS.Debian lacks '$word'"; done <"$BATS_TEST_TMPDIR/words"
+}
+
 @test "deb: systemd finds nothing wrong with the units, and little that they could break" {
     local unit exposure
     export MANPATH=$TREE/usr/share/man SYSTEMD_UNIT_PATH=$TREE/lib/systemd/system:

@@ -4,6 +4,7 @@
 load common
 
 setup() {
+    unset CFLAGS
     cd "$BATS_TEST_TMPDIR" || return
     cp "$CX_ROOT/Makefile" .
     mkdir -p lib/base
@@ -48,4 +49,18 @@ as_user() {
     printf '%s\n' '#include <string.h>' '_Static_assert(_FORTIFY_SOURCE == LEVEL, "level");' >lib/base/untidy.c
     run -0 as_user -s WERROR=1 CC='gcc -D_FORTIFY_SOURCE=3' CPPFLAGS=-DLEVEL=2
     run -0 as_user -s WERROR=1 CC=gcc CPPFLAGS='-D_FORTIFY_SOURCE=3 -DLEVEL=3'
+}
+
+@test "make: the usual build has Debian's flags with all hardening, and the user's CFLAGS take their place" {
+    local flag
+    need dpkg-buildflags
+    mkdir -p tools/one
+    echo 'int main(void) { return 0; }' >tools/one/main.c
+    export DEB_CFLAGS_APPEND=-DFROM_DEBIAN DEB_LDFLAGS_APPEND=-Wl,-O1
+    run -0 as_user
+    for flag in $(DEB_BUILD_MAINT_OPTIONS='hardening=+all optimize=-lto' dpkg-buildflags | sed -nE 's/^(C|CPP|LD)FLAGS=//p'); do
+        assert_output --partial " $flag "
+    done
+    run -0 as_user -B CFLAGS=-O1
+    refute_output --partial FROM_DEBIAN
 }
