@@ -218,15 +218,20 @@ static bool ask_all(cx_api *api, const char *method, const char *const *bodies,
 
 /* ---- public */
 
-static bool open_api(const cx_config *config, bool for_person, cx_api **api, cx_err *err)
+enum caller { DAEMON, PERSON, NODE };
+
+static bool open_api(const cx_config *config, enum caller caller, cx_api **api, cx_err *err)
 {
     CX_AUTO(cx_api_close) cx_api *new_api = cx_alloc(1, sizeof *new_api);
     const api_credentials *with = &new_api->credentials;
 
     new_api->config = config;
     new_api->http = cx_http_open();
-    if (!api_credentials_find(config, for_person, &new_api->credentials, err) ||
-        !cx_tls_open(&(cx_tls_files){.ca = with->ca,
+    if (caller == NODE)
+        api_credentials_of_node(config, &new_api->credentials);
+    else if (!api_credentials_find(config, caller == PERSON, &new_api->credentials, err))
+        return false;
+    if (!cx_tls_open(&(cx_tls_files){.ca = with->ca,
                                      .cert = with->cert,
                                      .key = with->key,
                                      .crl = with->crl,
@@ -239,12 +244,17 @@ static bool open_api(const cx_config *config, bool for_person, cx_api **api, cx_
 
 bool cx_api_open(const cx_config *config, cx_api **api, cx_err *err)
 {
-    return open_api(config, false, api, err);
+    return open_api(config, DAEMON, api, err);
 }
 
 bool cx_api_open_person(const cx_config *config, cx_api **api, cx_err *err)
 {
-    return open_api(config, true, api, err);
+    return open_api(config, PERSON, api, err);
+}
+
+bool cx_api_open_node(const cx_config *config, cx_api **api, cx_err *err)
+{
+    return open_api(config, NODE, api, err);
 }
 
 void cx_api_close(cx_api **owner)

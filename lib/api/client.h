@@ -23,6 +23,8 @@ typedef struct cx_api cx_api;
  * a command that somebody calls acts for that person. */
 CX_MUST_CHECK bool cx_api_open(const cx_config *config, cx_api **api, cx_err *err);
 CX_MUST_CHECK bool cx_api_open_person(const cx_config *config, cx_api **api, cx_err *err);
+/* Shows the node's certificate, whichever others there are. */
+CX_MUST_CHECK bool cx_api_open_node(const cx_config *config, cx_api **api, cx_err *err);
 void cx_api_close(cx_api **owner);
 /* The first step of every client command: loads the configuration and opens the client with it. */
 CX_MUST_CHECK bool cx_api_start(const char *config_path, cx_config **config, cx_api **api,

@@ -159,17 +159,22 @@ static bool renew_certificate(const cx_config *config, const api_credentials *cr
     return false;
 }
 
-static bool fail_expired(const cx_identity *identity, const char *path, const cx_err *reason,
-                         cx_err *err)
+static bool fail_expired(const cx_config *config, const cx_identity *identity, const char *path,
+                         const cx_err *reason, cx_err *err)
 {
+    CX_AUTO(cx_free) char *ca_key = cx_path_join(config->ca_dir, "ca.key");
+    CX_AUTO(cx_free) char *folder = cx_strndup(path, (size_t)(strrchr(path, '/') - path));
+    bool is_here = cx_exists(ca_key) && !cx_config_is_workstation(config);
+
     cx_fail(err, CX_CERT_EXPIRED, "%s has expired, and the CA did not renew it: %s", path,
             reason->message);
-    if (identity->is_owner) /* the role admin would take the owner's rights away */
-        return cx_hint(err,
-                       "as root on the CA's host: cx-ca issue --operator %s --role owner --output "
-                       "~/.config/caxton",
-                       identity->name);
-    return cx_identity_advise(err, identity->name, identity->role);
+    if (reason->code == CX_REVOKED || reason->code == CX_PERMISSION)
+        return cx_hint(err, "ask an owner of the cluster");
+    return cx_hint(err,
+                   "on the CA's host: `sudo caxton security issue --operator %s --role %s --force "
+                   "--output %s`%s",
+                   identity->name, cx_identity_role_word(identity),
+                   is_here ? folder : identity->name, is_here ? "" : ", and copy its files here");
 }
 
 /* Whether the host trusts the certificate's authority, but another one signs now. */
@@ -182,6 +187,14 @@ static bool has_old_authority(const cx_config *config, X509 *cert)
     return cx_certs_read(path, &certs, &ignored) && sk_X509_num(certs) > 1 &&
            !cx_cert_is_signed_by(cert, sk_X509_value(certs, 0)) &&
            cx_authority_of(certs, cert) != NULL;
+}
+
+static bool has_ended(const char *path)
+{
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_err ignored;
+
+    return cx_cert_read(path, &cert, &ignored) && cx_cert_not_after_ms(cert) <= cx_wall_ms();
 }
 
 /* Renews a person's certificate in time, so that nobody who uses the tools has to think of it. */
@@ -204,12 +217,14 @@ static bool renew_in_time(const cx_config *config, const api_credentials *creden
 
     if (left_ms > life_ms / 3 && !has_old_authority(config, cert))
         return true;
+    if (has_ended(credentials->ca))
+        return true; /* TLS names the way to a new CA */
     if (pause_ms > PAUSE_MAX_MS)
         pause_ms = PAUSE_MAX_MS;
     if (!begin_try(lock_path, left_ms > 0 ? pause_ms : 0, &lock))
         return true;
     return renew_certificate(config, credentials, cert, &reason) || left_ms > 0 ||
-           fail_expired(&identity, credentials->cert, &reason, err);
+           fail_expired(config, &identity, credentials->cert, &reason, err);
 }
 
 /* ---- inside */
@@ -255,6 +270,14 @@ bool api_credentials_find(const cx_config *config, bool for_person, api_credenti
 
     credentials->crl = choose_path(folder, is_closed ? folder : config->cert_dir, "crl.pem");
     return !for_person || renew_in_time(config, credentials, err);
+}
+
+void api_credentials_of_node(const cx_config *config, api_credentials *credentials)
+{
+    *credentials = (api_credentials){.ca = cx_config_cert(config, "ca.crt"),
+                                     .cert = cx_config_cert(config, "node.crt"),
+                                     .key = cx_config_cert(config, "node.key"),
+                                     .crl = cx_config_cert(config, "crl.pem")};
 }
 
 void api_credentials_free(api_credentials *credentials)

@@ -17,4 +17,6 @@ typedef struct api_credentials {
  * and what to do. NOT_FOUND, PERMISSION: no certificate, with a hint how to get one. */
 CX_MUST_CHECK bool api_credentials_find(const cx_config *config, bool for_person,
                                         api_credentials *credentials, cx_err *err);
+/* Names the node's own files, whoever calls. */
+void api_credentials_of_node(const cx_config *config, api_credentials *credentials);
 void api_credentials_free(api_credentials *credentials);

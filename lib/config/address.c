@@ -1,11 +1,13 @@
 #include "config/address.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netinet/in.h>
 #include <string.h>
 
+#include "base/io.h"
 #include "base/text.h"
 
 enum { DNS_NAME_MAX = 253, DNS_LABEL_MAX = 63 };
@@ -81,6 +83,23 @@ static int rank_interface(const struct ifaddrs *interface)
         return !IN6_IS_ADDR_LINKLOCAL(
             &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr);
     return 0;
+}
+
+/* Opens a datagram socket of the address's family, and sets `target` to its host. -1: that is a name. */
+static int open_socket_for(const char *address, struct sockaddr_storage *target)
+{
+    CX_AUTO(cx_free) char *host = host_of_normal(address);
+    struct sockaddr_in v4 = {.sin_family = AF_INET};
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
+
+    *target = (struct sockaddr_storage){0};
+    if (inet_pton(AF_INET, host, &v4.sin_addr) == 1)
+        memcpy(target, &v4, sizeof v4);
+    else if (inet_pton(AF_INET6, host, &v6.sin6_addr) == 1)
+        memcpy(target, &v6, sizeof v6);
+    else
+        return -1;
+    return socket(target->ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 }
 
 bool cx_address_normal(const char *text, uint16_t default_port, char **address, cx_err *err)
@@ -165,4 +184,29 @@ void cx_address_list_own(cx_list *addresses)
         cx_list_add(addresses, text);
     }
     freeifaddrs(interfaces);
+}
+
+bool cx_address_is_foreign(const char *address)
+{
+    struct sockaddr_storage target;
+    CX_AUTO(cx_fd_close) int fd = open_socket_for(address, &target);
+
+    return fd >= 0 && bind(fd, (struct sockaddr *)&target, sizeof target) < 0 &&
+           errno == EADDRNOTAVAIL;
+}
+
+char *cx_address_find_successor(const char *lost)
+{
+    struct sockaddr_storage address;
+    socklen_t size = sizeof address;
+    CX_AUTO(cx_fd_close) int fd = open_socket_for(lost, &address);
+    CX_AUTO(cx_free) char *own = cx_address_own_host();
+    char host[INET6_ADDRSTRLEN];
+
+    /* To connect a datagram socket only looks the route up. */
+    if (fd < 0 || connect(fd, (struct sockaddr *)&address, size) < 0 ||
+        getsockname(fd, (struct sockaddr *)&address, &size) < 0)
+        return strcmp(own, "127.0.0.1") != 0 ? write_address(own, cx_address_port(lost)) : NULL;
+    write_interface(&(struct ifaddrs){.ifa_addr = (struct sockaddr *)&address}, host);
+    return write_address(host, cx_address_port(lost));
 }

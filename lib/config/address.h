@@ -19,3 +19,8 @@ char *cx_address_combine(const char *host_of, const char *port_of);
 char *cx_address_own_host(void);
 /* Appends the IP addresses of this host's interfaces that are up, but for loopback and link-local ones. */
 void cx_address_list_own(cx_list *addresses);
+/* Whether a normal address has an IP address at which this host can't listen. */
+bool cx_address_is_foreign(const char *address);
+/* What takes the place of a normal address that this host has lost: its own address on the route there, else
+ * cx_address_own_host, with the same port. NULL: it has none. Caller owns. */
+char *cx_address_find_successor(const char *lost);

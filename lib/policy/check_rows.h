@@ -112,6 +112,21 @@ CHECK(CA_EXPIRY, "ca_expiry", "node", .unit = "seconds", .healthy = "> 365d", .c
                  {"ca_about_to_expire", "critical", "< 7d", "5s",
                   "the certificate authority ends within a week; after that, the cluster stands still"}})
 
+/* Renewal begins with 30 days left. */
+CHECK(ISSUED_EXPIRY, "issued_expiry", "node", .unit = "seconds", .healthy = "> 21d", .critical = "> 7d",
+      .flags = CX_IS_ADVISORY | CX_IS_UPKEEP,
+      .meaning = "On the CA's host: the time until the certificate of the last owner, of a viewer, or of a program on "
+                 "another machine ends.",
+      .alerts = {{"issued_certificate_expiring", "warning", "", "10s",
+                  "nothing has renewed the certificate of the last owner, a viewer or a program"},
+                 {"issued_certificate_about_to_expire", "critical", "< 7d", "5s",
+                  "the certificate of the last owner, a viewer or a program ends within a week"}})
+
+CHECK(PERSON_EXPIRY, "person_expiry", "node", .unit = "seconds", .healthy = "> 21d", .warns_while = "",
+      .flags = CX_IS_ADVISORY | CX_IS_UPKEEP,
+      .meaning = "On the CA's host: the time until the certificate of any other person ends. It only warns.",
+      .alerts = {{"person_certificate_expiring", "warning", "", "0s", "nothing has renewed a person's certificate"}})
+
 /* With a backup a day: one missed backup, and two. */
 CHECK(BACKUP_AGE, "backup_age", "node", .unit = "seconds", .healthy = "< 26h", .critical = "< 50h", .warns_while = "",
       .flags = CX_IS_UPKEEP | CX_IS_TOLERATED_AT_START,
@@ -347,6 +362,10 @@ CHECK(SERVICE_BACKUP, "service_backup", "service", .flags = CX_IS_FOR_ALERTS,
 CHECK(NODE_REACHABLE, "node_reachable", "node", .flags = CX_IS_FOR_STATUS, .paged_by = "node_down",
       .meaning = "Critical when a node does not answer.",
       .command = "caxton runbook node-failure {subject}")
+
+CHECK(ACCESS, "access", "node", .flags = CX_IS_FOR_STATUS, .paged_by = "node_down",
+      .meaning = "Critical when this host has lost its address, or its certificate or CA has expired. Warns when only the "
+                 "caller's certificate has.")
 
 CHECK(RECOVERING, "recovering", "node", .flags = CX_IS_FOR_STATUS, .paged_by = "node_down",
       .meaning = "Critical while a host is being recovered, until its services have their data.")

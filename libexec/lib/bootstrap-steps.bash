@@ -22,6 +22,8 @@ declare -A step_titles=(
     [take_settings]="take the settings"
     [verify_cluster_health]="check the cluster's health"
     [run_smoke_tests]="test the node"
+    [verify_move]="reach the node at its new address"
+    [tell_hosts]="tell the hosts the CA's address"
     [set_up_timers]="set up the timers"
 )
 shown_failure=""

@@ -5,11 +5,23 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 changed_keys="[]" # that differ between config.yaml and $scratch/config.yaml
 is_settled=false  # see find_settled
+has_moved=false   # the host of advertise_addr changes
+
+# written_value KEY FILE: prints the value as JSON. Another data_dir hides the ca_url that the follower has found by itself.
+written_value() {
+    local file=$2
+    if [[ $1 == ca_url ]]; then
+        file=$2.alone
+        sed '/^"\?data_dir"\? *:/d' "$2" >"$file"
+        printf '\ndata_dir: %s\n' "$scratch/none" >>"$file"
+    fi
+    tool cx-config get "$1" --json --config "$file" | jq -c .value
+}
 
 # draft_value KEY JSON: sets KEY in $scratch/config.yaml, unless it has that value. Comments and other keys stay as they are.
 draft_value() {
     local draft=$scratch/config.yaml before after
-    before=$(tool cx-config get "$1" --json --config "$draft" | jq -c '.value | if type == "array" then unique else . end')
+    before=$(written_value "$1" "$draft" | jq -c 'if type == "array" then unique else . end')
     [[ $before != "$2" ]] || return 0
     # The old value may go on in lines that are indented, or are items of a list.
     line="$1: $2" awk -v key="$1" '
@@ -18,11 +30,63 @@ draft_value() {
         /^[^ \t#\r]/ {is_old = 0}
         {print}
         END {if (!is_set) print ENVIRON["line"]}' "$draft" >"$draft.new"
-    after=$(tool cx-config get "$1" --json --config "$draft.new" 2>/dev/null | jq -c .value) ||
-        give_up invalid "$1 can't be set to $2 in $CX_CONFIG: $(sed "s,^.*$draft.new[:0-9 ]*,," "$scratch/reason")"
+    after=$(written_value "$1" "$draft.new" 2>/dev/null) ||
+        give_up invalid "$1 can't be set to $2 in $CX_CONFIG: $(sed "s,^.*$draft.new[.a-z]*[:0-9 ]*,," "$scratch/reason")"
     [[ $after != "$before" ]] || return 0 # the same in other words, such as an address without its port
     mv "$draft.new" "$draft"
     changed_keys=$(jq -c --arg key "$1" '. + [$key]' <<<"$changed_keys")
+}
+
+is_own_address() {
+    [[ $1 == 127.* ]] || ip -j address | jq -e --arg own "${1//[][]/}" 'any(.[].addr_info[].local; . == $own)' >/dev/null
+}
+
+# draft_move: if the draft advertises another host than config.yaml, the keys that name the old one follow, unless an option
+# sets them. Behind NAT the new address is not the host's own, and the daemons keep listening where they did.
+# shellcheck disable=SC2034 # bootstrap reads has_moved
+draft_move() {
+    local old new key value
+    old=$(cx-config get advertise_addr --raw) new=$(planned_value advertise_addr)
+    old=${old%:*} new=${new%:*}
+    [[ $old != "$new" ]] || return 0
+    has_moved=true
+    for key in bind_addr api_addr api_advertise_addr ca_url seeds; do
+        [[ -z ${option[$key]-} ]] || continue
+        [[ $key != @(bind_addr|api_addr) ]] || is_own_address "$new" || continue
+        value=$(written_value "$key" "$scratch/config.yaml" | jq -c --arg old "$old" --arg new "$new" '
+            def move: capture("^(?<scheme>https://|)(?<host>.*?)(?<port>:[0-9]+/?|)$") | .scheme + (if .host == $old then $new else .host end) + .port;
+            if type == "array" then map(move) | unique else strings |= move end')
+        draft_value "$key" "$value"
+    done
+}
+
+sees_all_members() {
+    cx-gossip status --json | jq -e '.alive >= .expected' >/dev/null
+}
+
+# verify_move: a step, in place of those that need a majority: the other hosts may have to move, too.
+verify_move() {
+    local deadline=$((SECONDS + 30))
+    ! is_planned || return 0
+    tool cx-node status --node "$(cx-config get api_advertise_addr --raw)" --timeout 10s >/dev/null
+    while ! sees_all_members && ((SECONDS < deadline)); do nap 1; done
+    sees_all_members || say "this node has moved, but does not see all others. On each host that has a new address, too, run:" \
+        "sudo caxton bootstrap --reconfigure --advertise-addr ADDRESS --seeds $(cx-config get advertise_addr --raw)"
+}
+
+# tell_hosts: a step on the CA's host, after ca_url has changed. Each living host writes that to its own configuration.
+tell_hosts() {
+    local name words living
+    ! is_planned || return 0
+    words=(caxton security move-ca --use "$(cx-config get ca_url --raw)")
+    living=$(cluster_nodes alive)
+    for name in $(cluster_nodes); do
+        if grep -qxF "$name" <<<"$living" && CX_REMOTE_TIMEOUT=60 on_node "$name" "${words[@]}" >/dev/null 2>&1; then
+            continue
+        fi
+        say "$name was not told of the CA's new address. If it follows the settings, it finds the CA; else run there: sudo ${words[*]}"
+    done
+    : >"$scratch/reason"
 }
 
 # save_draft: $scratch/config.yaml replaces the configuration, which keeps its owner and mode.
@@ -56,6 +120,10 @@ reconfigure() {
         tool systemctl stop caxton cx-gossip cx-node cx-health-watch
     elif is_running; then
         say "$(jq -r 'join(", ")' <<<"$changed_keys"): the change counts from the next restart of the node"
+    fi
+    if [[ $changed_keys == *'"ca_url"'* ]]; then
+        ! has_unit cx-ca-serve.service || ! cx-config has-ca >/dev/null || tool systemctl stop cx-ca-serve # its certificate names it
+        rm -f "$(cx-config get data_dir --raw)-settings/ca_url"                                            # where the follower has last found the CA
     fi
     save_draft
 }

@@ -312,10 +312,27 @@ collect_bundle() {
     fi
 }
 
+# list_naming_checks: prints the messages of the failing checks for which `caxton status` names this runbook, in one line.
+# Nothing if the caller has set limits or places other than those of the checks.
+list_naming_checks() {
+    local name
+    for name in "${!given[@]}"; do
+        [[ $name != @(*threshold|*limit|latency|max_age|policy|repo|before) ]] || return 0
+    done
+    { cx-health all --all --json 2>/dev/null || true; } | jq -r --arg command "caxton runbook $runbook_name${target:+ $target}" \
+        --arg node "$($is_about_service || echo "$target")" --arg here "$(local_node)" '
+        [(.advice[]? | select((.command | ltrimstr("sudo ")) == $command and (.node_id // $here) == $here)) as $advice
+            | .checks[] | select(.name == $advice.check and .status != "ok" and (($advice.node_id // $node) as $id | $id == "" or $id == .node_id))
+            | "\(.name)\(if .node_id then " on \(.node_id)" else "" end): \(.message)"] | unique | join("; ") | gsub("[[:cntrl:]]"; " ")'
+}
+
 phase_detect() {
+    local failing
     run_step detect symptoms "$target" record_found
     run_step detect messages "" record_messages
     if [[ ${#wrong[@]} == 0 ]] && ! ${resumed:-false}; then
+        failing=$(list_naming_checks)
+        [[ -z $failing ]] || finish found "this runbook finds nothing to repair, but a check still fails: $failing"
         finish nothing_wrong "nothing is wrong${target:+ with $target}; nothing was changed"
     fi
     [[ ${option[phase]} != detect ]] || finish found "$(join_list "${wrong[@]}")"

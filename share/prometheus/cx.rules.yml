@@ -125,6 +125,26 @@ groups:
           summary: "ca_about_to_expire on {{ $labels.node_id }}"
           description: "the certificate authority ends within a week; after that, the cluster stands still"
           runbook: "caxton security rotate-ca"
+      - alert: issued_certificate_expiring
+        expr: "max by (job, node_id) ((cx_check_status{name=\"issued_expiry\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 10s
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "issued_certificate_expiring on {{ $labels.node_id }}"
+          description: "nothing has renewed the certificate of the last owner, a viewer or a program"
+      - alert: issued_certificate_about_to_expire
+        expr: "max by (job, node_id) (cx_check_value{name=\"issued_expiry\"} < 604800) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        for: 5s
+        labels: {severity: critical, action: "page_oncall"}
+        annotations:
+          summary: "issued_certificate_about_to_expire on {{ $labels.node_id }}"
+          description: "the certificate of the last owner, a viewer or a program ends within a week"
+      - alert: person_certificate_expiring
+        expr: "max by (job, node_id) ((cx_check_status{name=\"person_expiry\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
+        labels: {severity: warning, action: "send_alert"}
+        annotations:
+          summary: "person_certificate_expiring on {{ $labels.node_id }}"
+          description: "nothing has renewed a person's certificate"
       - alert: backup_failed
         expr: "max by (job, node_id) ((cx_check_status{name=\"backup\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 30s

@@ -20,6 +20,7 @@ scrape_configs:
 
   # The nodes themselves: queues, latency, agents. Mutual TLS; a viewer's certificate is enough:
   #   cx-ca issue --operator prometheus --role viewer --output /etc/prometheus/cx
+  # Let cron renew it daily: caxton security refresh --dir /etc/prometheus/cx --url https://CA-HOST:8443
   # A node's certificate names its address (cx-ca issue --san IP:…, DNS:…).
   - job_name: prod-nodes
     scheme: https

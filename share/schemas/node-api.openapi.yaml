@@ -904,6 +904,7 @@ paths:
                   ca_url: {type: [string, "null"]}
                   ca_reached_at: {type: [string, "null"], format: date-time}
                   ca_error: {type: [string, "null"]}
+                  issued: {type: [object, "null"], description: "On the CA's host: the certificates of people and other machines that end next."}
                   history: {type: array, items: {type: object}, description: The newest first.}
         default: {$ref: "#/components/responses/Error"}
     put:

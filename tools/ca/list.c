@@ -13,24 +13,41 @@ struct list_options {
     ca_place_options place;
     int64_t expiring_ms;
     bool all;
+    bool watched;
 };
 
 static const cx_option options[] = {
     {"expiring", CX_DURATION(struct list_options, expiring_ms), "DUR", NULL,
      "only certificates that end within DUR and have no successor"},
     {"all", CX_FLAG(struct list_options, all), NULL, NULL, "also expired and revoked ones"},
+    {"watched", CX_FLAG(struct list_options, watched), NULL, NULL,
+     "only those of people and other machines whose end alerts announce, the next end first"},
     CA_PLACE_OPTIONS(struct list_options, place),
     {0},
 };
 
 /* A newer certificate of the same identity that isn't revoked makes one superseded. */
-static const char QUERY[] =
-    "SELECT i.serial, i.kind, i.name, i.role, i.uri, i.how, i.not_before_ms, i.not_after_ms, "
-    "i.issued_at_ms, r.revoked_at_ms, r.reason, EXISTS (SELECT 1 FROM issued n WHERE n.uri = i.uri "
-    "AND n.not_after_ms > i.not_after_ms AND n.serial NOT IN (SELECT serial FROM revoked)), "
-    "i.certificate_pem "
+#define SELECT_ROWS                                                                            \
+    "SELECT i.serial, i.kind, i.name, i.role, i.uri, i.how, i.not_before_ms, i.not_after_ms, " \
+    "i.issued_at_ms, r.revoked_at_ms, r.reason, EXISTS (SELECT 1 FROM issued n WHERE n.uri = " \
+    "i.uri "                                                                                   \
+    "AND n.not_after_ms > i.not_after_ms AND n.serial NOT IN (SELECT serial FROM revoked)), "  \
+    "i.certificate_pem "                                                                       \
     "FROM issued i LEFT JOIN revoked r ON r.serial = i.serial "
-    "ORDER BY i.kind, i.name, i.issued_at_ms, i.serial";
+static const char BY_NAME[] = SELECT_ROWS "ORDER BY i.kind, i.name, i.issued_at_ms, i.serial";
+
+/* Nodes, and services that came by a token, have checks on their own hosts. A certificate for up to a day is meant to end.
+ * Several machines may have a program of one name. So its successor has the same key, or was made anew in its last 30 days. */
+static const char WATCHED[] = SELECT_ROWS
+    "WHERE i.kind != 'node' AND r.serial IS NULL"
+    " AND i.not_after_ms - i.not_before_ms > 25 * 3600000"
+    " AND NOT EXISTS (SELECT 1 FROM issued t WHERE t.key_sha256 = i.key_sha256 AND t.how = 'token')"
+    " AND NOT EXISTS (SELECT 1 FROM issued n WHERE n.uri = i.uri"
+    "  AND (n.not_after_ms, n.rowid) > (i.not_after_ms, i.rowid)"
+    "  AND (n.key_sha256 = i.key_sha256 OR n.serial NOT IN (SELECT serial FROM revoked)"
+    "   AND (i.role != 'viewer'"
+    "    OR n.how != 'renewed' AND n.issued_at_ms > i.not_after_ms - 30 * 86400000)))"
+    " ORDER BY i.not_after_ms, i.rowid";
 
 enum {
     SERIAL,
@@ -62,6 +79,9 @@ static bool is_wanted(cx_statement *row, const struct list_options *option, int6
     bool is_expiring = cx_column_int(row, NOT_AFTER) <= now_ms + option->expiring_ms &&
                        cx_column_is_null(row, REVOKED_AT) && cx_column_int(row, SUPERSEDED) == 0;
 
+    /* Nobody needs a certificate that nobody has missed for a week. */
+    if (option->watched)
+        return cx_column_int(row, NOT_AFTER) > now_ms - 7 * DAY_MS;
     if (option->expiring_ms > 0)
         return is_expiring;
     return option->all || strcmp(status_of(row, now_ms), "valid") == 0;
@@ -111,7 +131,7 @@ static bool collect_certificates(cx_db *db, const struct list_options *option, j
     CX_AUTO(cx_statement_done) cx_statement *row = NULL;
     int64_t now_ms = cx_wall_ms();
 
-    if (!cx_db_prepare(db, QUERY, &row, err))
+    if (!cx_db_prepare(db, option->watched ? WATCHED : BY_NAME, &row, err))
         return false;
     for (bool is_there = true;;) {
         if (!cx_step(row, &is_there, err))
@@ -131,6 +151,8 @@ static bool list_certificates(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *certificates = json_array();
     CX_AUTO(cx_json_free) json_t *document = NULL;
 
+    if (option->watched && (option->all || option->expiring_ms > 0))
+        return cx_fail(err, CX_USAGE, "--watched excludes --all and --expiring");
     if (!ca_place_find(run, &option->place, &place, err) || !ca_db_open_read(&place, &db, err) ||
         !collect_certificates(db, option, certificates, err))
         return false;

@@ -3,6 +3,7 @@
 #include "base/io.h"
 #include "cert_files.h"
 #include "commands.h"
+#include "people.h"
 #include "pki/authority.h"
 #include "service/notes.h"
 #include "service/service.h"
@@ -17,7 +18,7 @@ struct refresh_options {
 
 static const cx_option options[] = {
     {"services", CX_FLAG(struct refresh_options, services_only), NULL, NULL,
-     "only the services of this host, not its node"},
+     "only the services and people of this host, not its node"},
     {"dir", CX_TEXT(struct refresh_options, folder), "DIR", NULL,
      "only this directory, which cx-ca issue has made, such as ~/.config/caxton"},
     {"force", CX_FLAG(struct refresh_options, force), NULL, NULL,
@@ -111,6 +112,27 @@ static bool refresh_folder(struct refresh *refresh, const char *folder, cx_err *
            cx_fail(err, CX_NOT_FOUND, "%s has no node.crt, operator.crt or service.crt", folder);
 }
 
+/* A failure is only reported: a revoked person, or a user's own files, must not fail the timer. The CA's host announces the end. */
+static json_t *refresh_people(struct refresh *refresh, const cx_list *folders)
+{
+    json_t *results = json_array();
+
+    for (size_t i = 0; i < folders->count; i++) {
+        CX_AUTO(ca_holder_close) ca_holder holder = {.lock = -1};
+        cx_err problem = {0};
+        bool is_ok = ca_holder_open_folder(refresh->run, folders->items[i], CX_IDENTITY_OPERATOR,
+                                           &holder, &problem) &&
+                     refresh_holder(refresh, &holder, &problem);
+        json_t *result = ca_holder_describe(&holder);
+
+        if (!is_ok)
+            json_object_update_new(result, cx_err_to_json(&problem));
+        json_array_append_new(results, result);
+        refresh->changed |= holder.changed || holder.renewed;
+    }
+    return results;
+}
+
 static bool check_approved(const ca_holder *holder, const char *service, cx_err *err)
 {
     const char *missing = holder->cert != NULL ? ca_holder_missing_name(holder) : "a certificate";
@@ -184,6 +206,8 @@ static bool refresh_certificates(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(ca_source_free) ca_source source = {0};
     CX_AUTO(cx_json_free)
     json_t *services = json_array(), *results = json_array(), *document = NULL;
+    CX_AUTO(cx_list_free) cx_list homes = {0};
+    json_t *people = NULL;
     bool wants_crl = false;
     const json_t *service;
     size_t i;
@@ -207,8 +231,14 @@ static bool refresh_certificates(cx_run *run, const void *parsed, cx_err *err)
     }
     json_array_foreach (services, i, service)
         refresh_service(&refresh, service);
-    document = json_pack("{s:b, s:b, s:O}", "ok", !run->answer_no, "changed", refresh.changed,
-                         "certificates", results);
+    if (option->folder == NULL)
+        ca_people_list_folders(config, &homes);
+    if (homes.count > 0 && (has_work || ca_source_fetch(&source, false, err)))
+        people = refresh_people(&refresh, &homes);
+    else if (homes.count > 0)
+        cx_remark(run, "the certificates of people are not renewed: %s", err->message);
+    document = json_pack("{s:b, s:b, s:O, s:o*}", "ok", !run->answer_no, "changed", refresh.changed,
+                         "certificates", results, "people", people);
     return cx_emit(run, document, err);
 }
 
@@ -218,7 +248,8 @@ const cx_command ca_refresh = {
     .description =
         "Fetches the CA's certificates and its revocation list. Renews a certificate when a third "
         "of its life is left, or when a new authority signs; names and key stay. Reloads the "
-        "services whose files changed. caxton-certificates.timer runs it every hour, with "
+        "services whose files changed. Root also does this for ~/.config/caxton of each account. "
+        "caxton-certificates.timer runs it every hour, with "
         "--services. Exit status 1: a certificate failed, or lacks a name that its description "
         "wants.",
     .options = options,

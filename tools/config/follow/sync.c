@@ -10,6 +10,7 @@
 #include "base/time.h"
 #include "config/settings.h"
 #include "config/settings/trust.h"
+#include "issued.h"
 #include "nodes.h"
 #include "state.h"
 #include "take.h"
@@ -308,6 +309,8 @@ static bool sync_host(sync_run *run, bool is_last, cx_err *err)
 
     run->refused = json_array();
     run->has_fresh_trust = refresh_trust(run);
+    if (run->is_own)
+        follow_note_issued(request);
     ok = save_tags(run, err);
     ok = take_newest(run, err) && ok;
     /* Not for a node: it could have a hook that fails run again and again, with the lock. */

@@ -7,6 +7,8 @@
 #include "config/workstation.h"
 #include "health/lost_nodes.h"
 #include "host_checks.h"
+#include "issued_checks.h"
+#include "own_host.h"
 #include "recoverable.h"
 #include "timer_checks.h"
 
@@ -77,14 +79,19 @@ static bool ask_agents(health_session *session, health_answers *answers, int64_t
 }
 
 /* What only all answers together show. */
-static void complete_answers(health_answers *answers)
+static void complete_answers(cx_api *api, health_answers *answers)
 {
+    const cx_config *config = cx_api_config(api);
+
     for (size_t i = 0; i < answers->nodes->count; i++) {
         const cx_api_node *node = &answers->nodes->items[i];
 
         answers->has_renewer |= cx_health_renews_all(answers->node_documents[i]);
         answers->has_silent |= answers->node_documents[i] == NULL;
-        if (node->api_addr[0] == '\0' && strcmp(node->status, "alive") == 0)
+        if (answers->node_documents[i] == NULL && strcmp(node->node_id, config->node_id) == 0 &&
+            health_has_lost_address(config, api, &answers->node_errors[i]))
+            answers->lost_address = &answers->node_errors[i];
+        else if (node->api_addr[0] == '\0' && strcmp(node->status, "alive") == 0)
             cx_fail(
                 &answers->node_errors[i], CX_UNAVAILABLE,
                 "%s is up, but cx-node does not run: `sudo journalctl -u cx-node` there shows why",
@@ -111,7 +118,7 @@ bool health_ask(health_session *session, const cx_api_nodes *nodes, bool agents,
     if (!ask_nodes(session, nodes, "/api/v1/node", timeout_ms, &answers->node_documents,
                    &answers->node_errors, err))
         return false;
-    complete_answers(answers);
+    complete_answers(session->api, answers);
     return !agents || ask_agents(session, answers, timeout_ms, err);
 }
 
@@ -147,8 +154,10 @@ void health_check_one(const health_session *session, const cx_health_node *node,
         cx_health_check_host(session->policy, node, wall_ms, checks);
     if (parts.agents)
         cx_health_check_agents(session->policy, node, checks);
-    if (parts.certs)
+    if (parts.certs) {
         cx_health_check_certs(session->policy, node, wall_ms, checks);
+        cx_health_check_issued(session->policy, node, wall_ms, checks);
+    }
     if (parts.node || parts.certs)
         cx_health_check_files(session->policy, node, !parts.node, checks);
     if (parts.backups) {

@@ -24,8 +24,9 @@ typedef struct health_answers {
     json_t **node_documents,
         **agent_documents; /* [i] belongs to nodes->items[i]; NULL: errors[i] says why */
     cx_err *node_errors, *agent_errors;
-    bool has_renewer; /* one of them renews the certificates of all */
-    bool has_silent;  /* one of them has not answered */
+    const cx_err *lost_address; /* the error of this host's node, if that is its cause */
+    bool has_renewer;           /* one of them renews the certificates of all */
+    bool has_silent;            /* one of them has not answered */
 } health_answers;
 
 /* Asks all nodes for GET /api/v1/node and, with `agents`, those that answer for GET /api/v1/agents. */

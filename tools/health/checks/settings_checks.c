@@ -321,6 +321,12 @@ void cx_health_check_settings(const cx_health_policy *policy, const cx_health_no
 
         if (nodes[i].node == NULL)
             continue;
+        if (!json_is_object(json_object_get(settings, "issued"))) {
+            add_absent(policy, nodes[i].node_id, CX_CHECK_ISSUED_EXPIRY, "the host has no CA",
+                       absent);
+            add_absent(policy, nodes[i].node_id, CX_CHECK_PERSON_EXPIRY, "the host has no CA",
+                       absent);
+        }
         if (newest.node_id != NULL || json_is_object(json_object_get(settings, "failed")))
             check_host(policy, &nodes[i], &newest, cluster, wall_ms, checks);
         else

@@ -1,4 +1,5 @@
 /* The commands that ask once and print what they found: node, cluster, agents, certs, all. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/time.h"
@@ -7,6 +8,7 @@
 #include "health/checks/changes.h"
 #include "health/checks/collect.h"
 #include "health/checks/jobs.h"
+#include "health/checks/own_host.h"
 #include "health/checks/print.h"
 #include "health/checks/settings_checks.h"
 #include "health/checks/timer_checks.h"
@@ -134,6 +136,15 @@ static void check_together(struct session *session, const health_answers *answer
     cx_health_check_changes(&session->policy, nodes, count, runs, wall_ms, session->checks, NULL);
 }
 
+/* Shows what the host knows without its node. Returns true. */
+static bool check_alone(struct session *session, const cx_err *reason)
+{
+    health_add_access(session->config, CX_HEALTH_CRITICAL, reason, session->checks);
+    health_check_own_host(session->config, &session->policy, session->checks);
+    json_object_set_new(session->nodes, session->config->node_id, json_null());
+    return true;
+}
+
 static bool check_nodes(struct session *session, const cx_api_nodes *nodes, health_parts parts,
                         cx_err *err)
 {
@@ -142,6 +153,8 @@ static bool check_nodes(struct session *session, const cx_api_nodes *nodes, heal
 
     if (!health_ask(&session->ask, nodes, parts.agents, &answers, err))
         return false;
+    if (answers.lost_address != NULL && parts.cluster)
+        check_alone(session, answers.lost_address);
     for (size_t i = 0; i < nodes->count; i++) {
         cx_health_node node = health_answer(&answers, i);
 
@@ -324,6 +337,26 @@ static bool blame_revocations(struct session *session, const cx_err *failure)
     return true;
 }
 
+/* Opens the client for the status, which root can always see. Leaves session->api NULL if no node can be asked. */
+static bool open_for_status(struct session *session, cx_err *err)
+{
+    const cx_config *config = session->config;
+    cx_err of_host = {0};
+
+    if (health_has_lost_address(config, NULL, &of_host))
+        return check_alone(session, &of_host);
+    if (cx_api_open_person(config, &session->api, err))
+        return true;
+    if ((err->code != CX_CERT_EXPIRED && err->code != CX_REVOKED) ||
+        cx_config_is_workstation(config) || getenv("CX_CERT_DIR") != NULL)
+        return false;
+    if (!cx_api_open_node(config, &session->api, &of_host))
+        return (of_host.code == CX_CERT_EXPIRED || of_host.code == CX_REVOKED) &&
+               check_alone(session, &of_host);
+    health_add_access(config, CX_HEALTH_WARNING, err, session->checks);
+    return true;
+}
+
 static bool check(cx_run *run, const struct check_options *option, health_parts parts,
                   struct session *session, cx_err *err)
 {
@@ -339,8 +372,11 @@ static bool check(cx_run *run, const struct check_options *option, health_parts 
         cx_remark(run, "%s", err->message);
     if (!load_policy(session, option, err))
         return false;
-    if (!cx_api_open_person(session->config, &session->api, err))
+    if (!(parts.node && parts.cluster ? open_for_status(session, err)
+                                      : cx_api_open_person(session->config, &session->api, err)))
         return (parts.node || parts.certs) && blame_revocations(session, err);
+    if (session->api == NULL)
+        return true;
     cx_api_keep_connections(session->api);
     session->ask = (health_session){.api = session->api,
                                     .policy = &session->policy,

@@ -7,6 +7,7 @@ enum place {
     ANYWHERE,
     WITH_HOST, /* anywhere, with the host as an argument */
     ON_HOST,
+    ON_CA,
 };
 
 /* People paste these commands, and the names come from other hosts. */
@@ -68,11 +69,28 @@ static cx_check_kind find_row(const summary_problem *problem)
     return kind != CX_CHECKS && cx_checks[kind].command != NULL ? kind : CX_CHECKS;
 }
 
+/* Returns the command of the check `access`, which this program has written itself; else NULL. */
+static const char *find_own_command(const summary_problem *problem)
+{
+    return cx_json_has_text(problem->check, "name", cx_check_name(CX_CHECK_ACCESS))
+               ? json_string_value(json_object_get(problem->check, "command"))
+               : NULL;
+}
+
+static bool needs_ca_key(const char *command)
+{
+    return cx_starts_with(command, "sudo caxton security issue ") ||
+           cx_starts_with(command, "sudo caxton security rotate-ca");
+}
+
 /* For the problem's host of that index. */
 static struct remedy choose_remedy(const summary_problem *problem, size_t index)
 {
     const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[index]) : "NAME";
+    const char *own = find_own_command(problem);
 
+    if (own != NULL)
+        return (struct remedy){needs_ca_key(own) ? ON_CA : ON_HOST, cx_strdup(own)};
     if (find_row(problem) != CX_CHECKS)
         return remedy_of_row(find_row(problem), host);
     if (cx_json_has_text(problem->check, "scope", "service"))
@@ -100,7 +118,8 @@ static bool quotes_commands(const summary_problem *problem, size_t index)
 static bool needs_remedy(const summary_problem *problem, size_t index)
 {
     return !problem->is_note &&
-           (find_row(problem) != CX_CHECKS || !quotes_commands(problem, index));
+           (find_row(problem) != CX_CHECKS || find_own_command(problem) != NULL ||
+            !quotes_commands(problem, index));
 }
 
 static void list_command(const summary_problem *problem, const char *command, const char *run_on,
@@ -145,7 +164,8 @@ void summary_add_advice(const summary_problem *problem, cx_buffer *out)
     const char *host = problem->hosts.count > 0 ? safe_name(problem->hosts.items[0]) : "NAME";
     bool has_many = problem->hosts.count > 1;
     CX_AUTO(cx_free)
-    char *lead = remedy.place == ON_HOST
+    char *lead = remedy.place == ON_CA ? cx_strdup("Run on the CA's host:")
+                 : remedy.place == ON_HOST
                      ? cx_format("Run on %s:", has_many ? "each" : host)
                      : cx_strdup(remedy.place == WITH_HOST && has_many ? "Run for each:" : "Run:");
     CX_AUTO(cx_free) char *repeat = format_repeat(problem->check);
@@ -176,8 +196,11 @@ void summary_list_advice(const summary_problem *problem, json_t *list)
         if (needs_remedy(problem, i)) {
             CX_AUTO(remedy_free) struct remedy remedy = choose_remedy(problem, i);
 
-            list_command(problem, remedy.command, remedy.place == ON_HOST ? "host" : "any", host,
-                         list);
+            list_command(problem, remedy.command,
+                         remedy.place == ON_HOST ? "host"
+                         : remedy.place == ON_CA ? "ca"
+                                                 : "any",
+                         host, list);
         }
     }
     if (repeat != NULL)

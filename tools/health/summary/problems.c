@@ -256,11 +256,14 @@ bool summary_share_block(const summary_problem *a, const summary_problem *b)
 summary_problems summary_find_problems(const summary_facts *facts, bool folds)
 {
     summary_problems problems = {0};
-    const json_t *check;
+    const json_t *check, *lost_address = cx_json_find(facts->checks, "code", "config");
     size_t at;
 
+    if (lost_address != NULL && facts->cluster != NULL)
+        add_check(&problems, lost_address, "cut off");
     json_array_foreach (facts->checks, at, check)
-        if (cx_json_has_text(check, "name", "node_reachable"))
+        if (cx_json_has_text(check, "name", "node_reachable") &&
+            find_unreachable(&problems, cx_json_text_or_empty(check, "node_id")) == NULL)
             add_unreachable(facts, check, &problems);
     json_array_foreach (facts->checks, at, check)
         if (!cx_json_has_text(check, "status", "ok") && !is_in_overview(check) &&

@@ -12,6 +12,7 @@ static const struct {
 } known[] = {
     {"any", "caxton edit backup"},
     {"any", "caxton edit services/*"},
+    {"any", "caxton security refresh --force --dir ~/.config/caxton --url https://*:*"},
     {"any", "sudo caxton edit backup"},
     {"any", "sudo caxton service discover --add"},
     {"any", "cx-config status"},
@@ -27,6 +28,7 @@ static const struct {
     {"host", "sudo caxton maintenance patch --now"},
     {"host", "sudo caxton maintenance patch --resume"},
     {"host", "sudo caxton maintenance schedule"},
+    {"host", "sudo caxton security renew-host"},
     {"host", "sudo cx-backup confirm"},
     {"host", "sudo cx-backup create"},
     {"host", "sudo cx-backup create --service *"},

@@ -132,8 +132,8 @@ static bool ping_follower(const cx_config *config)
 
 static json_t *read_status(const cx_config *config, bool pings)
 {
-    static const char *const of_state[] = {"failed", "ca_error", "ca_reached_at",
-                                           "countersigned_by", "synced_at"};
+    static const char *const of_state[] = {"failed",           "ca_error",  "ca_reached_at",
+                                           "countersigned_by", "synced_at", "issued"};
     bool is_following = pings && ping_follower(config), opted_in = cx_settings_opted_in(config);
     CX_AUTO(cx_json_free) json_t *manifest = cx_settings_current(config), *stored = NULL;
     CX_AUTO(cx_json_free) json_t *state = opted_in ? cx_settings_state(config) : NULL;

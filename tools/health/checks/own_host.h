@@ -1,0 +1,15 @@
+/* What a host can find out about itself when it can't ask its node. */
+#pragma once
+
+#include "api/client.h"
+#include "check.h"
+
+/* Tells whether the host has lost an address of its configuration; `reason` then says so, with the command that helps.
+ * Behind NAT the advertised address is never the host's own. So it counts only if `api` is given, after a call to that address
+ * has failed, and if the node answers at the address where it listens. */
+bool health_has_lost_address(const cx_config *config, cx_api *api, cx_err *reason);
+/* Appends the check `access`, which says why this command can't ask as usual. */
+void health_add_access(const cx_config *config, cx_health health, const cx_err *reason,
+                       json_t *checks);
+/* Appends the checks of the host and its services, from the file that cx-service-checks writes. */
+void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks);
