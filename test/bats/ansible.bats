@@ -40,6 +40,19 @@ print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[
     assert_json .remove '["b","by-hand","c"]'
 }
 
+@test "ansible: a role warns of each variable that it ignores, and of no other" {
+    need ansible-playbook
+    cd "$BATS_TEST_TMPDIR"
+    printf '%s\n' '[cx]' "a ansible_connection=local ansible_python_interpreter=/usr/bin/python3 cx_root=$PWD" >inventory
+    echo '[{hosts: cx, gather_facts: false, roles: [cx_common]}]' >play.yml
+
+    run -0 --separate-stderr env ANSIBLE_ROLES_PATH="$roles" PYTHONDONTWRITEBYTECODE=1 timeout 300 ansible-playbook -i inventory play.yml \
+        -e 'cx_owner=ann cx_ca_dir=/ca cx_backup_keys_dir=/keys cx_clustre=x cx_start_command=true' \
+        -e 'cx_node_id=b cx_data_dir=/data cx_install_unsigned=true cx_upgrade_to=1.0.0' </dev/null
+
+    assert_equal "$(grep -oP 'WARNING.*\K\bcx_\w+(?= is ignored)' <<<"$stderr" | xargs)" "cx_backup_keys_dir cx_ca_dir cx_clustre cx_owner cx_start_command"
+}
+
 @test "ansible: an inventory that does not fit the cluster stops the play" {
     local hosts
     for hosts in '{a: ca}' '{new: blank, b: node("b")}' '{new: blank, a: null}' '{a: ca, b: node("b"), c: node("b")}' \

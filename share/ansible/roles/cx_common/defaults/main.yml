@@ -22,7 +22,6 @@ cx_ca_port: 8443
 cx_root: ""
 cx_config: "{{ cx_root }}/etc/caxton/config.yaml"
 cx_cert_dir: "{{ cx_root }}/etc/caxton/certs"
-cx_ca_dir: "{{ cx_cert_dir | dirname }}/ca"
 cx_data_dir: "{{ cx_root }}/var/lib/caxton"
 cx_log_dir: "{{ cx_root }}/var/log/caxton"
 cx_run_dir: "{{ cx_root }}/run/caxton"
@@ -30,6 +29,8 @@ cx_run_dir: "{{ cx_root }}/run/caxton"
 cx_services: systemd
 cx_start_command: ""
 cx_ca_start_command: ""
+# Only for those commands to read: another value does not move the CA, and gets a warning.
+cx_ca_dir: "{{ cx_cert_dir | dirname }}/ca"
 cx_become: true
 # One ssh command for a task, and no token or secret in a temporary file.
 ansible_pipelining: true

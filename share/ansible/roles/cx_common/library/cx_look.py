@@ -82,7 +82,7 @@ def look(module: Any) -> dict[str, Any]:
         "bootstrap_expect": config.get("bootstrap_expect", 1),
         "config": str(path),
         "cert_dir": str(config["cert_dir"]),
-        **{key: config.get(key) or "" for key in ("cluster", "node_id", "ca_url", "advertise_addr")},
+        **{key: config.get(key) or "" for key in ("cluster", "node_id", "ca_url", "advertise_addr", "data_dir", "log_dir", "run_dir")},
     }
     if is_installed and host["is_node"]:
         status = ask(module, "cx-node", "status", "--timeout=5s", may_fail=True)

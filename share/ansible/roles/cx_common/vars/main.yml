@@ -29,3 +29,13 @@ cx_common_places: [".", "{{ inventory_dir | default('.', true) }}", "{{ playbook
 # --check can ask cx only on a host that is a node already, and has the package of this run.
 cx_common_is_planned: >-
   {{ ansible_check_mode and (not cx_host.is_node or inventory_hostname in cx_plan.join or cx_install_brought | default({}) is changed) }}
+cx_common_ignored: "{{ query('varnames', '^cx_') | cx_warn_of_ignored(cx_common_overruled) }}"
+cx_common_overruled:
+  cx_ca_dir: "{{ 'caxton bootstrap chooses the directory of the CA' if cx_ca_dir != cx_cert_dir | dirname ~ '/ca' else '' }}"
+  cx_start_command: "{{ 'cx_services is not none' if cx_start_command and cx_services != 'none' else '' }}"
+  cx_ca_start_command: "{{ 'cx_services is not none' if cx_ca_start_command and cx_services != 'none' else '' }}"
+  cx_cert_dir: "{{ cx_common_kept if cx_cert_dir not in [cx_host.cert_dir, cx_root ~ '/etc/caxton/certs'] else '' }}"
+  cx_data_dir: "{{ cx_common_kept if cx_data_dir not in [cx_host.data_dir, cx_root ~ '/var/lib/caxton'] else '' }}"
+  cx_log_dir: "{{ cx_common_kept if cx_log_dir not in [cx_host.log_dir, cx_root ~ '/var/log/caxton'] else '' }}"
+  cx_run_dir: "{{ cx_common_kept if cx_run_dir not in [cx_host.run_dir, cx_root ~ '/run/caxton'] else '' }}"
+cx_common_kept: "{{ 'a node keeps its directories' if cx_host.node_id else '' }}"
