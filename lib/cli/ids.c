@@ -66,7 +66,8 @@ static bool check_kind(const cx_ids_query *query, const json_t *object, cx_err *
 {
     const cx_id_kind *kind = query->kind;
 
-    if (find_field(object, kind->marks, false) != NULL)
+    if (find_field(object, kind->marks, false) != NULL ||
+        (query->takes_hosted && find_field(object, kind->fields, false) != NULL))
         return true;
     for (const cx_id_kind *other = cx_id_kinds; other->name != NULL; other++)
         if (find_field(object, other->marks, false) != NULL)

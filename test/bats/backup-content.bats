@@ -16,6 +16,7 @@ setup() {
     done
     run ! compgen -G '*:*'
     repo=./a:b save
+    repo=a:b save
 }
 
 @test "create: a first backup without a file fails, unless it is allowed" {

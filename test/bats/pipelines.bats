@@ -134,6 +134,8 @@ paste_line() {
     cx-backup create --path "$PWD/shop" --repo "$PWD/backups" | cx-restore plan - --repo "$PWD/backups" | prints '.components[0].files > 0' cat
     paste_line 'cx-backup diff'
     assert_json '[.changed[].path | sub(".*/"; "")] | index("file") != null' true
+    run -0 --separate-stderr cx-node status - < <(cx-backup list --repo backups)
+    assert_json '[.. | .node_id? // empty] | unique' '["node-1"]'
     run --separate-stderr cx-restore run - --target restored < <(cx-backup list --repo backups)
     assert_failure 65
     [[ ! -e restored ]]

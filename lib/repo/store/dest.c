@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "base/io.h"
 #include "base/time.h"
 #include "repo/store/dest_private.h"
 #include "repo/store/rehearsal.h"
@@ -56,6 +57,12 @@ static bool refuse_address(const char *text, cx_err *err)
                    colon + 1);
 }
 
+/* Release 0.2.0 made directories such as `daily:1`. It also made `host:/folder` by mistake, which is not off the host. */
+static bool is_local_name(const char *text)
+{
+    return strstr(text, ":/") == NULL && strchr(text, '@') == NULL && cx_exists(text);
+}
+
 bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
 {
     bool is_s3 = cx_starts_with(text, "s3://"), is_sftp = cx_sftp_is_url(text);
@@ -67,7 +74,8 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
     if (is_sftp) {
         if (!cx_dest_sftp_open(text, &self, err))
             return cx_wrap(err, "destination " CX_SFTP_SCHEME "…");
-    } else if (!is_s3 && (strstr(text, "://") != NULL || text[strcspn(text, ":/")] == ':')) {
+    } else if (!is_s3 && (strstr(text, "://") != NULL ||
+                          (text[strcspn(text, ":/")] == ':' && !is_local_name(text)))) {
         return refuse_address(text, err);
     } else if (is_s3 ? !cx_dest_s3_open(text, &self, err)
                      : !cx_dest_owned_dir_open(text, &self, err)) {
