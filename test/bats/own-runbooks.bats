@@ -109,6 +109,27 @@ program() {
     assert_error not_found
 }
 
+@test "unchanged copies of the procedures of 0.3.0 work; an edited one that does not fit stops at its start" {
+    need_release 0.3.0
+    local name
+    for name in maintenance-mode move-ca patch rolling-{restart,upgrade,run}; do
+        git -C "$CX_ROOT" show "$(release_commit 0.3.0):libexec/$name" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin ours
+        run -0 as_cron ./ours --help
+        assert_output "$("$PREFIX/share/cx/scripts/$name" --help)"
+    done
+    as_cron ./ours --yes --nodes node-2 -- touch "$PWD/ran"
+    rm ran
+
+    sed -i 's/=10m$/=20m/' ours
+    run --separate-stderr as_cron ./ours --yes --nodes node-2 -- touch "$PWD/ran"
+    assert_error invalid
+    [[ ! -e ran ]]
+
+    git -C "$CX_ROOT" show "$(release_commit 0.3.0):libexec/tasks/cleanup_temp_files" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," >ours
+    run -0 --separate-stderr as_cron ./ours --dry-run
+    assert_json .ok true
+}
+
 @test "without conclude, the actions run in the order of the file, after consent, and detect judges the result" {
     program '100% mine' '# mine NODE: tidies up.' 'source "$(caxton --library)/runbook.bash"' \
         'detect() { [[ ! -e mess ]] || is_wrong "a mess on $target"; }' \
