@@ -251,7 +251,7 @@ bool cx_cert_issue(X509 *ca, EVP_PKEY *ca_key, EVP_PKEY *key, const cx_cert_spec
     if (ca_end_ms <= spec->now_ms) {
         cx_fail(err, CX_CERT_EXPIRED, "the CA's certificate has expired on %s",
                 cx_time_text(ca_end_ms, end));
-        return cx_hint(err, "check this host's clock; else the cluster needs a new CA");
+        return cx_hint(err, CX_CA_EXPIRED_HINT);
     }
     not_after_ms = spec->now_ms + spec->validity_ms;
     if (not_after_ms > ca_end_ms)

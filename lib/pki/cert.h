@@ -24,6 +24,10 @@ enum {
 };
 #define CX_CERT_VALIDITY_MAX_MS (INT64_C(100) * 366 * 24 * 60 * 60 * 1000)
 
+#define CX_CA_EXPIRED_HINT                                                                        \
+    "if the clock is right: `sudo caxton security rotate-ca` on the CA's host, which prints one " \
+    "command for the other hosts"
+
 /* INVALID for a validity that no certificate of ours gets: under 1 second, over 100 years. */
 CX_MUST_CHECK bool cx_cert_check_validity(int64_t validity_ms, cx_err *err);
 /* A self-signed root for the cluster; its key is `key`. */

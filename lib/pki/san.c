@@ -293,3 +293,12 @@ void cx_sans_from_names(const GENERAL_NAMES *names, cx_list *sans)
         }
     }
 }
+
+char *cx_sans_options(const cx_list *sans)
+{
+    CX_AUTO(cx_free) char *names = cx_sans_text(sans);
+    CX_AUTO(cx_free) char *agents = cx_sans_agents_text(sans);
+
+    return cx_format("%s%s%s%s", names[0] != '\0' ? " --san " : "", names,
+                     agents != NULL ? " --sends-to " : "", agents != NULL ? agents : "");
+}

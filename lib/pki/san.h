@@ -45,3 +45,5 @@ CX_MUST_CHECK bool cx_sans_to_names(const cx_list *sans, const char *uri, GENERA
 /* Adds the DNS names, addresses and agents among `names`, up to CX_SANS_MAX, and skips other kinds. The DNS
  * names are not validated and may hold commas: pass untrusted ones through cx_sans_add, as csr.c does. */
 void cx_sans_from_names(const GENERAL_NAMES *names, cx_list *sans);
+/* The options of cx-ca that ask for these: " --san NAMES --sends-to AGENTS", as far as there are any. Caller owns. */
+char *cx_sans_options(const cx_list *sans);

@@ -344,6 +344,22 @@ static void loaded_free(struct loaded **owner)
     cx_free(owner);
 }
 
+static void advise_renewal(const cx_tls *tls, X509 *cert, cx_err *err)
+{
+    cx_identity identity;
+
+    if (cx_cert_identity(cert, &identity, &(cx_err){0}) && identity.kind == CX_IDENTITY_NODE)
+        cx_hint(err,
+                "`sudo caxton security renew-host`; for this file alone: cx-ca renew --cert %s "
+                "--key %s",
+                tls->cert, tls->key);
+    else
+        cx_hint(err,
+                "cx-ca renew --cert %s --key %s; with --url https://HOST:8443 when the CA is on "
+                "another host",
+                tls->cert, tls->key);
+}
+
 static bool load_certificate(const cx_tls *tls, struct loaded *loaded, cx_err *err)
 {
     if (!cx_cert_read(tls->cert, &loaded->cert, err) ||
@@ -356,11 +372,8 @@ static bool load_certificate(const cx_tls *tls, struct loaded *loaded, cx_err *e
     cx_wrap(err, "%s", tls->cert);
     if (err->code != CX_REVOKED && err->code != CX_CERT_EXPIRED)
         return false;
-    if (err->code == CX_CERT_EXPIRED)
-        cx_hint(err,
-                "cx-ca renew --cert %s --key %s; with --url https://HOST:8443 when the CA is on "
-                "another host",
-                tls->cert, tls->key);
+    if (err->code == CX_CERT_EXPIRED && err->hint[0] == '\0')
+        advise_renewal(tls, loaded->cert, err);
     loaded->own_fault = *err;
     return true;
 }

@@ -411,8 +411,10 @@ bool cx_trust_judge(const cx_trust *trust, X509_STORE_CTX *context, const char *
     if (X509_verify_cert(context) != 1) {
         X509 *at_fault = X509_STORE_CTX_get_current_cert(context);
 
-        return explain_refusal(X509_STORE_CTX_get_error(context),
-                               at_fault != NULL ? at_fault : cert, err);
+        explain_refusal(X509_STORE_CTX_get_error(context), at_fault != NULL ? at_fault : cert, err);
+        if (err->code == CX_CERT_EXPIRED && trust->end_ms <= cx_wall_ms())
+            cx_hint(err, CX_CA_EXPIRED_HINT);
+        return false;
     }
     if (!check_identity(trust, cert, node_id, err)) {
         X509_STORE_CTX_set_error(context, X509_V_ERR_APPLICATION_VERIFICATION);

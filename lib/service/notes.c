@@ -136,15 +136,16 @@ cx_service_renewal cx_service_renewal_read(const cx_config *config, const char *
     renewal.attempted_ms = cx_json_int_or_zero(note, "attempted_ms");
     renewal.not_before_ms = cx_json_int_or_zero(note, "not_before_ms");
     renewal.not_after_ms = cx_json_int_or_zero(note, "not_after_ms");
+    renewal.crl_end_ms = cx_json_int_or_zero(note, "crl_end_ms");
     snprintf(renewal.failure, sizeof renewal.failure, "%s", cx_json_text_or_empty(note, "failure"));
     return renewal;
 }
 
-bool cx_service_renewal_write(const cx_config *config, const char *service, int64_t not_before_ms,
-                              int64_t not_after_ms, const cx_err *problem, cx_err *err)
+bool cx_service_renewal_write(const cx_config *config, const char *service,
+                              cx_service_renewal loaded, const cx_err *problem, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *note = NULL;
-    cx_service_renewal renewal = {.not_before_ms = not_before_ms, .not_after_ms = not_after_ms};
+    cx_service_renewal renewal = loaded;
 
     if (problem != NULL) {
         CX_AUTO(cx_free)
@@ -153,10 +154,12 @@ bool cx_service_renewal_write(const cx_config *config, const char *service, int6
 
         renewal = cx_service_renewal_read(config, service);
         snprintf(renewal.failure, sizeof renewal.failure, "%s", text);
+        if (loaded.crl_end_ms != 0)
+            renewal.crl_end_ms = loaded.crl_end_ms;
     }
-    note = json_pack("{s:i, s:I, s:I, s:I, s:o}", "version", 1, "attempted_ms",
+    note = json_pack("{s:i, s:I, s:I, s:I, s:I, s:o}", "version", 1, "attempted_ms",
                      (json_int_t)cx_wall_ms(), "not_before_ms", (json_int_t)renewal.not_before_ms,
-                     "not_after_ms", (json_int_t)renewal.not_after_ms, "failure",
-                     cx_json_text(renewal.failure));
+                     "not_after_ms", (json_int_t)renewal.not_after_ms, "crl_end_ms",
+                     (json_int_t)renewal.crl_end_ms, "failure", cx_json_text(renewal.failure));
     return cx_note_write(config, service, ".certificate.json", note, false, err);
 }

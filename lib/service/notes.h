@@ -48,11 +48,14 @@ typedef struct cx_service_renewal {
     int64_t attempted_ms; /* 0: there is no note */
     /* The life of the certificate that the service has loaded, as of the last attempt that worked; 0: unknown. */
     int64_t not_before_ms, not_after_ms;
+    int64_t
+        crl_end_ms;    /* of the revocation list that the service has loaded; 0: none, or unknown */
     char failure[300]; /* "": the last attempt worked */
 } cx_service_renewal;
 
 cx_service_renewal cx_service_renewal_read(const cx_config *config, const char *service);
-/* Notes an attempt. problem NULL: it worked, and the service has loaded a certificate with this life. */
+/* Notes an attempt. problem NULL: it worked, and the service has loaded a certificate with the life in `loaded`.
+ * Its crl_end_ms counts also with a problem, unless it is 0. */
 CX_MUST_CHECK bool cx_service_renewal_write(const cx_config *config, const char *service,
-                                            int64_t not_before_ms, int64_t not_after_ms,
-                                            const cx_err *problem, cx_err *err);
+                                            cx_service_renewal loaded, const cx_err *problem,
+                                            cx_err *err);

@@ -388,3 +388,37 @@ all_works() {
     done
     assert_equal "$(count_in '' ca/ca.key) $(count_in '' certs/ca.crt) $(count_in '' certs/crl.pem)" "1 1 1"
 }
+
+@test "authority: one that has expired is replaced, also by an intermediate, and is kept while a node needs it" {
+    rm -r ca certs
+    faketime -f -800d bash -ec 'cx-ca init --validity 1d; cx-ca issue --node-id one --output certs
+        cx-ca issue --node-id gone --output gone; cx-ca certify shop --approve'
+    run -65 --separate-stderr cx-ca refresh
+    [[ $stderr == *"sudo caxton security rotate-ca"* ]]
+    cx-ca revoke --node-id gone
+    cx-ca authority request >next.csr
+    company_signs next.csr >next.crt
+
+    cx-ca authority add next.crt
+    cx-ca authority switch
+    run -75 cx-ca authority retire
+    cx-ca refresh
+    run -1 cx-ca refresh --dir gone
+    cx-ca authority retire
+
+    openssl verify -CAfile company.crt -untrusted shop/tls.crt shop/tls.crt
+}
+
+@test "a revocation list that the service has not loaded anew is critical two days before its end" {
+    check_on_day() { faketime -f "+$1d" cx-health run-checks --once | jq -r '.services[0].checks[] | select(.name == "certificate").status'; }
+    sed -i "s|}\$|, data_dir: $PWD/data}|" "$CX_CONFIG"
+    describe shop.internal "crl: $PWD/shop/crl.pem"
+    cx-ca certify shop --approve
+    assert_equal "$(check_on_day 4) $(check_on_day 6)" "warning critical"
+    touch broken
+    run -1 faketime -f +6d cx-ca refresh --services
+    assert_equal "$(check_on_day 6)" critical
+    rm broken
+    faketime -f +6d cx-ca refresh --services
+    assert_equal "$(check_on_day 6)" ok
+}

@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "api/client.h"
 #include "base/io.h"
 #include "gossip/crypt.h"
+#include "pki/peer.h"
 #include "revocation.h"
 
 enum { ASK_MS = 5000 };
@@ -19,22 +19,24 @@ static bool add_file(json_t *document, const char *key, const char *path, cx_err
     return true;
 }
 
-/* In the package the CA has a user of its own, who may not read the nodes' keys. The node of this host
- * hands the key ring over, as it does to every node. */
+/* In the package the CA has a user of its own, who may not read the node's files. So it asks the node of this host. */
+static bool ask_own_node(const cx_config *config, const ca_store *store, const char *path,
+                         json_t **answer, cx_err *err)
+{
+    CX_AUTO(cx_free) char *certificates = cx_path_join(store->place.folder, "serve");
+    CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
+
+    return cx_tls_open_node(certificates, config->cluster, &tls, err) &&
+           cx_peer_call(&(cx_peer){tls, config->node_id, config->api_advertise_addr, path}, NULL,
+                        ASK_MS, answer, err);
+}
+
 static bool ask_for_keyring(const cx_config *config, const ca_store *store, json_t *document,
                             cx_err *err)
 {
-    CX_AUTO(cx_free) char *certificates = cx_path_join(store->place.folder, "serve");
-    CX_AUTO(cx_free) char *node_id = cx_strdup(config->node_id);
-    CX_AUTO(cx_free) char *address = cx_strdup(config->api_advertise_addr);
-    CX_AUTO(cx_api_close) cx_api *api = NULL;
     CX_AUTO(cx_json_free) json_t *answer = NULL;
-    const cx_api_node node = {.node_id = node_id, .api_addr = address};
-    cx_config as_ca = *config;
 
-    as_ca.cert_dir = certificates;
-    if (!cx_api_open(&as_ca, &api, err) ||
-        !cx_api_call(api, &node, "GET", "/api/v1/cluster/keyring", NULL, ASK_MS, &answer, err))
+    if (!ask_own_node(config, store, "/api/v1/cluster/keyring", &answer, err))
         return cx_wrap(err, "the gossip keys");
     json_object_set(document, "gossip_keyring", json_object_get(answer, "gossip_keyring"));
     return true;
@@ -96,6 +98,23 @@ bool ca_admission_add_gossip(const cx_config *config, const ca_store *store, jso
     if (config->ca_url[0] != '\0')
         json_object_set_new(document, "ca_url", cx_json_text(config->ca_url));
     return add_keyring(config, store, document, err);
+}
+
+bool ca_admission_is_member(const cx_run *run, const ca_store *store, const char *node_id)
+{
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_json_free) json_t *answer = NULL, *wanted = cx_json_text(node_id);
+    const json_t *known;
+    cx_err ignored;
+    size_t i;
+
+    if (!cx_config_load(run->config_path, false, &config, &ignored) ||
+        !ask_own_node(config, store, "/api/v1/leases", &answer, &ignored))
+        return false;
+    json_array_foreach (json_object_get(answer, "known_nodes"), i, known)
+        if (json_equal(known, wanted))
+            return true;
+    return false;
 }
 
 bool ca_admission_trust(ca_store *store, bool wants_crl, json_t **document, cx_err *err)

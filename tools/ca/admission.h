@@ -13,6 +13,8 @@ CX_MUST_CHECK bool ca_admission_make(const ca_store *store, X509 *cert, const cx
  * that signs is one of those in this host's ca.crt: another cluster may have the same name. */
 CX_MUST_CHECK bool ca_admission_add_gossip(const cx_config *config, const ca_store *store,
                                            json_t *document, cx_err *err);
+/* Whether this host's node answers, and counts that other node: it has neither left nor been removed. */
+bool ca_admission_is_member(const cx_run *run, const ca_store *store, const char *node_id);
 /* {"ca_certificate_pem","crl_pem"?}, with a list that is up to date. wants_crl: with a list even if nothing
  * was ever revoked. */
 CX_MUST_CHECK bool ca_admission_trust(ca_store *store, bool wants_crl, json_t **document,

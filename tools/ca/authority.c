@@ -44,7 +44,7 @@ static const cx_option retire_options[] = {
     {0},
 };
 
-static json_t *describe_authority(X509 *cert, bool signs)
+static json_t *describe_authority(const ca_store *store, X509 *cert)
 {
     CX_AUTO(cx_free) char *subject = cx_cert_name_text(X509_get_subject_name(cert));
     CX_AUTO(cx_free) char *issuer = cx_cert_name_text(X509_get_issuer_name(cert));
@@ -52,8 +52,9 @@ static json_t *describe_authority(X509 *cert, bool signs)
 
     cx_cert_fingerprint(cert, fingerprint);
     cx_key_id(X509_get0_pubkey(cert), key_id);
-    return json_pack("{s:o, s:b, s:o, s:o, s:s, s:s}", "subject", cx_json_text(subject), "signs",
-                     signs, "not_after", cx_json_time(cx_cert_not_after_ms(cert)), "issuer",
+    return json_pack("{s:o, s:b, s:b, s:o, s:o, s:s, s:s}", "subject", cx_json_text(subject),
+                     "signs", cert == store->cert, "expired", ca_store_has_expired(store, cert),
+                     "not_after", cx_json_time(cx_cert_not_after_ms(cert)), "issuer",
                      cx_json_text(issuer), "fingerprint_sha256", fingerprint, "key_sha256", key_id);
 }
 
@@ -66,9 +67,9 @@ static bool print_state(cx_run *run, ca_store *store, bool changed, cx_err *err)
 
     if (run->command->changes)
         json_object_set_new(document, "changed", json_boolean(changed));
-    json_array_append_new(authorities, describe_authority(store->cert, true));
+    json_array_append_new(authorities, describe_authority(store, store->cert));
     if (store->other_cert != NULL)
-        json_array_append_new(authorities, describe_authority(store->other_cert, false));
+        json_array_append_new(authorities, describe_authority(store, store->other_cert));
     if (store->state == CA_SWITCHED) {
         json_t *keys = json_array();
 
@@ -83,8 +84,11 @@ static bool print_state(cx_run *run, ca_store *store, bool changed, cx_err *err)
 static bool finish_step(cx_run *run, ca_store *store, bool changed, cx_err *err)
 {
     if (!run->dry_run &&
-        (!ca_crl_keep_up(store, err) || !serve_follow(run, store, ca_store_older(store), err)))
+        (!ca_crl_keep_up(store, err) || !serve_follow(run, store, ca_store_serving(store), err)))
         return false;
+    if (ca_store_has_expired(store, ca_store_older(store)))
+        cx_remark(run, "the old authority has expired, so no host follows by itself: `sudo caxton "
+                       "security rotate-ca` does the rest");
     return print_state(run, store, changed, err);
 }
 
@@ -93,7 +97,8 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     const struct authority_options *option = parsed;
     CX_AUTO(ca_store_close) ca_store *store = NULL;
 
-    return ca_store_open(run, &option->ca, &store, err) && print_state(run, store, false, err);
+    return ca_store_open_any_age(run, &option->ca, &store, err) &&
+           print_state(run, store, false, err);
 }
 
 static bool print_request(cx_run *run, const void *parsed, cx_err *err)
@@ -105,7 +110,7 @@ static bool print_request(cx_run *run, const void *parsed, cx_err *err)
     cx_key_type type;
 
     if (!cx_key_type_parse(option->key_type, &type, err) ||
-        !ca_store_open(run, &option->ca, &store, err) ||
+        !ca_store_open_any_age(run, &option->ca, &store, err) ||
         !ca_change_request(store, type, &changed, err))
         return false;
     if (run->dry_run)
@@ -123,6 +128,12 @@ static bool add_own_root(ca_store *store, const struct authority_options *option
     X509 *root = NULL;
     cx_key_type type;
 
+    if (store->state == CA_SWITCHED && ca_store_has_expired(store, store->cert))
+        return cx_fail(err, CX_CERT_EXPIRED,
+                       "the last replacement was not finished, and its new authority has expired, "
+                       "too") ||
+               cx_hint(err, "`sudo cx-ca authority retire --force`, then this again; deploy again "
+                            "the agents that only the oldest authority has signed");
     if (store->state == CA_ADDED || store->state == CA_SWITCHED)
         return true;
     if (!cx_cert_check_validity(option->validity_ms, err) ||
@@ -142,7 +153,7 @@ static bool add_authority(cx_run *run, const void *parsed, cx_err *err)
     bool changed = false;
 
     if ((run->arg_count > 0 && !cx_certs_read(run->args[0], &certs, err)) ||
-        !ca_store_open(run, &option->ca, &store, err))
+        !ca_store_open_any_age(run, &option->ca, &store, err))
         return false;
     if (certs != NULL && !ca_change_add(store, certs, &changed, err))
         return cx_wrap(err, "%s", run->args[0]);
@@ -156,8 +167,8 @@ static bool switch_authority(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool changed = false;
 
-    return ca_store_open(run, &option->ca, &store, err) && ca_change_switch(store, &changed, err) &&
-           finish_step(run, store, changed, err);
+    return ca_store_open_any_age(run, &option->ca, &store, err) &&
+           ca_change_switch(store, &changed, err) && finish_step(run, store, changed, err);
 }
 
 static bool check_none_remains(ca_store *store, cx_err *err)
@@ -186,7 +197,7 @@ static bool retire_authority(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool changed = false;
 
-    if (!ca_store_open(run, &option->ca, &store, err))
+    if (!ca_store_open_any_age(run, &option->ca, &store, err))
         return false;
     if (store->state == CA_REQUESTED || store->state == CA_ADDED)
         return cx_fail(err, CX_INVALID, "the old authority still signs") ||
@@ -201,7 +212,7 @@ static bool cancel_change(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(ca_store_close) ca_store *store = NULL;
     bool changed = false;
 
-    if (!ca_store_open(run, &option->ca, &store, err))
+    if (!ca_store_open_any_age(run, &option->ca, &store, err))
         return false;
     if (store->state == CA_SWITCHED)
         return cx_fail(err, CX_INVALID, "the new authority signs already") ||

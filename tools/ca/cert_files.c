@@ -414,6 +414,24 @@ bool ca_holder_reload(ca_holder *holder, const char *node_id, cx_err *err)
            (reload_service(holder, node_id, err) && ca_owned_remove(holder->mark_path, err));
 }
 
+cx_service_renewal ca_holder_loaded(const ca_holder *holder)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
+    CX_AUTO(cx_crl_free) X509_CRL *crl = NULL;
+    cx_service_renewal loaded = {0};
+    cx_err ignored;
+
+    if (holder->cert == NULL)
+        return loaded;
+    loaded.not_before_ms = cx_cert_not_before_ms(holder->cert);
+    loaded.not_after_ms = cx_cert_not_after_ms(holder->cert);
+    if (holder->crl_path != NULL && !cx_exists(holder->mark_path) &&
+        ca_owned_read(holder->crl_path, &pem, &ignored) &&
+        cx_crl_from_pem(cx_buffer_bytes(&pem), holder->crl_path, &crl, &ignored))
+        loaded.crl_end_ms = cx_crl_next_update_ms(crl);
+    return loaded;
+}
+
 json_t *ca_holder_describe(const ca_holder *holder)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};

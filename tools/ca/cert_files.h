@@ -8,6 +8,7 @@
 #pragma once
 
 #include "owned.h"
+#include "service/notes.h"
 #include "source.h"
 
 typedef struct ca_holder {
@@ -45,6 +46,8 @@ CX_MUST_CHECK bool ca_holder_write_trust(ca_holder *holder, const ca_source *sou
 CX_MUST_CHECK bool ca_holder_write_cert(ca_holder *holder, const ca_source *source, cx_err *err);
 /* Reloads a service whose files have changed since its last reload. */
 CX_MUST_CHECK bool ca_holder_reload(ca_holder *holder, const char *node_id, cx_err *err);
+/* The times for cx_service_renewal_write. */
+cx_service_renewal ca_holder_loaded(const ca_holder *holder);
 /* {"certificate","changed","renewed","reloaded"}, and with a certificate "serial", "key_sha256", "names",
  * a sender's "sends_to", and "not_after". */
 json_t *ca_holder_describe(const ca_holder *holder);

@@ -41,13 +41,11 @@ static bool read_token(const char *path, cx_token *token, cx_err *err)
 
 static bool fail_unapproved(const char *service, const ca_holder *holder, cx_err *err)
 {
-    CX_AUTO(cx_free) char *names = cx_sans_text(&holder->names);
-    CX_AUTO(cx_free) char *agents = cx_sans_agents_text(&holder->names);
+    CX_AUTO(cx_free) char *names = cx_sans_options(&holder->names);
 
     cx_fail(err, CX_USAGE, "one of --token-file and --approve is needed");
-    return cx_hint(err, "the CA's host makes a token: cx-ca token create --service %s%s%s%s%s",
-                   service, names[0] != '\0' ? " --san " : "", names,
-                   agents != NULL ? " --sends-to " : "", agents != NULL ? agents : "");
+    return cx_hint(err, "the CA's host makes a token: cx-ca token create --service %s%s", service,
+                   names);
 }
 
 static bool ask_with_token(const ca_source *source, const cx_token *token, const char *service,
@@ -154,8 +152,7 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
         !ca_holder_reload(&holder, config->node_id, err))
         return cx_wrap(err, "%s", name);
     if (!run->dry_run &&
-        !cx_service_renewal_write(config, name, cx_cert_not_before_ms(holder.cert),
-                                  cx_cert_not_after_ms(holder.cert), NULL, &unnoted))
+        !cx_service_renewal_write(config, name, ca_holder_loaded(&holder), NULL, &unnoted))
         cx_remark(run, "%s", unnoted.message);
     if (config->ca_url[0] == '\0' && (!option->approve || option->ca.passphrase_file != NULL))
         cx_remark(run, "the timer needs ca_url in %s to renew this certificate", config->path);

@@ -10,10 +10,12 @@
 #include "revocation.h"
 #include "serve.h"
 
-/* A node has one key. A person or a service may have one on each host. */
+/* A node has one key. A person or a service may have one on each host. Once the old authority has expired (?2), a node
+ * counts also with an expired certificate: it needs that authority to read its agents and settings. */
 static const char LATEST_CERTIFICATES[] =
     "SELECT kind, name, serial, key_sha256, not_after_ms, certificate_pem FROM issued i "
-    "WHERE not_after_ms > ? AND serial NOT IN (SELECT serial FROM revoked) "
+    "WHERE (not_after_ms > ?1 OR (?2 AND kind = 'node')) "
+    "AND serial NOT IN (SELECT serial FROM revoked) "
     "AND NOT (kind = 'node' AND name = '" CX_CA_SERVER_NAME "') "
     "AND NOT EXISTS (SELECT 1 FROM issued n WHERE n.uri = i.uri AND n.rowid > i.rowid "
     "AND (i.kind = 'node' OR n.key_sha256 = i.key_sha256)) ORDER BY kind, name, serial";
@@ -164,6 +166,7 @@ bool ca_change_list_remaining(ca_store *store, json_t *remaining, cx_err *err)
     if (!cx_db_prepare(store->db, LATEST_CERTIFICATES, &row, err))
         return false;
     cx_bind_int(row, 1, store->now_ms);
+    cx_bind_int(row, 2, ca_store_has_expired(store, ca_store_older(store)));
     while (cx_step(row, &has_row, err)) {
         CX_AUTO(cx_cert_free) X509 *cert = NULL;
 

@@ -27,7 +27,7 @@ CX_MUST_CHECK bool ca_change_switch(ca_store *store, bool *changed, cx_err *err)
 /* Forgets the authority that does not sign, and its key: the new one before the switch, else the old. */
 CX_MUST_CHECK bool ca_change_drop(const cx_run *run, ca_store *store, bool *changed, cx_err *err);
 
-/* Appends the valid certificates of the older authority that have no successor:
+/* Appends the certificates of the older authority that still need a successor:
  * {"kind","name","serial","key_sha256","not_after"}. */
 CX_MUST_CHECK bool ca_change_list_remaining(ca_store *store, json_t *remaining, cx_err *err);
 /* Appends the ids of all keys that the CA has given the role admin. */

@@ -5,12 +5,14 @@
 #include "commands.h"
 #include "people.h"
 #include "pki/authority.h"
+#include "pki/san.h"
 #include "service/notes.h"
 #include "service/service.h"
 
 struct refresh_options {
     ca_key_options ca;
     const char *url;
+    const char *fingerprint;
     const char *folder;
     bool services_only;
     bool force;
@@ -25,6 +27,9 @@ static const cx_option options[] = {
      "renew also certificates that are valid for long"},
     {"url", CX_TEXT(struct refresh_options, url), "https://HOST:PORT", NULL,
      "ask this cx-ca serve (default: ca_url of the configuration, else the CA of this host)"},
+    {"fingerprint", CX_TEXT(struct refresh_options, fingerprint), "SHA256", NULL,
+     "know that server by the authority with this fingerprint, not by ca.crt: after a new CA that "
+     "this host has missed"},
     CA_KEY_OPTIONS(struct refresh_options, ca),
     {0},
 };
@@ -38,17 +43,31 @@ struct refresh {
     bool changed;
 };
 
+static bool renew_holder(const ca_source *source, ca_holder *holder, cx_err *err)
+{
+    holder->renewed = ca_source_renew(source, holder->key, &holder->cert, err);
+    if (holder->renewed || holder->service == NULL || !ca_source_has_lapsed(err))
+        return holder->renewed;
+
+    const char *name = cx_json_text_or_empty(holder->service, "service");
+    CX_AUTO(cx_free) char *names = cx_sans_options(&holder->names);
+
+    return cx_hint(
+        err,
+        "`sudo caxton security renew-host`. Or approve it again: cx-ca certify %s --approve on the "
+        "CA's host, elsewhere with a token of cx-ca token create --service %s%s",
+        name, name, names);
+}
+
 static bool renew_if_due(const struct refresh *refresh, ca_holder *holder, cx_err *err)
 {
     const ca_source *source = refresh->source;
 
     if (!ca_source_check(source, holder->cert, err))
         return false;
-    if (refresh->option->force || ca_source_is_due(source, holder->cert)) {
-        if (!ca_source_renew(source, holder->key, &holder->cert, err))
-            return false;
-        holder->renewed = true;
-    }
+    if ((refresh->option->force || ca_source_is_due(source, holder->cert)) &&
+        !renew_holder(source, holder, err))
+        return false;
     return ca_holder_write_cert(holder, source, err);
 }
 
@@ -61,9 +80,14 @@ static bool refresh_holder(const struct refresh *refresh, ca_holder *holder, cx_
                        holder->cert == NULL ? holder->cert_path : holder->key_path);
     if (holder->service != NULL && !ca_holder_check_identity(holder, err))
         return false;
-    /* The files of another CA stay as they are. */
-    if (cx_authority_of(refresh->source->certs, holder->cert) == NULL)
-        return ca_source_check(refresh->source, holder->cert, err);
+    /* The files of another CA stay as they are. Only the CA can tell them from those of its retired authorities. */
+    if (cx_authority_of(refresh->source->certs, holder->cert) == NULL) {
+        if (refresh->option->folder != NULL ||
+            (holder->dry_run && refresh->option->fingerprint == NULL))
+            return ca_source_check(refresh->source, holder->cert, err);
+        if (!renew_holder(refresh->source, holder, err) || holder->dry_run)
+            return holder->renewed;
+    }
     if (!cx_cert_check_key(holder->cert, holder->cert_path, holder->key, holder->key_path, err) ||
         !ca_holder_write_trust(holder, refresh->source, err))
         return false;
@@ -143,16 +167,15 @@ static bool check_approved(const ca_holder *holder, const char *service, cx_err 
     return cx_hint(err, "run cx-ca certify %s with --approve or --token-file", service);
 }
 
-/* For the service's check `certificate`. problem NULL: the service has loaded cert. */
-static void note_renewal(const struct refresh *refresh, const json_t *service, const X509 *cert,
-                         const cx_err *problem)
+/* For the service's check `certificate`. problem NULL: the service has loaded its certificate. */
+static void note_renewal(const struct refresh *refresh, const json_t *service,
+                         cx_service_renewal loaded, const cx_err *problem)
 {
     cx_err err;
 
     if (!refresh->run->dry_run && json_object_get(service, "certificate") != NULL &&
         !cx_service_renewal_write(refresh->config, cx_json_text_or_empty(service, "service"),
-                                  cert != NULL ? cx_cert_not_before_ms(cert) : 0,
-                                  cert != NULL ? cx_cert_not_after_ms(cert) : 0, problem, &err))
+                                  loaded, problem, &err))
         cx_remark(refresh->run, "%s", err.message);
 }
 
@@ -177,7 +200,7 @@ static void refresh_service(struct refresh *refresh, const json_t *service)
         add_result(refresh, name, &holder, "ok", NULL);
     else if (holder.reload_failure.code != CX_OK)
         problem = holder.reload_failure;
-    note_renewal(refresh, service, holder.cert, is_ok ? NULL : &problem);
+    note_renewal(refresh, service, ca_holder_loaded(&holder), is_ok ? NULL : &problem);
 }
 
 /* The services with a certificate. A description that can't be read may have one, too. */
@@ -223,10 +246,12 @@ static bool refresh_certificates(cx_run *run, const void *parsed, cx_err *err)
     bool has_work = !option->services_only || json_array_size(services) > 0;
 
     ca_source_choose(run, &option->ca, config, option->url, folder, &source);
+    source.fingerprint = option->fingerprint;
+    source.node_folder = option->folder == NULL ? config->cert_dir : NULL;
     if ((has_work && !ca_source_fetch(&source, wants_crl, err)) ||
         (!option->services_only && !refresh_folder(&refresh, folder, err))) {
         json_array_foreach (services, i, service)
-            note_renewal(&refresh, service, NULL, err);
+            note_renewal(&refresh, service, (cx_service_renewal){0}, err);
         return false;
     }
     json_array_foreach (services, i, service)

@@ -103,7 +103,9 @@ static bool read_last(ca_store *store, ca_crl_result *last, int64_t *known, char
 static bool record_crl(ca_store *store, const ca_crl_result *result, int64_t known, const char *pem,
                        cx_err *err)
 {
-    return cx_db_run(store->db,
+    return cx_db_run(store->db, "DELETE FROM crl WHERE number < ?",
+                     CX_ARGS(cx_integer(result->number)), err) &&
+           cx_db_run(store->db,
                      "INSERT INTO crl (number, issued_at_ms, next_update_ms, revoked, crl_pem) "
                      "VALUES (?, ?, ?, ?, ?)",
                      CX_ARGS(cx_integer(result->number), cx_integer(result->this_update_ms),

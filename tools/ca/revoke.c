@@ -185,7 +185,7 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
     if (run->arg_count > 0)
         option->serial = run->args[0];
     if (!cx_crl_reason_parse(option->reason, &reason, err) ||
-        !ca_store_open(run, &option->ca, &store, err) ||
+        !ca_store_open_any_age(run, &option->ca, &store, err) ||
         !find_serials(store, option, &serials, err) ||
         !add_same_key(run, store, reason, &serials, err) ||
         !ca_withdraw(store, &serials, reason, revoked, &changed, err) ||

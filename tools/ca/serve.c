@@ -23,8 +23,9 @@ static const cx_option options[] = {
     {"listen", CX_TEXT(serve_options, listen), "HOST:PORT", ":8443", "where to listen"},
     {"validity", CX_DURATION(serve_options, validity_ms), "DUR", "90d",
      "how long certificates are valid"},
-    {"grace", CX_DURATION(serve_options, grace_ms), "DUR", "30d",
-     "how long an expired certificate may still be renewed"},
+    {"grace", CX_TEXT(serve_options, grace), "DUR", NULL,
+     "how long an expired certificate may still be renewed (default: 30d, and without limit for "
+     "the cluster's nodes and their services)"},
     CA_KEY_OPTIONS(serve_options, ca),
     {0},
 };
@@ -111,6 +112,7 @@ static void on_upkeep(evutil_socket_t fd, short what, void *arg)
 
     (void)fd, (void)what;
     upkeep->self = self;
+    self->kept_up_ms = cx_wall_ms();
     if (!cx_pool_add(self->pool, do_upkeep, end_upkeep, upkeep))
         cx_free(&upkeep); /* the next hour will do */
 }
@@ -130,12 +132,16 @@ static bool open_tls(serve_self *self, cx_err *err)
 
 /* Looks at the files for each connection: right after the old authority is retired, hosts come that no
  * longer trust it. The upkeep logs files that can't be loaded. */
-static void *get_server_context(void *tls)
+static void *get_server_context(void *arg)
 {
+    serve_self *self = arg;
     cx_err ignored;
 
-    (void)!cx_tls_reload(tls, NULL, &ignored);
-    return cx_tls_server_optional(tls);
+    /* The timer does not count the time in which the host was suspended. */
+    if (cx_wall_ms() - self->kept_up_ms > 2 * UPKEEP_SECONDS * 1000)
+        on_upkeep(-1, 0, self);
+    (void)!cx_tls_reload(self->tls, NULL, &ignored);
+    return cx_tls_server_optional(self->tls);
 }
 
 /* Without a host, the server listens on all IPv4 addresses; on IPv6 too where this host is known by such an address. */
@@ -164,7 +170,7 @@ static bool open_server(serve_self *self, cx_err *err)
            cx_httpd_open(self->loop,
                          &(cx_httpd_options){.address = address,
                                              .tls = get_server_context,
-                                             .tls_arg = self->tls,
+                                             .tls_arg = self,
                                              .body_max = SERVE_ORDER_BODY_MAX,
                                              .connections_max = CONNECTIONS_MAX,
                                              .handler = on_request,
@@ -225,16 +231,26 @@ static bool check_passphrase(const char *path, cx_err *err)
                    "--passphrase-file must be a file: serve reads it for each request");
 }
 
+static bool parse_grace(const char *text, int64_t *grace_ms, cx_err *err)
+{
+    cx_err reason;
+
+    return cx_duration_parse(text != NULL ? text : "30d", grace_ms, &reason) ||
+           cx_fail(err, CX_USAGE, "--grace: %s", reason.message);
+}
+
 static bool serve_ca(cx_run *run, const void *parsed, cx_err *err)
 {
     serve_self *self = cx_alloc(1, sizeof(*self));
     bool good;
 
     self->run = run;
+    self->kept_up_ms = cx_wall_ms();
     self->option = parsed;
     self->log = (cx_log){.program = "cx-ca", .level = CX_INFO, .fd = cx_log_fd()};
     self->log_place = cx_log_place(&self->log);
-    good = check_passphrase(self->option->ca.passphrase_file, err) &&
+    good = parse_grace(self->option->grace, &self->grace_ms, err) &&
+           check_passphrase(self->option->ca.passphrase_file, err) &&
            cx_cert_check_validity(self->option->validity_ms, err) &&
            ca_place_find(run, &self->option->ca.place, &self->place, err) &&
            serve_keep_up(run, self->option, err) && open_tls(self, err) && open_server(self, err) &&

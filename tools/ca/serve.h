@@ -18,12 +18,13 @@ typedef struct serve_options {
     ca_key_options ca;
     const char *listen;
     int64_t validity_ms;
-    int64_t grace_ms;
+    const char *grace; /* a duration; NULL: not given */
 } serve_options;
 
 typedef struct serve_self {
     const cx_run *run;
     const serve_options *option;
+    int64_t grace_ms;
     cx_log log;
     char *log_place; /* of its file, which a rotation may move; NULL: it goes to no file */
     ca_place place;
@@ -33,6 +34,7 @@ typedef struct serve_self {
     cx_httpd *httpd;
     struct event *ending; /* looks whether all is answered; NULL until a signal came */
     int64_t end_by_ms;
+    int64_t kept_up_ms; /* wall time of the last upkeep */
     ca_limit limit;
 } serve_self;
 

@@ -10,6 +10,7 @@
 #include "config/address.h"
 #include "pki/csr.h"
 #include "pki/san.h"
+#include "renewal.h"
 #include "revocation.h"
 #include "serve.h"
 #include "tokens.h"
@@ -133,33 +134,6 @@ bool serve_trust(ca_store *store, const json_t *body, json_t **answer, cx_err *e
            ca_admission_trust(store, wants_crl, answer, err);
 }
 
-/* The old certificate may be renewed: ours, its holder asks, not revoked, not over for too long. */
-static bool check_old(const serve_self *self, const ca_store *store, const cx_identity *who,
-                      const cx_identity *identity, X509 *old, cx_err *err)
-{
-    char serial[CX_SERIAL_SIZE], end[CX_TIME_TEXT_SIZE];
-    int64_t end_ms = cx_cert_not_after_ms(old);
-    bool revoked;
-
-    cx_cert_serial(old, serial);
-    if (!ca_store_has_signed(store, old))
-        return cx_fail(err, CX_CERT_INVALID, "certificate is signed by another CA");
-    if (who != NULL && (who->kind != identity->kind || strcmp(who->name, identity->name) != 0))
-        return cx_fail(err, CX_PERMISSION, "%s may not renew the certificate of %s", who->name,
-                       identity->name);
-    if (!ca_db_is_revoked(store->db, serial, &revoked, err))
-        return false;
-    if (revoked)
-        return cx_fail(err, CX_REVOKED, "certificate is revoked: serial %s", serial);
-    if (end_ms + self->option->grace_ms < store->now_ms) {
-        cx_fail(err, CX_CERT_EXPIRED, "certificate has expired: %s, longer ago than --grace allows",
-                cx_time_text(end_ms, end));
-        return cx_hint(err, "join again with a token: cx-ca token create --node-id %s",
-                       identity->name);
-    }
-    return true;
-}
-
 /* How long the new one is to be valid: up to what this server gives. */
 static bool take_validity(const json_t *body, int64_t *validity_ms, cx_err *err)
 {
@@ -184,6 +158,10 @@ bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who
     CX_AUTO(cx_key_free) EVP_PKEY *key = NULL;
     CX_AUTO(cx_cert_free) X509 *old = NULL;
     CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    const ca_renewal_terms terms = {.run = self->run,
+                                    .who = who,
+                                    .grace_ms = self->grace_ms,
+                                    .renews_lapsed = self->option->grace == NULL};
     const char *pem, *csr;
     char unused_name[CX_ID_SIZE];
     bool changed, force = false;
@@ -199,7 +177,7 @@ bool serve_renew(const serve_self *self, ca_store *store, const cx_identity *who
         !cx_cert_identity(old, &request.identity, err))
         return false;
     cx_cert_sans(old, &request.sans);
-    if (!check_old(self, store, who, &request.identity, old, err) ||
+    if (!ca_renewal_check(store, &terms, old, &request, err) ||
         !ca_leaf_renew(store, key, &request, old, force, &cert, &changed, err)) {
         audit_refusal(store, "renew_refused", request.identity.name, err);
         return false;
@@ -293,6 +271,8 @@ bool serve_follow(const cx_run *run, const ca_store *store, const X509 *authorit
     CX_AUTO(cx_list_free) cx_list names = {0};
     ca_store view = view_signed_by(store, authority);
 
+    if (ca_store_has_expired(store, authority))
+        return true;
     if (!cx_cert_read(cert_path, &cert, err))
         return err->code == CX_NOT_FOUND;
     if (ca_store_has_signed(store, cert))
@@ -310,10 +290,7 @@ bool serve_keep_up(const cx_run *run, const serve_options *option, cx_err *err)
     if (!ca_store_open(run, &option->ca, &store, err) || !ca_crl_keep_up(store, err))
         return false;
 
-    /* A host that has not heard of the new authority must still be able to ask for it. */
-    X509 *older = ca_store_older(store);
-    ca_store view =
-        view_signed_by(store, cx_cert_not_after_ms(older) > store->now_ms ? older : store->cert);
+    ca_store view = view_signed_by(store, ca_store_serving(store));
 
     add_own_names(run, option->listen, &names);
     return keep_own_certificate(run, &names, &view, err);

@@ -9,7 +9,12 @@ typedef struct ca_source {
     const ca_key_options *options;
     char *url;    /* NULL: the CA on this host */
     char *anchor; /* the file ca.crt by which the server is checked */
+    const char *
+        fingerprint; /* the server is checked by the authority with this one instead; NULL: by the anchor */
+    const char *
+        node_folder; /* of the node that asks for its services' lapsed certificates (renewal.h); NULL: none */
     /* Set by ca_source_fetch: */
+    char *fetched_anchor; /* with a fingerprint: a temporary file */
     json_t *answer;
     const char *ca_pem;
     const char *crl_pem; /* NULL: the CA has no list */
@@ -37,6 +42,8 @@ bool ca_source_is_due(const ca_source *source, X509 *cert);
 /* Replaces *cert by a new one with the same names and key. A dry run leaves it. */
 CX_MUST_CHECK bool ca_source_renew(const ca_source *source, EVP_PKEY *key, X509 **cert,
                                    cx_err *err);
+/* Whether ca_source_renew has failed for the certificate's age or authority. */
+bool ca_source_has_lapsed(const cx_err *refusal);
 /* Whether the source's list should replace the text `present`. A list never gives way to an older one,
  * as a CA that came back from a backup would send. */
 bool ca_source_has_newer_crl(const ca_source *source, cx_bytes present);

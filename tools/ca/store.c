@@ -211,7 +211,7 @@ static bool check_in_date(const ca_store *store, cx_err *err)
         return true;
     cx_fail(err, CX_CERT_EXPIRED, "%s: the CA has expired on %s", store->place.cert,
             cx_time_text(end_ms, end));
-    return cx_hint(err, "check this host's clock; else the cluster needs a new CA");
+    return cx_hint(err, CX_CA_EXPIRED_HINT);
 }
 
 bool ca_store_begin(const cx_run *run, const ca_key_options *options, ca_store **store, cx_err *err)
@@ -246,7 +246,8 @@ bool ca_store_open_db(ca_store *store, cx_err *err)
            audit_flush(store->db, store->place.audit, err);
 }
 
-bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **store, cx_err *err)
+bool ca_store_open_any_age(const cx_run *run, const ca_key_options *options, ca_store **store,
+                           cx_err *err)
 {
     CX_AUTO(ca_store_close) ca_store *new_store = NULL;
 
@@ -254,8 +255,18 @@ bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **
         !ca_store_read_key(new_store, options, err) || !ca_store_read_cert(new_store, err) ||
         !cx_cert_check_key(new_store->cert, new_store->place.cert, new_store->key,
                            new_store->place.key, err) ||
-        !check_in_date(new_store, err) || !ca_store_open_db(new_store, err) ||
-        !ca_store_record_ca(new_store, err) || !ca_catch_up(run, new_store, err))
+        !ca_store_open_db(new_store, err) || !ca_store_record_ca(new_store, err) ||
+        !ca_catch_up(run, new_store, err))
+        return false;
+    *store = CX_TAKE(new_store);
+    return true;
+}
+
+bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **store, cx_err *err)
+{
+    CX_AUTO(ca_store_close) ca_store *new_store = NULL;
+
+    if (!ca_store_open_any_age(run, options, &new_store, err) || !check_in_date(new_store, err))
         return false;
     *store = CX_TAKE(new_store);
     return true;

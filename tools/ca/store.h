@@ -49,6 +49,9 @@ typedef struct ca_key_options {
  * when there is no CA. In a dry run nothing is made or changed. */
 CX_MUST_CHECK bool ca_store_open(const cx_run *run, const ca_key_options *options, ca_store **store,
                                  cx_err *err);
+/* The same for an authority that may have expired: to replace it, or to revoke. */
+CX_MUST_CHECK bool ca_store_open_any_age(const cx_run *run, const ca_key_options *options,
+                                         ca_store **store, cx_err *err);
 /* The parts of it, for init, which makes what is missing. */
 CX_MUST_CHECK bool ca_store_begin(const cx_run *run, const ca_key_options *options,
                                   ca_store **store, cx_err *err); /* place and lock */
@@ -62,6 +65,9 @@ CX_MUST_CHECK bool ca_store_add_key(ca_store *store, cx_key_type type, cx_err *e
 CX_MUST_CHECK bool ca_store_drop_other_key(ca_store *store, cx_err *err);
 /* The older one of two authorities, which every host trusts; else the only one. */
 X509 *ca_store_older(const ca_store *store);
+bool ca_store_has_expired(const ca_store *store, const X509 *authority);
+/* The authority by which hosts know cx-ca serve: the older one until it expires, so that they can still ask for the new one. */
+X509 *ca_store_serving(const ca_store *store);
 /* Whether one of the authorities has signed the certificate. */
 bool ca_store_has_signed(const ca_store *store, X509 *cert);
 

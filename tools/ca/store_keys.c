@@ -119,6 +119,16 @@ X509 *ca_store_older(const ca_store *store)
                                                                     : store->cert;
 }
 
+bool ca_store_has_expired(const ca_store *store, const X509 *authority)
+{
+    return cx_cert_not_after_ms(authority) <= store->now_ms;
+}
+
+X509 *ca_store_serving(const ca_store *store)
+{
+    return ca_store_has_expired(store, ca_store_older(store)) ? store->cert : ca_store_older(store);
+}
+
 bool ca_store_has_signed(const ca_store *store, X509 *cert)
 {
     return cx_cert_is_signed_by(cert, store->cert) ||

@@ -93,7 +93,7 @@ static bool fill_token(cx_run *run, const struct create_options *option, const c
     memcpy(token->cluster, store->cluster, CX_ID_SIZE);
     if (option->node_id != NULL)
         memcpy(token->node_id, option->node_id, strlen(option->node_id) + 1);
-    cx_cert_fingerprint(ca_store_older(store), token->ca_sha256);
+    cx_cert_fingerprint(ca_store_serving(store), token->ca_sha256);
     return set_url(run, option->url, token, err);
 }
 

@@ -7,8 +7,11 @@
 #define RENEWABLE_MS (INT64_C(366) * 24 * 60 * 60 * 1000)
 
 /* The certificates that can still do harm; its parameter is now - RENEWABLE_MS. What a person or a node has signed outlives
- * the certificate (pki/order.h), so theirs never stop counting. A service signs nothing that is kept. */
-#define STILL_COUNTS "(kind != 'service' OR not_after_ms > ?)"
+ * the certificate (pki/order.h), so theirs never stop counting. A service signs nothing that is kept, but the latest
+ * certificate of each of its keys can be renewed at any age (renewal.h). */
+#define STILL_COUNTS                             \
+    "(kind != 'service' OR not_after_ms > ? OR " \
+    "rowid IN (SELECT max(rowid) FROM issued GROUP BY uri, key_sha256))"
 
 enum { SERIALS_MAX = 10000 };
 

@@ -24,6 +24,7 @@ enum { SYNC_MS = 30000 };
 struct opt_in_options {
     const char *fingerprint;
     const char *token_file;
+    bool same_cluster;
     bool force;
 };
 
@@ -32,6 +33,8 @@ static const cx_option options[] = {
      "of the CA's certificate, as `cx-config opt-in` prints it on the CA's host"},
     {"token-file", CX_TEXT(struct opt_in_options, token_file), "FILE", NULL,
      "take the fingerprint from this join token, which may be used up; -: stdin"},
+    {"same-cluster", CX_FLAG(struct opt_in_options, same_cluster), NULL, NULL,
+     "this CA has replaced the pinned one, so the settings stay in force"},
     {"force", CX_FLAG(struct opt_in_options, force), NULL, NULL,
      "opt in although the node's user can reach the CA's key, or files that root relies on"},
     {0},
@@ -224,7 +227,10 @@ static bool opt_in(cx_run *run, const void *parsed, cx_err *err)
     if ((!option->force && !settings_check_exposure(config, has_ca ? ca_dir : NULL, err)) ||
         (pinned == NULL && !choose_authorities(config, has_fingerprint, wanted, &pem, err)) ||
         (has_ca && !settings_protect_identity(config, run->dry_run, &took_identity, err)) ||
-        (pinned == NULL && !run->dry_run && !pin_anew(run, config, cx_buffer_bytes(&pem), err)))
+        (pinned == NULL && !run->dry_run &&
+         !(option->same_cluster && cx_settings_opted_in(config)
+               ? settings_trust_pin(config, cx_buffer_bytes(&pem), err)
+               : pin_anew(run, config, cx_buffer_bytes(&pem), err))))
         return advise_root(err);
     if (took_identity)
         cx_remark(

@@ -1,8 +1,6 @@
 /* join: joins with a token, over the network. The host checks the CA's certificate against the
  * hash in the token before it sends anything to the CA. The key is made on this host and never
  * leaves it. */
-#include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,7 +12,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "http/client.h"
-#include "pki/cert.h"
+#include "pki/anchor.h"
 #include "pki/key.h"
 #include "pki/tls.h"
 #include "pki/token.h"
@@ -82,79 +80,13 @@ static bool take_token(const cx_run *run, const struct join_options *option, cx_
 
 /* ---- the CA */
 
-static int accept_certificate(X509_STORE_CTX *context, void *arg)
-{
-    (void)context, (void)arg;
-    return 1;
-}
-
-/* Any certificate is accepted here, because nothing secret is sent before the hash was compared. */
-static bool accept_any(void *ssl_ctx, void *arg, cx_err *err)
-{
-    (void)arg, (void)err;
-    SSL_CTX_set_cert_verify_callback(ssl_ctx, accept_certificate, NULL);
-    SSL_CTX_set_min_proto_version(ssl_ctx, TLS1_3_VERSION);
-    return true;
-}
-
-/* The CA's certificate, known by its hash. */
-static bool fetch_ca(const cx_run *run, cx_http *http, const cx_token *token, cx_buffer *pem,
-                     cx_err *err)
-{
-    CX_AUTO(cx_free) char *url = cx_format("%s/ca.crt", token->url);
-    CX_AUTO(cx_http_answer_free) cx_http_answer answer = {0};
-    CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
-    X509 *ca = NULL;
-    char fingerprint[CX_FINGERPRINT_SIZE] = "";
-    cx_http_request request = {.url = url,
-                               .answer_max = CX_CERTS_BYTES_MAX,
-                               .timeout_ms = cx_timeout_within(run, JOIN_CALL_MS),
-                               .tls_hook = accept_any};
-
-    if (!cx_http_do(http, &request, &answer, err)) {
-        cx_wrap(err, "CA");
-        if (err->code == CX_UNAVAILABLE || err->code == CX_TIMEOUT)
-            cx_hint(err, "this host must reach that port: is a firewall between them, or has "
-                         "cx-ca serve ended there?");
-        return false;
-    }
-    if (answer.status != 200)
-        return cx_fail(err, CX_UNAVAILABLE, "CA: %s answered with status %d", url, answer.status);
-    if (!cx_certs_from_pem(cx_buffer_bytes(&answer.body), url, &certs, err))
-        return false;
-    /* There are two while the authority is replaced. */
-    for (int i = 0; i < sk_X509_num(certs) && strcmp(fingerprint, token->ca_sha256) != 0; i++) {
-        ca = sk_X509_value(certs, i);
-        cx_cert_fingerprint(ca, fingerprint);
-    }
-    if (strcmp(fingerprint, token->ca_sha256) != 0) {
-        cx_fail(err, CX_CERT_INVALID,
-                "the CA at %s does not match the token: its certificate has SHA-256 %.16s…, the "
-                "token says %.16s…",
-                token->url, fingerprint, token->ca_sha256);
-        return cx_hint(
-            err,
-            "another host may be intercepting the connection, or the token is for another cluster");
-    }
-    return cx_cert_to_pem(ca, pem, err);
-}
-
 /* The CA's certificate in a file for the TLS context; it goes when the context is made. */
 static bool open_tls(const cx_buffer *ca_pem, const char *cluster, cx_tls **tls, cx_err *err)
 {
-    const char *folder = getenv("TMPDIR");
-    CX_AUTO(cx_free)
-    char *path = cx_path_join(folder && folder[0] ? folder : "/tmp", "cx-join-ca-XXXXXX");
-    CX_AUTO(cx_fd_close) int fd = mkostemp(path, O_CLOEXEC);
+    CX_AUTO(cx_anchor_remove) char *path = NULL;
 
-    if (fd < 0)
-        return cx_fail_errno(err, "%s", path);
-
-    bool opened = cx_write_all(fd, cx_buffer_bytes(ca_pem), path, err) &&
-                  cx_tls_open(&(cx_tls_files){.ca = path, .cluster = cluster}, tls, err);
-
-    unlink(path);
-    return opened;
+    return cx_anchor_save(cx_buffer_bytes(ca_pem), &path, err) &&
+           cx_tls_open(&(cx_tls_files){.ca = path, .cluster = cluster}, tls, err);
 }
 
 static bool ask_ca(const cx_run *run, cx_http *http, cx_tls *tls, const cx_token *token,
@@ -255,7 +187,8 @@ static bool join_by_token(struct place *place, const cx_token *token, cx_err *er
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_buffer_free) cx_buffer ca_pem = {0};
 
-    if (!fetch_ca(place->run, http, token, &ca_pem, err) ||
+    if (!cx_anchor_fetch(token->url, token->ca_sha256, "the token",
+                         cx_timeout_within(place->run, JOIN_CALL_MS), &ca_pem, err) ||
         !open_tls(&ca_pem, token->cluster, &tls, err))
         return false;
     if (place->run->dry_run) {

@@ -17,7 +17,8 @@ enum {
     RENEWAL_PAUSE_MAX_MS = 26 * 3600 * 1000,
     /* Parts of a certificate's life that are left. cx-ca renews it at a third. */
     OVERDUE_PART = 4,
-    URGENT_PART = 30, /* 3 of 90 days */
+    URGENT_PART = 30,                     /* 3 of 90 days */
+    CRL_URGENT_MS = 2 * 24 * 3600 * 1000, /* the CA signs a new list when 3.5 days are left */
 };
 
 /* By a plugin's exit status. */
@@ -443,12 +444,21 @@ json_t *service_certificate_outcome(const service_certificate *facts, int64_t wa
     find_life(facts, &not_before_ms, &not_after_ms);
 
     int64_t life_ms = not_after_ms - not_before_ms, left_ms = not_after_ms - wall_ms;
+    int64_t crl_end_ms = facts->renewal.crl_end_ms;
+    bool is_crl_urgent = crl_end_ms != 0 && crl_end_ms - wall_ms <= CRL_URGENT_MS;
+    bool is_urgent = is_crl_urgent || (not_after_ms != 0 && left_ms <= life_ms / URGENT_PART);
 
+    if (is_crl_urgent)
+        cx_buffer_addf(&text, "the revocation list %s at %s; ",
+                       crl_end_ms > wall_ms ? "expires" : "expired",
+                       cx_time_text(crl_end_ms, time));
     if (not_after_ms == 0)
         cx_buffer_add_text(&text, "no certificate is known");
     else
         cx_buffer_addf(&text, "the certificate %s at %s", left_ms > 0 ? "expires" : "expired",
                        cx_time_text(not_after_ms, time));
+    if (is_urgent)
+        cx_buffer_add_text(&text, ": `sudo caxton security renew-host`");
     if (facts->file_problem != NULL)
         cx_buffer_addf(&text, "; %s: see cx-ca certify %s", facts->file_problem, facts->service);
     else if (facts->renewal.failure[0] != '\0')
@@ -463,7 +473,7 @@ json_t *service_certificate_outcome(const service_certificate *facts, int64_t wa
         cx_buffer_add_text(&text, "; its renewal is overdue: cx-ca refresh --services");
     else
         health = not_after_ms != 0 ? CX_HEALTH_OK : CX_HEALTH_UNKNOWN;
-    if (not_after_ms != 0 && left_ms <= life_ms / URGENT_PART)
+    if (is_urgent)
         health = CX_HEALTH_CRITICAL;
     return service_outcome_of(health, (const char *)text.data);
 }

@@ -48,6 +48,6 @@ typedef struct service_certificate {
     int64_t since_ms; /* since when renewals are expected */
 } service_certificate;
 
-/* A warning when the renewal or the reload has failed, is overdue or does not run; critical when the certificate is about
- * to expire. */
+/* A warning when the renewal or the reload has failed, is overdue or does not run; critical when the certificate or the
+ * revocation list is about to expire. */
 json_t *service_certificate_outcome(const service_certificate *facts, int64_t wall_ms);

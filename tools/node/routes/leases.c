@@ -340,14 +340,16 @@ void node_get_leases(node_call *call)
     json_t *leases = json_array();
     CX_AUTO(cx_json_free)
     json_t *counted = node_recovery_nodes(node_leases_recovery(call->node->leases));
+    CX_AUTO(cx_list_free) cx_list known = {0};
 
+    node_recovery_list(node_leases_recovery(call->node->leases), &known);
     node_leases_each(call->node->leases, add_lease,
                      &(lease_list){leases, agents != NULL && strcmp(agents, "1") == 0});
-    node_answer(call, 200,
-                json_pack("{s:s, s:o, s:I, s:I, s:O?, s:o*}", "node_id",
-                          call->node->config->node_id, "leases", leases, "count",
-                          (json_int_t)json_array_size(leases), "expected",
-                          (json_int_t)node_leases_expected(call->node->leases), "counted_nodes",
-                          json_object_get(counted, "nodes"), "lost_nodes",
-                          node_recovery_lost(node_leases_recovery(call->node->leases))));
+    node_answer(
+        call, 200,
+        json_pack("{s:s, s:o, s:I, s:I, s:O?, s:o, s:o*}", "node_id", call->node->config->node_id,
+                  "leases", leases, "count", (json_int_t)json_array_size(leases), "expected",
+                  (json_int_t)node_leases_expected(call->node->leases), "counted_nodes",
+                  json_object_get(counted, "nodes"), "known_nodes", cx_json_texts(&known),
+                  "lost_nodes", node_recovery_lost(node_leases_recovery(call->node->leases))));
 }
