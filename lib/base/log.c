@@ -5,8 +5,10 @@
 #include <limits.h>
 #include <stdarg.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -38,13 +40,60 @@ static json_t *new_line(const cx_log *log, cx_level level, const char *event)
     return line;
 }
 
+static bool is_same_file(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
+}
+
+/* Returns the path that the kernel has for an open file, or NULL. */
+static char *find_path(int fd)
+{
+    CX_AUTO(cx_free) char *link = cx_format("/proc/self/fd/%d", fd);
+    char path[PATH_MAX];
+    ssize_t size = readlink(link, path, sizeof path);
+
+    return size > 0 && path[0] == '/' ? cx_strndup(path, (size_t)size) : NULL;
+}
+
+static void cut_suffix(char *text, const char *suffix)
+{
+    if (cx_ends_with(text, suffix))
+        text[strlen(text) - strlen(suffix)] = '\0';
+}
+
+/* Goes on in a new file. Several daemons share one: the first renames it, and the others follow at their next line. */
+static void leave_full_file(const cx_log *log, const struct stat *own)
+{
+    CX_AUTO(cx_free) char *place = find_path(log->fd);
+    struct stat current;
+    cx_err ignored; /* the next line tries again */
+
+    if (place == NULL)
+        return;
+    cut_suffix(place, " (deleted)");
+    cut_suffix(place, "-full");
+    if (!cx_ends_with(place, ".log"))
+        return;
+
+    CX_AUTO(cx_free) char *full = cx_format("%s-full", place);
+    CX_AUTO(cx_fd_close) int lock = open(place, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+    if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) == 0 && stat(place, &current) == 0 &&
+        is_same_file(own, &current))
+        (void)rename(place, full);
+    (void)!cx_log_reopen(log, place, &ignored);
+}
+
 /* In one write where the kernel allows it, so that lines of several processes don't mix. */
 static void write_line(const cx_log *log, const json_t *line)
 {
     CX_AUTO(cx_free) char *text = cx_json_line(line);
     size_t size = strlen(text);
     size_t done = 0;
+    struct stat file;
 
+    if (fstat(log->fd, &file) == 0 && S_ISREG(file.st_mode) && file.st_size >= CX_LOG_FILE_MAX)
+        leave_full_file(log, &file);
     text[size++] = '\n'; /* in the place of the NUL */
     while (done < size) {
         ssize_t written = write(log->fd, text + done, size - done);
@@ -212,23 +261,16 @@ int cx_log_fd(void)
 
 char *cx_log_place(const cx_log *log)
 {
-    CX_AUTO(cx_free) char *link = cx_format("/proc/self/fd/%d", log->fd);
-    char path[PATH_MAX];
     struct stat info;
-    ssize_t size;
 
     if (fstat(log->fd, &info) < 0 || !S_ISREG(info.st_mode) || info.st_nlink == 0)
         return NULL;
-    size = readlink(link, path, sizeof path - 1);
-    if (size <= 0)
-        return NULL;
-    path[size] = '\0';
-    return path[0] == '/' ? cx_strdup(path) : NULL;
-}
 
-static bool is_same_file(const struct stat *a, const struct stat *b)
-{
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
+    char *place = find_path(log->fd);
+
+    if (place != NULL && cx_ends_with(place, ".log-full"))
+        cut_suffix(place, "-full");
+    return place;
 }
 
 bool cx_log_reopen(const cx_log *log, const char *place, cx_err *err)

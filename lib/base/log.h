@@ -1,10 +1,13 @@
 /* Log: NDJSON lines on stderr for daemons, one object a line:
  * {"time":"…","level":"info","program":"NAME","event":"started",…fields}.
  * A log is a value that its owner passes on; there is no global one. Writing never fails: a line
- * that can't be written is dropped. */
+ * that can't be written is dropped. A file NAME.log that nobody rotates replaces NAME.log-full when it
+ * has CX_LOG_FILE_MAX bytes. */
 #pragma once
 
 #include "base/json.h"
+
+enum { CX_LOG_FILE_MAX = 512 * 1024 * 1024 };
 
 typedef enum cx_level { CX_DEBUG, CX_INFO, CX_WARN, CX_ERROR } cx_level;
 

@@ -34,6 +34,7 @@ typedef struct cx_config {
     cx_list seeds; /* host:port */
     cx_list tags;  /* KEY=VALUE */
     int64_t max_agents;
+    int64_t audit_max_megabytes;
     const char *gossip_profile; /* lan, wan, local */
     const char *gossip_keys_by; /* certificate, gossip */
     cx_list on_members_change;  /* a command and its arguments; empty: none */

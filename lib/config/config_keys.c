@@ -76,6 +76,10 @@ const struct setting cx_config_rows[] = {
             "30d, or message_retention if that is set"},
     {"queue_max", KIND_COUNT, AT(queue_max), "100000", .min = 1, .max = 100000000, .reloads = true,
      .doc = "how many messages may wait for one agent; more are refused"},
+    {"audit_max_megabytes", KIND_COUNT, AT(audit_max_megabytes), "256", .min = 1, .max = 1048576,
+     .reloads = true,
+     .doc = "the size of the node's audit log with its older files, and that of operators.log; "
+            "beyond it, the oldest eighth is removed"},
     {"store", KIND_STORE, AT(store), "",
      .doc = "postgresql://… keeps the messages in a PostgreSQL that all nodes share; default: each "
             "node keeps its own, in data_dir"},

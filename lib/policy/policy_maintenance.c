@@ -33,7 +33,7 @@ static const cx_rule log_keys[] = {
     {"max_age", CX_TYPE_DURATION, "1d", CX_MINUTES(1), CX_DAYS(366),
      .doc = "A log is rotated when it is so old."},
     {"max_megabytes", CX_TYPE_COUNT, "64", 1, 1024 * 1024,
-     .doc = "A log is rotated when it is so large."},
+     .doc = "A log is rotated when it is so large, and at 512 MiB in any case."},
     {"keep", CX_TYPE_COUNT, "14", 1, 1000, .doc = "How many rotated copies of a log are kept."},
     {0},
 };

@@ -23,6 +23,14 @@ write_file() {
         sync "${1%/*}"' write_file "$1" "${2:-0640}"
 }
 
+# keep_newest_records FOLDER COUNT: removes all but the newest COUNT files NAME.json, each with its NAME.md.
+keep_newest_records() {
+    local records=("$1"/*.json)
+    ((${#records[@]} > $2)) || return 0
+    find "$1" -maxdepth 1 -type f -name '*.json' -printf '%T@ %p\0' | sort -zn | head -zn "-$2" | cut -zd' ' -f2- |
+        sed -z 'p; s/json$/md/' | as_owner "$1" xargs -0r rm -f --
+}
+
 # ---- temporary folders of dead processes
 
 # is_plain PATH: true for a regular file and for a missing one. A link could lead elsewhere, and opening a pipe could wait

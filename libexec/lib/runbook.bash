@@ -491,7 +491,8 @@ write_incident() {
         --argjson follow_up "$(json_list "${follow_up[@]}")" -f "$lib/jq/incident.jq" >"$scratch/incident" || return
     incident_page "$scratch/incident" >"$scratch/page" || return
     # When the folder can't be written, as on a full disk, the record goes into the folder of the run.
-    save_incident "$folder" 2>/dev/null || save_incident "$run_dir"
+    save_incident "$folder" 2>/dev/null || save_incident "$run_dir" || return
+    [[ -n ${option[incident_dir]} ]] || keep_newest_records "$folder" 1000 2>/dev/null || true # the next runbook tries again
 }
 
 save_incident() { # FOLDER

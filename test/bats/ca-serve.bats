@@ -239,6 +239,20 @@ same_key() {
     join "$token" one >/dev/null
 }
 
+@test "a host that is refused again and again does not grow the CA's audit log" {
+    serve
+    local token
+    token=$(new_token node-4)
+    join "$token" first >/dev/null
+    refusals_reach() {
+        join "$token" second || true
+        (($(grep -c token_used serve.log) >= $1))
+    }
+    wait_until 60 refusals_reach 12
+    assert_equal "$(grep -c join_refused ca/audit.log)" 10
+    cx-ca audit verify --ca-dir ca
+}
+
 @test "a token that two hosts use at once lets exactly one in" {
     serve
     local token pids=() number joined=0

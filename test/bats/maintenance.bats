@@ -100,6 +100,14 @@ maintain() {
     assert_equal "$(find "$log" -name 'node.log-*' | wc -l)" 1
 }
 
+@test "daily: a log that its daemon has put aside becomes a rotated one" {
+    touch "$log/busy.log"
+    echo full >"$log/busy.log-full"
+    maintain daily --task rotate_logs
+    assert_equal "$(zstdcat "$log"/busy.log-*Z.zst)" full
+    rm "$log"/busy.log*
+}
+
 @test "daily: a damaged backup fails its task by name; whole again, it is well" {
     local object verified
     rm -rf "$reports/verify_backups" # all of them are due

@@ -79,6 +79,26 @@ static void after_a_rotation_lines_go_to_the_new_file_and_none_is_lost(void **st
     assert_int_equal(info.st_mode & 0777, 0640);
 }
 
+static void a_full_file_is_put_aside_once_and_all_its_writers_follow(void **state)
+{
+    struct fixture *fixture = *state;
+    CX_AUTO(cx_free) char *full = cx_format("%s-full", fixture->path);
+    CX_AUTO(cx_fd_close) int fd = open(fixture->path, O_WRONLY | O_APPEND);
+    const cx_log other = {.program = "cx-other", .fd = fd};
+    struct stat info;
+
+    for (int missed = 1; missed <= 2; missed++) {
+        for (int i = 0; i < missed; i++) {
+            assert_int_equal(truncate(fixture->path, CX_LOG_FILE_MAX), 0);
+            cx_log_write(&fixture->log, CX_INFO, "first", NULL);
+        }
+        cx_log_write(&other, CX_INFO, "second", NULL);
+        assert_true(holds(fixture->path, "first") && holds(fixture->path, "second"));
+        assert_int_equal(stat(full, &info), 0);
+        assert_int_equal(info.st_size, CX_LOG_FILE_MAX);
+    }
+}
+
 static void a_file_that_was_not_moved_stays_in_use(void **state)
 {
     struct fixture *fixture = *state;
@@ -152,6 +172,8 @@ int main(void)
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_file_that_was_not_moved_stays_in_use, set_up, tear_down),
         cmocka_unit_test_setup_teardown(where_no_new_file_can_be_made_the_old_one_stays_in_use,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_full_file_is_put_aside_once_and_all_its_writers_follow,
                                         set_up, tear_down),
         cmocka_unit_test(a_pipe_has_no_place),
         cmocka_unit_test_setup_teardown(an_error_that_repeats_is_one_line_and_others_are_not_hidden,

@@ -12,6 +12,7 @@
 
 #include <sys/types.h>
 
+#include "base/scratch.h"
 #include "cli/cli.h"
 #include "command/kit_keys.h"
 #include "config/config.h"
@@ -93,14 +94,6 @@ CX_MUST_CHECK bool kit_publish(const cx_run *run, const kit_cluster *cluster, co
 
 /* ---- trying a kit */
 
-/* A private directory on tmpfs. Opening one removes those that killed runs have left. {0} is none. */
-typedef struct kit_scratch {
-    char *path;
-    int lock;
-} kit_scratch;
-
-CX_MUST_CHECK bool kit_scratch_open(kit_scratch *scratch, cx_err *err);
-void kit_scratch_close(kit_scratch *scratch);
 /* Refuses a kit for one host whose identity is not among that host's recipients. */
 CX_MUST_CHECK bool kit_check_identity(const kit_content *kit, cx_err *err);
 /* Tries the kit on the newest backups of each host, and sets "verified", "hosts" and "reason" (null if verified) in the

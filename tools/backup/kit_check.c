@@ -261,7 +261,7 @@ bool kit_check_identity(const kit_content *kit, cx_err *err)
 bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos, int64_t wait_ms,
                 json_t *document, bool *has_failed, cx_err *err)
 {
-    CX_AUTO(kit_scratch_close) kit_scratch scratch = {0};
+    CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
     CX_AUTO(cx_age_identities_free) cx_age_identities *identities = NULL;
     CX_AUTO(cx_list_free) cx_list known_repos = {0};
     CX_AUTO(cx_json_free) json_t *survey = NULL;
@@ -270,7 +270,7 @@ bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
 
     if (!read_identities(kit, &identities, err))
         return false;
-    if (!kit_scratch_open(&scratch, err)) /* the kit is intact all the same */
+    if (!cx_scratch_open("/dev/shm", "cx-kit.", &scratch, err)) /* the kit is intact all the same */
         return json_object_update_new(document,
                                       json_pack("{s:b, s:o, s:[]}", "verified", false, "reason",
                                                 cx_json_text(err->message), "hosts")) == 0;

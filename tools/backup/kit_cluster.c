@@ -236,7 +236,7 @@ bool kit_describe_cluster(const cx_run *run, const cx_config *config, const char
 bool kit_publish(const cx_run *run, const kit_cluster *cluster, const char *ca_dir,
                  const char *ca_passphrase_file, cx_err *err)
 {
-    CX_AUTO(kit_scratch_close) kit_scratch scratch = {0};
+    CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
     CX_AUTO(cx_list_free) cx_list argv = {0};
 
     if (add_recipient(run, cluster, NULL, err))
@@ -246,7 +246,7 @@ bool kit_publish(const cx_run *run, const kit_cluster *cluster, const char *ca_d
 
     /* These are the statuses for a certificate that is missing, has ended, or is no owner's. */
     if ((status != EX_NOINPUT && status != EX_DATAERR && status != EX_NOPERM) ||
-        !kit_scratch_open(&scratch, err))
+        !cx_scratch_open("/dev/shm", "cx-kit.", &scratch, err))
         return false;
 
     CX_AUTO(cx_free) char *certificate = cx_path_join(scratch.path, "owner");

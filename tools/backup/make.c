@@ -9,6 +9,7 @@
 
 #include "backup.h"
 #include "base/io.h"
+#include "base/scratch.h"
 #include "base/time.h"
 #include "command/source.h"
 #include "findings.h"
@@ -438,15 +439,12 @@ static void remark_results(const cx_run *run, const cx_created *created)
 
 struct cache { /* the folder of what is remembered */
     char *path;
-    bool is_temporary;
+    cx_scratch temporary;
 };
 
 static void close_cache(struct cache *cache)
 {
-    cx_err ignored;
-
-    if (cache->is_temporary)
-        (void)!cx_remove_tree(cache->path, &ignored);
+    cx_scratch_close(&cache->temporary);
     cx_free(&cache->path);
 }
 
@@ -480,7 +478,6 @@ char *backup_upkeep_dir(const cx_config *config)
 static bool choose_cache(const cx_run *run, const cx_config *config, const backup_job *job,
                          const char *name, struct cache *cache, cx_err *err)
 {
-    const char *place = getenv("TMPDIR");
     CX_AUTO(cx_user_free) cx_user node = cx_user_below_root(config->data_dir);
     const bool is_in_data = name == NULL && node.uid == 0;
     cx_err ignored;
@@ -497,11 +494,9 @@ static bool choose_cache(const cx_run *run, const cx_config *config, const backu
               "with --cache-dir",
               cache->path);
     cx_free(&cache->path);
-    cache->path =
-        cx_format("%s/cx-backup-XXXXXX", place != NULL && place[0] != '\0' ? place : "/var/tmp");
-    if (mkdtemp(cache->path) == NULL)
-        return cx_fail_errno(err, "make the directory %s", cache->path);
-    cache->is_temporary = true;
+    if (!cx_scratch_open(NULL, "cx-backup-", &cache->temporary, err))
+        return false;
+    cache->path = cx_strdup(cache->temporary.path);
     return true;
 }
 

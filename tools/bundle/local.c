@@ -217,6 +217,26 @@ static bool walk_logs(bundle_source *source, bundle_collector *collector, int fd
     return true;
 }
 
+/* Adds audit.log and its older files. */
+static bool add_node_audit(bundle_source *source, bundle_collector *collector, cx_err *err)
+{
+    const char *data_dir = source->config->data_dir;
+    CX_AUTO(cx_fd_close) int fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    CX_AUTO(cx_list_free) cx_list names = {0};
+
+    if (fd >= 0 && !names_in(fd, data_dir, &names, err))
+        return false;
+    for (size_t i = 0; i < names.count; i++) {
+        CX_AUTO(cx_free) char *path = cx_format("host/logs/node-%s", names.items[i]);
+
+        if ((strcmp(names.items[i], "audit.log") == 0 ||
+             cx_starts_with(names.items[i], "audit.log.0")) &&
+            !add_log(source, collector, fd, names.items[i], path, err))
+            return false;
+    }
+    return true;
+}
+
 bool bundle_add_log(bundle_source *source, bundle_collector *collector, const char *from,
                     const char *path, cx_err *err)
 {
@@ -266,8 +286,7 @@ bool bundle_collect_logs(bundle_source *source, bundle_collector *collector, cx_
     const cx_config *config = source->config;
     CX_AUTO(cx_fd_close)
     int folder = open(config->log_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NONBLOCK);
-    CX_AUTO(cx_free) char *audit = cx_path_join(config->data_dir, "audit.log");
-    CX_AUTO(cx_free) char *ca_audit = cx_config_cert(config, "ca/audit.log");
+    CX_AUTO(cx_free) char *ca_audit = cx_path_join(config->ca_dir, "audit.log");
     CX_AUTO(cx_list_free) cx_list units = {0};
 
     if (folder < 0)
@@ -276,8 +295,9 @@ bool bundle_collect_logs(bundle_source *source, bundle_collector *collector, cx_
         return false;
     cx_list_add(&units, "cx-*");
     cx_list_add(&units, "caxton*");
-    return bundle_add_log(source, collector, audit, "host/logs/node-audit.log", err) &&
-           bundle_add_log(source, collector, ca_audit, "host/logs/ca-audit.log", err) &&
+    return add_node_audit(source, collector, err) &&
+           (access(ca_audit, R_OK) < 0 ||
+            bundle_add_log(source, collector, ca_audit, "host/logs/ca-audit.log", err)) &&
            (is_late(collector, "journal") ||
             bundle_add_journal(source, collector, &units, "host/logs/journal.log", err));
 }

@@ -393,6 +393,8 @@ bool audit_add(cx_db *db, const char *event, json_t *fields, int64_t now_ms, cx_
     char prev[HASH_SIZE];
     int64_t last;
 
+    if (audit_is_flood(db, event, owned))
+        return true;
     if (!last_in_db(db, &last, prev, err))
         return false;
     json_object_set_new(line, "seq", json_integer(last + 1));

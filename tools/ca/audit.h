@@ -18,7 +18,13 @@
     "ON CONFLICT (serial) DO UPDATE SET reason = excluded.reason "          \
     "WHERE excluded.reason = 'key_compromise' AND reason <> 'key_compromise'"
 
-/* Adds a line within the caller's transaction. Takes `fields`. */
+/* A recovery rebuilds the CA from these lines, so none is ever removed. Only refusals could come without end: a
+ * revoked host may ask for years. So their share of the last lines is limited; cx-ca serve still logs each one. */
+enum { AUDIT_RECENT_LINES = 200, AUDIT_REFUSALS_MAX = 100, AUDIT_REFUSALS_OF_NAME_MAX = 10 };
+/* Tells whether this is a refusal beyond that share. */
+bool audit_is_flood(cx_db *db, const char *event, const json_t *fields);
+
+/* Adds a line within the caller's transaction, unless audit_is_flood. Takes `fields`. */
 CX_MUST_CHECK bool audit_add(cx_db *db, const char *event, json_t *fields, int64_t now_ms,
                              cx_err *err);
 /* Appends to the file what it lacks, durably. CORRUPT when its end was changed. */

@@ -22,6 +22,7 @@
 #include "wiring.h"
 
 enum {
+    LEFTOVER_AGE_MS = 24 * 3600 * 1000, /* other programs write to data_dir, too */
     LATENCIES_MAX = 8192,
     CERTS_MS = 5000, /* certificates and all other files are looked at so often */
     AGENTS_GRACE_MS = 2000,
@@ -46,6 +47,7 @@ static bool open_data_dir(node_self *node, cx_err *err)
     CX_AUTO(cx_free) char *lock = NULL;
     CX_AUTO(cx_free) char *agents = NULL;
     size_t orphans;
+    cx_err ignored; /* what a crash has left only takes room */
 
     if (!cx_make_folders(node->config->data_dir, 0700, NULL, err))
         return false;
@@ -61,6 +63,7 @@ static bool open_data_dir(node_self *node, cx_err *err)
         return cx_advise_restart(err, node->config->run_dir, "cx-node") || cx_wrap(err, "data_dir");
     if (!cx_make_folders(agents, 0700, NULL, err))
         return cx_wrap(err, "data_dir");
+    (void)!cx_sweep_stages_before(node->data_dir, cx_wall_ms() - LEFTOVER_AGE_MS, &ignored);
     orphans = node_process_kill_orphans(node->data_dir);
     if (orphans > 0)
         cx_log_write(&node->log, CX_WARN, "orphans_killed", "{s:I}", "count", (json_int_t)orphans);
@@ -231,6 +234,7 @@ void node_self_reload(node_self *node)
         node->config->drain_timeout_ms = config->drain_timeout_ms;
         node->config->message_retention_ms = config->message_retention_ms;
         node->config->failed_retention_ms = config->failed_retention_ms;
+        node->config->audit_max_megabytes = config->audit_max_megabytes;
         node->config->queue_max = config->queue_max;
         node_queue_set_limits(node->queue, config->queue_max, config->message_retention_ms,
                               config->failed_retention_ms);

@@ -236,10 +236,9 @@ static bool open_queue(node_self *node, cx_err *err)
 
 static bool open_storage(node_self *node, cx_err *err)
 {
-    CX_AUTO(cx_free) char *audit = cx_path_join(node->data_dir, "audit.log");
-
     return node_storage_open(node->loop, node->data_dir, &node->log, &node->storage, err) &&
-           node_audit_open(node->storage, audit, &node->log, &node->audit, err) &&
+           node_audit_open(node->storage, node->data_dir, node->config, &node->log, &node->audit,
+                           err) &&
            open_queue(node, err) &&
            node_leases_open(
                &(node_leases_options){.loop = node->loop,

@@ -123,16 +123,16 @@ static bool run_job(const cx_confined_job *job, int fd, const char *name, const 
 static bool check_copy(int folder_fd, const char *name, cx_err *err)
 {
     CX_AUTO(cx_user_free) cx_user user = apart_user();
-    CX_AUTO(restore_remove_scratch) char *scratch = NULL;
+    CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
     CX_AUTO(cx_fd_close) int fd = -1;
 
-    if (!restore_make_scratch(&scratch, err))
+    if (!cx_scratch_open(NULL, "cx-restore-", &scratch, err))
         return false;
-    fd = open(scratch, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return (fd >= 0 || cx_fail_errno(err, "open %s", scratch)) &&
+    fd = open(scratch.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return (fd >= 0 || cx_fail_errno(err, "open %s", scratch.path)) &&
            apart_copy(folder_fd, fd, name, "", &user, err) &&
            apart_copy_journals(folder_fd, fd, name, &user, err) &&
-           (fchown(fd, user.uid, user.gid) == 0 || cx_fail_errno(err, "chown %s", scratch)) &&
+           (fchown(fd, user.uid, user.gid) == 0 || cx_fail_errno(err, "chown %s", scratch.path)) &&
            run_job(&check_in_use_job, fd, name, &user, err);
 }
 

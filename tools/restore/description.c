@@ -198,7 +198,7 @@ char *restore_description_path(const cx_config *config, const char *name)
 bool restore_take_description(const cx_run *run, const cx_config *config, restore_backup *backup,
                               const char *name, json_t **service, cx_err *err)
 {
-    CX_AUTO(restore_remove_scratch) char *scratch = NULL;
+    CX_AUTO(cx_scratch_close) cx_scratch scratch = {0};
     CX_AUTO(cx_free) char *installed = restore_description_path(config, name);
     CX_AUTO(cx_free) char *path = NULL;
     CX_AUTO(cx_list_free) cx_list lacking = {0};
@@ -222,7 +222,7 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     }
     if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;
-    path = cx_format("%s/%s/cx-service/%s.yaml", scratch, cx_manifest_description, name);
+    path = cx_format("%s/%s/cx-service/%s.yaml", scratch.path, cx_manifest_description, name);
     if (cx_exists(path) ? !restore_check_usable(run, backup, err)
                         : !restore_check_whole(backup, err))
         return false;

@@ -179,8 +179,9 @@ static drill_outcome run_command(const cx_proc_spec *spec, const char *name, cha
 static drill_outcome load_dump(const drill_dump *dump, const json_t *words, const cx_user *user,
                                bool is_sandboxed, char **summary, cx_err *err)
 {
-    CX_AUTO(restore_remove_scratch) char *tmp = cx_path_join(dump->scratch, "load");
-    CX_AUTO(cx_free) char *work = cx_path_join(tmp, "work");
+    CX_AUTO(cx_scratch_close)
+    cx_scratch tmp = {.path = cx_path_join(dump->scratch, "load"), .lock = -1};
+    CX_AUTO(cx_free) char *work = cx_path_join(tmp.path, "work");
     CX_AUTO(cx_list_free) cx_list command = {0};
     CX_AUTO(cx_list_free) cx_list argv = {0};
     CX_AUTO(cx_list_free) cx_list env = {0};
@@ -188,11 +189,11 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
 
     cx_list_take(&env, cx_format("CX_STREAM=%s", dump->name));
     if (!cx_service_command_as(dump->service, words, dump->node_id, user, &command, &env, err) ||
-        !make_folders(tmp, work, user, err) || !open_dump(dump, user, &fd, err) ||
+        !make_folders(tmp.path, work, user, err) || !open_dump(dump, user, &fd, err) ||
         (!is_sandboxed && !drill_open_scratch(dump->scratch, user, err)))
         return DRILL_FAILED;
     if (is_sandboxed) {
-        add_sandbox(words, tmp, &argv);
+        add_sandbox(words, tmp.path, &argv);
         for (size_t i = 0; i < env.count; i++)
             if (strchr(env.items[i], '=') != NULL)
                 cx_list_add(&argv, env.items[i]);
@@ -212,7 +213,7 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
                                        .timeout_ms = dump->timeout_ms,
                                        .output_max = ERRORS_MAX,
                                        .take = watch_room,
-                                       .arg = tmp},
+                                       .arg = tmp.path},
                        dump->name, summary, err);
 }
 

@@ -4,6 +4,7 @@
 #include "base/confined.h"
 #include "base/map.h"
 #include "base/progress.h"
+#include "base/scratch.h"
 #include "base/user.h"
 #include "command/source.h"
 #include "policy/policy.h"
@@ -249,9 +250,7 @@ const char *restore_find_loader(const json_t *stream);
 const char *restore_last_words(const cx_buffer *errors);
 /* Restores one component into SCRATCH/COMPONENT, in a new temporary directory. */
 CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
-                                   const char *component, char **scratch, cx_err *err);
-CX_MUST_CHECK bool restore_make_scratch(char **path, cx_err *err);
-void restore_remove_scratch(char **path);
+                                   const char *component, cx_scratch *scratch, cx_err *err);
 /* Whether FOLDER/BELOW is in DATA_DIR-settings. No restore writes there: root's trust never comes from a backup. */
 bool restore_is_settings(const restore_job *job, const char *folder, const char *below);
 char *restore_description_path(const cx_config *config, const char *name); /* caller owns */
@@ -266,7 +265,7 @@ CX_MUST_CHECK bool restore_take_description(const cx_run *run, const cx_config *
 CX_MUST_CHECK bool restore_take_certificate(const cx_run *run, const restore_job *job, cx_err *err);
 /* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. *scratch stays
  * NULL when there are none. */
-CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, char **scratch, cx_err *err);
+CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *err);
 /* Stops the service, puts the stages in place if `swaps`, gives each fetched stream (scratch may be NULL) to its `load` while
  * only the database runs, and starts the service. Adds the streams' names to `loaded`. After a failed load the application
  * stays stopped; after an earlier failure it is started again. */

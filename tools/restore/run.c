@@ -319,7 +319,7 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
 static bool restore_job_data(cx_run *run, const struct run_options *option, restore_job *job,
                              json_t *loaded, bool *started, size_t *discarded, cx_err *err)
 {
-    CX_AUTO(restore_remove_scratch) char *streams = NULL;
+    CX_AUTO(cx_scratch_close) cx_scratch streams = {0};
     bool is_service = job->service != NULL && option->target == NULL;
     bool takes_all_files = is_service && job->glob == NULL;
     bool wants_streams = takes_all_files && (option->components.count == 0 ||
@@ -335,8 +335,8 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
 
     bool swaps = has_something_to_swap(job);
 
-    if (is_service && (swaps || streams != NULL || has_last_command)) {
-        if (!restore_replace_service(run, job, &option->services, swaps, streams, loaded, err))
+    if (is_service && (swaps || streams.path != NULL || has_last_command)) {
+        if (!restore_replace_service(run, job, &option->services, swaps, streams.path, loaded, err))
             return false;
         *started = true;
     } else if (swaps && !swap_data(run, option, job, started, err)) {

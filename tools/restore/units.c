@@ -222,39 +222,17 @@ static bool has_application(const struct order *order)
 
 /* ---- streams */
 
-void restore_remove_scratch(char **path)
-{
-    cx_err ignored;
-
-    if (*path != NULL)
-        (void)!cx_remove_tree(*path, &ignored);
-    cx_free(path);
-}
-
-bool restore_make_scratch(char **path, cx_err *err)
-{
-    const char *folder = getenv("TMPDIR");
-    CX_AUTO(cx_free)
-    char *template = cx_format("%s/cx-restore-XXXXXX",
-                               folder != NULL && folder[0] != '\0' ? folder : "/var/tmp");
-
-    if (mkdtemp(template) == NULL)
-        return cx_fail_errno(err, "make the directory %s", template);
-    *path = CX_TAKE(template);
-    return true;
-}
-
 bool restore_extract(const cx_config *config, restore_backup *backup, const char *component,
-                     char **scratch, cx_err *err)
+                     cx_scratch *scratch, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list components = {0};
     CX_AUTO(cx_free) char *folder = NULL;
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config, .backup = backup, .lock_fd = -1, .node_lock_fd = -1};
 
-    if (!restore_make_scratch(scratch, err))
+    if (!cx_scratch_open(NULL, "cx-restore-", scratch, err))
         return false;
-    job.target = folder = cx_path_join(*scratch, component);
+    job.target = folder = cx_path_join(scratch->path, component);
     cx_list_add(&components, component);
     return restore_lay_out(&job, &components, err) && restore_make_stages(&job, err) &&
            restore_fill_stages(&job, err) && restore_swap(&job, err);
@@ -273,7 +251,7 @@ static bool check_load(const restore_job *job, const char *name, const json_t *s
     return cx_hint(err, "install the service's package first; no data was restored");
 }
 
-bool restore_fetch_streams(const restore_job *job, char **scratch, cx_err *err)
+bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *err)
 {
     const char *name;
     json_t *stream;

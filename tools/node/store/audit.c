@@ -1,24 +1,16 @@
 #include "audit.h"
 
-#include <fcntl.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/io.h"
-#include "base/rights.h"
-#include "base/text.h"
 #include "base/time.h"
-
-enum { HEX_SIZE = 2 * CX_SHA256_SIZE + 1 };
+#include "chain.h"
 
 struct node_audit {
     node_storage *storage;
     const cx_log *log;
-    char *path;
-    int fd;
-    char previous[HEX_SIZE]; /* storage thread */
-    bool is_torn;            /* storage thread: the last line has no end */
+    const cx_config *config;
+    node_chain *all, *of_operators; /* storage thread */
     int64_t second, refusals, suppressed;
 };
 
@@ -26,82 +18,28 @@ typedef struct audit_job {
     node_job job;
     node_audit *audit;
     json_t *entry;
+    int64_t max_bytes;
     void (*done)(void *arg);
     void *arg;
 } audit_job;
 
-static void remember_line(node_audit *audit, cx_bytes line)
+/* Leaves out what comes in floods: the locks of jobs, and refusals. */
+static bool is_action_of_operator(const json_t *entry)
 {
-    uint8_t digest[CX_SHA256_SIZE];
-    CX_AUTO(cx_free) char *hex = NULL;
-
-    cx_sha256(line, digest);
-    hex = cx_hex((cx_bytes){digest, sizeof digest});
-    memcpy(audit->previous, hex, HEX_SIZE);
-}
-
-/* Finds where the chain stands: the hash of the last line. */
-static bool read_end(node_audit *audit, cx_err *err)
-{
-    struct stat about;
-    CX_AUTO(cx_free) uint8_t *data = cx_alloc(NODE_AUDIT_LINE_MAX, 1);
-    off_t start;
-    ssize_t size;
-    size_t first = 0, last;
-
-    if (fstat(audit->fd, &about) < 0)
-        return cx_fail_errno(err, "stat %s", audit->path);
-    start = about.st_size > NODE_AUDIT_LINE_MAX ? about.st_size - NODE_AUDIT_LINE_MAX : 0;
-    size = pread(audit->fd, data, NODE_AUDIT_LINE_MAX, start);
-    if (size < 0)
-        return cx_fail_errno(err, "read %s", audit->path);
-    if (size == 0)
-        return true;
-    last = (size_t)size;
-    if (data[last - 1] != '\n') { /* a crash tore it: end it, so that the next line is one */
-        if (!cx_write_all(audit->fd, cx_bytes_of("\n"), audit->path, err))
-            return false;
-    } else {
-        last--;
-    }
-    for (size_t i = 0; i < last; i++)
-        if (data[i] == '\n')
-            first = i + 1;
-    remember_line(audit, (cx_bytes){data + first, last - first});
-    return true;
-}
-
-/* What was written of it goes again, as on a full disk: else the next line would be a part of it. */
-static bool append_line(node_audit *audit, cx_bytes line, cx_err *err)
-{
-    struct stat before;
-
-    if (fstat(audit->fd, &before) < 0)
-        return cx_fail_errno(err, "stat %s", audit->path);
-    if (cx_write_all(audit->fd, line, audit->path, err))
-        return true;
-    audit->is_torn = ftruncate(audit->fd, before.st_size) < 0;
-    return false;
+    return cx_starts_with(cx_json_text_or_empty(entry, "who"), "operator/") &&
+           !cx_json_has_text(entry, "result", "refused") &&
+           !cx_json_has_text(entry, "action", "lease") &&
+           !cx_json_has_text(entry, "action", "lease_release");
 }
 
 static bool write_work(node_storage *storage, node_job *base, cx_err *err)
 {
     audit_job *job = (audit_job *)base;
-    node_audit *audit = job->audit;
-    CX_AUTO(cx_free) char *line = NULL;
-    CX_AUTO(cx_free) char *ended = NULL;
 
     (void)storage;
-    if (audit->is_torn && !read_end(audit, err))
-        return false;
-    audit->is_torn = false;
-    json_object_set_new(job->entry, "prev", json_string(audit->previous));
-    line = cx_json_line(job->entry);
-    ended = cx_format("%s\n", line);
-    if (!append_line(audit, cx_bytes_of(ended), err))
-        return false;
-    remember_line(audit, cx_bytes_of(line));
-    return fsync(audit->fd) == 0 || cx_fail_errno(err, "fsync %s", audit->path);
+    return node_chain_append(job->audit->all, job->entry, job->max_bytes, err) &&
+           (!is_action_of_operator(job->entry) ||
+            node_chain_append(job->audit->of_operators, job->entry, job->max_bytes, err));
 }
 
 static void write_done(node_job *base)
@@ -134,25 +72,24 @@ static void add_entry(node_audit *audit, json_t *entry, void (*done)(void *), vo
     job->job = (node_job){.work = write_work, .done = write_done, .no_transaction = true};
     job->audit = audit;
     job->entry = entry;
+    job->max_bytes = audit->config->audit_max_megabytes * 1024 * 1024;
     job->done = done;
     job->arg = arg;
     node_storage_add(audit->storage, &job->job);
 }
 
-bool node_audit_open(node_storage *storage, const char *path, const cx_log *log,
-                     node_audit **result, cx_err *err)
+bool node_audit_open(node_storage *storage, const char *data_dir, const cx_config *config,
+                     const cx_log *log, node_audit **result, cx_err *err)
 {
     CX_AUTO(node_audit_close) node_audit *audit = cx_alloc(1, sizeof *audit);
-    bool is_new = !cx_exists(path);
+    CX_AUTO(cx_free) char *all = cx_path_join(data_dir, NODE_AUDIT_LOG);
+    CX_AUTO(cx_free) char *of_operators = cx_path_join(data_dir, NODE_OPERATORS_LOG);
 
     audit->storage = storage;
     audit->log = log;
-    audit->path = cx_strdup(path);
-    memset(audit->previous, '0', HEX_SIZE - 1);
-    audit->fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (audit->fd < 0)
-        return cx_fail_errno(err, "open %s", path) || cx_advise_rights(err, path);
-    if ((is_new && !cx_give_to_owner(audit->fd, path, err)) || !read_end(audit, err))
+    audit->config = config;
+    if (!node_chain_open(all, &audit->all, err) ||
+        !node_chain_open(of_operators, &audit->of_operators, err))
         return false;
     *result = CX_TAKE(audit);
     return true;
@@ -164,8 +101,8 @@ void node_audit_close(node_audit **owner)
 
     if (audit == NULL)
         return;
-    cx_fd_close(&audit->fd);
-    cx_free(&audit->path);
+    node_chain_close(&audit->all);
+    node_chain_close(&audit->of_operators);
     cx_free(owner);
 }
 

@@ -1,8 +1,9 @@
 /* Audit log: data_dir/audit.log, one JSON line for each change and each refusal: who, what, when, from
- * where, with which result. Append-only; each line carries the SHA-256 of the line before it as
- * "prev", so that a line that is changed or taken out shows. */
+ * where, with which result. It is a chain of bounded size (chain.h). Jobs and strangers can fill it quickly, so
+ * what operators did also goes to a second chain. */
 #pragma once
 
+#include "config/config.h"
 #include "pki/identity.h"
 #include "storage.h"
 
@@ -18,11 +19,13 @@ typedef struct node_audit_entry {
     const char *detail; /* or "" */
 } node_audit_entry;
 
-enum { NODE_AUDIT_LINE_MAX = 64 * 1024 };
+#define NODE_AUDIT_LOG     "audit.log"
+#define NODE_OPERATORS_LOG "operators.log"
 
-/* Reads the end of the log that is there; a torn last line is ended and stays. */
-CX_MUST_CHECK bool node_audit_open(node_storage *storage, const char *path, const cx_log *log,
-                                   node_audit **audit, cx_err *err);
+/* Each line obeys the limit that `config` has at that time. */
+CX_MUST_CHECK bool node_audit_open(node_storage *storage, const char *data_dir,
+                                   const cx_config *config, const cx_log *log, node_audit **audit,
+                                   cx_err *err);
 void node_audit_close(node_audit **owner); /* after the storage is closed */
 
 /* Durable when `done` (may be NULL) is called, from the loop. A line that can't be written is logged
