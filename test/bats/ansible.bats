@@ -76,7 +76,9 @@ print(json.dumps(cx_plan.plan(hostvars, list(hosts), [], first_host=list(hosts)[
     minisign -S -s key -m SHA256SUMS
     run -0 "$check" "$package" key.pub true
     run -77 "$check" "$package" "" false
+    run -0 "$check" "$package" "" false true
     echo changed >cx.deb
+    run -77 "$check" "$package" key.pub false true
     run -77 "$check" "$package" key.pub false
 
     minisign -S -s key -m cx.deb

@@ -14,7 +14,13 @@
     # Its scripts run as root on every host.
     - name: Check who made the package
       ansible.builtin.command:
-        argv: [bash, "{{ role_path }}/files/check-package", "{{ cx_install_file }}", "{{ cx_install_key_file }}", "{{ cx_install_wants_signature | lower }}"]
+        argv:
+          - bash
+          - "{{ role_path }}/files/check-package"
+          - "{{ cx_install_file }}"
+          - "{{ cx_install_key_file }}"
+          - "{{ cx_install_wants_signature | lower }}"
+          - "{{ cx_install_unsigned | default(false) | bool | lower }}"
       delegate_to: localhost
       become: false
       vars:
