@@ -53,7 +53,7 @@ serve() {
 
 is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/ca.crt -verify_hostname shop.internal shop/tls.crt; }
 
-@test "after two years, one command brings each host back with its service; a host that has left stays out" {
+@test "after two years, one command brings each host back with its service; a host that has left needs a token" {
     up_in_the_past 730 3
     local-cluster stop node-3
     power_off
@@ -72,6 +72,10 @@ is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/c
     has_alive 2
     run -65 --separate-stderr renew_host 3
     [[ $stderr == *"token create --node-id node-3"* ]]
+    cx-ca refresh --dir c/operator --ca-dir c/node-1/certs/ca
+    caxton security token create --node-id node-3 | jq -r .token |
+        on 3 caxton bootstrap --token-file - --start-command "local-cluster start node-3"
+    wait_until 30 has_alive 3
 }
 
 # bats test_tags=long
@@ -102,7 +106,7 @@ is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/c
     for word in add switch retire; do cx-ca authority "$word"; done
     serve
     renew_host 1
-    cx-gossip keys rotate
+    cx-gossip keys rotate --force
     fingerprint=$(caxton security ca-status | jq -r '.authorities[0].fingerprint_sha256')
     run -65 --separate-stderr renew_host 2
     [[ $stderr == *"renew-host --fingerprint"* ]]
@@ -121,7 +125,6 @@ is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/c
     cmp c/node-{1,2}/certs/ca.crt
 }
 
-# bats test_tags=long
 @test "a CA that has expired is replaced; the owner, an agent and the settings stay, and a revoked person stays out" {
     local words
     up_in_the_past 3700 2
