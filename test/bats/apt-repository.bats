@@ -15,7 +15,7 @@ setup() {
     (umask 077 && add site key 1.0*.deb)
     cp site/cx.asc trusted.asc
     address=$(free_loopback) port=$(free_port)
-    start_daemon web python3 -m http.server -d site -b "$address" "$port"
+    start_daemon web /usr/bin/python3 -m http.server -d site -b "$address" "$port"
     wait_until 20 bash -c ": </dev/tcp/$address/$port"
 }
 

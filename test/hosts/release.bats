@@ -27,7 +27,7 @@ setup_file() {
 @test "release: the apt of each Debian fetches its package for each CPU, and apt-listchanges shows the notes" {
     local debian architecture host address port
     address=$(free_loopback) port=$(free_port)
-    start_daemon web python3 -m http.server -d "$OUTPUT/apt" -b "$address" "$port"
+    start_daemon web /usr/bin/python3 -m http.server -d "$OUTPUT/apt" -b "$address" "$port"
     wait_until 20 bash -c ": </dev/tcp/$address/$port"
     for debian in $DEBIANS; do
         "$CX_ROOT/scripts/in-debian" "$debian" sh -c 'apt-get update -qq &&
