@@ -77,6 +77,15 @@ END
 
     cx-bundle collect --config "$config" --include-logs --timeout 20s --output ../bundle.tar.zst >/dev/null || (($? == 1))
     assert_equal "$(tar -tf ../bundle.tar.zst | grep -c node-audit.log)" 8
+
+    cd ..
+    cx-backup keygen --output keys
+    cx-backup create --config "$config" --repo "$PWD/repo" --recipients-file keys/recipients.txt --sign-key keys/sign.key
+    rm -r data
+    cx-restore run --config "$config" --repo "$PWD/repo" --identity keys/identity.txt --trusted-key keys/sign.pub --component agent_state
+    verify_audit --head "$head"
+    assert_json '[.ok, (.files | length)]' '[true,8]'
+    [[ -s data/operators.log ]]
 }
 
 @test "a log from before the limit stays whole until newer lines have filled the limit" {
