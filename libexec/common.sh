@@ -180,14 +180,14 @@ for_others() {
 # start_units start|restart|try-restart UNIT…: as systemctl. After a failure, the last line on stderr names a unit that does not
 # run, with its last log line. It needs no other function, so `declare -f` can send it to another host.
 start_units() {
-    local since=$EPOCHSECONDS status=0 units=("${@:2}") match unit line
-    timeout "${start_seconds:-600}" systemctl "$1" -- "${units[@]}" || status=$?
+    local since=$EPOCHSECONDS status=0 suspects=("${@:2}") match unit line
+    timeout "${start_seconds:-600}" systemctl "$1" -- "${suspects[@]}" || status=$?
     ((status != 0)) || return 0
     # The unit caxton only starts these.
-    [[ ${2%.service} != caxton ]] || units=(cx-gossip cx-node cx-health-watch cx-settings cx-service-checks "${units[@]}")
+    [[ ${2%.service} != caxton ]] || suspects=(cx-gossip cx-node cx-health-watch cx-settings cx-service-checks "${suspects[@]}")
     timeout 5 journalctl --sync 2>/dev/null || true
     for match in _SYSTEMD_UNIT UNIT; do # what the program has said, else what systemd says about it
-        for unit in "${units[@]}"; do
+        for unit in "${suspects[@]}"; do
             ! systemctl is-active --quiet -- "$unit" || continue
             unit=$(systemctl show --property Id --value -- "$unit") || continue
             line=$(timeout 10 journalctl --quiet --output cat --lines 1 --since "@$since" "$match=$unit" 2>/dev/null) || continue

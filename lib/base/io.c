@@ -124,13 +124,23 @@ bool cx_give_to_owner(int fd, const char *path, cx_err *err)
     return true;
 }
 
-static bool give_folder_to_owner(const char *path, cx_err *err)
+/* Adds the permissions that the umask has taken away. A file system without modes refuses that. */
+static void undo_umask(int fd, mode_t mode)
+{
+    struct stat info;
+
+    if ((mode & CX_MODE_MASKED) == 0 && fstat(fd, &info) == 0 && (mode & ~info.st_mode) != 0)
+        (void)fchmod(fd, (info.st_mode | mode) & ALLPERMS);
+}
+
+static bool set_folder_rights(const char *path, mode_t mode, cx_err *err)
 {
     CX_AUTO(cx_fd_close)
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
     if (fd < 0)
         return geteuid() != 0 || cx_fail_errno(err, "open %s", path);
+    undo_umask(fd, mode);
     return cx_give_to_owner(fd, path, err);
 }
 
@@ -138,9 +148,9 @@ static bool make_folder(const char *path, mode_t mode, bool *changed, cx_err *er
 {
     struct stat info;
 
-    if (mkdir(path, mode) == 0) {
+    if (mkdir(path, mode & ALLPERMS) == 0) {
         *changed = true;
-        return give_folder_to_owner(path, err) && sync_parent(path, err);
+        return set_folder_rights(path, mode, err) && sync_parent(path, err);
     }
     /* Not only EEXIST: what is on a read-only file system or in a foreign folder may be there. */
     int number = errno;
@@ -420,13 +430,15 @@ bool cx_stage_open(const char *path, mode_t mode, cx_stage **stage, cx_err *err)
 
     CX_AUTO(cx_free) char *temp = is_append_only(new_stage->dir_fd) ? NULL : temp_name(name);
 
-    new_stage->fd = temp == NULL
-                        ? openat(new_stage->dir_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, mode)
-                        : openat(new_stage->dir_fd, temp,
-                                 O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
+    new_stage->fd =
+        temp == NULL
+            ? openat(new_stage->dir_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, mode & ALLPERMS)
+            : openat(new_stage->dir_fd, temp, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
+                     mode & ALLPERMS);
     if (new_stage->fd < 0)
         return fail_to_create(err, path);
     new_stage->temp = CX_TAKE(temp);
+    undo_umask(new_stage->fd, mode);
     if (!cx_give_to_owner(new_stage->fd, path, err))
         return false;
     *stage = CX_TAKE(new_stage);

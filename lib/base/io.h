@@ -10,6 +10,10 @@
 
 #include "base/err.h"
 
+/* A new file or directory gets the mode that the caller states, whatever the umask: other users may need it.
+ * For a user's own output, add this to the mode, and the umask counts. */
+enum { CX_MODE_MASKED = 010000 };
+
 void cx_close_directory(DIR **owner);
 
 /* Reads a whole regular file ("-": stdin). More than size_max bytes: TOO_LARGE. */

@@ -6,6 +6,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=ports.bash
+source "${BASH_SOURCE[0]%/*}/ports.bash"
 # shellcheck source=backups.bash
 source "${BASH_SOURCE[0]%/*}/backups.bash"
 
@@ -219,48 +221,25 @@ renew_backup_identity() {
 
 # ---- the new address
 
-# own_ca_url: prints the CA's address on this host. The port stays the same, because hosts that were off look for the CA there.
+# own_ca_url: prints the CA's address on this host. Without --ca-url the port stays the same, because hosts that were off look for
+# the CA there.
 own_ca_url() {
     local address port=8443
     [[ ! $(host_value ca_url) =~ :([0-9]+)/?$ ]] || port=${BASH_REMATCH[1]}
     address=$(host_value advertise_addr)
-    echo "https://${address%:*}:$port"
+    echo "${option[ca_url]:-https://${address%:*}:$port}"
 }
 
 # serve_ca_here: a step for a host whose node is set up. Makes ca_url name this host, and starts cx-ca serve.
 serve_ca_here() {
-    local url directory address more=() run_as owner
+    local url
     url=$(own_ca_url)
     detail=$url
     ! is_planned || return 0
     set_ca_url "$url"
     ! ca_answers "$url" || return 0
     changed=true
-    if has_ca_unit; then
-        tool systemctl enable --quiet cx-ca-serve
-        tool systemctl restart cx-ca-serve
-    else
-        read -ra more <<<"${CX_CA_SERVE-}" # more options, as in the unit
-        directory=$(host_value ca_dir) address=$(host_value bind_addr)
-        set_run_as_owner "$directory"
-        (
-            trap '' HUP
-            close_inherited
-            # shellcheck disable=SC2016 # expanded there
-            exec setsid "${run_as[@]}" env --default-signal=PIPE,INT,QUIT --unset=SUDO_USER --unset=CX_CERT_DIR \
-                bash -c 'exec "$@" >>"$0/ca-serve.log" 2>&1' "$directory" cx-ca serve --listen "${address%:*}:${url##*:}" "${more[@]}"
-        ) </dev/null >/dev/null 2>&1 &
-    fi
-    await 30 "cx-ca serve at $url" ca_answers "$url"
-}
-
-ca_answers() {
-    cx-ca crl --url "$1" --output "$scratch/served.pem" --ca-cert "$(host_value ca_dir)/ca.crt" --timeout 3s --dry-run >/dev/null 2>&1
-}
-
-has_ca_unit() {
-    [[ -d /run/systemd/system && ${CX_CONFIG:-/etc/caxton/config.yaml} -ef /etc/caxton/config.yaml ]] &&
-        systemctl cat cx-ca-serve.service >/dev/null 2>&1
+    serve_ca_at "$url" 30
 }
 
 # set_ca_url URL: in config.yaml; the rest of the file stays as it is.

@@ -41,7 +41,7 @@ prepare_version() {
 # note_choice: keeps patching away from the package, also on a host that a failed deploy never reaches. `cx-health updates` reads it.
 note_choice() {
     [[ -n $package ]] || return 0
-    (umask 022 && mkdir -p "${notes%/*}/.patch")
+    for_others mkdir -p "${notes%/*}/.patch"
     write_file "${notes%/*}/.patch/chosen-$name" 0644 <<<"$package"
 }
 

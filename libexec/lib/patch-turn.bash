@@ -23,7 +23,7 @@ load_host() {
     order=("$own") option[drain_deadline]=${step_seconds}s
     notes=$(cx-config get data_dir --raw)
     notes=${notes%/}-services/.patch
-    ((${#dry[@]})) || (umask 022 && mkdir -p "$notes")
+    ((${#dry[@]})) || for_others mkdir -p "$notes"
 }
 
 read_note() {

@@ -37,10 +37,6 @@ draft_value() {
     changed_keys=$(jq -c --arg key "$1" '. + [$key]' <<<"$changed_keys")
 }
 
-is_own_address() {
-    [[ $1 == 127.* ]] || ip -j address | jq -e --arg own "${1//[][]/}" 'any(.[].addr_info[].local; . == $own)' >/dev/null
-}
-
 # draft_move: if the draft advertises another host than config.yaml, the keys that name the old one follow, unless an option
 # sets them. Behind NAT the new address is not the host's own, and the daemons keep listening where they did.
 # shellcheck disable=SC2034 # bootstrap reads has_moved
@@ -58,6 +54,14 @@ draft_move() {
             if type == "array" then map(move) | unique else strings |= move end')
         draft_value "$key" "$value"
     done
+}
+
+# draft_gossip_port: the advertised port follows the one on which gossip listens, unless they differed before, as behind NAT.
+draft_gossip_port() {
+    local old new advertised
+    old=$(cx-config get bind_addr --raw) new=$(planned_value bind_addr) advertised=$(planned_value advertise_addr)
+    [[ ${option[advertise_addr]} != *:+([0-9]) && ${old##*:} != "${new##*:}" && ${advertised##*:} == "${old##*:}" ]] || return 0
+    draft_value advertise_addr "\"${advertised%:*}:${new##*:}\""
 }
 
 sees_all_members() {

@@ -28,12 +28,6 @@ read_old_config() {
     jq -s add "$scratch"/of-{backup,host}.json >"$scratch/old-config.json"
 }
 
-is_own_address() {
-    local address
-    address=$(getent ahosts "$(host_of_address "$1")" | awk '{print $1; exit}') || return 1
-    ip -j route get "$address" 2>/dev/null | jq -e '.[0].type == "local"' >/dev/null
-}
-
 # choose_address: prints the address that an option names, else the old one if this host has it, else the one by which this
 # host reaches the cluster.
 choose_address() {
@@ -94,6 +88,7 @@ plan_config() {
     for key in bind_addr api_addr data_dir cert_dir log_dir run_dir; do
         [[ -z ${option[$key]} ]] || words+=("$key" "${option[$key]}")
     done
+    [[ -z ${option[ca_url]} || $(plan_value .lost) == host ]] || words+=(ca_url "${option[ca_url]}")
     set=$(jq -c --slurpfile old "$scratch/old-config.json" --arg cluster "$(kit_value cluster)" --arg address "$address" '
         $old[0] as $old | ($address | if test("^(\\[.*\\]|[^:]*):[0-9]+$") then sub(":[0-9]+$"; "") else . end) as $host
         | {cluster: $cluster, node_id, seeds: [.living[].addr | strings][:5],

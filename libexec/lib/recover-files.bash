@@ -72,7 +72,7 @@ put_file() {
         as_owner "${path%/*}" sh -c 'mkdir -p "${1%/*}" && umask 077 && cat >"$2" && chmod "$3" "$2" && sync "$2" && mv -T "$2" "$1"' \
             put_file "$path" "$temp" "$mode" <"$from" || return
     else
-        (umask 022 && mkdir -p "${path%/*}") &&
+        for_others mkdir -p "${path%/*}" &&
             cp --remove-destination --preserve=mode,ownership,timestamps -T "$from" "$temp" && chmod ug-s,go-w "$temp" || return
         if [[ $1 == @(policies|services|files|elsewhere/etc/systemd)/* || $1 == @(release.pub|elsewhere/etc/default/cx) || -x $temp ]] || is_plain_program "$path"; then
             chown "$EUID" "$temp" || return

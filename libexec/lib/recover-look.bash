@@ -53,7 +53,8 @@ check_this_host() {
         "use the kit of the CA's host, and add this kit's keys with --identity and --trusted-key (cx-backup kit open unpacks them)"
     for file in "$(own_value cert_dir)/ca.crt" "$(own_value ca_dir)/ca.crt" "$(own_value data_dir)-settings/trust/ca.crt"; do
         [[ ! -e $file ]] || is_kit_ca "$file" ||
-            give_up exists "this host belongs to another cluster: $file is not the CA of the kit" "use an empty host, or the kit of that cluster"
+            give_up exists "this host belongs to another cluster: $file is not the CA of the kit" \
+                "use the kit of that cluster, or an empty host; sudo caxton reset empties this one"
     done
     if [[ -e $CX_CONFIG.recovering ]]; then
         name=$(jq -r 'select(.format == 1).node_id' "$CX_CONFIG.recovering")

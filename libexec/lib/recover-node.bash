@@ -224,8 +224,6 @@ serve_ca() {
             give_up_step invalid "cx-ca-serve needs the passphrase of the CA's key" "$serve_hint, and run this again"
     fi
     CX_CA_SERVE=$words start_ca
-    # start_ca is content with any program at that port.
-    [[ $outcome != ok ]] || await 30 "the CA, and no other program, at $(host_value ca_url)" ca_answers "$(host_value ca_url)"
 }
 
 # forget_lost_nodes: majority.bash says why this comes before the first start.

@@ -73,7 +73,7 @@ replace_certificate() {
     key=$(described "$1" .certificate.key)
     mapfile -t files < <(described "$1" '[.certificate | .certificate, .key, .ca, .crl | strings] | unique[]')
     for file in "${files[@]}"; do
-        (umask 022 && as_owner "${file%/*}" mkdir -p "${file%/*}")
+        for_others as_owner "${file%/*}" mkdir -p "${file%/*}"
         [[ ! -e $file || -e $file.lost ]] || as_owner "${file%/*}" mv -T "$file" "$file.lost"
     done
     # A `reload` may fail while the service is stopped. The files are written before it.

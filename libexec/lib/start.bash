@@ -4,6 +4,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=ports.bash
+source "${BASH_SOURCE[0]%/*}/ports.bash"
 
 declare timeout service_config
 
@@ -12,21 +14,10 @@ lock_host() {
     ((${#dry[@]} == 0)) || return 0
     CX_RUNS=$(runs_directory --log-dir "${option[log_dir]:-/var/log/caxton}" --cluster "${option[cluster]}") # there may be no configuration yet
     export CX_RUNS
+    umask go-w # root trusts no file that others can change
     mkdir -p "$CX_RUNS"
     exec 9>>"$CX_RUNS/.bootstrap-lock"
     flock -n 9 || give_up busy "another bootstrap or recovery is running on this host"
-}
-
-# host_of_address HOST[:PORT]: prints the host.
-host_of_address() {
-    local host=${1%:*}
-    [[ $1 != \[* ]] || host=${1%%]*}
-    echo "${host#[}"
-}
-
-# has_unit UNIT: true when systemd runs here and has this unit, and the unit uses our configuration.
-has_unit() {
-    [[ -d /run/systemd/system && $CX_CONFIG -ef $service_config ]] && systemctl cat "$1" >/dev/null 2>&1
 }
 
 is_running() {
@@ -56,9 +47,6 @@ need_checks() {
     run_preflight "$@"
     [[ -n $failed ]] || return 0
     case $failed in
-        *ports_free*)
-            code=busy hint="ss -lntup shows which program uses the port; or choose another port by --bind-addr or --api-addr"
-            ;;
         *data_directories*)
             code=permission hint="use sudo, or choose directories that you may write to"
             [[ $blocker != *chown* ]] || hint="run that chown as root, then the same command again"
@@ -78,12 +66,12 @@ default_ca_url() {
 
 # start_ca: starts cx-ca serve, which other hosts need to join and to renew their certificates.
 start_ca() {
-    local url port host bind more=()
+    local url
     url=$(planned_value ca_url)
     [[ -n $url ]] || url=$(default_ca_url)
     if is_planned; then
-        detail=$url host=$(host_of_address "${url#https://}") port=${url##*:}
-        [[ -z $(planned_value ca_url) ]] || ! cx-config has-ca --config "$scratch/config.yaml" >/dev/null || ca_listens || changed=true
+        detail=$url
+        [[ -z $(planned_value ca_url) ]] || ! cx-config has-ca --config "$scratch/config.yaml" >/dev/null || ca_answers "$url" || changed=true
         return
     fi
     url=$(cx-config get ca_url --raw)
@@ -91,25 +79,11 @@ start_ca() {
         outcome=skipped detail="the configuration names no ca_url, or the CA is on another host"
         return
     fi
-    host=$(host_of_address "${url#https://}") port=${url##*:}
     detail=$(jq -nc --arg url "$url" '{changed: false, url: $url}')
-    ! ca_listens || return 0
+    ! ca_answers "$url" || return 0
     changed=true
-    if has_unit cx-ca-serve.service; then
-        tool systemctl enable --quiet --now cx-ca-serve >/dev/null
-    else
-        read -ra more <<<"${CX_CA_SERVE-}" # more options, as in the unit
-        bind=$(cx-config get bind_addr --raw)
-        start_in_background "$(cx-config get ca_dir --raw)" ca-serve cx-ca serve --config "$CX_CONFIG" \
-            --listen "${bind%:*}:$port" "${more[@]}"
-    fi
-    await "$timeout" "the CA at $url to answer" ca_listens
+    serve_ca_at "$url" "$timeout"
     detail=$(jq -nc --arg url "$url" '{changed: true, url: $url}')
-}
-
-ca_listens() {
-    # shellcheck disable=SC2016 # expanded there
-    timeout 3 bash -c 'exec 3<>"/dev/tcp/$1/$2"' - "$host" "$port" 2>/dev/null
 }
 
 # set_up_timers: for maintenance, the renewal of certificates, and backups if they are set up.
@@ -135,10 +109,11 @@ set_up_timers() {
 
 start_node() {
     local log_dir owner
+    set_watcher_addresses
     if is_planned; then
         $changed || is_running || changed=true
         return
-    elif is_running; then
+    elif is_running && ! { has_unit caxton.service && systemctl is-failed --quiet caxton; }; then
         detail='{"changed":false}'
         return
     fi
@@ -146,7 +121,8 @@ start_node() {
     if [[ -n ${option[start_command]} ]]; then
         run_command "${option[node_id]}" start "${option[start_command]}"
     elif has_unit caxton.service; then
-        tool systemctl enable --quiet --now caxton >/dev/null
+        tool systemctl enable --quiet caxton
+        tool start_units start caxton cx-gossip cx-node
     else
         log_dir=$(cx-config get log_dir --raw)
         give_run_dir "$log_dir"
@@ -168,20 +144,6 @@ give_run_dir() {
     belongs_to_others "$1" || return 0
     user=$owner
     belongs_to_others "$folder" || [[ -n $(ls -A "$folder") ]] || chown "$user" "$folder"
-}
-
-# start_in_background FOLDER LOG COMMAND…: starts a daemon that goes on when this script ends. It runs as the owner of
-# FOLDER, and writes to FOLDER/LOG.log.
-start_in_background() {
-    local run_as owner
-    set_run_as_owner "$1"
-    (
-        trap '' HUP
-        close_inherited
-        # shellcheck disable=SC2016 # expanded there
-        exec setsid "${run_as[@]}" env --default-signal=PIPE,INT,QUIT --unset=SUDO_USER bash -c 'mkdir -p "$1" &&
-            exec "${@:3}" >>"$1/$2.log" 2>&1' start "$@"
-    ) </dev/null >/dev/null 2>&1 &
 }
 
 # start_server_as_root LOG_DIR: the follower of the settings needs root. `caxton server start` runs the other daemons as their

@@ -46,7 +46,7 @@ refresh_lists() {
 }
 
 download_updates() {
-    (look_at_updates) >/dev/null && (umask 022 && mkdir -p "$(apt_path Dir::Cache/d)cx-patch/partial") || return
+    (look_at_updates) >/dev/null && for_others mkdir -p "$(apt_path Dir::Cache/d)cx-patch/partial" || return
     is_dpkg_unfinished || run_apt "the download" "${apt_upgrade[@]}" --download-only
 }
 

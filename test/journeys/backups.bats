@@ -4,6 +4,7 @@
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
+export USER_UMASK=077
 load backup-stop
 
 page=doc/backups.md
@@ -107,7 +108,7 @@ AGENT
     digest_of_orders >"$BATS_FILE_TMPDIR/orders"
     on node-1 tee /var/www/html/index.html <<<shop
     redis --pass 'two words' set order paid
-    as_user node-1 'sudo cp /usr/share/cx/services/{postgresql,nginx,redis}.yaml /etc/caxton/services/'
+    as_user node-1 'sudo install -m 644 /usr/share/cx/services/{postgresql,nginx,redis}.yaml /etc/caxton/services/'
     on node-1 cx-backup create --wait 2m # a drill wants the new descriptions in the node's backup
     run_timer cx-backup-services
 

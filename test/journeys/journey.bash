@@ -107,10 +107,11 @@ put_off_timers() {
 
 # ---- the person
 
-# as_user NAME COMMANDS: ops logs in there and types COMMANDS. The first one that fails ends them.
+# as_user NAME COMMANDS: ops logs in there and types COMMANDS. The first one that fails ends them. The journeys of the first day
+# set $USER_UMASK to that of a hardened host, which sudo keeps.
 as_user() {
     on "$1" setpriv --reuid ops --regid ops --init-groups env -C /home/ops HOME=/home/ops USER=ops LOGNAME=ops SHELL=/bin/bash \
-        LANG=C.UTF-8 PATH=/usr/local/bin:/usr/bin:/bin bash -ec "$2"
+        LANG=C.UTF-8 PATH=/usr/local/bin:/usr/bin:/bin bash -ec "${USER_UMASK:+umask $USER_UMASK; }$2"
 }
 
 # block PAGE HEADING [NUMBER]: prints the first ```sh block, or that one, below the heading of PAGE that begins with HEADING.

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
+export USER_UMASK=077
 
 setup_file() {
     begin_journey 4

@@ -3,6 +3,7 @@
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
+export USER_UMASK=077
 
 export BATS_TEST_TIMEOUT=1800 # for the outage of ten minutes
 
@@ -26,7 +27,7 @@ is_notified() {
 # start_site NODE NAME PORT: a web server under systemd, with its description.
 start_site() {
     on "$1" systemd-run --quiet --unit "$2" socat "TCP-LISTEN:$3,fork,reuseaddr" 'SYSTEM:sed -n /^.$/q; echo HTTP/1.0 200 OK; echo'
-    as_user "$1" "echo 'checks: {page: {http: \"http://127.0.0.1:$3/\"}}' | sudo tee /etc/caxton/services/$2.yaml" >&2
+    as_user "$1" "echo 'checks: {page: {http: \"http://127.0.0.1:$3/\"}}' | sudo install -m 644 /dev/stdin /etc/caxton/services/$2.yaml" >&2
 }
 
 is_up_for_cx() {
@@ -253,7 +254,7 @@ has_called() {
 }
 
 @test "readme: with a local receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
-    follow node-1 README.md "A mail when" 1 's,^caxton edit alerts --from -,sudo tee /etc/caxton/policies/alerts.yaml,' >&2
+    follow node-1 README.md "A mail when" 1 's,^caxton edit alerts --from -,sudo install -m 644 /dev/stdin /etc/caxton/policies/alerts.yaml,' >&2
     wait_until 30 has_mail test
 
     break_three_things shop wiki node-3

@@ -6,6 +6,7 @@
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 
 load journey
+export USER_UMASK=077
 
 page=doc/disaster-recovery.md
 storage=http://10.0.0.254:9000
@@ -77,7 +78,7 @@ fill() {
     sql "$1" shop "CREATE TABLE orders AS SELECT id, '$1' AS line FROM generate_series(1, 1000) id"
     token=$(at node-1 'sudo cx-ca token create --service nginx --san shop.internal' | jq -r .token)
     at "$1" "sudo mkdir /etc/shop && sudo cx-ca certify nginx --token-file -
-        echo 'shop of $1' | sudo tee /var/www/html/index.html
+        echo 'shop of $1' | sudo install -m 644 /dev/stdin /var/www/html/index.html
         echo 'server { listen 443 ssl; ssl_certificate /etc/shop/tls.crt; ssl_certificate_key /etc/shop/tls.key; root /var/www/html; }' |
             sudo tee /etc/nginx/conf.d/shop.conf
         sudo systemctl reload nginx

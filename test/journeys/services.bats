@@ -3,6 +3,7 @@
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
+export USER_UMASK=077
 
 setup_file() {
     begin_journey 1
@@ -13,7 +14,7 @@ setup_file() {
 }
 
 describe_service() { # NAME TEXT
-    as_user node-1 "sudo tee /etc/caxton/services/$1.yaml" <<<"$2" >&2
+    as_user node-1 "sudo install -m 644 /dev/stdin /etc/caxton/services/$1.yaml" <<<"$2" >&2
 }
 
 # status_is STATUS CHECK [TEXT]: as the daemon has published it.

@@ -3,6 +3,7 @@
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 
 load journey
+export USER_UMASK=077
 
 page=doc/settings.md
 kept=/var/lib/caxton-settings

@@ -1,6 +1,8 @@
 #include "admission.h"
 
+#include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/io.h"
 #include "gossip/crypt.h"
@@ -92,6 +94,10 @@ bool ca_admission_add_gossip(const cx_config *config, const ca_store *store, jso
 {
     CX_AUTO(cx_free) char *ca = cx_config_cert(config, "ca.crt");
 
+    if (config->path[0] != '\0' && cx_exists(ca) && access(ca, R_OK) < 0 && errno == EACCES) {
+        cx_fail(err, CX_UNAVAILABLE, "the CA can't read %s, and so hands out no gossip keys", ca);
+        return cx_hint(err, "run sudo caxton bootstrap on the CA's host, and then this again");
+    }
     if (config->path[0] == '\0' || !cx_certs_hold(ca, store->cert))
         return true;
     add_seeds(config, document);

@@ -45,11 +45,8 @@ static bool advise_on_owner(const cx_acting *acting, cx_err *err)
 static bool make_folder_of(const char *path, cx_err *err)
 {
     CX_AUTO(cx_free) char *folder = ca_folder_of(path);
-    mode_t mask = umask(022); /* the service must be able to enter it */
-    bool is_made = cx_make_folders(folder, 0755, NULL, err);
 
-    umask(mask);
-    return is_made;
+    return cx_make_folders(folder, 0755, NULL, err);
 }
 
 bool ca_owned_read(const char *path, cx_buffer *text, cx_err *err)

@@ -76,7 +76,7 @@ static bool write_changes(const char *directory, const json_t *changes, const se
     const json_t *change;
     size_t i;
 
-    if (!cx_make_folders(directory, 0755, NULL, err))
+    if (!cx_make_folders(directory, 0755 | CX_MODE_MASKED, NULL, err))
         return false;
     json_array_foreach (changes, i, change) {
         const char *name = cx_json_text_or_empty(change, "path");

@@ -151,7 +151,8 @@ static bool check_same(const struct place *place, cx_err *err)
 
         cx_fail(err, CX_EXISTS, "%s has %s %s, not %s", place->config_path, key,
                 old_text ? old_text : "null", new_text);
-        return cx_hint(err, "it is never overwritten: edit the file, or remove it to start again");
+        return cx_hint(err, "it is never overwritten: caxton bootstrap --reconfigure changes "
+                            "addresses, and caxton reset starts again");
     }
     return true;
 }

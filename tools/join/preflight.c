@@ -3,12 +3,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <netdb.h>
-#include <poll.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/timex.h>
@@ -22,9 +19,9 @@
 #include "http/client.h"
 #include "join.h"
 #include "pki/tls.h"
+#include "ports.h"
 
 enum {
-    CONNECT_MS = 3000,
     ASK_MS = 5000,
     DISK_FREE_MIN_MIB = 512,
     DISK_FREE_MIN_PERCENT = 5,
@@ -53,76 +50,6 @@ struct preflight {
     json_t *document;
 };
 
-/* ---- sockets */
-
-/* Calls try for each address of host:port until one works; the last failure is err. */
-static bool each_address(const char *address, uint16_t default_port, int type,
-                         bool (*try)(const struct addrinfo *info, const char *address, cx_err *err),
-                         cx_err *err)
-{
-    CX_AUTO(cx_free) char *host = NULL;
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = type};
-    struct addrinfo *found = NULL;
-    char service[8];
-    uint16_t port;
-    bool done = false;
-
-    if (!cx_parse_host_port(address, default_port, &host, &port, err))
-        return false;
-    snprintf(service, sizeof service, "%u", (unsigned)port);
-
-    int status = getaddrinfo(host, service, &hints, &found);
-
-    if (status != 0)
-        return cx_fail(err, CX_UNAVAILABLE, "resolve %s: %s", host, gai_strerror(status));
-    for (struct addrinfo *info = found; info && !done; info = info->ai_next)
-        done = try(info, address, err);
-    freeaddrinfo(found);
-    return done;
-}
-
-static bool try_connect(const struct addrinfo *info, const char *address, cx_err *err)
-{
-    CX_AUTO(cx_fd_close)
-    int fd = socket(info->ai_family, info->ai_socktype | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    int failure = 0;
-    socklen_t size = sizeof failure;
-
-    if (fd < 0)
-        return cx_fail_errno(err, "socket");
-    if (connect(fd, info->ai_addr, info->ai_addrlen) < 0) {
-        if (errno != EINPROGRESS)
-            return cx_fail_errno(err, "connect to %s", address);
-
-        struct pollfd wait = {.fd = fd, .events = POLLOUT};
-
-        if (poll(&wait, 1, CONNECT_MS) <= 0)
-            return cx_fail(err, CX_TIMEOUT, "connect to %s: no answer in %d s", address,
-                           CONNECT_MS / 1000);
-        getsockopt(fd, SOL_SOCKET, SO_ERROR, &failure, &size);
-        errno = failure;
-        if (failure)
-            return cx_fail_errno(err, "connect to %s", address);
-    }
-    return true;
-}
-
-static bool try_bind(const struct addrinfo *info, const char *address, cx_err *err)
-{
-    CX_AUTO(cx_fd_close) int fd = socket(info->ai_family, info->ai_socktype | SOCK_CLOEXEC, 0);
-    int yes = 1;
-
-    if (fd < 0)
-        return cx_fail_errno(err, "socket");
-    if (info->ai_socktype == SOCK_STREAM) /* as the daemons do: a closed connection holds no port */
-        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
-    if (bind(fd, info->ai_addr, info->ai_addrlen) < 0 ||
-        (info->ai_socktype == SOCK_STREAM && listen(fd, 1) < 0))
-        return cx_fail_errno(err, "%s (%s)", address,
-                             info->ai_socktype == SOCK_STREAM ? "TCP" : "UDP");
-    return true;
-}
-
 /* ---- the six checks */
 
 static void check_network(struct preflight *preflight)
@@ -137,7 +64,7 @@ static void check_network(struct preflight *preflight)
         if (strcmp(seed, preflight->config->advertise_addr) == 0)
             continue; /* a seed need not reach itself before it is started */
         others++;
-        if (each_address(seed, CX_CONFIG_GOSSIP_PORT, SOCK_STREAM, try_connect, &err))
+        if (ports_try_seed(seed, &err))
             reached++;
         else
             cx_buffer_addf(&detail, "%s%s", detail.size ? "; " : "", err.message);
@@ -252,43 +179,16 @@ static void check_folders(struct preflight *preflight)
                     detail.size ? (char *)detail.data : "all can be written");
 }
 
-/* A daemon holds its lock as long as it lives: the agent's is in run_dir, the node's in data_dir. */
-static bool is_held(const char *path)
-{
-    CX_AUTO(cx_fd_close) int lock = -1;
-    cx_err err = {0};
-
-    return cx_exists(path) && !cx_lock(path, &lock, &err) && err.code == CX_BUSY;
-}
-
 static void check_ports(struct preflight *preflight)
 {
-    const cx_config *config = preflight->config;
-    CX_AUTO(cx_free) char *agent_lock = cx_config_run(config, "gossip.lock");
-    CX_AUTO(cx_free) char *node_lock = cx_config_data(config, "node.lock");
-    const struct {
-        const char *address;
-        uint16_t port;
-        int type;
-        const char *lock;
-    } ports[] = {
-        {config->bind_addr, CX_CONFIG_GOSSIP_PORT, SOCK_DGRAM, agent_lock},
-        {config->bind_addr, CX_CONFIG_GOSSIP_PORT, SOCK_STREAM, agent_lock},
-        {config->api_addr, CX_API_PORT, SOCK_STREAM, node_lock},
-    };
+    CX_AUTO(cx_json_free) json_t *unusable = json_array();
     CX_AUTO(cx_buffer_free) cx_buffer detail = {0};
-    bool up = false;
+    bool up = ports_try_node(preflight->config, unusable);
+    const json_t *port;
+    size_t i;
 
-    for (size_t i = 0; i < CX_COUNT(ports); i++) {
-        cx_err err = {0};
-
-        if (each_address(ports[i].address, ports[i].port, ports[i].type, try_bind, &err))
-            continue;
-        if (is_held(ports[i].lock))
-            up = true;
-        else
-            cx_buffer_addf(&detail, "%s%s", detail.size ? "; " : "", err.message);
-    }
+    json_array_foreach (unusable, i, port)
+        cx_buffer_addf(&detail, "%s%s", i > 0 ? "; " : "", cx_json_text_or_empty(port, "reason"));
     join_checks_add(preflight->document, "ports_free", detail.size == 0,
                     detail.size ? (char *)detail.data
                     : up        ? "in use by this node's own daemons, which run already"

@@ -38,23 +38,26 @@ static const cx_option options[] = {
 
 /* ---- the token */
 
-/* A token for any host: the name is chosen here. */
-static bool choose_name(const cx_run *run, const char *node_id, cx_token *token, cx_err *err)
+/* Chooses the name for a token that any host may use. A host that has lost its configuration keeps that of its certificate. */
+static bool choose_name(const cx_config *config, const char *node_id, cx_token *token, cx_err *err)
 {
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "node.crt");
+    CX_AUTO(cx_cert_free) X509 *cert = NULL;
+    cx_identity identity;
+    cx_err ignored;
 
-    if (node_id == NULL) {
-        if (!cx_config_load(run->config_path, true, &config, err))
-            return false;
+    if (node_id == NULL && config->path[0] == '\0' && cx_cert_read(path, &cert, &ignored) &&
+        cx_cert_identity(cert, &identity, &ignored))
+        node_id = identity.name;
+    if (node_id == NULL)
         node_id = config->node_id;
-    }
     if (!cx_check_id("--node-id", node_id, err))
         return false;
     strcpy(token->node_id, node_id);
     return true;
 }
 
-static bool take_token(const cx_run *run, const struct join_options *option, cx_token *token,
+static bool take_token(const cx_config *config, const struct join_options *option, cx_token *token,
                        cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer file = {0};
@@ -69,7 +72,7 @@ static bool take_token(const cx_run *run, const struct join_options *option, cx_
     if (!cx_token_parse(option->token ? option->token : (const char *)file.data, token, err))
         return false;
     if (token->node_id[0] == '\0')
-        return choose_name(run, option->node_id, token, err);
+        return choose_name(config, option->node_id, token, err);
     if (option->node_id && strcmp(option->node_id, token->node_id) != 0) {
         cx_fail(err, CX_TOKEN_INVALID, "the token is for node %s, not for %s", token->node_id,
                 option->node_id);
@@ -110,9 +113,10 @@ static bool ask_ca(const cx_run *run, cx_http *http, cx_tls *tls, const cx_token
 
 /* Refuses a host that trusts another CA: it belongs to another cluster, even if that has the
  * same name, and what it has, such as the gossip keys, would not fit. */
-static bool check_ca(const struct place *place, const cx_token *token, cx_err *err)
+static bool check_ca(const cx_config *config, const cx_token *token, cx_err *err)
 {
-    CX_AUTO(cx_free) char *path = place_cert(place, "ca.crt");
+    CX_AUTO(cx_free) char *path = cx_config_cert(config, "ca.crt");
+    CX_AUTO(cx_free) char *own_ca = cx_path_join(config->ca_dir, "ca.key");
     CX_AUTO(cx_certs_free) STACK_OF(X509) *known = NULL;
     char fingerprint[CX_FINGERPRINT_SIZE];
 
@@ -126,22 +130,26 @@ static bool check_ca(const struct place *place, const cx_token *token, cx_err *e
             return true;
     }
     cx_fail(err, CX_EXISTS,
-            "%s belongs to another CA than the token: this host is in another cluster", path);
-    return cx_hint(err, "to leave that cluster for good, move %s elsewhere first", place->cert_dir);
+            "%s belongs to another CA than the token: this host is in another cluster%s", path,
+            cx_exists(own_ca) ? ", which it has created itself" : "");
+    return cx_hint(
+        err,
+        "`sudo caxton reset` sets that cluster's files aside; then run the same command again");
 }
 
-/* A node that has joined already has a certificate of this cluster and name. */
+/* A node that has joined already has a certificate of this cluster and name, and the gossip keys. */
 static bool is_joined(const struct place *place, const cx_token *token)
 {
     CX_AUTO(cx_free) char *ca = place_cert(place, "ca.crt");
     CX_AUTO(cx_free) char *cert = place_cert(place, "node.crt");
     CX_AUTO(cx_free) char *key = place_cert(place, "node.key");
+    CX_AUTO(cx_free) char *keyring = place_cert(place, "gossip.keys");
     CX_AUTO(cx_tls_close) cx_tls *tls = NULL;
     CX_AUTO(cx_cert_free) X509 *leaf = NULL;
     cx_identity identity;
     cx_err ignored = {0};
 
-    return cx_exists(place->config_path) &&
+    return cx_exists(place->config_path) && (!place->present->encrypt || cx_exists(keyring)) &&
            cx_tls_open(&(cx_tls_files){ca, cert, key, NULL, token->cluster}, &tls, &ignored) &&
            cx_cert_read(cert, &leaf, &ignored) && cx_cert_identity(leaf, &identity, &ignored) &&
            strcmp(identity.name, token->node_id) == 0;
@@ -205,12 +213,17 @@ static bool join_cluster(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(place_close) struct place place = {.lock = -1};
     CX_AUTO(cx_token_wipe) cx_token token = {0};
     CX_AUTO(cx_json_free) json_t *result = NULL;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
 
-    if (!take_token(run, option, &token, err))
+    if (!cx_config_load(run->config_path, true, &config, err))
+        return false;
+    if (option->place.cert_dir != NULL)
+        config->cert_dir = option->place.cert_dir;
+    if (!take_token(config, option, &token, err) || !check_ca(config, &token, err))
         return false;
     place_option.cluster = token.cluster;
     place_option.node_id = token.node_id;
-    if (!place_open(run, &place_option, &place, err) || !check_ca(&place, &token, err))
+    if (!place_open(run, &place_option, &place, err))
         return false;
     /* A configuration that somebody wrote before stays as it is. */
     json_object_set_new(place.config, "ca_url", json_string(token.url));
@@ -218,6 +231,8 @@ static bool join_cluster(cx_run *run, const void *parsed, cx_err *err)
                                   : !join_by_token(&place, &token, err))
         return false;
     result = place_result(&place);
+    if (json_object_get(place.config, "seeds") != NULL)
+        json_object_set(result, "seeds", json_object_get(place.config, "seeds"));
     return cx_emit(run, result, err);
 }
 

@@ -33,7 +33,8 @@ static bool open_part(const struct walk *walk, const char *name, int *fd, cx_err
 {
     CX_AUTO(cx_free) char *held = cx_beneath_path(walk->fd, name);
 
-    if (name[0] != '/' && !cx_exists(held) && !cx_make_folders(held, 0755, NULL, err)) {
+    if (name[0] != '/' && !cx_exists(held) &&
+        !cx_make_folders(held, 0755 | CX_MODE_MASKED, NULL, err)) {
         cx_beneath_explain(held, name, err);
         return cx_wrap(err, "%s", walk->goal);
     }

@@ -209,7 +209,7 @@ static bool make_stage(const restore_job *job, restore_place *place, const char 
     CX_AUTO(cx_free) char *parent = restore_parent(place->path);
     CX_AUTO(cx_free) char *stage = cx_format("%s.new-%s", place->path, suffix);
 
-    if (!cx_make_folders(parent, 0755, NULL, err))
+    if (!cx_make_folders(parent, 0755 | CX_MODE_MASKED, NULL, err))
         return false;
     if (mkdir(stage, 0700) < 0)
         return cx_fail_errno(err, "make directory %s", stage);
@@ -232,7 +232,7 @@ bool restore_make_stages(restore_job *job, cx_err *err)
             return false;
     parent = restore_parent(last->path);
     job->lock = cx_format("%s/.%s.cx-restore.lock", parent, restore_name(last->path));
-    if (!cx_make_folders(parent, 0755, NULL, err) || !take_lock(job, err))
+    if (!cx_make_folders(parent, 0755 | CX_MODE_MASKED, NULL, err) || !take_lock(job, err))
         return false;
     for (size_t i = 0; i < job->place_count; i++)
         if (!visit_siblings(&job->places[i], "new", recover_sibling, NULL, err) ||

@@ -156,8 +156,8 @@ bool settings_directory_write(const char *directory, const settings_file *file, 
     CX_AUTO(cx_free) char *path = cx_path_join(directory, file->path);
     CX_AUTO(cx_free) char *parent = cx_strndup(path, (size_t)(strrchr(path, '/') - path));
     bool is_secret = settings_is_secret(file->path);
-    mode_t mode = file->is_executable ? 0755 : 0644;
+    mode_t mode = (file->is_executable ? 0755 : 0644) | CX_MODE_MASKED;
 
-    return cx_make_folders(parent, is_secret ? 0700 : 0755, NULL, err) &&
+    return cx_make_folders(parent, is_secret ? 0700 : 0755 | CX_MODE_MASKED, NULL, err) &&
            cx_replace(path, is_secret ? 0600 : mode, cx_buffer_bytes(&file->content), err);
 }

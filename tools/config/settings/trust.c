@@ -363,11 +363,9 @@ json_t *settings_trust_fingerprints(const cx_config *config)
 bool settings_trust_pin(const cx_config *config, cx_bytes authorities, cx_err *err)
 {
     CX_AUTO(cx_free) char *directory = cx_settings_path(config, "trust");
-    mode_t mask = umask(022); /* the node and people read what is pinned */
-    bool is_made = cx_make_folders(directory, 0755, NULL, err);
 
-    umask(mask);
-    return is_made && update_pinned(config, authorities, (cx_bytes){0}, true, NULL, err);
+    return cx_make_folders(directory, 0755, NULL, err) &&
+           update_pinned(config, authorities, (cx_bytes){0}, true, NULL, err);
 }
 
 bool settings_trust_unpin(const cx_config *config, cx_err *err)

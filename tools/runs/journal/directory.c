@@ -37,7 +37,7 @@ static bool can_take_run(const char *place)
     struct statvfs disk;
     cx_err ignored;
 
-    if (!cx_make_folders(place, 0755, NULL, &ignored) || access(place, W_OK) < 0)
+    if (!cx_make_folders(place, 0755 | CX_MODE_MASKED, NULL, &ignored) || access(place, W_OK) < 0)
         return false;
     return statvfs(place, &disk) < 0 ||
            (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) * disk.f_frsize >= CX_RUN_FILE_MAX;

@@ -1,0 +1,61 @@
+# bootstrap-end.bash: what bootstrap prints at its end: the next steps, and the command for further hosts.
+# shellcheck shell=bash
+# shellcheck source=variables.bash
+source "${BASH_SOURCE[0]%/*}/variables.bash"
+
+declare is_seed own_folder own_role joined_group
+
+# invite: sets invitation to the command for the next hosts, and prints it as the last record. The token must not appear in a
+# file or in the list of processes, so it is not written to the journal.
+invite() {
+    local answer
+    [[ ${option[hosts]} != 0 && -n $(cx-config get ca_url --raw) ]] && cx-config has-ca >/dev/null || return 0
+    answer=$(tool cx-ca token create --hosts "${option[hosts]}" --json)
+    invitation=$(jq -r '"echo \(.token) | sudo caxton bootstrap --token-file -"' <<<"$answer")
+    is_for_people || jq -c --argjson changed "$changed" --arg time "$(utc_time)" --arg run "$run_id" '{time: $time, run_id: $run, phase: "next", step: "invite",
+        status: "ok", detail: {command: "echo \(.token) | sudo caxton bootstrap --token-file -", hosts, expires_at}, $changed}' <<<"$answer"
+}
+
+# print_next_steps: for a person at the terminal.
+print_next_steps() {
+    local cluster members
+    cluster=$(cx-config get cluster --raw)
+    members=$(cx-gossip members --status alive --json 2>/dev/null | jq .count) || members=1
+    echo
+    if $is_seed; then
+        echo "${option[node_id]} is the first node of the cluster $cluster."
+    else
+        echo "${option[node_id]} is a node of the cluster $cluster, which has $members nodes now."
+    fi
+    echo "  its address           $(cx-config get advertise_addr --raw)"
+    echo "  list the nodes        sudo caxton cluster members"
+    echo "  check its health      sudo caxton status"
+    if [[ -n $own_folder ]]; then
+        echo "  your certificate      $own_folder${own_role:+ ($own_role)}"
+    fi
+    if $joined_group && [[ -n $own_folder ]]; then
+        echo "  without sudo          after your next login (you are in the group caxton)"
+    elif $joined_group; then
+        echo "  without sudo          copy ~/.config/caxton from the host where you have"
+        echo "                        your certificate, and log in again"
+    fi
+    if ! follows_settings; then
+        echo "  follow the settings   sudo cx-config opt-in --help"
+        has_backups || echo "  no backups yet        sudo cx-backup keygen"
+    elif jq -e .id "$scratch/settings" >/dev/null 2>&1; then
+        echo "  its settings          version $(jq .version "$scratch/settings"): sudo cx-config status"
+        has_backups || echo "  no backups yet        as an owner: sudo caxton edit backup"
+    else
+        echo "  no alerts yet         as an owner: sudo caxton edit alerts"
+        has_backups || echo "  no backups yet        as an owner: sudo caxton edit backup"
+    fi
+}
+
+# print_invitation: the command stays in one line, however long, so that it can be copied.
+print_invitation() {
+    [[ -n $invitation ]] || return 0
+    echo
+    echo "To add up to ${option[hosts]} hosts within an hour, install the package on each, and run:"
+    echo
+    echo "  $invitation"
+}
