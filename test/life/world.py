@@ -103,16 +103,18 @@ def full_disk(cluster, host, seconds):
         ballast.unlink()
 
 
-@world(costs=15, owns="host", seconds=SECONDS)
-def certificate_ends(cluster, host, seconds):
-    """Afterwards the daily renewal comes."""
+@world(costs=15, owns="host", seconds=SECONDS, renewed_by=["timer", "person"])
+def certificate_ends(cluster, host, seconds, renewed_by):
+    """Afterwards the daily renewal comes, or a person types the command that the error names."""
+    has_command = renewed_by == "person" and host.machine.as_user("caxton security renew-host --help").status == 0
+    renewal = "sudo caxton security renew-host" if has_command else "sudo systemctl start cx-renew"
     is_over = "! openssl x509 -checkend 0 -in /etc/caxton/certs/node.crt"
     host.machine.as_root("cx-ca renew --force --validity 10s --cert /etc/caxton/certs/node.crt --key /etc/caxton/certs/node.key").check()
     time.sleep(8)
     with cluster.history.trouble("node", "certificate_ends", host.name):
         machines.poll(20, lambda: host.machine.as_root(is_over).status == 0)
         hold(seconds, host.machine, is_over)
-        machines.poll(180, lambda: host.machine.as_root("systemctl start cx-renew").status == 0, 10)
+        machines.poll(180, lambda: host.machine.as_user(renewal).status == 0, 10)
 
 
 # ---- around them
