@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "ca_expiring on {{ $labels.node_id }}"
           description: "the certificate authority ends within a year, and all certificates end with it"
-          runbook: "caxton security rotate-ca"
+          runbook: "sudo caxton security rotate-ca"
       - alert: ca_about_to_expire
         expr: "max by (job, node_id) (cx_check_value{name=\"ca_expiry\"} < 604800) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 5s
@@ -124,7 +124,7 @@ groups:
         annotations:
           summary: "ca_about_to_expire on {{ $labels.node_id }}"
           description: "the certificate authority ends within a week; after that, the cluster stands still"
-          runbook: "caxton security rotate-ca"
+          runbook: "sudo caxton security rotate-ca"
       - alert: issued_certificate_expiring
         expr: "max by (job, node_id) ((cx_check_status{name=\"issued_expiry\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 10s

@@ -28,15 +28,22 @@ static void remedy_free(struct remedy *remedy)
     cx_free(&remedy->command);
 }
 
+static bool needs_ca_key(const char *command)
+{
+    return cx_starts_with(command, "sudo caxton security issue ") ||
+           cx_starts_with(command, "sudo caxton security rotate-ca");
+}
+
 static struct remedy remedy_of_row(cx_check_kind kind, const char *subject)
 {
     const cx_check_row *row = &cx_checks[kind];
     bool names_host =
         strcmp(row->scope, "service") != 0 && strstr(row->command, "{subject}") != NULL;
 
-    return (struct remedy){row->runs_on_host ? ON_HOST
-                           : names_host      ? WITH_HOST
-                                             : ANYWHERE,
+    return (struct remedy){needs_ca_key(row->command) ? ON_CA
+                           : row->runs_on_host        ? ON_HOST
+                           : names_host               ? WITH_HOST
+                                                      : ANYWHERE,
                            cx_check_command(row->command, subject)};
 }
 
@@ -75,12 +82,6 @@ static const char *find_own_command(const summary_problem *problem)
     return cx_json_has_text(problem->check, "name", cx_check_name(CX_CHECK_ACCESS))
                ? json_string_value(json_object_get(problem->check, "command"))
                : NULL;
-}
-
-static bool needs_ca_key(const char *command)
-{
-    return cx_starts_with(command, "sudo caxton security issue ") ||
-           cx_starts_with(command, "sudo caxton security rotate-ca");
 }
 
 /* For the problem's host of that index. */
