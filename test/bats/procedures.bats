@@ -119,6 +119,32 @@ procedure() {
     [[ $stderr == *"not ended; $page"* ]]
 }
 
+@test "a host keeps the newest 1,000 incident records, and files of other kinds" {
+    local folder=$BATS_TEST_TMPDIR/data/incidents
+    mkdir -p "$folder"
+    touch -d '1 day ago' "$folder"/{1..999}.json
+    touch -d '2 days ago' "$folder"/{oldest.json,oldest.md,notes.md}
+    procedure "source $CX_ROOT/libexec/lib/runbook.bash" 'detect() { is_wrong "it is bad"; }' \
+        'conclude() { cause=bad explained="it is bad"; add_action help "help it"; }' \
+        'mitigate_help() { fail_step "no help"; }' 'parse_options "$@"' 'run_runbook'
+    run -1 "$small" --yes
+    assert_equal "$(find "$folder" -name '*.json' | wc -l)" 1000
+    [[ ! -e $folder/oldest.json && ! -e $folder/oldest.md && -e $folder/notes.md ]]
+}
+
+@test "security_audit warns before the CA's records outgrow a recovery kit" {
+    local ca=$BATS_TEST_TMPDIR/ca
+    mkdir "$BATS_TEST_TMPDIR/data"
+    printf '%s\n' "ca_dir: $ca" "api_addr: $(free_loopback):$(free_port)" >>"$CX_CONFIG"
+    cx-ca init
+    cx-ca issue --node-id node-1 --output "$BATS_TEST_TMPDIR/certs"
+    run --separate-stderr timeout 120 "$CX_ROOT/libexec/tasks/security_audit"
+    assert_json 'any(.findings[]; .message | contains("recovery kit"))' false
+    truncate -s 48M "$ca/ca.db"
+    run --separate-stderr timeout 120 "$CX_ROOT/libexec/tasks/security_audit"
+    assert_json '[.findings[] | select(.message | contains("recovery kit")).severity]' '["warning"]'
+}
+
 @test "a backup policy that can't be read is an error of the drill and of backup-failure, and not nothing wrong" {
     mkdir -p "$BATS_TEST_TMPDIR/policies"
     echo 'backup: {destinations: none}' >"$BATS_TEST_TMPDIR/policies/backup.yaml"
