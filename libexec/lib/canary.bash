@@ -36,6 +36,7 @@ run_canary_phase() { # PHASE STEP…
         esac
     done
     allow_stop
+    end_watch "$canary"
     ! $is_current || changed=$changed_before # the canary is as it was
 }
 

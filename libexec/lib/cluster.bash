@@ -152,7 +152,7 @@ await_health() {
 drain() {
     local result status
     result=$(answer cx-drain enter "$1" --deadline "${option[drain_deadline]:-60s}" --reason "$run_id" --json \
-        "${dry[@]}") || {
+        "${drain_options[@]}" "${dry[@]}") || {
         status=$?
         # The procedures have no --force: their own lock needs the majority.
         sed -i "s/(--force drains the node anyway)/(this procedure needs a majority without that node; by hand: cx-drain enter $1 --force, your change, cx-drain exit $1)/" \

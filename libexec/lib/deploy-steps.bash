@@ -45,16 +45,6 @@ note_choice() {
     write_file "${notes%/*}/.patch/chosen-$name" 0644 <<<"$package"
 }
 
-# install_despite_holds VERSION: an installation ends the holds of its packages. The note keeps them if it fails or is cut off.
-install_despite_holds() {
-    local held
-    mapfile -t held < <({ read_note holds && apt-mark showhold; } | sort -u)
-    ((${#held[@]} == 0)) || write_note holds "$(printf '%s\n' "${held[@]}")"
-    install_package "$package" "$1"
-    ((${#held[@]} == 0)) || run_apt "apt-mark hold" apt-mark hold "${held[@]}"
-    remove_notes holds
-}
-
 step_fetch() {
     local from to=${option[to]} can_roll_back=true
     from=$(installed_version)
@@ -101,7 +91,7 @@ step_upgrade() {
         run_described upgrade "CX_TO_VERSION=$to" "CX_FROM_VERSION=$from"
         write_note version "$to"
     else
-        install_despite_holds "$to"
+        keeping_holds "$notes/holds" install_package "$package" "$to"
     fi
     ((${#units[@]} == 0)) || step_restart
     version=$(installed_version)

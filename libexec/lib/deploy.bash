@@ -106,11 +106,11 @@ fetch_versions() {
     detail=$(jq -c '{from, to, no_rollback: $ARGS.positional}' --args "${no_rollback[@]}" <"$run_dir/run.json")
 }
 
-# prepare_and_migrate: before each phase that takes copies out. The description asks for these steps, so no policy can leave
-# them out.
+# prepare_and_migrate: before each phase that takes copies out. The description asks for these steps, and cx itself needs
+# its packages, so no policy can leave them out.
 prepare_and_migrate() {
     local place is_prepared=false
-    jq -e '.prepares + .migrates | length > 0' "$run_dir/run.json" >/dev/null || return 0
+    installs_cx || jq -e '.prepares + .migrates | length > 0' "$run_dir/run.json" >/dev/null || return 0
     for place in "${!step_status[@]}"; do
         [[ $place != */verify_version_compatibility/ || ${step_status[$place]} != ok ]] || is_prepared=true
     done

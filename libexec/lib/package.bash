@@ -1,12 +1,12 @@
 # package.bash: installs a given version of a Debian package, newer or older;
-# sourced by service-step, which has `run_limited`, `judge_command` and `keep_quiet`.
+# sourced by service-step and upgrade-host, which have `run_limited`, `judge_command` and `keep_quiet`.
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # Nobody is asked, changed configuration files stay, and no other service is restarted or removed on the way. The
 # messages are in English, since lock_holder reads them.
-apt_environment=(env LANGUAGE=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1)
+apt_environment=(env LANGUAGE=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 APT_LISTCHANGES_FRONTEND=none)
 apt_get=(apt-get -q -y -o DPkg::Lock::Timeout=0 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold)
 apt_install=("${apt_get[@]}" install --only-upgrade --allow-downgrades --allow-change-held-packages --no-remove)
 
@@ -115,12 +115,29 @@ fetch_package() { # PACKAGE VERSION
 install_package() { # PACKAGE VERSION
     local packages
     choose_packages "$1" "$2"
+    install_chosen "$1 $2" "${packages[@]}"
+}
+
+# install_chosen WHAT PACKAGE…: each is NAME=VERSION, or the path of a .deb.
+install_chosen() {
+    local packages=("${@:2}")
     if is_dpkg_unfinished; then
         finish_dpkg
         packages+=(--reinstall)
         # Left to itself, apt would repair our package with its newest version.
         "${apt_install[@]}" --simulate "${packages[@]}" >/dev/null 2>&1 || repair_packages
     fi
-    run_apt "the installation of $1 $2" "${apt_install[@]}" "${packages[@]}"
+    run_apt "the installation of $1" "${apt_install[@]}" "${packages[@]}"
     [[ ${packages[-1]} != --reinstall ]] || repair_packages
+}
+
+# keeping_holds NOTE COMMAND…: an installation ends the holds of its packages. The file NOTE keeps them if it fails or is cut off.
+keeping_holds() {
+    local held
+    mapfile -t held < <({ cat "$1" 2>/dev/null || true; } | sort -u - <(apt-mark showhold))
+    ((${#held[@]} == 0)) || printf '%s\n' "${held[@]}" | write_file "$1"
+    "${@:2}"
+    ((${#held[@]} == 0)) || run_apt "apt-mark hold" apt-mark hold "${held[@]}"
+    rm -f "$1"
+    sync "${1%/*}"
 }

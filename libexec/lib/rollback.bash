@@ -3,6 +3,8 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+is_rollback_partial=false # a node had no way back
+
 # on_failure REASON: journal.bash calls it when a step has failed. The copies that broke after their upgrade get their old
 # version back, or else the node of that step. That is done by a new process, which can fail and be resumed like any other run.
 on_failure() {
@@ -12,8 +14,9 @@ on_failure() {
         ! ${option[$name]} || output_options+=("--$name")
     done
     if ((${#names[@]} == 0)); then
+        [[ $phase/$parts != rollback/node ]] || put_nodes_back || true
         [[ -n $node ]] && ! $awaits_turn || return 0
-        [[ $phase != rollback || -z ${option[service]} ]] || put_back || true # its alerts count again
+        [[ $phase/$parts != rollback/service ]] || put_back || true # its alerts count again
         [[ $phase == @(canary_deployment|rolling_upgrade) ]] || return 0
         names=("$node")
     elif [[ -n $node && " ${names[*]} " != *" $node "* && $(parts_state "$node") == drain* ]]; then
@@ -64,6 +67,7 @@ roll_back() {
     for name in "${names[@]}"; do
         awaits_turn=true phase=rollback hold_host "$name"
         take_steps rollback "$name" drain_traffic=drain_if_possible perform_rollback restore_traffic=restore_only
+        [[ $name != "$(chosen_canary)" ]] || end_watch "$name"
     done
     release_host
     node="" step=""
@@ -75,9 +79,12 @@ roll_back() {
     fi
     run_step rollback verify_cluster_health
     for name in "${names[@]}"; do
-        for key in canary_deployment rolling_upgrade rollback; do
-            undo_steps "$key" "$name"
-        done
+        if has_no_way_back "$name"; then
+            is_rollback_partial=true
+        else
+            for key in canary_deployment rolling_upgrade; do undo_steps "$key" "$name"; done
+        fi
+        undo_steps rollback "$name"
     done
     undo_steps rollback ""
     step=""
@@ -87,25 +94,35 @@ roll_back() {
 # drain_if_possible: a copy that still serves goes out with the usual care. A broken one does not wait for the other copies,
 # which the new version may have broken as well, and it is rolled back also if it can't be drained.
 drain_if_possible() {
+    local problem
     was_touched "$node" || { outcome=skipped && return; }
+    problem=$(find_way_back_problem "$node")
+    if [[ -n $problem ]]; then
+        complain "$node can't be rolled back, and stays in service with the version that it has: $problem"
+        outcome=skipped detail="no way back: $problem"
+        record rollback way_back skipped "$problem"
+        return
+    fi
+    ! has_no_way_back "$node" || record rollback way_back ok
     changed=true
     ! is_planned || return 0
     if [[ $parts == service ]] && { ! look own || [[ $(verdict .own.may_serve) == true ]]; }; then
         drain_traffic
         return
     fi
-    [[ $parts == service ]] || check_way_back "$node"
     keep_turn
     detail=$(try_drain) || outcome=skipped detail=$(<"$scratch/reason")
     await_work
 }
+
+has_no_way_back() { [[ ${step_status["rollback/way_back/$1"]-} == skipped ]]; } # NODE
 
 try_drain() {
     if [[ $parts == service ]]; then
         service_step "$node" drain "${option[service]}" "$(drain_seconds)"
     else
         [[ $(node_state "$node") == @(active|draining) ]] &&
-            tool cx-drain enter "$node" --deadline "${option[drain_deadline]}" --reason "$run_id rollback" --json >/dev/null
+            tool cx-drain enter "$node" --deadline "${option[drain_deadline]}" --reason "$run_id rollback" "${drain_options[@]}" --json >/dev/null
     fi
 }
 
@@ -121,6 +138,7 @@ perform_rollback() {
         outcome=skipped detail="$node was not changed"
         return
     fi
+    ! has_no_way_back "$node" || { outcome=skipped && return; }
     [[ -n $from ]] || fail_step "$node can't be rolled back: its old version is unknown"
     change_version "$from" "${option[to]}" rollback
 }
@@ -145,5 +163,7 @@ end_rollback() {
     done < <(jq -r '.[]' <<<"$versions")
     end_run "$state" "$(jq -nc --argjson versions "$versions" --arg to "${option[to]}" '
         {versions: $versions, to: $to, summary: ($versions | to_entries | map("\(.key) \(.value)") | join(", "))}')"
+    [[ $parts/$state != node/failed || ${#dry[@]} != 0 ]] || tell_versions
+    ! $is_rollback_partial || exit 1
     exit "$1"
 }

@@ -3,8 +3,55 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-# shellcheck disable=SC2016 # expanded where it runs
-release_command='on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart'
+# ---- the hosts' side
+
+# installs_cx: true when the run is for cx itself, and has no --upgrade-command.
+installs_cx() { [[ $parts == node && ${option[upgrade_command]} == auto ]]; }
+
+load_node_run() {
+    # shellcheck disable=SC2016 # the default in the runs of 0.3.0 and earlier
+    [[ ${option[upgrade_command]} != 'on-node "$CX_NODE" -- caxton release activate "$CX_TO_VERSION" --restart' ]] || option[upgrade_command]=auto
+    # One of two hosts is no majority, but the run's lock outlasts a restart of the daemons.
+    ! installs_cx || ((${#order[@]} != 2)) || drain_options=(--force)
+    # The run replaces this host's package, and with it the files that the loaded functions read.
+    [[ ! -d $scratch/scripts ]] || return 0
+    mkdir -p "$scratch/scripts/packages"
+    cp -R "$lib" "$lib/../common.sh" "$scratch/scripts"
+    lib=$scratch/scripts/lib
+}
+
+# host_step NODE STEP TO FROM [ARGUMENT]: runs a step of upgrade-host there. A rollback waits for a node that has crashed.
+host_step() {
+    local status seconds=$((3 * command_timeout)) deadline=$((SECONDS + start_timeout))
+    local files=(common.sh lib/upgrade-host lib/{variables,owner,files,package,releases,waits}.bash)
+    [[ $2 != fetch ]] || files+=(packages)
+    [[ $2 != restart ]] || seconds=300 # for a start that fails, and the way back
+    tar -C "$scratch/scripts" -chf "$scratch/sent.tar" "${files[@]}" || return
+    while :; do
+        status=0
+        choose_output_path "$1" bash # as on_node will
+        # shellcheck disable=SC2016 # expanded on the host
+        CX_REMOTE_TIMEOUT=${CX_REMOTE_TIMEOUT:-$seconds} remote_stdin=$scratch/sent.tar showing_waits "$output_path.err" "$1: " \
+            on_node "$1" bash -ec 'sent=$(mktemp -d); trap "rm -rf \"\$sent\"" EXIT; tar -C "$sent" -xmo; bash "$sent/lib/$0" "$@"' \
+            upgrade-host "${@:2:3}" "$command_timeout" "${@:5}" || status=$?
+        [[ $status == 69 && $phase == rollback ]] && ((SECONDS < deadline)) || return "$status"
+        nap 3
+        poll $((deadline - SECONDS)) node_document "$1" || true
+    done
+}
+
+# ---- before the run
+
+# list_package_files: prints the files of --package, one a line.
+list_package_files() {
+    local file path=${option[package]} files=("${option[package]}")
+    [[ ! -d $path ]] || files=("$path"/cx_*.deb)
+    [[ -e ${files[0]-} ]] || give_up not_found "--package $path: there is no such file, or no cx_*.deb in it"
+    for file in "${files[@]}"; do
+        [[ $(dpkg-deb -f -- "$file" Package 2>/dev/null) == cx ]] || give_up invalid "--package: $file is no Debian package of cx"
+        realpath -- "$file"
+    done
+}
 
 # list_version_problems: prints why nodes can't be upgraded directly to --to.
 list_version_problems() {
@@ -17,7 +64,7 @@ list_version_problems() {
 
 check_node_versions() {
     local problem
-    split_version "${option[to]}" || give_up usage "not a version: ${option[to]}" "--to MAJOR.MINOR.PATCH"
+    split_version "${option[to]}" || give_up usage "not a version: ${option[to]}" "--to MAJOR.MINOR.PATCH; a .deb goes with --package"
     problem=$(list_version_problems)
     [[ -z $problem ]] || give_up invalid "${problem%%$'\n'*}" "nothing was changed"
     [[ $(node_versions) != "{}" ]] || give_up unavailable "the cluster has no node"
@@ -27,20 +74,28 @@ verify_node_versions() {
     local problem
     problem=$(list_version_problems)
     [[ -z $problem ]] || fail_step "${problem%%$'\n'*}"
-    [[ ${option[upgrade_command]} != "$release_command" ]] || verify_releases
     detail=$(node_versions | jq -c --arg to "${option[to]}" '{from: ., to: $to}')
+    ! installs_cx || fetch_node_versions
 }
 
-# verify_releases: checks that the new version is installed on every host, unchanged, and can read the data of the node.
-verify_releases() {
-    local name document status to=${option[to]}
+# fetch_node_versions: every host has the new version at hand, and says whether it could go back.
+fetch_node_versions() {
+    local name from file files hosts="" number=0
+    : "${option[package]:=$(parameter package)}"
+    if [[ -n ${option[package]} ]]; then
+        files=$(list_package_files)
+        while IFS= read -r file; do ln -sf "$file" "$scratch/scripts/packages/$((++number)).deb"; done <<<"$files"
+    fi
     for name in "${order[@]}"; do
-        status=0
-        document=$(on_node "$name" caxton release verify "$to") || status=$?
-        ((status <= 1)) || exit "$status"
-        [[ $(jq -r .ok <<<"$document") == true ]] ||
-            fail_step "$name: version $to: $(jq -r .reason <<<"$document")"
+        from=$(from_version "$name")
+        [[ $from != "${option[to]}" ]] || continue
+        hosts+=$(host_step "$name" fetch "${option[to]}" "$from" "${dry[@]}" | jq -ce --arg node "$name" --arg from "$from" '
+            {$node, $from, has_ca: (.has_ca == true), reason: (.no_way_back[:400] | gsub("[[:cntrl:]]"; " "))}')
     done
+    while read -r name; do say "$name"; done < <(jq -rs 'group_by([.reason, .from])[] | (map(.node) | join(", ")) as $nodes | .[0]
+        | if .reason == "" then "there is a way back to \(.from) on \($nodes)" else "there is no way back to \(.from) on \($nodes): \(.reason)" end' <<<"$hosts")
+    detail=$(jq -sc '.[0] + (.[1:] | {no_rollback: map(select(.reason != "").node), ca_host: map(select(.has_ca).node)[0]})' <<<"$detail$hosts")
+    [[ $(jq -c .no_rollback <<<"$detail") == "[]" ]] || confirm "such a host keeps ${option[to]} even if it fails; go on?"
 }
 
 # back_up_node NODE: prints false if it is not set up for backups, else true.
@@ -64,27 +119,60 @@ $(<"$lib/backups.bash")"'
 }
 
 choose_canary_node() {
-    tool list_members | jq -r --argjson order "$(ids_as_json "${order[*]}")" --arg here "$(local_node)" -f "$lib/jq/canary_node.jq"
+    tool list_members | jq -r --argjson order "$(ids_as_json "${order[*]}")" --arg here "$(local_node)" \
+        --argjson fetched "${step_detail["pre_upgrade_validation/verify_version_compatibility/"]:-null}" -f "$lib/jq/canary_node.jq"
 }
 
-# install_node_version NODE TO FROM NAME: the time limit of on-node must leave room for a restart that fails, and for the way back (see release).
-install_node_version() {
+# ---- the turn
+
+install_node_version() { # NODE TO FROM NAME
+    local watch=()
+    if ! installs_cx; then
+        silence_restart "$1"
+        run_command "$1" "$4" "${option[upgrade_command]}" CX_REMOTE_TIMEOUT="${CX_REMOTE_TIMEOUT:-300}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
+        return
+    fi
+    install_on_host "$@"
     silence_restart "$1"
-    run_command "$1" "$4" "${option[upgrade_command]}" CX_REMOTE_TIMEOUT="${CX_REMOTE_TIMEOUT:-300}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
+    [[ $phase != canary_deployment ]] || watch=($(($(seconds_of "${option[canary_duration]}") + start_timeout + health_timeout)))
+    host_step "$1" restart "$2" "$3" "${watch[@]}" >/dev/null
 }
 
-# check_way_back NODE: the old version can't read databases that the new one has migrated. That must show before the node is drained.
-check_way_back() {
-    local from reason
-    from=$(from_version "$1")
-    [[ -n $from && ${option[upgrade_command]} == "$release_command" ]] || return 0
-    # Up to 0.3.0 the answer has no reads_databases, and only its text says so.
-    reason=$({ on_node "$1" caxton release verify "$from" || true; } 2>/dev/null | jq -r --arg old "can't read this host's databases" '
-        select(if has("reads_databases") then .reads_databases == false else .reason // "" | contains($old) end).reason' 2>/dev/null) || reason=""
-    : >"$scratch/reason"
-    [[ -z $reason ]] ||
-        fail_step "$1 can't be rolled back: $reason. It keeps the new version; if it is drained, cx-drain exit $1 puts it into service.\
- To go back with a backup, see: caxton on-node $1 -- caxton release activate $from --dry-run"
+# install_on_host NODE TO FROM: passes on what the package has to say, except that the daemons need a restart.
+install_on_host() {
+    local line
+    installs_cx && [[ $2 != "$3" ]] || return 0
+    host_step "$1" install "$2" "$3" >/dev/null
+    while read -r line; do
+        say "$1: $line"
+    done < <(sed -n '/the earlier programs run\|or node by node/d; s/[[:cntrl:]]//g; s/^cx: //p' "$output_path.err" | head -n 40)
+}
+
+# end_watch NODE: from here on its host leaves a stopped node alone. The watch also ends by itself.
+end_watch() {
+    installs_cx && [[ -n $1 && ${#dry[@]} == 0 ]] || return 0
+    host_step "$1" unwatch "" "" >/dev/null || true
+}
+
+# find_way_back_problem NODE: prints why it can't get its old version; nothing when it can.
+find_way_back_problem() {
+    installs_cx || return 0
+    host_step "$1" check "$(from_version "$1")" "${option[to]}" | tr -d '[:cntrl:]' | cut -c-400
+}
+
+# put_nodes_back: after a rollback that has failed, its nodes serve with the version that they have.
+put_nodes_back() {
+    local name
+    for name in $(jq -r '.nodes[]' <<<"${step_detail["rollback/begin/"]}" | ids_only); do
+        poll 20 node_document "$name" || true
+        node=$name put_back || complain "$name: start it with \`sudo systemctl restart caxton\` on its host, then run \`caxton drain exit $name\`"
+    done
+    tell_versions
+}
+
+tell_versions() {
+    complain "$({ cx-node status --all --json 2>/dev/null || true; } | jq -r '[.nodes[]
+        | "\(.node_id) \(if .version then "runs \(.version) and is \(.state)" else "does not answer" end)"] | join(", ") | gsub("[[:cntrl:]]"; " ")')"
 }
 
 # node_version_gap NODE VERSION: prints what differs, unless both the node's API and the list of members have this version.

@@ -70,6 +70,8 @@ export -n host_of deadline_command
 export -n command_timeout=600 # seconds that a command of the operator may take
 export -n health_timeout=120  # seconds until the cluster must be healthy after a change
 export -n problems='[]'       # JSON: what find_problems has found
+drain_options=()              # more options for `cx-drain enter`
+export -n drain_options
 
 # ---- turns (turn.bash, rolling.bash)
 

@@ -224,7 +224,7 @@ END
 
 @test "hosts: an upgrade and a restart keep the cluster, and a host that leaves is not missed" {
     follow node-2 "The package" 2
-    follow node-2 Upgrade 1
+    page=upgrading follow node-2 Upgrade 3
     wait_until 60 is_well
     follow node-2 Uninstall 1
     run --separate-stderr on node-1 cx-gossip members --json

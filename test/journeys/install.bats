@@ -68,7 +68,7 @@ renews() {
     install -m 644 "$PACKAGE" "$MACHINES/node-1/home/ops/cx_new.deb"
     install -m 644 "$PACKAGE" "$MACHINES/node-2/home/ops/cx_new.deb"
 
-    run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /restart/d
+    run -0 follow node-2 doc/upgrading.md "By hand" 1 /restart/d
     assert_line --regexp '^cx: error: /etc/caxton/policies/alerts.yaml:1: .*cpu_usag'
     assert_line --regexp '^cx: .*cx-node.*systemctl restart caxton'
     assert_line --regexp '^cx: .*keys for backups, but no backup.yaml.*nowhere'
@@ -76,10 +76,10 @@ renews() {
     run on node-2 systemctl is-active cx-service-checks caxton-certificates.timer cx-jobs.timer cx-maintenance-{weekly,monthly}.timer cx-backup.timer
     assert_equal "${lines[*]}" "active active active active inactive inactive"
     rm "$MACHINES/node-2/etc/caxton/policies/alerts.yaml"
-    run -0 follow node-2 doc/upgrading.md "Upgrade" 1 /apt/d
+    run -0 follow node-2 doc/upgrading.md "By hand" 1 /apt/d
     assert_output "" # systemctl warns of units that it has not read again
 
-    run -0 follow node-1 doc/upgrading.md "Upgrade"
+    run -0 follow node-1 doc/upgrading.md "By hand"
     assert_line --regexp '^cx: look at these agents.*: prices'
     run on node-1 bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"'
     assert_output ""

@@ -70,7 +70,7 @@ is_recoverable() {
     local name old new
     old=$(<"$BATS_FILE_TMPDIR/old")
     for name in node-{2,1}; do
-        follow "$name" doc/upgrading.md "Upgrade" >&2
+        follow "$name" doc/upgrading.md "By hand" >&2
     done
     write_note new
     on node-2 cx-backup create --service files --wait 2m >&2

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
-# Three hosts go from the package of the last release to today's, one at a time, while a client sends messages. The old
+# Three hosts go from the package of the last release to today's, from an apt repository, while a client sends messages. The old
 # package is built from the history of git, once: see test/journeys/package. $CX_UPGRADE_FROM names another commit.
+# shellcheck disable=SC2154 # bats sets stderr
 
 load journey
 
@@ -17,6 +18,59 @@ setup_file() {
         as_user "$name" 'sudo tee /etc/caxton/policies/alerts.yaml' >&2 <<<"alerts: {actions: {send_alert: {type: webhook, url: '$HOOK/'},
             page_oncall: {type: webhook, url: '$HOOK/'}}}"
     done
+    export OLD NEW NEXT
+    OLD=$(on node-1 cx-node --version | cut -d' ' -f2) NEW=$(cx-node --version | cut -d' ' -f2)
+    NEXT=${NEW%.*}.$((${NEW##*.} + 1))
+    add_repository >&2
+}
+
+# add_repository: it has only the new version, under the name that a release gives it.
+add_repository() {
+    local name work=$BATS_FILE_TMPDIR
+    "$CX_ROOT/test/other-version" "$PACKAGE" "$NEW+deb$(cut -d. -f1 "$MACHINES/node-1/etc/debian_version")" "$work/new.deb"
+    "$CX_ROOT/scripts/apt-repository" "$work/apt" "$work/apt.key" "$work/new.deb"
+    start_outside repository /usr/bin/python3 -m http.server -d "$work/apt" 8080
+    wait_until 30 outside bash -c ': </dev/tcp/10.0.0.254/8080'
+    for name in node-{1,2,3}; do
+        : >"$MACHINES/$name/etc/apt/sources.list"
+        follow "$name" doc/install.md "From an apt repository" 1 '1i url=http://10.0.0.254:8080'
+    done
+}
+
+need_last_release() {
+    [[ -z ${CX_UPGRADE_FROM-} ]] || skip "a rolling upgrade skips no release"
+}
+
+# upgrade OPTION…: typed on node-1, or on $at.
+upgrade() {
+    as_user "${at:-node-1}" "sudo timeout 600 caxton rolling-upgrade --batch-delay 0s $*" </dev/null
+}
+
+# upgrade_until STEP OPTION…: returns when that step has begun. The run goes on as the process $upgrade_pid.
+upgrade_until() {
+    : >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err"
+    upgrade "${@:2}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" 3>&- &
+    upgrade_pid=$!
+    wait_until 400 grep -qE "\"step\":\"$1\",\"status\":\"started\"|\"status\":\"failed\"|\"error\"" "$BATS_TEST_TMPDIR"/{out,err}
+    grep -q "\"step\":\"$1\"" "$BATS_TEST_TMPDIR/out" || fail "$(cat "$BATS_TEST_TMPDIR"/{out,err})"
+}
+
+# assert_upgrade_fails STATE: sets stderr.
+assert_upgrade_fails() {
+    local status=0
+    wait "$upgrade_pid" || status=$?
+    stderr=$(<"$BATS_TEST_TMPDIR/err")
+    echo "$stderr"
+    assert_equal "$status $(tail -n 1 "$BATS_TEST_TMPDIR/out" | jq -r .status)" "1 $1"
+}
+
+# assert_serving VERSION…: of node-1 to node-3.
+assert_serving() {
+    assert_equal "$(on node-1 cx-node status --all --json | jq -r '.nodes | sort_by(.node_id)[] | .version, .state' | xargs)" "$1 active $2 active $3 active"
+}
+
+package_on() { # NAME
+    on "$1" dpkg -l cx | awk 'END {sub(/[+].*/, "", $3); print $1, $3}'
 }
 
 # deploy_ledgers: an agent on each host, and one that moves. Each writes down the messages that it gets.
@@ -46,9 +100,10 @@ nothing_is_missing() {
     assert_equal "$(comm -23 <(sort "$BATS_TEST_TMPDIR/accepted") <(ledgers) | head)" ""
 }
 
-# As the last host with the old release sees it. A difference would notify after ten minutes.
-has_same_policies() {
-    { on node-1 caxton status --json || true; } | jq -e 'all(.checks[]; .name != "policy_consistency" or .status == "ok")'
+# has_policies_of_others NAME: as a host with the old release sees it. A difference would notify after ten minutes.
+has_policies_of_others() {
+    { on node-3 caxton status --json || true; } |
+        jq -e --arg alone "($1)" 'all(.checks[]; .name != "policy_consistency" or (.message | contains($alone) | not))'
 }
 
 # The machines share the CPUs and the disk of this host, which other tests keep busy.
@@ -58,6 +113,28 @@ notifications() {
 
 active_timers() {
     on "$1" systemctl list-units --plain --no-legend --state active 'cx-*.timer' | cut -d' ' -f1 | sort
+}
+
+@test "upgrade: a canary that crashes gets the package back that apt does not have, and every node is in service" {
+    local name
+    need_last_release
+    for name in node-{1,2,3}; do on "$name" install -d -o caxton /srv/backups; done
+    as_user node-1 'sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
+    as_user node-2 'sudo apt-mark hold cx; echo "# mine" | sudo tee -a /etc/default/cx' >&2
+    follow node-1 doc/upgrading.md "Upgrade" 1 /rolling-upgrade/d >&2
+
+    upgrade_until monitor_canary_24h --to "$NEW" --canary-duration 8m
+    assert_serving "$OLD" "$NEW" "$OLD"
+    wait_until 60 has_policies_of_others node-2
+    on node-2 systemctl kill --signal KILL cx-node
+
+    assert_upgrade_fails rolled_back
+    assert_regex "$stderr" "a way back to $OLD on node-2, node-3"
+    assert_regex "$stderr" "no way back to $OLD on node-1"
+    grep -F '"backed_up":["node-2","node-3","node-1"]' "$BATS_TEST_TMPDIR/out"
+    assert_serving "$OLD" "$OLD" "$OLD"
+    assert_equal "$(package_on node-2)" "hi $OLD"
+    on node-2 timeout 120 systemctl start cx-backup || fail "$(on node-2 journalctl --lines 20 --unit cx-backup)"
 }
 
 @test "upgrade: under load no message is lost or done twice, nobody is notified, and afterwards every unit and timer is active" {
@@ -72,10 +149,13 @@ active_timers() {
 
     for name in node-{3,2,1}; do
         active_timers "$name" >"timers.$name"
-        follow "$name" doc/upgrading.md "Upgrade" >&2
-        go_on
-        wait_until 60 has_same_policies
+        [[ -z ${CX_UPGRADE_FROM-} ]] || follow "$name" doc/upgrading.md "By hand" >&2
     done
+    if [[ -z ${CX_UPGRADE_FROM-} ]]; then
+        follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
+        assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
+    fi
+    go_on
     touch stop
     wait_until 120 test -e summary
 
@@ -83,8 +163,8 @@ active_timers() {
     echo "# $(<summary); $(ledgers | wc -l) in the agents' ledgers" >&3
     assert_equal "$(ledgers | uniq -d)" ""
     assert_equal "$(jq .given_up summary)" 0
+    assert_serving "$NEW" "$NEW" "$NEW"
     for name in node-{1,2,3}; do
-        assert_equal "$(on "$name" cx-node status --json | jq -r .version)" "$(cx-node --version | cut -d' ' -f2)"
         mapfile -t units < <(on "$name" systemctl list-unit-files --no-legend 'cx-*.timer' 'caxton*.timer' | cut -d' ' -f1)
         units+=(caxton cx-gossip cx-node cx-health-watch cx-service-checks caxton-agents.socket cx-renew.timer)
         [[ $name != node-1 ]] || units+=(cx-ca-serve)
@@ -94,6 +174,100 @@ active_timers() {
         assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
     done
     assert_equal "$(notifications)" ""
+}
+
+# make_next [SED]: puts the next version into ~/next on node-1, for both Debians. SED changes the unit of its node.
+make_next() {
+    local debian tree=$BATS_TEST_TMPDIR/tree
+    as_user node-1 'mkdir -p next'
+    dpkg-deb --raw-extract "$PACKAGE" "$tree"
+    find "$tree" -name cx-node.service -exec sed -i -e "${1-}" {} +
+    dpkg-deb -Znone --build "$tree" "$tree.deb" >&2
+    for debian in 12 13; do
+        "$CX_ROOT/test/other-version" "$tree.deb" "$NEXT+deb$debian" "$MACHINES/node-1/home/ops/next/cx_$debian.deb"
+    done
+}
+
+# bats test_tags=long
+@test "upgrade: a dry run changes nothing, and a host goes back by itself when its node does not start or stays down" {
+    need_last_release
+    make_next '/^ExecStart=/i ExecStartPre=/usr/bin/test ! -e /etc/sick'
+    run -1 --separate-stderr upgrade --to "$NEXT" --dry-run
+    assert_regex "$stderr" "apt offers no cx $NEXT"
+    run -65 upgrade --to "$NEXT" --package /etc/passwd
+    run -0 --separate-stderr upgrade --to "$NEXT" --package next --dry-run
+    assert_regex "$stderr" "a way back to $NEW on node-2, node-3, node-1"
+    assert_equal "$(on node-3 ls /var/cache/cx-packages | xargs)" "$OLD.deb $NEW.deb"
+
+    upgrade_until monitor_canary_24h --to "$NEXT" --package next --canary node-3 --backup-command none
+    on node-3 sh -c 'touch /etc/sick; systemctl kill --signal KILL cx-node'
+    assert_upgrade_fails rolled_back
+    assert_serving "$NEW" "$NEW" "$NEW"
+
+    upgrade_until upgrade_canary --to "$NEXT" --package next --canary node-3 --backup-command none
+    assert_upgrade_fails rolled_back
+    assert_regex "$stderr" "cx $NEXT does not start: cx-node"
+    assert_serving "$NEW" "$NEW" "$NEW"
+    assert_equal "$(package_on node-3)" "ii $NEW"
+    on node-3 rm /etc/sick
+}
+
+# bats test_tags=long
+@test "upgrade: from a .deb, killed while it waits for dpkg, it resumes; a host leaves /opt/caxton; --rollback takes all back" {
+    need_last_release
+    as_user node-2 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW
+        sudo caxton release rollback; test ! -e /opt/caxton/current; sudo caxton release rollback --restart; test -e /opt/caxton/current" >&2
+    upgrade_until monitor_canary_24h --to "$NEXT" --package next --canary node-2 --canary-duration 2s --backup-command none
+    on node-3 systemd-run --unit locker python3 -c 'import fcntl, time; file = open("/var/lib/dpkg/lock-frontend", "w")
+fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
+    wait_until 200 grep 'node-3: waiting for .*locker' "$BATS_TEST_TMPDIR/err"
+    on node-1 systemctl kill --signal KILL 'cx-run*'
+    wait "$upgrade_pid" || true
+    on node-3 systemctl stop locker
+
+    run -0 upgrade --resume
+    assert_serving "$NEXT" "$NEXT" "$NEXT"
+    assert_regex "$(on node-2 dpkg-query -W cx)" "deb$(cut -d. -f1 "$MACHINES/node-2/etc/debian_version")"
+    [[ ! -L $MACHINES/node-2/opt/caxton/current ]]
+
+    run -0 upgrade --rollback
+    assert_serving "$NEW" "$NEW" "$NEW"
+    assert_equal "$(package_on node-1)" "ii $NEW"
+}
+
+# bats test_tags=long
+@test "upgrade: with the package installed beforehand there is no way back, and a canary that crashes stays in service" {
+    local name
+    need_last_release
+    new_machines --empty node-4 node-5
+    truncate -s 0 "$MACHINES"/node-{4,5}/etc/apt/sources.list
+    install_package_of "$(release_commit last)" node-4 node-5
+    as_user node-5 "$(follow node-4 README.md "Three hosts in three commands" 1 's/$/ --hosts 1/' | jq -r 'select(.step == "invite").detail.command')" >&2
+    for name in node-{4,5}; do follow "$name" doc/upgrading.md "By hand" 1 /restart/d >&2; done
+
+    at=node-4 upgrade_until monitor_canary_24h --to "$NEW"
+    on node-5 systemctl kill --signal KILL cx-node
+
+    assert_upgrade_fails failed
+    assert_regex "$stderr" "no way back to $OLD on node-5, node-4.*node-4 runs $OLD and is active, node-5 runs $NEW and is active"
+    at=node-4 run -0 upgrade --resume --canary-duration 1s
+    assert_equal "$(on node-4 cx-node status --all --json | jq -r '.nodes[] | .version, .state' | xargs)" "$NEW active $NEW active"
+    for name in node-{4,5}; do power_off "$name"; done
+}
+
+# bats test_tags=long
+@test "upgrade: a lone host is upgraded from a .deb, and goes back to the last release" {
+    need_last_release
+    new_machines --empty node-6
+    install_package_of "$(release_commit last)" node-6
+    as_user node-6 'sudo caxton bootstrap; mkdir both; cp cx_new.deb both; sudo cp /root/old.deb both/cx_old.deb' >&2
+
+    follow node-6 doc/upgrading.md "Upgrade" 2 's/--package .*/--package both --canary-duration 1s --timeout 10m/' >&2
+    assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
+    at=node-6 run -0 upgrade --rollback
+    assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$OLD active"
+    on node-6 systemctl is-active cx-ca-serve
+    power_off node-6
 }
 
 times_paged() { # SERVICE

@@ -284,12 +284,15 @@ def second_cluster(cluster):
         cluster.type(machines.block("doc/disaster-recovery.md", "A second cluster", number)).check()
 
 
-@operator(costs=60, owns="the package", must_finish=True)
+@operator(costs=120, owns="the package", must_finish=True)
 def upgrade(cluster):
     """A plan with this step begins with the last release."""
     cluster.package = cluster.next_package
-    for host in sorted(cluster.living(), key=lambda host: host.name == cluster.ca_host):
-        host.machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
-        cluster.type("sudo dpkg --configure -a", host)  # as apt asks for after Ctrl-C
-        with cluster.history.trouble("maintenance", "upgrade", host.name):
-            cluster.run(machines.block("doc/upgrading.md", "Upgrade"), host, stdin="y\n")
+    cluster.hosts[cluster.ca_host].machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
+    cluster.type("sudo dpkg --configure -a")  # as apt asks for after Ctrl-C
+    install, command = machines.block("doc/upgrading.md", "Upgrade", 2).strip().splitlines()
+    with cluster.history.trouble("maintenance", "upgrade"):
+        cluster.type(install, stdin="y\n").check()
+        last_run = cluster.type("sudo caxton rolling-upgrade --status --json || true").json() or {}
+        is_unfinished = last_run.get("state") in ["running", "failed"] and not last_run.get("service")
+        cluster.run(f"{command} --canary-duration 10s --batch-delay 0s --yes{' --resume' if is_unfinished else ''}")

@@ -2,7 +2,7 @@
 upgrade_strategy:
   type: rolling
   # How long the first host is watched before the others follow:
-  # canary_duration: 10m
+  canary_duration: 2m
   phases:
     - name: pre_upgrade_validation
       steps:
@@ -27,7 +27,7 @@ upgrade_strategy:
             - health_check
             - restore_traffic
         - batch_size: 1
-        - batch_delay: 5m
+        - batch_delay: 10s
 
     - name: post_upgrade_validation
       steps:
