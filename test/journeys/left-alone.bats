@@ -73,7 +73,8 @@ follow_first_advice() {
 
 @test "the end of the last owner and of a program on another machine is announced" {
     names_owner() {
-        on node-1 faketime -f +85d cx-health certs --all | jq -e 'any(.checks[]; [.name, .status, .parts] == ["issued_expiry", "critical", ["ops"]])'
+        { on node-1 faketime -f +85d cx-health certs --all || true; } |
+            jq -e 'any(.checks[]; [.name, .status, .parts] == ["issued_expiry", "critical", ["ops"]])'
     }
     on node-1 cx-config sync
     wait_until 30 names_owner
@@ -98,7 +99,7 @@ follow_first_advice() {
 }
 
 @test "a runbook that finds nothing to repair names the check that still fails" {
-    renewal_fails() { on node-1 caxton status --json | jq -e 'any(.advice[]; .command == "caxton runbook certificate-expiry node-1")'; }
+    renewal_fails() { { on node-1 caxton status --json || true; } | jq -e 'any(.advice[]; .command == "caxton runbook certificate-expiry node-1")'; }
     on node-1 systemctl disable --now cx-renew.timer
     wait_until 90 renewal_fails
     run -1 as_user node-1 'sudo caxton runbook certificate-expiry node-1 --phase detect'
