@@ -169,7 +169,8 @@ static void check_folders(struct preflight *preflight)
         if (!is_usable(folders[i], &err))
             cx_buffer_addf(&detail, "%s%s", detail.size ? "; " : "", err.message);
     }
-    find_foreign_files(config->data_dir, "{*.db,*.db-wal,*.db-shm,*.lock,audit.log,agents}",
+    find_foreign_files(config->data_dir,
+                       "{*.db,*.db-wal,*.db-shm,*.lock,audit.log,operators.log,agents}",
                        S_IROTH | S_IWOTH, &detail);
     find_foreign_files(config->data_dir, "gossip.state", S_IROTH, &detail);
     find_foreign_files(config->run_dir, "gossip.lock", S_IROTH | S_IWOTH, &detail);
