@@ -13,7 +13,7 @@ setup_file() {
     wait_until 90 page_of ca_about_to_expire
     assert_working
 
-    jump_to "$((FIRST_YEAR + 1))-02-20"
+    jump_to "$((FIRST_YEAR + 1))-03-14" # next to a step, or the new certificates would end between two steps
     run ! run_timers cx-renew caxton-certificates cx-backup cx-backup-services
     power_off node-3
     power_on node-3
