@@ -103,11 +103,15 @@ find_problems() {
     problems=$(list_problems "$@" | jq -c .problems)
 }
 
+keep_check_table() {
+    [[ -e $scratch/check-table ]] || cx-config health-checks --json >"$scratch/check-table" 2>/dev/null || true
+}
+
 # read_health: writes the health checks of the whole cluster to $scratch/health. If cx-health fails, that is the only check
 # in the file.
 read_health() {
     local status=0
-    [[ -e $scratch/check-table ]] || cx-config health-checks --json >"$scratch/check-table" 2>/dev/null || true
+    keep_check_table
     cx-health all --all --json >"$scratch/health" 2>/dev/null || status=$?
     if ((status > 1)) || [[ ! -s $scratch/health ]]; then
         jq -nc --arg message "cx-health all: exit status $status" \

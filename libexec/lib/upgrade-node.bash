@@ -18,6 +18,7 @@ load_node_run() {
     mkdir -p "$scratch/scripts/packages"
     cp -R "$lib" "$lib/../common.sh" "$scratch/scripts"
     lib=$scratch/scripts/lib
+    keep_check_table
 }
 
 # host_step NODE STEP TO FROM [ARGUMENT]: runs a step of upgrade-host there. A rollback waits for a node that has crashed.
@@ -132,8 +133,9 @@ install_node_version() { # NODE TO FROM NAME
         run_command "$1" "$4" "${option[upgrade_command]}" CX_REMOTE_TIMEOUT="${CX_REMOTE_TIMEOUT:-300}" CX_TO_VERSION="$2" CX_FROM_VERSION="$3"
         return
     fi
+    [[ $phase != rollback ]] || silence_restart "$1" # the cx-health of 0.3.0, which this host may get, can't
     install_on_host "$@"
-    silence_restart "$1"
+    [[ $phase == rollback ]] || silence_restart "$1"
     [[ $phase != canary_deployment ]] || watch=($(($(seconds_of "${option[canary_duration]}") + start_timeout + health_timeout)))
     host_step "$1" restart "$2" "$3" "${watch[@]}" >/dev/null
 }

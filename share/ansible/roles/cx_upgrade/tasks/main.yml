@@ -33,5 +33,5 @@
   check_mode: false
   when: >-
     cx_upgrade_nodes is not skipped and
-    not (ansible_check_mode and (cx_upgrade_first is changed or cx_install_brought.changed | default(false))) and
+    not (ansible_check_mode and cx_upgrade_first is changed) and
     (cx_upgrade_nodes.stdout | from_json).nodes | rejectattr('version', 'equalto', cx_upgrade_to.split('+deb')[0]) | list | length > 0
