@@ -287,7 +287,8 @@ bool cx_run_from_sender(const json_t *sent, const json_t *sender, const cx_runs_
         json_object_del(run, "signature");
     if (signer == NULL && is_of_other_host && !cx_run_is_given_up(run))
         return cx_fail(err, CX_PERMISSION, "run: node_id: %s can't store a run of another host",
-                       name);
+                       name) ||
+               cx_hint(err, "store it from that host");
     if (signer == NULL && is_of_other_host)
         json_object_set_new(run, "proof", json_string("hearsay"));
     else
@@ -337,7 +338,8 @@ bool cx_run_update(const json_t *stored, const json_t *run, json_t **result, cx_
         return true;
     return cx_fail(err, CX_PERMISSION, "run %s %s", cx_json_text_or_empty(stored, "id"),
                    cx_run_is_removed(stored) ? "was removed by an owner"
-                                             : "has another author, who alone can change it");
+                                             : "has another author, who alone can change it") ||
+           cx_hint(err, "begin a new run; an owner removes one with `caxton runs remove ID`");
 }
 
 json_t *cx_runs_from_answers(const json_t *answers, const cx_runs_reader *reader)

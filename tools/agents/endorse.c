@@ -102,7 +102,8 @@ static bool check_witnesses(const cx_api_scope *scope, signer_check *check, cons
            cx_fail(err, CX_CERT_EXPIRED,
                    "its signer's certificate has expired, and only %lld of %lld nodes confirm that "
                    "it was signed in time",
-                   (long long)have, (long long)check->node_count);
+                   (long long)have, (long long)check->node_count) ||
+           cx_hint(err, "start the nodes that are off, or deploy the agent again");
 }
 
 /* The node's word is not enough: a spec is signed again only if an administrator has signed it. */
