@@ -71,6 +71,15 @@ place_certificate() {
     rm -rf "$scratch/person"
 }
 
+# readdress_own_folder OLD NEW: replaces a host in the person's config.yaml, by which a copy of the folder finds the cluster.
+readdress_own_folder() {
+    local home name
+    find_person
+    [[ -f $own_folder/config.yaml ]] || return 0
+    as_owner "$home" sed -i -E "/^(api_addr|ca_url):/s,([ \"/])${1//[.[]/\\&}:,\1$2:," "$own_folder/config.yaml" </dev/null ||
+        say "replace $1 by $2 in $own_folder/config.yaml"
+}
+
 # join_group: adds the person to the group caxton. From the next login on, the person can use the tools without sudo.
 join_group() {
     person=${SUDO_USER-}

@@ -6,6 +6,7 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 changed_keys="[]" # that differ between config.yaml and $scratch/config.yaml
 is_settled=false  # see find_settled
 has_moved=false   # the host of advertise_addr changes
+moved_from=""     # that host before the change
 
 # written_value KEY FILE: prints the value as JSON. Another data_dir hides the ca_url that the follower has found by itself.
 written_value() {
@@ -45,7 +46,7 @@ draft_move() {
     old=$(cx-config get advertise_addr --raw) new=$(planned_value advertise_addr)
     old=${old%:*} new=${new%:*}
     [[ $old != "$new" ]] || return 0
-    has_moved=true
+    has_moved=true moved_from=$old
     for key in bind_addr api_addr api_advertise_addr ca_url seeds; do
         [[ -z ${option[$key]-} ]] || continue
         [[ $key != @(bind_addr|api_addr) ]] || is_own_address "$new" || continue
@@ -70,12 +71,14 @@ sees_all_members() {
 
 # verify_move: a step, in place of those that need a majority: the other hosts may have to move, too.
 verify_move() {
-    local deadline=$((SECONDS + 30))
+    local deadline=$((SECONDS + 30)) address
     ! is_planned || return 0
+    address=$(cx-config get advertise_addr --raw)
+    readdress_own_folder "$moved_from" "${address%:*}"
     tool cx-node status --node "$(cx-config get api_advertise_addr --raw)" --timeout 10s >/dev/null
     while ! sees_all_members && ((SECONDS < deadline)); do nap 1; done
     sees_all_members || say "this node has moved, but does not see all others. On each host that has a new address, too, run:" \
-        "sudo caxton bootstrap --reconfigure --advertise-addr ADDRESS --seeds $(cx-config get advertise_addr --raw)"
+        "sudo caxton bootstrap --reconfigure --advertise-addr ADDRESS --seeds $address"
 }
 
 # tell_hosts: a step on the CA's host, after ca_url has changed. Each living host writes that to its own configuration.

@@ -93,7 +93,7 @@ follow_first_advice() {
     assert_output --partial "this host no longer has the address 10.0.0.1;"
     echo "${lines[-1]}" >&3
     follow_first_advice node-1 10.0.0.1
-    run -1 on node-1 grep -F 10.0.0.1: /etc/caxton/config.yaml
+    run -1 on node-1 grep -F 10.0.0.1: /etc/caxton/config.yaml $OWN/config.yaml
     on node-1 curl -fsS -m 10 --cacert $OWN/ca.crt https://10.0.0.11:8443/ca.crt
     on node-1 curl -fsS -m 10 --cacert $OWN/ca.crt --cert $OWN/operator.crt --key $OWN/operator.key https://10.0.0.11:8080/api/v1/node
 }
