@@ -11,6 +11,7 @@
 #include "config/advice.h"
 #include "config/ca_dir.h"
 #include "config/config_private.h"
+#include "config/sender.h"
 #include "config/settings.h"
 
 static char *own_node_id(void)
@@ -97,11 +98,14 @@ static void derive_settings(cx_config *config)
 
 static void blame_unknown(const cx_conf *conf, cx_conf_errors *errors)
 {
-    CX_AUTO(cx_free) const char **names = cx_alloc(cx_config_row_count + 1, sizeof *names);
+    CX_AUTO(cx_free) const char **names = cx_alloc(cx_config_row_count + 2, sizeof *names);
     const cx_conf_node *root = cx_conf_root(conf);
+    const char *path = cx_conf_name(conf), *slash = strrchr(path, '/');
 
     for (size_t i = 0; i < cx_config_row_count; i++)
         names[i] = cx_config_rows[i].name;
+    if (strcmp(slash != NULL ? slash + 1 : path, CX_SENDER_CONFIG) == 0)
+        names[cx_config_row_count] = "nodes"; /* for cx_sender_read_nodes */
     if (root->kind == CX_CONF_MAP)
         cx_conf_only_keys(conf, root, "", names, errors);
     else if (root->kind != CX_CONF_NULL)

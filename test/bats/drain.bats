@@ -161,10 +161,10 @@ write_through() { cx-queue send --node "$1" --to scribe --id "m-$2" --text "$2" 
 }
 
 # bats test_tags=long
-@test "a sender's nodes.json keeps a node that is away, and loses one that is removed" {
+@test "a sender's config.json keeps a node that is away, and loses one that is removed" {
     export CX_SENDERS=$BATS_TEST_TMPDIR/senders
     lists() {
-        cx-ca refresh --services && [[ $(jq -r '[.nodes[].node_id] | join(" ")' "$CX_SENDERS/shop/nodes.json") == "$1" ]]
+        cx-ca refresh --services && [[ $(jq -r '[.nodes[].node_id] | join(" ")' "$CX_SENDERS/shop/config.json") == "$1" ]]
     }
     mkdir -p "${CX_CONFIG%/*}/services"
     echo "certificate: {sends_to: [scribe], owner: $(id -un), reload: [touch, $CX_SENDERS/reloaded]}" >"${CX_CONFIG%/*}/services/shop.yaml"

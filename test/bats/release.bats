@@ -44,6 +44,21 @@ current() {
     validate_schema release-list
 }
 
+@test "release: going back to 0.3.0 leaves senders a config.json that its cx-queue reads" {
+    export CX_SENDERS=$BATS_TEST_TMPDIR/senders
+    mkdir -p "$CX_SENDERS/shop"
+    echo '{"node_id":"a","nodes":[]}' >"$CX_SENDERS/shop/config.json"
+    install_version 0.3.0
+    install_version 0.4.0
+    release activate 0.4.0
+    release activate 0.3.0 --dry-run
+    grep -q nodes "$CX_SENDERS/shop/config.json"
+
+    release activate 0.3.0
+
+    [[ $(<"$CX_SENDERS/shop/config.json") == '{"node_id":"a"}' ]]
+}
+
 @test "release: a version is installed once, from what make install made" {
     local tree
     tree=$(make_tree 0.1.0)

@@ -126,9 +126,14 @@ active_timers() {
     upgrade_until monitor_canary_24h --to "$NEW" --canary-duration 8m
     assert_serving "$OLD" "$NEW" "$OLD"
     wait_until 60 has_policies_of_others node-2
+    on node-2 install -d -o www-data /etc/caxton-senders/shop
+    on node-2 sh -c 'echo "$1" >/etc/caxton-senders/shop/config.json' - '{"node_id":"node-2","nodes":[]}'
     on node-2 systemctl kill --signal KILL cx-node
 
     assert_upgrade_fails rolled_back
+    # The cx-queue of that release refuses `nodes`.
+    assert_equal "$(on node-2 cat /etc/caxton-senders/shop/config.json)" '{"node_id":"node-2"}'
+    on node-2 rm -r /etc/caxton-senders/shop
     assert_regex "$stderr" "a way back to $OLD on node-2, node-3"
     assert_regex "$stderr" "no way back to $OLD on node-1"
     grep -F '"backed_up":["node-2","node-3","node-1"]' "$BATS_TEST_TMPDIR/out"

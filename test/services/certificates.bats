@@ -127,8 +127,6 @@ agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | jo
     assert_json '[.names, .sends_to]' '[[],["mail","hooks"]]'
     openssl verify -x509_strict -CAfile senders/app/ca.crt $certificate
     assert_equal "$(stat -c '%U %a' senders/app/{service.key,ca.crt,config.json} | xargs)" "nobody 600 root 644 root 644"
-    # The cx-queue of 0.3.0, as in a container, refuses any other key.
-    assert_equal "$(jq -c keys senders/app/config.json)" '["api_addr","cluster","node_id"]'
     assert_equal "$(jq -c '[.node_id, .api_addr]' senders/app/config.json)" '["one","127.0.0.1:8080"]'
 
     echo 'certificate: {sends_to: [mail, hooks, bank], owner: nobody}' >etc/services/app.yaml

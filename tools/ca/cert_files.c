@@ -163,17 +163,16 @@ static bool set_key_rights(ca_holder *holder, cx_err *err)
 /* ---- a sender's directory */
 
 /* The node's certificate has its name, so any address of this host will do. */
-static void describe_sender(ca_holder *holder, const cx_config *config, const char *service)
+static char *sender_config_of(const cx_config *config, const char *service)
 {
-    CX_AUTO(cx_free) char *path = cx_sender_path(service, CX_SENDER_NODES);
+    CX_AUTO(cx_free) char *path = cx_sender_path(service, CX_SENDER_CONFIG);
     CX_AUTO(cx_free)
     char *address = cx_address_is_any(config->api_addr)
                         ? cx_format("%s%s", config->api_addr[0] == '[' ? "[::1]" : "127.0.0.1",
                                     strrchr(config->api_addr, ':'))
                         : cx_strdup(config->api_addr);
 
-    holder->sender_config = ca_sender_config_text(config, address);
-    holder->sender_nodes = ca_sender_nodes_text(config, address, path);
+    return ca_sender_config_text(config, address, path);
 }
 
 static bool write_for_sender(ca_holder *holder, const char *name, cx_bytes text,
@@ -189,13 +188,15 @@ static bool write_for_sender(ca_holder *holder, const char *name, cx_bytes text,
 static bool write_sender_config(ca_holder *holder, cx_err *err)
 {
     const char *service = cx_json_text_or_empty(holder->service, "service");
-    CX_AUTO(cx_free) char *path = cx_sender_path(service, CX_SENDER_NODES);
-    cx_bytes text = cx_bytes_of(holder->sender_nodes);
+    CX_AUTO(cx_free) char *path = cx_sender_path(service, CX_SENDER_CONFIG);
+    CX_AUTO(cx_buffer_free) cx_buffer old = {0};
+    cx_bytes text = cx_bytes_of(holder->sender_config);
 
-    if (!write_for_sender(holder, CX_SENDER_CONFIG, cx_bytes_of(holder->sender_config), NULL, err))
-        return false;
     if (ca_owned_is(path, text, NULL))
         return true;
+    if (!ca_owned_read(path, &old, &(cx_err){0}) ||
+        !ca_sender_config_is_alike(cx_buffer_bytes(&old), text))
+        return write_file(holder, path, text, NULL, err);
     holder->changed = true;
     return holder->dry_run || ca_owned_write(path, text, NULL, err);
 }
@@ -297,7 +298,7 @@ bool ca_holder_open_service(const cx_run *run, const cx_config *config, const js
         if (!cx_sans_add_agents(&holder->names, json_string_value(name), err))
             return cx_wrap(err, "certificate.sends_to");
     if (json_object_get(settings, "sends_to") != NULL)
-        describe_sender(holder, config, service_name);
+        holder->sender_config = sender_config_of(config, service_name);
 
     CX_AUTO(cx_free) char *folder = ca_folder_of(holder->cert_path);
     CX_AUTO(cx_free) char *lock_path = cx_format("%s/.cx-%s.lock", folder, service_name);
@@ -329,7 +330,6 @@ void ca_holder_close(ca_holder *holder)
     cx_free(&holder->crl_path);
     cx_free(&holder->mark_path);
     cx_free(&holder->sender_config);
-    cx_free(&holder->sender_nodes);
     cx_list_free(&holder->names);
     cx_cert_free(&holder->cert);
     cx_key_free(&holder->key);

@@ -17,7 +17,6 @@ typedef struct ca_holder {
     char *ca_path, *crl_path; /* NULL: not wanted */
     char *mark_path;
     char *sender_config;  /* the text of a sender's config.json; NULL: it is none */
-    char *sender_nodes;   /* the text of its nodes.json */
     ca_rights key_rights; /* of a service */
     cx_list names;        /* that the description wants, with its agents: pki/san.h */
     X509 *cert;           /* NULL: there is none yet */

@@ -186,13 +186,9 @@ static bool write_config(const cx_run *run, const ca_leaf_request *leaf_request,
         return true;
     if (agents != NULL) {
         CX_AUTO(cx_free)
-        char *text = ca_sender_config_text(config, config->api_advertise_addr);
-        CX_AUTO(cx_free) char *nodes_path = cx_path_join(folder, CX_SENDER_NODES);
-        CX_AUTO(cx_free)
-        char *nodes = ca_sender_nodes_text(config, config->api_advertise_addr, nodes_path);
+        char *text = ca_sender_config_text(config, config->api_advertise_addr, path);
 
-        return run->dry_run || (cx_replace(nodes_path, 0644, cx_bytes_of(nodes), err) &&
-                                cx_replace(path, 0644, cx_bytes_of(text), err));
+        return run->dry_run || cx_replace(path, 0644, cx_bytes_of(text), err);
     }
     values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id", config->node_id,
                        "api_addr", config->api_advertise_addr);

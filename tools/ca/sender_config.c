@@ -50,19 +50,28 @@ static void add_others(json_t *nodes, const cx_config *config, const char *path)
     }
 }
 
-char *ca_sender_config_text(const cx_config *config, const char *api_addr)
+/* New reference; NULL: the text is no JSON. */
+static json_t *parse_without_nodes(cx_bytes text)
 {
-    CX_AUTO(cx_json_free)
-    json_t *values = json_pack("{s:s, s:s, s:s}", "cluster", config->cluster, "node_id",
-                               config->node_id, "api_addr", api_addr);
-    CX_AUTO(cx_free) char *line = cx_json_line(values);
+    json_t *values = json_loadb((const char *)text.data, text.size, 0, NULL);
 
-    return cx_format("%s\n", line);
+    json_object_del(values, "nodes");
+    return values;
 }
 
-char *ca_sender_nodes_text(const cx_config *config, const char *api_addr, const char *path)
+bool ca_sender_config_is_alike(cx_bytes one, cx_bytes other)
 {
-    CX_AUTO(cx_json_free) json_t *values = json_pack("{s:i, s:[]}", "format", 1, "nodes");
+    CX_AUTO(cx_json_free) json_t *first = parse_without_nodes(one);
+    CX_AUTO(cx_json_free) json_t *second = parse_without_nodes(other);
+
+    return json_equal(first, second);
+}
+
+char *ca_sender_config_text(const cx_config *config, const char *api_addr, const char *path)
+{
+    CX_AUTO(cx_json_free)
+    json_t *values = json_pack("{s:s, s:s, s:s, s:[]}", "cluster", config->cluster, "node_id",
+                               config->node_id, "api_addr", api_addr, "nodes");
     CX_AUTO(cx_free) char *line = NULL;
 
     add_node(json_object_get(values, "nodes"), config->node_id, api_addr);

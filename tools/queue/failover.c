@@ -19,10 +19,9 @@ static bool is_outage(const cx_err *err)
 static json_t *list_nodes(const cx_api_scope *scope)
 {
     CX_AUTO(cx_json_free) json_t *cluster = NULL;
-    CX_AUTO(cx_free) char *path = cx_config_beside(scope->config, CX_SENDER_NODES);
 
     if (cx_config_is_sender(scope->config))
-        return cx_sender_read_nodes(path);
+        return cx_sender_read_nodes(scope->config->path);
     if (!cx_config_is_workstation(scope->config))
         return cx_api_local_members(scope->config);
     return cx_api_cluster(scope->api, MEMBERS_MS, &cluster, &(cx_err){0})
