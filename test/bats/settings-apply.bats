@@ -272,6 +272,20 @@ start_anew() {
     caxton edit alerts --remove
 }
 
+@test "caxton edit --merge keeps the rest of a file, makes a missing one, and applies no mistake" {
+    start_anew
+    caxton edit alerts --merge - <<<'alerts: {actions: {more: {type: ntfy, url: "http://127.0.0.1:1/"}}}'
+    caxton edit services/merged --merge - <<<'hosts: []   # not yet'
+    caxton edit services/merged --merge - <<<'user: nobody'
+    run -78 caxton edit services/merged --merge - <<<'usr: root'
+    run -65 caxton edit services/merged --merge - </dev/null
+    run -64 caxton edit secrets/word --merge - <<<'a: 1'
+    cx-config pull merged
+    assert_equal "$(<merged/services/merged.yaml)" $'hosts: []   # not yet\nuser: nobody'
+    run -0 cx-config merge merged/policies/alerts.yaml
+    assert_json '.values.alerts | [.actions.more, .actions.send_alert, .heartbeat] | all' true
+}
+
 @test "pull updates a checkout, but destroys no file that only the checkout has" {
     apply_team
     cx-config pull copy

@@ -8,6 +8,7 @@ extern const cx_command config_show;
 extern const cx_command config_get;
 extern const cx_command config_has_ca;
 extern const cx_command config_timers;
+extern const cx_command config_merge;
 extern const cx_command config_check;
 extern const cx_command config_policy;
 extern const cx_command config_services;

@@ -12,7 +12,7 @@ int main(int argc, char **argv)
         &config_opt_in, &config_opt_out, &config_sync, &config_follow, &config_step_command,
         /* for scripts */
         &config_adopt, &config_start_epoch, &config_add_recipient, &config_ids, &config_answer,
-        &config_exec, &config_has_ca, &config_timers, NULL};
+        &config_exec, &config_has_ca, &config_timers, &config_merge, NULL};
 
     return cx_tool_main(
         "check the configuration, apply the cluster's settings, and run signed steps on hosts",
