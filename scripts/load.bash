@@ -1,5 +1,5 @@
 # load.bash: sends a steady stream of messages to agents, and afterwards checks that none was lost or done twice; sourced by
-# the demo and by tests.
+# tests.
 #
 # The folder of a load has for each agent AGENT.results (results of cx-queue, a line of JSON each), AGENT.errors, and
 # AGENT.sent (the number of messages, written at the end). Message N has the id AGENT-WORD-N.

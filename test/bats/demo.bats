@@ -19,7 +19,7 @@ teardown() {
 }
 
 processes() {
-    pgrep -f -- "--config $CX_CLUSTER_DIR" || true
+    pgrep -f -- "--(config|directory) $CX_CLUSTER_DIR" || true
 }
 
 no_processes() {
@@ -35,27 +35,15 @@ has_come_to() {
     log_has "$1" || is_gone "$2"
 }
 
-# part_1_ran: three nodes; one is killed, and its agent answers from another one.
-part_1_ran() {
-    local first second
+# shop_came_back: it has answered, was paged about, and answers again from its backup.
+shop_came_back() {
     assert_success
-    assert_output --regexp "node-3 +$CX_NETWORK.13:7946 +alive "
-    assert_output --regexp "node-[1-3] +$CX_NETWORK.1[1-3]:7946 +failed "
-    assert_output --partial '"are you still there?"'
-    first=$(grep -oP '^  \Knode-[1-3]$' <<<"$output")
-    second=$(grep -oP 'answer comes from \Knode-[1-3]' <<<"$output")
-    [[ $first != "$second" ]]
+    assert_output --regexp "node-3 +$CX_NETWORK.13:7946 +alive"
+    assert_output --regexp 'has 3 orders.*rm -r shop.*On your phone.*shop.* 404.*caxton restore.*has 3 orders.*On your phone'
     assert_output --partial "local-cluster down"
-}
-
-# part_2_ran: the lines that say how each step ended.
-part_2_ran() {
-    assert_output --regexp "node-4 +$CX_NETWORK.14:7946 +alive "
-    assert_output --partial '"state":"drained","remaining":0'
-    assert_output --partial '"restored":["agent_registry","agent_state","message_queues"],"verified":true'
-    # An agent counts on where its backup ended.
-    assert_output --regexp $'\n  1\n.*\n  2\n'
-    assert_equal "$(grep -cE '^  counter(-4)?: [1-9][0-9]+ sent, 0 refused, 0 lost, 0 done twice$' <<<"$output")" 2
+    assert_equal "$(jq -sc 'map(.alerts[] | select(.name == "service_down").status) | unique' "$CX_CLUSTER_DIR/phone")" '["firing","resolved"]'
+    shop=$(grep -m 1 -oP 'curl -fsS \K.*' <<<"$output")
+    curl -fsS --max-time 10 "$shop" | grep '3 orders'
 }
 
 # leaves_all_well NODES
@@ -65,27 +53,30 @@ leaves_all_well() {
     assert_json '.count' "$1"
 }
 
-@test "the demo shows every step, loses no message, and leaves four upgraded nodes" {
+@test "the demo shows a service, its backup, its loss, the page and its return, briefly and in 80 columns" {
     run demo
-    part_1_ran
-    part_2_ran
-    leaves_all_well 4
-    run --separate-stderr local-cluster exec node-1 -- cx-node status --all
-    assert_json '[.nodes[].version] | unique | length' 1
-    [[ "cx-node $(jq -r '.nodes[0].version' <<<"$output")" != "$(cx-node --version)" ]]
+    shop_came_back
+    assert_output --regexp "node-3 +$CX_NETWORK.13:7946 +failed"
+    output=$(sed -n '/^1\. Start/,$p' <<<"$output") # apt and make come before
+    assert_equal "$(LC_ALL=C.UTF-8 grep -E '.{81}|^ *\{"' <<<"$output")" ""
+    (($(wc -l <<<"$output") <= 100))
+    leaves_all_well 3
+
+    local-cluster down
+    run ! curl -fsS --max-time 10 "$shop"
 }
 
 # bats test_tags=long
-@test "demo --quick ends after the first part; run again, it begins with a new cluster" {
+@test "demo --quick kills no node; run again, it begins with a new cluster" {
     local ca
     run demo --quick
-    part_1_ran
-    refute_output --partial "node-4"
+    shop_came_back
+    refute_output --partial "kill node-3"
     leaves_all_well 3
     ca=$(<"$CX_CLUSTER_DIR/node-1/certs/ca.crt")
 
     run demo --quick
-    part_1_ran
+    shop_came_back
     leaves_all_well 3
     [[ $(<"$CX_CLUSTER_DIR/node-1/certs/ca.crt") != "$ca" ]]
 }
@@ -100,7 +91,7 @@ leaves_all_well() {
 # bats test_tags=long
 @test "Ctrl-C at any step leaves no process behind" {
     local words pid
-    for words in "1. Start" "cx-join join" "rolling-upgrade --to"; do
+    for words in "1. Start" "caxton backup create" "rm -r shop"; do
         : >"$BATS_TEST_TMPDIR/demo.log"
         start_daemon demo env --default-signal=INT demo
         pid=$daemon_pid
@@ -143,7 +134,7 @@ clone_sources() {
         git clone -q "file://$HOME/origin" cx'
 }
 
-# installed_cluster_runs: the demo's first part, and an agent and a runbook of the installation.
+# installed_cluster_runs: three nodes, the loss of one, and an agent and a runbook of the installation.
 installed_cluster_runs() {
     local enter='eval "$(caxton local-cluster env node-1)"; '
     as_person 'make -s -j2 -C cx install PREFIX="$HOME/.local"; rm -rf cx origin'

@@ -126,7 +126,7 @@ states() {
     assert_regex "$(jq -c 'select(.step == "backup_critical_state" and .status == "failed")' <<<"$output")" 'node-3.*sign.key'
 }
 
-# The next one has it with interruptions, demo.bats without.
+# The next one has it with interruptions, under-load.bats without.
 # bats test_tags=long
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {
     releases new
