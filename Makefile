@@ -7,9 +7,9 @@
 #   make SANITIZE=address,undefined   instrumented, into build-address,undefined/
 #   make unit                         the unit tests
 #   make fuzz-run FUZZ_SECONDS=60     the fuzz targets by clang, into build-fuzz/
-#   make bench                        speed beside peers, as a table; bench-doc writes it into doc/performance.md
+#   make bench                        speed beside peers, as a table; bench-doc writes doc/performance.md, and the curves
 #   make footprint                    the size of the package, and the memory and CPU time of idle daemons
-#   make curves                       cost against size; curves-doc writes tables and pictures into that page
+#   make curves                       cost against size; curves-doc writes tables and pictures into doc/benchmarks.md
 #   make reference                    writes doc/configuration.md, checks.md, limits.md and api.md
 #   make layers style                 architecture and style of the sources
 #   make install uninstall            DESTDIR= PREFIX=/usr/local UNITS_DIR=PREFIX/lib/systemd/system
@@ -261,21 +261,22 @@ unit: $(UNITS)
 	@for test in $(UNITS); do echo "$$test" && CX_SHARE=$(CURDIR)/share $(EMULATOR) "$$test" || exit 1; done
 
 # BENCH="backup gossip" runs only these.
-bench: all $(BUILD)/bench/service_history
+bench: $(if $(BENCH),all,deb) $(BUILD)/bench/service_history
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table $(BENCH)
 
-bench-doc: all $(BUILD)/bench/service_history
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md $(BENCH)
+bench-doc: deb $(BUILD)/bench/service_history
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table --write doc/performance.md
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/benchmarks.md
 
 footprint: deb
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/footprint $(BUILD)/cx_*.deb
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/table footprint
 
 # CURVES="members files" runs only these.
 curves: all
 	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves $(CURVES)
 
 curves-doc: all
-	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/performance.md $(CURVES)
+	@CX_BUILD=$(CURDIR)/$(BUILD) test/bench/curves --write doc/benchmarks.md $(CURVES)
 
 layers: all
 	@CX_BUILD=$(BUILD) scripts/layers

@@ -137,8 +137,8 @@ takes_commands() {
 }
 
 # bats test_tags=long
-@test "doc/performance.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
-    run_page doc/performance.md
+@test "doc/benchmarks.md works as it stands: 1,000 simulated nodes find all failures, and an update is quick" {
+    run_page doc/benchmarks.md
     run grep -m 1 '^{' "$BATS_TEST_TMPDIR/page.log"
     assert_json '[.killed, .detected, .false_positives]' '[20,20,0]'
     run grep -xE '[0-9]+' "$BATS_TEST_TMPDIR/page.log"
@@ -159,15 +159,12 @@ takes_commands() {
     assert_json '[.beats[] | .name, .failed]' '["shop.import",false]'
 }
 
-# scripts/demo is run by demo.bats, the rest here.
-@test "README.md works as it stands: three servers, a mail, a work queue" {
+# scripts/demo is run by demo.bats, and the questions of `caxton setup` by the journey of the tutorial.
+@test "README.md works as it stands: three servers and a work queue" {
     need_hosts
     local script=$BATS_TEST_TMPDIR/script log=$BATS_TEST_TMPDIR/readme.log name join
     start_hosts one two three
-    mkdir "$BATS_TEST_TMPDIR/mail"
-    start_daemon mail "$BASH" -c "$(declare -f on && declare -p hosts hosts_pid); on one \"\$@\"" - \
-        /usr/bin/python3 "$CX_ROOT/test/receiver.py" smtp 127.0.0.1 25 "$BATS_TEST_TMPDIR/mail"
-    script_of "$CX_ROOT/README.md" | sed 's,^scripts/demo$,,' >"$script"
+    script_of "$CX_ROOT/README.md" | sed 's,^scripts/demo$,,; s,^sudo caxton setup$,& --help,' >"$script"
 
     # `no` is an answer: a busy machine is not well.
     # shellcheck disable=SC2016 # the new shell expands them
@@ -182,16 +179,38 @@ takes_commands() {
     done
     run --separate-stderr on three caxton cluster members
     assert_json '[.members[] | select(.status == "alive")] | length' 3
-    grep -q you@example.com "$BATS_TEST_TMPDIR/mail/received"
-    # These hosts have no internet. So the call fails.
-    has_called() { on one cx-agents show webhooks | jq -e '.last_error // "" | startswith("curl:")'; }
-    wait_until 60 has_called
+    grep -F '"reply":"hello!"' "$log"
+}
+
+@test "manual: the index has every page, links and hints resolve, and guides are short and name no version" {
+    run "$CX_ROOT/test/manual.py"
+    assert_success
+}
+
+@test "manual: each kind of flaw is named" {
+    cd "$BATS_TEST_TMPDIR"
+    mkdir -p doc/reference lib
+    printf '%s\n' '# Manual' '## Start' '[a](a.md#its-a-b) [b](a.md#code) [c](c.md)' '## Reference' >doc/README.md
+    printf '%s\n' "# It's \`a\`, b" '```' '# code' '```' 'Since 0.1.0.' {1..1200} >doc/a.md
+    echo '[a](../a.md)' >doc/reference/b.md
+    echo '"see /usr/share/doc/cx/doc/a.md#gone"' >lib/a.c
+    printf '%s\n' '## 0.1.0' '- a' '## 0.1.0, again' '### Fixed' '- b' "- $(seq -s ' ' 60)" >CHANGELOG.md
+    run -1 "$CX_ROOT/test/manual.py" .
+    assert_output "doc/README.md: broken link a.md#code
+doc/README.md: broken link c.md
+lib/a.c: broken link doc/a.md#gone
+doc/reference/b.md: not in doc/README.md
+doc/a.md: 1210 words, over 1200
+doc/a.md: names version 0.1.0
+CHANGELOG.md:2: not under Added, Changed, Fixed or Security
+CHANGELOG.md:3: a second 0.1.0
+CHANGELOG.md:6: over 160 characters"
 }
 
 @test "pages: every scripts/NAME that a page names runs from a checkout" {
     local path paths
     cd "$CX_ROOT"
-    paths=$(grep -ohE '\bscripts/[a-z][a-z-]*' README.md doc/*.md runbooks/*.md | sort -u)
+    paths=$(grep -ohE '\bscripts/[a-z][a-z-]*' README.md doc/*.md doc/reference/*.md runbooks/*.md | sort -u)
     for path in $paths; do
         [[ -x $path ]] || fail "$path is missing: link it to ../libexec"
     done

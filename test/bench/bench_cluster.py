@@ -1,8 +1,11 @@
 """What benchmarks share: a cluster on this machine, the cost of its processes, and the lines of a curve."""
 import contextlib
+import datetime
 import json
 import os
 import pathlib
+import platform
+import re
 import ssl
 import subprocess
 import sys
@@ -50,6 +53,15 @@ def memory_mb(pid, file, field):
     """A field in kB of /proc/PID/FILE."""
     lines = pathlib.Path(f"/proc/{pid}/{file}").read_text(encoding="utf-8").splitlines()
     return sum(int(line.split()[1]) for line in lines if line.startswith(f"{field}:")) * 1024 / 1e6
+
+
+def describe_machine():
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    file_system = subprocess.check_output(["df", "--output=fstype", tempfile.gettempdir()], text=True).split()[-1]
+    return (f"Measured on {datetime.date.today()}: {len(os.sched_getaffinity(0))} cores "
+            f"({model[1] if model else platform.machine()}), {memory_gib:.0f} GiB of memory, {file_system}, "
+            f"{platform.freedesktop_os_release()['PRETTY_NAME']}, Linux {platform.release().split('-')[0]}.\n")
 
 
 def print_figure(size, figure, unit, value):

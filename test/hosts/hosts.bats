@@ -56,7 +56,7 @@ follow() {
 
 @test "hosts: one command on the first host, and the line that it prints on the others, make a cluster" {
     local number line
-    follow node-1 "The cluster" 1
+    page=first-cluster follow node-1 "Make the cluster" 1
     line=$(jq -r 'select(.step == "invite").detail.command' <<<"$output")
     for number in 2 3; do
         run --separate-stderr on "node-$number" bash -euc "$line"

@@ -136,7 +136,7 @@ follow() {
 make_cluster() {
     local number line options=("${@:2}")
     (($1 <= 3)) || options+=(--hosts $(($1 - 1)))
-    line=$(follow node-1 README.md "Three hosts in three commands" 1 "s|\$| ${options[*]}|") || return
+    line=$(follow node-1 README.md "On your servers" 1 "s|\$| ${options[*]}|") || return
     line=$(jq -r 'select(.step == "invite").detail.command' <<<"$line")
     for ((number = 2; number <= $1; number++)); do
         as_user "node-$number" "$line" >&2

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the README promises, on three empty machines, with only its commands. The stage long runs this file again on Debian 12.
+# What the README promises, on three empty machines, with its commands and those of the guides. The stage long runs this file again on Debian 12.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
@@ -34,7 +34,7 @@ is_up_for_cx() {
     on node-1 cx-health services "$1" --all --json | jq -e '.checks | length > 0 and all(.status == "ok")'
 }
 
-# ledger: the minutes in which the README's cron job ran, on whichever host.
+# ledger: the minutes in which the cron job ran, on whichever host.
 ledger() {
     cat "$MACHINES"/node-*/var/log/ledger 2>/dev/null | sort -n
 }
@@ -73,7 +73,7 @@ break_three_things() {
     make_cluster 3
 
     # A busy test machine fails the check of the CPU, and with it the status.
-    run --separate-stderr follow node-1 README.md "Three hosts in three commands" 2 's/^caxton status/& || [ $? = 1 ]/'
+    run --separate-stderr follow node-1 README.md "On your servers" 3 's/^caxton status/& || [ $? = 1 ]/'
     assert_success
     assert_json 'select(.members) | [.members[] | [.node_id, .status]] | sort' '[["node-1","alive"],["node-2","alive"],["node-3","alive"]]'
     for name in node-{1,2,3}; do
@@ -110,7 +110,9 @@ ends_within_days() {
 
 @test "readme: the cron line runs its job" {
     local name line
-    line=$(sed -n 's/^    0 3 \(.*cx-lock run.*\)/* * \1/p' "$CX_ROOT/README.md") # every minute, not every night
+    # Every minute, not every night. A later test has the line with its own name, and its beat.
+    line=$(block doc/reference/jobs.md "A line that must stay" |
+        sed -n "s,^echo '0 3 \(.* lock run\) import \(--once [^ ]*\) .*,* * \1 report \2 -- /usr/local/bin/nightly-report,p")
     for name in node-{1,2,3}; do
         install /dev/stdin "$MACHINES/$name/usr/local/bin/nightly-report" <<<$'#!/bin/sh\necho $(($(date +%s) / 60)) >>/var/log/ledger'
         as_user "$name" 'sudo tee /etc/cron.d/report; sudo systemctl enable --quiet --now cron' <<<"$line" >&2
@@ -120,10 +122,10 @@ ends_within_days() {
 
 @test "readme: the work queue calls the address, also after a failure and from another server" {
     echo 500 >"$HOOKED/status"
-    follow node-1 README.md "A work queue" 1 "s,https://example.com/,$HOOK/first," >&2
+    follow node-1 doc/agents.md "Background jobs" 1 "s,https://example.com/,$HOOK/first," >&2
     wait_until 60 grep -q '"/first"' "$HOOKED/received"
     rm "$HOOKED/status"
-    as_user node-3 "sudo $(block README.md "A work queue" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
+    as_user node-3 "$(block doc/agents.md "Background jobs" | tail -n 1 | sed "s,https://example.com/,$HOOK/second,")" >&2
 
     wait_until 60 grep -q '"/second"' "$HOOKED/received"
     is_called_again() { (($(grep -c '"/first"' "$HOOKED/received") > 1)); }
@@ -254,7 +256,8 @@ has_called() {
 }
 
 @test "readme: with a local receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
-    follow node-1 README.md "A mail when" 1 's,^caxton edit alerts --from -,sudo install -m 644 /dev/stdin /etc/caxton/policies/alerts.yaml,' >&2
+    follow node-1 doc/alerts.md "Who is notified" 1 's,^sudo caxton edit alerts --merge -,sudo install -m 644 /dev/stdin /etc/caxton/policies/alerts.yaml,' >&2
+    as_user node-1 'caxton alerts test send_alert' >&2
     wait_until 30 has_mail test
 
     break_three_things shop wiki node-3
@@ -264,7 +267,7 @@ has_called() {
 }
 
 @test "readme: with the receiver in the settings, they do too, also for the first host, and so does a disk that fills up" {
-    follow node-1 README.md "A mail when" >&2
+    follow node-1 doc/alerts.md "Who is notified" >&2
     on node-1 rm /etc/caxton/policies/alerts.yaml
     copy_certificate node-1 node-{2,3} # for the next test, in which node-1 is off
     on node-2 fallocate --length 540M /var/lib/caxton/ballast

@@ -1,0 +1,85 @@
+#!/usr/bin/python3
+"""manual.py [ROOT]: prints a line for each flaw of the manual and the changelog. The exit status is 1 if there is one."""
+import functools
+import os
+import pathlib
+import re
+import sys
+
+INDEX = pathlib.Path("doc/README.md")
+GUIDE_WORDS = 1200
+CHANGE_CHARACTERS = 160
+LINK = re.compile(r'(?:\]\(|\bsrc(?:set)?=")(?![a-z]+:)([^)"\s]+)')
+HINT = re.compile(r"\bdoc/(?:cx/doc/)?((?:reference/)?[\w-]+\.md(?:#[\w-]+)?)")
+
+
+def read_prose(page):
+    return re.sub(r"(?ms)^ *```.*?^ *```", "", page.read_text("utf-8"))
+
+
+@functools.cache
+def list_anchors(page):
+    """Returns the anchors as GitHub makes them: a repeated heading gets a number."""
+    titles = [re.sub(r"\]\([^)]*\)|[^\w -]", "", title).lower().replace(" ", "-") for title in re.findall(r"(?m)^#+ (.*)", read_prose(page))]
+    return {f"{title}-{titles[:i].count(title)}" if title in titles[:i] else title for i, title in enumerate(titles)}
+
+
+def resolves(page, link):
+    name, _, anchor = link.partition("#")
+    target = page.parent / name if name else page
+    return target.exists() and (not anchor or anchor in list_anchors(target))
+
+
+def find_files(*patterns):
+    return sorted(path for pattern in patterns for path in pathlib.Path().glob(pattern) if path.is_file())
+
+
+def list_pages(text):
+    return {INDEX.parent / link.partition("#")[0] for link in LINK.findall(text) if ".md" in link}
+
+
+def check_links():
+    for page in find_files("*.md", "doc/**/*.md", "runbooks/*.md"):
+        links = LINK.findall(re.sub(r"`[^`\n]*`", "", read_prose(page)))
+        yield from (f"{page}: broken link {link}" for link in links if not resolves(page, link))
+    for source in find_files("lib/**/*", "tools/**/*", "libexec/**/*", "runbooks/*", "share/**/*", "scripts/demo"):
+        links = HINT.findall(source.read_text("utf-8", "replace"))
+        yield from (f"{source}: broken link doc/{link}" for link in links if not resolves(INDEX, link))
+
+
+def check_index():
+    listed = list_pages(read_prose(INDEX)) | {INDEX}
+    yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed)
+
+
+def check_guides():
+    """The pages of the start count as guides."""
+    versions = re.findall(r"(?m)^(?:## |VERSION := )(\d+\.\d+\.\d+)", "".join(map(read_prose, find_files("CHANGELOG.md", "Makefile"))))
+    guides = list_pages(re.search(r"(?s)\n## Start\n.*\n## Reference\n", read_prose(INDEX))[0])
+    for page in sorted(filter(pathlib.Path.exists, guides)):
+        text = page.read_text("utf-8")
+        if len(text.split()) > GUIDE_WORDS:
+            yield f"{page}: {len(text.split())} words, over {GUIDE_WORDS}"
+        yield from (f"{page}: names version {name}" for name in sorted(set(re.findall(r"\d+(?:\.\d+)+", text)) & set(versions)))
+
+
+def check_changelog():
+    seen, kind = set(), None
+    for number, line in enumerate(pathlib.Path("CHANGELOG.md").read_text("utf-8").splitlines(), 1):
+        if version := re.match(r"## ([\w.]+)", line):
+            if version[1] in seen:
+                yield f"CHANGELOG.md:{number}: a second {version[1]}"
+            seen.add(version[1])
+        if line.startswith("#"):
+            kind = re.fullmatch("### (Added|Changed|Fixed|Security)", line)
+        elif line.startswith("- ") and not kind:
+            yield f"CHANGELOG.md:{number}: not under Added, Changed, Fixed or Security"
+        elif len(line) > CHANGE_CHARACTERS:
+            yield f"CHANGELOG.md:{number}: over {CHANGE_CHARACTERS} characters"
+
+
+if __name__ == "__main__":
+    os.chdir(sys.argv[1] if sys.argv[1:] else pathlib.Path(__file__).resolve().parents[1])
+    flaws = [*check_links(), *check_index(), *check_guides(), *check_changelog()]
+    sys.stdout.writelines(f"{flaw}\n" for flaw in flaws)
+    sys.exit(bool(flaws))
