@@ -29,6 +29,10 @@ jq() {
     return "${output##*.}"
 }
 
+# typed_name: this script as the person has typed it, such as `caxton backup drill` for dr-drill.
+typed_name=${0##*/}
+[[ ${CX_WORDS-} != "$typed_name="* ]] || typed_name=${CX_WORDS#*=}
+
 # ---- errors, in the same form as those of the tools (lib/base/err.h)
 
 # exit_status_of CODE: sets status to the exit status of an error code.
@@ -52,7 +56,7 @@ exit_status_of() {
 tell_error() {
     exit_status_of "$1"
     if [[ -t 2 ]]; then
-        echo "${0##*/}: $2${3:+ ($3)}" >&2
+        echo "$typed_name: $2${3:+ ($3)}" >&2
     else
         jq -nc --arg code "$1" --arg message "$2" --arg hint "${3-}" --argjson exit "$status" \
             '{error: {code: $code, message: $message, hint: $hint, exit: $exit}}' >&2

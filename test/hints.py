@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""hints.py ROOT: checks the commands that messages name against what the programs say of themselves.
+"""hints.py ROOT: checks the commands that messages and guides name against what the programs say of themselves.
 
-Reads the texts of cx_hint, cx_remark and cx_fail in lib and tools, and the quoted texts of give_up, say, advise, leaves and
-todo in scripts and runbooks. Prints a line for each command or option that does not exist, and then ends with status 1.
+Reads all texts in lib and tools, the messages of scripts and runbooks, and the code in the README, the guides and the pages of
+the runbooks. Prints a line for each command or option that does not exist, and for each command that is named by its tool and
+not by its caxton words. It then ends with status 1.
 """
 import functools
 import json
@@ -14,15 +15,24 @@ from pathlib import Path
 from typing import Iterator
 
 LITERAL = r'"(?:[^"\\]|\\.)*"'
-C_CALL = re.compile(r"\bcx_(?:hint|remark|fail)\((?:" + LITERAL + r'|[^";])*;')
-C_TEXT = re.compile(r"(?:" + LITERAL + r"\s*)+")
-SHELL_CALL = re.compile(r"\b(?:give_up|give_up_step|fail_step|say|advise|leaves|todo\+=|hint=)(?:.*\\\n)*.*")
+C_TOKEN = re.compile(r"/\*.*?\*/|'(?:[^'\\]|\\.)'|((?:" + LITERAL + r"\s*)+)", re.S)
+SHELL_CALL = re.compile(r"\b(?:give_up|give_up_step|fail_step|say|advise|leaves|finding|add_cause|add_missing|note_problem|explained=|todo\+=|hint=)(?:.*\\\n)*.*")
 SUBSTITUTION = re.compile(r"\$\((?:[^()]|\([^()]*\))*\)")
 MENTION = re.compile(r"(?<![\w/.-])(caxton|cx-[a-z]+) ((?:(?!caxton |cx-)[^;,|&`()'\"])*)")
 # Words that follow the name of a program in a sentence about it.
 PROSE = set("""a after alone and are as at before but by can could did does ended ends failed for from had has have here if in is
     it may must needs not of on only or ran reads running runs says should start starts that the then there to
     was when which will with without""".split())
+# Daemons and helpers, which nobody types.
+STARTED_BY_CX = {"cx-ca serve", "cx-config follow", "cx-gossip agent", "cx-health watch", "cx-node keep-undone", "cx-node run",
+                 "cx-runs tick", "cx-starter serve"}
+# Texts that name a tool and are no advice, as "FILE: TEXT".
+NO_ADVICE = re.compile("|".join((
+    r"lib/schedule/host_timers.c",  # what timers run
+    r"lib/cli/ids.c|tools/config/answer.c|tools/runs/.*`cx-lock run`",  # for the authors of scripts
+    r"\S+: (cx-backup (create|copy|prune)|cx-config apply|cx-drain enter %s)$",  # the stored holder of a lock
+    r"\S+: (cx-config pull( %s)?|cx-starter check)$",  # a child process that has failed
+)))
 
 Commands = dict[tuple[str, ...], set[str]]  # the words of a command: its options
 
@@ -88,27 +98,54 @@ def faults(program: str, words: list[str]) -> Iterator[str]:
         yield from unknown_options(rest, options_of_script(match))
 
 
+def names_tool(program: str, words: list[str]) -> bool:
+    """Whether a person is told to type a command of a tool."""
+    if program == "caxton" or shutil.which(program) is None:
+        return False
+    match = longest_match(list(commands_of(program)), words)
+    return match is not None and " ".join((program, *match)) not in STARTED_BY_CX
+
+
 def texts_of(path: Path) -> Iterator[str]:
     source = path.read_text()
-    if path.suffix == ".c":
-        for call in C_CALL.findall(source):
-            for text in C_TEXT.findall(call):
-                yield "".join(part[1:-1] for part in re.findall(LITERAL, text))
+    if path.suffix in (".c", ".h"):
+        for text in C_TOKEN.findall(source):
+            yield "".join(part[1:-1] for part in re.findall(LITERAL, text)).replace("\\n", " ")
+    elif path.suffix == ".md":
+        for number, part in enumerate(re.split(r"^ *```.*\n", source, flags=re.M)):
+            lines = part.replace("\\\n", " ").splitlines() if number % 2 else re.findall(r"`([^`]+)`", part)
+            yield from (text for line in lines for text in line.split(" # "))
+    elif path.suffix == ".html":
+        yield from re.findall(r"<code>(.*?)</code>", source)
+    elif path.suffix == ".jq":
+        yield from re.findall(LITERAL, source)
     else:
         for call in SHELL_CALL.findall(source):
             yield from (text[1:-1].replace("\\`", "`") for text in re.findall(LITERAL, SUBSTITUTION.sub("X", call)))
 
 
+def guides(root: Path) -> list[Path]:
+    """The pages that the manual's index lists above its reference."""
+    index = root / "doc/README.md"
+    text = index.read_text().split("\n## Reference")[0] if index.exists() else ""
+    return [root / "doc" / name for name in re.findall(r"\]\(([a-z-]+\.md)\)", text.partition("\n## ")[2])]
+
+
 def main() -> int:
     root = Path(sys.argv[1])
-    patterns = ("lib/**/*.c", "tools/**/*.c", "libexec/**/*", "scripts/*", "runbooks/*")
-    paths = [path for pattern in patterns for path in root.glob(pattern) if path.is_file() and not path.is_symlink() and path.suffix not in (".md", ".jq")]
+    patterns = ("lib/**/*.[ch]", "tools/**/*.[ch]", "libexec/**/*", "scripts/*", "runbooks/*", "share/www/*.html", "README.md")
+    paths = {path for pattern in patterns for path in root.glob(pattern) if path.is_file() and not path.is_symlink()}
+    paths.update(guides(root))
     checked = failed = 0
     for path in sorted(paths):
         for text in texts_of(path):
             for program, rest in MENTION.findall(text):
                 checked += 1
-                for fault in faults(program, re.split(r"[.:?](?: |$)", rest)[0].split()):
+                words = re.split(r"[.:?](?: |$)", rest)[0].split()
+                found = list(faults(program, words))
+                if not found and names_tool(program, words) and not NO_ADVICE.match(f"{path.relative_to(root)}: {text}"):
+                    found = ["use its caxton words"]
+                for fault in found:
                     failed += 1
                     print(f"{path.relative_to(root)}: {program} {rest.strip()}: {fault}")
     print(f"{checked} commands, {failed} faults")

@@ -71,7 +71,7 @@ def commands_of(text):
     code = [line for block in re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S) for line in block.splitlines()]
     code += re.findall(r"`([^`\n]+)`", re.sub(r"^```.*?^```", "", text, flags=re.M | re.S))
     for line in code:
-        line = re.sub(r"^((CX_REMOTE_TIMEOUT=\d+ )?caxton on-node \S+ -- |ssh HOST )", "", line.split("  #")[0].strip())
+        line = re.sub(r"^(sudo |(CX_REMOTE_TIMEOUT=\d+ )?caxton on-node \S+ -- |ssh HOST )+", "", line.split("  #")[0].strip())
         if re.match(r"((scripts|runbooks)/)?(" + "|".join(scripts()) + r")( |$)", line):
             yield line
         if re.match(r"(cx-[a-z]+|caxton) [a-z]", line) and not re.match(r"cx-\w+ cx-", line):

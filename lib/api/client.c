@@ -101,7 +101,7 @@ static bool explain_failure(const cx_api *api, const cx_api_node *node, const cx
     else if (err->code == CX_UNAVAILABLE && strcmp(node->node_id, api->config->node_id) == 0)
         cx_advise_start(err, api->config->run_dir, "cx-node");
     else if (err->code == CX_UNAVAILABLE && err->hint[0] == '\0')
-        cx_hint(err, "is cx-node running there? cx-gossip members shows who is alive");
+        cx_hint(err, "is cx-node running there? caxton cluster members shows who is alive");
     return cx_api_wrap(err, node);
 }
 

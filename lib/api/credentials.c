@@ -256,8 +256,8 @@ bool api_credentials_find(const cx_config *config, bool for_person, api_credenti
         /* A new certificate for somebody who has one elsewhere could end the rights of that one. */
         return cx_hint(err,
                        "copy that directory from the host where you have your certificate; who has "
-                       "none: as root on the CA's host, cx-ca issue --operator NAME --role "
-                       "operator --output NAME, and copy NAME here as ~/.config/caxton");
+                       "none: as root on the CA's host, caxton security issue --operator NAME "
+                       "--role operator --output NAME, and copy NAME here as ~/.config/caxton");
     }
     credentials->ca = choose_path(folder, config->cert_dir, "ca.crt");
     if (is_host_ahead(config, credentials->ca, credentials->cert)) {

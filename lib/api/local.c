@@ -51,8 +51,8 @@ bool cx_local_check_role(const cx_config *config, const json_t *request, cx_role
     cx_fail(err, CX_PERMISSION, "only root, or a person with the role %s, may %s",
             cx_role_word(role), action);
     return cx_hint(err,
-                   "use sudo, or a certificate in ~/.config/caxton: on the CA's host, cx-ca issue "
-                   "--operator %s --role %s makes one",
+                   "use sudo, or a certificate in ~/.config/caxton: on the CA's host, sudo caxton "
+                   "security issue --operator %s --role %s makes one",
                    is_signed ? who->name : "NAME", cx_role_word(role));
 }
 

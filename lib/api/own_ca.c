@@ -75,6 +75,6 @@ bool api_has_own_ca(const cx_config *config, const char **unproven, cx_err *err)
     *unproven = config->ca_dir;
     return cx_fail(err, CX_PERMISSION, "the CA in %s is not used: root has pinned another one",
                    config->ca_dir) ||
-           cx_hint(err, "remove it; or, if it is the cluster's CA: sudo cx-config opt-out, then "
-                        "sudo cx-config opt-in");
+           cx_hint(err, "remove it; or, if it is the cluster's CA: sudo caxton config opt-out, "
+                        "then sudo caxton config opt-in");
 }

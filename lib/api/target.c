@@ -118,7 +118,7 @@ static bool find_member(cx_api *api, const char *node_id, cx_api_nodes *nodes, c
             return add_checked(nodes, node_id, cx_api_member_address(member),
                                cx_json_text_or_empty(member, "status"), err);
     cx_fail(err, CX_NOT_FOUND, "no member is named %s", node_id);
-    return cx_hint(err, "cx-gossip members lists them; an address has a port: HOST:PORT");
+    return cx_hint(err, "caxton cluster members lists them; an address has a port: HOST:PORT");
 }
 
 static bool find_alive(cx_api *api, cx_api_nodes *nodes, cx_err *err)

@@ -184,7 +184,10 @@ static bool unknown_option(const struct line *line, const char *text, size_t siz
         return cx_hint(err, "did you mean '%s'?", nearest);
     if (line->command == NULL)
         return cx_hint(err, "a command's own options follow it");
-    return cx_hint(err, "%s %s --help lists them", line->tool->program, line->command->name);
+
+    CX_AUTO(cx_free) char *typed = cx_cli_typed(line->tool->program, line->command->name);
+
+    return cx_hint(err, "%s --help lists them", typed);
 }
 
 /* ---- values */
@@ -388,16 +391,18 @@ static bool check_arguments(const struct line *line, cx_err *err)
 {
     const cx_command *command = line->command;
     bool unlimited = command->arguments != NULL && command->arguments_max == 0;
+    CX_AUTO(cx_free) char *typed = cx_cli_typed(line->tool->program, command->name);
+    const char *words = strchr(typed, ' ') != NULL ? strchr(typed, ' ') + 1 : typed;
 
     if (line->arg_count < command->arguments_min)
-        cx_fail(err, CX_USAGE, "%s: missing argument: %s", command->name,
+        cx_fail(err, CX_USAGE, "%s: missing argument: %s", words,
                 command->arguments != NULL ? command->arguments : "");
     else if (!unlimited && line->arg_count > command->arguments_max)
-        cx_fail(err, CX_USAGE, "%s: unexpected argument '%.64s'", command->name,
+        cx_fail(err, CX_USAGE, "%s: unexpected argument '%.64s'", words,
                 line->args[command->arguments_max]);
     else
         return true;
-    return cx_hint(err, "see %s %s --help", line->tool->program, command->name);
+    return cx_hint(err, "see %s --help", typed);
 }
 
 static bool parse_line(struct line *line, cx_err *err)
@@ -473,8 +478,11 @@ static bool run_command(struct line *line, int *status, cx_err *err)
     done = done && cx_cli_run(&run, line->options, err);
     if (!done && err->code == CX_OK)
         cx_fail(err, CX_INTERNAL, "%s failed without a reason", line->command->name);
-    if (!done && !line->command->is_daemon)
-        cx_advise_on_node(err, run.config_path, run.program, line->command->name);
+    if (!done && !line->command->is_daemon) {
+        CX_AUTO(cx_free) char *typed = cx_cli_typed(run.program, line->command->name);
+
+        cx_advise_on_node(err, run.config_path, run.program, line->command->name, typed);
+    }
     if (done)
         *status = run.exit_status != 0 ? run.exit_status : run.answer_no ? 1 : 0;
     else

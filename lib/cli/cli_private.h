@@ -29,6 +29,10 @@ const cx_id_kind *cx_cli_option_ids(const cx_option *option);
 /* Calls the command: once, or as often as the ids on stdin need. */
 CX_MUST_CHECK bool cx_cli_run(cx_run *run, const void *options, cx_err *err);
 
+/* Names a command as the person has typed it: "caxton alerts" if caxton has run it, else "cx-health alerts". Caller owns the text. */
+char *cx_cli_typed(const char *program, const char *command);
+/* Returns the name that begins a message on a terminal: "caxton" if that has run the program. */
+const char *cx_cli_speaker(const char *program);
 /* All commands, or those that begin with the word `family` (NULL: all). Caller owns the text. */
 char *cx_cli_overview(const cx_cli_tool *tool, const char *family);
 char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command);

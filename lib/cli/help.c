@@ -1,10 +1,12 @@
 /* Makes the overview, --help and --describe from a tool's table of commands. */
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "cli/cli_private.h"
 
 enum {
-    LINE_WIDTH = 90,
+    LINE_WIDTH = 80,
     OPTION_WIDTH = 28, /* of the left column of options */
 };
 
@@ -150,13 +152,37 @@ static json_t *describe_statuses(void)
     return statuses;
 }
 
+/* Returns the row by which caxton has run this program, such as "cx-restore run=caxton restore"; else NULL. */
+static const char *find_row(const char *program)
+{
+    const char *row = getenv("CX_WORDS");
+
+    return row != NULL && cx_starts_with(row, program) && strchr(row, '=') != NULL ? row : NULL;
+}
+
+char *cx_cli_typed(const char *program, const char *command)
+{
+    CX_AUTO(cx_free) char *own = cx_format("%s %s", program, command);
+    const char *row = find_row(program);
+    size_t size = row != NULL ? strcspn(row, "=") : 0;
+
+    if (row == NULL || strncmp(own, row, size) != 0 || (own[size] != ' ' && own[size] != '\0'))
+        return CX_TAKE(own);
+    return cx_format("%s%s", row + size + 1, own + size);
+}
+
+const char *cx_cli_speaker(const char *program)
+{
+    return find_row(program) != NULL ? "caxton" : program;
+}
+
 char *cx_cli_overview(const cx_cli_tool *tool, const char *family)
 {
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
+    CX_AUTO(cx_free) char *typed = cx_cli_typed(tool->program, family == NULL ? "COMMAND" : family);
     size_t width = 0;
 
-    cx_buffer_addf(&out, "Usage: %s %s [options] [arguments]\n\n", tool->program,
-                   family == NULL ? "COMMAND" : family);
+    cx_buffer_addf(&out, "Usage: %s [options] [arguments]\n\n", typed);
     add_wrapped(&out, tool->summary, 0);
     cx_buffer_add_text(&out, "\nCommands:\n");
     for (size_t i = 0; tool->commands[i] != NULL; i++)
@@ -168,8 +194,9 @@ char *cx_cli_overview(const cx_cli_tool *tool, const char *family)
         cx_buffer_addf(&out, "  %-*s  ", (int)width, tool->commands[i]->name);
         add_wrapped(&out, tool->commands[i]->summary, width + 4);
     }
-    cx_buffer_addf(&out, "\nSee %s COMMAND --help; also: --version, --describe (JSON).\n",
-                   tool->program);
+    cx_buffer_addf(&out, "\nSee %s%s\n", typed,
+                   family != NULL ? " COMMAND --help."
+                                  : " --help; also: --version, --describe (JSON).");
     return cx_buffer_take_text(&out);
 }
 
@@ -177,8 +204,9 @@ char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
 {
     const cx_id_kind *kind = cx_id_kind_find(command->ids.kind);
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
+    CX_AUTO(cx_free) char *typed = cx_cli_typed(tool->program, command->name);
 
-    cx_buffer_addf(&out, "Usage: %s %s [options]%s%s\n\n", tool->program, command->name,
+    cx_buffer_addf(&out, "Usage: %s [options]%s%s\n\n", typed,
                    command->arguments != NULL ? " " : "",
                    command->arguments != NULL ? command->arguments : "");
     add_wrapped(&out, command->summary, 0);
@@ -201,7 +229,7 @@ char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
         add_option(&out, option);
     cx_buffer_add_text(
         &out,
-        "\nExit status: 0 for success or yes, 1 if the answer is no, else as in sysexits.h:\n64 "
+        "\nExit status: 0 for success or yes, 1 for no, else as in sysexits.h:\n64 "
         "usage, 65 bad data, 66 not found, 69 unavailable, 70 internal, 73 can't create,\n74 input "
         "or output, 75 try again, 76 protocol, 77 permission, 78 configuration.\n");
     return cx_buffer_take_text(&out);

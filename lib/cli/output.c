@@ -439,7 +439,7 @@ void cx_cli_report(const char *program, const cx_command *command, const cx_err 
     if (err->message[0] == '\0')
         return;
     if (isatty(STDERR_FILENO)) {
-        report_to_people(program, err, "");
+        report_to_people(cx_cli_speaker(program), err, "");
         return;
     }
     /* This daemon logs to a file. People who ask systemd see only the journal, so the error goes
@@ -542,7 +542,7 @@ void cx_remark(const cx_run *run, const char *format, ...)
         text[0] = '\0';
     va_end(arguments);
     if (isatty(STDERR_FILENO)) {
-        cx_buffer_addf(&out, "%s: ", run->program);
+        cx_buffer_addf(&out, "%s: ", cx_cli_speaker(run->program));
         add_clean(&out, text);
         cx_buffer_add_text(&out, "\n");
     } else {

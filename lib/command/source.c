@@ -25,9 +25,9 @@ static bool read_identity(const char *folder, cx_source_need need, cx_source *so
     if (source->identities != NULL || need == CX_SOURCE_ANY)
         return true;
     cx_fail(err, CX_USAGE, "--identity is missing, and %s does not exist", own);
-    return cx_hint(err, "%suse identity.txt of cx-backup keygen, or the recovery kit: --kit FILE",
-                   geteuid() != 0 ? "only root opens the backups of a host: run this with sudo, or "
-                                  : "");
+    return cx_hint(
+        err, "%suse identity.txt of caxton backup keygen, or the recovery kit: --kit FILE",
+        geteuid() != 0 ? "only root opens the backups of a host: run this with sudo, or " : "");
 }
 
 static bool read_trusted_key(const char *folder, cx_source_need need, cx_source *source,

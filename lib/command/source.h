@@ -46,7 +46,8 @@ typedef struct cx_source_options {
          "whose backup; default: this node's, else the only one's there"},                         \
     {                                                                                              \
         "name", CX_TEXT(type, field.name), "NAME", NULL,                                           \
-            "of a service or of directories, as cx-backup list names them; default: the one that " \
+            "of a service or of directories, as caxton backup list names them; default: the one "  \
+            "that "                                                                                \
             "has the path, else the node's own"                                                    \
     }
 

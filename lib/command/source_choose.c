@@ -41,7 +41,9 @@ static bool choose_newest(cx_source *source, const char *name, const char *befor
             : at != NULL   ? at
                            : "");
     return source->backups.count > 0 &&
-           cx_hint(err, "cx-backup list shows the backups, and --name chooses among their names");
+           cx_hint(
+               err,
+               "sudo caxton backup list shows the backups, and --name chooses among their names");
 }
 
 /* ---- by path */
@@ -183,7 +185,7 @@ static bool choose_by_path(cx_source *source, cx_manifest **manifest, cx_err *er
                 source->repo->node_id, cx_dest_name(source->repo->dest),
                 source->limit_ms != INT64_MAX ? " up to " : "",
                 source->limit_ms != INT64_MAX ? source->options.at : "", source->options.path);
-        return cx_hint(err, "cx-backup find NAME searches all directories of all backups");
+        return cx_hint(err, "sudo caxton backup find NAME searches all directories of all backups");
     }
     for (size_t i = 0; search.best_match == MATCH_PART && i < search.matches.count; i++)
         if (strcmp(search.matches.items[i], search.best) != 0)

@@ -47,7 +47,7 @@ static bool is_active(const char *unit)
 bool cx_advise_configuration(cx_err *err, const char *path)
 {
     if (strcmp(path, cx_config_default) != 0)
-        return cx_hint(err, "--config FILE or $CX_CONFIG names it; cx-join init writes one");
+        return cx_hint(err, "--config FILE or $CX_CONFIG names it; caxton init writes one");
 
     CX_AUTO(cx_free) char *cert = cx_person_path("operator.crt");
     CX_AUTO(cx_free) char *own = cx_person_path("config.yaml");
@@ -72,10 +72,9 @@ bool cx_advise_start(cx_err *err, const char *run_dir, const char *unit)
     CX_AUTO(cx_free) char *node = NULL;
 
     if (is_local(run_dir, &folder, &node))
-        return cx_hint(err, "local-cluster start %s --dir %s", node, folder);
+        return cx_hint(err, "caxton local-cluster start %s --dir %s", node, folder);
     if (strcmp(run_dir, run_dir_default) != 0)
-        return cx_hint(
-            err, "start cx-gossip agent and cx-node run, or check run_dir in the configuration");
+        return cx_hint(err, "run caxton server start, or check run_dir in the configuration");
     if (access(cx_config_default, F_OK) < 0 && errno == ENOENT)
         return cx_advise_configuration(err, cx_config_default);
     if (!cx_exists("/run/systemd/system"))
@@ -93,7 +92,8 @@ bool cx_advise_restart(cx_err *err, const char *run_dir, const char *unit)
     if (err->code != CX_BUSY)
         return false;
     if (is_local(run_dir, &folder, &node))
-        return cx_hint(err, "it runs already; local-cluster restart %s --dir %s", node, folder);
+        return cx_hint(err, "it runs already; caxton local-cluster restart %s --dir %s", node,
+                       folder);
     if (strcmp(run_dir, run_dir_default) == 0 && is_active(unit))
         return cx_hint(err, "it runs already; %ssystemctl restart %s", cx_as_root(), unit);
     return cx_hint(err, "it runs already; end that process first");

@@ -68,8 +68,8 @@ bool cx_config_write(const char *path, const json_t *values, cx_err *err)
         names[i] = cx_json_text_or_empty(json_array_get(keys, i), "key");
     if (!cx_json_only_keys(values, "configuration", names, err))
         return false;
-    cx_buffer_add_text(&text,
-                       "# Configuration of a Caxton node; `cx-config keys` explains each key.\n");
+    cx_buffer_add_text(
+        &text, "# Configuration of a Caxton node; `caxton config keys` explains each key.\n");
     for (size_t i = 0; i < count; i++) {
         const json_t *value = json_object_get(values, names[i]);
 

@@ -42,11 +42,10 @@ static char *resolve(const cx_rules *rules, const cx_conf_node *node, const char
     bool is_missing = stat(path, &about) < 0 ? errno != EACCES : !S_ISREG(about.st_mode);
 
     if (is_missing && rules->tree != NULL)
-        cx_rule_blame(
-            rules, node, where,
-            "add the file, or fetch it with cx-config pull; one that each host has by itself "
-            "needs its absolute path",
-            "the settings have no file %.128s", reference);
+        cx_rule_blame(rules, node, where,
+                      "add the file, or fetch it with caxton config pull; one that each host has "
+                      "by itself needs its absolute path",
+                      "the settings have no file %.128s", reference);
     if (is_missing && may_be_text)
         return cx_strdup(reference);
     json_object_set_new(rules->references, reference, cx_json_text(path));

@@ -142,7 +142,8 @@ bool cx_need_host(const char *path, cx_err *err)
            !cx_config_is_workstation(config) || cx_fail(err, CX_UNAVAILABLE, "%s", no_host);
 }
 
-void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command)
+void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command,
+                       const char *typed)
 {
     static const char *const places[] = {"/etc/caxton", "/var/lib/caxton", "/var/log/caxton",
                                          "/run/caxton"};
@@ -158,5 +159,5 @@ void cx_advise_on_node(cx_err *err, const char *path, const char *program, const
         cx_wrap(err, "this needs the host of %s", is_of_ca ? "the CA" : "a node");
     else if (strstr(err->message, no_host) == NULL)
         return;
-    cx_hint(err, "caxton on-node NODE -- %s %s …", program, command);
+    cx_hint(err, "caxton on-node NODE -- %s …", typed);
 }

@@ -96,7 +96,7 @@ bool cx_health_silence_ended(cx_health_store *store, const char *id, const char 
         return false;
     if (found == NULL) {
         cx_fail(err, CX_NOT_FOUND, "there is no silence %.64s", id);
-        return cx_hint(err, "cx-health alerts lists them");
+        return cx_hint(err, "caxton alerts lists them");
     }
     if (!cx_time_parse(cx_json_text_or_empty(found, "ends_at"), &ends_ms, err))
         return false;

@@ -39,7 +39,7 @@ bool cx_health_store_open(const char *data_dir, bool read_only, cx_health_store 
 
     if (read_only && !cx_exists(path)) {
         cx_fail(err, CX_NOT_FOUND, "%s: no watcher has run here", path);
-        return cx_hint(err, "start the daemon: cx-health watch");
+        return cx_hint(err, "start it: sudo systemctl start cx-health-watch");
     }
     if (!cx_db_open(path, migrations, CX_COUNT(migrations), read_only, &new_store->db, err))
         return false;

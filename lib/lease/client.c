@@ -411,7 +411,7 @@ bool cx_lease_granters(cx_api *api, int64_t timeout_ms, cx_api_nodes *nodes, int
     }
     if (nodes->count == 0)
         return cx_fail(err, CX_UNAVAILABLE, "no member has a node API") ||
-               cx_hint(err, "is cx-node running? cx-gossip members shows who is there");
+               cx_hint(err, "is cx-node running? caxton cluster members shows who is there");
     /* Each vote tells how many nodes there are: members that only gossip tells of may have been invented. */
     *expected = cx_api_least_nodes(api);
     return true;
@@ -429,7 +429,7 @@ bool cx_lease_open(cx_api *api, const cx_api_nodes *nodes, int64_t expected,
         return false;
     if (request->ttl_ms < CX_LEASE_TTL_MIN_MS || request->ttl_ms > CX_LEASE_TTL_MAX_MS)
         return cx_fail(err, CX_INVALID, "ttl: 1s to 24h") ||
-               cx_hint(err, "to keep a lease for longer, renew it, as cx-lock run does");
+               cx_hint(err, "to keep a lease for longer, renew it, as caxton lock run does");
     client->api = api;
     client->name = cx_strdup(request->name);
     client->owner = cx_strdup(request->owner);

@@ -109,7 +109,7 @@ bool cx_lease_fail_lost(const cx_lease_client *client, cx_err *err)
 bool cx_lease_hint_majority(int64_t expected, cx_err *err)
 {
     if (expected != 2)
-        return cx_hint(err, "cx-gossip members shows who is alive");
+        return cx_hint(err, "caxton cluster members shows who is alive");
     return cx_hint(err, "a cluster of two needs both hosts. If the other one is lost for good: "
                         "sudo caxton recover --take-over");
 }

@@ -94,8 +94,8 @@ const char *cx_identity_role_word(const cx_identity *identity)
 static bool advise_role(cx_err *err, const char *name, const char *role)
 {
     return cx_hint(err,
-                   "as root on the CA's host: cx-ca issue --operator %s --role %s --output "
-                   "~/.config/caxton",
+                   "as root on the CA's host: caxton security issue --operator %s --role %s "
+                   "--output ~/.config/caxton",
                    name != NULL ? name : "NAME", role);
 }
 

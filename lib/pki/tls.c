@@ -350,13 +350,13 @@ static void advise_renewal(const cx_tls *tls, X509 *cert, cx_err *err)
 
     if (cx_cert_identity(cert, &identity, &(cx_err){0}) && identity.kind == CX_IDENTITY_NODE)
         cx_hint(err,
-                "`sudo caxton security renew-host`; for this file alone: cx-ca renew --cert %s "
-                "--key %s",
+                "`sudo caxton security renew-host`; for this file alone: caxton security renew "
+                "--cert %s --key %s",
                 tls->cert, tls->key);
     else
         cx_hint(err,
-                "cx-ca renew --cert %s --key %s; with --url https://HOST:8443 when the CA is on "
-                "another host",
+                "caxton security renew --cert %s --key %s; with --url https://HOST:8443 when the "
+                "CA is on another host",
                 tls->cert, tls->key);
 }
 

@@ -80,7 +80,7 @@ bool cx_token_parse(const char *text, cx_token *token, cx_err *err)
     *token = (cx_token){0};
     if (size <= sizeof prefix - 1 || size > CX_TOKEN_TEXT_MAX || !cx_starts_with(text, prefix)) {
         cx_fail(err, CX_TOKEN_INVALID, "this is not a join token: those begin with %s", prefix);
-        return cx_hint(err, "cx-ca token create makes one, on the CA's host");
+        return cx_hint(err, "sudo caxton security token create makes one, on the CA's host");
     }
     base64 = cx_strndup(text + sizeof prefix - 1, size - (sizeof prefix - 1));
     if (!cx_from_base64(base64, CX_TOKEN_TEXT_MAX, &bytes, &ignored) ||

@@ -307,7 +307,7 @@ bool cx_trust_is_newer_crl(const char *ca, const char *crl, const char *pem, boo
     *is_newer = has_newer;
     if (*is_newer && lacks_one)
         return cx_fail(err, CX_CERT_INVALID, "one of the CAs in %s would have no list", ca) ||
-               cx_hint(err, "if that CA is retired, run cx-ca refresh on this host");
+               cx_hint(err, "if that CA is retired, run sudo caxton security refresh on this host");
     return true;
 }
 

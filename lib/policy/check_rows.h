@@ -56,7 +56,7 @@ CHECK(DISK, "disk_usage", "node", .unit = "percent", .healthy = "< 85%",
 CHECK(AGENT_COUNT, "agent_count", "node", .unit = "agents", .healthy = "< max_agents", .warns_while = "",
       .flags = CX_IS_LISTED | CX_IS_CAPACITY,
       .meaning = "How many agents the node hosts. It only warns.",
-      .command = "cx-agents list --node {subject}")
+      .command = "caxton agents list --node {subject}")
 
 CHECK(QUEUE_DEPTH, "queue_depth", "node", .unit = "messages", .healthy = "< 10000", .warns_while = "",
       .flags = CX_IS_LOAD,
@@ -67,7 +67,7 @@ CHECK(FAILED_MESSAGES, "failed_messages", "node", .unit = "messages", .healthy =
       .flags = CX_IS_ADVISORY | CX_IS_INFORMATIONAL,
       .meaning = "How many failed messages the node keeps, and for which agents. It only warns, changes no exit "
                  "status and holds up no procedure.",
-      .command = "cx-queue messages list --state failed --node {subject}",
+      .command = "caxton messages list --state failed --node {subject}",
       .alerts = {{"messages_failed", "warning", "", "0s",
                   "a node keeps messages that have failed, until somebody retries or cancels them"}})
 
@@ -80,7 +80,7 @@ CHECK(DISK_FAILURES, "disk_failures", "node", .unit = "folders", .healthy = "< 1
 
 CHECK(DRAINED, "drained", "node", .unit = "seconds", .healthy = "< 2h", .warns_while = "", .flags = CX_IS_ADVISORY,
       .meaning = "How long the node has been drained or in maintenance. It only warns, and holds up no procedure.",
-      .command = "cx-drain exit {subject}",
+      .command = "caxton drain exit {subject}",
       .alerts = {{"node_left_drained", "warning", "", "0s", "a node has been drained or in maintenance for hours"}})
 
 CHECK(STORE_REACHABLE, "store_reachable", "node",
@@ -134,7 +134,7 @@ CHECK(BACKUP_AGE, "backup_age", "node", .unit = "seconds", .healthy = "< 26h", .
       .command = "sudo caxton runbook backup-failure", .runs_on_host = true)
 
 CHECK(BACKUP, "backup", "node",
-      .meaning = "Whether the last backup has worked and is not overdue, its timer runs, and cx-backup status has no finding; "
+      .meaning = "Whether the last backup has worked and is not overdue, its timer runs, and caxton backup status has no finding; "
                  "only where backups are set up.",
       .command = "sudo caxton runbook backup-failure", .runs_on_host = true,
       .alerts = {{"backup_failed", "warning", "", "30s", /* Somebody may be setting the timers up. */
@@ -156,7 +156,7 @@ CHECK(SETTINGS, "settings", "node",
                  "an apply or a start), could not apply it, has not opted in, does not run `cx-config follow`, or "
                  "lacks a service that they give it; and when a name or tag in `hosts:` fits no node. It names the "
                  "local files that override the settings, which are no fault. Only in clusters with settings.",
-      .command = "cx-config status",
+      .command = "caxton config status",
       /* Somebody may be opting the hosts in, or restarting the CA's host. */
       .alerts = {{"settings_not_in_force", "warning", "", "2m",
                   "a host does not use the cluster's newest settings, or they name a host that does not exist"}})
@@ -184,7 +184,7 @@ CHECK(CA_REACHABLE, "ca_reachable", "node",
 
 CHECK(CONFIGURATION, "configuration", "node", .unit = "files", .flags = CX_IS_SELF_JUDGED,
       .meaning = "Whether the certificates, keys, configuration and policies on disk can be loaded.",
-      .command = "sudo cx-config check", .runs_on_host = true,
+      .command = "sudo caxton config check", .runs_on_host = true,
       .alerts = {{"configuration_bad", "warning", "", "10s", /* Somebody may be at work on the file. */
                   "a certificate, key, configuration or policy on disk can't be loaded: the daemons go on with the "
                   "old one, but the next start will fail"},
@@ -194,7 +194,7 @@ CHECK(CONFIGURATION, "configuration", "node", .unit = "files", .flags = CX_IS_SE
 CHECK(WATCHER, "watcher", "node",
       .meaning = "Whether the host runs its watcher.",
       .alerts = {{"watcher_down", "warning", "", "30s",
-                  "a host is up and its watcher is not: start cx-health watch there"}})
+                  "a host is up and its watcher is not: run sudo systemctl start cx-health-watch there"}})
 
 CHECK(DELIVERY, "alert_delivery", "node", .unit = "alerts", .flags = CX_IS_SELF_JUDGED,
       .meaning = "Whether the receivers accept the alerts of the host's watcher.",
@@ -265,7 +265,7 @@ CHECK(REBOOT_DUE, "reboot_due", "node", .unit = "seconds", .healthy = "< 3d", .f
 CHECK(UPDATES, "updates", "node", .unit = "seconds", .healthy = "< 8d", .flags = CX_IS_HOST,
       .meaning = "How long the host has been behind the sources of apt: by an update that waits, is held or is kept back, "
                  "an unfinished installation, replaced code that still runs, or lists that can't be refreshed.",
-      .command = "sudo cx-health updates", .runs_on_host = true,
+      .command = "sudo caxton health updates", .runs_on_host = true,
       .alerts = {{"updates_overdue", "warning", "", "0s", "a host has been behind its updates for days"}})
 
 CHECK(HOST_WATCH, "host_watch", "node", .flags = CX_IS_HOST,
@@ -297,7 +297,7 @@ CHECK(ERROR_RATE, "error_rate", "agents", .unit = "percent", .healthy = "< 1%", 
 
 CHECK(ISOLATION, "agent_isolation", "agents", .unit = "agents",
       .meaning = "Warns of agents that the host can't isolate from the node's files.",
-      .command = "sudo cx-starter check", .runs_on_host = true)
+      .command = "sudo caxton agents isolation", .runs_on_host = true)
 
 CHECK(SIGNATURES, "agent_signatures", "agents", .unit = "agents",
       .meaning = "Warns of agents with placement `any` whose deployment nobody has signed.")
@@ -326,11 +326,11 @@ CHECK(PARTITION_DETECTED, "partition_detected", "cluster", .flags = CX_IS_FOR_AL
 CHECK(POLICY_CONSISTENCY, "policy_consistency", "cluster", .flags = CX_IS_FOR_ALERTS | CX_IS_ADVISORY,
       .meaning = "The hosts have different policies.",
       .alerts = {{"policies_differ", "warning", "", "10m",
-                  "the hosts have different alerts.yaml or health.yaml: cx-config apply gives every host the same"}})
+                  "the hosts have different alerts.yaml or health.yaml: caxton config apply gives every host the same"}})
 
 CHECK(HEARTBEAT, "heartbeat", "cluster", .flags = CX_IS_FOR_ALERTS | CX_IS_ADVISORY,
       .meaning = "Warns when three calls of a host's heartbeat have failed in a row.",
-      .command = "sudo cx-health test-action heartbeat",
+      .command = "sudo caxton alerts test heartbeat",
       .alerts = {{"heartbeat_failed", "warning", "", "2m",
                   "the heartbeat does not reach its service, which may then never report that all hosts are down"}})
 
@@ -348,12 +348,12 @@ CHECK(SERVICE_CRITICAL, "service_critical", "service", .flags = CX_IS_FOR_ALERTS
 
 CHECK(SERVICE_WARNING, "service_warning", "service", .flags = CX_IS_FOR_ALERTS,
       .meaning = "A check of a service warns, or has no result.",
-      .command = "cx-health services --all {subject}",
+      .command = "caxton health services --all {subject}",
       .alerts = {{"service_not_well", "warning", "", "5m", "a check of a service warns, or has no result"}})
 
 CHECK(SERVICE_BACKUP, "service_backup", "service", .flags = CX_IS_FOR_ALERTS,
       .meaning = "The last backup of a service has failed, or is too old.",
-      .command = "sudo cx-backup create --service {subject}", .runs_on_host = true,
+      .command = "sudo caxton backup create --service {subject}", .runs_on_host = true,
       .alerts = {{"service_backup_failed", "warning", "", "0s",
                   "the last backup of a service has failed, or is too old"}})
 

@@ -29,11 +29,11 @@ static char *format_command(const struct listing *listing, const char *words)
     CX_AUTO(cx_buffer_free) cx_buffer quoted = {0};
 
     if (listing->of_policy)
-        return cx_format("sudo cx-backup %s", words);
+        return cx_format("sudo caxton backup %s", words);
     cx_buffer_add_text(&quoted, "'");
     for (const char *at = listing->repo; *at != '\0'; at++)
         cx_buffer_add_text(&quoted, *at == '\'' ? "'\\''" : (char[]){*at, '\0'});
-    return cx_format("%scx-backup %s --repo %s'", listing->needs_root ? "sudo " : "", words,
+    return cx_format("%scaxton backup %s --repo %s'", listing->needs_root ? "sudo " : "", words,
                      (char *)quoted.data);
 }
 
@@ -144,7 +144,8 @@ static void add_unpruned(const struct listing *listing, int64_t wall_ms)
         const char *kind, *what, *remedy;
     } rows[] = {
         {"clock", "a clock is wrong, so old backups stay at",
-         "Set the clock of the storage or of this host, make a backup (`sudo cx-backup create`)"},
+         "Set the clock of the storage or of this host, make a backup (`sudo caxton backup "
+         "create`)"},
         {"refused", "deletes are refused at",
          "Allow that, or prune from another machine and give this destination \"pruned_elsewhere: "
          "true\""},

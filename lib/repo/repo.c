@@ -420,7 +420,7 @@ bool cx_repo_find_name(cx_repo *repo, const cx_stored_backups *all, cx_err *err)
         if (!is_same_name(all->items[0].name, all->items[i].name)) {
             cx_fail(err, CX_USAGE, "%s holds backups of %s and of %s", cx_dest_name(repo->dest),
                     all->items[0].name, all->items[i].name);
-            return cx_hint(err, "choose by --name; cx-backup list shows them");
+            return cx_hint(err, "choose by --name; sudo caxton backup list shows them");
         }
     repo->name = all->count > 0 ? cx_strdup(all->items[0].name) : NULL;
     return true;

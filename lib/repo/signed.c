@@ -65,9 +65,10 @@ static bool check_listed(const cx_earlier_key *earlier, const char *id, cx_bytes
             "backup %s is signed by a key that the node's user had, not by the trusted key, and "
             "was not there when root replaced that key",
             id);
-    return cx_hint(err,
-                   "if you know that it is genuine, give --trusted-key the first two lines of "
-                   "backup/earlier-keys/listed-*.pub; else cx-backup prune --discard removes it");
+    return cx_hint(
+        err,
+        "if you know that it is genuine, give --trusted-key the first two lines of "
+        "backup/earlier-keys/listed-*.pub; else sudo caxton backup prune --discard removes it");
 }
 
 /* *sign_key becomes the earlier key that has signed it, if there is one. */
@@ -90,7 +91,7 @@ static bool check_signature(cx_repo *repo, const char *id, const char *signature
                 return repo->has_used_earlier_key = true;
             return cx_wrap(err,
                            "the lost host has made this backup after it was replaced: switch that "
-                           "host off, then run `cx-backup prune --discard %s`",
+                           "host off, then run `sudo caxton backup prune --discard %s`",
                            id);
         } else if (!cx_minisign_is_other_key(&why)) {
             *err = why;

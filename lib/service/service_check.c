@@ -147,8 +147,8 @@ const cx_rule cx_service_check_keys[] = {
     {"server", CX_TYPE_TEXT, .only = dns, .check = check_server, .kind = "HOST or HOST:PORT",
      .derived = "those of /etc/resolv.conf", .doc = "The name server that is asked."},
     {"beat", CX_TYPE_DURATION, NULL, CX_MINUTES(1), CX_DAYS(366), .only = CX_WORDS("beat"),
-     .doc =
-         "A job must report by `cx-health beat` within this time; such a check has no other key."},
+     .doc = "A job must report by `caxton health beat` within this time; such a check has no other "
+            "key."},
     {"interval", CX_TYPE_DURATION, "1m", CX_SECONDS(1), CX_DAYS(1), .only = probes,
      .doc = "The time between two runs."},
     {"timeout", CX_TYPE_DURATION, "10s", 100, CX_MINUTES(10), .only = probes,

@@ -291,6 +291,6 @@ back_up_ca() {
     elif ! is_planned && ! tool cx-backup create --wait 10m --progress none --json >/dev/null; then
         outcome=skipped detail="the backup has failed, at least at one destination: $(<"$scratch/reason")"
         : >"$scratch/reason"
-        say "$detail. To save the CA, fix that and run: sudo cx-backup create"
+        say "$detail. To save the CA, fix that and run: sudo caxton backup create"
     fi
 }

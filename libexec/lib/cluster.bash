@@ -22,7 +22,7 @@ list_members() {
     echo "$document"
     if [[ $document != *'"left_out":0}' && ! -e $scratch/left_out ]]; then
         touch "$scratch/left_out" # one message is enough
-        say "members with invalid names are ignored. Does somebody else have the gossip key? See cx-gossip members"
+        say "members with invalid names are ignored. Does somebody else have the gossip key? See caxton cluster members"
     fi
 }
 
@@ -159,7 +159,7 @@ drain() {
         "${drain_options[@]}" "${dry[@]}") || {
         status=$?
         # The procedures have no --force: their own lock needs the majority.
-        sed -i "s/(--force drains the node anyway)/(this procedure needs a majority without that node; by hand: cx-drain enter $1 --force, your change, cx-drain exit $1)/" \
+        sed -i "s/(--force drains the node anyway)/(this procedure needs a majority without that node; by hand: caxton drain enter $1 --force, your change, caxton drain exit $1)/" \
             "$scratch/reason"
         return "$status"
     }

@@ -110,7 +110,7 @@ need_trusted_run() {
     local distrust id=${run_dir##*/}
     distrust=$(run_fact distrust)
     [[ -z $distrust ]] || give_up permission "run $id can't be taken over: $distrust" \
-        "nothing was changed; run this on the host where it ran last, as the same user, or begin a new run. Or read its commands (caxton runs show $id --json) and make them yours: cx-runs fetch $id $(run_fact home) --allow-untrusted"
+        "nothing was changed; run this on the host where it ran last, as the same user, or begin a new run. Or read its commands (caxton runs show $id --json) and make them yours: caxton runs fetch $id $(run_fact home) --allow-untrusted"
 }
 
 # confirm_commands: another person's commands run only when the caller has seen them. Unlike confirm, no terminal is no yes.

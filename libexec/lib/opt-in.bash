@@ -76,14 +76,14 @@ opt_in_by() {
         outcome=skipped detail="--no-settings"
     elif ((${#proof[@]} == 0)) && ! { $1 && cx-config has-ca >/dev/null; }; then
         outcome=skipped detail="certificates that were copied do not prove the CA to root"
-        say "this host does not follow the cluster's settings. To opt in: sudo cx-config opt-in --fingerprint SHA256" \
-            "(cx-ca authority status on the CA's host prints it)"
+        say "this host does not follow the cluster's settings. To opt in: sudo caxton config opt-in --fingerprint SHA256" \
+            "(sudo caxton security ca-status on the CA's host prints it)"
     else
         detail=$(tool cx-config opt-in "${proof[@]}" --json <<<"$2" 2>/dev/null | jq -c .) || status=$?
         # Refused: the node's user can change what root would rely on. Such a host can be a node, but only without the settings.
         if ((status == 77)); then
             outcome=skipped detail=$(<"$scratch/reason")
-            say "this host does not follow the cluster's settings, because cx-config opt-in refuses: $detail"
+            say "this host does not follow the cluster's settings, because caxton config opt-in refuses: $detail"
         elif ((status)); then
             fail_step "$(<"$scratch/reason")"
         fi

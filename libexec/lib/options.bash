@@ -34,8 +34,8 @@ take_option() {
     fi
     key=${1#--}
     key=${key//-/_}
-    [[ -n $key && -n ${option[$key]+there} ]] || give_up usage "unknown option $1" "${0##*/} --help"
-    [[ -z ${2-} ]] || ! is_flag "$key" || give_up usage "$1 takes no value" "${0##*/} --help"
+    [[ -n $key && -n ${option[$key]+there} ]] || give_up usage "unknown option $1" "$typed_name --help"
+    [[ -z ${2-} ]] || ! is_flag "$key" || give_up usage "$1 takes no value" "$typed_name --help"
 }
 
 # set_option KEY VALUE: a second value adds to a list, and is refused where the option chooses what the script acts on. Elsewhere
@@ -80,12 +80,12 @@ read_words() {
                 elif [[ -n ${bare_value[$key]-} && ${2---} == --* ]]; then
                     set_option "$key" "${bare_value[$key]}"
                 else
-                    (($# > 1)) || give_up usage "$1 needs a value" "${0##*/} --help"
+                    (($# > 1)) || give_up usage "$1 needs a value" "$typed_name --help"
                     set_option "$key" "$2"
                     words+=("$2")
                 fi
                 ;;
-            -?*) give_up usage "unknown option $1" "${0##*/} --help" ;;
+            -?*) give_up usage "unknown option $1" "$typed_name --help" ;;
             *) arguments+=("$1") ;;
         esac
         shift "${#words[@]}"
@@ -116,13 +116,15 @@ obey_options() {
 
 # parse_options WORD…: accepts `--name VALUE` and `--name=VALUE`. An option whose default is true or false takes no value.
 parse_options() {
-    local omitted=${option[timeout]:+--timeout}
+    local usage omitted=${option[timeout]:+--timeout}
     has_parsed=true
     read_words "$@"
     if ${option[help]}; then
-        usage_of "$script"
-        echo
-        grep -v -e "^  ${omitted:---none} " "$lib/common-options"
+        usage=$(usage_of "$script" && echo && grep -v -e "^  ${omitted:---none} " "$lib/common-options")
+        usage=$'\n'$usage
+        usage=${usage//$'\n'"${0##*/} "/$'\n'"$typed_name "}
+        usage=${usage/#$'\n'"${0##*/}:"/$'\n'"$typed_name:"}
+        if [[ -t 1 ]]; then jq -Rrs -f "$lib/jq/fit_help.jq"; else cat; fi <<<"${usage:1}"
         exit 0
     fi
     obey_options
@@ -130,7 +132,7 @@ parse_options() {
 
 # no_arguments: refuses what is no option.
 no_arguments() {
-    ((${#arguments[@]} == 0)) || give_up usage "unexpected argument ${arguments[0]}" "${0##*/} --help"
+    ((${#arguments[@]} == 0)) || give_up usage "unexpected argument ${arguments[0]}" "$typed_name --help"
 }
 
 # duration_ms TEXT: prints a duration in milliseconds. TEXT: 250ms, 30s, 5m, 1h, 30d, or a number of seconds.

@@ -130,7 +130,7 @@ read_sizes() {
 # report_lost_files WHAT RESULT: names each file that damage in the storage has cost a restore.
 report_lost_files() {
     jq -c --arg what "$1" '.lost[] | {$what, reason: "\(.path | tojson) is lost: \(.reason)",
-        command: "take it from an older backup or another destination: cx-restore run --path \(.path | @sh) --target DIR"}' "$2" >>"$scratch/missing"
+        command: "take it from an older backup or another destination: sudo caxton restore --path \(.path | @sh) --target DIR"}' "$2" >>"$scratch/missing"
 }
 
 # report_losses WHAT: names what the last restore could not bring back as it was.
@@ -150,7 +150,7 @@ restore_node_data() {
     touch "$scratch"/{restored,missing}
     is_listed pending node || return 0
     if ! choose_backup ""; then
-        add_missing node "the storage has no backup of this node" "deploy its agents again: cx-agents deploy FILE"
+        add_missing node "the storage has no backup of this node" "deploy its agents again: caxton agents deploy FILE"
     elif ((${#dry[@]})); then
         add_restored node
     else

@@ -205,7 +205,7 @@ restore_described_files() {
         elif jq -e --arg path "$path" 'any(.services[].certificate // {} | .certificate, .key, .ca, .crl; . == $path)' "$scratch/services.json" >/dev/null; then
             put_files "$name"
         elif ! has_settings && grep -rqsF -- "$path" "$old_host/config/cluster-settings/services"; then
-            ((${#dry[@]})) || lack_file "$name" "this host does not have the cluster's settings, which name it" "sudo cx-config sync && $recover_line"
+            ((${#dry[@]})) || lack_file "$name" "this host does not have the cluster's settings, which name it" "sudo caxton config sync && $recover_line"
         else
             doubtful+=("$name")
         fi

@@ -50,7 +50,7 @@ keep_given_up() {
 save_given_up() {
     [[ -n ${option[give_up]} ]] && jq -e 'any(.done[]; . == "backups")' "$recovering" >/dev/null && has_backups || return 0
     timeout 3m cx-backup create --wait 2m --quiet &>/dev/null ||
-        note_progress '.notes += ["no backup of the node knows yet what was given up: sudo cx-backup create"]' ""
+        note_progress '.notes += ["no backup of the node knows yet what was given up: sudo caxton backup create"]' ""
 }
 
 has_node_noticed() {

@@ -26,7 +26,7 @@ keep_scratch_in_memory() {
 # open_kit: sets kit_dir, and writes the kit's inventory to $scratch/kit.json. A tool that fails ends the script with its error.
 open_kit() {
     local passphrase
-    [[ -n ${option[kit]} ]] || give_up usage "--kit is missing" "the file that cx-backup kit has made"
+    [[ -n ${option[kit]} ]] || give_up usage "--kit is missing" "the file that caxton backup kit has made"
     [[ -r ${option[kit]} ]] || give_up not_found "--kit: ${option[kit]} can't be read"
     keep_scratch_in_memory
     kit_dir=$scratch/kit

@@ -50,7 +50,7 @@ is_recovered() {
 check_this_host() {
     local file name=""
     [[ -f $kit_dir/ca/ca.key ]] || give_up invalid "this kit has no CA: it only opens the backups of $(kit_value node_id)" \
-        "use the kit of the CA's host, and add this kit's keys with --identity and --trusted-key (cx-backup kit open unpacks them)"
+        "use the kit of the CA's host, and add this kit's keys with --identity and --trusted-key (sudo caxton backup kit open unpacks them)"
     for file in "$(own_value cert_dir)/ca.crt" "$(own_value ca_dir)/ca.crt" "$(own_value data_dir)-settings/trust/ca.crt"; do
         [[ ! -e $file ]] || is_kit_ca "$file" ||
             give_up exists "this host belongs to another cluster: $file is not the CA of the kit" \
@@ -62,7 +62,7 @@ check_this_host() {
     elif [[ -e $(own_value cert_dir)/node.crt ]]; then
         name=$(own_value node_id)
         is_recovered || give_up exists "this host is the node $name already" \
-            "run this on an empty host. For damaged data: cx-restore run --latest; for the survivor of two hosts: --take-over"
+            "run this on an empty host. For damaged data: sudo caxton restore --latest; for the survivor of two hosts: --take-over"
     fi
     [[ -z $name || ${option[node_id]:-$name} == "$name" ]] ||
         give_up exists "this host is the node $name, and can't become ${option[node_id]}" "run this on an empty host"
@@ -199,7 +199,7 @@ decide() {
 choose_backups() {
     if [[ -e $CX_CONFIG.recovering ]]; then
         [[ -z ${option[at]} || ${option[at]} == "$(jq -r .at "$CX_CONFIG.recovering")" ]] ||
-            give_up exists "--at: the recovery of this host has begun with other backups" "finish it without --at; cx-restore run --at goes back afterwards"
+            give_up exists "--at: the recovery of this host has begun with other backups" "finish it without --at; sudo caxton restore --at goes back afterwards"
         jq --slurpfile host "$scratch/host.json" --arg scratch "$scratch" '
             .scratch as $old | [.backups[] | select(.opens) | (.repo, .trusted_key) |= (split($old) | join($scratch))] as $pinned
             | $pinned + [$host[0].backups[] | select(.name | IN($pinned[].name) | not)]

@@ -279,7 +279,7 @@ adopt_settings() {
     ((status == 65)) || return "$status"
     outcome=skipped
     [[ $lost != cluster || ! -d $kit_dir/cluster-settings || -e $(planned_value data_dir)-settings/current ]] || ${option[no_settings]} ||
-        add_missing settings "the storage has no valid version of them that the kit opens" "sudo cx-config apply DIRECTORY && $recover_line"
+        add_missing settings "the storage has no valid version of them that the kit opens" "sudo caxton config apply DIRECTORY && $recover_line"
 }
 
 # notify_hosts: the living hosts refuse the lost node's certificates at once, and learn where the CA is.
@@ -336,7 +336,7 @@ make_backup_keys() {
         tool cx-backup keygen --json >/dev/null
     fi
     ! has_backups || [[ -n $(kit_value recovery_recipient) ]] ||
-        say "this host has new keys, and the kit does not open its next backups: make a new kit on the CA's host (cx-backup kit)"
+        say "this host has new keys, and the kit does not open its next backups: make a new kit on the CA's host (sudo caxton backup kit)"
 }
 
 # start_backups: the next lost host finds this one by its records in the storage, so those are written before the end.

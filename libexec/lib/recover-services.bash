@@ -62,7 +62,7 @@ revoke_lost_key() {
     cmp -s <(openssl x509 -in "$2" -noout -pubkey 2>/dev/null) <(openssl pkey -in "$3" -passin pass: -pubout 2>/dev/null) || return 0
     with_ca_key cx-ca revoke --serial "$serial" --reason key_compromise --force --json >/dev/null 2>&1 ||
         add_missing "revocation of the old certificate of $1" "the CA has not confirmed it" \
-            "on the CA's host: sudo cx-ca revoke --serial $serial --reason key_compromise --force"
+            "on the CA's host: sudo caxton security revoke --serial $serial --reason key_compromise --force"
 }
 
 # replace_certificate NAME: the lost disk has the old key, and a CA from an old copy may not know the old certificate. So
@@ -196,17 +196,17 @@ report_undescribed() {
         add_missing "service $1" "its local description is not restored" "$recover_line --yes"
         return
     elif [[ -f $old_host/config/cluster-settings/services/$1.yaml ]] && ! has_settings; then
-        add_missing "service $1" "this host does not have the cluster's settings, which describe it" "sudo cx-config sync && $recover_line"
+        add_missing "service $1" "this host does not have the cluster's settings, which describe it" "sudo caxton config sync && $recover_line"
         return
     fi
     paths=$(cx-backup ls "${backup_options[@]}" --component files 2>/dev/null | jq -rn 'reduce inputs.path as $path ([];
         if length > 0 and (last as $top | $path | startswith($top + "/")) then . else . + [$path] end) | .[:10] | map("/" + . | tojson) | join(", ")') || true
     keys=$(config_home)/backup/earlier-keys/$(basename "$(jq -r --arg name "$1" 'first(.backups[] | select(.name == $name)).trusted_key' "$recovering")")
     backup_repo=${backup_repo//"$scratch/credentials"/"${option[credentials_file]-}"}
-    printf -v command '%q ' cx-restore run "$backup_id" --repo "${backup_repo//"$kit_dir"/$opened}" \
+    printf -v command '%q ' caxton restore "$backup_id" --repo "${backup_repo//"$kit_dir"/$opened}" \
         --identity "${backup_identity/#"$kit_dir"/$opened}" --trusted-key "$keys" --target /srv/restored
     add_missing "backup $1" "no service of this host describes it${paths:+: $paths}" \
-        "sudo cx-backup kit open KIT --passphrase-file FILE --output $opened && sudo ${command% }; sudo rm -r $opened"
+        "sudo caxton backup kit open KIT --passphrase-file FILE --output $opened && sudo ${command% }; sudo rm -r $opened"
     note_done "service $1"
 }
 

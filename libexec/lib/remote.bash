@@ -16,7 +16,7 @@ address_of() {
     address=$(tool list_members | jq -r --arg node "$1" \
         '.members[] | select(.node_id == $node) | .addr // "none"') || return
     [[ -n $address ]] || fail_step "no member has the name $1"
-    [[ $address != none ]] || fail_step "$1 announces an invalid address: cx-gossip members"
+    [[ $address != none ]] || fail_step "$1 announces an invalid address: caxton cluster members"
     address=${address%:*}
     address=${address#[}
     echo "${address%]}"

@@ -518,7 +518,7 @@ incident_page() {
 
 # check_arguments [needs_node|needs_service]: sets target and recover_seconds.
 check_arguments() {
-    local kind=${1-} list="cx-gossip members"
+    local kind=${1-} list="caxton cluster members"
     [[ $kind != needs_service ]] || is_about_service=true
     recover_seconds=$(seconds_of "${option[recover_timeout]}")
     if [[ -n ${option[phase]} && " $runbook_phases " != *" ${option[phase]} "* ]]; then
@@ -531,9 +531,9 @@ check_arguments() {
         kind=${kind#needs_}
         take_ids "$kind" each
         target=${arguments[0]-}
-        [[ $kind == node ]] || list="cx-health services --all"
-        is_id "$target" || give_up usage "which $kind?" "${0##*/} ${kind^^}; $list names them"
-        ((${#arguments[@]} == 1)) || give_up usage "unexpected argument ${arguments[1]}" "${0##*/} --help"
+        [[ $kind == node ]] || list="caxton health services --all"
+        is_id "$target" || give_up usage "which $kind?" "$typed_name ${kind^^}; $list names them"
+        ((${#arguments[@]} == 1)) || give_up usage "unexpected argument ${arguments[1]}" "$typed_name --help"
     else
         no_arguments
     fi

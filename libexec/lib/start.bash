@@ -96,7 +96,7 @@ set_up_timers() {
     if [[ -d /run/systemd/system && ! -e /etc/cron.d/cx-timers ]]; then # a host that has chosen cron keeps it
         kind=--systemd
     elif [[ ! -d /etc/cron.d ]]; then
-        outcome=skipped detail="this host has neither systemd nor cron: run \`cx-ca renew\` for node.crt every day"
+        outcome=skipped detail="this host has neither systemd nor cron: run \`caxton security renew\` for node.crt every day"
         return
     fi
     if is_planned; then

@@ -115,7 +115,7 @@ $(<"$lib/backups.bash")"'
     ((status <= 1)) || fail_step "no backup: $(<"$scratch/reason"); --backup-command none upgrades without backups"
     jq -e 'any(.destinations[]?; .verified)' <<<"$document" >/dev/null || fail_step "$1 has no verified backup"
     jq -e '(.missing_count // 0) == 0' <<<"$document" >/dev/null ||
-        fail_step "the backup of $1 lacks files that can't be read: \`sudo cx-backup create\` on that host names them"
+        fail_step "the backup of $1 lacks files that can't be read: \`sudo caxton backup create\` on that host names them"
     echo true
 }
 

@@ -1,5 +1,5 @@
 # When somebody is notified: an alert fires when its condition has held for its duration (else at once).
-# /etc/caxton/policies/alerts.yaml adds to this file; `cx-config policy alerts` shows what is in force.
+# /etc/caxton/policies/alerts.yaml adds to this file; `caxton config policy alerts` shows what is in force.
 # An alert there replaces the one of the same name, and `disabled` switches alerts off. `actions` says
 # what page_oncall and send_alert do. One of them is enough for all alerts; without either, they write to the log:
 #   alerts:
@@ -7,7 +7,7 @@
 #       page_oncall: {type: pagerduty, routing_key_file: /etc/caxton/pagerduty.key}
 #       send_alert: {type: slack, url_file: /etc/caxton/slack.url}
 #     disabled: [high_cpu_usage]
-# The types are log, exec, webhook, ntfy, slack, pagerduty, alertmanager, smtp; `cx-health test-action NAME`
+# The types are log, exec, webhook, ntfy, slack, pagerduty, alertmanager, smtp; `caxton alerts test NAME`
 # tries one. A critical alert is sent again every 4 hours, or as its `repeat` says; 0s is never.
 #
 # When a receiver refuses an alert, or can't be reached for 20 seconds, and `retries` more attempts don't

@@ -1,5 +1,5 @@
 # What is backed up, when, where to, and for how long. A copy of this file in /etc/caxton/policies
-# overrides it; `cx-config policy backup` shows what is in force. In the installed file, the destination
+# overrides it; `caxton config policy backup` shows what is in force. In the installed file, the destination
 # counts only if you have made that directory: cx chooses no place for your data.
 # frequency: hourly, daily, weekly (with day: sunday) or monthly (with day: 1). A destination of
 # type sftp takes host, port, user, path, host_key and credentials_file.

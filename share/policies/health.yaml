@@ -1,7 +1,7 @@
 # What is healthy: a check's value must meet its condition; one without a condition has a built-in
 # one. /etc/caxton/policies/health.yaml adds to this file: a check there replaces the one of the same name,
 # and `disabled: [cpu_usage]` in a group switches one off. A file given by --policy stands alone.
-# `cx-config policy health` shows what is in force. A check may also be written with a second threshold:
+# `caxton config policy health` shows what is in force. A check may also be written with a second threshold:
 #   - check: cpu_usage < 80%
 #     critical: < 95%
 # Beyond the thresholds of this file, CPU, memory and agents only warn, and so does the disk up to 95%.

@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: "messages_failed on {{ $labels.node_id }}"
           description: "a node keeps messages that have failed, until somebody retries or cancels them"
-          runbook: "cx-queue messages list --state failed --node {{ $labels.node_id }}"
+          runbook: "caxton messages list --state failed --node {{ $labels.node_id }}"
       - alert: disk_not_writable
         expr: "max by (job, node_id) (cx_check_value{name=\"disk_failures\"} > 0) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 5s
@@ -85,7 +85,7 @@ groups:
         annotations:
           summary: "node_left_drained on {{ $labels.node_id }}"
           description: "a node has been drained or in maintenance for hours"
-          runbook: "cx-drain exit {{ $labels.node_id }}"
+          runbook: "caxton drain exit {{ $labels.node_id }}"
       - alert: store_down
         expr: "max by (job, node_id) ((cx_check_status{name=\"store_reachable\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 10s
@@ -175,7 +175,7 @@ groups:
         annotations:
           summary: "settings_not_in_force on {{ $labels.node_id }}"
           description: "a host does not use the cluster's newest settings, or they name a host that does not exist"
-          runbook: "cx-config status"
+          runbook: "caxton config status"
       - alert: not_recoverable
         expr: "max by (job, node_id) (cx_check_value{name=\"recoverable\"} > 0) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 26h
@@ -206,7 +206,7 @@ groups:
         annotations:
           summary: "configuration_bad on {{ $labels.node_id }}"
           description: "a certificate, key, configuration or policy on disk can't be loaded: the daemons go on with the old one, but the next start will fail"
-          runbook: "sudo cx-config check"
+          runbook: "sudo caxton config check"
       - alert: restart_would_fail
         expr: "max by (job, node_id) ((cx_check_status{name=\"configuration\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 1h
@@ -214,14 +214,14 @@ groups:
         annotations:
           summary: "restart_would_fail on {{ $labels.node_id }}"
           description: "a file on disk still can't be loaded: the node would not come back from a crash or a reboot"
-          runbook: "sudo cx-config check"
+          runbook: "sudo caxton config check"
       - alert: watcher_down
         expr: "max by (job, node_id) ((cx_check_status{name=\"watcher\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 30s
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "watcher_down on {{ $labels.node_id }}"
-          description: "a host is up and its watcher is not: start cx-health watch there"
+          description: "a host is up and its watcher is not: run sudo systemctl start cx-health-watch there"
       - alert: alerts_not_delivered
         expr: "max by (job, node_id) ((cx_check_status{name=\"alert_delivery\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         labels: {severity: critical, action: "page_oncall"}
@@ -319,7 +319,7 @@ groups:
         annotations:
           summary: "updates_overdue on {{ $labels.node_id }}"
           description: "a host has been behind its updates for days"
-          runbook: "sudo cx-health updates"
+          runbook: "sudo caxton health updates"
       - alert: host_not_watched
         expr: "max by (job, node_id) ((cx_check_status{name=\"host_watch\"} > 0) < 3) unless on (job, node_id) max by (job, node_id) (cx_member_quiet)"
         for: 1m
@@ -357,7 +357,7 @@ groups:
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "policies_differ on {{ $labels.job }}"
-          description: "the hosts have different alerts.yaml or health.yaml: cx-config apply gives every host the same"
+          description: "the hosts have different alerts.yaml or health.yaml: caxton config apply gives every host the same"
       - alert: heartbeat_failed
         expr: "max by (job) ((cx_check_status{name=\"heartbeat\"} > 0) < 3)"
         for: 2m
@@ -365,7 +365,7 @@ groups:
         annotations:
           summary: "heartbeat_failed on {{ $labels.job }}"
           description: "the heartbeat does not reach its service, which may then never report that all hosts are down"
-          runbook: "sudo cx-health test-action heartbeat"
+          runbook: "sudo caxton alerts test heartbeat"
       - alert: patching_failed
         expr: "max by (job) ((cx_check_status{name=\"patching\"} > 0) < 3)"
         labels: {severity: critical, action: "page_oncall"}
@@ -387,14 +387,14 @@ groups:
         annotations:
           summary: "service_not_well on {{ $labels.service }}"
           description: "a check of a service warns, or has no result"
-          runbook: "cx-health services --all {{ $labels.service }}"
+          runbook: "caxton health services --all {{ $labels.service }}"
       - alert: service_backup_failed
         expr: "max by (job, service) (label_replace((cx_check_status{scope=\"service\",name=~\".*[.]backup_age\"} > 0), \"service\", \"$1\", \"name\", \"([^.]*).*\"))"
         labels: {severity: warning, action: "send_alert"}
         annotations:
           summary: "service_backup_failed on {{ $labels.service }}"
           description: "the last backup of a service has failed, or is too old"
-          runbook: "sudo cx-backup create --service {{ $labels.service }}"
+          runbook: "sudo caxton backup create --service {{ $labels.service }}"
   # Of the watchers themselves.
   - name: cx-watchers
     rules:

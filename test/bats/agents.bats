@@ -30,7 +30,7 @@ three_agents() {
     CX_CONFIG=$BATS_TEST_TMPDIR/none run --separate-stderr cx-agents list
 
     assert_error not_found
-    [[ $stderr == *"cx-join init"* ]]
+    [[ $stderr == *"caxton init"* ]]
 }
 
 @test "without a certificate, the error says how to get one" {
@@ -39,7 +39,7 @@ three_agents() {
     run --separate-stderr cx-agents list
 
     assert_error not_found
-    [[ $stderr == *"cx-ca issue"* ]]
+    [[ $stderr == *"caxton security issue"* ]]
 }
 
 @test "a node that is down is unavailable, and the error names it" {

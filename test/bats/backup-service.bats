@@ -54,7 +54,7 @@ saved() {
 
     echo +3h >clock
     run -1 timer
-    assert_output --partial "to try now: cx-backup create --service shop"
+    assert_output --partial "to try now: sudo caxton backup create --service shop"
     assert_equal "$(xargs <tries)" try
 
     echo +5h >clock

@@ -315,7 +315,7 @@ automated() {
 
     assert_success
     # Copied certificates prove nothing to root.
-    [[ -e $root/data-settings/trust/ca.crt && ! -e $root/2/data-settings/trust/ca.crt && $stderr == *"cx-config opt-in"* ]]
+    [[ -e $root/data-settings/trust/ca.crt && ! -e $root/2/data-settings/trust/ca.crt && $stderr == *"caxton config opt-in"* ]]
     cmp "$root/certs/gossip.keys" "$root/2/certs/gossip.keys"
     run --separate-stderr cx-gossip members --config "$root/2/config.yaml"
     assert_json .count 2

@@ -122,7 +122,7 @@ knows() {
     wait_until 10 figure_is /api/v1/agents/all .state running
     run --separate-stderr cx-agents deploy - <<<'{"id":"other","command":["echo"],"placement":"any"}'
     assert_error permission
-    [[ $stderr == *'cx-ca issue --operator NAME --role admin'* ]]
+    [[ $stderr == *'caxton security issue --operator NAME --role admin'* ]]
     run --separate-stderr cx-agents remove all
     assert_error permission
     run --separate-stderr cx-agents deploy - <<<'{"id":"all","command":["counter"]}' # pinned, in its place

@@ -357,7 +357,7 @@ mode_of() {
     assert_error cant_create
     run --separate-stderr cx-ca issue --ca-dir nowhere --node-id node-1 --output out
     assert_error not_found
-    [[ $stderr == *'cx-ca init'* ]]
+    [[ $stderr == *'caxton security init-ca'* ]]
     [[ ! -e out ]]
 }
 
@@ -367,7 +367,7 @@ mode_of() {
     cp ca/ca.crt seed
     run --separate-stderr cx-ca issue --ca-cert seed/ca.crt --node-id node-2 --output out
     assert_error not_found
-    [[ $stderr == *'cx-ca sign'* ]]
+    [[ $stderr == *'caxton security sign'* ]]
 }
 
 @test "issue: an expired CA, another CA's key, a key that others may read are refused" {

@@ -32,24 +32,47 @@ log_has() {
     grep -q "$1" "$BATS_TEST_TMPDIR/caxton.log"
 }
 
-@test "without a word, and with --help, one screen has the first steps and the first word of every command" {
-    local words overview
-    run caxton
-    assert_success
-    overview=$output
-    run caxton --help
-    assert_output "$overview"
-    assert_line --index 1 "First steps:"
-    ((${#lines[@]} <= 24)) && [[ -z $(awk 'length($0) > 80' <<<"$output") ]] || fail "more than a screen"
-    while read -r words _; do
-        [[ " ${output//$'\n'/ } " == *" $words "* ]] || fail "$words is missing"
-    done < <(caxton --table)
-    # Each first step is a command that there is.
-    while read -r _ words; do
+# assert_fits: no line of the output is longer than 80 characters.
+assert_fits() {
+    assert_equal "$(jq -Rr 'select(rtrimstr("\r") | length > 80)' <<<"$output")" ""
+}
+
+@test "without a word, one screen has the dozen everyday words; the help of each names it, and fits a terminal" {
+    local word words
+    run -0 caxton
+    assert_output "$(caxton --help)"
+    assert_fits
+    (($(wc -l <<<"$output") <= 24))
+    mapfile -t words < <(awk '$1 == "caxton" { print $2 }' <<<"$output")
+    assert_equal "${#words[@]} ${words[*]:0:2}" "12 bootstrap setup"
+    for word in "${words[@]}"; do
+        run -0 timeout 60 script -qec "caxton $word --help" /dev/null </dev/null
+        assert_line --index 0 --partial "caxton $word"
+        assert_fits
+    done
+}
+
+@test "--all lists the commands by topic, without other spellings" {
+    run -0 caxton --all
+    assert_fits
+    assert_line "Agents and messages:"
+    assert_line --regexp '^  backup kit +write'
+    refute_line --regexp '^  (release|certificate|backup restore) '
+}
+
+@test "a usage error names the words that were typed" {
+    local words
+    for words in restore "alerts test" "config show" "backup kit check" "backup drill" "runbook disk-full"; do
         # shellcheck disable=SC2086 # words
-        run caxton ${words%%[A-Z ]  *} --help
-        assert_success
-    done < <(grep '^  caxton' <<<"$overview" | sed 's/  *[^ ]*  .*//')
+        run --separate-stderr caxton $words --xyzzy
+        assert_error usage
+        [[ $(jq -r .error.hint <<<"$stderr") == "caxton $words --help"* ]] || fail "$stderr"
+    done
+    run -64 timeout 60 script -qec "caxton silence" /dev/null </dev/null
+    refute_output --partial cx-health
+    # The tools that a script runs keep their names.
+    CX_WORDS="dr-drill=caxton backup drill" run -0 cx-restore run --help
+    assert_line --index 0 --partial "cx-restore run"
 }
 
 @test "the version is told as every tool does" {
@@ -124,7 +147,7 @@ cluster upgrade|'cluster upgrade' alone|one of rollback, start, status
 cluster upgrade stort --to 2|cluster upgrade stort|did you mean 'cluster upgrade start'?
 clustr members|clustr|did you mean 'cluster'?
 cluster membres --json|cluster membres|did you mean 'cluster members'?
-xyzzy plugh|xyzzy|one of add-node, agents, backup
+xyzzy plugh|xyzzy|caxton --all
 deploy x.json|deploy|did you mean 'agents deploy'?
 members|members|did you mean 'cluster members'?
 certifcate list|certifcate|did you mean 'certificate'?

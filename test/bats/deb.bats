@@ -88,7 +88,7 @@ installed() {
     assert_json .count 0
     run installed "$TREE/usr/bin/caxton" agents list --help
     assert_success
-    assert_output --partial "cx-agents list"
+    assert_output --partial "caxton agents list"
     run grep -rlF "$CX_ROOT" "$TREE" --include='*' --exclude='cx-*'
     assert_output ""
 }

@@ -91,9 +91,9 @@ check_says() {
 
     caxton edit services/site --from - <<<"{hosts: [node-1], backup: {paths: [$PWD/site, $PWD/big]}}"
     cx-backup create
-    check_says 'contains("cx-backup create --service site")'
+    check_says 'contains("caxton backup create --service site")'
     cx-backup create --service site
-    check_says 'contains("cx-backup create --service site") | not'
+    check_says 'contains("caxton backup create --service site") | not'
 }
 
 @test "unsaved: a database counts as saved only by a command that reaches it" {

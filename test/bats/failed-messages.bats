@@ -47,7 +47,7 @@ last_message() {
 # paste_command WORD: runs that command of the last notification.
 paste_command() {
     local words
-    read -ra words < <(last_message | grep -o "cx-queue messages $1 [^\`]*")
+    read -ra words < <(last_message | grep -o "caxton messages $1 [^\`]*")
     "${words[@]}"
 }
 
@@ -66,7 +66,7 @@ paste_command() {
     validate_schema cx-health
     assert_json '[.status, (.checks[] | select(.name == "failed_messages") | .status, .parts)]' '["ok","warning",["hook"]]'
     run script -qec 'caxton status' /dev/null
-    assert_line --regexp '^ +cx-queue messages cancel --failed --node node-1 --agent hook.?$'
+    assert_line --regexp '^ +caxton messages cancel --failed --node node-1 --agent hook.?$'
     run -0 --separate-stderr cx-node status
     validate_schema cx-node-status
 

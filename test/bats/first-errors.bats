@@ -78,7 +78,7 @@ s = socket.create_server(('$ADDRESS', $port)); time.sleep(600)"
 @test "a daemon whose certificate has ended says so, and how to renew it" {
     as_unit faketime -f +100d cx-node run --config "$FOLDER/config.yaml" || assert_equal "$?" 65
     says_why cx-node "certificate has expired" 65
-    grep -q "cx-ca renew --cert $FOLDER/certs/node.crt --key $FOLDER/certs/node.key" "$BATS_TEST_TMPDIR/journal"
+    grep -q "caxton security renew --cert $FOLDER/certs/node.crt --key $FOLDER/certs/node.key" "$BATS_TEST_TMPDIR/journal"
 }
 
 @test "a daemon that may not read its key says so, and whose the key has to be" {
@@ -223,7 +223,7 @@ hints() {
     assert_success
     run --separate-stderr cx-node run
     assert_error busy
-    [[ $(jq -r .error.hint <<<"$stderr") == "it runs already; local-cluster restart node-1 "* ]]
+    [[ $(jq -r .error.hint <<<"$stderr") == "it runs already; caxton local-cluster restart node-1 "* ]]
     local-cluster stop node-1 >&2
     run --separate-stderr cx-gossip members
     assert_error unavailable

@@ -103,7 +103,7 @@ caxton_ends() {
     run --separate-stderr on alpha caxton remove-node gamma --yes
     assert_failure 1
     validate_schema --lines procedure-record
-    [[ $stderr == *"on gamma: sudo cx-gossip leave && sudo systemctl disable --now caxton"* ]]
+    [[ $stderr == *"on gamma: sudo caxton cluster leave && sudo systemctl disable --now caxton"* ]]
     assert_equal "$(on alpha cx-ca list | jq -r '[.certificates[] | select(.kind == "node").name] | unique | join(" ")')" "alpha beta ca"
     refused() { ! on gamma cx-node status --node beta; }
     wait_until 20 refused

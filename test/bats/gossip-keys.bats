@@ -64,7 +64,7 @@ refusals() {
     assert_equal "$(jq -r 'select(.event).node_id' "$BATS_TEST_TMPDIR/watch.log" | sort -u)" node-4
     run --separate-stderr on node-1 cx-gossip remove node-4
     assert_success
-    [[ $stderr == *'cx-gossip keys rotate'* ]]
+    [[ $stderr == *'caxton cluster keys rotate'* ]]
 
     # It starts again, tries every way that it has, and stays out.
     refused=$(refusals node-4)

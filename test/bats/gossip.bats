@@ -218,5 +218,5 @@ throw() { timeout 5 socat -t 1 -u - "$1:$member_address:7946" || true; }
 @test "no agent: the message names the socket and how to start one" {
     run --separate-stderr cx-gossip members --run-dir "$BATS_TEST_TMPDIR"
     assert_error unavailable
-    [[ $stderr == *gossip.sock* && $stderr == *'cx-gossip agent'* ]]
+    [[ $stderr == *gossip.sock* && $stderr == *'caxton server start'* ]]
 }

@@ -3,7 +3,7 @@
 
 load common
 
-@test "hints: every command and option that a message names exists" {
+@test "hints: every command and option that a message or a guide names exists, as words of caxton" {
     run "$CX_ROOT/test/hints.py" "$CX_ROOT"
     assert_success
     ((${output%% *} > 100))
@@ -16,6 +16,19 @@ load common
     run "$CX_ROOT/test/hints.py" "$BATS_TEST_TMPDIR"
     assert_failure 1
     assert_line "3 commands, 3 faults"
+}
+
+@test "hints: a tool's command in a hint or a guide is found, and so is a wrong option of a word" {
+    cd "$BATS_TEST_TMPDIR"
+    mkdir tools doc
+    echo '.command = "sudo cx-backup " "kit"' >tools/rows.h
+    printf '%s\n' '# Manual' '## Guides' '[a](a.md)' '## Reference' '[b](b.md)' >doc/README.md
+    # shellcheck disable=SC2016 # Markdown
+    printf '%s\n' '`cx-health alerts`' '```sh' 'sudo caxton restore --newest' 'caxton alerts --active' '```' | tee doc/a.md >doc/b.md
+    run -1 "$CX_ROOT/test/hints.py" .
+    assert_line "tools/rows.h: cx-backup kit: use its caxton words"
+    assert_line "doc/a.md: cx-health alerts: use its caxton words"
+    assert_line "4 commands, 3 faults"
 }
 
 @test "hints: the line for a host without the CA's key gives it its certificate and its configuration" {
@@ -33,7 +46,7 @@ load common
 
     # The directories are moved into the test's.
     hint=$(jq -r '.error.hint | sub(".*: "; "")' <<<"$stderr" |
-        sed -E 's,cx-join [a-z]+,& --cert-dir new/certs --data-dir new/data --log-dir new/log --run-dir new/run,g')
+        sed -E 's,caxton join [a-z]+,& --cert-dir new/certs --data-dir new/data --log-dir new/log --run-dir new/run,g')
     PATH=$PWD/bin:$PATH bash -o pipefail -ec "$hint"
     openssl verify -CAfile seed/ca.crt new/certs/node.crt
     run --separate-stderr cx-config show

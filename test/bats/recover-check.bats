@@ -132,7 +132,7 @@ make_recoverable() {
     run -1 on 2 cx-backup verify
     wait_until 20 reasons_are 2 damaged
     look 2
-    [[ $row == *"sudo cx-backup create"* ]]
+    [[ $row == *"sudo caxton backup create"* ]]
     on 2 cx-backup create
     on 2 cx-backup confirm
     on 2 dr-drill

@@ -64,7 +64,7 @@ by_hand() {
     validate_schema cx-backup-kit
     assert_json '[.scope, .verified, .missing, .destinations]' "[\"cluster\",false,[],[\"$PWD/storage\"]]"
     assert_json '.hosts | map([.node_id, .verified, .has_backup])' '[["node-1",false,false],["node-2",false,true]]'
-    [[ $stderr == *"cx-backup kit check kit.age"* ]]
+    [[ $stderr == *"caxton backup kit check kit.age"* ]]
 
     # A directory knows nothing of the kit, and can't drop it.
     echo new >team/secrets/token

@@ -173,6 +173,6 @@ store_piece() {
         run -0 --separate-stderr cx-backup kit check kit --passphrase-file passphrase --repo "$PWD/repo"
         validate_schema cx-backup-kit-check
         assert_json '[.verified, .backup_format, .needs_new_kit]' "[true,$format,$is_outdated]"
-        ! $is_outdated || [[ $stderr == *"cx-backup kit"* ]]
+        ! $is_outdated || [[ $stderr == *"caxton backup kit"* ]]
     done
 }

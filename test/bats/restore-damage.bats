@@ -86,7 +86,7 @@ assert_rest_is_back() {
     run -65 --separate-stderr restore --path "$PWD/src" --target out
     validate_schema cx-restore-run
     assert_json '[.verified, .lost_count, (.lost | map(.path | split("/")[-1]) | sort)]' '[false,2,["large2","second-name"]]'
-    [[ $stderr == *"cx-backup copy"* ]]
+    [[ $stderr == *"caxton backup copy"* ]]
     assert_rest_is_back expected out
 
     run -1 --separate-stderr cx-restore verify "$(jq -r .id <<<"$output")" --repo "$repo" --identity "$identity" --trusted-key "$trusted" --target out

@@ -158,7 +158,7 @@ save_failed_run() {
     wait_until 20 bash -c "cx-runs fetch $id copy --dry-run | jq -e '.signer_expired and (.trusted | not)'"
 
     run -77 rolling-run --resume --yes
-    [[ $output == *expired*"cx-runs fetch $id $CX_RUNS/rolling-run/$id --allow-untrusted"* && ! -e marker-0003 ]]
+    [[ $output == *expired*"caxton runs fetch $id $CX_RUNS/rolling-run/$id --allow-untrusted"* && ! -e marker-0003 ]]
     cx-runs fetch "$id" "$CX_RUNS/rolling-run/$id" --allow-untrusted
     rolling-run --resume
     [[ -e marker-0003 ]]

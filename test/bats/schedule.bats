@@ -123,7 +123,7 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
     echo "ca_url: https://10.0.0.1:8443" >>"$CX_CONFIG"
     run --separate-stderr schedule --cron --output "$units" --user nobody
     assert_success
-    [[ $stderr == *"cx-backup keygen"* ]]
+    [[ $stderr == *"caxton backup keygen"* ]]
     assert_json '[.timers[] | select(.name == "cx-backup")] | length' 0
     grep -qE ' nobody /.*/cx-ca renew --cert .*/node.crt ' "$units/cx-timers"
 }

@@ -152,7 +152,7 @@ END
     run -0 on-node node-3 -- cx-config opt-out </dev/null
     run -69 on-node node-3 -- true </dev/null
     cp "$CLUSTER/node-1/certs/ca.crt" "$CLUSTER/node-3/data-settings/trust/"
-    assert_output --regexp "node-3 has not opted in.*cx-config opt-in.*Permission denied"
+    assert_output --regexp "node-3 has not opted in.*caxton config opt-in.*Permission denied"
     CX_CERT_DIR=$PKI/admin run -69 on-node node-3 -- true </dev/null
     assert_output --regexp "only an owner.*--role owner.*Permission denied"
     CX_SSH=ssh run -69 on-node node-3 -- true </dev/null

@@ -161,7 +161,7 @@ findings_are() {
     run -1 as_user node-1 'sudo cx-health all --json'
     assert_json '.checks[] | select(.name == "recoverable") | .parts[0]' gone
     run -1 as_user node-1 'sudo caxton status --json'
-    assert_json 'any(.advice[]; .command == "sudo cx-backup confirm")' true
+    assert_json 'any(.advice[]; .command == "sudo caxton backup confirm")' true
 
     follow node-1 "$page" Findings
     wait_until 20 findings_are '[]'

@@ -14,7 +14,7 @@ KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/", "/home/ops/se
 def type_advice(cluster, advice):
     """The operator says yes when a command asks, and knows where the kit is."""
     command = advice["command"]
-    if command == "sudo cx-backup kit":
+    if command == "sudo caxton backup kit":
         with contextlib.suppress(machines.Failure):
             cluster.make_kit()
     else:

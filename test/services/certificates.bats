@@ -97,7 +97,7 @@ company_signs() {
     run -1 cx-ca refresh --services
     assert_output --partial hunter2
     run -0 jq -r .failure data-services/shop.certificate.json
-    assert_output --regexp "status 3.*cx-ca refresh"
+    assert_output --regexp "status 3.*caxton security refresh"
     refute_output --partial hunter2
 }
 

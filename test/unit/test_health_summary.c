@@ -296,7 +296,7 @@ static void a_script_gets_each_command_with_its_place(void **state)
     assert_advice(&scene, "");
     add_check(&scene, "node", "a", "recoverable", "warning",
               "old: `sudo cx-backup kit`; `sudo cx-backup create --service shop`");
-    add_check(&scene, "node", "b", "recoverable", "warning", "old: `sudo cx-backup kit`");
+    add_check(&scene, "node", "b", "recoverable", "warning", "old: `sudo caxton backup kit`");
     add_check(&scene, "service", "a", "shop.in_service", "warning", "out");
     add_check(&scene, "service", "b", "shop.in_service", "warning", "out");
     add_check(&scene, "node", "c", "node_reachable", "critical", "no answer");
@@ -306,8 +306,8 @@ static void a_script_gets_each_command_with_its_place(void **state)
     assert_advice(&scene, "any : caxton runbook node-failure c\n"
                           "any : caxton runs pay.dump\n"
                           "host b: sudo caxton runs start pay.dump\n"
-                          "ca : sudo cx-backup kit\n"
-                          "host a: sudo cx-backup create --service shop\n"
+                          "ca : sudo caxton backup kit\n"
+                          "host a: sudo caxton backup create --service shop\n"
                           "host a: sudo caxton runbook backup-failure\n"
                           "host b: sudo caxton runbook backup-failure\n"
                           "host a: sudo caxton service resume shop\n"
@@ -328,7 +328,7 @@ static void only_known_commands_with_plain_names_become_advice(void **state)
     add_check(&scene, "service", "a;id", "s$(id).page", "warning", "`sudo cx-backup run`");
     assert_advice(&scene, "host a: sudo caxton backup drill\n"
                           "host a: sudo caxton runbook backup-failure\n"
-                          "any : cx-health services --all NAME\n");
+                          "any : caxton health services --all NAME\n");
 }
 
 static void the_status_gives_the_command_of_each_alert(void **state)

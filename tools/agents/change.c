@@ -118,8 +118,8 @@ bool agents_wait(cx_run *run, cx_api_scope *scope, agents_change *change, const 
     json_array_foreach (change->agents, at, agent)
         if (is_finishing(agent))
             cx_remark(run,
-                      "%s first finishes its messages in flight; `cx-agents restart --now %s` ends "
-                      "it at once",
+                      "%s first finishes its messages in flight; `caxton agents restart --now %s` "
+                      "ends it at once",
                       cx_json_text_or_empty(agent, "id"), cx_json_text_or_empty(agent, "id"));
     do {
         waiting = 0;
@@ -187,7 +187,8 @@ static bool check_ids(const cx_agent_selection *selection, const json_t *agents,
         cx_fail(err, CX_NOT_FOUND, "there is no agent %s", selection->ids[i]);
         return target->all
                    ? false
-                   : cx_hint(err, "--all looks on every member; cx-agents list shows what is here");
+                   : cx_hint(err,
+                             "--all looks on every member; caxton agents list shows what is here");
     }
     return true;
 }

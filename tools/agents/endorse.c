@@ -17,8 +17,8 @@ struct endorse_options {
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct endorse_options, target),
     {"signer", CX_LIST(struct endorse_options, signers), "SHA256", NULL,
-     "refuse specs that none of these keys has signed: administrator_keys of cx-ca authority "
-     "status"},
+     "refuse specs that none of these keys has signed: administrator_keys of caxton security "
+     "ca-status"},
     {"unsigned", CX_FLAG(struct endorse_options, unsigned_too), NULL, NULL,
      "also sign the specs that nobody has signed, as this host's node has them, or the only node "
      "that is named"},
@@ -116,7 +116,8 @@ static bool check_deploy(const cx_api_scope *scope, signer_check *check, const c
     if (!cx_check_id("agent", id, err) ||
         !cx_order_check(order, cx_tls_trust(check->tls), version, false, &who, err) ||
         !check_witnesses(scope, check, id, order, err))
-        return cx_hint(err, "if its spec is right: cx-agents remove, then cx-agents deploy");
+        return cx_hint(err,
+                       "if its spec is right: caxton agents remove, then caxton agents deploy");
     if (check->keys->count > 0 && !cx_order_has_key(order, check->keys)) {
         cx_fail(err, CX_PERMISSION, "the CA has no record of its signer, %s", who.name);
         return cx_hint(err,

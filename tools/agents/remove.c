@@ -63,9 +63,8 @@ static bool remove_agents(cx_run *run, const void *parsed, cx_err *err)
         }
     }
     if (change.first.code == CX_BUSY && change.first.hint[0] == '\0')
-        cx_hint(
-            &change.first,
-            "wait with cx-queue drain --agent (not for delayed ones), or drop them with --force");
+        cx_hint(&change.first, "wait with caxton queue drain --agent (not for delayed ones), or "
+                               "drop them with --force");
     return agents_change_emit(run, &change, err);
 }
 

@@ -12,7 +12,7 @@ struct restart_options {
 static const cx_option options[] = {
     CX_TARGET_OPTIONS(struct restart_options, target),
     {"slow-threshold", CX_DURATION(struct restart_options, slow_threshold_ms), "DUR", NULL,
-     "the agents that cx-agents slow --threshold DUR lists"},
+     "the agents that caxton agents slow --threshold DUR lists"},
     {"priority", CX_CHOICE(struct restart_options, priority), "low|normal|critical", NULL,
      "only agents of this priority"},
     {"wait", CX_TEXT(struct restart_options, wait), "DUR", NULL,

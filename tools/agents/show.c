@@ -8,7 +8,7 @@ static bool show_agent(cx_run *run, const void *target, cx_err *err)
 
     return cx_check_id("agent", run->args[0], err) &&
            cx_ask_one(run, target, path,
-                      "--all looks on every member, cx-agents list --all shows who hosts what",
+                      "--all looks on every member, caxton agents list --all shows who hosts what",
                       err);
 }
 

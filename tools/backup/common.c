@@ -102,7 +102,7 @@ bool backup_check_not_replaced(const cx_config *config, cx_err *err)
             "%s was removed or replaced: its certificate is revoked, so this host "
             "does not write to the cluster's storage",
             config->node_id);
-    return cx_hint(err, "cx-backup create --repo DIR saves its data elsewhere");
+    return cx_hint(err, "caxton backup create --repo DIR saves its data elsewhere");
 }
 
 bool backup_limit(const cx_config *config, const cx_dest_limits *given, cx_repo *repo, cx_err *err)
@@ -328,9 +328,9 @@ bool backup_open_keys(const cx_run *run, const backup_key_options *options, back
         !cx_minisign_read_secret(sign, &keys->sign_key, err)) {
         if (err->code == CX_NOT_FOUND)
             return geteuid() == 0
-                       ? cx_hint(err, "cx-backup keygen makes the keys")
+                       ? cx_hint(err, "sudo caxton backup keygen makes the keys")
                        : cx_hint(err, "root backs up an installed host: run this with sudo. For "
-                                      "files of your own, cx-backup keygen makes the keys");
+                                      "files of your own, caxton backup keygen makes the keys");
         return false;
     }
     if (!open_naming_key(options->naming_key, sign, keys, err))

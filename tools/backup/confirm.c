@@ -118,12 +118,12 @@ static bool confirm_findings(cx_run *run, const void *parsed, cx_err *err)
 const cx_command backup_confirm = {
     .name = "confirm",
     .summary = "accept that backups are gone or damaged, so that the checks stop reporting them",
-    .description = "Ends the findings of cx-backup status about backups that are gone, damaged, "
-                   "signed by another key, dated in the future, "
-                   "or not opened by the kit. It changes nothing in the storage. Where all backups "
-                   "are gone, new ones are made again. If the "
-                   "newest backup is among them, the host is not recoverable until the next one. "
-                   "A systemd timer of backups whose last run has failed runs again at once.",
+    .description =
+        "Ends the findings of caxton backup status about backups that are gone, damaged, signed by "
+        "another key, dated in the future, or not opened by the kit. It changes nothing in the "
+        "storage. Where all backups are gone, new ones are made again. If the newest backup is "
+        "among them, the host is not recoverable until the next one. A systemd timer of backups "
+        "whose last run has failed runs again at once.",
     .options = options,
     .options_size = sizeof(struct confirm_options),
     .changes = true,

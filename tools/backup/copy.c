@@ -22,7 +22,7 @@ static const cx_option options[] = {
     {"all", CX_FLAG(struct copy_options, all), NULL, NULL, "every backup"},
     {"latest", CX_FLAG(struct copy_options, latest), NULL, NULL, "the newest one (the default)"},
     {"trusted-key", CX_TEXT(struct copy_options, trusted_key), "FILE", NULL,
-     "minisign public key of the node; default: as for cx-backup verify"},
+     "minisign public key of the node; default: as for caxton backup verify"},
     BACKUP_PLACE_OPTIONS(struct copy_options, place),
     CX_DEST_UPLOAD_OPTION(struct copy_options, place.limits),
     CX_DEST_DOWNLOAD_OPTION(struct copy_options, place.limits),
@@ -179,7 +179,8 @@ static bool copy_backups(cx_run *run, const void *parsed, cx_err *err)
                 "all that is intact was copied, but %zu backups are damaged at both destinations, "
                 "first %s",
                 damaged, damage.message);
-        return cx_hint(err, "cx-backup verify --all --identity FILE names the files that are lost");
+        return cx_hint(
+            err, "sudo caxton backup verify --all --identity FILE names the files that are lost");
     }
     json_object_set_new(
         document, "changed",
@@ -200,8 +201,8 @@ const cx_command backup_copy = {
         "Nothing is decrypted or encrypted again, so no identity is needed. Signatures and digests "
         "are checked while copying. What the destination has already is not copied again, unless "
         "it is damaged or missing there: `repaired` names such backups. In a directory all of it "
-        "is read to find out, elsewhere what cx-backup verify or a restore has found. "
-        "The records that caxton recover needs are copied, too.",
+        "is read to find out, elsewhere what caxton backup verify or a restore has found. The "
+        "records that caxton recover needs are copied, too.",
     .options = options,
     .options_size = sizeof(struct copy_options),
     .changes = true,

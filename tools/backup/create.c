@@ -91,8 +91,8 @@ static bool make_missing_keys(const cx_run *run, const cx_config *config,
         if (cx_repo_sign_key(repos->items[i], &key, err)) {
             cx_fail(err, CX_NOT_FOUND, "%s has backups of this host, but their keys are not in %s",
                     cx_dest_name(repos->items[i]->dest), folder);
-            return cx_hint(err, "bring the keys back, or make new ones with cx-backup keygen: the "
-                                "new ones don't open the old backups");
+            return cx_hint(err, "bring the keys back, or make new ones with sudo caxton backup "
+                                "keygen: the new ones don't open the old backups");
         }
         if (err->code != CX_NOT_FOUND)
             return false;
@@ -129,7 +129,7 @@ static bool check_stdin(cx_err *err)
 
     if (isatty(STDIN_FILENO))
         return cx_fail(err, CX_USAGE, "--stdin: stdin is a terminal") ||
-               cx_hint(err, "COMMAND | cx-backup create --stdin");
+               cx_hint(err, "COMMAND | caxton backup create --stdin");
     if (fstat(STDIN_FILENO, &info) < 0 || poll(&input, 1, -1) < 0)
         return cx_interrupted() ? cx_fail(err, CX_INTERRUPTED, "interrupted")
                                 : cx_fail_errno(err, "--stdin");

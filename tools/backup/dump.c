@@ -102,7 +102,8 @@ static bool dump_file(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (entry->kind != CX_TAR_FILE && entry->kind != CX_TAR_HARD_LINK)
         return cx_fail(err, CX_INVALID, "%s is not a file", entry->path) ||
-               cx_hint(err, "cx-backup ls --path shows it, and cx-restore run --path restores it");
+               cx_hint(err, "sudo caxton backup ls --path shows it, and sudo caxton restore --path "
+                            "restores it");
     return cx_content_read(
         &(cx_content_spec){.repo = look.source.repo,
                            .manifest = manifest,

@@ -135,7 +135,8 @@ bool backup_record_key(const cx_run *run, const cx_config *config, bool as_owner
     if (!cx_path_is_within(folder, of_node) || access(folder, W_OK) != 0 ||
         backup_keys_are_exposed(folder))
         return !as_owner || cx_fail(err, CX_PERMISSION, "this host's keys are not yours") ||
-               cx_hint(err, "sudo cx-backup keygen, then sudo cx-backup records --replace-key");
+               cx_hint(err,
+                       "sudo caxton backup keygen, then sudo caxton backup records --replace-key");
     if (run->dry_run || (record->is_recorded && stat(path, &about) == 0 &&
                          llabs(time(NULL) - about.st_mtime) < FRESH_SECONDS))
         return true;

@@ -269,7 +269,7 @@ static bool keygen_run(cx_run *run, const void *parsed, cx_err *err)
                   keygen.recipient, backup_recipients_file);
     else if (!option->no_identity)
         cx_remark(run, "the identity opens every backup that is made for it: keep it off the node, "
-                       "and in a recovery kit (cx-backup kit)");
+                       "and in a recovery kit (sudo caxton backup kit)");
     return cx_emit(run, document, err);
 }
 

@@ -366,15 +366,15 @@ static bool prepare_for_host(const cx_run *run, const cx_config *config,
 
     if (option->from != NULL || option->from_passphrase_file != NULL || option->retire_old)
         return cx_fail(err, CX_USAGE, "--from and --retire-old are for the cluster's kit") ||
-               cx_hint(err, "make that as root on the CA's host, after cx-config opt-in");
+               cx_hint(err, "make that as root on the CA's host, after caxton config opt-in");
     if (!cx_exists(kit->paths[0])) {
         cx_fail(err, CX_NOT_FOUND, "%s: without an identity the kit could not open any backup",
                 kit->paths[0]);
-        return cx_hint(err, "--identity FILE: identity.txt of cx-backup keygen");
+        return cx_hint(err, "--identity FILE: identity.txt of caxton backup keygen");
     }
     cx_remark(run,
               "this kit is for the backups of %s alone; one for all hosts is made as root on the "
-              "CA's host, after cx-config opt-in",
+              "CA's host, after caxton config opt-in",
               config->node_id);
     return backup_check_kit_keys(
                run, config,
@@ -410,11 +410,10 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
     if (!kit_verify(run, &opened, NULL, cx_timeout_for(run, WAIT_MS), document, NULL, err))
         return false;
     if (!json_is_true(json_object_get(document, "verified")) && kit->cluster.repos.count > 0)
-        cx_remark(
-            run,
-            "the kit is not verified yet. After the next backups, run: cx-backup kit check %s "
-            "--passphrase-file FILE",
-            option->output);
+        cx_remark(run,
+                  "the kit is not verified yet. After the next backups, run: sudo caxton backup "
+                  "kit check %s --passphrase-file FILE",
+                  option->output);
     else if (kit->cluster.repos.count == 0)
         cx_remark(run,
                   "the kit knows no storage: make it again when backup.yaml has a destination");

@@ -205,7 +205,7 @@ static void judge_script(const cx_run *run, const kit_content *kit, json_t *docu
     if (ahead != NULL)
         cx_remark(run,
                   "the kit can't restore the newest backups of %s without cx, because they have a "
-                  "newer format: `sudo cx-backup kit` makes a new kit",
+                  "newer format: `sudo caxton backup kit` makes a new kit",
                   cx_json_text_or_empty(ahead, "node_id"));
 }
 
@@ -255,7 +255,7 @@ bool kit_check_identity(const kit_content *kit, cx_err *err)
             return true;
     }
     cx_fail(err, CX_INVALID, "the kit's identity does not open the backups of its node");
-    return cx_hint(err, "make a new kit: cx-backup kit --identity FILE");
+    return cx_hint(err, "make a new kit: sudo caxton backup kit --identity FILE");
 }
 
 bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos, int64_t wait_ms,

@@ -125,7 +125,7 @@ static bool run_tool(const cx_run *run, cx_list *argv, const char *certificate, 
             cx_remark(run, "%s", cx_json_text_or_empty(line, "remark"));
     }
     if (result.status == 1)
-        cx_remark(run, "a host has not taken the kit's recipient: cx-config status says why");
+        cx_remark(run, "a host has not taken the kit's recipient: caxton config status says why");
     return result.status <= 1;
 }
 

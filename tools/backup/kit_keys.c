@@ -32,8 +32,8 @@ bool backup_check_sign_pair(const char *secret_path, const char *public_path, cx
     cx_fail(err, CX_INVALID,
             "%s is not the public key of %s: a restore would refuse the new backups", public_path,
             secret_path);
-    return cx_hint(err, "move it elsewhere, and keep it for the backups that it signed; cx-backup "
-                        "keygen writes the right one");
+    return cx_hint(err, "move it elsewhere, and keep it for the backups that it signed; sudo "
+                        "caxton backup keygen writes the right one");
 }
 
 /* Tries the keys on the newest backup at a destination. *is_tried stays as it is where there is none. */

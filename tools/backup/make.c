@@ -426,8 +426,8 @@ static void remark_results(const cx_run *run, const cx_created *created)
         if (created->targets[i].damaged_segments > 0)
             cx_remark(run,
                       "%s: %zu stored objects were damaged or missing, and what this host still "
-                      "has of them was stored "
-                      "again; cx-backup verify --all says whether that has repaired all backups",
+                      "has of them was stored again; sudo caxton backup verify --all says whether "
+                      "that has repaired all backups",
                       created->targets[i].dest, created->targets[i].damaged_segments);
     for (size_t i = 0; i < created->component_count; i++)
         if (created->components[i].files == 0)

@@ -172,13 +172,13 @@ bool backup_prune_repo(const cx_run *run, const cx_prune_spec *spec, json_t **do
             cx_remark(run, "%s stays: %s", pruned.backups[i].id, pruned.backups[i].problem);
     if (doubts > 0)
         cx_remark(run,
-                  "%zu backups are not known to be good, see `doubtful`: cx-backup verify --all "
-                  "says how to repair damaged ones, cx-backup prune --accept-loss keeps what is "
-                  "left of them, and --discard-doubtful removes them",
+                  "%zu backups are not known to be good, see `doubtful`: sudo caxton backup verify "
+                  "--all says how to repair damaged ones, sudo caxton backup prune --accept-loss "
+                  "keeps what is left of them, and --discard-doubtful removes them",
                   doubts);
     if (pruned.holds_data)
         cx_remark(run, "unused data stays, since it is not known what a doubtful backup needs; "
-                       "cx-backup prune --all-names --dry-run names it");
+                       "sudo caxton backup prune --all-names --dry-run names it");
     if (pruned.clock_problem != NULL)
         cx_remark(run, "nothing expires, since %s: set the wrong clock, and make a backup",
                   pruned.clock_problem);

@@ -112,11 +112,12 @@ static bool add_proof(const cx_run *run, const cx_config *config, struct records
     cx_minisign_public key;
 
     if (records->key.is_refused)
-        return cx_fail(err, CX_PERMISSION,
-                       "the CA has recorded another signing key for %s, so a recovery would refuse "
-                       "its backups. An owner replaces it: sudo cx-backup records --replace-key. A "
-                       "key that was replaced once does not count again: make a new one",
-                       config->node_id);
+        return cx_fail(
+            err, CX_PERMISSION,
+            "the CA has recorded another signing key for %s, so a recovery would refuse its "
+            "backups. An owner replaces it: sudo caxton backup records --replace-key. A key that "
+            "was replaced once does not count again: make a new one",
+            config->node_id);
     if (!cx_minisign_read_public(key_path, &key, err) ||
         !backup_act_as_node(config, &acting, err) || !backup_check_not_replaced(config, err))
         return false;

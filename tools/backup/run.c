@@ -279,7 +279,8 @@ static bool check_rested(const struct session *session, cx_err *err)
     if (failure == NULL || rest_ms <= 0 || rest_ms > BACKUP_REST_MAX_MS)
         return true;
     return cx_fail(err, CX_UNAVAILABLE, "%s", failure) ||
-           cx_hint(err, "the next try is after %s; to try now: cx-backup create --service %s",
+           cx_hint(err,
+                   "the next try is after %s; to try now: sudo caxton backup create --service %s",
                    cx_json_text_or_empty(note, "retry_at"), session->name);
 }
 

@@ -159,10 +159,10 @@ const cx_command backup_run = {
     .description =
         "Backs up the node, and as root its services too, each in a separate backup. Full or "
         "incremental is decided for each destination by the policy's schedule and by what is "
-        "there. Once a day it then does what cx-backup upkeep does. If a "
-        "destination fails, the others go on, and its old backups are kept. Exit status 1: a "
-        "destination failed, or some files could not be read: these are in `missing`, everything "
-        "else is backed up. Or the upkeep has failed, or has found backups that are `doubtful`.",
+        "there. Once a day it then does what caxton backup upkeep does. If a destination fails, "
+        "the others go on, and its old backups are kept. Exit status 1: a destination failed, or "
+        "some files could not be read: these are in `missing`, everything else is backed up. Or "
+        "the upkeep has failed, or has found backups that are `doubtful`.",
     .options = options,
     .options_size = sizeof(struct run_options),
     .changes = true,

@@ -12,14 +12,14 @@ struct survey_options {
 
 static const cx_option options[] = {
     {"kit-dir", CX_TEXT(struct survey_options, kit_dir), "DIR", NULL,
-     "the kit, as cx-backup kit open has unpacked it"},
+     "the kit, as caxton backup kit open has unpacked it"},
     {"output", CX_TEXT(struct survey_options, output), "DIR", NULL,
      "for the signing keys, revocation lists and settings that are found; the settings have "
      "secrets"},
     {"repo", CX_LIST(struct survey_options, repos), "DEST", NULL,
      "default: the destinations that the kit knows"},
     {"at", CX_TEXT(struct survey_options, at), "TIME", NULL,
-     "leave out the backups that were made later; a time as for cx-restore run"},
+     "leave out the backups that were made later; a time as for caxton restore"},
     {"identity", CX_TEXT(struct survey_options, identity), "FILE", NULL,
      "age identity that opens the backups; default: the kit's"},
     {"trusted-key", CX_TEXT(struct survey_options, trusted_key), "FILE", NULL,
@@ -68,13 +68,12 @@ const cx_command backup_survey = {
     .description =
         "Reads the storage and changes nothing there. For each host it names the newest backup of "
         "each name that opens, and the newer ones that do not. A signing key counts when the "
-        "host's certificate from the kit's CA has signed a proof of it (cx-backup records). The "
-        "certificate may have expired; a revoked one counts only for backups that arrived before "
-        "its revocation, and one of an earlier CA only for those from before that CA was retired. "
-        "Where the CA has recorded a key of the host, no other counts, except for "
-        "the older backups that root has listed. The settings are decrypted, but not verified. "
-        "Exit status 69: the "
-        "storage can't be read; 66: it has nothing of the kit's cluster and CA.",
+        "host's certificate from the kit's CA has signed a proof of it (caxton backup records). "
+        "The certificate may have expired; a revoked one counts only for backups that arrived "
+        "before its revocation, and one of an earlier CA only for those from before that CA was "
+        "retired. Where the CA has recorded a key of the host, no other counts, except for the "
+        "older backups that root has listed. The settings are decrypted, but not verified. Exit "
+        "status 69: the storage can't be read; 66: it has nothing of the kit's cluster and CA.",
     .options = options,
     .options_size = sizeof(struct survey_options),
     .run = survey_run,

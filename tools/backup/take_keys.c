@@ -84,7 +84,7 @@ static bool mark_identity(const char *folder, cx_err *err)
 
     return !cx_exists(identity) ||
            cx_replace(mark, 0644,
-                      cx_bytes_of("The node's user may know identity.txt: cx-backup keygen "
+                      cx_bytes_of("The node's user may know identity.txt: caxton backup keygen "
                                   "--new-identity replaces it.\n"),
                       err);
 }
@@ -197,8 +197,8 @@ static bool complete_list(const cx_run *run, const cx_config *config, const char
         cx_list_add(&old.unlisted, dests.items[i]);
         if (why.code != CX_NOT_FOUND)
             cx_remark(run,
-                      "older backups count only once they are listed, which the next "
-                      "cx-backup run tries again: %s",
+                      "older backups count only once they are listed, which the next caxton backup "
+                      "run tries again: %s",
                       why.message);
     }
     if (old.unlisted.count == waiting && json_object_size(old.manifests) == known)
@@ -275,11 +275,11 @@ bool backup_renew_identity(const cx_run *run, const cx_config *config, const cha
     if (!backup_add_recovery_recipients(config, &of_kits, err))
         return false;
     if (of_kits.count == 0 && !is_forced) {
-        cx_remark(
-            run,
-            "the node's user may have kept a copy of %s, which opens new backups, too. "
-            "A new kit replaces it (cx-backup kit), and so does cx-backup keygen --new-identity",
-            identity);
+        cx_remark(run,
+                  "the node's user may have kept a copy of %s, which opens new backups, too. A new "
+                  "kit replaces it (sudo caxton backup kit), and so does sudo caxton backup keygen "
+                  "--new-identity",
+                  identity);
         return true;
     }
     *changed = true;

@@ -280,7 +280,7 @@ static bool keep_up(struct pass *pass, cx_err *err)
     if (is_resting(spec, json_object_get(last, "failure"), terms))
         return cx_fail(err, CX_UNAVAILABLE, "at its last try: %s",
                        cx_json_text_or_empty(json_object_get(last, "failure"), "message")) ||
-               cx_hint(err, "to try again now: cx-backup upkeep");
+               cx_hint(err, "to try again now: sudo caxton backup upkeep");
     json_object_del(last, "failure");
     if (!cx_repo_all_backups(spec->repo, &pass->stored, err))
         return false;

@@ -188,8 +188,8 @@ bool backup_check_not_vanished(const cx_run *run, const cx_repo *repo, cx_err *e
     CX_AUTO(cx_free) char *of_cluster = cx_path_join(folder, repo->cluster);
 
     return cx_exists(of_cluster) || !expects_backups(run, repo) ||
-           cx_fail(err, CX_UNAVAILABLE, "%s is gone: is the disk mounted? See cx-backup status",
-                   of_cluster);
+           cx_fail(err, CX_UNAVAILABLE,
+                   "%s is gone: is the disk mounted? See sudo caxton backup status", of_cluster);
 }
 
 json_t *backup_find_expired(const json_t *entry, const cx_retention_policy *retention,

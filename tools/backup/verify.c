@@ -90,9 +90,9 @@ static void remark_problems(const cx_run *run, const cx_repo *repo, const json_t
     }
     if (damaged > 0)
         cx_remark(run,
-                  "--json names every problem, and --identity the files that are lost. The next "
-                  "backup stores again what this host still has; a good copy repairs all of it: "
-                  "cx-backup copy --all --repo OTHER --to %s",
+                  "--json names every problem, --identity the lost files. The next backup stores "
+                  "again what this host still has; a good copy repairs all of it: sudo caxton "
+                  "backup copy --all --repo OTHER --to %s",
                   cx_dest_name(repo->dest));
 }
 

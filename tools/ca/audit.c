@@ -181,7 +181,7 @@ static bool parse_line(cx_bytes text, int64_t number, json_t **line, int64_t *se
 static bool fail_corrupt(const char *path, cx_err *err, const char *what)
 {
     cx_fail(err, CX_CORRUPT, "%s: %s", path, what);
-    return cx_hint(err, "cx-ca audit verify shows where");
+    return cx_hint(err, "sudo caxton security audit verify shows where");
 }
 
 /* Opens the log to append; a new one is on disk, name and all, before anything is in it. */

@@ -132,8 +132,8 @@ static bool add_own_root(ca_store *store, const struct authority_options *option
         return cx_fail(err, CX_CERT_EXPIRED,
                        "the last replacement was not finished, and its new authority has expired, "
                        "too") ||
-               cx_hint(err, "`sudo cx-ca authority retire --force`, then this again; deploy again "
-                            "the agents that only the oldest authority has signed");
+               cx_hint(err, "`sudo caxton security authority retire --force`, then this again; "
+                            "deploy again the agents that only the oldest authority has signed");
     if (store->state == CA_ADDED || store->state == CA_SWITCHED)
         return true;
     if (!cx_cert_check_validity(option->validity_ms, err) ||
@@ -188,7 +188,9 @@ static bool check_none_remains(ca_store *store, cx_err *err)
         return true;
     cx_fail(err, CX_BUSY, "certificates of the old authority are still in use: %s",
             (const char *)names.data);
-    return cx_hint(err, "run cx-ca refresh where they are, or revoke them; --force locks them out");
+    return cx_hint(
+        err,
+        "run sudo caxton security refresh where they are, or revoke them; --force locks them out");
 }
 
 static bool retire_authority(cx_run *run, const void *parsed, cx_err *err)
@@ -201,7 +203,7 @@ static bool retire_authority(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (store->state == CA_REQUESTED || store->state == CA_ADDED)
         return cx_fail(err, CX_INVALID, "the old authority still signs") ||
-               cx_hint(err, "cx-ca authority switch comes first");
+               cx_hint(err, "sudo caxton security authority switch comes first");
     return (option->force || check_none_remains(store, err)) &&
            ca_change_drop(run, store, &changed, err) && finish_step(run, store, changed, err);
 }
@@ -234,8 +236,8 @@ const cx_command ca_authority_status = {
 const cx_command ca_authority_request = {
     .name = "authority request",
     .summary = "make the key of a new authority, and print a request for a CA above it",
-    .description = "Prints PEM. The CA of your company, or `cx-ca root sign`, signs it. Run again, "
-                   "it prints a request for the same key.",
+    .description = "Prints PEM. The CA of your company, or `caxton security root sign`, signs it. "
+                   "Run again, it prints a request for the same key.",
     .options = request_options,
     .options_size = sizeof(struct authority_options),
     .changes = true,
@@ -249,7 +251,7 @@ const cx_command ca_authority_add = {
     .summary = "add a new authority, which does not sign yet",
     .description =
         "FILE: the certificate for `authority request`, then the CAs above it. Without FILE the "
-        "new authority is a root of its own. Next: `cx-ca refresh` on every host.",
+        "new authority is a root of its own. Next: `caxton security refresh` on every host.",
     .options = add_options,
     .options_size = sizeof(struct authority_options),
     .changes = true,
@@ -259,8 +261,8 @@ const cx_command ca_authority_add = {
 const cx_command ca_authority_switch = {
     .name = "authority switch",
     .summary = "let the new authority sign",
-    .description = "Every host must trust the new authority before this step. Next: `cx-ca "
-                   "refresh` on every host, and `cx-agents endorse`.",
+    .description = "Every host must trust the new authority before this step. Next: `caxton "
+                   "security refresh` on every host, and `caxton agents endorse`.",
     .options = plain_options,
     .options_size = sizeof(struct authority_options),
     .changes = true,
@@ -271,7 +273,7 @@ const cx_command ca_authority_retire = {
     .name = "authority retire",
     .summary = "remove the old authority and its key",
     .description =
-        "Next: `cx-ca refresh` on every host, which ends its trust in the old authority.",
+        "Next: `caxton security refresh` on every host, which ends its trust in the old authority.",
     .options = retire_options,
     .options_size = sizeof(struct authority_options),
     .changes = true,
@@ -281,7 +283,7 @@ const cx_command ca_authority_retire = {
 const cx_command ca_authority_cancel = {
     .name = "authority cancel",
     .summary = "remove a new authority that does not sign yet",
-    .description = "Next: `cx-ca refresh` on the hosts that trust it already.",
+    .description = "Next: `caxton security refresh` on the hosts that trust it already.",
     .options = plain_options,
     .options_size = sizeof(struct authority_options),
     .changes = true,

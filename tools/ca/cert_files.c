@@ -234,7 +234,9 @@ static bool run_reload(ca_holder *holder, const char *const *argv, const char *c
 
     cx_fail(failure, CX_UNAVAILABLE, "the files are written, but the reload failed with status %d",
             result.status);
-    cx_hint(failure, "if the unit has no reload, set certificate.reload; then run cx-ca refresh");
+    cx_hint(
+        failure,
+        "if the unit has no reload, set certificate.reload; then run sudo caxton security refresh");
     cx_fail(err, failure->code, "%s: %.*s", failure->message, (int)strcspn(reason, "\n"), reason);
     return cx_hint(err, "%s", failure->hint);
 }
@@ -355,7 +357,8 @@ bool ca_holder_check_identity(const ca_holder *holder, cx_err *err)
         strcmp(identity.name, name) == 0)
         return true;
     cx_fail(err, CX_EXISTS, "%s is not a certificate of the service %s", holder->cert_path, name);
-    return cx_hint(err, "name another file, or replace it with cx-ca certify --force");
+    return cx_hint(err,
+                   "name another file, or replace it with sudo caxton security certify --force");
 }
 
 const char *ca_holder_missing_name(const ca_holder *holder)

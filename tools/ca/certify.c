@@ -22,7 +22,7 @@ struct certify_options {
 
 static const cx_option options[] = {
     {"token-file", CX_TEXT(struct certify_options, token_file), "FILE", NULL,
-     "holds a token of cx-ca token create --service; `-` for standard input"},
+     "holds a token of caxton security token create --service; `-` for standard input"},
     {"approve", CX_FLAG(struct certify_options, approve), NULL, NULL,
      "on the CA's host: you approve the names and `sends_to` of the description"},
     {"force", CX_FLAG(struct certify_options, force), NULL, NULL,
@@ -44,8 +44,9 @@ static bool fail_unapproved(const char *service, const ca_holder *holder, cx_err
     CX_AUTO(cx_free) char *names = cx_sans_options(&holder->names);
 
     cx_fail(err, CX_USAGE, "one of --token-file and --approve is needed");
-    return cx_hint(err, "the CA's host makes a token: cx-ca token create --service %s%s", service,
-                   names);
+    return cx_hint(err,
+                   "the CA's host makes a token: sudo caxton security token create --service %s%s",
+                   service, names);
 }
 
 static bool ask_with_token(const ca_source *source, const cx_token *token, const char *service,
@@ -169,9 +170,10 @@ const cx_command ca_certify = {
     .arguments_max = 1,
     .ids = {.kind = "service"},
     .summary = "give a service of this host the certificate that its description asks for",
-    .description = "Makes the key on this host, writes the files with their owner and mode, and "
-                   "reloads the service. From then on `cx-ca refresh` renews the certificate. Run "
-                   "it again when the description has other names, or other agents in `sends_to`.",
+    .description =
+        "Makes the key on this host, writes the files with their owner and mode, and reloads the "
+        "service. From then on `caxton security refresh` renews the certificate. Run it again when "
+        "the description has other names, or other agents in `sends_to`.",
     .options = options,
     .options_size = sizeof(struct certify_options),
     .changes = true,

@@ -86,8 +86,8 @@ static bool fail_out_of_turn(const ca_store *store, cx_err *err)
 {
     cx_fail(err, CX_INVALID, "this is not the next step for an authority in the state \"%s\"",
             ca_change_word(store->state));
-    return cx_hint(err,
-                   "the steps of cx-ca authority are: request (optional), add, switch, retire");
+    return cx_hint(
+        err, "the steps of caxton security authority are: request (optional), add, switch, retire");
 }
 
 const char *ca_change_word(ca_change_state state)

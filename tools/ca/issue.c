@@ -221,11 +221,10 @@ static bool advise_request(const cx_run *run, const struct issue_options *option
         return false;
     if (strlen(name) > NAME_IN_HINT_MAX)
         name = "ID";
-    return cx_hint(
-        err,
-        "as root, with the CA's host for HOST: cx-join csr --node-id %s | ssh HOST cx-ca "
-        "sign --node-id %s | cx-join install --node-id %s",
-        name, name, name);
+    return cx_hint(err,
+                   "as root, with the CA's host for HOST: caxton join csr --node-id %s | ssh HOST "
+                   "caxton security sign --node-id %s | caxton join install --node-id %s",
+                   name, name, name);
 }
 
 static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
@@ -241,8 +240,10 @@ static bool issue_certificate(cx_run *run, const void *parsed, cx_err *err)
 
     if (option->output == NULL && option->subject.service != NULL) {
         cx_fail(err, CX_USAGE, "--output DIR is needed");
-        return cx_hint(err, "for the files that its description names: cx-ca certify %s --approve",
-                       option->subject.service);
+        return cx_hint(
+            err,
+            "for the files that its description names: sudo caxton security certify %s --approve",
+            option->subject.service);
     }
     if (option->output == NULL)
         return cx_fail(err, CX_USAGE, "--output DIR is needed");

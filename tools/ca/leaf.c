@@ -170,7 +170,7 @@ static bool check_key(ca_store *store, const EVP_PKEY *key, cx_err *err)
     if (!compromised)
         return true;
     cx_fail(err, CX_REVOKED, "the key was revoked as compromised: it gets no certificate any more");
-    return cx_hint(err, "make a new key: cx-ca issue --new-key");
+    return cx_hint(err, "make a new key: sudo caxton security issue --new-key");
 }
 
 static bool check_clock(const ca_store *store, cx_err *err)
@@ -231,8 +231,8 @@ static bool check_role(ca_store *store, const cx_identity *identity, cx_err *err
             "%s was given the role %s later: the older certificate with the role %s is not renewed",
             identity->name, latest, cx_identity_role_word(identity));
     return cx_hint(err,
-                   "use the newer certificate; cx-ca issue --operator %s --role %s gives the "
-                   "role again",
+                   "use the newer certificate; sudo caxton security issue --operator %s --role %s "
+                   "gives the role again",
                    identity->name, cx_identity_role_word(identity));
 }
 
@@ -275,7 +275,9 @@ static bool check_recorded(ca_store *store, X509 *cert, const cx_identity *ident
     if (!ca_store_is_recorded(store, cert, identity, &is_recorded, err))
         return false;
     return is_recorded || cx_fail(err, CX_PERMISSION, "the CA has no record of this certificate") ||
-           cx_hint(err, "while the authority is replaced, only cx-ca issue or sign replaces it");
+           cx_hint(
+               err,
+               "while the authority is replaced, only caxton security issue or sign replaces it");
 }
 
 /* After the CA came back from an old copy, revoking a name misses the certificates that were made since. They must not

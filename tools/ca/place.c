@@ -116,8 +116,8 @@ bool ca_place_advise(const ca_place *place, cx_err *err)
                             "security adopt-ca");
     (void)getpwuid_r(info.st_uid, &entry, texts, sizeof texts, &owner);
     return cx_hint(err,
-                   "the CA belongs to %s: run it as root, with sudo or from root's crontab. "
-                   "cx-ca renew and cx-ca refresh need no root where ca_url is set",
+                   "the CA belongs to %s: run it as root, with sudo or from root's crontab. caxton "
+                   "security renew and caxton security refresh need no root where ca_url is set",
                    owner != NULL ? owner->pw_name : "another user");
 }
 

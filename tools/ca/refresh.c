@@ -22,7 +22,7 @@ static const cx_option options[] = {
     {"services", CX_FLAG(struct refresh_options, services_only), NULL, NULL,
      "only the services and people of this host, not its node"},
     {"dir", CX_TEXT(struct refresh_options, folder), "DIR", NULL,
-     "only this directory, which cx-ca issue has made, such as ~/.config/caxton"},
+     "only this directory, which caxton security issue has made, such as ~/.config/caxton"},
     {"force", CX_FLAG(struct refresh_options, force), NULL, NULL,
      "renew also certificates that are valid for long"},
     {"url", CX_TEXT(struct refresh_options, url), "https://HOST:PORT", NULL,
@@ -54,8 +54,8 @@ static bool renew_holder(const ca_source *source, ca_holder *holder, cx_err *err
 
     return cx_hint(
         err,
-        "`sudo caxton security renew-host`. Or approve it again: cx-ca certify %s --approve on the "
-        "CA's host, elsewhere with a token of cx-ca token create --service %s%s",
+        "`sudo caxton security renew-host`. Or sudo caxton security certify %s --approve on the "
+        "CA's host, elsewhere with a token of caxton security token create --service %s%s",
         name, name, names);
 }
 
@@ -164,7 +164,8 @@ static bool check_approved(const ca_holder *holder, const char *service, cx_err 
     if (missing == NULL)
         return true;
     cx_fail(err, CX_PERMISSION, "nobody has approved %s for this service", missing);
-    return cx_hint(err, "run cx-ca certify %s with --approve or --token-file", service);
+    return cx_hint(err, "run sudo caxton security certify %s with --approve or --token-file",
+                   service);
 }
 
 /* For the service's check `certificate`. problem NULL: the service has loaded its certificate. */

@@ -57,7 +57,7 @@ static bool check_old(const ca_store *store, const char *path, X509 *cert, cx_er
         return false;
     if (revoked) {
         cx_fail(err, CX_REVOKED, "%s is revoked (serial %s)", path, serial);
-        return cx_hint(err, "cx-ca issue makes one for a new key");
+        return cx_hint(err, "sudo caxton security issue makes one for a new key");
     }
     return true;
 }

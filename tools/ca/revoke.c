@@ -76,8 +76,8 @@ static bool find_by_name(ca_store *store, cx_identity_kind kind, const char *nam
     if (serials->count == 0) {
         cx_fail(err, CX_NOT_FOUND, "%s %s has no certificate to revoke in the record",
                 cx_identity_kind_word(kind), name);
-        return cx_hint(err, "cx-ca list --all shows the record; --serial S --force revokes what is "
-                            "not in it");
+        return cx_hint(err, "sudo caxton security list --all shows the record; --serial S --force "
+                            "revokes what is not in it");
     }
     return true;
 }
@@ -100,7 +100,9 @@ static bool find_by_serial(ca_store *store, const struct revoke_options *option,
     }
     if (!found && !option->force) {
         cx_fail(err, CX_NOT_FOUND, "the record has no certificate with the serial %s", serial);
-        return cx_hint(err, "cx-ca list --all shows the record; --force revokes it all the same");
+        return cx_hint(
+            err,
+            "sudo caxton security list --all shows the record; --force revokes it all the same");
     }
     cx_list_add(serials, serial);
     return true;
@@ -161,8 +163,9 @@ static json_t *store_list(const cx_run *run, const char *ca_folder)
         return json_array_size(json_object_get(answer, "destinations")) > 0 ? json_true()
                                                                             : json_null();
     }
-    cx_remark(run, "the list is not in every storage of the backups yet: if all hosts were lost "
-                   "now, so would be this revocation. cx-backup records says why, and tries again");
+    cx_remark(run,
+              "the list is not in every storage of the backups yet: if all hosts were lost now, so "
+              "would be this revocation. sudo caxton backup records says why, and tries again");
     return json_false();
 }
 
@@ -204,8 +207,8 @@ static bool revoke_certificates(cx_run *run, const void *parsed, cx_err *err)
     cx_fd_close(&store->lock); /* a slow storage must not hold up the CA */
     json_object_set_new(document, "stored", store_list(run, store->place.folder));
     if (changed && !run->dry_run && option->service != NULL)
-        cx_remark(run,
-                  "services with a `crl` get the new list within an hour, or by cx-ca refresh");
+        cx_remark(run, "services with a `crl` get the new list within an hour, or by sudo caxton "
+                       "security refresh");
     else if (changed && !run->dry_run)
         cx_remark(run, "run caxton security distribute-crl, which copies the new list to every "
                        "node: until then, nodes still accept the certificate");

@@ -159,8 +159,8 @@ const cx_command ca_root_sign = {
     .arguments_max = 1,
     .summary = "sign the authority of a cluster with the offline root",
     .description =
-        "Reads what `cx-ca authority request` has printed, from FILE or stdin. Prints the "
-        "certificates (PEM) for `caxton security rotate-ca --certificate`.",
+        "Reads what `caxton security authority request` has printed, from FILE or stdin. Prints "
+        "the certificates (PEM) for `caxton security rotate-ca --certificate`.",
     .options = sign_options,
     .options_size = sizeof(struct root_options),
     .run = sign_authority,

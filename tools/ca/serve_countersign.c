@@ -36,8 +36,10 @@ bool serve_check_owner(ca_store *store, const json_t *order, const cx_trust *tru
     return is_recorded ||
            cx_fail(err, CX_PERMISSION, "the CA has no record of the certificate of %s",
                    who->name) ||
-           cx_hint(err, "as root on the CA's host: cx-ca issue --operator %s --role owner --force",
-                   who->name);
+           cx_hint(
+               err,
+               "as root on the CA's host: caxton security issue --operator %s --role owner --force",
+               who->name);
 }
 
 /* One line for each version and authority, however many hosts ask. */

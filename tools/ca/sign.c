@@ -62,8 +62,8 @@ static bool check_proposed(ca_store *store, const ca_leaf_request *leaf_request,
     cx_fail(err, CX_EXISTS, "%s has a valid certificate with another key",
             leaf_request->identity.name);
     return cx_hint(err,
-                   "--node-id %s signs it all the same; cx-ca revoke --node-id %s if the old "
-                   "host is gone",
+                   "--node-id %s signs it all the same; sudo caxton security revoke --node-id %s "
+                   "if the old host is gone",
                    leaf_request->identity.name, leaf_request->identity.name);
 }
 

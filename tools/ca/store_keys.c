@@ -13,17 +13,16 @@ static bool explain_missing(const ca_store *store, const char *path, cx_err *err
         return ca_place_advise(&store->place, err);
     if (ca_place_has_moved(&store->place)) {
         cx_fail(err, CX_NOT_FOUND, "%s: the CA has moved to another host", store->place.folder);
-        return cx_hint(err,
-                       "cx-config get ca_url says where; if a move was interrupted, run caxton "
-                       "security move-ca on the host that is to have the CA");
+        return cx_hint(err, "caxton config get ca_url says where; if a move was interrupted, run "
+                            "caxton security move-ca on the host that is to have the CA");
     }
     if (strcmp(path, store->place.key) == 0 && cx_exists(store->place.cert)) {
         cx_fail(err, CX_NOT_FOUND, "%s: no CA key here, only its certificate", path);
         return cx_hint(err, "run this on the CA's host, or name the key with --ca-key");
     }
     cx_fail(err, CX_NOT_FOUND, "%s: no CA here", path);
-    return cx_hint(err,
-                   "cx-ca init makes one; --ca-dir, --ca-cert and --ca-key name another place");
+    return cx_hint(err, "sudo caxton security init-ca makes one; --ca-dir, --ca-cert and --ca-key "
+                        "name another place");
 }
 
 /* The text behind the first key, if it holds another key; else NULL. */

@@ -31,7 +31,7 @@ static const cx_option create_table[] = {
     {"node-id", CX_TEXT(struct create_options, node_id), "NODE_ID", NULL,
      "only this node may join, once"},
     {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
-     "not for a node: for the certificate of this service (cx-ca certify)"},
+     "not for a node: for the certificate of this service (caxton security certify)"},
     {"san", CX_LIST(struct create_options, sans), "DNS:NAME|IP:ADDR", NULL,
      "the names that you approve for the service"},
     {"sends-to", CX_LIST(struct create_options, sends_to), "AGENT", NULL,

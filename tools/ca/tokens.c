@@ -147,7 +147,7 @@ static bool check_claim(const ca_store *store, const ca_token_claim *claim,
     cx_token_secret_hash(claim->secret, hash);
     if (sodium_memcmp(hash, found ? record->secret_sha256 : nothing, sizeof(hash)) != 0 || !found) {
         cx_fail(err, CX_TOKEN_INVALID, "the token is not one of this CA's");
-        return cx_hint(err, "cx-ca token create makes one, on the CA's host");
+        return cx_hint(err, "sudo caxton security token create makes one, on the CA's host");
     }
     if (strcmp(record->service, claim->service != NULL ? claim->service : "") != 0)
         return cx_fail(err, CX_TOKEN_INVALID, "the token is for %s%s",
@@ -162,7 +162,7 @@ static bool check_claim(const ca_store *store, const ca_token_claim *claim,
         return cx_fail(err, CX_TOKEN_INVALID, "the token is revoked");
     if (record->expires_at_ms <= store->now_ms) {
         cx_fail(err, CX_TOKEN_EXPIRED, "the token has expired");
-        return cx_hint(err, "cx-ca token create makes another, on the CA's host");
+        return cx_hint(err, "sudo caxton security token create makes another, on the CA's host");
     }
     return true;
 }
@@ -202,10 +202,12 @@ static bool refuse_used(const struct record *record, cx_err *err)
 {
     if (record->node_id[0] == '\0') {
         cx_fail(err, CX_TOKEN_USED, "the token has let in as many hosts as it may");
-        return cx_hint(err, "cx-ca token create makes another; cx-ca list shows who joined");
+        return cx_hint(err, "sudo caxton security token create makes another; sudo caxton security "
+                            "list shows who joined");
     }
     cx_fail(err, CX_TOKEN_USED, "the token was used already");
-    return cx_hint(err, "if that was not you: cx-ca revoke --serial %s", record->serial);
+    return cx_hint(err, "if that was not you: sudo caxton security revoke --serial %s",
+                   record->serial);
 }
 
 /* A host with a token for any host chooses its name. The name must be new, even if all
@@ -229,8 +231,8 @@ static bool check_new_name(ca_store *store, const char *node_id, cx_err *err)
         return true;
     cx_fail(err, CX_EXISTS, "the name %s is taken: the CA has given it to a host before", node_id);
     return cx_hint(err,
-                   "for another host, choose a name with --node-id; for a reinstalled host, use "
-                   "a token from cx-ca token create --node-id %s",
+                   "for another host, choose a name with --node-id; for a reinstalled host, use a "
+                   "token from caxton security token create --node-id %s",
                    node_id);
 }
 

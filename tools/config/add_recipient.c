@@ -77,7 +77,7 @@ const cx_command config_add_recipient = {
     .arguments = "RECIPIENT",
     .arguments_min = 1,
     .arguments_max = 1,
-    .summary = "let every host encrypt its backups for a recovery kit; cx-backup kit runs this",
+    .summary = "let every host encrypt its backups for a recovery kit; caxton backup kit runs this",
     .description = "RECIPIENT is the age recipient of the kit. It goes into a new version of the "
                    "settings, and stays in all later versions. Output and exit status are those "
                    "of `apply`.",

@@ -31,7 +31,7 @@ static bool unknown_key(const char *key, const json_t *document, cx_err *err)
     cx_fail(err, CX_USAGE, "unknown key \"%.64s\"", key);
     if (nearest != NULL)
         return cx_hint(err, "did you mean \"%s\"?", nearest);
-    return cx_hint(err, "`cx-config keys` lists them");
+    return cx_hint(err, "`caxton config keys` lists them");
 }
 
 static void add_raw(const json_t *value, cx_buffer *text)

@@ -30,7 +30,7 @@ struct opt_in_options {
 
 static const cx_option options[] = {
     {"fingerprint", CX_TEXT(struct opt_in_options, fingerprint), "SHA256", NULL,
-     "of the CA's certificate, as `cx-config opt-in` prints it on the CA's host"},
+     "of the CA's certificate, as `caxton config opt-in` prints it on the CA's host"},
     {"token-file", CX_TEXT(struct opt_in_options, token_file), "FILE", NULL,
      "take the fingerprint from this join token, which may be used up; -: stdin"},
     {"same-cluster", CX_FLAG(struct opt_in_options, same_cluster), NULL, NULL,
@@ -42,8 +42,8 @@ static const cx_option options[] = {
 
 static bool advise_fingerprint(cx_err *err)
 {
-    return cx_hint(err, "on the CA's host, `sudo cx-config opt-in` prints the fingerprint, and so "
-                        "does `sudo cx-ca authority status`; give it with --fingerprint");
+    return cx_hint(err, "on the CA's host, `sudo caxton config opt-in` prints the fingerprint, and "
+                        "so does `sudo caxton security ca-status`; give it with --fingerprint");
 }
 
 /* A user who owns the whole cluster, as with local-cluster, needs no root. */

@@ -18,7 +18,7 @@ static bool run_rollback(cx_run *run, const void *parsed, cx_err *err)
     if (manifest == NULL)
         return cx_fail(err, CX_NOT_FOUND, "the nodes have no version %s",
                        run->arg_count > 0 ? run->args[0] : "before the newest") ||
-               cx_hint(err, "cx-config history lists the versions");
+               cx_hint(err, "caxton config history lists the versions");
     if (!settings_survey_fetch(&survey, cx_json_text_or_empty(manifest, "id"), &earlier, err))
         return false;
 

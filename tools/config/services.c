@@ -149,7 +149,7 @@ static bool list_all(const cx_run *run, json_t *entries, json_t *errors, cx_err 
     if (run->arg_count == 0 || json_array_size(entries) > 0 || json_array_size(errors) > 0)
         return true;
     cx_fail(err, CX_NOT_FOUND, "no host has the service %s", run->args[0]);
-    return cx_hint(err, "cx-config services --all lists the services");
+    return cx_hint(err, "caxton config services --all lists the services");
 }
 
 /* ---- the command */

@@ -26,7 +26,7 @@ static const char *judge_host(const settings_host *host, const settings_version 
     else if (!json_is_true(json_object_get(host->answer, "following")))
         *reason = cx_strdup("cx-settings.service does not run there");
     else
-        *reason = cx_strdup("the newest version has not arrived: sudo cx-config sync there");
+        *reason = cx_strdup("the newest version has not arrived: sudo caxton config sync there");
     return "differs";
 }
 

@@ -85,9 +85,9 @@ static bool fail_elsewhere(const cx_run *run, const char *id, const cx_err *miss
             continue;
         cx_fail(err, CX_UNAVAILABLE, "agent %s runs on %s (%s), not here", id,
                 cx_api_node_name(&scope.nodes.items[i]), scope.nodes.items[i].api_addr);
-        return cx_hint(err, "a profile is made on the agent's host: run cx-debug profile there");
+        return cx_hint(err, "a profile is made on the agent's host: run caxton profile there");
     }
-    return cx_hint(err, "cx-agents list --all shows who hosts what");
+    return cx_hint(err, "caxton agents list --all shows who hosts what");
 }
 
 /* Checks that the process runs on this host: its number alone could belong to another process
@@ -108,7 +108,7 @@ static bool check_host(const char *id, const cx_api_node *node, pid_t pid, uint6
         return true;
     cx_fail(err, CX_UNAVAILABLE, "agent %s: its process %d, started by %s, is not on this host", id,
             (int)pid, cx_api_node_name(node));
-    return cx_hint(err, "a profile is made on the agent's host: run cx-debug profile there");
+    return cx_hint(err, "a profile is made on the agent's host: run caxton profile there");
 }
 
 /* After check_host, which has found the first worker on this host: so the others are here, too. */

@@ -27,7 +27,8 @@ static const cx_option options[] = {
      "how long to wait; after that the node goes on draining"},
     /* As text: one that was left out and one of 0s are not the same. */
     {"duration", CX_TEXT(struct enter_options, duration), "DUR", NULL,
-     "how long the maintenance lasts; default: until cx-drain exit, with alerts silenced for 2h"},
+     "how long the maintenance lasts; default: until caxton drain exit, with alerts silenced for "
+     "2h"},
     {"allow", CX_LIST(struct enter_options, allow), "OP,OP", NULL,
      "maintenance allows these only: send, deploy, remove, restart, suspend, resume, retry, "
      "checkpoint, lease"},
@@ -63,7 +64,7 @@ static bool read_duration(const struct enter_options *option, bool maintenance, 
     *ms = 0;
     if (!maintenance && (option->duration != NULL || option->allow.count > 0)) {
         cx_fail(err, CX_USAGE, "--duration and --allow belong to --mode maintenance");
-        return cx_hint(err, "a plain drain ends by cx-drain exit");
+        return cx_hint(err, "a plain drain ends by caxton drain exit");
     }
     if (option->duration == NULL)
         return true;
@@ -74,7 +75,7 @@ static bool read_duration(const struct enter_options *option, bool maintenance, 
     if (*ms > 0)
         return true;
     cx_fail(err, CX_USAGE, "--duration %s: must be longer than 0", option->duration);
-    return cx_hint(err, "without --duration it lasts until cx-drain exit ends it");
+    return cx_hint(err, "without --duration it lasts until caxton drain exit ends it");
 }
 
 static bool request_of(const struct enter_options *option, json_t **request, cx_err *err)
@@ -261,14 +262,13 @@ const cx_command drain_enter = {
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "pass new work on, hand over what is queued, wait for the rest",
     .description =
-        "Exit 1 when the deadline passes with work left: the node goes on draining; "
-        "cx-drain wait waits for it, cx-drain exit takes it back. It does not wait for "
-        "messages that are not due: `delayed` counts those that stay. Nor does it wait for those "
-        "that it keeps for a receiver that is drained or away: `kept`. Refused (75) when "
-        "another node is out of service or a majority would be lost. If two drains "
-        "begin at the same moment, one is refused: each needs the cluster's lease "
-        "`drain` for a moment, to check and change the state. Maintenance silences "
-        "the alerts about the host; a plain drain silences nothing.",
+        "Exit 1 when the deadline passes with work left: the node goes on draining; caxton drain "
+        "wait waits for it, caxton drain exit takes it back. It does not wait for messages that "
+        "are not due: `delayed` counts those that stay. Nor does it wait for those that it keeps "
+        "for a receiver that is drained or away: `kept`. Refused (75) when another node is out of "
+        "service or a majority would be lost. If two drains begin at the same moment, one is "
+        "refused: each needs the cluster's lease `drain` for a moment, to check and change the "
+        "state. Maintenance silences the alerts about the host; a plain drain silences nothing.",
     .options = options,
     .options_size = sizeof(struct enter_options),
     .changes = true,

@@ -290,7 +290,7 @@ static bool need_member(struct client *client, const json_t *request, const char
     if (cx_gossip_find(client->control->agent->core, *node))
         return true;
     cx_fail(err, CX_NOT_FOUND, "no member is named %s", *node);
-    return cx_hint(err, "cx-gossip members lists them");
+    return cx_hint(err, "caxton cluster members lists them");
 }
 
 static bool on_remove(struct client *client, const json_t *request, cx_err *err)
@@ -453,7 +453,7 @@ static bool read_key_id(const json_t *request, uint64_t *id, cx_err *err)
         return false;
     if (!cx_from_hex(text, bytes, sizeof bytes, err)) {
         cx_fail(err, CX_INVALID, "that is not a key id: 16 hex digits"); /* it may be a key */
-        return cx_hint(err, "cx-gossip keys list shows them");
+        return cx_hint(err, "caxton cluster keys list shows them");
     }
     for (size_t i = 0; i < sizeof bytes; i++)
         *id = *id << 8 | bytes[i];

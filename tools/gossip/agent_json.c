@@ -124,7 +124,7 @@ static const char *missing_reason(const cx_gossip_key_holder *holder, bool by_ce
     if (!holder->answered)
         return by_certificate ? "no answer; it may be a previous version, or a serf agent, which "
                                 "needs gossip_keys_by: gossip on all nodes"
-                              : "no answer; cx-gossip status on that member may say why";
+                              : "no answer; caxton cluster status on that member may say why";
     return holder->reason[0] ? holder->reason : "it has other keys";
 }
 

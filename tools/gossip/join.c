@@ -118,8 +118,8 @@ static void tell_removal(cx_run *run, const cx_api_nodes *nodes, json_t *answer)
         return;
     cx_remark(run, "locks and agents still count %s for a majority: %s", run->args[0],
               nodes->count > 0 ? err.message : "no node can be reached");
-    cx_remark(run, "run this again with an operator's certificate ($CX_CERT_DIR); cx-ca issue "
-                   "--operator NAME --role operator makes one");
+    cx_remark(run, "run this again with an operator's certificate ($CX_CERT_DIR); sudo caxton "
+                   "security issue --operator NAME --role operator makes one");
 }
 
 /* Whether one of the nodes counts or misses the one that is to be removed. Gossip may have forgotten it, or never seen its node. */
@@ -212,8 +212,8 @@ static bool remove_member(cx_run *run, const void *parsed, cx_err *err)
         return false;
     if (!run->dry_run)
         cx_remark(run,
-                  "anybody with the gossip key can join again: cx-ca revoke --node-id %s, then "
-                  "cx-gossip keys rotate",
+                  "anybody with the gossip key can join again: sudo caxton security revoke "
+                  "--node-id %s, then caxton cluster keys rotate",
                   run->args[0]);
     return true;
 }
@@ -243,7 +243,7 @@ const cx_command gossip_leave = {
     .summary = "leave the cluster gracefully and end the local agent",
     .description =
         "The host keeps its certificate and the gossip key, and may come back. If the host leaves "
-        "your control: cx-ca revoke, then cx-gossip keys rotate on a member.",
+        "your control: caxton security revoke, then caxton cluster keys rotate on a member.",
     .options = options,
     .options_size = sizeof(struct join_options),
     .changes = true,
@@ -257,10 +257,10 @@ const cx_command gossip_remove = {
     .arguments_max = 1,
     .ids = {.kind = "node"},
     .summary = "declare a failed member as left, cluster-wide",
-    .description =
-        "With an operator's certificate the removal is signed, and the member no longer counts "
-        "for a majority. A host that is gone for good still has its certificate and the gossip "
-        "key: revoke the certificate (cx-ca revoke), and change the key (cx-gossip keys rotate).",
+    .description = "With an operator's certificate the removal is signed, and the member no longer "
+                   "counts for a majority. A host that is gone for good still has its certificate "
+                   "and the gossip key: revoke the certificate (caxton security revoke), and "
+                   "change the key (caxton cluster keys rotate).",
     .options = remove_options,
     .options_size = sizeof(struct join_options),
     .changes = true,

@@ -232,7 +232,7 @@ static bool has_majority(cx_run *run, const struct keys_options *option, cx_err 
         return true;
     cx_fail(err, CX_NO_MAJORITY, "members seen from here: %d alive, %d failed", (int)here,
             (int)failed);
-    return cx_hint(err, "cx-gossip remove NODE for those that are gone for good, or --force");
+    return cx_hint(err, "caxton cluster remove NODE for those that are gone for good, or --force");
 }
 
 static void add_step(json_t *steps, const char *step, const json_t *answer)
@@ -314,7 +314,7 @@ const cx_command gossip_keys_generate = {
     .name = "keys generate",
     .summary = "make a new random gossip key",
     .description = "A key ring file is a JSON list of base64 keys, the primary key first, mode "
-                   "0600:\n  (umask 077; cx-gossip keys generate --raw > gossip.keys)",
+                   "0600:\n  (umask 077; caxton cluster keys generate --raw > gossip.keys)",
     .options = generate_options,
     .options_size = sizeof(struct generate_options),
     .run = run_generate,
@@ -369,14 +369,13 @@ const cx_command gossip_keys_rotate = {
     .name = "keys rotate",
     .summary = "give the cluster a new gossip key while it runs, and remove all others",
     .description =
-        "Every change of keys takes root or an admin's certificate. "
-        "Whoever has the gossip key is a member. After a host was removed or stolen: revoke its "
-        "certificate (cx-ca revoke), bring the revocation list to all nodes, then rotate.\nNodes "
-        "with certificates fetch the new key from the API of this one, and a node that was "
-        "unreachable "
-        "does so when it is back. Without certificates the members that are alive get it by "
-        "gossip, encrypted with the old key; --without leaves out one that must not have it.\nIt "
-        "can be interrupted and run again at any time.\n"
+        "Every change of keys takes root or an admin's certificate. Whoever has the gossip key is "
+        "a member. After a host was removed or stolen: revoke its certificate (caxton security "
+        "revoke), bring the revocation list to all nodes, then rotate.\nNodes with certificates "
+        "fetch the new key from the API of this one, and a node that was unreachable does so when "
+        "it is back. Without certificates the members that are alive get it by gossip, encrypted "
+        "with the old key; --without leaves out one that must not have it.\nIt can be interrupted "
+        "and run again at any time.\n"
         "Serf agents take part when keys travel by gossip, and `serf keys` works too. Nodes allow "
         "that only with gossip_keys_by: gossip in their configuration.",
     .options = rotate_options,

@@ -40,7 +40,8 @@ static bool take_identity(const cx_config *config, struct place_options *option,
 
     if (!cx_cert_read(path, &cert, err)) {
         if (err->code == CX_NOT_FOUND)
-            cx_hint(err, "cx-ca issue makes it, or cx-join join by a token");
+            cx_hint(err,
+                    "sudo caxton security issue makes it, or sudo caxton bootstrap with a token");
         return false;
     }
     if (!cx_cert_identity(cert, identity, err))

@@ -49,7 +49,7 @@ static bool install_certificate(cx_run *run, const void *parsed, cx_err *err)
     bool is_new_key;
 
     if (!cx_json_read_file(run->arg_count ? run->args[0] : "-", ADMIT_BYTES_MAX, &document, err))
-        return cx_hint(err, "the input must be the output of cx-ca sign");
+        return cx_hint(err, "the input must be the output of caxton security sign");
     if (wanted.cluster == NULL && !cx_exists(run->config_path))
         wanted.cluster = json_string_value(json_object_get(document, "cluster"));
     if (!place_open(run, &wanted, &place, err))
@@ -71,7 +71,7 @@ static bool install_certificate(cx_run *run, const void *parsed, cx_err *err)
 
     if (!cx_exists(key_path)) {
         cx_fail(err, CX_NOT_FOUND, "%s is not there, so no certificate can be for it", key_path);
-        return cx_hint(err, "cx-join csr makes the key and the request");
+        return cx_hint(err, "caxton join csr makes the key and the request");
     }
     if (!place_make_folders(&place, err) || !admit_key(&place, &key, &is_new_key, err) ||
         !admit_write(&place, key, document, err) || !reach_write_config(&place, NULL, err))
@@ -94,7 +94,7 @@ const cx_command join_install = {
     .name = "install",
     .arguments = "[FILE|-]",
     .arguments_max = 1,
-    .summary = "take what cx-ca sign printed and write it where the node finds it",
+    .summary = "take what caxton security sign printed and write it where the node finds it",
     .description =
         "A document with nothing but crl_pem, a revocation list, replaces an older list.",
     .options = options,

@@ -97,7 +97,8 @@ static void check_certificates(struct preflight *preflight)
     }
     if (!cx_tls_open(&(cx_tls_files){ca, cert, key, crl, config->cluster}, &tls, &err)) {
         if (err.code == CX_NOT_FOUND)
-            cx_hint(&err, "cx-ca issue makes them, or cx-join join by a token");
+            cx_hint(&err,
+                    "sudo caxton security issue makes them, or sudo caxton bootstrap with a token");
         join_checks_add_error(preflight->document, "certificates", &err);
         return;
     }

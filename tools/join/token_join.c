@@ -25,8 +25,8 @@ struct join_options {
 
 static const cx_option options[] = {
     {"token", CX_TEXT(struct join_options, token), "T", NULL,
-     "what cx-ca token create printed; other users can see it in the list of processes, so "
-     "prefer --token-file"},
+     "what caxton security token create printed; other users can see it in the list of processes, "
+     "so prefer --token-file"},
     {"token-file", CX_TEXT(struct join_options, token_file), "FILE", NULL,
      "the token in a file, `-` for standard input"},
     {"node-id", CX_TEXT(struct join_options, node_id), "ID", NULL,
@@ -76,7 +76,8 @@ static bool take_token(const cx_config *config, const struct join_options *optio
     if (option->node_id && strcmp(option->node_id, token->node_id) != 0) {
         cx_fail(err, CX_TOKEN_INVALID, "the token is for node %s, not for %s", token->node_id,
                 option->node_id);
-        return cx_hint(err, "cx-ca token create --node-id %s makes one", option->node_id);
+        return cx_hint(err, "sudo caxton security token create --node-id %s makes one",
+                       option->node_id);
     }
     return true;
 }

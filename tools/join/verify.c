@@ -154,7 +154,7 @@ static bool fail_unanswered(struct verify *verify, const char *path, cx_err *err
                                                   : "last_exit");
     if (reason[0] != '\0')
         return cx_fail(err, CX_UNAVAILABLE, "this node can't run agents: %s", reason) ||
-               cx_hint(err, "cx-starter check shows what is missing");
+               cx_hint(err, "sudo caxton agents isolation shows what is missing");
     return cx_fail(err, CX_TIMEOUT, "the message was accepted, but not answered in 5 s");
 }
 

@@ -42,7 +42,7 @@ static bool fail_not_ours(const char *name, const json_t *other, cx_err *err)
     CX_AUTO(cx_free) char *holder = cx_lease_holder_text(other);
 
     cx_fail(err, CX_BUSY, "lease %s: held by %s, not by this owner", name, holder);
-    return cx_hint(err, "name its owner with --owner, or use cx-lock clear --force");
+    return cx_hint(err, "name its owner with --owner, or use caxton lock clear --force");
 }
 
 /* Told to every node; with a majority's word the lease is gone. */

@@ -122,10 +122,10 @@ const cx_command queue_drain = {
     .arguments_max = 1,
     .ids = {.kind = "node", .mode = CX_IDS_NODES},
     .summary = "wait until the queues are empty",
-    .description = "It does not wait for delayed messages, not even for their next attempts; "
-                   "\"delayed\" says how many there are. "
-                   "New messages are still delivered: cx-drain enter holds them back. Exit "
-                   "status 1 and \"remaining\": --timeout (60s) passed first.",
+    .description =
+        "It does not wait for delayed messages, not even for their next attempts; \"delayed\" says "
+        "how many there are. New messages are still delivered: caxton drain enter holds them back. "
+        "Exit status 1 and \"remaining\": --timeout (60s) passed first.",
     .options = options,
     .options_size = sizeof(struct drain_options),
     .run = drain_queues,

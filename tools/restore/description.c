@@ -217,8 +217,8 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
     /* A local copy would hide every later version. */
     if (is_of_settings && cx_settings_opted_in(config)) {
         cx_fail(err, CX_NOT_FOUND, "the cluster's settings on this host have no service %s", name);
-        return cx_hint(err, "add it with cx-config apply; --target DIR puts the saved description "
-                            "into DIR/cx-service");
+        return cx_hint(err, "add it with caxton config apply; --target DIR puts the saved "
+                            "description into DIR/cx-service");
     }
     if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;

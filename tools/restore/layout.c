@@ -53,7 +53,7 @@ static bool choose_components(restore_job *job, const cx_list *names, cx_err *er
                 continue;
             cx_fail(err, CX_NOT_FOUND, "backup %s has no component %s", manifest->id,
                     names->items[i]);
-            return cx_hint(err, "cx-backup show %s", manifest->id);
+            return cx_hint(err, "sudo caxton backup show %s", manifest->id);
         }
         cx_list_add(&job->components, names->items[i]);
     }

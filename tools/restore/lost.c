@@ -66,8 +66,8 @@ bool restore_check_whole(const restore_backup *backup, cx_err *err)
             cx_json_text_or_empty(first, "path"), more != NULL ? more : "",
             cx_json_text_or_empty(first, "reason"));
     return cx_hint(err,
-                   "a good copy repairs it: cx-backup copy --all --repo OTHER --to %.100s; or take "
-                   "the lost paths from an older backup with --at and --path",
+                   "a good copy repairs it: sudo caxton backup copy --all --repo OTHER --to "
+                   "%.100s; or take the lost paths from an older backup with --at and --path",
                    cx_dest_name(backup->repo->dest));
 }
 
@@ -86,7 +86,7 @@ bool restore_check_usable(const cx_run *run, const restore_backup *backup, cx_er
     cx_wrap(err, "nothing was restored");
     return cx_hint(err,
                    "--partial restores the rest, and --at takes an older backup; a good copy "
-                   "repairs this one: cx-backup copy --all --repo OTHER --to %.100s",
+                   "repairs this one: sudo caxton backup copy --all --repo OTHER --to %.100s",
                    cx_dest_name(backup->repo->dest));
 }
 

@@ -112,7 +112,7 @@ static bool swap_data(cx_run *run, const struct run_options *option, restore_job
     if (restore_start(run, job->config, &option->services, stopped, started, err))
         return true;
     cx_wrap(err, "the data is restored");
-    return cx_hint(err, "the old data is kept: cx-restore verify lists it");
+    return cx_hint(err, "the old data is kept: sudo caxton restore verify lists it");
 }
 
 /* What was replaced, as long as it is there. */

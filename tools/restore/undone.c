@@ -220,7 +220,7 @@ void restore_tell_undone(const cx_run *run, const restore_job *job)
                   reason);
     else if (undone > 0)
         cx_remark(run,
-                  "%lld messages were accepted after the backup: they are kept as failed; "
-                  "`cx-queue messages retry --failed` queues them again",
+                  "%lld messages were accepted after the backup: they are kept as failed; `caxton "
+                  "messages retry --failed` queues them again",
                   (long long)undone);
 }

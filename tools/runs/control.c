@@ -168,7 +168,7 @@ static bool find_run(const struct control *control, const char **name, json_t **
     return (cx_run_has_kind(*found, "job") && cx_run_is_watched(*found)) ||
            cx_fail(err, CX_USAGE, "%s is no run of a described job",
                    cx_json_text_or_empty(*found, "id")) ||
-           cx_hint(err, "send SIGTERM to its process, which cx-lock list names");
+           cx_hint(err, "send SIGTERM to its process, which caxton lock list names");
 }
 
 static bool stop_run(const struct control *control, const json_t *running, json_t **ended,

@@ -135,7 +135,7 @@ bool described_jobs_find(const described_jobs *jobs, const char *name, const des
     cx_fail(err, CX_NOT_FOUND, "this host has no job %.200s", name);
     return nearest != NULL
                ? cx_hint(err, "did you mean %s?", nearest)
-               : cx_hint(err, "cx-config services --all shows which hosts have its service");
+               : cx_hint(err, "caxton config services --all shows which hosts have its service");
 }
 
 void described_jobs_free(described_jobs *jobs)

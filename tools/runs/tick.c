@@ -116,7 +116,7 @@ static void resume_paused_services(const cx_run *run, const cx_config *config)
     cx_services_list_paused(config, &paused);
     if (paused.count > 0 && !run->dry_run &&
         (!cx_proc_run(&spec, &result, &err) || result.status != 0))
-        cx_remark(run, "a backup has left %s paused: cx-backup resume", paused.items[0]);
+        cx_remark(run, "a backup has left %s paused: sudo caxton backup resume", paused.items[0]);
 }
 
 /* One failure, such as a full disk, keeps no other job from starting. */

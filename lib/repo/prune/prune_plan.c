@@ -92,8 +92,8 @@ static bool fail_unreadable(const cx_stored_backup *stored, cx_err *err)
     cx_wrap(err, "nothing was removed, since backup %s is unreadable and may need any data",
             stored->id);
     return cx_hint(err,
-                   "if it stays so, cx-backup prune --discard %s gives this backup up, and "
-                   "--discard-doubtful all such backups",
+                   "if it stays so, sudo caxton backup prune --discard %s gives this backup up, "
+                   "and --discard-doubtful all such backups",
                    stored->id);
 }
 

@@ -208,9 +208,8 @@ bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_
     dest->is_writer = true;
     if (!name_failure(dest, dest->kind->put(dest->self, key, bytes, how, err), err))
         return err->code == CX_IO &&
-               cx_hint(err,
-                       "if the quota or the disk is full: cx-backup prune --grace 0s removes old "
-                       "backups, and what unfinished ones have left");
+               cx_hint(err, "if the quota or the disk is full: sudo caxton backup prune --grace 0s "
+                            "removes old backups, and what unfinished ones have left");
     return (how != CX_PUT_LATER && bytes.size <= URGENT_MAX) ||
            keep_pace(dest, &dest->upload, bytes.size, err);
 }

@@ -183,7 +183,7 @@ bool cx_s3_fail(const cx_s3_answer *answer, const char *what, cx_err *err)
     if (is_old_token(failure.code))
         return cx_hint(err, "the session token is not valid any more: get new credentials");
     if (strcmp(failure.code, "NoSuchBucket") == 0)
-        return cx_hint(err, "cx-backup create makes the bucket");
+        return cx_hint(err, "sudo caxton backup create makes the bucket");
     if (strcmp(failure.code, "InvalidObjectState") == 0)
         return cx_hint(err, "the object is archived: restore it at the provider first");
     if (err->code == CX_CONFIG)

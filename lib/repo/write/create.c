@@ -138,7 +138,7 @@ static bool check_not_empty(const struct create *create, cx_err *err)
             missing->count > 0 ? ": " : "",
             missing->count > 0 ? missing->items[0].error.message : "");
     return cx_hint(err, "check the paths, the patterns of exclude, and that the disk is mounted; "
-                        "cx-backup create --allow-missing makes the backup anyway");
+                        "sudo caxton backup create --allow-missing makes the backup anyway");
 }
 
 static bool open_packer(struct create *create, cx_err *err)

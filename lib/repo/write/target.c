@@ -70,8 +70,8 @@ static bool check_history(const cx_target *target, const cx_stored_backups *stor
         return true;
     cx_fail(err, CX_UNAVAILABLE, "%s had backups of this node (%zu), and none of them exists now",
             cx_dest_name(target->repo->dest), known->count);
-    return cx_hint(err, "is the disk mounted? If they are gone for good: cx-backup create "
-                        "--allow-missing begins anew, and so does cx-backup confirm");
+    return cx_hint(err, "is the disk mounted? If they are gone for good: sudo caxton backup "
+                        "confirm, or sudo caxton backup create --allow-missing");
 }
 
 static bool learn_backups(cx_target *target, const cx_stored_backups *stored,
@@ -80,7 +80,7 @@ static bool learn_backups(cx_target *target, const cx_stored_backups *stored,
     if (stored->count >= CX_REPO_BACKUPS_MAX - BACKUPS_SPARE) {
         cx_fail(err, CX_TOO_LARGE, "%s has %zu backups of this node and can't take more",
                 cx_dest_name(target->repo->dest), stored->count);
-        return cx_hint(err, "cx-backup prune removes old ones");
+        return cx_hint(err, "sudo caxton backup prune removes old ones");
     }
     cx_list_free(&target->state.backups);
     for (size_t i = stored->count; i-- > 0;) {

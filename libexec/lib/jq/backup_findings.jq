@@ -11,6 +11,6 @@ else (select(.last.age_seconds > $limit)
      (select(.last_full.age_seconds > $full)
         | tell("the newest full backup is \(.last_full.age_seconds | hours) old; the schedule allows \($full | hours)")),
      (select((.last.missing_count // 0) > 0)
-        | tell("the newest backup is without \(.last.missing_count) files or directories that could not be read: cx-backup create names them")),
+        | tell("the newest backup is without \(.last.missing_count) files or directories that could not be read: sudo caxton backup create names them")),
      (select(.last.opens_for_all == false)
         | tell("not all present recipients can open the newest backup")) end)

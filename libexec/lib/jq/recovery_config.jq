@@ -20,7 +20,7 @@ def port_of: sub("^.*:"; "");
   end
 | .advertise_addr = "\($host):\($port)"
 | . + $set
-| "# Configuration of a Caxton node; `cx-config keys` explains each key.",
+| "# Configuration of a Caxton node; `caxton config keys` explains each key.",
   (to_entries[] | select(.value != null and .value != [])
    | "\(.key): \(.value | if type == "string" and test("^[a-z/][A-Za-z0-9/._-]*[a-z0-9]$") and (IN("null", "true", "false", "yes", "no", "on", "off") | not)
                           then . else tojson end)")

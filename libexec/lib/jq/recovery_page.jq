@@ -6,7 +6,7 @@ def time: "\(.[:19] | sub("T"; " ")) UTC";
 def sizes:
     (.earlier | select(length > 0) | "    earlier: \(map("\(.bytes | size) (\(.created_at | time))") | join(", "))"),
     ((.earlier // [] | max_by(.bytes)) as $largest | select(.bytes and $largest.bytes > 2 * .bytes)
-     | "    It has shrunk. To go back: sudo cx-restore run \($largest.id | plain) --\(.what | plain) --kit FILE --passphrase-file FILE");
+     | "    It has shrunk. To go back: sudo caxton restore \($largest.id | plain) --\(.what | plain) --kit FILE --passphrase-file FILE");
 
 "",
 ({host: "", ca: ", with the CA", cluster: ", with the CA and the settings"}[.lost] as $with

@@ -181,11 +181,11 @@ def service_refusals:
     | (copies | select(.state == null)
        | refusal("unavailable"; "\(.node_id) may have \(.service), but does not say how it is: \(.problem)";
                  "nothing was changed; --without \(.node_id) leaves this host out")),
-      (select(.hosts == []) | refusal("not_found"; "no host has the service \(.service)"; "cx-health services --all lists the services")),
+      (select(.hosts == []) | refusal("not_found"; "no host has the service \(.service)"; "caxton health services --all lists the services")),
       (copies | select(.primary and .node_id == $in.canary and ($sorted | length > 1))
        | refusal("invalid"; "\(.node_id) has the primary, which goes last"; "choose another canary")),
       (select(.to != "" and any($sorted[:-1][]; .primary and .problem))
-       | refusal("unavailable"; "the primary is not healthy, and must not be upgraded first"; "cx-health services \(.service) --all"));
+       | refusal("unavailable"; "the primary is not healthy, and must not be upgraded first"; "caxton health services \(.service) --all"));
 
 # A copy that a person has drained stays out, so no other copy of that service may go.
 def host_refusals:

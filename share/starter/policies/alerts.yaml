@@ -1,4 +1,4 @@
-# Who is notified. This file adds to the installed alerts: `cx-config policy alerts` shows all that are in force.
+# Who is notified. This file adds to the installed alerts: `caxton config policy alerts` shows all that are in force.
 alerts:
   # page_oncall gets what can't wait, send_alert the rest. One of them is enough; without either, alerts go only to the log.
   # actions:

@@ -1,4 +1,4 @@
-# What is healthy. A check here replaces the installed one of the same name: `cx-config policy health` shows all.
+# What is healthy. A check here replaces the installed one of the same name: `caxton config policy health` shows all.
 health_checks:
   node_health:
     # checks:

@@ -257,7 +257,7 @@ bool follow_store_current(const cx_config *config, settings_version *version, cx
     return (readlink(link, target, sizeof target - 1) < 0 && errno == ENOENT) ||
            follow_store_read(config, target + strlen("trees/"), false, version, err) ||
            cx_wrap(err, "the version in force is damaged") ||
-           cx_hint(err, "as root on that host: rm %s && cx-config sync", link);
+           cx_hint(err, "as root on that host: rm %s && caxton config sync", link);
 }
 
 bool follow_store_keep(const cx_config *config, const settings_version *version, cx_err *err)

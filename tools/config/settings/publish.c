@@ -231,14 +231,14 @@ static bool publish_under_lease(struct publication *publication, cx_lease_client
 
     if (!settings_survey_has_majority(survey, expected))
         return cx_fail(err, CX_NO_MAJORITY, "no majority of the nodes tells its version") ||
-               cx_hint(err, "nothing was changed; cx-config status shows the hosts");
+               cx_hint(err, "nothing was changed; caxton config status shows the hosts");
     for (size_t i = 0; i < survey->count; i++)
         present += settings_host_absence(&survey->hosts[i]) == NULL;
     if (present < majority) {
         cx_fail(err, CX_NO_MAJORITY,
                 "%zu of the hosts that have opted in answer, and %zu are needed", present,
                 majority);
-        return cx_hint(err, "nothing was changed; cx-config status shows the hosts");
+        return cx_hint(err, "nothing was changed; caxton config status shows the hosts");
     }
     if (!compare_with_newest(publication, parent, err) ||
         (publication->needs_version && !sign_next(publication, cx_lease_fence(lease), err)) ||
@@ -249,13 +249,13 @@ static bool publish_under_lease(struct publication *publication, cx_lease_client
 
     if (cx_interrupted())
         return cx_fail(err, CX_INTERRUPTED,
-                       "interrupted: cx-config status shows each host's version");
+                       "interrupted: caxton config status shows each host's version");
     if (saved > 0 && saved < majority)
         cx_remark(publication->run,
                   "only %zu hosts have the version, and %zu are a majority: apply it again", saved,
                   majority);
     return cx_lease_tend(lease, err) ||
-           cx_hint(err, "another apply may replace this version: see cx-config history");
+           cx_hint(err, "another apply may replace this version: see caxton config history");
 }
 
 static bool publish_in_turn(struct publication *publication, const char *parent, cx_err *err)

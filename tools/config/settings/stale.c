@@ -184,8 +184,8 @@ static bool fail_stale(const cx_run *run, const char *directory, const cx_list *
     }
     cx_fail(err, CX_EXISTS, "nothing was applied: %s would undo %s%s", directory,
             (char *)named.data, losses->count > NAMED_MAX ? ", and more" : "");
-    return cx_hint(err, "cx-config pull writes the newest version to a new directory: make your "
-                        "change there. --force undoes these changes");
+    return cx_hint(err, "caxton config pull writes the newest version to a new directory: make "
+                        "your change there. --force undoes these changes");
 }
 
 void settings_note_base(const settings_survey *survey, const char *directory, const char *id,

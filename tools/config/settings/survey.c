@@ -297,8 +297,8 @@ const char *settings_host_absence(const settings_host *host)
     if (host->answer == NULL)
         return host->error.message;
     if (json_object_get(host->answer, "opted_in") == NULL)
-        return "an earlier release: upgrade cx there, then sudo cx-config opt-in";
-    return host->has_opted_in ? NULL : "not opted in: sudo cx-config opt-in on that host";
+        return "an earlier release: upgrade cx there, then sudo caxton config opt-in";
+    return host->has_opted_in ? NULL : "not opted in: sudo caxton config opt-in on that host";
 }
 
 char *settings_host_delay(const settings_host *host)

@@ -321,7 +321,7 @@ bool settings_need_opt_in(const cx_config *config, cx_err *err)
     return cx_settings_opted_in(config) ||
            cx_fail(err, CX_CONFIG, "%s has not opted in to the cluster's settings",
                    config->node_id) ||
-           cx_hint(err, "as root on that host: cx-config opt-in");
+           cx_hint(err, "as root on that host: caxton config opt-in");
 }
 
 bool settings_trust_open(const cx_config *config, cx_trust **trust, cx_err *err)

@@ -119,7 +119,7 @@ static bool prepare_order(const cx_run *run, const char *run_id, struct caller *
     if (err->code != CX_NOT_FOUND)
         return false;
     cx_fail(err, CX_UNAVAILABLE, "%s runs a release that takes no orders", step.node);
-    return cx_hint(err, "upgrade cx on that host, and run there: sudo cx-config opt-in");
+    return cx_hint(err, "upgrade cx on that host, and run there: sudo caxton config opt-in");
 }
 
 /* Reads what stdin has now. It may never end, and the command may never read it. */

@@ -164,7 +164,8 @@ bool step_check_admin(const config_step *step, const json_t *services, cx_err *e
 
     if (!step_is_of_service(step))
         return cx_fail(err, CX_PERMISSION, "only an owner may order this command") ||
-               cx_hint(err, "on the CA's host: sudo cx-ca issue --operator NAME --role owner");
+               cx_hint(err,
+                       "on the CA's host: sudo caxton security issue --operator NAME --role owner");
     name = step->command.items[3];
     for (size_t i = 0; i < json_array_size(services); i++)
         if (cx_json_has_text(json_array_get(services, i), "service", name))

@@ -472,8 +472,8 @@ void cx_keys_change(cx_gossip *core, const cx_gossip_event *event)
 
     if (core->ring == NULL) {
         cx_fail(&err, CX_CONFIG, "gossip is not encrypted here");
-        cx_hint(&err, "cx-gossip keys generate --raw makes a key ring, which agents read at their "
-                      "start");
+        cx_hint(&err, "caxton cluster keys generate --raw makes a key ring, which agents read at "
+                      "their start");
         cx_out_answer(core, event->ticket, &err);
         return;
     }

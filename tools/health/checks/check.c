@@ -292,7 +292,7 @@ static void check_isolation(const cx_health_policy *policy, const cx_health_node
         return;
     message = count == 0 ? cx_format("all %zu agents are isolated from the node", told)
                          : cx_format("%zu of %zu agents are not isolated from the node (%s%s): %s; "
-                                     "cx-starter check shows why",
+                                     "sudo caxton agents isolation shows why",
                                      count, told, first, count > 1 ? ", …" : "",
                                      missing != NULL ? missing : "");
     cx_judge_as(policy, (cx_judged){"agents", node->node_id, CX_CHECK_ISOLATION},
@@ -315,7 +315,7 @@ static void check_signatures(const cx_health_policy *policy, const cx_health_nod
     for (size_t i = 0; i < count && i < NAMED_MAX; i++)
         if (json_is_string(json_array_get(ids, i)))
             cx_buffer_addf(&text, " %s", json_string_value(json_array_get(ids, i)));
-    cx_buffer_addf(&text, "%s; `cx-agents endorse --unsigned --all` signs them",
+    cx_buffer_addf(&text, "%s; `caxton agents endorse --unsigned --all` signs them",
                    count > NAMED_MAX ? " …" : "");
     cx_judge_as(policy, (cx_judged){"agents", node->node_id, CX_CHECK_SIGNATURES},
                 json_integer((json_int_t)count), "", CX_HEALTH_WARNING, (const char *)text.data,
@@ -519,7 +519,7 @@ void cx_health_check_watcher(const cx_health_policy *policy, const cx_health_nod
                 runs
                     ? "its watcher runs"
                     : "no watcher runs, so this host sends no alerts: `sudo systemctl enable --now "
-                      "caxton cx-health-watch`, or `cx-health watch` without systemd",
+                      "caxton cx-health-watch`, or `caxton health watch` without systemd",
                 checks);
     }
 }
@@ -538,7 +538,7 @@ static void judge_no_backup(const cx_health_policy *policy, cx_judged subject, c
     CX_AUTO(cx_free)
     char *message = cx_format(
         "%s; %s", is_new ? "no backup yet, the node is new" : "there is no backup yet",
-        json_object_get(backup, "expected_since") != NULL ? "`sudo cx-backup run` makes one"
+        json_object_get(backup, "expected_since") != NULL ? "`sudo caxton backup run` makes one"
                                                           : "begin with `sudo caxton edit backup`");
 
     cx_judge_as(policy, subject, NULL, rule->healthy.threshold,

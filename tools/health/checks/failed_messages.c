@@ -56,11 +56,11 @@ static void add_commands(const char *node_id, const json_t *messages, cx_buffer 
     char *selection = format_selection(node_id, json_object_get(messages, "failed_for"));
 
     cx_buffer_addf(text,
-                   ". See why: `cx-queue messages list --state failed %s`"
-                   " Try again: `cx-queue messages retry --failed %s`",
+                   ". See why: `caxton messages list --state failed %s` Try again: `caxton "
+                   "messages retry --failed %s`",
                    selection, selection);
     if (json_is_true(json_object_get(messages, "can_cancel")))
-        cx_buffer_addf(text, " Give up: `cx-queue messages cancel --failed %s`", selection);
+        cx_buffer_addf(text, " Give up: `caxton messages cancel --failed %s`", selection);
     else
         cx_buffer_add_text(text, " They can't be cancelled before the upgrade is complete.");
     if (cx_json_int_or_zero(messages, "failed") > AT_A_TIME)

@@ -14,7 +14,7 @@ enum {
     DRILL_BY_HAND_OLD_DAYS = 92,
 };
 
-#define MAKE_KIT "run `sudo cx-backup kit` on the CA's host"
+#define MAKE_KIT "run `sudo caxton backup kit` on the CA's host"
 
 struct inquiry {
     const cx_health_policy *policy;
@@ -108,8 +108,8 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
     const json_t *last =
         json_object_get(service != NULL ? note : inquiry->backup, "last_success_at");
     CX_AUTO(cx_free)
-    char *create = cx_format("`sudo cx-backup create%s%s`", service != NULL ? " --service " : "",
-                             service ?: "");
+    char *create = cx_format("`sudo caxton backup create%s%s`",
+                             service != NULL ? " --service " : "", service ?: "");
     CX_AUTO(cx_free)
     char *what = service != NULL ? cx_format("service %s", service) : cx_strdup("the node");
     const json_t *kit = json_object_get(inquiry->facts, "kit"), *destination = NULL;
@@ -131,10 +131,11 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
         return false;
     }
     if (copy == NULL) {
-        add_reason(inquiry, "no_backup",
-                   cx_format("no backup of %s is known at a destination of the policy: "
-                             "`sudo cx-backup run`",
-                             what));
+        add_reason(
+            inquiry, "no_backup",
+            cx_format(
+                "no backup of %s is known at a destination of the policy: `sudo caxton backup run`",
+                what));
         return false;
     }
     if (inquiry->recorded == 0 &&
@@ -155,7 +156,7 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
                                 (period > DAY_SECONDS ? (double)(period - DAY_SECONDS) : 0),
                             0))
         add_reason(inquiry, "too_old",
-                   cx_format("the newest backup of %s%s is too old (%s): `sudo cx-backup run`",
+                   cx_format("the newest backup of %s%s is too old (%s): `sudo caxton backup run`",
                              what, is_off_host ? " off this host" : "",
                              cx_json_text_or_empty(copy, "at")));
     if (json_is_object(kit) && !is_for_kit(copy, kit))
@@ -163,15 +164,15 @@ static bool judge_copies(struct inquiry *inquiry, const char *service, const jso
             inquiry, "not_for_kit",
             cx_format("the newest backup of %s is not encrypted for the recovery kit of %s: %s",
                       what, cx_json_text_or_empty(kit, "made_at"),
-                      is_of_cluster ? "`sudo cx-backup run`"
-                                    : "`sudo cx-backup kit` makes a new kit"));
+                      is_of_cluster ? "`sudo caxton backup run`"
+                                    : "`sudo caxton backup kit` makes a new kit"));
     /* A node that was not restarted after its upgrade says nothing about the kit's format. */
     if (kit_format > 0 && cx_json_int_or_zero(copy, "format") > kit_format)
-        add_reason(inquiry, "old_kit",
-                   cx_format("the recovery kit can't restore the newest backup of %s without cx, "
-                             "because the backup has a newer format: %s",
-                             what,
-                             is_of_cluster ? MAKE_KIT : "`sudo cx-backup kit` makes a new kit"));
+        add_reason(
+            inquiry, "old_kit",
+            cx_format("the recovery kit can't restore the newest backup of %s without cx, "
+                      "because the backup has a newer format: %s",
+                      what, is_of_cluster ? MAKE_KIT : "`sudo caxton backup kit` makes a new kit"));
     if (lacked != NULL)
         add_reason(inquiry, "incomplete",
                    cx_format("the newest backup of %s lacks %s: fix that, then run %s", what,
@@ -212,7 +213,8 @@ static void judge_services(struct inquiry *inquiry, const json_t *node)
     if (!is_known)
         add_reason(
             inquiry, "services_unknown",
-            cx_strdup("it is not known whether the services have backups: `cx-health services`"));
+            cx_strdup(
+                "it is not known whether the services have backups: `caxton health services`"));
 }
 
 /* ---- the kit and the drill */
@@ -238,7 +240,7 @@ static void judge_kit(struct inquiry *inquiry)
                    cx_strdup("the recovery kit has earlier keys of the storage: " MAKE_KIT));
     if (unstored != NULL)
         add_reason(inquiry, "records",
-                   cx_format("the storage lacks %s: `sudo cx-backup records`", unstored));
+                   cx_format("the storage lacks %s: `sudo caxton backup records`", unstored));
 }
 
 static void judge_drill(struct inquiry *inquiry)
@@ -279,7 +281,7 @@ static void judge_unsaved(struct inquiry *inquiry)
     if (extended != NULL)
         add_reason(inquiry, "no_backup",
                    cx_format("the description of service %s names more than its newest backup has: "
-                             "`sudo cx-backup create --service %s`",
+                             "`sudo caxton backup create --service %s`",
                              extended, extended));
     if (text != NULL)
         add_reason(inquiry, "unsaved", text);
@@ -313,7 +315,7 @@ static void find_reasons(struct inquiry *inquiry, const json_t *node)
     }
     if (json_object_get(inquiry->facts, "storage_error") != NULL)
         add_reason(inquiry, "records",
-                   cx_format("can't write to %s: fix that, then run `sudo cx-backup records`",
+                   cx_format("can't write to %s: fix that, then run `sudo caxton backup records`",
                              cx_json_text_or_empty(inquiry->facts, "storage_error")));
     has_backup = judge_copies(inquiry, NULL, inquiry->facts);
     judge_services(inquiry, node);

@@ -112,23 +112,21 @@ static char *find_fault(const cx_health_node *node, bool has_just_started)
     const json_t *settings = settings_of(node->node), *failed = json_object_get(settings, "failed");
 
     if (!json_is_object(settings))
-        return cx_strdup(
-            "this release of cx can't use the cluster's settings: upgrade it, then, on the host, "
-            "run `sudo cx-config opt-in`");
+        return cx_strdup("this release of cx can't use the cluster's settings: upgrade it, then, "
+                         "on the host, run `sudo caxton config opt-in`");
     if (!is_set(settings, "opted_in"))
-        return cx_strdup(
-            "the cluster has settings, and this host does not use them: on the host, run "
-            "`sudo cx-config opt-in`");
+        return cx_strdup("the cluster has settings, and this host does not use them: on the host, "
+                         "run `sudo caxton config opt-in`");
     if (!is_set(settings, "following") && !has_just_started)
         return cx_strdup("cx-config follow does not run, so this host gets no new settings: "
                          "`sudo systemctl restart cx-settings`");
     if (!json_is_object(failed))
         return NULL;
-    return cx_format("version %" PRId64
-                     " could not be applied (%.*s): fix that on the host, then run "
-                     "`sudo cx-config sync`",
-                     cx_json_int_or_zero(failed, "version"), DETAIL_MAX,
-                     cx_json_text_or_empty(failed, "reason"));
+    return cx_format(
+        "version %" PRId64
+        " could not be applied (%.*s): fix that on the host, then run `sudo caxton config sync`",
+        cx_json_int_or_zero(failed, "version"), DETAIL_MAX,
+        cx_json_text_or_empty(failed, "reason"));
 }
 
 /* How the host falls short of the newest version; NULL: it does not. Caller owns. */
@@ -145,8 +143,7 @@ static char *find_lag(const cx_health_node *node, const struct newest *newest,
         return NULL;
     if (!json_equal(json_object_get(settings, "id"), json_object_get(newest->settings, "id")))
         return cx_format("this host has version %" PRId64
-                         ", and %s has a newer one: on this host, run "
-                         "`sudo cx-config sync`",
+                         ", and %s has a newer one: on this host, run `sudo caxton config sync`",
                          cx_json_int_or_zero(settings, "version"), newest->node_id);
     if (!is_set(settings, "in_use")) {
         add_texts(&names, json_object_get(settings, "waiting_for"));

@@ -174,7 +174,7 @@ static void find_overdue_backup(const cx_health_policy *policy, const json_t *ba
                             (double)(wall_ms - since_ms) / 1000 - extra, 0))
         cx_buffer_addf(
             add_finding(findings, "overdue"),
-            "a backup is overdue, there is none since %s: `sudo cx-backup run` makes one",
+            "a backup is overdue, there is none since %s: `sudo caxton backup run` makes one",
             last[0] != '\0' ? last : since);
 }
 
@@ -196,7 +196,8 @@ static void add_recorded(const json_t *node, struct findings *findings)
             !cx_json_list_has(findings->parts, "damaged"))
             cx_buffer_addf(
                 add_finding(findings, "damaged"),
-                "the last backup at %s is damaged: `sudo cx-backup create` makes a good one", repo);
+                "the last backup at %s is damaged: `sudo caxton backup create` makes a good one",
+                repo);
     }
 }
 

@@ -60,6 +60,7 @@ char *cx_health_doubt_unsaved(const json_t *note, double age_seconds)
 
     if (note == NULL || (problem == NULL && age_seconds <= OLD_SECONDS))
         return NULL;
-    return cx_format("it is not known whether all data has a backup (%s): `sudo cx-backup unsaved`",
-                     problem ?: "this host has not looked lately");
+    return cx_format(
+        "it is not known whether all data has a backup (%s): `sudo caxton backup unsaved`",
+        problem ?: "this host has not looked lately");
 }

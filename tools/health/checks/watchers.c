@@ -190,9 +190,8 @@ static void check_policies(const struct census *census, json_t *checks)
         add_check(CX_CHECK_POLICY_CONSISTENCY, FINE, "the hosts have the same policies", checks);
         return;
     }
-    cx_buffer_add_text(
-        &message, ": keep one copy for all hosts with `cx-config apply DIR`, and remove the local "
-                  "files that `cx-config status` names");
+    cx_buffer_add_text(&message, ": keep one copy for all hosts with `caxton config apply DIR`, "
+                                 "and remove the local files that `caxton config status` names");
     add_check(CX_CHECK_POLICY_CONSISTENCY, weight, (const char *)message.data, checks);
 }
 
@@ -228,7 +227,7 @@ static char *describe_lone_sender(const struct census *census)
                   ? "`caxton edit alerts` sets a heartbeat"
                   : "`caxton edit alerts` gives all hosts a receiver, or sets a heartbeat";
     else if (census->sender_heartbeat == CX_HEARTBEAT_FAILS)
-        fix = "`sudo cx-health test-action heartbeat` says why its heartbeat fails";
+        fix = "`sudo caxton alerts test heartbeat` says why its heartbeat fails";
     else if (census->heartbeats[CX_HEARTBEAT_WORKS] > 1) /* the other hosts would go on calling */
         fix = "`caxton edit alerts` gives all hosts a receiver";
     else
@@ -240,7 +239,7 @@ static void check_receivers(const struct census *census, json_t *checks)
 {
     static const char critical[] = "critical alerts",
                       warnings[] = "warnings, such as a failed backup,";
-    static const char shared[] = "policies/alerts.yaml, then `cx-config apply DIR`";
+    static const char shared[] = "policies/alerts.yaml, then `caxton config apply DIR`";
     static const char local[] = "the local file /etc/caxton/policies/alerts.yaml";
     static const struct {
         const char *flag, *alerts, *action, *place;
@@ -264,7 +263,7 @@ static void check_receivers(const struct census *census, json_t *checks)
     }
     if (fails[0] != '\0')
         cx_buffer_addf(&message,
-                       "%sa receiver does not work on %s: run cx-health test-action there",
+                       "%sa receiver does not work on %s: run sudo caxton alerts test there",
                        message.size > 0 ? "; " : "", fails);
     if (lone_sender != NULL)
         cx_buffer_addf(&message, "%s%s", message.size > 0 ? "; " : "", lone_sender);

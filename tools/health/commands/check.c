@@ -223,8 +223,8 @@ static bool keep_service(struct session *session, const char *service, cx_err *e
     }
     return json_array_size(checks) > 0 ||
            cx_fail(err, CX_NOT_FOUND, "no check of a service %s", service) ||
-           cx_hint(err, "--all asks all hosts; cx-config services lists those of this host; "
-                        "cx-health services without a name shows whether checks run");
+           cx_hint(err, "--all asks all hosts; caxton config services lists those of this host; "
+                        "caxton health services without a name shows whether checks run");
 }
 
 /* ---- printing */

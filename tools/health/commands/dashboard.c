@@ -39,7 +39,7 @@ static bool read_dashboard(const cx_config *config, json_t **dashboard, cx_err *
         if (err->code == CX_NOT_FOUND)
             return cx_hint(
                 err,
-                "the watcher of this host serves no dashboard: cx-health watch --listen HOST:PORT");
+                "the watcher of this host serves no dashboard: start it with --listen HOST:PORT");
         return cx_hint(err, "as root, or as a member of the group that runs the watcher");
     }
     good = cx_json_parse(cx_buffer_bytes(&content), FILE_MAX, path, dashboard, err);

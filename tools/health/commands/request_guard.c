@@ -180,7 +180,7 @@ bool health_guard_change(const health_guard *guard, const health_request *reques
         return cx_fail(err, CX_PERMISSION, "the header %s is missing", health_guard_mark);
     if (!guard->has_token && !guard->has_key) {
         cx_fail(err, CX_PERMISSION, "without a token this address is for reading only");
-        return cx_hint(err, "cx-health watch --token-file F");
+        return cx_hint(err, "start the watcher with --token-file F");
     }
     if (bearer != NULL && is_token(guard, bearer)) {
         copy_name(request->person != NULL ? request->person : "", person);
@@ -189,7 +189,7 @@ bool health_guard_change(const health_guard *guard, const health_request *reques
     if (bearer != NULL && is_pass(guard, bearer, wall_ms, person))
         return true;
     cx_fail(err, CX_UNAUTHENTICATED, "the token is missing, wrong or too old");
-    return cx_hint(err, "cx-health dashboard, on the watcher's host, prints a link that has one");
+    return cx_hint(err, "caxton dashboard, on the watcher's host, prints a link that has one");
 }
 
 char *health_guard_pass(const uint8_t key[HEALTH_GUARD_KEY_SIZE], const char *person,

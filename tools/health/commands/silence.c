@@ -113,7 +113,7 @@ static bool check_fires(const cx_run *run, const cx_config *config,
     cx_fail(err, CX_NOT_FOUND, "no alert %s fires%s%s", request->name,
             request->subject != NULL ? " about " : "",
             request->subject != NULL ? request->subject : "");
-    return cx_hint(err, "cx-health alerts lists them");
+    return cx_hint(err, "caxton alerts lists them");
 }
 
 static bool send_silence(const cx_run *run, const cx_config *config,

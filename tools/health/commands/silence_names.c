@@ -124,10 +124,10 @@ bool health_check_names(const cx_run *run, const cx_config *config,
     if (strcmp(name, "*") != 0 && !cx_list_has(&names.alerts, name)) {
         if (cx_list_has(&names.subjects, name)) {
             cx_fail(err, CX_NOT_FOUND, "%s is a subject, not an alert", name);
-            return cx_hint(err, "did you mean cx-health %s '*' %s?", run->command->name, name);
+            return cx_hint(err, "did you mean caxton %s '*' %s?", run->command->name, name);
         }
         if (names.has_all_alerts || find_nearest(&names.alerts, name) != NULL)
-            return refuse_name("alert", name, &names.alerts, "cx-config policy alerts", err);
+            return refuse_name("alert", name, &names.alerts, "caxton config policy alerts", err);
     }
 
     const cx_list *subjects = names.is_about_host ? &names.hosts : &names.subjects;

@@ -42,7 +42,7 @@ static json_t *test_notice(const cx_config *config, const char *status)
                      "id", ulid, "key", key, "name", "test", "severity", "info", "status", status,
                      "subject", config->node_id, "cluster", config->cluster, "watcher",
                      config->node_id, "since", cx_json_time(wall_ms), "at", cx_json_time(wall_ms),
-                     "value", "unit", "", "message", "this is a test of cx-health test-action",
+                     "value", "unit", "", "message", "this is a test, sent by caxton alerts test",
                      "description", "", "runbook", "", "actions", "again", 0);
 }
 

@@ -85,10 +85,10 @@ static void take_report(void *arg)
         watch->stale_pids = json_incref(json_object_get(report, "stale_pids"));
     } else {
         watch->failing_since_ms = watch->failing_since_ms ?: cx_wall_ms();
-        json_array_append_new(findings,
-                              json_pack("{s:s, s:o, s:s, s:s}", "reason", "problem", "since",
-                                        cx_json_time(watch->failing_since_ms), "text",
-                                        "apt can't be asked", "command", "sudo cx-health updates"));
+        json_array_append_new(findings, json_pack("{s:s, s:o, s:s, s:s}", "reason", "problem",
+                                                  "since", cx_json_time(watch->failing_since_ms),
+                                                  "text", "apt can't be asked", "command",
+                                                  "sudo caxton health updates"));
     }
     cx_json_free(&watch->facts);
     watch->facts = json_pack("{s:o, s:b}", "findings", findings, "has_lists",

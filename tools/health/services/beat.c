@@ -91,7 +91,7 @@ static void check_name(const cx_run *run, cx_api *api, const cx_api_nodes *nodes
     if (nearest != NULL)
         cx_remark(run, "no host expects the beat %s: did you mean %s?", beat, nearest);
     else
-        cx_remark(run, "no host expects the beat %s: cx-config services --all lists the checks",
+        cx_remark(run, "no host expects the beat %s: caxton config services --all lists the checks",
                   beat);
 }
 

@@ -460,17 +460,20 @@ json_t *service_certificate_outcome(const service_certificate *facts, int64_t wa
     if (is_urgent)
         cx_buffer_add_text(&text, ": `sudo caxton security renew-host`");
     if (facts->file_problem != NULL)
-        cx_buffer_addf(&text, "; %s: see cx-ca certify %s", facts->file_problem, facts->service);
+        cx_buffer_addf(&text, "; %s: see sudo caxton security certify %s", facts->file_problem,
+                       facts->service);
     else if (facts->renewal.failure[0] != '\0')
         cx_buffer_addf(&text, "; the last renewal failed: %s", facts->renewal.failure);
     else if (facts->is_reload_due)
-        cx_buffer_add_text(&text,
-                           "; the service has not reloaded its files: cx-ca refresh --services");
+        cx_buffer_add_text(
+            &text,
+            "; the service has not reloaded its files: sudo caxton security refresh --services");
     else if (wall_ms - (attempted_ms != 0 ? attempted_ms : facts->since_ms) > RENEWAL_PAUSE_MAX_MS)
         cx_buffer_add_text(
             &text, "; no renewal has run for a day: systemctl status caxton-certificates.timer");
     else if (not_after_ms != 0 && left_ms < life_ms / OVERDUE_PART)
-        cx_buffer_add_text(&text, "; its renewal is overdue: cx-ca refresh --services");
+        cx_buffer_add_text(&text,
+                           "; its renewal is overdue: sudo caxton security refresh --services");
     else
         health = not_after_ms != 0 ? CX_HEALTH_OK : CX_HEALTH_UNKNOWN;
     if (is_urgent)

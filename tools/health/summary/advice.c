@@ -58,7 +58,7 @@ static struct remedy choose_for_service(const summary_problem *problem)
     if (cx_json_has_text(problem->check, "kind", "job"))
         return (struct remedy){ANYWHERE, cx_format("caxton runs %s", safe_name(name))};
     if (problem->hosts.count == 0) /* a beat: cx does not know where its job runs */
-        return (struct remedy){ANYWHERE, cx_format("cx-health services --all %s", service)};
+        return (struct remedy){ANYWHERE, cx_format("caxton health services --all %s", service)};
     if (cx_ends_with(name, ".in_service"))
         return (struct remedy){ON_HOST, cx_format("sudo caxton service resume %s", service)};
     if (cx_ends_with(name, ".backup_age"))

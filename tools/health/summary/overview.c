@@ -179,7 +179,7 @@ static void describe_backups(const summary_facts *facts, cx_buffer *text)
     }
     if (without.count == count) {
         cx_buffer_add_text(text, count == 0  ? "not known"
-                                 : is_set_up ? "none yet: `sudo cx-backup run` makes one"
+                                 : is_set_up ? "none yet: `sudo caxton backup run` makes one"
                                              : "not set up: `caxton edit backup`");
         return;
     }

@@ -1,5 +1,6 @@
 #include "quoted.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -15,28 +16,28 @@ static const struct {
     {"any", "caxton security refresh --force --dir ~/.config/caxton --url https://*:*"},
     {"any", "sudo caxton edit backup"},
     {"any", "sudo caxton service discover --add"},
-    {"any", "cx-config status"},
-    {"any", "cx-queue messages list --state failed --node *"},
-    {"any", "cx-queue messages list --state failed --node * --agent *"},
-    {"any", "cx-queue messages retry --failed --node *"},
-    {"any", "cx-queue messages retry --failed --node * --agent *"},
-    {"ca", "sudo cx-backup kit"},
+    {"any", "caxton config status"},
+    {"any", "caxton messages list --state failed --node *"},
+    {"any", "caxton messages list --state failed --node * --agent *"},
+    {"any", "caxton messages retry --failed --node *"},
+    {"any", "caxton messages retry --failed --node * --agent *"},
+    {"ca", "sudo caxton backup kit"},
     {"ca", "sudo systemctl restart cx-ca-serve"},
-    {"host", "cx-health services"},
+    {"host", "caxton health services"},
     {"host", "sudo caxton backup drill"},
     {"host", "sudo caxton complete-node"},
     {"host", "sudo caxton maintenance patch --now"},
     {"host", "sudo caxton maintenance patch --resume"},
     {"host", "sudo caxton maintenance schedule"},
     {"host", "sudo caxton security renew-host"},
-    {"host", "sudo cx-backup confirm"},
-    {"host", "sudo cx-backup create"},
-    {"host", "sudo cx-backup create --service *"},
-    {"host", "sudo cx-backup records"},
-    {"host", "sudo cx-backup run"},
-    {"host", "sudo cx-backup unsaved"},
-    {"host", "sudo cx-backup upkeep"},
-    {"host", "sudo cx-config sync"},
+    {"host", "sudo caxton backup confirm"},
+    {"host", "sudo caxton backup create"},
+    {"host", "sudo caxton backup create --service *"},
+    {"host", "sudo caxton backup records"},
+    {"host", "sudo caxton backup run"},
+    {"host", "sudo caxton backup unsaved"},
+    {"host", "sudo caxton backup upkeep"},
+    {"host", "sudo caxton config sync"},
     {"host", "sudo journalctl -k -g Killed"},
     {"host", "sudo journalctl -u *"},
     {"host", "sudo systemctl enable --now caxton cx-health-watch"},
@@ -67,6 +68,18 @@ static bool has_form(const char *text, const char *form)
     return *text == '\0';
 }
 
+/* A node of an earlier release writes `cx-backup run` for `caxton backup run`. */
+static void copy_as_words(const char *text, int size, quoted_command *command)
+{
+    int sudo = cx_starts_with(text, "sudo ") ? (int)strlen("sudo ") : 0;
+    int skipped = sudo + (cx_starts_with(text + sudo, "cx-") ? (int)strlen("cx-") : 0);
+
+    if (snprintf(command->text, sizeof command->text, "%.*s%s%.*s", sudo, text,
+                 skipped > sudo ? "caxton " : "", size - skipped,
+                 text + skipped) >= QUOTED_COMMAND_SIZE)
+        command->text[0] = '\0';
+}
+
 /* Each backtick is tried as the opening one, since a node's text may have an odd number of them. */
 bool quoted_next_command(const char **message, quoted_command *command)
 {
@@ -77,8 +90,7 @@ bool quoted_next_command(const char **message, quoted_command *command)
 
         if (size >= sizeof command->text)
             continue;
-        memcpy(command->text, start + 1, size);
-        command->text[size] = '\0';
+        copy_as_words(start + 1, (int)size, command);
         for (size_t i = 0; i < CX_COUNT(known); i++)
             if (has_form(command->text, known[i].form)) {
                 command->run_on = known[i].run_on;

@@ -12,8 +12,8 @@ static const cx_option options[] = {
     {"listen", CX_TEXT(watch_options, listen), "HOST:PORT", NULL,
      "serve the dashboard, /metrics and /api/v1/state there (plain HTTP)"},
     {"token-file", CX_TEXT(watch_options, token_file), "FILE", NULL,
-     "a token (mode 0600, at least 16 bytes) that allows silencing alerts in the dashboard; "
-     "needed where --listen is not loopback. Else `cx-health dashboard` gives out links"},
+     "a token (mode 0600, at least 16 bytes) that allows silencing alerts in the dashboard; needed "
+     "where --listen is not loopback. Else `caxton dashboard` gives out links"},
     {"allow-host", CX_LIST(watch_options, allow_host), "NAME", NULL,
      "a name by which browsers may call the dashboard, besides addresses, localhost, this host's "
      "name and that of --listen; may be given more than once"},
@@ -45,20 +45,20 @@ const cx_command health_watch = {
     .name = "watch",
     .summary = "watch the cluster in the foreground, and notify people when something is wrong",
     .description =
-        "Every group of checks of health.yaml is made on its own interval against all members. "
-        "An alert of alerts.yaml is pending while its condition holds for less than its "
-        "duration, then firing, then resolved; it is sent when it fires and when it is resolved. "
-        "Every host may run a watcher: every alert is sent once, by one of them. State, silences "
-        "and what is still to be sent are in data_dir/health.db and survive a crash. When a "
-        "receiver refuses an alert or can't be reached, the alert alerts_not_delivered fires, "
-        "and another action of the policy sends both alerts; the comment in alerts.yaml says "
-        "how. If a policy can't be read, its last good version stays in force, even after a "
-        "restart, and configuration_bad fires. Logs NDJSON on stderr. Changed policies and secrets "
-        "are in force within seconds. SIGHUP reads them "
-        "at once, and reopens its log file after a rotation. With --once the exit status is 1 when "
-        "an alert fires. --listen serves a dashboard, which everybody who reaches it may read. "
-        "To silence alerts there, you need the link that `cx-health dashboard` prints, or the "
-        "token of --token-file; on an address that is not loopback only that token works.",
+        "Every group of checks of health.yaml is made on its own interval against all members. An "
+        "alert of alerts.yaml is pending while its condition holds for less than its duration, "
+        "then firing, then resolved; it is sent when it fires and when it is resolved. Every host "
+        "may run a watcher: every alert is sent once, by one of them. State, silences and what is "
+        "still to be sent are in data_dir/health.db and survive a crash. When a receiver refuses "
+        "an alert or can't be reached, the alert alerts_not_delivered fires, and another action of "
+        "the policy sends both alerts; the comment in alerts.yaml says how. If a policy can't be "
+        "read, its last good version stays in force, even after a restart, and configuration_bad "
+        "fires. Logs NDJSON on stderr. Changed policies and secrets are in force within seconds. "
+        "SIGHUP reads them at once, and reopens its log file after a rotation. With --once the "
+        "exit status is 1 when an alert fires. --listen serves a dashboard, which everybody who "
+        "reaches it may read. To silence alerts there, you need the link that `caxton dashboard` "
+        "prints, or the token of --token-file; on an address that is not loopback only that token "
+        "works.",
     .options = options,
     .options_size = sizeof(watch_options),
     .is_daemon = true,

@@ -236,8 +236,8 @@ static void check_delivery(const watch_self *watch, const json_t *member, json_t
     /* A receiver that has failed here, too, was down for all: that is no news about each host. */
     if (facts.has_outage && !watch_outbox_has_failed_recently(watch->outbox))
         cx_judge_as(&watch->policies.policy, about, NULL, "", CX_HEALTH_CRITICAL,
-                    "that host can't reach a receiver, so other hosts send its alerts: run "
-                    "cx-health test-action there",
+                    "that host can't reach a receiver, so other hosts send its alerts: run sudo "
+                    "caxton alerts test there",
                     checks);
     else if (!facts.has_outage)
         cx_judge_as(&watch->policies.policy, about, NULL, "", CX_HEALTH_OK,

@@ -121,7 +121,7 @@ bool node_mode_enter(node_mode *mode, const node_drain_request *request, const c
                 mode->until_ms == 0 ? "" : " until ",
                 mode->until_ms == 0 ? "" : cx_time_text(mode->until_ms, until), mode->owner,
                 mode->reason);
-        return cx_hint(err, "cx-drain exit ends it");
+        return cx_hint(err, "caxton drain exit ends it");
     }
     *changed = true;
     mode->maintenance = request->maintenance;
@@ -172,7 +172,7 @@ bool node_mode_check(const node_mode *mode, const char *node_id, const char *ope
             mode->owner, mode->reason[0] == '\0' ? "" : ": ", mode->reason,
             is_send ? "" : ", which does not allow ", is_send ? "" : operation);
     return cx_hint(err, is_send ? "try again when it is back in service"
-                                : "cx-drain status shows what is allowed");
+                                : "caxton drain status shows what is allowed");
 }
 
 json_t *node_mode_to_json(const node_mode *mode)

@@ -112,7 +112,7 @@ static void refuse_version(node_hosting *hosting, const char *node_id, const nod
     hosted->reported_version = offered->version;
     cx_wrap(&err, "agent %s, reported by %s", offered->id, node_id);
     if (err.hint[0] == '\0')
-        cx_hint(&err, "an administrator deploys it again: cx-agents deploy");
+        cx_hint(&err, "an administrator deploys it again: caxton agents deploy");
     cx_log_error(hosting->options.log, CX_WARN, "agent_refused", &err);
     audit_version(hosting, node_id, who, "", "deploy", offered->id, why->message);
 }
@@ -134,7 +134,7 @@ static bool has_witnesses(node_hosting *hosting, const char *node_id, const node
     learn_again_in(hosting, is_early ? LEARN_MS : CHECK_NEXT_MS);
     cx_hint(&err,
             "start the nodes that are off; or, if the change is yours, make it again with "
-            "cx-agents --node %s",
+            "--node %s",
             hosting->options.node_id);
     if (is_early)
         decline_version(hosting, placed);

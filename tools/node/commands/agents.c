@@ -55,7 +55,7 @@ const cx_command node_review_agents = {
         "release. without_paths: agents whose spec has neither `read` nor `write`. They see only "
         "the system, their program and their own directory, and can't call the tools of cx; add "
         "the other paths that they use, and deploy them again. unsigned: agents with placement any "
-        "that no administrator has signed. A node that joins later does not run them until "
-        "`cx-agents endorse --unsigned --all` has signed them. Nothing is changed.",
+        "that no administrator has signed. A node that joins later does not run them until `caxton "
+        "agents endorse --unsigned --all` has signed them. Nothing is changed.",
     .run = run_agents,
 };

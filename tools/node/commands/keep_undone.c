@@ -177,13 +177,12 @@ const cx_command node_keep_undone = {
     .arguments_min = 2,
     .arguments_max = 2,
     .summary = "keep the messages that a restore of the queues would undo",
-    .description =
-        "cx-restore run calls this before it exchanges the data directories; no node runs on "
-        "either. A message that is in the directory REPLACED but not in RESTORED is added to "
-        "RESTORED as failed, with the error \"" NODE_UNDONE
-        "\": it counts as lost until `cx-queue messages retry` queues it again. A message that "
-        "was done, but is queued in RESTORED, is delivered with a higher attempt. One that was "
-        "cancelled stays cancelled.",
+    .description = "caxton restore calls this before it exchanges the data directories; no node "
+                   "runs on either. A message that is in the directory REPLACED but not in "
+                   "RESTORED is added to RESTORED as failed, with the error \"" NODE_UNDONE
+                   "\": it counts as lost until `caxton messages retry` queues it again. A message "
+                   "that was done, but is queued in RESTORED, is delivered with a higher attempt. "
+                   "One that was cancelled stays cancelled.",
     .changes = true,
     .run = keep_undone,
 };

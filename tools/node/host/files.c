@@ -44,7 +44,7 @@ bool node_files_check_owner(const cx_config *config, const char *path, cx_err *e
         return true;
     return cx_fail(err, CX_CERT_INVALID, "%s is of %s, but this is %s", path, identity.name,
                    config->node_id) ||
-           cx_hint(err, "cx-ca issue --node-id %s", config->node_id);
+           cx_hint(err, "sudo caxton security issue --node-id %s", config->node_id);
 }
 
 /* ---- each kind of file, read as a start reads it */

@@ -122,7 +122,7 @@ bool node_recovery_farewell(node_recovery *recovery, const json_t *order, cx_far
         return cx_fail(err, CX_CERT_EXPIRED,
                        "farewell: the certificate of its signer, %s, has expired",
                        read->who.name) ||
-               cx_hint(err, "with a valid certificate: cx-gossip remove %s", read->node_id);
+               cx_hint(err, "with a valid certificate: caxton cluster remove %s", read->node_id);
     take_farewell(recovery, order, read, done, arg);
     return true;
 }

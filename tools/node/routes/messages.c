@@ -17,7 +17,7 @@ static void on_found(node_message *messages, size_t count, const cx_err *err, vo
     } else if (count == 0) {
         cx_fail(&missing, CX_NOT_FOUND, "no message %s on %s", call->id,
                 call->node->config->node_id);
-        cx_hint(&missing, "another node may hold it: cx-debug trace asks all");
+        cx_hint(&missing, "another node may hold it: caxton trace asks all");
         node_answer_error(call, &missing);
     } else {
         json_t *found = node_message_to_json(messages, call->node->config->node_id);

@@ -61,7 +61,7 @@ static void ask_for_order(node_call *call, int64_t spec_version, bool suspended)
     cx_fail(&err, CX_PERMISSION, "%s: a change of an agent with placement any has to be signed",
             call->id);
     cx_hint(&err, "upgrade cx on the host where you run this command, or run it on an upgraded "
-                  "host: cx-agents then signs with your certificate");
+                  "host: the command then signs with your certificate");
     if (spec_version != 0)
         json_object_set_new(sign, "of", json_integer((json_int_t)spec_version));
     document = cx_err_to_json(&err);

@@ -165,7 +165,7 @@ static void refuse_target(const sending *batch, send_item *item, const node_targ
             return;
         }
         cx_fail(&err, CX_NOT_FOUND, "no agent %s", receiver);
-        cx_hint(&err, "cx-agents list --all shows what is deployed; this is %s",
+        cx_hint(&err, "caxton agents list --all shows what is deployed; this is %s",
                 node->config->node_id);
         break;
     }

@@ -263,7 +263,7 @@ bool shared_check_server(const cx_trust *trust, PGconn *pg, cx_err *err)
         return true;
     cx_cert_serial(cert, serial);
     cx_fail(err, CX_UNAVAILABLE, SHARED_SAYS_REVOKED ": serial %s", serial);
-    return cx_hint(err, "give the server a new key and certificate: cx-ca certify");
+    return cx_hint(err, "give the server a new key and certificate: sudo caxton security certify");
 }
 
 void shared_list_authorities(const cx_trust *trust, cx_list *fingerprints)

@@ -188,8 +188,8 @@ static bool read_store(opening *store, cx_err *err)
     }
     if (store->schema < 1) {
         cx_fail(err, CX_UNAVAILABLE, SHARED_SAYS_REPLACED ": the table cx.store is empty");
-        return cx_hint(err,
-                       "let a restore end; else drop the schema cx, then: cx-node store accept");
+        return cx_hint(
+            err, "let a restore end; else drop the schema cx, then: caxton node store accept");
     }
     if (strcmp(libpq->getvalue(row, 0, 1), store->cluster) != 0) {
         cx_fail(err, CX_CONFIG, SHARED_SAYS_FOREIGN " to cluster %s", store->cluster);

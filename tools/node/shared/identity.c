@@ -78,7 +78,7 @@ bool shared_check_owner(const shared_label *found, const shared_mark *seen,
             SHARED_SAYS_FOREIGN " to this cluster, but to one of the same name with "
                                 "another CA");
     return cx_hint(err, "each cluster needs a database of its own; if the other cluster is gone "
-                        "for good: cx-node store accept --take-over");
+                        "for good: caxton node store accept --take-over");
 }
 
 bool shared_check_history(const shared_mark *found, const shared_mark *seen, cx_err *err)
@@ -96,8 +96,8 @@ bool shared_check_history(const shared_mark *found, const shared_mark *seen, cx_
         return true;
     cx_fail(err, CX_UNAVAILABLE, SHARED_SAYS_REPLACED ": the database %s than this node last saw",
             what);
-    return cx_hint(err, "bring the right database back, or go on with this one: "
-                        "cx-node store accept");
+    return cx_hint(
+        err, "bring the right database back, or go on with this one: caxton node store accept");
 }
 
 bool shared_label_add(shared_label *label, const cx_list *authorities)
