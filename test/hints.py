@@ -20,9 +20,9 @@ SHELL_CALL = re.compile(r"\b(?:give_up|give_up_step|fail_step|say|advise|leaves|
 SUBSTITUTION = re.compile(r"\$\((?:[^()]|\([^()]*\))*\)")
 MENTION = re.compile(r"(?<![\w/.-])(caxton|cx-[a-z]+) ((?:(?!caxton |cx-)[^;,|&`()'\"])*)")
 # Words that follow the name of a program in a sentence about it.
-PROSE = set("""a after alone and are as at before but by can could did does ended ends failed for from had has have here if in is
-    it may must needs not of on only or ran reads running runs says should start starts that the then there to
-    was when which will with without""".split())
+PROSE = set("""a after alone and answers are as at before but by can could did does ended ends failed for from had has have here if
+    in into is it itself may must needs not of on only or ran reads removes running runs says should start starts
+    that the then there to was when which will with without""".split())
 # Daemons and helpers, which nobody types.
 STARTED_BY_CX = {"cx-ca serve", "cx-config follow", "cx-gossip agent", "cx-health watch", "cx-node keep-undone", "cx-node run",
                  "cx-runs tick", "cx-starter serve"}

@@ -27,6 +27,7 @@ char *cx_workstation_file(const cx_config *config, const char *name);
 CX_MUST_CHECK bool cx_workstation_refresh(const cx_config *config, int64_t timeout_ms, cx_err *err);
 /* UNAVAILABLE if the configuration of a client at this path is a workstation's. "" stands for the default. */
 CX_MUST_CHECK bool cx_need_host(const char *path, cx_err *err);
-/* If a command has failed on a workstation for want of a host's files, the error then says how to run it on a host. */
+/* If a command has failed on a workstation for want of a host's files, the error then says how to run it on a host.
+ * typed: the command as the person has typed it. */
 void cx_advise_on_node(cx_err *err, const char *path, const char *program, const char *command,
                        const char *typed);

@@ -43,7 +43,7 @@ assert_fits() {
 }
 
 @test "a healthy cluster takes a few lines, which say that nobody is paged" {
-    wait_until 30 status_shows '^OK .*nobody is paged: `caxton edit alerts`'
+    wait_until 30 status_shows '^OK .*nobody is paged: `sudo caxton setup`'
     on_terminal "caxton status"
     assert_success
     assert_fits

@@ -14,3 +14,4 @@ s/(grep -q ")cx-ca renew --cert/\1caxton security renew --cert/
 s/(sed -E 's,)cx-join /\1caxton join /
 s/(it runs already; )local-cluster/\1caxton local-cluster/
 s/^(xyzzy plugh\|xyzzy\|).*/\1caxton --all/
+s/(nobody is paged: `)caxton edit alerts/\1sudo caxton setup/

@@ -119,7 +119,7 @@ static void receivers_count_only_if_a_living_watcher_has_them(void **state)
 
     (void)state;
     json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,L"));
-    assert_has(summarize(&scene), "nobody is paged: `caxton edit alerts`");
+    assert_has(summarize(&scene), "nobody is paged: `sudo caxton setup`");
     json_object_set_new(tags, CX_WATCHER_TAG, json_string("0,0,0,0,0,N"));
     assert_has(summarize(&scene), "heartbeat");
     json_object_clear(tags);
@@ -305,14 +305,14 @@ static void a_script_gets_each_command_with_its_place(void **state)
                                 "'status':'critical','message':'lost','repeat_on':'b'}"));
     assert_advice(&scene, "any : caxton runbook node-failure c\n"
                           "any : caxton runs pay.dump\n"
-                          "host b: sudo caxton runs start pay.dump\n"
+                          "host b: sudo caxton jobs start pay.dump\n"
                           "ca : sudo caxton backup kit\n"
                           "host a: sudo caxton backup create --service shop\n"
                           "host a: sudo caxton runbook backup-failure\n"
                           "host b: sudo caxton runbook backup-failure\n"
                           "host a: sudo caxton service resume shop\n"
                           "host b: sudo caxton service resume shop\n");
-    assert_has(summarize(&scene), "To repeat it, on b: sudo caxton runs start pay.dump\n");
+    assert_has(summarize(&scene), "To repeat it, on b: sudo caxton jobs start pay.dump\n");
 }
 
 static void only_known_commands_with_plain_names_become_advice(void **state)

@@ -1,7 +1,8 @@
 # Breaks the lines of a help text anew, for 80 columns. The text of an option stays in its column.
 
 # Splits a line into its head (the indentation, and an option with the gap behind it) and its text.
-def parts: capture("^(?<head> +[^ ].{0,36}?  +| *)(?<text>.*)$") + {is_full: (length > 100)};
+# For an empty group, jq 1.6 gives null.
+def parts: (capture("^(?<head> +[^ ].{0,36}?  +| *)(?<text>.*)$") | map_values(. // "")) + {is_full: (length > 100)};
 
 def blanks: explode | map(32) | implode;
 

@@ -539,7 +539,7 @@ static void judge_no_backup(const cx_health_policy *policy, cx_judged subject, c
     char *message = cx_format(
         "%s; %s", is_new ? "no backup yet, the node is new" : "there is no backup yet",
         json_object_get(backup, "expected_since") != NULL ? "`sudo caxton backup run` makes one"
-                                                          : "begin with `sudo caxton edit backup`");
+                                                          : "begin with `sudo caxton setup`");
 
     cx_judge_as(policy, subject, NULL, rule->healthy.threshold,
                 is_new ? CX_HEALTH_OK : CX_HEALTH_WARNING, message, checks);

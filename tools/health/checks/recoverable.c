@@ -310,7 +310,7 @@ static void find_reasons(struct inquiry *inquiry, const json_t *node)
                              json_string_value(pending)));
     if (json_object_get(inquiry->backup, "expected_since") == NULL) {
         add_reason(inquiry, "not_set_up",
-                   cx_strdup("backups are not set up: `caxton edit backup` names a destination"));
+                   cx_strdup("backups are not set up: run `sudo caxton setup` on the CA's host"));
         return;
     }
     if (json_object_get(inquiry->facts, "storage_error") != NULL)

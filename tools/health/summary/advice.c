@@ -105,7 +105,7 @@ static char *format_repeat(const json_t *check)
 {
     if (!cx_json_has_text(check, "kind", "job") || cx_json_has_text(check, "repeat_on", ""))
         return NULL;
-    return cx_format("sudo caxton runs start %s", safe_name(cx_json_text_or_empty(check, "name")));
+    return cx_format("sudo caxton jobs start %s", safe_name(cx_json_text_or_empty(check, "name")));
 }
 
 /* The message of a service is what its check has printed, not cx's advice. */

@@ -180,7 +180,7 @@ static void describe_backups(const summary_facts *facts, cx_buffer *text)
     if (without.count == count) {
         cx_buffer_add_text(text, count == 0  ? "not known"
                                  : is_set_up ? "none yet: `sudo caxton backup run` makes one"
-                                             : "not set up: `caxton edit backup`");
+                                             : "not set up: `sudo caxton setup`");
         return;
     }
     cx_buffer_add_text(text, count - without.count > 1 ? "at most " : "");
@@ -252,7 +252,7 @@ static void describe_paging(const summary_facts *facts, cx_buffer *text)
     } else if (watchers == 0) {
         cx_buffer_add_text(text, "nobody is paged: no watcher runs");
     } else if (paging.count == 0) {
-        cx_buffer_add_text(text, "nobody is paged: `caxton edit alerts` sets a receiver");
+        cx_buffer_add_text(text, "nobody is paged: `sudo caxton setup` sets a receiver");
         add_group(text, "; warnings go to ", &warning);
     } else if (critical.count == 0) {
         add_group(text, "pages go to the receivers that are set on ", &paging);

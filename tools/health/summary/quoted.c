@@ -22,6 +22,7 @@ static const struct {
     {"any", "caxton messages retry --failed --node *"},
     {"any", "caxton messages retry --failed --node * --agent *"},
     {"ca", "sudo caxton backup kit"},
+    {"ca", "sudo caxton setup"},
     {"ca", "sudo systemctl restart cx-ca-serve"},
     {"host", "caxton health services"},
     {"host", "sudo caxton backup drill"},
