@@ -1,8 +1,10 @@
 # Breaks the lines of a help text anew, for 80 columns. The text of an option stays in its column.
 
 # Splits a line into its head (the indentation, and an option with the gap behind it) and its text.
-# For an empty group, jq 1.6 gives null.
-def parts: (capture("^(?<head> +[^ ].{0,36}?  +| *)(?<text>.*)$") | map_values(. // "")) + {is_full: (length > 100)};
+# jq 1.6 leaves out the groups of an empty match.
+def parts:
+    capture("^(?<head> +[^ ].{0,36}?  +| *)(?<text>.*)$") as $found
+    | {head: ($found.head // ""), text: ($found.text // ""), is_full: (length > 100)};
 
 def blanks: explode | map(32) | implode;
 
