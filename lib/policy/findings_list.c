@@ -213,7 +213,7 @@ void cx_findings_list(const cx_config *config, const json_t *entry, const char *
 
     /* The other cluster's backups and prunes explain the further findings, whose advice would mislead. */
     if (add_refusal(&listing, "revoked", "a second cluster seems to use",
-                    "Follow \"A second cluster\" in disaster-recovery.md, then", "records"))
+                    "Follow \"A second cluster\" in reference/recovery.md, then", "records"))
         return;
     add_gone(&listing);
     if (cx_findings_is_emptied(entry))

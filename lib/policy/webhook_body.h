@@ -1,4 +1,4 @@
-/* The `body` of a webhook: JSON whose strings may hold placeholders, as in "{{text|chat|2000}}". doc/receivers.md lists them.
+/* The `body` of a webhook: JSON whose strings may hold placeholders, as in "{{text|chat|2000}}". See doc/reference/alerts.md.
  *
  * Placeholders are replaced in the parsed document, so no value can change its structure. Pure. */
 #pragma once

@@ -12,9 +12,9 @@ setup_file() {
     make_certs
 }
 
-# recipe LANGUAGE: those blocks of the page, with this test's directory, addresses and user.
+# recipe: the commands of the page, with this test's directory, addresses and user.
 recipe() {
-    awk -v fence='```'"$1" '/^```/ {inside = $0 == fence; next} inside' "$CX_ROOT/doc/dashboard.md" |
+    awk '/^```/ {inside = $0 == "```sh"; next} inside' "$CX_ROOT/doc/dashboard.md" |
         sed -e "s|/etc/|$PWD/host/|g; s|127.0.0.1:9180|$listen|; s|listen 443|listen $address:$port|; s|https://$name|&:$port|" \
             -e 's/sudo //; s/ -o caxton//; s/ -g www-data//; /^systemctl /d'
 }
@@ -25,7 +25,7 @@ follow_recipe() {
     mkdir -p host/{caxton,default,nginx/conf.d} "$certificates"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$name" \
         -keyout "$certificates/privkey.pem" -out "$certificates/fullchain.pem" 2>/dev/null
-    printf 'sesame\nsesame\n' | setsid -w bash -euo pipefail -c "$(recipe sh)"
+    printf 'sesame\nsesame\n' | setsid -w bash -euo pipefail -c "$(recipe | sed '/^caxton edit/,/^END/d')"
     read -ra options < <(bash -c '. host/default/cx; echo "$CX_HEALTH_WATCH"')
     start_watch "${options[@]}"
     {
@@ -64,7 +64,7 @@ submit_dialog() {
 
     # The running watcher takes the name from its policy.
     wait_until 10 status_is 403 -u ada:sesame "$url/"
-    recipe yaml | tail -n +2 >>"$ALERTS"
+    recipe | grep '^  dashboard_url:' >>"$ALERTS"
     wait_until 20 status_is 200 -u ada:sesame "$url/"
     status_is 401 "$url/api/v1/state"
 

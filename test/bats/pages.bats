@@ -3,8 +3,10 @@
 # shellcheck disable=SC2016 # patterns, and code for other shells
 
 load common
+load fake
 load hosts
 load pages
+load receiver
 
 # Pages that are read on servers, and the test that runs their commands.
 declare -gA run_elsewhere=(
@@ -15,7 +17,7 @@ declare -gA run_elsewhere=(
     ["doc/certificates.md"]=test/services/rotate-ca.bats
     ["doc/compose.md"]=test/journeys/compose.bash
     ["doc/dashboard.md"]=test/bats/dashboard-proxy.bats
-    ["doc/databases.md"]=test/journeys/databases.bats
+    ["doc/databases.md"]=test/journeys/backups.bats
     ["doc/deploy.md"]=test/journeys/deploy.bats
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/install.md"]=test/journeys/install.bats
@@ -25,11 +27,15 @@ declare -gA run_elsewhere=(
     ["doc/programs.md"]=test/journeys/alerts.bats
     ["doc/recipes.md"]=test/services/recipes.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
+    ["doc/reference/applications.md"]=test/journeys/wordpress.bats
+    ["doc/reference/databases.md"]=test/journeys/databases.bats
+    ["doc/reference/recovery.md"]=test/journeys/recover.bats
+    ["doc/reference/services.md"]=test/journeys/backup-stop.bash
+    ["doc/reference/settings.md"]=test/journeys/settings.bats
     ["doc/rehearsal.md"]=test/journeys/rehearse.bats
     ["doc/rolling.md"]=test/services/rolling.bats
     ["doc/runbooks.md"]=test/journeys/alerts.bats
     ["doc/sending.md"]=test/journeys/readme.bats
-    ["doc/settings.md"]=test/journeys/settings.bats
     ["doc/shared-store.md"]=test/store/page.bats
     ["doc/upgrading.md"]=test/journeys/install.bats
 )
@@ -115,7 +121,7 @@ takes_commands() {
 @test "every page with commands is run by a test" {
     local page
     cd "$CX_ROOT"
-    for page in README.md doc/*.md; do
+    for page in README.md doc/*.md doc/reference/*.md; do
         ! grep -nE '^ *```(bash|shell|console)' "$page" || fail "$page: \`\`\`sh is what the tests run"
         grep -qE '^ *```sh' "$page" || continue
         grep -qE "^ *run_page $page( |\$)" "$BATS_TEST_FILENAME" ||
@@ -128,12 +134,39 @@ takes_commands() {
     run_page doc/tour.md --nodes 3
 }
 
-# bats test_tags=long
-@test "doc/backups.md works as it stands" {
+# need_backups: the page finds keys, a destination and a shop. These hosts make no keys and directories by themselves;
+# test/journeys/backups.bats has one that does.
+need_backups() {
     need_installed
-    # These hosts make no keys and directories by themselves. test/journeys/backups.bats has one that does.
-    moved="s,caxton edit backup --from -,cx-backup keygen; mkdir /srv/backups; tee /etc/caxton/policies/backup.yaml,"
+    moved="1s,^,cx-backup keygen; mkdir /srv/backups /srv/shop; echo open >/srv/shop/index.html; "
+    moved+="caxton edit backup --from - <<<'backup: {destinations: [{type: local\, path: /srv/backups}]}',"
+}
+
+# bats test_tags=long
+@test "doc/backups.md works as it stands: both restores bring a deleted file back" {
+    need_backups
+    moved+="; /restore .*shop/s,.*,rm /srv/shop/index.html; &; grep open /srv/shop/index.html,"
     run_page doc/backups.md --nodes 1 --no-watch
+}
+
+# bats test_tags=long
+@test "doc/reference/backups.md works as it stands" {
+    need_backups
+    moved+="; /--replace-key/s/.*//" # it needs the server of the CA: test/journeys/upgrade-backups.bats
+    run_page doc/reference/backups.md --nodes 1 --no-watch
+}
+
+# bats test_tags=long
+@test "doc/settings.md works as it stands" {
+    moved="1s,^,caxton edit services/shop --from - <<<'hosts: []',"
+    run_page doc/settings.md --nodes 1 --no-watch
+    grep hosts "$BATS_TEST_TMPDIR/folder/cluster-settings/services/shop.yaml"
+}
+
+# bats test_tags=long
+@test "doc/hosts.md works as it stands" {
+    run_page doc/hosts.md --nodes 1 --no-watch
+    cx-config policy health | grep /srv/scratch
 }
 
 # bats test_tags=long
@@ -147,16 +180,26 @@ takes_commands() {
 
 # bats test_tags=long
 @test "doc/alerts.md works as it stands" {
+    local mail=$BATS_TEST_TMPDIR/mail address port
+    address=$(free_loopback) port=$(free_port)
+    mkdir "$mail"
+    start_daemon mail /usr/bin/python3 "$CX_ROOT/test/receiver.py" smtp "$address" "$port" "$mail"
+    new_receiver
+    start_receiver
+    moved="s,https://hc-ping.com,http://$RECEIVER,; s,server: localhost,server: '$address:$port',"
     run_page doc/alerts.md --nodes 3
+    grep -q you@example.com "$mail/received"
+    received | grep YOUR-CHECK
 }
 
 # bats test_tags=long
 @test "doc/services.md works as it stands" {
     move_host_folders
     on_error="trap '((\$? == 1)) || exit' ERR" # there is no shop: `no` is an answer
+    moved+='; $s/^/true/' # also for the last command
     run_page doc/services.md --nodes 1 --no-watch
     run cx-node status
-    assert_json '[.beats[] | .name, .failed]' '["shop.import",false]'
+    assert_json '[.beats[] | .name, .failed]' '["shop.feed",false]'
 }
 
 # scripts/demo is run by demo.bats, and the questions of `caxton setup` by the journey of the tutorial.

@@ -96,11 +96,11 @@ END
 
 @test "hosts: backups have their timer, and the first one has everything, also the CA" {
     local number
-    page=backups follow node-1 "A nightly backup" 1
+    page=backup-storage follow node-1 "A network mount" 1
     for number in 1 2 3; do
         run on "node-$number" systemctl is-active cx-backup.timer
         assert_output active
-        page=backups follow "node-$number" "A nightly backup" 2
+        page=backups follow "node-$number" "Back up now" 1
         output=$(tail -n 1 <<<"$output") # of the list
         assert_json '[.count, .backups[0].state, (.backups[0].missing_count // 0)]' '[1,"complete",0]'
     done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/alerts.md, doc/runbooks.md and the recipe "A message to your phone", on two hosts. The receivers are a web server of the test's own.
+# doc/alerts.md, doc/receivers.md and doc/runbooks.md, on two hosts. The receivers are a web server of the test's own.
 
 load journey
 
@@ -31,8 +31,15 @@ status_has() {
     assert_json '.checks[] | select(.name == "receivers").informational' true
 }
 
-@test "recipes: the phone gets a readable message when the shop is down" {
-    follow node-1 doc/recipes.md "A message to your phone" 1 "s,https://ntfy.sh,$HOOK," >&2
+# recipe_of HEADING: the policy below that heading of doc/receivers.md.
+recipe_of() {
+    sed -n "/^### $1/,/^\`\`\`\$/p" "$CX_ROOT/doc/receivers.md" | grep -E '^(alerts:| )'
+}
+
+@test "receivers: the phone gets a readable message when the shop is down" {
+    follow node-1 doc/services.md "Describe a service" 1 's/node-1/node-2/; /^unit:/d' >&2
+    as_user node-1 'sudo caxton edit secrets/notify.url --from -' <<<"$HOOK/your-secret-topic" >&2
+    recipe_of ntfy | as_user node-1 'sudo caxton edit alerts --merge -' >&2
 
     wait_until 90 has_come /your-secret-topic "UTC: page on node-2"
 
@@ -79,7 +86,7 @@ status_has() {
 
 @test "alerts: a local secret that only root can read fails the test, as it would fail a real alert" {
     local name policy
-    policy=$(sed -n '/^```yaml/,/^```$/{/^```$/q; /^```/!p}' "$CX_ROOT/doc/alerts.md" | sed "s,type: pagerduty\,,& url: '$HOOK/pagerduty'\,,")
+    policy=$(recipe_of PagerDuty | sed "s,type: pagerduty\,,& url: '$HOOK/pagerduty'\,,")
     policy=${policy//secrets\//\/etc\/caxton\/} # as local files
     for name in node-{1,2}; do
         as_user "$name" "umask 077; echo ' KEY ' | sudo tee /etc/caxton/pagerduty.key; echo $HOOK/slack | sudo tee /etc/caxton/slack.url" >&2

@@ -1,4 +1,4 @@
-# backup-stop: the wiki of doc/services.md, whose backup a test can hold at each step: `load backup-stop`.
+# backup-stop: the wiki of doc/reference/services.md, whose backup a test can hold at each step: `load backup-stop`.
 # Each step is a line of /srv/wiki/steps. A step hangs once if /srv/wiki/hold-STEP exists, until /srv/wiki/held is removed.
 # shellcheck shell=bash
 
@@ -25,7 +25,7 @@ END
 
 # describe_wiki [SED]
 describe_wiki() {
-    follow node-1 doc/services.md "A consistent backup" 1 "${1-}" >&2
+    follow node-1 doc/reference/services.md "A consistent backup" 1 "${1-}" >&2
 }
 
 # hold_backup NAME STEP [COMMAND]: starts a backup, by default as a person does, and returns when it hangs at that step.

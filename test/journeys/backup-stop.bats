@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/services.md, "A consistent backup": whatever happens to a backup that has stopped a service, the service runs again.
+# doc/reference/services.md, "A consistent backup": whatever happens to a backup that has stopped a service, the service runs again.
 # shellcheck disable=SC2016 # scripts for the machines
 # bats file_tags=long
 
@@ -13,7 +13,7 @@ setup_file() {
     make_cluster 2
     start_hook
     send_alerts_to_hook
-    follow node-1 doc/backups.md "A nightly backup" 1 >&2
+    follow node-1 doc/backup-storage.md "A network mount" 1 >&2
     for name in node-1 node-2; do
         wait_until 60 on "$name" systemctl is-active --quiet cx-backup-services.timer
         on "$name" bash -c 'mkdir /etc/systemd/system/cx-backup-.service.d

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/backups.md, the shipped descriptions and the recipe for PostgreSQL: data is written, saved by the timers' own units,
+# doc/backups.md, doc/databases.md and the shipped descriptions: data is written, saved by the timers' own units,
 # destroyed and restored, and read again without cx.
 # shellcheck disable=SC2016 # scripts for the machines
 
@@ -8,7 +8,7 @@ export USER_UMASK=077
 load backup-stop
 
 page=doc/backups.md
-recipe="A nightly dump of PostgreSQL to S3"
+reference=doc/reference/backups.md
 
 setup_file() {
     begin_journey 1
@@ -50,11 +50,11 @@ done
 AGENT
     as_user node-1 'cx-agents deploy -' <<<'{"id": "tally", "command": ["/usr/local/bin/tally"]}'
     assert_equal "$(count)" 1
-    follow node-1 "$page" "A nightly backup" 1
+    follow node-1 doc/backup-storage.md "A network mount"
     run_timer cx-backup
 
     on node-1 bash -c 'find /var/lib/caxton -name tally -type f -delete; echo garbage >/var/lib/caxton/registry.db'
-    follow node-1 "$page" "The host runs, but its data is damaged"
+    follow node-1 "$page" "Restore the node"
 
     assert_equal "$(count)" 2
     on node-1 bash -c 'nsenter --mount --target "$(systemctl show -P MainPID cx-health-watch)" test -w /var/lib/caxton'
@@ -62,9 +62,9 @@ AGENT
 }
 
 @test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {
-    follow node-1 "$page" "A nightly backup" 2
-    follow node-1 "$page" "Does it work?"
-    follow node-1 doc/disaster-recovery.md "What to keep" 2
+    follow node-1 "$page" "Back up now"
+    follow node-1 "$page" "Check it"
+    follow node-1 doc/reference/recovery.md "The kit"
     run -1 as_user node-1 'sudo cat recovery-kit.age >own.age; cx-backup kit check own.age --passphrase-file passphrase'
     assert_output --partial "with sudo"
     # age reads a passphrase only from a terminal.
@@ -83,16 +83,16 @@ AGENT
 @test "backups: any directory comes back elsewhere, and a file in its place" {
     local node
     as_user node-1 'echo first >notes.txt; echo scratch >notes.tmp; rm cx_new.deb'
-    follow node-1 "$page" "Any directory"
+    follow node-1 "$reference" "Any directory"
     assert_equal "$(on node-1 bash -c 'cd /srv/restored/home/ops && stat -c "%U %n" notes.*')" "ops notes.txt"
 
-    follow node-1 "$page" "That file"
-    follow node-1 "$page" "The output of a command"
+    follow node-1 "$reference" "Look into a backup"
+    follow node-1 "$reference" "The output of a command"
     assert_equal "$(as_user node-1 'sudo caxton backup dump ./notes.txt --repo /srv/folders')" first
 
     as_user node-1 'echo broken >notes.txt; echo new >new.txt'
     node=$(on node-1 systemctl show -P MainPID cx-node)
-    as_user node-1 "$(grep -o 'sudo cx-restore run --path /home/ops/notes.txt[^`]*' "$CX_ROOT/$page")"
+    as_user node-1 "$(grep -o 'sudo caxton restore --path /home/ops/notes.txt[^`]*' "$CX_ROOT/doc/reference/restores.md")"
 
     assert_equal "$(as_user node-1 'cat notes.txt new.txt; stat -c %U notes.txt')" $'first\nnew\nops'
     assert_equal "$(on node-1 systemctl show -P MainPID cx-node)" "$node"
@@ -163,7 +163,7 @@ findings_are() {
     run -1 as_user node-1 'sudo caxton status --json'
     assert_json 'any(.advice[]; .command == "sudo caxton backup confirm")' true
 
-    follow node-1 "$page" Findings
+    follow node-1 "$reference" Findings
     wait_until 20 findings_are '[]'
     as_user node-1 'sudo cx-backup status --all-names'
 }
@@ -173,7 +173,7 @@ findings_are() {
     on node-1 bash -c 'rm -r /srv/backups/*/node-1/v2/backups/*'
     run ! on node-1 systemctl start cx-backup.service
 
-    follow node-1 "$page" Findings
+    follow node-1 "$reference" Findings
 
     wait_until 60 on node-1 bash -c '[[ $(systemctl is-active cx-backup.service) == inactive ]]'
     run -0 as_user node-1 'sudo cx-backup verify --latest'
@@ -191,19 +191,35 @@ findings_are() {
     run ! on node-1 systemctl is-failed cx-backup.service
 }
 
-@test "backups: the recipe's nightly dump goes to S3 encrypted, and replaces the database" {
-    local before endpoint='s|region=us-east-1|&\&endpoint=http://10.0.0.254:9000\&path_style=1|; /cx-backup keygen/d'
+@test "backups: an application's own dump brings its table back" {
+    local before
+    before=$(digest_of_orders)
+    follow node-1 doc/databases.md "The database of one application"
+    follow node-1 doc/databases.md "Check it" 1 '/drill/d; s/$/ --wait 2m/'
+    sql shop 'DROP TABLE orders'
+
+    follow node-1 doc/databases.md Restore
+
+    assert_equal "$(digest_of_orders)" "$before"
+    as_user node-1 'sudo caxton edit services/shop --remove'
+}
+
+@test "backups: cron sends a dump of pg_dump -Fc to S3 encrypted, and it replaces the database" {
+    local before repo='s3://my-backups/shop?region=us-east-1&endpoint=http://10.0.0.254:9000&path_style=1'
     mkdir "$BATS_TEST_TMPDIR/s3"
     start_outside s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" 10.0.0.254 9000 "$BATS_TEST_TMPDIR/s3"
     wait_until 20 test -e "$BATS_TEST_TMPDIR/s3/requests"
     on node-1 install -D -m 600 /dev/stdin /root/.aws/credentials <<<$'[default]\naws_access_key_id = test\naws_secret_access_key = test'
-    follow node-1 doc/recipes.md "$recipe" 1 "$endpoint"
+    on node-1 install -m 644 /dev/stdin /etc/caxton/services/shop-db.yaml \
+        <<<'{user: postgres, backup: {streams: {shop.dump: {save: [pg_dump, -Fc, shop], load: [/usr/share/cx/services/load-postgresql]}}}}'
+    as_user node-1 "sudo cx-backup create --service shop-db --repo '$repo'"
     sql shop "INSERT INTO orders VALUES (-1, 'after the first dump')"
     before=$(digest_of_orders)
-    on node-1 env -i HOME=/root PATH=/usr/bin:/bin sh -c "$(cut -d' ' -f7- "$MACHINES/node-1/etc/cron.d/shop-db")" # as cron does
+    on node-1 env -i HOME=/root PATH=/usr/bin:/bin sh -c \
+        'cx-backup create --service shop-db --type full --repo "$0" && cx-backup prune --name shop-db --repo "$0"' "$repo"
 
     sql shop 'DROP TABLE orders'
-    follow node-1 doc/recipes.md "$recipe" 2 "$endpoint"
+    as_user node-1 "sudo cx-restore run --service shop-db --repo '$repo'"
 
     assert_equal "$(digest_of_orders)" "$before"
     run -0 outside curl --silent --fail "http://10.0.0.254:9000$(jq -rs 'map(select(.method == "PUT").path | select(test("/packs/"))) | first' \

@@ -171,7 +171,7 @@ keep_backups_elsewhere() {
         install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys' <<<"$key"
     key=$(on node-2 cat /etc/ssh/ssh_host_ed25519_key.pub)
     follow node-1 doc/backup-storage.md "An SFTP server" 2 "s/backup.example.org/10.0.0.2/; s|ssh-ed25519 AAAA…|$key|" >&2
-    follow node-1 doc/disaster-recovery.md "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' >"$BATS_FILE_TMPDIR/kept.tar"
 }
 

@@ -51,9 +51,9 @@ END
     sql node-1 5433 postgres 'CREATE DATABASE library'
     sql node-1 5433 library 'CREATE TABLE books AS SELECT generate_series(1, 500)'
     on node-1 runuser -u postgres -- pg_dumpall --clean --if-exists >"$BATS_FILE_TMPDIR/plain.sql"
-    follow node-1 doc/databases.md "Describe a database"
+    follow node-1 doc/reference/databases.md "Describe a database"
     as_user node-1 'sudo mkdir /srv/backups; sudo caxton edit backup --from -' <<<'backup: {destinations: [{type: local, path: /srv/backups}]}'
-    follow node-1 doc/disaster-recovery.md "What to keep" 2
+    follow node-1 doc/reference/recovery.md "The kit"
 
     on node-1 systemctl stop postgresql@15-books
     run -2 on node-1 runuser -u postgres /usr/share/cx/services/check-postgresql

@@ -110,7 +110,7 @@ renews() {
 
 @test "install: on the first host the backups and the CA come back, too" {
     local before
-    follow node-1 doc/backups.md "A nightly backup" 1 >&2
+    follow node-1 doc/backup-storage.md "A network mount" 1 >&2
     before=$(timers_of node-1)
     as_user node-1 'sudo apt remove --yes cx' >&2
 

@@ -282,9 +282,9 @@ assert_works() {
     line=$(follow node-1 README.md "On your servers" 1 | jq -r 'select(.step == "invite").detail.command')
     write_files node-1
     write_settings >&2
-    follow node-1 "$page" "What to keep" 1 \
+    follow node-1 doc/backup-storage.md "An S3 bucket" 1 \
         "s/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/; s|credentials_file|endpoint: \"$storage\", path_style: true, &|" >&2
-    follow node-1 "$page" "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase --remove-files' | tar -x -C "$BATS_FILE_TMPDIR/kept"
 
     for node in node-{2,3}; do

@@ -60,7 +60,7 @@ backup:
     rows: {save: [echo, row], load: [sh, -c, "/opt/call-out load; cat; test ! -e /etc/slow || sleep $(cat /etc/slow)"]}
 END
     as_user node-1 'cx-agents deploy --node node-1 -' >&2 <<<'{"id": "clerk", "command": ["/bin/sleep", "infinity"]}'
-    follow node-1 doc/disaster-recovery.md "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' | as_user "$spare" 'tar -x'
     wait_until 60 on node-1 pgrep -u caxton-agents sleep
     back_up node-1 shop
@@ -199,8 +199,8 @@ list_bucket() {
 # add_second_host: with a Compose project and PostgreSQL, whose backups go to S3. A container calls the hook in each check.
 add_second_host() {
     S3_ADDRESS=10.0.0.254 outside "$CX_ROOT/test/s3-rgw.sh" start "$BATS_FILE_TMPDIR/s3" 9000 3>&- 4>&-
-    as_user node-1 'sudo rm -rf settings && sudo caxton edit services/shop --from -' <<<'{hosts: [node-1], unit: shop.service}'
-    follow node-1 doc/disaster-recovery.md "What to keep" 1 \
+    as_user node-1 'sudo caxton edit services/shop --from -' <<<'{hosts: [node-1], unit: shop.service}'
+    follow node-1 doc/backup-storage.md "An S3 bucket" 1 \
         's/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/; s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|'
     as_user node-1 'sudo cx-backup kit --output recovery-kit.age --from recovery-kit.age --passphrase-file passphrase'
     new_machines node-2

@@ -32,7 +32,7 @@ backup:
 END
     on node-1 bash -ec 'install -d -o www-data /srv/shop; touch /srv/damage /srv/shop/upload; systemctl start mariadb
         mariadb -e "CREATE DATABASE shop; USE shop; CREATE TABLE orders AS SELECT seq FROM seq_1_to_7"; systemctl start shop importer'
-    follow node-1 doc/backups.md "A nightly backup" 1
+    follow node-1 doc/backup-storage.md "A network mount" 1
     wait_until 60 on node-1 systemctl is-active --quiet cx-backup-drill.timer
     as_user node-1 'sudo cx-backup create --wait 2m && sudo cx-backup create --wait 2m --service shop'
 }

@@ -46,7 +46,7 @@ add_job() {
     assert_error permission
 
     install -D -m 644 /dev/stdin "$MACHINES/node-1/etc/systemd/system/cx-service-checks.service.d/override.conf" \
-        <<<"[Service]"$'\n'"$(grep -o 'ReadWritePaths=[^`]*' "$CX_ROOT/doc/services.md")"
+        <<<"[Service]"$'\n'"$(grep -o 'ReadWritePaths=[^`]*' "$CX_ROOT/doc/reference/services.md")"
     on node-1 bash -ec 'systemctl daemon-reload; systemctl restart cx-service-checks'
     as_user node-1 'sudo cx-health run-checks box --once'
     [[ -e $MACHINES/node-1/var/lib/probe/file ]]

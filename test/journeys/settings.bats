@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# doc/settings.md, typed by the sudo user on the first host. No host runs sshd.
+# doc/reference/settings.md, typed by the sudo user on the first host. No host runs sshd.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
 
 load journey
 export USER_UMASK=077
 
-page=doc/settings.md
+page=doc/reference/settings.md
 kept=/var/lib/caxton-settings
 
 setup_file() {
@@ -62,10 +62,10 @@ sql() {
     for name in node-{2,3}; do
         as_user "$name" "$(<"$BATS_FILE_TMPDIR/invitation")" >&2
     done
-    follow node-1 "$page" "From new hosts" 1 "s,https://ntfy.sh,$HOOK," >&2
+    follow node-1 "$page" "Start from a directory" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     # A line is one command: none has a second one behind `;` or `&&`.
-    run -0 cat <(block README.md "On your servers") "$BATS_FILE_TMPDIR"/invitation{,} <(block "$page" "From new hosts")
+    run -0 cat <(block README.md "On your servers") "$BATS_FILE_TMPDIR"/invitation{,} <(block "$page" "Start from a directory")
     refute_output --regexp ';|&&'
     ((${#lines[@]} <= 10))
     has_come /your-secret-topic test
@@ -93,7 +93,7 @@ sql() {
 @test "settings: one command changes the receiver, and the next real alert arrives there" {
     local before
     before=$(came /your-secret-topic "service_down postgresql") # on a busy machine, the restore takes long enough to page
-    follow node-1 "$page" "Commands" 1 "s,https://ntfy.sh,$HOOK," >&2
+    follow node-1 "$page" "Replace a whole file" 1 "s,https://ntfy.sh,$HOOK," >&2
 
     on node-2 systemctl stop postgresql
     wait_until 120 has_come /another-topic "FIRING] service_down postgresql"

@@ -28,7 +28,7 @@ is_recoverable() {
     follow node-1 "$page" "An SFTP server" 2 "s/backup.example.org/10.0.0.2/; s|ssh-ed25519 AAAA…|$key|" >&2
     as_user node-1 'sudo install -D -m 644 /dev/stdin /srv/files/note <<<precious
         sudo caxton edit services/files --from - <<<"backup: {paths: [/srv/files]}"' >&2
-    follow node-1 doc/disaster-recovery.md "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' >"$BATS_TEST_TMPDIR/kept.tar"
     on node-1 systemctl start cx-backup.service cx-backup-services.service
     on node-1 systemctl start cx-backup-drill.service

@@ -64,7 +64,7 @@ has_no_fault() {
 }
 
 @test "timers: a failed backup, a stopped and a missing timer, and a failed job of cron each reach the receiver" {
-    follow node-2 doc/settings.md "Local files" >&2
+    follow node-2 doc/reference/settings.md "Local files" >&2
     on node-2 systemctl start cx-backup
     on node-2 bash -c 'mv /srv/backups /srv/kept; touch /srv/backups'
     run ! on node-2 systemctl start cx-backup

@@ -53,9 +53,10 @@ is_recoverable() {
     make_cluster 2
     write_note old
     as_user node-1 'sudo caxton edit services/files --from - <<<"{hosts: [node-2], backup: {paths: [/srv/files]}}"' >&2
-    follow node-1 "$page" "What to keep" 1 's/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/
+    # That release has neither --merge nor a word for the kit.
+    follow node-1 doc/backup-storage.md "An S3 bucket" 1 's/--merge/--from/; s/eu-central-1/us-east-1/; s/YOUR-KEY/testkey/; s/YOUR-SECRET/testsecret/
         s|credentials_file|endpoint: "http://10.0.0.254:9000", path_style: true, &|' >&2
-    follow node-1 "$page" "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" 1 's/caxton backup/cx-backup/' >&2
     as_user node-1 'tar -c recovery-kit.age passphrase' >"$BATS_FILE_TMPDIR/kept.tar"
     for name in node-{1,2}; do
         wait_until 60 on "$name" systemctl is-active --quiet cx-backup-drill.timer
@@ -126,7 +127,7 @@ is_recoverable() {
 }
 
 @test "upgrade of backups: an owner replaces the signing key of a host, and keeps its older backups" {
-    follow node-1 doc/backups.md "Old backups" >&2
+    follow node-1 doc/reference/backups.md Keys >&2
     as_user node-1 'sudo install -D -m 644 /etc/caxton/backup/sign.pub.old-1 /etc/caxton/backup/earlier-keys/old-1.pub'
     run_timers node-1 cx-backup
     on node-1 cx-backup verify --all >&2

@@ -325,10 +325,10 @@ need_release_without_settings() {
 @test "upgrade: the hosts opt in one after another, and no alert is lost meanwhile" {
     local fingerprint name
     need_release_without_settings
-    fingerprint=$(follow node-1 doc/settings.md "Opt in a cluster" | jq -r '.fingerprint_sha256 // empty')
+    fingerprint=$(follow node-1 doc/reference/settings.md "Opt in a cluster" | jq -r '.fingerprint_sha256 // empty')
     for name in node-{2,3,1}; do
         break_services "at${name#node-}"
-        follow "$name" doc/settings.md "Opt in a cluster" 2 "s/FINGERPRINT/$fingerprint/" >&2
+        follow "$name" doc/reference/settings.md "Opt in a cluster" 2 "s/FINGERPRINT/$fingerprint/" >&2
         assert_paged_once "at${name#node-}"
     done
     break_services after

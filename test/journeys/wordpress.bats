@@ -11,7 +11,7 @@ setup_file() {
     put_off_timers node-1
     make_cluster 1
     as_user node-1 'sudo caxton edit backup --from -' >&2 <<<'backup: {destinations: [{type: local, path: /srv/backups, off_host: true}]}'
-    follow node-1 doc/disaster-recovery.md "What to keep" 2 >&2
+    follow node-1 doc/reference/recovery.md "The kit" >&2
 }
 
 # wordpress HOST CODE: runs PHP code in the site.
@@ -61,7 +61,7 @@ recoverable() {
     wait_until 90 recoverable node-1 '.message | contains("/var/lib/mysql") and contains("caxton service discover --add")'
     follow node-1 doc/applications.md "Find what runs"
     recoverable node-1 '.message | contains("wp-content/uploads") and contains("caxton edit services/mariadb")'
-    follow node-1 doc/applications.md WordPress
+    follow node-1 doc/reference/applications.md WordPress
     pages=$(get node-1 '' '?p=50')
     [[ $pages == *"Grüße 🌍"*"Before the fire"* ]]
 

@@ -115,7 +115,7 @@ set_up_backups() {
     on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys <<<"$key"
     key=$(on node-9 cat /etc/ssh/ssh_host_ed25519_key.pub)
     follow node-1 "$page" "An SFTP server" 2 "s/backup.example.org/10.0.0.9/; s|ssh-ed25519 AAAA…|$key|"
-    follow node-1 doc/disaster-recovery.md "What to keep" 2
+    follow node-1 doc/reference/recovery.md "The kit"
 }
 
 # The shop is an nginx that checks its clients by the revocation list, and a sender. Its job is due on the day of each step.

@@ -204,7 +204,8 @@ class Cluster:
                 file.unlink(missing_ok=True)
 
     def make_kit(self):
-        first_time = machines.block("doc/disaster-recovery.md", "What to keep", 2).strip()
+        # A plan may begin with the last release, which has no word for the kit.
+        first_time = machines.block("doc/reference/recovery.md", "The kit").strip().replace("caxton backup", "cx-backup")
         again = f"{first_time.splitlines()[-1]} --from recovery-kit.age"
         self.kit = self.run_with_kit(again if self.kit else first_time, self.hosts[self.ca_host])
 

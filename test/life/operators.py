@@ -281,7 +281,7 @@ def second_cluster(cluster):
         with cluster.history.trouble("revoked", "second_cluster", cluster.ca_host):
             machines.poll(100, has_paged, 3)
     for number in [1, 2]:
-        cluster.type(machines.block("doc/disaster-recovery.md", "A second cluster", number)).check()
+        cluster.type(machines.block("doc/reference/recovery.md", "A second cluster", number)).check()
 
 
 @operator(costs=120, owns="the package", must_finish=True)
