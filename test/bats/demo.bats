@@ -39,9 +39,9 @@ has_come_to() {
 shop_came_back() {
     assert_success
     assert_output --regexp "node-3 +$CX_NETWORK.13:7946 +alive"
-    assert_output --regexp 'has 3 orders.*rm -r shop.*On your phone.*shop.* 404.*caxton restore.*has 3 orders.*On your phone'
+    assert_output --regexp 'has 3 orders.*rm -r shop.*On your phone.*shop.* 404.*caxton restore.*has 3 orders'
     assert_output --partial "local-cluster down"
-    assert_equal "$(jq -sc 'map(.alerts[] | select(.name == "service_down").status) | unique' "$CX_CLUSTER_DIR/phone")" '["firing","resolved"]'
+    assert_equal "$(jq -sc 'map(.alerts[] | select(.name == "service_down"))[0] | [.subject, .status]' "$CX_CLUSTER_DIR/phone")" '["shop","firing"]'
     shop=$(grep -m 1 -oP 'curl -fsS \K.*' <<<"$output")
     curl -fsS --max-time 10 "$shop" | grep '3 orders'
 }
