@@ -302,7 +302,7 @@ lint:
 # ---- manual: what the programs say of themselves
 
 MANUAL := scripts/manual scripts/manual.jq scripts/completion.bash libexec/common.sh share/man/examples \
-          share/man/files share/man/environment doc/agents.md doc/configuration.md
+          share/man/files share/man/environment doc/agents.md doc/reference/agents.md doc/configuration.md
 PAGES  := $(TOOLS:%=$(BUILD)/man/cx-%.1) $(BUILD)/man/caxton.1 $(BUILD)/man/cx-scripts.7 $(BUILD)/man/cx-agent.7 \
           $(BUILD)/man/caxton.conf.5
 # Other names that people try: `man 5 caxton`, `man 5 cx-config`.

@@ -25,7 +25,10 @@ declare -gA run_elsewhere=(
     ["doc/patching.md"]=test/journeys/patching.bats
     ["doc/pipelines.md"]=test/bats/pipelines.bats
     ["doc/programs.md"]=test/journeys/alerts.bats
-    ["doc/recipes.md"]=test/services/recipes.bats
+    ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
+    ["doc/reference/changes.md"]=test/services/rolling.bats
+    ["doc/reference/jobs.md"]=test/services/cron-line.bats
+    ["doc/reference/members.md"]=test/journeys/members.bats
     ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/reference/applications.md"]=test/journeys/wordpress.bats
     ["doc/reference/databases.md"]=test/journeys/databases.bats
@@ -87,7 +90,21 @@ need_installed() {
 }
 
 @test "doc/agents.md works as it stands" {
+    move_host_folders
+    moved+="; s,https://example.com/,file:///dev/null,"
     run_page doc/agents.md --nodes 2 --no-watch
+    grep -q '"reply":"resized dog.jpg"' "$BATS_TEST_TMPDIR/page.log"
+    cx-queue drain --agent webhooks --timeout 30s
+    run cx-queue messages list --agent webhooks --state "done"
+    assert_json .count 1
+    run cx-queue messages list --agent resize --state delayed
+    assert_json '[.messages[].content]' '["fish.jpg"]'
+}
+
+@test "doc/reference/agents.md works as it stands" {
+    move_host_folders
+    moved+="; s,/srv/reports,$BATS_TEST_TMPDIR/folder/files,g; s,-o caxton-agents,-m 777,"
+    run_page doc/reference/agents.md --nodes 1 --no-watch
     run cat "$BATS_TEST_TMPDIR/page.log"
     local reply
     for reply in HELLO 6 'Hello Ann, from node-1'; do

@@ -83,13 +83,13 @@ paste_line() {
     cx-queue send --to slow --node node-3 --content '{"sleep_ms": 50000}' >/dev/null
     wait_until 20 prints '.count == 1' cx-agents slow --all --threshold 1s
     before=$(cx-agents list --all)
-    paste_line 'cx-agents restart'
+    paste_line 'caxton agents restart'
     run cx-agents list --all
     assert_json "[(.agents - $before.agents | .[] | select(.pid | IN($before.agents[].pid) | not)) | [.id, .node_id]]" '[["slow","node-3"]]'
     cx-agents remove slow --node node-3 --force >/dev/null
 
     cx-agents list --all | cx-agents suspend - >/dev/null
-    paste_line 'cx-agents resume'
+    paste_line 'caxton agents resume'
     run cx-agents list --all
     assert_json '.agents | map({(.id): .state}) | add | [.echo, .slow]' '["running","suspended"]'
     # Nodes say where to look, if something else chooses the agents.
@@ -102,7 +102,7 @@ paste_line() {
     run --separate-stderr cx-agents remove slow - < <(cx-agents list --node node-2)
     assert_error usage
 
-    paste_line 'cx-debug trace'
+    paste_line 'caxton trace'
     assert_json '[.state, .node_id]' '["done","node-2"]'
     cx-queue send --to echo | cx-queue messages show - | prints '.node_id == "node-2"' cat
 
@@ -115,31 +115,31 @@ paste_line() {
     prints '.state == "failed"' cx-queue messages show other --all
 
     wait_until 30 alert_fires
-    paste_line 'cx-health ack'
+    paste_line 'caxton ack'
     prints 'any(.silences[]; .name == "always" and .subject == "node-1" and .until_over)' cx-health alerts
     cx-health silence node_down --reason "new switch" >/dev/null
-    paste_line 'cx-health unsilence'
+    paste_line 'caxton unsilence'
     prints '[.silences[].reason] | unique == ["I am on it"]' cx-health alerts
 
     local-cluster exec node-3 -- cx-gossip tags set rack=b >/dev/null
     wait_until 20 prints '.count == 1' cx-gossip members --tag rack=b
-    paste_line 'cx-drain enter'
+    paste_line 'caxton drain enter'
     prints '[.nodes[] | select(.state != "active") | .node_id] == ["node-3"]' cx-drain status --all
-    paste_line 'cx-drain exit'
+    paste_line 'caxton drain exit'
     prints 'all(.nodes[]; .state == "active")' cx-drain status --all
 
-    paste_line 'cx-backup verify'
+    paste_line 'caxton backup verify'
     assert_json '[.ok, (.backups | length)]' '[true,1]'
     echo second one >shop/file
     cx-backup create --path "$PWD/shop" --repo "$PWD/backups" | cx-restore plan - --repo "$PWD/backups" | prints '.components[0].files > 0' cat
-    paste_line 'cx-backup diff'
+    paste_line 'caxton backup diff'
     assert_json '[.changed[].path | sub(".*/"; "")] | index("file") != null' true
     run -0 --separate-stderr cx-node status - < <(cx-backup list --repo backups)
     assert_json '[.. | .node_id? // empty] | unique' '["node-1"]'
     run --separate-stderr cx-restore run - --target restored < <(cx-backup list --repo backups)
     assert_failure 65
     [[ ! -e restored ]]
-    paste_line 'cx-restore run'
+    paste_line 'caxton restore'
     assert_equal "$(find restored -name file -exec cat {} +)" first
     cx-backup copy --repo backups --to copies | cx-restore plan - | cx-backup verify - | prints '.ok and [.backups[].dest] == ["copies"]' cat
     # One id that fails keeps no other from its turn.
@@ -156,18 +156,18 @@ paste_line() {
     assert_failure 65
     run --separate-stderr cx-ca revoke - --passphrase-file - < <(cx-ca list)
     assert_error usage
-    paste_line 'cx-ca revoke'
+    paste_line 'caxton security revoke'
     prints '[.certificates[] | select(.status == "revoked") | .name] == ["ann"]' cx-ca list --all
     paste_line 'token revoke'
     prints '[.tokens[].status] == ["revoked"]' cx-ca token list --all
 
-    paste_line 'cx-gossip remove'
+    paste_line 'caxton cluster remove'
     assert_output ''
     local-cluster kill node-3 >/dev/null
     wait_until 30 prints '.count == 1' cx-gossip members --status failed
-    paste_line 'cx-gossip remove'
+    paste_line 'caxton cluster remove'
     prints '.count == 0' cx-gossip members --status failed
-    paste_line 'cx-config ids'
+    paste_line 'caxton config ids'
     assert_output $'hello, node-1\nhello, node-2'
 
     diff <(sort -u pasted) <(script_of "$CX_ROOT/doc/pipelines.md" | grep . | sort)

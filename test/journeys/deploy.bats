@@ -13,11 +13,12 @@ setup_file() {
     begin_journey 3
     start_hook
     make_cluster 3
-    start_balancer shop:8001
+    start_balancer shop:3000
     git init -q -b main "$SOURCE"
     git init -q -b main --bare "$SERVED/shop.git"
     start_outside files /usr/bin/python3 "$CX_ROOT/test/hosts/downloads.py" 10.0.0.254 8080 "$SERVED"
     push one
+    follow node-1 doc/deploy.md "Describe the service" >&2
     follow node-1 doc/deploy.md "From git" 1 "$ADDRESSES" >&2
     follow node-1 doc/deploy.md "From git" 2 >&2
     wait_until 30 is_balanced shop
@@ -47,7 +48,7 @@ def crash():
     os._exit(1)
 print("$1 starts", flush=True)
 threading.Timer(${2:-86400}, crash).start()
-Server(("", 8001), Page).serve_forever()
+Server(("", 3000), Page).serve_forever()
 END
     printf '#!/bin/sh\nexec curl -fsS -d "migrated to %s" %s\n' "$1" "$HOOK" | install -m 755 /dev/stdin "$SOURCE/migrate"
     git -C "$SOURCE" add .
@@ -57,7 +58,7 @@ END
 }
 
 assert_serving() { # NAME
-    assert_equal "$(outside curl -fsS http://10.0.0.{1,2,3}:8001/ | xargs)" "node-1 $1 node-2 $1 node-3 $1"
+    assert_equal "$(outside curl -fsS http://10.0.0.{1,2,3}:3000/ | xargs)" "node-1 $1 node-2 $1 node-3 $1"
     wait_until 20 is_balanced shop
 }
 
@@ -67,12 +68,13 @@ assert_migrations() { # NAME…
 
 @test "deploy: a branch from git reaches all hosts, its migration runs once, and no request fails; a second time nothing happens" {
     push two
-    start_load 8001 30
+    start_load 3000 30
 
     follow node-1 doc/deploy.md "From git" 3 "$quick"
+    follow node-1 doc/deploy.md "Check it" >&2
 
     assert_serving two
-    assert_no_request_failed 8001
+    assert_no_request_failed 3000
     run follow node-1 doc/deploy.md "From git" 3
     assert_success
     assert_output --partial "run $(git -C "$SOURCE" rev-parse HEAD) already"
@@ -82,19 +84,19 @@ assert_migrations() { # NAME…
 # bats test_tags=long
 @test "deploy: a rollback returns to the old commit without a migration, also while the repository is away" {
     mv "$SERVED"/shop.git{,.away}
-    start_load 8001
+    start_load 3000
     run as_user node-1 "caxton rolling-upgrade --service shop --rollback"
     mv "$SERVED"/shop.git{.away,}
     assert_success
     assert_serving one
-    assert_no_request_failed 8001
+    assert_no_request_failed 3000
     assert_migrations
 }
 
 # deploy_crash NAME [OPTION…]: of a version that crashes after 30 s.
 deploy_crash() {
     local before name count=0
-    before=$(outside curl -fsS http://10.0.0.1:8001/)
+    before=$(outside curl -fsS http://10.0.0.1:3000/)
     push "$1" 30
 
     run --separate-stderr as_user node-1 "caxton rolling-upgrade --service shop --to main ${*:2}"
@@ -124,7 +126,7 @@ deploy_crash() {
 @test "deploy: a tarball; one that does not exist takes no copy out" {
     push five
     tar -czf "$SERVED/shop-1.4.tar.gz" -C "$SOURCE" serve migrate
-    start_load 8001
+    start_load 3000
 
     follow node-1 doc/deploy.md "From a tarball" 1 "$ADDRESSES; $quick"
     run as_user node-1 "caxton rolling-upgrade --service shop --to 1.5"
@@ -133,7 +135,7 @@ deploy_crash() {
     assert_output --partial 404
     refute_output --partial drain
     assert_serving five
-    assert_no_request_failed 8001
+    assert_no_request_failed 3000
     assert_migrations five
 }
 
@@ -172,13 +174,13 @@ add_blob() {
     follow node-1 doc/deploy.md "From a container" 1 "$ADDRESSES"
     wait_until 30 is_balanced shop
     push_image seven
-    start_load 8001
+    start_load 3000
 
     follow node-1 doc/deploy.md "From a container" 2 "$quick"
     assert_serving seven
     as_user node-1 "caxton rolling-upgrade --service shop --rollback"
 
     assert_serving six
-    assert_no_request_failed 8001
+    assert_no_request_failed 3000
     assert_migrations six seven
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/rolling.md and doc/patching.md: the host's own checks stop a change only when they get worse. node-1 has an old failed unit and
+# doc/reference/changes.md: the host's own checks stop a change only when they get worse. node-1 has an old failed unit and
 # a full disk.
 # shellcheck disable=SC2154 # bats sets stderr
 

@@ -50,7 +50,7 @@ is_paged() {
 
 @test "jobs: the page's job runs by hand, and another host shows its output" {
     follow node-1 "$page" "Describe a job" >&2
-    run -0 follow node-1 "$page" "See what ran"
+    run -0 follow node-1 "$page" "Check it"
     assert_output --partial "42 rows imported"
     run -0 ledger --all
     assert_output --regexp '^ ?node-1 www-data$'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# "When a certificate ends" and "A new address" of doc/operators.md.
+# "When a certificate ends" and "A new address" of doc/reference/access.md.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey

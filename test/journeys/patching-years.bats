@@ -15,7 +15,7 @@ setup_file() {
 }
 
 set_policy() { # KEYS; the window is closed
-    follow node-1 doc/patching.md "Turn it on" 1 "s|{.*}|{time: \"$(on node-1 date -d '5 hours' +%R)\", watch: 0s, $1}|" >&2
+    follow node-1 doc/patching.md "Turn it on" 1 "s/--merge/--from/; s|{.*}|{time: \"$(on node-1 date -d '5 hours' +%R)\", watch: 0s, $1}|" >&2
 }
 
 patch_host() { as_user node-1 "sudo caxton maintenance patch --yes $1"; }

@@ -71,7 +71,7 @@ teardown() {
     done
     is_balanced shop
     run -1 has_alert 'service_down|node_down|patch'
-    run --separate-stderr follow node-2 doc/patching.md "Turn it on" 2
+    run --separate-stderr follow node-2 doc/patching.md "Check it"
     assert_json '.status // (.runs | map(.node_id) | sort)' $'planned\n["node-1","node-2","node-3"]'
     wait_until 60 status_says "node-1, node-2.* node-3: held: held"
 }

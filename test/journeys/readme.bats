@@ -145,12 +145,13 @@ as_shop() {
     assert_output --partial sends_to
     refute_output --regexp 'usermod|--operator'
 
-    follow node-2 doc/sending.md "Ask for the certificate" >&2
+    as_user node-1 'sudo caxton edit services/shop --from -' <<<'hosts: [node-2]' >&2
+    follow node-1 doc/sending.md "Ask for the certificate" >&2
     follow node-1 doc/sending.md "Approve it" 1
     as_user node-1 'cat token' | as_user node-2 'cat >token'
     follow node-2 doc/sending.md "Approve it" 2 >&2
 
-    for way in cx-queue curl Python; do
+    for way in caxton curl Python; do
         run --separate-stderr follow node-2 doc/sending.md "With $way" 1 "s,https://example.com/,$HOOK/by-$way,"
         assert_success
         assert_equal "$(jq -sc 'map([.state // .status, .reply != null]) | unique' <<<"$output")" '[["done",true]]'
@@ -168,7 +169,7 @@ as_shop() {
 
     on node-2 cx-ca refresh --services --force >&2
     as_user node-2 'sudo -u www-data cx-queue messages show order-1' >&2
-    on node-2 rm /etc/caxton/services/shop.yaml # later tests have a shop of their own
+    as_user node-1 'sudo caxton edit services/shop --remove' >&2 # later tests have a shop of their own
 }
 
 @test "sending: no send fails during a rolling restart, each is done once, and all examples get past a stopped node" {
@@ -193,7 +194,7 @@ END" >"$sent" 3>&- &
     echo "# $(wc -l <"$sent") sends, $(grep -c kept_on "$sent") kept" >&3
 
     on node-2 systemctl stop caxton
-    for way in cx-queue curl Python; do
+    for way in caxton curl Python; do
         follow node-2 doc/sending.md "With $way" 1 "s,https://example.com/,$HOOK/past-$way,; s/order-1/order-2/" >&2
         grep -q "\"/past-$way\"" "$HOOKED/received"
     done
@@ -250,7 +251,7 @@ has_called() {
 }
 
 @test "recipes: a script is a work queue" {
-    run --separate-stderr follow node-2 doc/recipes.md "A work queue for a script"
+    run --separate-stderr follow node-2 doc/agents.md "A work queue for a script"
     assert_success
     assert_output --partial "resized dog.jpg"
 }
@@ -281,7 +282,7 @@ has_called() {
     local name
     for name in node-{2,3}; do
         install /dev/stdin "$MACHINES/$name/usr/local/bin/import" <<<$'#!/bin/sh\nexit 3'
-        follow "$name" doc/recipes.md "A cron job" 1 's/0 3 \* /* * * /' >&2
+        follow "$name" doc/reference/jobs.md "A line that must stay" 1 's/0 3 \* /* * * /' >&2
     done
 
     wait_until 180 is_notified firing service_down jobs

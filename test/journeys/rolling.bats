@@ -51,6 +51,10 @@ offer_versions() {
     on node-1 apt-get update -qq
 }
 
+describe_by_template() { # SERVICE HOSTS
+    as_user node-1 "cat /usr/share/cx/services/$1.yaml - | sudo caxton edit services/$1 --from -" <<<"hosts: [$2]"
+}
+
 # start_web: HAProxy tries no request twice, so it hides no failure.
 start_web() {
     local name
@@ -59,7 +63,8 @@ start_web() {
         echo "$name" >"$MACHINES/$name/var/www/html/index.html"
         on "$name" systemctl enable --quiet --now nginx
     done
-    follow node-1 doc/recipes.md "Upgrade nginx" 1
+    describe_by_template nginx "node-1, node-2, node-3"
+    follow node-1 doc/rolling.md "Upgrade nginx" 1
     cat >"$MACHINES/node-4/etc/haproxy/haproxy.cfg" <<'END'
 global
     maxconn 2000
@@ -154,7 +159,7 @@ start_typing() {
     done
     start_requests
 
-    start_typing "$(block doc/recipes.md "Upgrade nginx" 2 | sed 's/duration 10s/duration 2s/')"
+    start_typing "$(block doc/rolling.md "Upgrade nginx" 2 | sed '$s/$/ --canary-duration 2s --batch-delay 0s/')"
     for holder in hold-{lists,dpkg,archives}; do
         wait_until 120 grep -q "node-2: waiting for .*$holder" "$BATS_TEST_TMPDIR/terminal.log"
         on node-2 systemctl stop "$holder"
@@ -188,7 +193,7 @@ start_typing() {
 
 # bats test_tags=long
 @test "rolling: the control: without drain and resume, requests do fail" {
-    follow node-1 doc/recipes.md "Upgrade nginx" 1 '/^drain:/d; /^resume:/d'
+    follow node-1 doc/rolling.md "Upgrade nginx" 1 's/^\(drain\|resume\):.*/\1: null/'
     start_requests 200
     run typed node-1 sudo caxton rolling-restart --service nginx
     typed node-1 sudo cx-config rollback >&2
@@ -259,7 +264,7 @@ has_rebooted() { # NODE PID_BEFORE
 
     # A machine can't end while a process of it has its parent outside.
     on node-1 systemd-run --quiet --uid ops --property StandardOutput=append:/var/log/typed \
-        bash -ec "$(block doc/recipes.md "Reboot the web servers")"
+        bash -ec "$(block doc/rolling.md "Reboot the web servers")"
     wait_until 400 has_rebooted node-1 "${before[0]}" || fail "$(tail "$MACHINES/node-1/var/log/typed")"
     has_rebooted node-2 "${before[1]}"
     has_rebooted node-3 "${before[2]}"
@@ -277,7 +282,7 @@ has_rebooted() { # NODE PID_BEFORE
     on node-2 useradd ada
     run --separate-stderr on node-2 sudo -u ada caxton service drain nginx
     assert_error permission
-    grep -o 'ada ALL=[^`]*' "$CX_ROOT/doc/rolling.md" >"$MACHINES/node-2/etc/sudoers.d/ada"
+    grep -o 'ada ALL=[^`]*' "$CX_ROOT/doc/reference/changes.md" >"$MACHINES/node-2/etc/sudoers.d/ada"
     run --separate-stderr on node-2 sudo -u ada caxton service drain nginx
     assert_json .state drained
     on node-2 sudo -u ada caxton service resume nginx
@@ -302,7 +307,8 @@ start_databases() {
         CREATE TABLE orders (id int PRIMARY KEY, server inet DEFAULT inet_server_addr(), at timestamptz DEFAULT now())"
     on node-3 sudo -u postgres bash -euc 'data=$(echo ~/*/main); rm -r "$data"; pg_basebackup -h 10.0.0.2 -D "$data" -R -c fast'
     on node-3 systemctl start postgresql
-    follow node-1 doc/recipes.md "Restart PostgreSQL" 1
+    describe_by_template postgresql "node-2, node-3"
+    follow node-1 doc/rolling.md "Restart PostgreSQL" 1 's/node-1, node-2/node-2, node-3/'
 }
 
 has_all_rows() {
@@ -311,7 +317,7 @@ has_all_rows() {
 
 # restart_databases PRIMARY STANDBY: by the numbers of their nodes. Afterwards the roles are the other way round.
 restart_databases() {
-    run --separate-stderr follow node-1 doc/recipes.md "Restart PostgreSQL" 2
+    run --separate-stderr follow node-1 doc/rolling.md "Restart PostgreSQL" 2
     assert_success
     assert_json 'select(.step == "perform_restart" and .status == "ok").node_id' "node-$2"$'\n'"node-$1"
     assert_equal "$(sql "node-$1" "SELECT pg_is_in_recovery()") $(sql "node-$2" "SELECT pg_is_in_recovery()")" "t f"

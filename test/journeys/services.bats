@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What doc/services.md and the recipe for a certificate promise, on one machine with its real systemd and sandbox.
+# What doc/services.md and doc/certificates.md promise, on one machine with its real systemd and sandbox.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
@@ -74,13 +74,15 @@ served_serial() {
 }
 
 @test "recipes: a service gets a certificate; a renewal that it does not load is a warning, until it is reloaded" {
-    local serial
-    follow node-1 doc/recipes.md "A certificate for a service" >&2
+    local serial number
+    for number in 1 2 3; do
+        follow node-1 doc/certificates.md "A certificate for a service" $number 's,/etc/shop,/etc/caxton/wiki,; s/shop/wiki/g; /owner:/d' >&2
+    done
     # openssl reads its files once, and the unit has no reload.
     printf '[Service]\nExecStart=openssl s_server -quiet -www -accept 4443 -cert %s/tls.crt -key %s/tls.key\n' /etc/caxton/wiki{,} \
         >"$MACHINES/node-1/etc/systemd/system/wiki.service"
     on node-1 systemctl start wiki
-    as_user node-1 'echo "unit: wiki.service" | sudo tee -a /etc/caxton/services/wiki.yaml' >&2
+    as_user node-1 'sudo caxton edit services/wiki --merge -' <<<'unit: wiki.service' >&2
     wait_until 30 served_serial
     serial=$(served_serial)
     wait_until 60 status_is ok wiki.certificate
@@ -89,7 +91,7 @@ served_serial() {
     wait_until 60 status_is warning wiki.certificate reload
     assert_equal "$(served_serial)" "$serial"
 
-    on node-1 sed -i 's/^certificate:$/&\n  reload: [systemctl, restart, wiki]/' /etc/caxton/services/wiki.yaml
+    as_user node-1 'sudo caxton edit services/wiki --merge -' <<<'certificate: {reload: [systemctl, restart, wiki]}' >&2
     on node-1 systemctl start caxton-certificates # as the timer does
     wait_until 60 status_is ok wiki.certificate
     wait_until 30 served_serial

@@ -14,7 +14,7 @@ setup_file() {
 # type_block NAME HEADING [NUMBER]: in a shell that began with the page's first block. $SERVERS: the primary and the standby.
 type_block() {
     local start
-    start=$(block $PAGE "Set it up" | sed "s/^primary=.*/${SERVERS:-primary=10.0.0.2 standby=10.0.0.3}/")
+    start=$(block $PAGE "Set it up" | sed "s/^primary=.*/${SERVERS:-primary=10.0.0.2 standby=10.0.0.3}/; s/node-1, node-2/node-2, node-3/")
     as_user "$1" "$start"$'\n'"$(block $PAGE "${@:2}")" >&2
 }
 
@@ -48,13 +48,16 @@ restart_standby() {
 
 @test "shared store: set up as the page says, every node has its messages on two hosts" {
     local name
-    type_block node-1 "Set it up" 2
+    for name in node-{2,3}; do
+        on "$name" systemctl enable --quiet postgresql # as after apt install
+        type_block "$name" "Set it up" 2
+    done
+    type_block node-1 "Set it up" 3
     for name in node-{2,3}; do
         cp -p "$MACHINES"/node-1/home/ops/{cx.password,replica.password,token} "$MACHINES/$name/home/ops/"
-        on "$name" systemctl enable --quiet postgresql # as after apt install
-        type_block "$name" "Set it up" 3
+        type_block "$name" "Set it up" 4
     done
-    type_block node-2 "Set it up" 4
+    type_block node-2 "Set it up" 5
     type_block node-3 "The standby" 1
     type_block node-2 "The standby" 2
     for name in node-{1,2,3}; do

@@ -184,11 +184,15 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
 @test "doc/certificates.md works as it stands" {
     up 2
     serve
-    mkdir -p bin c/node-1/etc/services
+    mkdir bin
     ln -s /bin/true bin/systemctl
-    sed -n '/^```sh/,/^```$/{/^```/!p}' "$CX_ROOT/doc/certificates.md" |
+    caxton edit services/shop --from - <<<'{hosts: [node-1], unit: shop.service}'
+    {
+        sed -n '/^```sh/,/^```$/{/^```/!p}' "$CX_ROOT/doc/certificates.md"
+        sed -n '/^```sh/,/^```$/{/^```/!p}' "$CX_ROOT/doc/reference/certificates.md"
+    } |
         sed "s,^sudo ,,; s,/etc/shop,$PWD/shop,; s,/etc/caxton/certs,c/node-1/certs,; s,/etc/caxton,c/node-1/etc,
-             s,https://ca-host:8443,$url,; s,--cluster caxton,--cluster local," >page
+             s,https://ca-host:8443,$url,; s,--cluster caxton,--cluster local,; s,rotate-ca\$,& --yes," >page
     PATH=$PWD/bin:$PATH bash -ex -o pipefail page
 
     openssl verify -CAfile root/root.crt -untrusted shop/tls.crt -verify_hostname shop.internal shop/tls.crt

@@ -91,19 +91,19 @@ stores_are() {
     cx-agents deploy "$CX_ROOT/share/agents/counter.json" --node node-2
     cx-queue send --to counter --id before --wait 20s
 
-    for number in 2 3 4 5 6 7; do run_block "$number"; done
+    for number in 2 3 4 5 6 7 8; do run_block "$number"; done
     wait_until 20 stores_are 'on two hosts'
     run cx-queue send --to counter --id shared --wait 20s --timeout 60s
     assert_json .reply.count 2
 
     on 1 'pg_ctlcluster "$version" cx stop -m immediate'
     wait_until 20 stores_are away
-    run_block 8
-    assert_equal "$(block_of 9)" ""
+    run_block 9
+    assert_equal "$(block_of 10)" ""
     wait_until 20 stores_are 'on one disk'
     primary=$CX_NETWORK.12 standby=$CX_NETWORK.11
-    run_block 5
     run_block 6
+    run_block 7
     wait_until 20 stores_are 'on two hosts'
 
     # The dump, by the commands of the description.
