@@ -44,11 +44,12 @@ print_next_steps() {
         has_backups || echo "  no backups yet        sudo caxton backup keygen"
     elif jq -e .id "$scratch/settings" >/dev/null 2>&1; then
         echo "  its settings          version $(jq .version "$scratch/settings"): sudo caxton config status"
-        has_backups || echo "  no backups yet        as an owner: sudo caxton edit backup"
-    else
-        echo "  no alerts yet         as an owner: sudo caxton edit alerts"
-        has_backups || echo "  no backups yet        as an owner: sudo caxton edit backup"
     fi
+    follows_settings && ! has_backups || return 0
+    echo
+    echo "Next, when all hosts have joined, set up alerts and backups on the first host:"
+    echo
+    echo "  sudo caxton setup"
 }
 
 # print_invitation: the command stays in one line, however long, so that it can be copied.

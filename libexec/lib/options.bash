@@ -42,7 +42,9 @@ take_option() {
 # the last value counts, since wrappers put their defaults before the caller's words.
 set_option() {
     local value=$2 twice="--${1//_/-} is given twice"
-    if [[ -n ${given[$1]-} && ${option[$1]} != "$2" ]]; then
+    if [[ $1 == "$repeating_option" ]]; then
+        repeated_values+=("$2")
+    elif [[ -n ${given[$1]-} && ${option[$1]} != "$2" ]]; then
         if [[ ${id_kind_of[$1]-} == *list || $1 == @(allow|give_up|seed|seeds|tag) ]]; then
             [[ $2 != - && ${option[$1]} != - ]] || give_up usage "$twice, once as \`-\`" "put all into the list on stdin"
             value=${option[$1]}${option[$1]:+${2:+,}}$2

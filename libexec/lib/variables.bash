@@ -13,25 +13,27 @@ variables_declared=yes
 
 # ---- the script (options.bash, procedure.bash)
 
-export -n lib=""                 # the folder of this library
-export -n scripts=""             # the folder of cx's own scripts, which has this library
-export -n script=""              # path of the running script; it may be a copy, anywhere and under any name
-script_arguments=()              # as the script got them, for starting it again under a lock or as another user
-declare -A option=()             # value of each option, by its name with underscores: a script adds its own with their defaults
-declare -A given=()              # option names that stand on the command line
-declare -A bare_value=()         # of options whose value may be left out: what they then have
-arguments=()                     # what is no option
-dry=()                           # (--dry-run) or nothing: every command that changes something gets it
-export -n has_parsed=false       # parse_options has run
-export -n await_code=""          # error code of an `await` that reaches its deadline; empty: the step fails without a code
-export -n blocker=""             # what a condition still waits for, in words; the conditions of `await` set it
-declare id_form                  # pattern of a name, from common.sh
-export -n changed=false          # this call has changed something; in a dry run: it would
-export -n deadline_option=""     # --timeout, unless the script keeps that time itself
+export -n lib=""              # the folder of this library
+export -n scripts=""          # the folder of cx's own scripts, which has this library
+export -n script=""           # path of the running script; it may be a copy, anywhere and under any name
+script_arguments=()           # as the script got them, for starting it again under a lock or as another user
+declare -A option=()          # value of each option, by its name with underscores: a script adds its own with their defaults
+declare -A given=()           # option names that stand on the command line
+declare -A bare_value=()      # of options whose value may be left out: what they then have
+arguments=()                  # what is no option
+dry=()                        # (--dry-run) or nothing: every command that changes something gets it
+export -n has_parsed=false    # parse_options has run
+export -n await_code=""       # error code of an `await` that reaches its deadline; empty: the step fails without a code
+export -n blocker=""          # what a condition still waits for, in words; the conditions of `await` set it
+declare id_form               # pattern of a name, from common.sh
+export -n changed=false       # this call has changed something; in a dry run: it would
+export -n deadline_option=""  # --timeout, unless the script keeps that time itself
+export -n repeating_option="" # an option whose values may have commas, and are collected in repeated_values
+repeated_values=()
 export -n dash_at="" dash_key="" # where in script_arguments a `-` stands for ids, and of which option; see take_ids
 export -n reply=""               # see ask
 declare -A id_kind_of=()         # see again.bash
-export -n script_arguments option given bare_value arguments dry id_form id_kind_of
+export -n script_arguments option given bare_value repeated_values arguments dry id_form id_kind_of
 
 # ---- the run and the step under way (journal.bash)
 

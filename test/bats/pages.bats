@@ -20,6 +20,7 @@ declare -gA run_elsewhere=(
     ["doc/databases.md"]=test/journeys/backups.bats
     ["doc/deploy.md"]=test/journeys/deploy.bats
     ["doc/disaster-recovery.md"]=test/journeys/recover.bats
+    ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
     ["doc/jobs.md"]=test/journeys/jobs.bats
     ["doc/patching.md"]=test/journeys/patching.bats

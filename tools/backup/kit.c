@@ -2,6 +2,7 @@
 #include "kit.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -19,6 +20,7 @@
 #include "repo/files/snapshot.h"
 #include "repo/files/walk.h"
 #include "seal/sha256.h"
+#include "service/notes.h"
 
 enum { PASSPHRASE_MIN = 8, ROOTS_MAX = 20, WAIT_MS = 60000 };
 
@@ -293,6 +295,17 @@ static bool write_note(const cx_config *config, const struct kit *kit, const cha
     return false;
 }
 
+/* Notes where the kit is, so that `caxton status` can remind of it. The kit is good without that. */
+static void note_place(const cx_config *config, const char *output)
+{
+    CX_AUTO(cx_free) char *path = realpath(output, NULL);
+    CX_AUTO(cx_json_free)
+    json_t *note = json_pack("{s:i, s:o}", "format", 1, "path", cx_json_text(path ?: output));
+    cx_err ignored;
+
+    (void)!cx_note_write(config, "kit", ".json", note, true, &ignored);
+}
+
 /* An earlier kit at the output may have the only identity that opens some backups, so it gets a second name. */
 static bool keep_earlier(const cx_run *run, const char *output, cx_err *err)
 {
@@ -403,6 +416,7 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
         return false;
     if (!kit->is_for_cluster)
         return kit_check_identity(&opened, err) && write_note(config, kit, option->output, err);
+    note_place(config, option->output);
     if (!kit_publish(run, &kit->cluster, kit->ca_dir, option->ca_passphrase_file, err))
         return cx_wrap(err, "%s is written, but the settings lack it, so run this again",
                        option->output);

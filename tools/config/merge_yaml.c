@@ -175,7 +175,8 @@ static bool merge_entry(section base, section addition, size_t index, const char
 
     if (value->kind == CX_CONF_NULL)
         return false;
-    if (value->kind != CX_CONF_MAP || is_receiver || (is_new && !has_null(value))) {
+    if (value->kind != CX_CONF_MAP || is_receiver ||
+        (is_new && addition.lines != NULL && !has_null(value))) {
         copy_entry(addition, index, indent, out);
         return true;
     }

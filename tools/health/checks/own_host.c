@@ -1,12 +1,14 @@
 #include "own_host.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "base/time.h"
 #include "config/address.h"
 #include "config/workstation.h"
 #include "host_checks.h"
 #include "judge.h"
+#include "service/notes.h"
 
 enum { CALL_MS = 2000 };
 
@@ -68,6 +70,14 @@ void health_add_access(const cx_config *config, cx_health health, const cx_err *
     if (command != NULL)
         json_object_set_new(result, "command",
                             cx_json_text_n(command + 1, strcspn(command + 1, "`")));
+}
+
+char *health_find_kit(const cx_config *config)
+{
+    CX_AUTO(cx_json_free) json_t *note = cx_note_read(config, "kit", ".json");
+    const char *path = cx_json_text_or_empty(note, "path");
+
+    return access(path, F_OK) == 0 ? cx_strdup(path) : NULL;
 }
 
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks)

@@ -11,5 +11,7 @@ bool health_has_lost_address(const cx_config *config, cx_api *api, cx_err *reaso
 /* Appends the check `access`, which says why this command can't ask as usual. */
 void health_add_access(const cx_config *config, cx_health health, const cx_err *reason,
                        json_t *checks);
+/* Returns the path of the recovery kit that this host has made, if the caller still sees it there; else NULL. Caller owns. */
+char *health_find_kit(const cx_config *config);
 /* Appends the checks of the host and its services, from the file that cx-service-checks writes. */
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks);

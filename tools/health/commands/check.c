@@ -247,11 +247,13 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
     bool has_summary = parts.node && parts.cluster;
     CX_AUTO(cx_json_free)
     json_t *silences = has_summary ? health_list_silences(run, session->config) : NULL;
+    CX_AUTO(cx_free) char *kit_path = has_summary ? health_find_kit(session->config) : NULL;
     summary_facts facts = {.checks = session->checks,
                            .cluster = session->cluster,
                            .nodes = session->nodes,
                            .alerts = session->alerts,
                            .silences = silences,
+                           .kit_path = kit_path,
                            .wall_ms = cx_wall_ms()};
 
     run->answer_no = health != CX_HEALTH_OK;
@@ -276,6 +278,8 @@ static bool print_checks(cx_run *run, const struct check_options *option, health
         json_object_set_new(document, "advice", summary_advice(&facts));
     if (json_array_size(session->other_nodes) > 0 && !run->table)
         json_object_set(document, "other_nodes", session->other_nodes);
+    if (kit_path != NULL && !run->table)
+        json_object_set_new(document, "kit_on_host", cx_json_text(kit_path));
     if (silences != NULL && !run->table)
         json_object_set(document, "silences", silences);
     return cx_emit(run, document, err) && (!run->table || health_print_reasons(run, checks, err));

@@ -278,6 +278,17 @@ static const char *choose_headline(const summary_problems *notes)
     return "all is healthy; --full shows every check";
 }
 
+static void add_kit_reminder(const char *path, cx_buffer *out)
+{
+    CX_AUTO(cx_free)
+    char *text = cx_format("the recovery kit is still on this host, and would be lost with it. "
+                           "Copy %s to a safe place elsewhere, and remove it here",
+                           path);
+
+    cx_buffer_add_text(out, "\n");
+    layout_paragraph(out, "Note", text, MESSAGE_LINES_MAX);
+}
+
 /* ---- public */
 
 void summary_write(const summary_facts *facts, cx_buffer *out)
@@ -300,6 +311,8 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
         cx_buffer_add_text(out, "\n");
         add_note(&problems.items[i], facts->wall_ms, out);
     }
+    if (facts->kit_path != NULL)
+        add_kit_reminder(facts->kit_path, out);
 }
 
 json_t *summary_advice(const summary_facts *facts)

@@ -13,6 +13,7 @@ typedef struct summary_facts {
     const json_t *alerts;  /* the alerts policy, from cx_policy_load */
     int64_t wall_ms;
     const json_t *silences; /* those in force; NULL: not known */
+    const char *kit_path;   /* of a recovery kit that lies on this host; or NULL */
 } summary_facts;
 
 void summary_write(const summary_facts *facts, cx_buffer *out);

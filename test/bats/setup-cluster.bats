@@ -1,0 +1,101 @@
+#!/usr/bin/env bats
+# `caxton setup` with options, on a local cluster. test/journeys/first-cluster.bats has the questions, SFTP and real hosts.
+
+load common
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=true CX_CLUSTER_DIR=$BATS_FILE_TMPDIR/cluster
+    local-cluster up --nodes 1 --base "$CX_NETWORK" >"$BATS_FILE_TMPDIR/up"
+}
+
+teardown_file() {
+    local-cluster down --purge >"$BATS_FILE_TMPDIR/down"
+}
+
+setup() {
+    eval "$(local-cluster env node-1)"
+    cd "$BATS_TEST_TMPDIR" || return
+    # The databases of the machine that runs the tests are not this cluster's.
+    cat >remote <<'END'
+#!/bin/sh
+shift 2
+[ "$2" = unsaved ] || exec "$@"
+echo '{"unsaved": [], "problems": [], "undescribed": [], "described": []}'
+END
+    chmod +x remote
+    export CX_REMOTE=$PWD/remote
+}
+
+# serve PROGRAM [ARGUMENT]: sets server to its URL.
+serve() {
+    local address port
+    address=$(free_loopback) port=$(free_port)
+    server=http://$address:$port
+    start_daemon "$1" /usr/bin/python3 -S "$CX_ROOT/test/$1.py" "${@:2}" "$address" "$port" "$PWD"
+    wait_until 30 bash -c ": </dev/tcp/$address/$port"
+}
+
+set_up() {
+    run --separate-stderr timeout 300 caxton setup --yes "$@" </dev/null
+}
+
+# refused OPTION ARGUMENT…
+refused() {
+    set_up "${@:2}"
+    [[ $status -gt 1 && $stderr == *"$1"* && $stderr != *hush* ]] || fail "${*:2}: $status: $stderr"
+}
+
+@test "setup: a bad answer is named without its secret, and changes no setting" {
+    serve receiver http
+    echo "$server/hush" >good
+    echo "${server%:*}:1/hush" >dead
+    refused --heartbeat-file --notify-file good --heartbeat-file dead
+    refused --notify-file --notify-file "$server/hush"
+    refused --storage --storage "sftp://me:hush@${server#*//}/x"
+    refused --storage --storage "$PWD/good/below"
+    refused --path --storage "$PWD/backups" --path "$PWD/missing"
+    refused --passphrase-file --kit kit
+    run -64 caxton setup --notify-file good </dev/null
+    cx-config pull settings
+    assert_equal "$(find settings -type f)" ""
+    [[ ! -e backups ]]
+}
+
+@test "setup: a URL becomes a secret and a receiver of its kind, and the rest of the file stays" {
+    serve receiver http
+    caxton edit alerts --from - <<<$'alerts:\n  disabled: [high_cpu_usage] # ours\n'"  heartbeat: {url: '$server/old', every: 5m}"
+    printf '\xEF\xBB\xBF%s \r\n\r\n' "discord+$server/hush" >url
+    set_up --notify-file url --heartbeat-file - --dry-run
+    assert_failure 65
+    set_up --notify-file url --heartbeat-file <(echo "$server/hush-beat")
+    assert_success
+    validate_schema setup-cluster
+    assert_equal "$(jq -s 'map(select(.path == "/hush?wait=true" and (tojson | contains("allowed_mentions")))) | length' received)" 2
+    echo "slack+$server/hush" >url
+    set_up --notify-file url
+    assert_success
+    cx-config pull settings
+    assert_equal "$(<settings/secrets/notify.url)" "$server/hush"
+    run -0 cx-config merge settings/policies/alerts.yaml
+    assert_output --partial '# ours'
+    refute_output --partial hush
+    assert_json '.values.alerts | [.actions.page_oncall.type, .heartbeat.every]' '["slack","5m"]'
+}
+
+# bats test_tags=long
+@test "setup: a bucket is tried and gets backups; a directory replaces it, and is said to be on the host" {
+    serve s3-mock
+    printf '%s\r\n' 'aws_access_key_id = key' 'aws_secret_access_key = hush' >keys
+    local bucket="s3://bucket/cx?endpoint=$server"
+    refused --credentials-file --storage "$bucket"
+    echo '{"method": "PUT", "match": "", "status": 403, "times": 100}' >faults
+    refused --storage --storage "$bucket" --credentials-file keys
+    : >faults
+    set_up --storage "$bucket" --credentials-file keys
+    assert_success
+    run -0 cx-backup list
+    assert_json '.backups | length' 1
+    set_up --storage "$PWD/backups"
+    assert_success
+    [[ $stderr == *"on each host itself"* && -n $(find backups -name repo.json) ]]
+}

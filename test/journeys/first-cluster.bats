@@ -1,0 +1,212 @@
+#!/usr/bin/env bats
+# doc/first-cluster.md, typed in a terminal of 80 columns with umask 077. node-9 is a plain SFTP server. Each test has new hosts.
+# shellcheck disable=SC2016 # scripts for the machines
+
+load journey
+
+page=doc/first-cluster.md
+export USER_UMASK=077
+
+setup_file() {
+    begin_journey 0
+    new_machines --empty node-9
+    on node-9 bash -ec 'useradd --create-home --shell /usr/sbin/nologin --password "*" backups
+        printf "%s\n" "Match User backups" "ForceCommand internal-sftp" >>/etc/ssh/sshd_config
+        systemctl start ssh'
+    start_hook
+}
+
+# ---- the terminal
+
+# enter NAME COMMAND: ops types it there. $screen gets all that the terminal shows.
+enter() {
+    screen=$BATS_TEST_TMPDIR/screen seen_bytes=0
+    rm -f "$screen.keys" && mkfifo "$screen.keys" && : >"$screen"
+    as_user "$1" "timeout 600 env --default-signal script -qec $(printf %q "stty cols 80 rows 24; $2") /dev/null" <"$screen.keys" >"$screen" 2>&1 3>&- &
+    terminal=$!
+    exec {keyboard}>"$screen.keys"
+}
+
+is_asked_or_ended() {
+    [[ $(tail -c "+$((seen_bytes + 1))" "$screen") == *"$1 " ]] || ! kill -0 "$terminal"
+}
+
+await_question() {
+    wait_until 180 is_asked_or_ended "$1" && kill -0 "$terminal" || fail "no question \"$1\": $(<"$screen")"
+}
+
+# reply QUESTION [ANSWER]
+reply() {
+    await_question "$1"
+    seen_bytes=$(wc -c <"$screen")
+    echo "${2-}" >&"$keyboard"
+}
+
+# reply_as_told QUESTION [ANSWER]: the tutorial names that question.
+reply_as_told() {
+    grep -qF "| \`$1\` |" "$CX_ROOT/$page" || fail "the tutorial lacks the question $1"
+    reply "$@"
+}
+
+# await_end [STATUS]: sets output to the screen.
+await_end() {
+    local status=0
+    wait "$terminal" || status=$?
+    exec {keyboard}>&-
+    output=$(tr -d '\r' <"$screen")
+    echo "$output"
+    assert_equal "$status" "${1:-0}"
+}
+
+# ---- the tutorial
+
+allow_key() {
+    on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
+}
+
+# make_hosts NAME…: node-1 and these.
+make_hosts() {
+    local name
+    for name in node-{1..4}; do
+        [[ ! -e $MACHINES/$name.pid ]] || power_off "$name"
+    done
+    on node-9 rm -rf /home/backups/caxton
+    : >"$HOOKED/received"
+    new_machines node-1 "$@"
+    on node-1 bash -ec 'systemctl enable --quiet --now postgresql
+        install -D -m 644 /dev/stdin /srv/files/note <<<precious
+        runuser -u postgres -- psql -Xq -c "CREATE DATABASE shop" -c "\c shop" -c "CREATE TABLE orders AS SELECT generate_series(1, 1000)"'
+    for name in node-1 "$@"; do
+        on "$name" tee -a /etc/hosts <<<'10.0.0.254 ntfy.example.org'
+    done
+    enter node-1 "$(block "$page" "Make the cluster")"
+    await_end
+    assert_output --partial "sudo caxton setup"
+    join_line=$(grep -o 'echo cxj1.*' <<<"$output")
+    for name; do
+        enter "$name" "$join_line"
+        await_end
+    done
+}
+
+# finish_setup: answers the questions from the storage on.
+finish_setup() {
+    reply_as_told "Storage [none]:" sftp://backups@10.0.0.9/~/caxton
+    reply_as_told "Is that the fingerprint of your server? [y/N]" y
+    reply_as_told "File with the private ssh key [make a new key]:"
+    await_question "Press Enter when it is there:"
+    grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" | allow_key
+    reply_as_told "Press Enter when it is there:"
+    reply_as_told "Look after postgresql on node-1? [Y/n]"
+    reply_as_told "Directory [no more]:" /srv/files
+    reply_as_told "Directory [no more]:"
+    reply_as_told "Kit [recovery-kit.age]:"
+    reply_as_told "Passphrase, of 8 characters or more:" 'correct horse'
+    reply_as_told "The same again:" 'correct horse'
+    await_end
+    assert_output --partial /home/ops/recovery-kit.age
+    refute_output --regexp 'correct horse|\{"|not recoverable'
+    (($(LC_ALL=C.UTF-8 wc -L <<<"$output") <= 80))
+}
+
+# are_recoverable NAME COUNT
+are_recoverable() {
+    as_user "$1" 'sudo caxton status --json || true' | jq -c '[.checks[] | select(.name == "recoverable")]' | tee /dev/stderr |
+        jq -e --argjson count "$2" 'length == $count and all(.status == "ok")'
+}
+
+# has_received PATH PATTERN
+has_received() {
+    jq -se --arg path "$1" --arg pattern "$2" 'any(.path == $path and (tojson | test($pattern)))' "$HOOKED/received"
+}
+
+# The status may warn of the CPUs, which the machines share with other tests.
+keep_kit() {
+    as_user node-1 'cat recovery-kit.age' >"$BATS_TEST_TMPDIR/kit"
+    enter node-1 "$(block "$page" "Keep the kit") || [ \$? = 1 ]"
+    await_end
+    refute_output --partial recovery-kit.age
+}
+
+# bring_back [QUESTION]
+bring_back() {
+    new_machines node-4
+    on node-4 tee -a /etc/hosts <<<'10.0.0.254 ntfy.example.org'
+    on node-4 systemctl enable --quiet --now postgresql
+    as_user node-4 'cat >recovery-kit.age' <"$BATS_TEST_TMPDIR/kit"
+    enter node-4 "$(block "$page" "Bring it back")"
+    reply "passphrase of the kit:" 'correct horse'
+    (($# == 0)) || reply "$1" y
+    await_end
+    assert_output --partial "This host is node-1 again"
+    assert_equal "$(<"$MACHINES/node-4/srv/files/note")" precious
+    assert_equal "$(on node-4 runuser -u postgres -- psql -XAt shop -c 'SELECT count(*) FROM orders')" 1000
+}
+
+@test "first cluster: one host pages and is recoverable after two commands, and comes back from its kit" {
+    make_hosts
+    enter node-1 "$(block "$page" "Set it up")"
+    reply_as_told "Notify [nobody]:" http://ntfy.example.org:1/topic
+    reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
+    await_question "Heartbeat [none]:"
+    has_received /topic 'this is a test'
+    reply_as_told "Heartbeat [none]:" "$HOOK/beat"
+    finish_setup
+    are_recoverable node-1 1
+    has_received /beat .
+    keep_kit
+
+    on node-1 systemctl stop postgresql
+    wait_until 180 has_received /topic 'service_down postgresql'
+    power_off node-1
+    bring_back "really lost? [y/N]"
+}
+
+# bats test_tags=long
+@test "first cluster: three hosts are recoverable after four commands; the loss of the first pages, and it comes back" {
+    make_hosts node-2 node-3
+    enter node-1 "$(block "$page" "Set it up")"
+    reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/interrupted
+    reply_as_told "Storage [none]:" $'\x03'
+    await_end 130
+    enter node-1 "$(block "$page" "Set it up")"
+    reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
+    finish_setup
+    are_recoverable node-1 3
+    keep_kit
+
+    power_off node-1
+    wait_until 120 has_received /topic 'node-1 is down'
+    bring_back
+    wait_until 180 has_received /topic 'RESOLVED. node_down node-1'
+    wait_until 240 are_recoverable node-4 3
+}
+
+# bats test_tags=long
+@test "first cluster: a script sets up all or nothing, a second run keeps the rest, and a later host becomes recoverable by itself" {
+    local line mistake
+    make_hosts
+    as_user node-1 "ssh-keygen -q -t ed25519 -N '' -f backup-key; ssh-keygen -q -t ed25519 -N '' -f other-key
+        echo $HOOK/page >notify.url; echo $HOOK/beat >heartbeat.url; echo 'correct horse' >passphrase; echo short >short"'
+        sed -i "1s/^/\xEF\xBB\xBF/; s/$/ \r/" *.url passphrase backup-key
+        cat backup-key.pub' | allow_key
+    line=$(block "$page" "In a script" | sed "s/backup.example.org/10.0.0.9/; s|ssh-ed25519 AAAA…|$(on node-9 cat /etc/ssh/ssh_host_ed25519_key.pub)|")
+    for mistake in s/backup-key/other-key/ 's/file passphrase/file short/'; do
+        run ! as_user node-1 "$(sed "$mistake" <<<"$line")"
+        assert_output --regexp '"--(storage|passphrase-file): '
+        on node-1 test ! -e /var/lib/caxton-settings/current -a ! -e /home/ops/recovery-kit.age
+    done
+    run -0 --separate-stderr as_user node-1 "sudo mkdir '/srv/a, b'; $line --path '/srv/a, b'"
+    validate_schema setup-cluster
+    assert_json '[.changed, .problems, .kit_on_host, (.checks[] | select(.name == "recoverable").status)]' '[true,[],"/home/ops/recovery-kit.age","ok"]'
+
+    as_user node-1 'sudo caxton edit backup --merge -' <<<'backup: {keep: {weekly: 4}}'
+    run -0 --separate-stderr as_user node-1 "echo newer | sudo tee /srv/files/second >&2; ${line%--kit*}"
+    assert_json '[.changed, (.checks[] | select(.name == "recoverable").status)]' '[false,"ok"]'
+    assert_equal "$(as_user node-1 'sudo caxton backup dump --name files-node-1 /srv/files/second')" newer
+
+    new_machines node-2
+    put_off_timers node-2
+    as_user node-2 "$join_line"
+    wait_until 180 are_recoverable node-1 2
+}
