@@ -214,7 +214,7 @@ need_backups() {
 @test "doc/services.md works as it stands" {
     move_host_folders
     on_error="trap '((\$? == 1)) || exit' ERR" # there is no shop: `no` is an answer
-    moved+='; $s/^/true/' # also for the last command
+    moved+='; $s/^/true/'                      # also for the last command
     run_page doc/services.md --nodes 1 --no-watch
     run cx-node status
     assert_json '[.beats[] | .name, .failed]' '["shop.feed",false]'
