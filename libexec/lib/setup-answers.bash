@@ -45,7 +45,7 @@ attempt() {
 # settle OPTION FUNCTION PROMPT [DEFAULT]: gives FUNCTION the option's value, or what the person types, until it takes one. Sets
 # reply to that answer; without one, nothing changes.
 settle() {
-    local question=$1 status
+    local question=$1 status value
     while true; do
         reply=${option[$1]}
         if [[ -z $reply ]] && $is_asking; then
@@ -58,8 +58,9 @@ settle() {
         (
             set -e
             umask 077
-            [[ $1 != *_file || -z ${option[$1]} ]] || reply=$(read_clean "$reply")
-            "$2" "$reply"
+            value=$reply
+            [[ $1 != *_file || -z ${option[$1]} ]] || value=$(read_clean "$reply")
+            "$2" "$value"
             attempt invalid cx-config apply "$draft" --force --dry-run --quiet >/dev/null
         )
         status=$?

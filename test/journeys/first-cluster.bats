@@ -32,7 +32,8 @@ is_asked_or_ended() {
 }
 
 await_question() {
-    wait_until 180 is_asked_or_ended "$1" && kill -0 "$terminal" || fail "no question \"$1\": $(<"$screen")"
+    wait_until 180 is_asked_or_ended "$1" || fail "no question \"$1\": $(<"$screen")"
+    kill -0 "$terminal" || fail "the end came before the question \"$1\": $(<"$screen")"
 }
 
 # reply QUESTION [ANSWER]

@@ -279,7 +279,8 @@ bool merge_yaml(merge_input base, merge_input addition, cx_buffer *merged, cx_er
     if (added.map->count == 0)
         return cx_fail(err, CX_INVALID, "%s has no keys", addition.name);
     merge_sections(old, added, "", find_indent(old, 0), &commented);
-    merge_sections((section){.map = old.map}, (section){.map = added.map}, "", 0, &bare);
+    old.lines = added.lines = NULL;
+    merge_sections(old, added, "", 0, &bare);
 
     /* In a rare layout, copied lines change their meaning. Then the values count, and the comments are lost. */
     cx_bytes result = cx_buffer_bytes(&bare);
