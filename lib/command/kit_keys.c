@@ -67,7 +67,7 @@ bool cx_kit_read_passphrase(const char *path, char **passphrase, char **untrimme
     cx_bytes line;
 
     if (path == NULL)
-        return cx_fail(err, CX_USAGE, "--passphrase-file is missing");
+        return ask_passphrase(passphrase, err);
     if (strcmp(path, "-") == 0 ? !cx_read_file(path, CX_AGE_PASSPHRASE_MAX, &text, err)
                                : !cx_read_secret_file(path, CX_AGE_PASSPHRASE_MAX, &text, err))
         return false;
@@ -108,9 +108,7 @@ bool cx_kit_read_identities(const cx_kit_options *kit, const char *identity_file
     if (kit->path == NULL)
         return identity_file == NULL || cx_age_read_identities(identity_file, identities, err);
     return (identity_file == NULL || cx_read_secret_file(identity_file, CX_KIT_MAX, &text, err)) &&
-           (kit->passphrase_file != NULL
-                ? cx_kit_read_passphrase(kit->passphrase_file, &passphrase, &untrimmed, err)
-                : ask_passphrase(&passphrase, err)) &&
+           cx_kit_read_passphrase(kit->passphrase_file, &passphrase, &untrimmed, err) &&
            cx_kit_unseal(kit->path, passphrase, untrimmed, &stream, err) &&
            (extract_identities(cx_buffer_bytes(&stream), &text, err) ||
             cx_wrap(err, "%s", kit->path)) &&

@@ -20,7 +20,7 @@ typedef struct cx_kit_options {
     }
 
 /* Reads the first line of the file ("-": stdin), without the blanks around it. untrimmed (may be NULL) gets the line as it
- * stands, which 0.2.0 and older sealed with. */
+ * stands, which 0.2.0 and older sealed with. Without a path it asks on the terminal, and leaves untrimmed alone. */
 CX_MUST_CHECK bool cx_kit_read_passphrase(const char *path, char **passphrase, char **untrimmed,
                                           cx_err *err);
 /* Decrypts the tar stream of a kit, which the caller wipes. untrimmed (may be NULL) is tried second. PERMISSION: the

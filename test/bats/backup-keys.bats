@@ -35,6 +35,24 @@ kit() {
     assert_error invalid
 }
 
+has_asked() { (($(grep -c 'passphrase of the kit' screen) >= $1)); }
+
+# type_kit FIRST SECOND: runs the command that status names on a terminal, and types these passphrases.
+type_kit() {
+    : >screen
+    { wait_until 30 has_asked 1 && echo "$1" && wait_until 30 has_asked 2 && echo "$2"; } |
+        timeout 120 script -qfec "caxton backup kit" screen
+}
+
+@test "kit: without options it asks twice on a terminal, and replaces no kit" {
+    save
+    run -65 type_kit "a long passphrase" "a long passphrsae"
+    [[ ! -e recovery-kit.age ]]
+    run -0 type_kit "a long passphrase" "a long passphrase"
+    run -64 timeout 60 script -qec "caxton backup kit" /dev/null </dev/null
+    cx-backup kit check recovery-kit.age --passphrase-file - <<<"a long passphrase"
+}
+
 @test "kit, keygen: an identity that does not open the backups is refused" {
     save
     mv etc/backup/identity.txt .

@@ -202,7 +202,7 @@ hints() {
 @test "an operator without a certificate, or with too small a role, gets it by the command of the hint" {
     make_host
     configure_host
-    local issue="as root on the CA's host: cx-ca issue --operator NAME --role operator --output ~/.config/caxton"
+    local issue="as root on the CA's host: caxton security issue --operator NAME --role operator --output ~/.config/caxton"
     # The rights of one name are those of its latest certificate: who has one elsewhere copies it.
     hint_for 4321:4320 cx-agents list
     [[ $hint == "copy that directory from the host where you have your certificate;"* ]]

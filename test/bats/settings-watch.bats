@@ -215,7 +215,7 @@ return_without_follower() {
     wait_until 20 check_is settings node-3 ok
 
     mv "$settings/trust" "$settings/trust.kept"
-    wait_until 20 check_is settings node-3 warning 'cx-config opt-in'
+    wait_until 20 check_is settings node-3 warning 'caxton config opt-in'
     mv "$settings/trust.kept" "$settings/trust"
     wait_until 20 check_is settings node-3 ok
 }

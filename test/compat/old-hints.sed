@@ -15,3 +15,5 @@ s/(sed -E 's,)cx-join /\1caxton join /
 s/(it runs already; )local-cluster/\1caxton local-cluster/
 s/^(xyzzy plugh\|xyzzy\|).*/\1caxton --all/
 s/(nobody is paged: `)caxton edit alerts/\1sudo caxton setup/
+s/(local issue=.*host: )cx-ca issue/\1caxton security issue/
+s/(check_is .* ')cx-config opt-in/\1caxton config opt-in/

@@ -22,7 +22,7 @@
 #include "seal/sha256.h"
 #include "service/notes.h"
 
-enum { PASSPHRASE_MIN = 8, ROOTS_MAX = 20, WAIT_MS = 60000 };
+enum { ROOTS_MAX = 20, WAIT_MS = 60000 };
 
 struct kit_options {
     const char *output;
@@ -39,9 +39,10 @@ struct kit_options {
 };
 
 static const cx_option kit_options[] = {
-    {"output", CX_TEXT(struct kit_options, output), "FILE", NULL, "the kit"},
+    {"output", CX_TEXT(struct kit_options, output), "FILE", NULL,
+     "the kit; default on a terminal: recovery-kit.age, unless that exists"},
     {"passphrase-file", CX_TEXT(struct kit_options, passphrase_file), "FILE", NULL,
-     "file with the kit's passphrase in its first line; at least 8 bytes"},
+     "file with the kit's passphrase in its first line; at least 8 bytes; default: ask twice"},
     {"identity", CX_TEXT(struct kit_options, identity), "FILE", NULL,
      "age identity that opens the backups; default: identity.txt of the node's keys"},
     {"trusted-key", CX_TEXT(struct kit_options, trusted_key), "FILE", NULL,
@@ -436,7 +437,8 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
 
 static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
 {
-    const struct kit_options *option = parsed;
+    struct kit_options chosen = *(const struct kit_options *)parsed;
+    const struct kit_options *option = &chosen;
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(free_kit) struct kit kit = {.files = json_array(), .missing = json_array()};
     CX_AUTO(cx_free_secret) char *passphrase = NULL;
@@ -444,12 +446,9 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL;
     const char *unproven;
 
-    if (option->output == NULL)
-        return cx_fail(err, CX_USAGE, "kit: --output is missing");
-    if (!cx_kit_read_passphrase(option->passphrase_file, &passphrase, NULL, err))
+    if (!kit_choose_output(&chosen.output, err) ||
+        !kit_read_new_passphrase(run, option->passphrase_file, &passphrase, err))
         return false;
-    if (strlen(passphrase) < PASSPHRASE_MIN)
-        return cx_fail(err, CX_INVALID, "the passphrase has fewer than %d bytes", PASSPHRASE_MIN);
     if (!backup_config(run, &config, err))
         return false;
     kit.ca_dir = option->ca_dir ?: config->ca_dir;

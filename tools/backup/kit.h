@@ -102,3 +102,8 @@ CX_MUST_CHECK bool kit_check_identity(const kit_content *kit, cx_err *err);
  * not open or access is denied; NULL for a kit that was just made. */
 CX_MUST_CHECK bool kit_verify(const cx_run *run, const kit_content *kit, const cx_list *repos,
                               int64_t wait_ms, json_t *document, bool *has_failed, cx_err *err);
+/* If *path is NULL, sets it to the default file. That needs a terminal, and the file must not exist. */
+CX_MUST_CHECK bool kit_choose_output(const char **path, cx_err *err);
+/* Reads the passphrase of a new kit from a file. Without one (NULL) it asks twice on the terminal. */
+CX_MUST_CHECK bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase,
+                                           cx_err *err);

@@ -20,7 +20,7 @@ struct open_options {
 
 static const cx_option options[] = {
     {"passphrase-file", CX_TEXT(struct open_options, passphrase_file), "FILE", NULL,
-     "file with the kit's passphrase in its first line"},
+     "file with the kit's passphrase in its first line; default: ask on the terminal"},
     {"output", CX_TEXT(struct open_options, output), "DIR", NULL,
      "a new or empty directory, best on tmpfs: it gets the kit's secrets"},
     {0},

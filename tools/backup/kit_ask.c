@@ -1,0 +1,37 @@
+/* The file and the passphrase of a new kit: part of kit.h. */
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "command/kit_keys.h"
+#include "kit.h"
+
+enum { PASSPHRASE_MIN = 8 };
+
+/* An earlier kit may be all that opens old backups, so only --output replaces one. */
+bool kit_choose_output(const char **path, cx_err *err)
+{
+    if (*path != NULL)
+        return true;
+    if (!isatty(STDIN_FILENO))
+        return cx_fail(err, CX_USAGE, "kit: --output is missing");
+    *path = "recovery-kit.age";
+    return !cx_exists(*path) || cx_fail(err, CX_USAGE, "%s exists", *path) ||
+           cx_hint(err, "--output %s replaces it", *path);
+}
+
+bool kit_read_new_passphrase(cx_run *run, const char *path, char **passphrase, cx_err *err)
+{
+    CX_AUTO(cx_free_secret) char *again = NULL;
+
+    if (!cx_kit_read_passphrase(path, passphrase, NULL, err))
+        return false;
+    if (strlen(*passphrase) < PASSPHRASE_MIN)
+        return cx_fail(err, CX_INVALID, "the passphrase has fewer than %d bytes", PASSPHRASE_MIN);
+    if (path != NULL)
+        return true;
+    cx_remark(run, "type the same again");
+    return cx_kit_read_passphrase(NULL, &again, NULL, err) &&
+           (strcmp(*passphrase, again) == 0 ||
+            cx_fail(err, CX_INVALID, "the two passphrases differ"));
+}
