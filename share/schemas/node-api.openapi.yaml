@@ -900,6 +900,10 @@ paths:
                     description: A valid version that could not be applied.
                     properties: {version: {type: integer}, id: {type: string}, reason: {type: string}}
                   overrides: {type: array, items: {type: string}, description: Local files that hide files of the settings.}
+                  dropped:
+                    type: array
+                    description: Local descriptions that drop checks, jobs or backups of the settings.
+                    items: {type: object, required: [file, message], properties: {file: {type: string}, message: {type: string}}}
                   synced_at: {type: [string, "null"], format: date-time, description: Null until the follower's first sync has ended.}
                   ca_url: {type: [string, "null"]}
                   ca_reached_at: {type: [string, "null"], format: date-time}

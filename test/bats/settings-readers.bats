@@ -109,6 +109,31 @@ describe_shop() {
     assert_json '[.errors[].key]' '["tags[0]","tags[1]","tags[3]"]'
 }
 
+@test "check warns of the checks, jobs and backups that a local description drops" {
+    local dropped='[.warnings[]? | select(.file | endswith("etc/services/shop.yaml")).message | sub(".* drops "; "")] | add'
+    echo '{unit: shop, checks: {page: {exec: [/bin/false]}}, jobs: {import: {schedule: "@daily", run: [/bin/true]}},
+        backup: {paths: [/srv/shop, /srv/shopping], streams: {rows: {save: [echo], load: [cat]}}}}' >team/services/shop.yaml
+    follow
+    echo 'backup: {paths: [/srv/shop]}' >etc/services/shop.yaml
+    run -0 cx-config check
+    validate_schema cx-config-check
+    assert_json "$dropped" 'the check of shop.service, the check page, the job import, the backup of /srv/shopping, the backup of rows'
+
+    sed 's|/srv/shop, /srv/shopping|/srv|; s/false/true/' team/services/shop.yaml >etc/services/shop.yaml
+    run -0 cx-config check
+    assert_json "$dropped" null
+
+    sed -i 's/^{/{hosts: [db-1], /' etc/services/shop.yaml
+    run -0 cx-config check
+    assert_json "$dropped"' | contains("the job import")' true
+
+    mv etc/services/shop.yaml team/services/
+    follow
+    echo 'user: root' >etc/services/shop.yaml
+    run -0 cx-config check
+    assert_json "$dropped" null
+}
+
 @test "secrets/NAME and files/NAME are the local file, else that of the settings" {
     echo https://hooks.example/x >team/secrets/hook
     program team/files/tool true

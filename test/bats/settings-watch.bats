@@ -195,6 +195,24 @@ return_without_follower() {
 }
 
 # bats test_tags=long
+@test "both kinds of status name the check that a local description drops on another host" {
+    printf 'hosts: [node-2]\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
+    run_checks_on 2
+    install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-2/etc/services/blog.yaml" <<<'user: nobody'
+    apply
+
+    run -0 --separate-stderr cx-config status
+    validate_schema cx-config-status
+    assert_json '[.hosts[].dropped | length]' '[0,1,0]'
+    [[ $stderr == *"node-2: "*"/blog.yaml hides "*"drops the check up"* ]]
+    wait_until 20 check_is settings node-2 ok blog.yaml
+    run cat status
+    validate_schema cx-health
+    run script -qc 'caxton status' /dev/null </dev/null
+    [[ $(tr -s ' \r\n' ' ' <<<"$output") == *"Note node-2: "*"drops the check up"* ]]
+}
+
+# bats test_tags=long
 @test "settings fails for a host that lacks a service, could not apply a version, or has not opted in" {
     local settings=$CX_CLUSTER_DIR/node-3/data-settings
     printf 'checks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml

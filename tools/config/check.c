@@ -12,6 +12,7 @@
 #include "policy/policy.h"
 #include "policy/policy_strays.h"
 #include "policy/settings_tree.h"
+#include "service/dropped.h"
 #include "service/service.h"
 #include "settings/directory.h"
 
@@ -57,12 +58,24 @@ static void blame_action_files(const cx_config *config, cx_conf_errors *errors)
                            cx_json_text_or_empty(problem, "message"));
 }
 
+static void warn_of_dropped(const cx_config *config, cx_conf_errors *warnings)
+{
+    CX_AUTO(cx_json_free) json_t *dropped = cx_services_dropped(config);
+    const json_t *entry;
+    size_t i;
+
+    json_array_foreach (dropped, i, entry)
+        cx_conf_errors_add(warnings, cx_json_text_or_empty(entry, "file"), 0, 0, "",
+                           "move its keys into the settings, and remove it", "%s",
+                           cx_json_text_or_empty(entry, "message"));
+}
+
 /* Without arguments: the configuration, and the policies that stand beside it. A configuration that
  * can't be read has no policies to look for: its own findings come first. */
 static void add_own_files(const cx_run *run, const char *config_path, const cx_config *config,
                           cx_list *files, cx_conf_errors *errors, json_t *warnings)
 {
-    CX_AUTO(cx_conf_errors_free) cx_conf_errors strays = {0};
+    CX_AUTO(cx_conf_errors_free) cx_conf_errors doubts = {0};
     CX_AUTO(cx_json_free) json_t *found = NULL;
 
     if (!run->config_is_default || cx_exists(config_path))
@@ -78,8 +91,9 @@ static void add_own_files(const cx_run *run, const char *config_path, const cx_c
     add_services(config, files);
     blame_yml_files(config, errors);
     blame_action_files(config, errors);
-    cx_policy_find_strays(config, errors, &strays);
-    found = cx_conf_errors_to_json(&strays);
+    cx_policy_find_strays(config, errors, &doubts);
+    warn_of_dropped(config, &doubts);
+    found = cx_conf_errors_to_json(&doubts);
     json_array_extend(warnings, found);
 }
 

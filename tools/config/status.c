@@ -35,16 +35,22 @@ static json_t *describe_host(cx_run *run, const settings_host *host, const setti
     CX_AUTO(cx_free) char *reason = NULL;
     const char *state = judge_host(host, newest, &reason);
     json_t *overrides = json_object_get(host->answer, "overrides");
+    json_t *dropped = json_object_get(host->answer, "dropped"), *entry;
+    size_t i;
 
+    json_array_foreach (dropped, i, entry)
+        cx_remark(run, "%s: %s %s", host->node.items->node_id, cx_json_text_or_empty(entry, "file"),
+                  cx_json_text_or_empty(entry, "message"));
     run->answer_no |=
         host->is_alive && reason != NULL && (newest->number > 0 || host->has_opted_in);
-    return json_pack("{s:s, s:s, s:o, s:o, s:o}", "node_id", host->node.items->node_id, "state",
-                     state, "version",
+    return json_pack("{s:s, s:s, s:o, s:o, s:o, s:O*}", "node_id", host->node.items->node_id,
+                     "state", state, "version",
                      settings_host_absence(host) == NULL
                          ? json_integer(cx_json_int_or_zero(host->answer, "version"))
                          : json_null(),
                      "overrides", json_is_array(overrides) ? json_incref(overrides) : json_array(),
-                     "reason", cx_json_text(reason));
+                     "reason", cx_json_text(reason), "dropped",
+                     json_array_size(dropped) > 0 && !run->table ? dropped : NULL);
 }
 
 static bool run_status(cx_run *run, const void *parsed, cx_err *err)
@@ -77,7 +83,8 @@ const cx_command config_status = {
     .name = "status",
     .summary = "show which version of the settings each host uses",
     .description = "`overrides` names the local files that hide a file of the settings on that "
-                   "host. Exit status 1: a living host does not use the newest version, and its "
+                   "host, and `dropped` the checks, jobs and backups that are lost by that. "
+                   "Exit status 1: a living host does not use the newest version, and its "
                    "entry says why.",
     .run = run_status,
 };

@@ -169,6 +169,7 @@ static void check_host(const cx_health_policy *policy, const cx_health_node *nod
 {
     const json_t *settings = settings_of(node->node);
     json_t *overrides = json_object_get(settings, "overrides");
+    json_t *dropped = json_object_get(settings, "dropped");
     int64_t version = cx_json_int_or_zero(settings, "version");
     bool has_just_started = is_recent(node->node, "started_at", wall_ms, SETTINGS_GRACE_MS);
     CX_AUTO(cx_free) char *fault = find_fault(node, has_just_started);
@@ -203,6 +204,8 @@ static void check_host(const cx_health_policy *policy, const cx_health_node *nod
         cx_mark_inconclusive(json_array_get(checks, at));
     if (json_array_size(overrides) > 0)
         json_object_set(json_array_get(checks, at), "overrides", overrides);
+    if (json_array_size(dropped) > 0)
+        json_object_set(json_array_get(checks, at), "dropped", dropped);
 }
 
 /* A host without ca_url need not reach the CA: the check `renewal` says whether something else renews its certificate. */

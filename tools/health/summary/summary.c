@@ -289,6 +289,27 @@ static void add_kit_reminder(const char *path, cx_buffer *out)
     layout_paragraph(out, "Note", text, MESSAGE_LINES_MAX);
 }
 
+/* A local file may be meant to drop a check, a job or a backup, so this is only a note. */
+static void add_dropped_note(const json_t *checks, cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const json_t *check, *entry;
+    size_t i, j, count = 0;
+
+    json_array_foreach (checks, i, check)
+        json_array_foreach (json_object_get(check, "dropped"), j, entry)
+            if (count++ == 0)
+                cx_buffer_addf(&text, "%s: %s %s", cx_json_text_or_empty(check, "node_id"),
+                               cx_json_text_or_empty(entry, "file"),
+                               cx_json_text_or_empty(entry, "message"));
+    if (count == 0)
+        return;
+    cx_buffer_add_text(out, "\n");
+    flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
+    if (count > 1)
+        layout_paragraph(out, "", "caxton config status shows more such files", 1);
+}
+
 /* ---- public */
 
 void summary_write(const summary_facts *facts, cx_buffer *out)
@@ -311,6 +332,7 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
         cx_buffer_add_text(out, "\n");
         add_note(&problems.items[i], facts->wall_ms, out);
     }
+    add_dropped_note(facts->checks, out);
     if (facts->kit_path != NULL)
         add_kit_reminder(facts->kit_path, out);
 }
@@ -342,6 +364,7 @@ json_t *summary_rows(const json_t *checks)
         if (text.size > 0)
             json_object_set_new(row, "value", json_string((const char *)text.data));
         json_object_del(row, "unit");
+        json_object_del(row, "dropped");
         json_array_append_new(rows, row);
     }
     return rows;

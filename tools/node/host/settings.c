@@ -12,6 +12,7 @@
 #include "config/settings.h"
 #include "loop/pool.h"
 #include "loop/timer.h"
+#include "service/dropped.h"
 
 enum {
     LOOK_MS = 5000,
@@ -154,6 +155,7 @@ static json_t *read_status(const cx_config *config, bool pings)
                        json_object_get(stored, "countersignature"), "in_use",
                        manifest != NULL && json_array_size(waiting) == 0, "waiting_for", waiting,
                        "overrides", cx_settings_overrides(config));
+    json_object_set_new(status, "dropped", cx_services_dropped(config));
     /* The CA may have moved since the node has started. */
     (void)!cx_config_load(config->path, false, &present, &ignored);
     json_object_set_new(status, "ca_url",
