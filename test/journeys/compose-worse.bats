@@ -18,7 +18,7 @@ has_logged() {
     on node-1 docker container prune --force
     on node-1 systemctl stop compose-project@shop
     assert_equal "$(on node-1 docker ps --quiet)" ""
-    follow node-1 "$page" "Stop, start and logs"
+    follow node-1 "$page" "Stop, start and logs" 1 s/photos/shop/
     fetch 1 uploads/1
     wait_until 30 has_logged url:/uploads/1
 
@@ -34,7 +34,7 @@ has_logged() {
     shop_sql node-1 'DROP TABLE uploads'
     as_user node-1 "sudo rm $uploads/1 && cd site && echo PORT=8082 >.env && sudo docker compose -p shop up --detach web"
 
-    follow node-1 "$page" Restore
+    follow node-1 "$page" Restore 1 s/photos/shop/
 
     assert_equal "$(fetch 1 uploads/1)" 1
     assert_equal "$(shop_sql node-1 'TABLE uploads; SHOW max_connections')" $'1\n77'
