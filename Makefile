@@ -170,6 +170,9 @@ $(BUILD)/bench/%: $(BUILD)/test/bench/%.o $$(call archives_for,test/bench/$$*.c,
 # The assembler includes these files, and writes no dependencies for them.
 $(addsuffix /tools/node/shared/database.o,$(BUILD) build-fuzz): $(wildcard tools/node/shared/*.sql)
 $(addsuffix /tools/bundle/redact/words.o,$(BUILD) build-fuzz): tools/bundle/redact/words.txt
+$(addsuffix /lib/cli/view.o,$(BUILD) build-fuzz): lib/cli/views.txt
+# Nor does ccache see them, but it sees the flags.
+%/lib/cli/view.o: private override CPPFLAGS += -DCX_VIEWS_SUM=$(firstword $(shell cksum lib/cli/views.txt))
 
 # The types that answers and output must have.
 %/types.txt: scripts/schema-types.jq $(wildcard share/schemas/*.json) share/schemas

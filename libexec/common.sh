@@ -55,7 +55,9 @@ exit_status_of() {
 # status of the code.
 tell_error() {
     exit_status_of "$1"
-    if [[ -t 2 ]]; then
+    if [[ -t 2 ]] && declare -F fit_error >/dev/null; then # this file also travels alone, without lib/terminal.bash
+        fit_error "$typed_name: $2" "${3-}" >&2
+    elif [[ -t 2 ]]; then
         echo "$typed_name: $2${3:+ ($3)}" >&2
     else
         jq -nc --arg code "$1" --arg message "$2" --arg hint "${3-}" --argjson exit "$status" \

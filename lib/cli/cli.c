@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "cli/cli_private.h"
+#include "cli/terminal.h"
 #include "config/workstation.h"
 
 const char cx_version[] = CX_VERSION;
@@ -497,6 +498,15 @@ static bool print_owned(char *text, cx_err *err)
     return cx_cli_print(owned, err);
 }
 
+static bool print_help(char *text, cx_err *err)
+{
+    CX_AUTO(cx_free) char *owned = text;
+    cx_buffer fitted = {0};
+
+    cx_add_fitted(&fitted, owned, cx_terminal_columns(STDOUT_FILENO));
+    return print_owned(cx_buffer_take_text(&fitted), err);
+}
+
 static bool print_description(const cx_cli_tool *tool, cx_err *err)
 {
     CX_AUTO(cx_json_free) json_t *json = cx_cli_describe(tool);
@@ -541,9 +551,9 @@ static bool run_tool(struct line *line, int *status, cx_err *err)
     if (!locate_command(line, &family, err))
         return false;
     if (asks_for_help(line->argc, line->argv))
-        return print_owned(line->command != NULL ? cx_cli_help(line->tool, line->command)
-                                                 : cx_cli_overview(line->tool, family),
-                           err);
+        return print_help(line->command != NULL ? cx_cli_help(line->tool, line->command)
+                                                : cx_cli_overview(line->tool, family),
+                          err);
     if (line->command == NULL)
         return no_command(line->tool, family, err);
     return run_command(line, status, err);

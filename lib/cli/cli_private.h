@@ -1,5 +1,5 @@
 /* What the parts of lib/cli share, and nobody else includes. cli.c parses and runs, dash.c gives ids from stdin to a command,
- * help.c prints the tables for people and as JSON, output.c writes to stdout and stderr. */
+ * help.c prints the tables for people and as JSON, output.c writes to stdout and stderr, with table.h, view.h and terminal.h. */
 #pragma once
 
 #include "cli/cli.h"

@@ -8,349 +8,22 @@
 
 #include "base/interrupt.h"
 #include "base/io.h"
-#include "base/json_exact.h"
 #include "base/json_types.h"
 #include "base/log.h"
 #include "cli/cli_private.h"
+#include "cli/table.h"
+#include "cli/terminal.h"
+#include "cli/view.h"
 
-enum { CELL_WIDTH_MAX = 64 }; /* of all columns but the last: a SHA-256 in hex fits */
-
-/* ---- values for people */
-
-/* U+2028 to U+202E and U+2066 to U+2069: they end a line, or turn the direction of writing. */
-static bool is_layout_control(const unsigned char *at)
+static char *format_for_people(const cx_run *run, const json_t *document)
 {
-    return at[0] == 0xE2 && ((at[1] == 0x80 && at[2] >= 0xA8 && at[2] <= 0xAE) ||
-                             (at[1] == 0x81 && at[2] >= 0xA6 && at[2] <= 0xA9));
-}
-
-/* Names and messages come from other hosts: nothing of them may steer the terminal. */
-static void add_clean(cx_buffer *out, const char *text)
-{
-    for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
-        bool space = *at == '\n' || *at == '\t' || *at == '\r';
-        bool second_control = *at == 0xC2 && at[1] >= 0x80 && at[1] < 0xA0; /* U+0080 to U+009F */
-        bool third_control = is_layout_control(at);
-
-        at += third_control ? 2 : second_control;
-        if (space)
-            cx_buffer_add_text(out, " ");
-        else if (*at < 0x20 || *at == 0x7F || second_control || third_control)
-            cx_buffer_add_text(out, "?");
-        else
-            cx_buffer_add(out, at, 1);
-    }
-}
-
-static bool is_empty(const json_t *value)
-{
-    return value == NULL || json_is_null(value) ||
-           (json_is_string(value) && json_string_length(value) == 0) ||
-           (json_is_array(value) && json_array_size(value) == 0) ||
-           (json_is_object(value) && json_object_size(value) == 0);
-}
-
-static bool is_list_of_objects(const json_t *value)
-{
-    return json_is_array(value) && json_is_object(json_array_get(value, 0));
-}
-
-static void add_value(cx_buffer *out, const json_t *value);
-
-static void add_pairs(cx_buffer *out, const json_t *object)
-{
-    const char *key;
-    json_t *value;
-    const char *space = "";
-
-    json_object_foreach ((json_t *)object, key, value) {
-        cx_buffer_add_text(out, space);
-        add_clean(out, key);
-        cx_buffer_add_text(out, "=");
-        if (json_is_object(value) && !is_empty(value)) {
-            cx_buffer_add_text(out, "(");
-            add_pairs(out, value);
-            cx_buffer_add_text(out, ")");
-        } else {
-            add_value(out, value);
-        }
-        space = " ";
-    }
-}
-
-static void add_items(cx_buffer *out, const json_t *list)
-{
-    size_t at;
-    json_t *item;
-
-    if (is_list_of_objects(list)) {
-        cx_buffer_addf(out, "%zu item%s", json_array_size(list),
-                       json_array_size(list) == 1 ? "" : "s");
-        return;
-    }
-    json_array_foreach (list, at, item) {
-        cx_buffer_add_text(out, at > 0 ? "," : "");
-        add_value(out, item);
-    }
-}
-
-/* In one line. */
-static void add_value(cx_buffer *out, const json_t *value)
-{
-    if (is_empty(value)) {
-        cx_buffer_add_text(out, "-");
-        return;
-    }
-    switch (json_typeof(value)) {
-    case JSON_OBJECT: add_pairs(out, value); break;
-    case JSON_ARRAY: add_items(out, value); break;
-    case JSON_STRING: add_clean(out, json_string_value(value)); break;
-    case JSON_INTEGER: cx_buffer_addf(out, "%lld", (long long)json_integer_value(value)); break;
-    case JSON_REAL:
-        cx_buffer_add_text(out,
-                           cx_json_real_text(json_real_value(value), (char[CX_JSON_REAL_SIZE]){0}));
-        break;
-    case JSON_TRUE: cx_buffer_add_text(out, "yes"); break;
-    case JSON_FALSE: cx_buffer_add_text(out, "no"); break;
-    case JSON_NULL: break; /* is empty */
-    }
-}
-
-/* Characters, as most terminals show them. */
-static size_t width_of(const char *text)
-{
-    size_t width = 0;
-
-    for (; *text != '\0'; text++)
-        width += ((unsigned char)*text & 0xC0) != 0x80;
-    return width;
-}
-
-static void cut_to_width(char *text, size_t width)
-{
-    static const char mark[] = "…";
-    size_t seen = 0;
-
-    if (width_of(text) <= width)
-        return;
-    for (; seen < width - 1; text++)
-        seen += ((unsigned char)text[1] & 0xC0) != 0x80;
-    snprintf(text, sizeof(mark), "%s", mark); /* at least two characters are cut, hence room */
-}
-
-/* ---- tables */
-
-struct column {
-    const char *key;
-    size_t width;
-    bool filled;  /* any row has a value */
-    bool numbers; /* all of them are numbers */
-};
-
-static size_t find_column(const struct column *columns, size_t count, const char *key)
-{
-    size_t at = 0;
-
-    while (at < count && strcmp(columns[at].key, key) != 0)
-        at++;
-    return at;
-}
-
-/* In the order in which keys first appear. */
-static struct column *find_columns(const json_t *rows, size_t *count)
-{
-    struct column *columns = NULL;
-    size_t row_at;
-    json_t *row;
-
-    *count = 0;
-    json_array_foreach (rows, row_at, row) {
-        const char *key;
-        json_t *value;
-
-        json_object_foreach (row, key, value) {
-            size_t at = find_column(columns, *count, key);
-
-            if (at == *count) {
-                columns = cx_realloc(columns, ++*count, sizeof(*columns));
-                columns[at] = (struct column){.key = key, .width = width_of(key), .numbers = true};
-            }
-            if (is_empty(value))
-                continue;
-            columns[at].filled = true;
-            columns[at].numbers = columns[at].numbers && json_is_number(value);
-        }
-    }
-    return columns;
-}
-
-static char *cell_text(const json_t *row, const struct column *column, bool last)
-{
-    cx_buffer cell = {0};
-
-    add_value(&cell, json_object_get(row, column->key));
-
-    char *text = cx_buffer_take_text(&cell);
-
-    if (!last)
-        cut_to_width(text, CELL_WIDTH_MAX);
-    return text;
-}
-
-static void add_cell(cx_buffer *out, const char *text, const struct column *column, bool last)
-{
-    size_t width = width_of(text);
-    int padding = column->width > width ? (int)(column->width - width) : 0;
-
-    if (column->numbers)
-        cx_buffer_addf(out, "%*s%s", padding, "", text);
-    else
-        cx_buffer_addf(out, "%s%*s", text, last ? 0 : padding, "");
-    cx_buffer_add_text(out, last ? "\n" : "  ");
-}
-
-static void add_table(cx_buffer *out, const json_t *rows)
-{
-    size_t count;
-    size_t kept = 0;
-    size_t at;
-    json_t *row;
-    CX_AUTO(cx_free) struct column *columns = find_columns(rows, &count);
-
-    for (size_t i = 0; i < count; i++)
-        if (columns[i].filled)
-            columns[kept++] = columns[i];
-    for (size_t i = 0; i < kept; i++)
-        json_array_foreach (rows, at, row) {
-            CX_AUTO(cx_free) char *text = cell_text(row, &columns[i], i + 1 == kept);
-
-            if (width_of(text) > columns[i].width)
-                columns[i].width = width_of(text);
-        }
-    for (size_t i = 0; i < kept; i++) {
-        cx_buffer title = {0};
-
-        add_clean(&title, columns[i].key);
-
-        CX_AUTO(cx_free) char *text = cx_buffer_take_text(&title);
-
-        for (char *letter = text; *letter != '\0'; letter++)
-            if (*letter >= 'a' && *letter <= 'z')
-                *letter = (char)(*letter - 'a' + 'A');
-        add_cell(out, text, &columns[i], i + 1 == kept);
-    }
-    json_array_foreach (rows, at, row) {
-        for (size_t i = 0; i < kept; i++) {
-            CX_AUTO(cx_free) char *text = cell_text(row, &columns[i], i + 1 == kept);
-
-            add_cell(out, text, &columns[i], i + 1 == kept);
-        }
-    }
-}
-
-/* ---- documents */
-
-/* Fields of a document and of the objects in it, as dotted names; lists of objects apart. */
-struct fields {
-    struct field {
-        char *name;
-        const json_t *value;
-    } * items, *tables;
-    size_t count, table_count;
-};
-
-static void free_fields(struct fields *fields)
-{
-    for (size_t i = 0; i < fields->count; i++)
-        cx_free(&fields->items[i].name);
-    for (size_t i = 0; i < fields->table_count; i++)
-        cx_free(&fields->tables[i].name);
-    cx_free(&fields->items);
-    cx_free(&fields->tables);
-}
-
-static void add_field(struct field **items, size_t *count, const char *name, const json_t *value)
-{
-    cx_buffer clean = {0};
-
-    add_clean(&clean, name);
-    *items = cx_realloc(*items, *count + 1, sizeof(**items));
-    (*items)[(*count)++] = (struct field){cx_buffer_take_text(&clean), value};
-}
-
-static void collect_fields(struct fields *fields, const char *prefix, const json_t *object)
-{
-    const char *key;
-    json_t *value;
-
-    json_object_foreach ((json_t *)object, key, value) {
-        CX_AUTO(cx_free) char *name = cx_format("%s%s%s", prefix, *prefix != '\0' ? "." : "", key);
-
-        if (json_is_object(value) && !is_empty(value))
-            collect_fields(fields, name, value);
-        else if (is_list_of_objects(value))
-            add_field(&fields->tables, &fields->table_count, name, value);
-        else
-            add_field(&fields->items, &fields->count, name, value);
-    }
-}
-
-/* Text of several lines (PEM) keeps them, indented. */
-static void add_lines(cx_buffer *out, const char *text)
-{
-    while (*text != '\0') {
-        size_t size = strcspn(text, "\n");
-        CX_AUTO(cx_free) char *line = cx_strndup(text, size);
-
-        cx_buffer_add_text(out, "\n  ");
-        add_clean(out, line);
-        text += size + (text[size] == '\n');
-    }
-}
-
-static void add_document(cx_buffer *out, const json_t *document)
-{
-    CX_AUTO(free_fields) struct fields fields = {0};
-    size_t width = 0;
-
-    collect_fields(&fields, "", document);
-    for (size_t i = 0; i < fields.count; i++)
-        if (width_of(fields.items[i].name) > width)
-            width = width_of(fields.items[i].name);
-    for (size_t i = 0; i < fields.count; i++) {
-        const struct field *field = &fields.items[i];
-        const char *text = json_string_value(field->value);
-        int padding = (int)(width - width_of(field->name));
-
-        if (text != NULL && strchr(text, '\n') != NULL) {
-            cx_buffer_addf(out, "%s:", field->name);
-            add_lines(out, text);
-        } else {
-            cx_buffer_addf(out, "%s: %*s", field->name, padding, "");
-            add_value(out, field->value);
-        }
-        cx_buffer_add_text(out, "\n");
-    }
-    for (size_t i = 0; i < fields.table_count; i++) {
-        cx_buffer_add_text(out, out->size > 0 ? "\n" : "");
-        if (fields.table_count > 1)
-            cx_buffer_addf(out, "%s:\n", fields.tables[i].name);
-        add_table(out, fields.tables[i].value);
-    }
-}
-
-static char *format_for_people(const json_t *document)
-{
+    size_t width = cx_terminal_columns(STDOUT_FILENO);
     cx_buffer out = {0};
 
-    if (json_is_object(document)) {
-        add_document(&out, document);
-    } else if (is_list_of_objects(document)) {
-        add_table(&out, document);
-    } else {
-        add_value(&out, document);
-        cx_buffer_add_text(&out, "\n");
-    }
+    if (width > 0 && !run->is_format_given)
+        cx_view_add(&out, cx_view_find(run->program, run->command->name), document, width);
+    if (out.size == 0)
+        cx_table_add(&out, document, width);
     return cx_buffer_take_text(&out);
 }
 
@@ -365,9 +38,11 @@ static char *format_for_programs(const json_t *document)
 
 static void print_message(int fd, const char *text)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer out = {0};
     cx_err ignored;
 
-    if (!cx_write_all(fd, cx_bytes_of(text), "stderr", &ignored))
+    cx_add_fitted(&out, text, cx_terminal_columns(fd));
+    if (!cx_write_all(fd, cx_buffer_bytes(&out), "stderr", &ignored))
         return; /* there is nobody left to tell */
 }
 
@@ -414,11 +89,14 @@ static void report_to_people(const char *program, const cx_err *err, const char 
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
 
     cx_buffer_addf(&out, "%s%s: ", priority, program);
-    add_clean(&out, err->message);
+    cx_table_add_text(&out, err->message);
     if (err->hint[0] != '\0') {
-        cx_buffer_add_text(&out, " (");
-        add_clean(&out, err->hint);
-        cx_buffer_add_text(&out, ")");
+        size_t width = cx_terminal_columns(STDERR_FILENO);
+        bool fits = width == 0 || out.size + strlen(" ()") + strlen(err->hint) <= width;
+
+        cx_buffer_add_text(&out, fits ? " (" : "\n  ");
+        cx_table_add_text(&out, err->hint);
+        cx_buffer_add_text(&out, fits ? ")" : "");
     }
     cx_buffer_add_text(&out, "\n");
     print_message(STDERR_FILENO, (const char *)out.data);
@@ -482,12 +160,12 @@ bool cx_emit(cx_run *run, const json_t *document, cx_err *err)
     CX_AUTO(cx_json_free)
     json_t *printed = run->dry_run ? mark_dry_run(document) : json_incref((json_t *)document);
     CX_AUTO(cx_free)
-    char *text = run->table ? format_for_people(printed) : format_for_programs(printed);
+    char *text = run->table ? format_for_people(run, printed) : format_for_programs(printed);
 
     if (run->dry_run && run->table &&
         !cx_cli_print("Dry run: nothing is changed. This would be the result:\n", err))
         return false;
-    return cx_cli_print(text, err);
+    return run->table ? cx_emit_fitted(run, text, err) : cx_cli_print(text, err);
 }
 
 /* For people: the time and the event's name as they are, the rest as name=value. */
@@ -505,22 +183,22 @@ bool cx_emit_line(cx_run *run, const json_t *document, cx_err *err)
     for (size_t i = 0; i < CX_COUNT(bare); i++) {
         const json_t *value = json_object_get(document, bare[i]);
 
-        if (is_empty(value))
+        if (cx_table_is_empty(value))
             continue;
-        add_value(&out, value);
+        cx_table_add_value(&out, value);
         cx_buffer_add_text(&out, "  ");
         json_object_del(rest, bare[i]);
     }
-    add_pairs(&out, rest);
+    cx_table_add_pairs(&out, rest);
     cx_buffer_add_text(&out, "\n");
-    return cx_cli_print((const char *)out.data, err);
+    return cx_emit_fitted(run, (const char *)out.data, err);
 }
 
 void cx_add_for_people(cx_buffer *out, const char *text)
 {
     CX_AUTO(cx_json_free) json_t *valid = cx_json_text(text);
 
-    add_clean(out, json_string_value(valid));
+    cx_table_add_text(out, json_string_value(valid));
 }
 
 bool cx_emit_text(cx_run *run, const char *text, cx_err *err)
@@ -542,8 +220,14 @@ void cx_remark(const cx_run *run, const char *format, ...)
         text[0] = '\0';
     va_end(arguments);
     if (isatty(STDERR_FILENO)) {
+        static _Thread_local char
+            last[sizeof text]; /* each service or host may cause the same remark */
+
+        if (strcmp(text, last) == 0)
+            return;
+        memcpy(last, text, strlen(text) + 1);
         cx_buffer_addf(&out, "%s: ", cx_cli_speaker(run->program));
-        add_clean(&out, text);
+        cx_table_add_text(&out, text);
         cx_buffer_add_text(&out, "\n");
     } else {
         CX_AUTO(cx_json_free) json_t *json = json_pack("{s:o}", "remark", cx_json_text(text));

@@ -126,8 +126,8 @@ const cx_rule cx_policy_action_keys[] = {
     {"secret_file", CX_TYPE_PATH, .only = CX_WORDS("webhook"),
      .doc = "A file with the value of the placeholder `secret` in `body`."},
     {"body", CX_TYPE_TEXT, .only = CX_WORDS("webhook"), .read = read_body, .kind = "JSON",
-     .doc =
-         "What is sent for each alert, with [placeholders](reference/alerts.md#the-body-of-a-webhook)."},
+     .doc = "What is sent for each alert, with "
+            "[placeholders](reference/alerts.md#the-body-of-a-webhook)."},
     {"not_urgent", CX_TYPE_TEXT, .only = CX_WORDS("webhook"), .read = read_not_urgent,
      .kind = "JSON", .doc = "Keys that replace those of `body` for warnings and all-clears."},
     {"channel", CX_TYPE_TEXT, .only = CX_WORDS("slack"),

@@ -27,10 +27,17 @@ declare -A step_titles=(
     [set_up_timers]="set up the timers"
 )
 shown_failure=""
+declare is_new
 
-# show_step RECORD: called by show_record. The reason of a failure is shown whole, and once; other lines are cut at 80 columns.
+# show_step RECORD: called by show_record. With --table into a pipe, the reason of a failure is shown whole, and once;
+# other lines are cut at 80 columns.
 show_step() {
     local record_phase name result reason line
+    if is_on_terminal; then
+        $is_new || step_titles[initialize_seed_node]="check the cluster and its CA"
+        [[ $1 == *'"status":"done"'* ]] || print_step "$1" # bootstrap has last words of its own
+        return 0
+    fi
     IFS=$'\037' read -r record_phase name result reason < <(jq -r '[.phase, .step, .status, (.detail | strings | gsub("[[:cntrl:]]"; " "))]
         | join("\u001f")' <<<"$1")
     line=${step_titles[$name]-${name//_/ }}

@@ -27,7 +27,7 @@ resolve_version() {
 
 # show_unprepared: no run keeps the output of the host yet, so its end is shown.
 show_unprepared() {
-    tail -n 21 "$output_path.err" | jq -Rr 'select(startswith("{\"error\"") | not) | "    " + (.[:500] | gsub("[[:cntrl:]]"; " "))' >&2 || true
+    tail -n 21 "$output_path.err" | jq -Rr 'select(startswith("{\"error\"") | not) | "    " + (.[:500] | gsub("[[:cntrl:]]"; " "))' | fit >&2 || true
     complain "${option[to]} can't be prepared, and no copy was changed"
 }
 

@@ -3,6 +3,8 @@
 # shellcheck shell=bash
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/steps.bash"
 
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/cx-procedure-XXXXXX")
 # This process holds a lock on the file pid until it ends: remove_dead_scratch removes folders without a lock. The file is
@@ -61,6 +63,8 @@ start_writer() {
 show_record() {
     if is_for_people && [[ $(type -t show_step) == function ]]; then
         show_step "$1" || true
+    elif is_on_terminal; then
+        print_step "$1" || true
     elif is_for_people; then
         # Of a document people get the plain values; the journal has all of it.
         jq -r '(.detail | if type == "object" then .text // .summary // . else . end
@@ -261,12 +265,16 @@ on_exit() {
         on_failure "$reason"
     fi
     release_host
+    load_shown
     rm -rf "$scratch"
     end_run failed "${reason:-exit status $status}"
     next_step="run it again"
     [[ -z ${option[resume]+there} ]] || next_step="\`--resume\` continues it"
     [[ -z $journal ]] || complain "run $run_id failed$place; $next_step; journal: $run_dir"
-    if [[ -n $code ]]; then
+    if [[ -n $code && -t 2 ]] && is_on_terminal; then # the failed step has shown the reason
+        [[ -z $hint ]] || complain "$hint"
+        exit_status_of "$code"
+    elif [[ -n $code ]]; then
         tell_error "$code" "$reason" "$hint" # sets status
     elif [[ -z ${caught-} ]]; then
         status=1

@@ -9,6 +9,8 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 scripts=${lib%/*}
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "$lib/terminal.bash"
 # shellcheck source=again.bash
 source "$lib/again.bash"
 find_tools "${lib%/*/*}"
@@ -166,6 +168,11 @@ is_for_people() {
     [[ ${option[table]} == true || (-t 1 && ${option[json]} != true) ]]
 }
 
+# is_on_terminal: true when the lines for people go to a terminal.
+is_on_terminal() {
+    [[ -t 1 ]] && is_for_people
+}
+
 # can_ask: true when a person at a terminal can answer `ask`.
 can_ask() {
     [[ -t 0 && (-t 2 || -n ${CX_TERMINAL-}) ]]
@@ -178,14 +185,14 @@ use_terminal() {
 
 # ask TEXT: sets reply to the line that the person types.
 ask() {
-    (use_terminal && printf %s "$1" >&2)
+    (use_terminal && printf %s "$1" | fit >&2)
     ! is_in_unit || kill -USR1 "$(cut -d / -f 3 <<<"$CX_UNIT")"
     read -r reply || { reply="" && echo >&2; } # the end of input is no yes
 }
 
 # complain TEXT…: says on stderr why something has failed.
 complain() {
-    echo "${0##*/}: $*" >&2
+    if [[ -t 2 ]]; then fit <<<"$typed_name: $*" >&2; else echo "${0##*/}: $*" >&2; fi
 }
 
 # say TEXT…: a remark on stderr, unless --quiet.
@@ -209,10 +216,19 @@ mark_dry_run() {
     mark_result
 }
 
-# print_document: prints the JSON object on stdin as the result of a script that has no lines of its own for people.
+# print_document [SENTENCES]: prints the JSON object on stdin as the result of a script. SENTENCES: a jq filter that makes the lines
+# for a terminal; without it, a terminal gets the fields that have a value.
+# shellcheck disable=SC2120 # the argument is optional
 print_document() {
+    # shellcheck disable=SC2016 # for jq
+    local each_field='(paths(scalars | . != null and . != "") as $path | select($path[0] | IN("changed", "dry_run") | not)
+        | "\($path | map(strings) | join(" ") | gsub("_"; " ")): \(getpath($path) | (booleans | if . then "yes" else "no" end) // .)")
+        // if .changed then "Done." else "Done, with no change." end'
     if [[ ${option[table]} == true ]]; then
-        mark_result | jq -r 'to_entries[] | "\(.key): \(.value)"'
+        mark_result | jq -r 'to_entries[] | "\(.key): \(.value)"' | fit
+    elif is_on_terminal; then
+        ((${#dry[@]} == 0)) || echo "Dry run: nothing is changed. This would be the result:"
+        mark_result | jq -r "(${1:-$each_field})"' | gsub("[[:cntrl:]]"; " ")' | fit
     else
         mark_result
     fi

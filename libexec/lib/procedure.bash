@@ -62,8 +62,9 @@ tool() {
     local status=0 errors=$scratch/stderr
     say_more "running ${*:1:3}"
     "$@" 2>"$errors" || status=$?
-    [[ ! -s $errors || ($status == 0 && ${option[quiet]} == true) ]] || cat "$errors" >&2
+    [[ ! -s $errors || ($status == 0 && ${option[quiet]} == true) ]] || relay_errors "$errors"
     ((status == 0)) || note_reason "$errors" "$status" "$1"
+    [[ $status == 0 || ! -s $errors ]] || note_shown "$(<"$scratch/reason")"
     return "$status"
 }
 
@@ -87,8 +88,10 @@ note_reason() {
 
 # fail_step MESSAGE: ends the step and the script; works within $(…), too.
 fail_step() {
+    local news=$*
     echo "$*" >"$scratch/reason"
-    complain "$*"
+    [[ ! -t 2 ]] || find_news "$*"
+    [[ -z $news ]] || complain "$news"
     exit 1
 }
 

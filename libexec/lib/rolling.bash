@@ -226,6 +226,6 @@ show_unit_logs() {
             jq -ce '{lines: [.log[-20:][] | strings | .[:500] | gsub("[[:cntrl:]]"; " ")]} | select(.lines != [])' 2>/dev/null) || continue
         node=$name record "${phase:-failure}" unit_log progress "$log"
         complain "the log of ${option[service]} on $name ends with:"
-        jq -r '"    " + .lines[]' <<<"$log" >&2
+        jq -r '"    " + .lines[]' <<<"$log" | fit >&2
     done
 }

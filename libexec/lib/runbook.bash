@@ -20,6 +20,8 @@ declare -F parse_options >/dev/null || source "${BASH_SOURCE[0]%/*}/procedure.ba
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 # shellcheck source=runbook-variables.bash
 source "${BASH_SOURCE[0]%/*}/runbook-variables.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/runbook-steps.bash"
 
 option+=([incident_dir]="" [resume]=false [bundle]=false [recover_timeout]=2m)
 runbook_phases="detect diagnose mitigate recover post_incident"
@@ -265,6 +267,7 @@ ask_for_consent() {
     ! ${option[yes]} || return 0
     agreed=false
     can_ask || return 0
+    ! is_on_terminal || text="These actions are planned:" # the cause stands above
     for name in "${actions[@]}"; do
         text+=$'\n'"  - ${action_text[$name]}"
     done
@@ -457,7 +460,12 @@ finish() {
     esac
     end_run "$state" "$(jq -nc --arg outcome "$1" --arg text "$2" --arg page "$page" \
         '{outcome: $outcome, text: $text, incident: (if $page == "" then null else $page end)}')"
-    "$( ((status == 0)) && echo say || echo complain)" "$2${page:+; incident record: $page}"
+    if is_on_terminal; then
+        print_verdict "$1" "$2" "$page"
+        [[ $1 != not_confirmed ]] || set -- "$1" "nobody agreed to these actions"
+    else
+        "$( ((status == 0)) && echo say || echo complain)" "$2${page:+; incident record: $page}"
+    fi
     [[ $1 != not_confirmed ]] || give_up busy "$2" "--yes agrees to all actions"
     exit "$status"
 }

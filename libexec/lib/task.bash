@@ -136,7 +136,7 @@ open_by() {
 # show_document DOCUMENT: prints it as JSON; on a terminal only the summary and the findings.
 show_document() {
     if is_for_people; then
-        jq -r '(if .dry_run then "dry run: " else "" end) + .summary, (.findings[] | "\(.severity)  \(.subject): \(.message)")' <<<"$1"
+        jq -r '(if .dry_run then "dry run: " else "" end) + .summary, (.findings[] | "\(.severity)  \(.subject): \(.message)")' <<<"$1" | fit
     else
         printf '%s\n' "$1"
     fi

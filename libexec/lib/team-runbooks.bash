@@ -89,7 +89,7 @@ list_runbooks() {
         fields+=("$name" "${runbook_origin[$name]-installed}" "${runbook_path[$name]-${here%/*}/runbooks/$name}" "${summary# }")
     done <<<"$rows"
     if is_for_people; then
-        printf '%-25s %-10s %.0s%s\n' NAME ORIGIN "" SUMMARY "${fields[@]}"
+        printf '%-25s %-10s %.0s%s\n' NAME ORIGIN "" SUMMARY "${fields[@]}" | fit
     else
         jq -nc '[$ARGS.positional | range(0; length; 4) as $at | .[$at:] | {name: .[0], origin: .[1], path: .[2], summary: .[3]}]
             | {runbooks: ., count: length}' --args "${fields[@]}"

@@ -26,6 +26,7 @@ export -n has_parsed=false    # parse_options has run
 export -n await_code=""       # error code of an `await` that reaches its deadline; empty: the step fails without a code
 export -n blocker=""          # what a condition still waits for, in words; the conditions of `await` set it
 declare id_form               # pattern of a name, from common.sh
+declare typed_name            # the command as it was typed, from common.sh
 export -n changed=false       # this call has changed something; in a dry run: it would
 export -n deadline_option=""  # --timeout, unless the script keeps that time itself
 export -n repeating_option="" # an option whose values may have commas, and are collected in repeated_values

@@ -47,6 +47,8 @@ procedure() {
         'counts() { detail='"'"'[{"ok":true}]'"'"'; }' 'begin_run small "{}"' 'run_step a looks' 'run_step a counts' 'end_run done'
     run script -qec "$small" /dev/null
     assert_success
+    assert_output $'ok       looks\r\nok       counts\r\nDone, with no change.\r'
+    run -0 "$small" --table
     assert_output --partial "a looks: ok  changed false, folder /srv"
     refute_output --partial '{'
 }

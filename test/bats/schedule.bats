@@ -131,8 +131,10 @@ renewal_user() { awk '/rotate-certs/ { print $6 }' "$units/cx-timers"; }
 @test "on a terminal: lines for people" {
     run script -qec "schedule --cron --output '$units' --dry-run" /dev/null
     assert_success
-    assert_line --regexp '^cx-maintenance-daily +\*-\*-\* 04:00 +/'
+    assert_line --regexp '^cx-maintenance-daily +\*-\*-\* 04:00[[:space:]]'
     refute_output --partial '{'
+    run -0 schedule --cron --output "$units" --dry-run --table
+    assert_line --regexp '^cx-maintenance-daily +\*-\*-\* 04:00 +/'
 }
 
 @test "what can't be written into a unit is refused, and nothing is written" {

@@ -146,7 +146,7 @@ static char *terminal_text(const struct scene *scene)
     for (size_t i = 0; i < scene->alerts->count; i++)
         json_array_append_new(json_object_get(document, "alerts"),
                               cx_alert_to_json(scene->alerts->items[i]));
-    return health_alerts_text(document);
+    return health_alerts_text(document, true);
 }
 
 static void a_dead_host_pages_once_and_names_what_went_with_it(void **state)

@@ -4,6 +4,7 @@
 
 #include "backup.h"
 #include "base/map.h"
+#include "cli/terminal.h"
 #include "look.h"
 
 /* One path in the backups of one name. */
@@ -190,7 +191,7 @@ static bool print_histories(struct finder *finder, cx_err *err)
 
         end_version(history);
         cx_buffer_add_text(&history->text, i + 1 < finder->count ? "\n" : "");
-        if (!cx_emit_text(finder->look.run, (const char *)history->text.data, err))
+        if (!cx_emit_fitted(finder->look.run, (const char *)history->text.data, err))
             return false;
     }
     return true;

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/terminal.h"
 #include "look.h"
 
 struct listing {
@@ -91,7 +92,7 @@ static bool print_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     if (!run->table)
         return look_entry_json(entry, &json, err) && cx_emit_line(run, json, err);
     add_line(listing, entry, &text);
-    return cx_emit_text(run, (const char *)text.data, err);
+    return cx_emit_fitted(run, (const char *)text.data, err);
 }
 
 static bool list_content(cx_run *run, const void *parsed, cx_err *err)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/time.h"
+#include "cli/terminal.h"
 #include "runs/journal.h"
 #include "runs/run.h"
 
@@ -86,7 +87,7 @@ bool view_emit_run(cx_run *run, json_t *record, cx_err *err)
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     const char *output = cx_json_text_or_empty(record, "output");
 
-    if (!run->table) {
+    if (!run->table || !run->is_format_given) {
         cx_journal_unfold(record);
         drop_inner_fields(record);
         return cx_emit(run, record, err);
@@ -95,7 +96,7 @@ bool view_emit_run(cx_run *run, json_t *record, cx_err *err)
     if (output[0] != '\0')
         cx_buffer_add_text(&text, "\nThe end of its output:\n");
     add_lines(&text, output);
-    return cx_emit_text(run, (const char *)text.data, err);
+    return cx_emit_fitted(run, (const char *)text.data, err);
 }
 
 bool view_emit_list(cx_run *run, json_t *document, cx_err *err)

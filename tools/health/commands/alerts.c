@@ -3,9 +3,12 @@
  * It reads health.db and does not ask the watcher, so it works while the watcher is stopped. The keys
  * of `state` are those that watch/watch.c saves. Scripts read the output, whose keys are fixed by
  * share/schemas/cx-health-alerts.json. */
+#include <unistd.h>
+
 #include "alerts_print.h"
 #include "api/entry.h"
 #include "base/time.h"
+#include "cli/terminal.h"
 #include "commands.h"
 #include "config/workstation.h"
 #include "health/alerts/alert.h"
@@ -116,9 +119,9 @@ static bool run_alerts(cx_run *run, const void *parsed, cx_err *err)
     if (!run->table || option->history_ms > 0)
         return cx_emit(run, document, err);
 
-    CX_AUTO(cx_free) char *text = health_alerts_text(document);
+    CX_AUTO(cx_free) char *text = health_alerts_text(document, !isatty(STDOUT_FILENO));
 
-    return cx_emit_text(run, text, err);
+    return cx_emit_fitted(run, text, err);
 }
 
 const cx_command health_alerts = {

@@ -22,7 +22,7 @@ static section section_of(const json_t *alert)
 }
 
 /* Appends any text, broken at blanks. The first line has `indent` blanks, the others INDENT. Takes `text`. */
-static void add_wrapped(cx_buffer *out, int indent, char *text)
+static void add_wrapped(cx_buffer *out, bool wraps, int indent, char *text)
 {
     CX_AUTO(cx_buffer_free) cx_buffer clean = {0};
 
@@ -31,7 +31,7 @@ static void add_wrapped(cx_buffer *out, int indent, char *text)
     for (const char *at = (const char *)clean.data; at != NULL && *at != '\0'; indent = INDENT) {
         size_t room = (size_t)(COLUMNS - indent), size = strlen(at);
 
-        if (size > room) {
+        if (wraps && size > room) {
             for (size = room; size > 0 && at[size] != ' ';)
                 size--;
             size = size > 0 ? size : 1 + strcspn(at + 1, " ");
@@ -51,7 +51,7 @@ static char *minute_of(const json_t *object, const char *key)
                : cx_strdup("?");
 }
 
-static void add_affected(cx_buffer *out, const json_t *alert)
+static void add_affected(cx_buffer *out, bool wraps, const json_t *alert)
 {
     CX_AUTO(cx_buffer_free) cx_buffer names = {0};
     const json_t *name;
@@ -61,7 +61,7 @@ static void add_affected(cx_buffer *out, const json_t *alert)
         cx_buffer_addf(&names, "%s%s", at > 0 ? ", " : "Affects: ",
                        json_is_string(name) ? json_string_value(name) : "");
     if (names.size > 0)
-        add_wrapped(out, INDENT, cx_buffer_take_text(&names));
+        add_wrapped(out, wraps, INDENT, cx_buffer_take_text(&names));
 }
 
 /* Whether the alert of its host names it already. */
@@ -80,19 +80,19 @@ static bool is_listed_by_cause(const json_t *alerts, const json_t *alert)
     return false;
 }
 
-static void add_alert(cx_buffer *out, const json_t *alert)
+static void add_alert(cx_buffer *out, bool wraps, const json_t *alert)
 {
     CX_AUTO(cx_free) char *since = minute_of(alert, "since");
     CX_AUTO(cx_buffer_free) cx_buffer label = {0};
     const char *cause = cx_json_text_or_empty(alert, "inhibited_by");
     bool is_over = section_of(alert) == OVER;
 
-    add_wrapped(out, 2,
+    add_wrapped(out, wraps, 2,
                 cx_format("%s, %s %s", cx_json_text_or_empty(alert, "headline"),
                           is_over ? "began" : "since", since));
-    add_wrapped(out, INDENT, cx_strdup(cx_json_text_or_empty(alert, "message")));
+    add_wrapped(out, wraps, INDENT, cx_strdup(cx_json_text_or_empty(alert, "message")));
     if (!is_over)
-        add_affected(out, alert);
+        add_affected(out, wraps, alert);
     cx_buffer_addf(&label, "%s %s", cx_json_text_or_empty(alert, "name"),
                    cx_json_text_or_empty(alert, "subject"));
     if (!is_over)
@@ -102,10 +102,10 @@ static void add_alert(cx_buffer *out, const json_t *alert)
                        cx_json_text_or_empty(alert, "cause_subject"));
     else if (cx_json_has_text(alert, "state", "silenced"))
         cx_buffer_add_text(&label, ", silenced");
-    add_wrapped(out, INDENT, cx_buffer_take_text(&label));
+    add_wrapped(out, wraps, INDENT, cx_buffer_take_text(&label));
 }
 
-static void add_section(cx_buffer *out, const json_t *alerts, section wanted)
+static void add_section(cx_buffer *out, bool wraps, const json_t *alerts, section wanted)
 {
     static const char *const severities[] = {"critical", "warning", "info", ""};
     size_t start = out->size, at;
@@ -119,11 +119,11 @@ static void add_section(cx_buffer *out, const json_t *alerts, section wanted)
                 continue;
             if (out->size == start)
                 cx_buffer_addf(out, "%s%s:\n", start > 0 ? "\n" : "", titles[wanted]);
-            add_alert(out, alert);
+            add_alert(out, wraps, alert);
         }
 }
 
-static void add_silences(cx_buffer *out, const json_t *silences)
+static void add_silences(cx_buffer *out, bool wraps, const json_t *silences)
 {
     const json_t *silence;
     size_t at;
@@ -133,7 +133,7 @@ static void add_silences(cx_buffer *out, const json_t *silences)
         const char *subject = cx_json_text_or_empty(silence, "subject");
 
         cx_buffer_add_text(out, at == 0 ? "\nSilences:\n" : "");
-        add_wrapped(out, 2,
+        add_wrapped(out, wraps, 2,
                     cx_format("%s%s%s until %s, by %s: %s (%s)",
                               cx_json_text_or_empty(silence, "name"), subject[0] != '\0' ? " " : "",
                               subject, until, cx_json_text_or_empty(silence, "owner"),
@@ -142,17 +142,17 @@ static void add_silences(cx_buffer *out, const json_t *silences)
     }
 }
 
-char *health_alerts_text(const json_t *document)
+char *health_alerts_text(const json_t *document, bool wraps)
 {
     CX_AUTO(cx_buffer_free) cx_buffer out = {0};
     CX_AUTO(cx_free) char *evaluated = minute_of(document, "evaluated_at");
     const json_t *outbox = json_object_get(document, "outbox");
 
     for (section each = FIRING; each < SECTIONS; each++)
-        add_section(&out, json_object_get(document, "alerts"), each);
+        add_section(&out, wraps, json_object_get(document, "alerts"), each);
     if (out.size == 0)
         cx_buffer_add_text(&out, "No alerts.\n");
-    add_silences(&out, json_object_get(document, "silences"));
+    add_silences(&out, wraps, json_object_get(document, "silences"));
     if (json_array_size(outbox) > 0 || json_object_size(outbox) > 0)
         cx_buffer_add_text(&out,
                            "\nSome messages are not sent yet: --json lists them as outbox.\n");

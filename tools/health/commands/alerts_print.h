@@ -4,5 +4,5 @@
 
 #include "base/json.h"
 
-/* Caller owns. */
-char *health_alerts_text(const json_t *document);
+/* Caller owns. wraps: at 80 columns; otherwise the caller breaks the lines. */
+char *health_alerts_text(const json_t *document, bool wraps);

@@ -1,7 +1,9 @@
 #include "check_reasons.h"
 
 #include <string.h>
+#include <unistd.h>
 
+#include "cli/terminal.h"
 #include "policy/checks.h"
 
 static void add_reason(const json_t *check, cx_buffer *text)
@@ -30,6 +32,8 @@ bool health_print_reasons(cx_run *run, const json_t *checks, cx_err *err)
     const json_t *check;
     size_t at;
 
+    if (cx_terminal_columns(STDOUT_FILENO) > 0) /* there, the table has all of each message */
+        return true;
     json_array_foreach (checks, at, check) {
         size_t start = text.size + 1;
 

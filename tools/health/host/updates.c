@@ -13,6 +13,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "cli/terminal.h"
 #include "policy/policy.h"
 #include "service/service.h"
 #include "texts.h"
@@ -328,7 +329,7 @@ static bool print_findings(cx_run *run, const json_t *findings, cx_err *err)
             cx_buffer_add_text(&text, "\n");
         }
     }
-    return cx_emit_text(
+    return cx_emit_fitted(
         run, text.size > 0 ? (const char *)text.data : "apt's lists have no update\n", err);
 }
 

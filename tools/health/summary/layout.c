@@ -3,7 +3,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "cli/cli.h"
+#include "cli/terminal.h"
 
 enum { TEXT_COLUMNS = LAYOUT_COLUMNS - LAYOUT_LABEL_COLUMNS };
 
@@ -18,16 +18,6 @@ static uint32_t read_character(const char *text, size_t *size)
     for (size_t i = 1; i < *size; i++)
         code = code << 6 | (bytes[i] & 0x3Fu);
     return code;
-}
-
-/* wcwidth(3) depends on the locale, which sudo and ssh often lose. This estimate is never too small: every block that has wide
- * characters counts as wide. */
-static size_t count_columns(uint32_t code)
-{
-    bool is_wide = (code >= 0x1100 && code < 0x1160) || (code >= 0x2300 && code < 0x2400) ||
-                   (code >= 0x25FD && code < 0x27C0) || code >= 0x2B00;
-
-    return is_wide ? 2 : 1;
 }
 
 /* Valid UTF-8 in one line, with single blanks between words. Caller owns. */
@@ -58,7 +48,8 @@ static size_t measure_line(const char *text, size_t columns, bool *is_quoted)
             blank = at;
             unquoted_blank = *is_quoted ? unquoted_blank : at;
         }
-        used += count_columns(read_character(text + at, &size));
+        read_character(text + at, &size);
+        used += cx_text_columns(text + at, size);
         if (used > columns)
             break;
         *is_quoted ^= text[at] == '`';
