@@ -7,7 +7,7 @@
 
 enum {
     LINE_WIDTH = 80,
-    OPTION_WIDTH = 28, /* of the left column of options */
+    OPTION_WIDTH = 26, /* of the left column of options */
 };
 
 static const char *kind_word(cx_option_kind kind)
@@ -214,7 +214,10 @@ char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
         cx_buffer_add_text(&out, "\n");
         add_wrapped(&out, command->description, 0);
     }
-    if (kind != NULL)
+    if (kind != NULL && find_row(tool->program) != NULL)
+        cx_buffer_addf(&out, "\n`-` reads %ss from stdin, as other commands print them.\n",
+                       kind->name);
+    else if (kind != NULL)
         cx_buffer_addf(&out, "\n`-` reads %ss from stdin, as `%s` prints them.\n", kind->name,
                        kind->listing);
     if (command->changes || (command->options != NULL && command->options->name != NULL))
@@ -228,10 +231,9 @@ char *cx_cli_help(const cx_cli_tool *tool, const cx_command *command)
     for (const cx_option *option = cx_cli_common_options; option->name != NULL; option++)
         add_option(&out, option);
     cx_buffer_add_text(
-        &out,
-        "\nExit status: 0 for success or yes, 1 for no, else as in sysexits.h:\n64 "
-        "usage, 65 bad data, 66 not found, 69 unavailable, 70 internal, 73 can't create,\n74 input "
-        "or output, 75 try again, 76 protocol, 77 permission, 78 configuration.\n");
+        &out, "\nExit status: 0 for success or yes, 1 for no, else as in sysexits.h: 64 usage,\n"
+              "65 bad data, 66 not found, 69 unavailable, 70 internal, 73 can't create,\n"
+              "74 input or output, 75 try again, 76 protocol, 77 permission, 78 configuration.\n");
     return cx_buffer_take_text(&out);
 }
 

@@ -19,9 +19,9 @@ scrape_configs:
       - targets: ["node-1:9180", "node-2:9180", "node-3:9180"]
 
   # The nodes themselves: queues, latency, agents. Mutual TLS; a viewer's certificate is enough:
-  #   cx-ca issue --operator prometheus --role viewer --output /etc/prometheus/cx
+  #   sudo caxton security issue --operator prometheus --role viewer --output /etc/prometheus/cx
   # Let cron renew it daily: caxton security refresh --dir /etc/prometheus/cx --url https://CA-HOST:8443
-  # A node's certificate names its address (cx-ca issue --san IP:…, DNS:…).
+  # A node's certificate names its address (caxton security issue --san IP:…, DNS:…).
   - job_name: prod-nodes
     scheme: https
     tls_config:
