@@ -21,8 +21,8 @@ teardown() {
 join_node_4() {
     start_daemon ca cx-ca serve --listen "$CX_NETWORK.11:8443"
     wait_until 20 curl -sS --insecure --max-time 2 "https://$CX_NETWORK.11:8443/ca.crt"
-    (umask 077 && cx-ca token create --node-id node-4 | jq -r .token >token)
-    cx-join join --token-file token --config node-4/etc/config.yaml --bind-addr "$CX_NETWORK.14:7946" \
+    (umask 077 && cx-ca token create --node-id node-4 | jq -r .token >node-4.token)
+    cx-join join --token-file node-4.token --config node-4/etc/config.yaml --bind-addr "$CX_NETWORK.14:7946" \
         --api-addr "$CX_NETWORK.14:8080" --data-dir node-4/data --cert-dir node-4/certs --log-dir node-4/log \
         --run-dir node-4/run --gossip-profile local
     stop_daemon ca
