@@ -69,6 +69,8 @@ else ifeq ($(origin CFLAGS),undefined)
 DEBIAN_CPPFLAGS := $(call debian_flags,CPPFLAGS)
 # -g1 names functions and lines in a backtrace. Full debug information (DEBUG=1) makes the build a fifth slower.
 CFLAGS   := $(or $(call debian_flags,CFLAGS),-O2) -g1 $(filter-out -D_FORTIFY_SOURCE=%,$(DEBIAN_CPPFLAGS))
+# Debian makes errors of some warnings. That holds for its package, and changes no object.
+CFLAGS   := $(if $(filter-out 0,$(WERROR))$(filter deb,$(MAKECMDGOALS)),$(CFLAGS),$(filter-out -Werror=%,$(CFLAGS)))
 override LDFLAGS := $(call debian_flags,LDFLAGS) $(LDFLAGS)
 endif
 # Ubuntu's gcc defines _FORTIFY_SOURCE by itself, and a second definition is a warning. A level in the user's flags stays.

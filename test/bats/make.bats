@@ -23,7 +23,7 @@ as_user() {
     refute_output --partial Werror
 
     run -2 as_user -k WERROR=1
-    assert_output --regexp 'Werror.*unused-parameter'
+    assert_output --regexp 'Werror(=|,-W)unused-parameter'
     refute_output --partial clean.c
     run -2 as_user WERROR=1
 
@@ -57,7 +57,8 @@ as_user() {
     mkdir -p tools/one
     echo 'int main(void) { return 0; }' >tools/one/main.c
     export DEB_CFLAGS_APPEND=-DFROM_DEBIAN DEB_LDFLAGS_APPEND=-Wl,-O1
-    run -0 as_user
+    rm lib/base/untidy.c
+    run -0 as_user WERROR=1
     for flag in $(DEB_BUILD_MAINT_OPTIONS='hardening=+all optimize=-lto' dpkg-buildflags | sed -nE 's/^(C|CPP|LD)FLAGS=//p'); do
         assert_output --partial " $flag "
     done
