@@ -133,6 +133,7 @@ takes_commands() {
     need_installed
     # These hosts make no keys and directories by themselves. test/journeys/backups.bats has one that does.
     moved="s,caxton edit backup --from -,cx-backup keygen; mkdir /srv/backups; tee /etc/caxton/policies/backup.yaml,"
+    moved+="; /--replace-key/s/.*//" # it needs the server of the CA: test/journeys/upgrade-backups.bats
     run_page doc/backups.md --nodes 1 --no-watch
 }
 
