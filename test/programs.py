@@ -21,7 +21,7 @@ KEPT = "build/programs.json"
 
 # Programs that a host has or has not: whoever starts one says so when it is missing, or does without.
 OPTIONAL = {
-    "systemctl", "systemd-run", "journalctl", "busctl",  # another service manager may run the host
+    "systemctl", "systemd-run", "systemd-tmpfiles", "journalctl", "busctl",  # another service manager may run the host
     "apt-get", "apt-cache", "apt-config", "apt-mark", "sudo",  # scripts/setup itself, and the fresh Debian of test/hosts
     "promtool",  # part of prometheus in Debian 12, a package that it depends on in Debian 13
     "aa-enabled", "apparmor_parser",  # the profile is loaded only where AppArmor is

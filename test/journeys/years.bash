@@ -23,7 +23,7 @@ give_calendar() {
 
 # jump_to DAY: at 04:30, on all machines at the same moment, also on those that are off.
 jump_to() {
-    python3 -S - "$(date -ud "$1 04:30:01" +%s)" "$BATS_FILE_TMPDIR/calendar.jumps" "$MACHINES"/node-?/usr/lib/calendar.jumps <<'PYTHON'
+    /usr/bin/python3 -S - "$(date -ud "$1 04:30:01" +%s)" "$BATS_FILE_TMPDIR/calendar.jumps" "$MACHINES"/node-?/usr/lib/calendar.jumps <<'PYTHON'
 import struct, sys, time
 moment = time.time() + 0.1
 for path in sys.argv[2:]:
