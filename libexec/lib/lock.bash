@@ -70,6 +70,8 @@ hold_lock() {
         return
     fi
     [[ -z ${3-} ]] || clear_dead_lease "$3"
+    # With one or two nodes, no majority renews the lock while one of them restarts.
+    [[ $name != cx-change.cx ]] || (($(cluster_nodes 2>/dev/null | wc -l) > 2)) || words+=(--ttl 5m)
     if [[ -z ${option[wait]-} ]]; then
         [[ -z ${option[wait]+there} ]] || words+=("--hint=--wait DUR waits for it")
         # Another process may have resumed the run just before us.

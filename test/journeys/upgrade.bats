@@ -3,7 +3,7 @@
 # package is built from the history of git, once: see test/journeys/package. $CX_UPGRADE_FROM names another commit.
 # shellcheck disable=SC2154 # bats sets stderr
 
-load journey
+load ansible
 
 setup_file() {
     local commit=${CX_UPGRADE_FROM-} name
@@ -21,17 +21,22 @@ setup_file() {
     export OLD NEW NEXT
     OLD=$(on node-1 cx-node --version | cut -d' ' -f2) NEW=$(cx-node --version | cut -d' ' -f2)
     NEXT=${NEW%.*}.$((${NEW##*.} + 1))
-    add_repository >&2
+    serve_repository >&2
+    use_repository node-{1,2,3} >&2
 }
 
-# add_repository: it has only the new version, under the name that a release gives it.
-add_repository() {
-    local name work=$BATS_FILE_TMPDIR
+# serve_repository: it has only the new version, under the name that a release gives it.
+serve_repository() {
+    local work=$BATS_FILE_TMPDIR
     "$CX_ROOT/test/other-version" "$PACKAGE" "$NEW+deb$(cut -d. -f1 "$MACHINES/node-1/etc/debian_version")" "$work/new.deb"
     "$CX_ROOT/scripts/apt-repository" "$work/apt" "$work/apt.key" "$work/new.deb"
     start_outside repository /usr/bin/python3 -m http.server -d "$work/apt" 8080
     wait_until 30 outside bash -c ': </dev/tcp/10.0.0.254/8080'
-    for name in node-{1,2,3}; do
+}
+
+use_repository() { # NAME…
+    local name
+    for name; do
         : >"$MACHINES/$name/etc/apt/sources.list"
         follow "$name" doc/install.md "From an apt repository" 1 '1i url=http://10.0.0.254:8080'
     done
@@ -181,22 +186,22 @@ active_timers() {
     assert_equal "$(notifications)" ""
 }
 
-# make_next [SED]: puts the next version into ~/next on node-1, for both Debians. SED changes the unit of its node.
+# make_next SED: puts the next version into ~/next on node-1, beside an empty package for another Debian. SED changes the unit of its node.
 make_next() {
-    local debian tree=$BATS_TEST_TMPDIR/tree
+    local tree=$BATS_TEST_TMPDIR/tree next=$MACHINES/node-1/home/ops/next
     as_user node-1 'mkdir -p next'
-    dpkg-deb --raw-extract "$PACKAGE" "$tree"
-    find "$tree" -name cx-node.service -exec sed -i -e "${1-}" {} +
-    dpkg-deb -Znone --build "$tree" "$tree.deb" >&2
-    for debian in 12 13; do
-        "$CX_ROOT/test/other-version" "$tree.deb" "$NEXT+deb$debian" "$MACHINES/node-1/home/ops/next/cx_$debian.deb"
-    done
+    "$CX_ROOT/test/other-version" "$PACKAGE" "$NEXT+deb$(cut -d. -f1 "$MACHINES/node-1/etc/debian_version")" "$tree.deb"
+    dpkg-deb --raw-extract "$tree.deb" "$tree"
+    find "$tree" -name cx-node.service -exec sed -i -e "$1" {} +
+    dpkg-deb -Zzstd -z3 --build "$tree" "$next" >&2
+    install -D -m 644 <(sed "s/^Version: .*/Version: $NEXT+deb99/" "$tree/DEBIAN/control") "$tree.empty/DEBIAN/control"
+    dpkg-deb --build "$tree.empty" "$next" >&2
 }
 
 # bats test_tags=long
 @test "upgrade: a dry run changes nothing, and a host goes back by itself when its node does not start or stays down" {
     need_last_release
-    make_next '/^ExecStart=/i ExecStartPre=/usr/bin/test ! -e /etc/sick'
+    make_next '/^ExecStart=/i ExecStartPre=/bin/sh -c "test ! -e /etc/sick || { echo sick >&2; sleep 1; false; }"'
     run -1 --separate-stderr upgrade --to "$NEXT" --dry-run
     assert_regex "$stderr" "apt offers no cx $NEXT"
     run -65 upgrade --to "$NEXT" --package /etc/passwd
@@ -211,7 +216,7 @@ make_next() {
 
     upgrade_until upgrade_canary --to "$NEXT" --package next --canary node-3 --backup-command none
     assert_upgrade_fails rolled_back
-    assert_regex "$stderr" "cx $NEXT does not start: cx-node"
+    assert_regex "$stderr" "cx $NEXT does not start: cx-node.*sick"
     assert_serving "$NEW" "$NEW" "$NEW"
     assert_equal "$(package_on node-3)" "ii $NEW"
     on node-3 rm /etc/sick
@@ -261,17 +266,34 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
 }
 
 # bats test_tags=long
-@test "upgrade: a lone host is upgraded from a .deb, and goes back to the last release" {
+@test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release" {
     need_last_release
     new_machines --empty node-6
     install_package_of "$(release_commit last)" node-6
     as_user node-6 'sudo caxton bootstrap; mkdir both; cp cx_new.deb both; sudo cp /root/old.deb both/cx_old.deb' >&2
+    on node-6 install -D -m 644 /dev/stdin /run/systemd/system/cx-node.service.d/slow.conf <<<$'[Service]\nExecStartPre=sleep 35'
 
     follow node-6 doc/upgrading.md "Upgrade" 2 's/--package .*/--package both --canary-duration 1s --timeout 10m/' >&2
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$NEW active"
+    on node-6 rm /run/systemd/system/cx-node.service.d/slow.conf
     at=node-6 run -0 upgrade --rollback
     assert_equal "$(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "$OLD active"
     on node-6 systemctl is-active cx-ca-serve
+}
+
+# bats test_tags=long
+@test "upgrade: Ansible's cx_upgrade_to brings a host of the last release to the package of apt" {
+    need_last_release
+    need ansible-playbook ssh-keygen
+    begin_controller
+    start_sshd node-6
+    use_repository node-6 >&2
+    echo 'cx: {hosts: {node-6: {ansible_host: 10.0.0.6}}}' >"$CLUSTER/inventory.yml"
+
+    play -e "{cx_upgrade_to: $NEW, cx_upgrade_options: [--canary-duration=1s, --timeout=10m]}"
+
+    assert_success
+    assert_equal "$(package_on node-6) $(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "ii $NEW $NEW active"
     power_off node-6
 }
 

@@ -26,7 +26,7 @@ enum {
 
 struct queue_options {
     const char *reason;
-    int64_t wait_ms;
+    int64_t wait_ms, ttl_ms;
     const char *behind;
     const char *hint;
 };
@@ -41,6 +41,8 @@ static const cx_option run_options[] = {
     REASON_OPTION,
     {"wait", CX_DURATION(struct queue_options, wait_ms), "DUR", "0s",
      "wait this long for earlier changes"},
+    {"ttl", CX_DURATION(struct queue_options, ttl_ms), "DUR", QUEUE_LEASE_TTL,
+     "how long the lock lasts without a renewal"},
     {"behind", CX_TEXT(struct queue_options, behind), "RUN", NULL,
      "wait longer while another process works on this run"},
     {"hint", CX_TEXT(struct queue_options, hint), "TEXT", "try again when it has ended",
@@ -140,11 +142,12 @@ static bool exec_under_lock(const cx_run *run, const struct queue_options *optio
     int64_t left_ms = option->wait_ms - (cx_now_ms() - run->started_ms);
     int64_t wait_ms = left_ms < 0 ? 0 : left_ms > LOCK_WAIT_MAX_MS ? LOCK_WAIT_MAX_MS : left_ms;
     CX_AUTO(cx_free) char *wait = cx_format("%lldms", (long long)wait_ms);
+    CX_AUTO(cx_free) char *ttl = cx_format("%lldms", (long long)option->ttl_ms);
     CX_AUTO(cx_free) char *own = name_process(getpid());
     CX_AUTO(cx_free) char *held = cx_format("%s %s", run->args[0], own);
     CX_AUTO(cx_free) char *place = holder > 0 ? name_process(holder) : cx_strdup("");
     CX_AUTO(cx_list_free) cx_list argv = {0};
-    const char *const words[] = {"cx-lock", "run", run->args[0], "--ttl",        QUEUE_LEASE_TTL,
+    const char *const words[] = {"cx-lock", "run", run->args[0], "--ttl",        ttl,
                                  "--wait",  wait,  "--reason",   option->reason, "--"};
 
     for (size_t i = 0; i < CX_COUNT(words); i++)
