@@ -1,7 +1,7 @@
 # How a rolling upgrade runs: phases in order, steps in order. The first failure stops it.
 # A copy of this file in /etc/caxton/policies overrides it; `cx-config policy upgrade` shows what is
 # in force. Beside `phases`: canary_duration (else that of monitor_canary_24h).
-# Without such a copy, the canary is watched for 2m, and the pauses last 10s.
+# Without such a copy, the canary of a service or package is watched for 2m, and the pauses last 10s.
 upgrade_strategy:
   type: rolling
   phases:
