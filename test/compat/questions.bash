@@ -26,8 +26,11 @@ unpack_scene() {
     tar -C "$SCENE" --no-same-owner -xpzf "$RELEASE/data.tar.gz"
     sed -i "s,$recorded_in,$SCENE," "$SCENE"/*/node-*/etc/config.yaml
     library=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1)
+    no_semaphores=$(mktemp /tmp/cx-test-preload-XXXXXX) # where every user reaches it
+    gcc -shared -fPIC -o "$no_semaphores" "$compat/no_semaphores.c"
+    chmod a+r "$no_semaphores"
     printf -v FAKETIME %+d $(($(jq .recorded_at "$RELEASE/release.json") + 60 - EPOCHSECONDS))
-    export LD_PRELOAD=$library FAKETIME FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 NO_FAKE_STAT=1 \
+    export LD_PRELOAD=$no_semaphores:$library FAKETIME FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 NO_FAKE_STAT=1 \
         ASAN_OPTIONS=${ASAN_OPTIONS:-}:verify_asan_link_order=0
 }
 
@@ -52,6 +55,7 @@ end_scene() {
         [[ ! -e $SCENE/$name/cluster.json ]] || local-cluster down --dir "$SCENE/$name" >/dev/null || true
     done
     store_down
+    rm -f "${no_semaphores-}"
 }
 
 postgres_program() {

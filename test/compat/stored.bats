@@ -11,6 +11,7 @@ setup_file() {
 
 # answer TOPIC: in a process of its own, which has the clock of the recording.
 answer() (
+    exec 3>&- # not around the call: bats reports a failure there
     trap end_scene EXIT
     unpack_scene
     "ask_$1"
@@ -23,7 +24,7 @@ assert_same_answers() {
     for file in "$RELEASES"/*/answers/"$1".txt; do
         RELEASE=${file%/answers/*}
         SCENE=$BATS_TEST_TMPDIR/${RELEASE##*/}
-        answer "$1" >"$SCENE.answers" 3>&-
+        answer "$1" >"$SCENE.answers"
         assert_kept "$file" "$SCENE.answers"
     done
 }
