@@ -74,9 +74,9 @@ static void add_check(struct scene *scene, const char *scope, const char *node_i
 static const char *summarize(struct scene *scene)
 {
     cx_buffer_free(&scene->out);
-    summary_write(
-        &(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts, NOW_MS, NULL},
-        &scene->out);
+    summary_write(&(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts,
+                                   NOW_MS, NULL, NULL},
+                  &scene->out);
     return (const char *)scene->out.data;
 }
 
@@ -275,8 +275,8 @@ static void the_table_has_values_as_people_say_them(void **state)
 static void assert_advice(struct scene *scene, const char *expected)
 {
     CX_AUTO(cx_json_free)
-    json_t *advice = summary_advice(
-        &(summary_facts){scene->checks, scene->cluster, scene->nodes, scene->alerts, NOW_MS, NULL});
+    json_t *advice = summary_advice(&(summary_facts){scene->checks, scene->cluster, scene->nodes,
+                                                     scene->alerts, NOW_MS, NULL, NULL});
     CX_AUTO(cx_buffer_free) cx_buffer text = {0};
     json_t *entry;
     size_t at;
