@@ -331,6 +331,13 @@ start_anew() {
     assert_output 0
 }
 
+@test "caxton edit applies nothing when the editor saves and then fails" {
+    apply_team
+    VISUAL='abort() { sed -i s/node-2/node-3/ "$1"; exit 1; }; abort' run -65 --separate-stderr caxton edit services/shop
+    assert_equal "$(cx-config status | jq .version)" "$version"
+    grep -F node-3 "$(jq -r '.kept // empty' <<<"$stderr")"
+}
+
 # bats test_tags=long
 @test "caxton edit begins a new file with the example, and does not overwrite another person's version" {
     apply_team
