@@ -111,6 +111,13 @@ END
     shows "$service" 'messages list'
 }
 
+@test "--json is one line, also on a terminal" {
+    on_terminal "caxton service log $service --all --json 2>/dev/null"
+    assert_equal "${#lines[@]}" 1
+    assert_equal "$(jq -r .service <<<"$output")" "$service"
+    ((${#output} > 80))
+}
+
 @test "an error stands once, in words, also that of a step" {
     shows "$service-2" "agents show $service-2"
     shows 'not a file of the settings' "edit $service"
