@@ -113,7 +113,7 @@ static size_t find_indent(const char *line, size_t columns)
     const char *gap = strstr(line + first, "  ");
     size_t second = gap != NULL ? (size_t)(gap - line) + strspn(gap, " ") : columns;
 
-    return second < columns / 2 ? second : first > 0 && first < columns / 2 ? first : INDENT;
+    return second <= columns / 2 ? second : first > 0 && first <= columns / 2 ? first : INDENT;
 }
 
 static void add_line(cx_buffer *out, const char *line, size_t columns)

@@ -128,7 +128,7 @@ parse_options() {
         usage=$'\n'$usage
         usage=${usage//$'\n'"${0##*/} "/$'\n'"$typed_name "}
         usage=${usage/#$'\n'"${0##*/}:"/$'\n'"$typed_name:"}
-        if [[ -t 1 ]]; then jq -Rrs -f "$lib/jq/fit_help.jq"; else cat; fi <<<"${usage:1}"
+        if [[ -t 1 ]]; then fit_help; else cat; fi <<<"${usage:1}"
         exit 0
     fi
     obey_options

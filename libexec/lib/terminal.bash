@@ -5,25 +5,46 @@ declare typed_name # from common.sh
 
 # fit: copies stdin to stdout. For a terminal it breaks long lines at blanks.
 fit() {
-    local LC_ALL=C columns line end=$'\n' # no character has more columns than bytes
+    local columns
     [[ -t 1 ]] || { cat && return 0; } || return 1
     { columns=$(stty size <&3 2>/dev/null) || columns=0; } 3>&1
     columns=${columns##* }
-    columns=$((columns == 0 ? 80 : columns < 40 ? 40 : columns))
+    break_lines $((columns == 0 ? 80 : columns < 40 ? 40 : columns)) 2
+}
+
+# fit_help: breaks the help text on stdin anew, for 80 columns. A line of over 100 characters goes on in the next one, unless that is
+# empty or begins an entry of a list.
+fit_help() {
+    local LC_ALL=C line above="" line_end=""
+    while IFS= read -r line; do
+        if ((${#above} > 100)) && [[ ($above != " "* && $line == [!\ ]* || $line == "   "*) && ! $line =~ ^\ *--|[^\ ]\ \  ]]; then
+            printf ' %s' "${line#"${line%%[! ]*}"}"
+        else
+            printf '%s' "$line_end$line"
+        fi
+        above=$line line_end=$'\n'
+    done | break_lines 80 0
+    echo
+}
+
+# break_lines COLUMNS INDENT: a line that has neither an indent nor a second column continues after INDENT blanks.
+break_lines() {
+    local LC_ALL=C columns=$1 line end=$'\n' # no character has more columns than bytes
     while [[ -n $end ]]; do
         IFS= read -r line || end=""
         line=${line//$'\t'/  }
-        if ((${#line} <= columns)); then printf '%s' "$line$end"; else break_line "$line" "$end"; fi
+        if ((${#line} <= columns)); then printf '%s' "$line$end"; else break_line "$line" "$end" "$2"; fi
     done
 }
 
-# break_line LINE END: prints both, within $columns.
+# break_line LINE END INDENT: prints LINE and END, within $columns.
 break_line() {
-    local rest=$1 fitted="" used=0 indent=2 blanks word
+    local rest=$1 fitted="" used=0 indent=$3 blanks word head
     local argument="([^ ]*=)?('[^']*'|\"[^\"]*\")[^ ]*|[^ ]+"
     local command="\\(?(\`[^\`]*\`[^ ]*|(sudo|caxton|systemctl|journalctl|chmod|chown) +((([^ ]*=)?('[^']*'|\"[^\"]*\")|[^ ]*[^ ,;:.)]) +)*($argument))"
-    if [[ $1 =~ ^\ *([^ ]+\ )+\ + && ${#BASH_REMATCH} -lt $((columns / 2)) ]] || [[ $1 =~ ^\ + && ${#BASH_REMATCH} -lt $((columns / 2)) ]]; then
-        indent=${#BASH_REMATCH}
+    if [[ $1 =~ ^\ *([^ ]+\ )+\ + && ${#BASH_REMATCH} -le $((columns / 2)) ]] || [[ $1 =~ ^\ + && ${#BASH_REMATCH} -le $((columns / 2)) ]]; then
+        head=${BASH_REMATCH[0]//[$'\x80'-$'\xbf']/} # one byte for each character
+        indent=${#head}
     fi
     while [[ $rest =~ [^\ ] ]]; do
         blanks=${rest%%[! ]*} rest=${rest:${#blanks}} word=${rest%% *}
