@@ -9,8 +9,8 @@ declare is_seed own_folder own_role joined_group
 # file or in the list of processes, so it is not written to the journal.
 invite() {
     local answer
-    [[ ${option[hosts]} != 0 && -n $(caxton config get ca_url --raw) ]] && caxton config has-ca >/dev/null || return 0
-    answer=$(tool caxton security token create --hosts "${option[hosts]}" --json)
+    [[ ${option[hosts]} != 0 && -n $(cx-config get ca_url --raw) ]] && cx-config has-ca >/dev/null || return 0
+    answer=$(tool cx-ca token create --hosts "${option[hosts]}" --json)
     invitation=$(jq -r '"echo \(.token) | sudo caxton bootstrap --token-file -"' <<<"$answer")
     is_for_people || jq -c --argjson changed "$changed" --arg time "$(utc_time)" --arg run "$run_id" '{time: $time, run_id: $run, phase: "next", step: "invite",
         status: "ok", detail: {command: "echo \(.token) | sudo caxton bootstrap --token-file -", hosts, expires_at}, $changed}' <<<"$answer"
@@ -19,15 +19,15 @@ invite() {
 # print_next_steps: for a person at the terminal.
 print_next_steps() {
     local cluster members
-    cluster=$(caxton config get cluster --raw)
-    members=$(caxton cluster members --status alive --json 2>/dev/null | jq .count) || members=1
+    cluster=$(cx-config get cluster --raw)
+    members=$(cx-gossip members --status alive --json 2>/dev/null | jq .count) || members=1
     echo
     if $is_seed; then
         echo "${option[node_id]} is the first node of the cluster $cluster."
     else
         echo "${option[node_id]} is a node of the cluster $cluster, which has $members nodes now."
     fi
-    echo "  its address           $(caxton config get advertise_addr --raw)"
+    echo "  its address           $(cx-config get advertise_addr --raw)"
     echo "  list the nodes        sudo caxton cluster members"
     echo "  check its health      sudo caxton status"
     if [[ -n $own_folder ]]; then
