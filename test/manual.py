@@ -52,6 +52,12 @@ def check_index():
     yield from (f"{page}: not in {INDEX}" for page in find_files("doc/**/*.md") if page not in listed)
 
 
+def check_programs():
+    page = pathlib.Path("doc/programs.md")
+    names = [f"cx-{path.parent.name}" for path in find_files("tools/*/main.c")] + [path.name for path in find_files("libexec/*") if not path.suffix]
+    yield from (f"{page}: lacks {name}" for name in names if name not in read_prose(page))
+
+
 def check_guides():
     """The pages of the start count as guides."""
     versions = re.findall(r"(?m)^(?:## |VERSION := )(\d+\.\d+\.\d+)", "".join(map(read_prose, find_files("CHANGELOG.md", "Makefile"))))
@@ -80,6 +86,6 @@ def check_changelog():
 
 if __name__ == "__main__":
     os.chdir(sys.argv[1] if sys.argv[1:] else pathlib.Path(__file__).resolve().parents[1])
-    flaws = [*check_links(), *check_index(), *check_guides(), *check_changelog()]
+    flaws = [*check_links(), *check_index(), *check_programs(), *check_guides(), *check_changelog()]
     sys.stdout.writelines(f"{flaw}\n" for flaw in flaws)
     sys.exit(bool(flaws))
