@@ -129,6 +129,15 @@ forge() {
     done
 }
 
+@test "old backups also stay on a host that has no sign.pub" {
+    local old stolen
+    as_before
+    rm "$keys/sign.pub"
+    cx-backup keygen --quiet
+    run ! cmp -s "$keys/sign.key" "$stolen/sign.key"
+    is_accepted "$old"
+}
+
 @test "a storage that is away when root takes the keys is listed by the next run, without what was signed since" {
     local old stolen forged
     need faketime

@@ -42,6 +42,19 @@ static bool write_earlier_key(const char *path, const cx_earlier_key *earlier, c
     return cx_replace(path, 0644, cx_bytes_of(text), err);
 }
 
+/* The Ansible roles of 0.2.0 gave a host no sign.pub. The node's user can spoil sign.key, so that must not stop the change. */
+static bool derive_public_key(const char *folder, cx_minisign_public *key)
+{
+    CX_AUTO(cx_free) char *path = cx_path_join(folder, backup_sign_file);
+    CX_AUTO(cx_minisign_secret_free) cx_minisign_secret *secret = NULL;
+    cx_err ignored;
+
+    if (!cx_minisign_read_secret(path, &secret, &ignored))
+        return false;
+    cx_minisign_public_of(secret, key);
+    return true;
+}
+
 /* At first it counts for nothing, and every destination is still to be listed. */
 static bool retire_sign_key(const cx_config *config, const char *folder, cx_err *err)
 {
@@ -50,10 +63,11 @@ static bool retire_sign_key(const cx_config *config, const char *folder, cx_err 
     CX_AUTO(cx_earlier_key_free)
     cx_earlier_key old = {.replaced_ms = cx_wall_ms(), .manifests = json_object()};
     CX_AUTO(cx_list_free) cx_list dests = {0};
+    const bool has_public_key = cx_exists(public_path);
 
-    if (!cx_exists(public_path))
+    if (!has_public_key && !derive_public_key(folder, &old.key))
         return true;
-    if (!cx_minisign_read_public(public_path, &old.key, err) ||
+    if ((has_public_key && !cx_minisign_read_public(public_path, &old.key, err)) ||
         (!cx_policy_destinations(config, &dests, err) && err->code != CX_NOT_FOUND))
         return false;
     for (size_t i = 0; i < dests.count; i++)
