@@ -22,7 +22,7 @@
 #include "seal/sha256.h"
 #include "service/notes.h"
 
-enum { ROOTS_MAX = 20, WAIT_MS = 60000 };
+enum { ROOTS_MAX = 20, PLACES_MAX = 20, WAIT_MS = 60000 };
 
 struct kit_options {
     const char *output;
@@ -296,14 +296,23 @@ static bool write_note(const cx_config *config, const struct kit *kit, const cha
     return false;
 }
 
-/* Notes where the kit is, so that `caxton status` can remind of it. The kit is good without that. */
+/* Notes where this host has kits, newest first, so that `caxton status` can remind of them. The kit is good without that. */
 static void note_place(const cx_config *config, const char *output)
 {
     CX_AUTO(cx_free) char *path = realpath(output, NULL);
-    CX_AUTO(cx_json_free)
-    json_t *note = json_pack("{s:i, s:o}", "format", 1, "path", cx_json_text(path ?: output));
+    CX_AUTO(cx_json_free) json_t *earlier = cx_note_read(config, "kit", ".json");
+    json_t *paths = json_pack("[o]", cx_json_text(path ?: output)), *each;
+    CX_AUTO(cx_json_free) json_t *note = json_pack("{s:i, s:o}", "format", 1, "paths", paths);
     cx_err ignored;
+    size_t at;
 
+    json_array_foreach (json_object_get(earlier, "paths"), at, each) {
+        const char *other = json_string_value(each) ?: "";
+
+        if (json_array_size(paths) < PLACES_MAX && cx_exists(other) &&
+            !cx_json_list_has(paths, other))
+            json_array_append(paths, each);
+    }
     (void)!cx_note_write(config, "kit", ".json", note, true, &ignored);
 }
 

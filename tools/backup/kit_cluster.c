@@ -174,7 +174,8 @@ bool kit_choose_identities(const cx_config *config, const kit_content *old, cons
     } else if (!cluster->retires_old && json_array_size(recovery) >= CX_SETTINGS_RECOVERY_MAX) {
         return cx_fail(err, CX_TOO_LARGE, "the backups are encrypted for %d kits already",
                        CX_SETTINGS_RECOVERY_MAX) ||
-               cx_hint(err, "give one of them with --from, or drop them with --retire-old");
+               cx_hint(err, "`sudo caxton backup kit` renews one of them with --from, or drops "
+                            "them with --retire-old");
     } else {
         CX_AUTO(cx_free_secret) char *identity = NULL;
 

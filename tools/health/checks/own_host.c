@@ -75,9 +75,13 @@ void health_add_access(const cx_config *config, cx_health health, const cx_err *
 char *health_find_kit(const cx_config *config)
 {
     CX_AUTO(cx_json_free) json_t *note = cx_note_read(config, "kit", ".json");
-    const char *path = cx_json_text_or_empty(note, "path");
+    const json_t *path;
+    size_t at;
 
-    return access(path, F_OK) == 0 ? cx_strdup(path) : NULL;
+    json_array_foreach (json_object_get(note, "paths"), at, path)
+        if (json_is_string(path) && access(json_string_value(path), F_OK) == 0)
+            return cx_strdup(json_string_value(path));
+    return NULL;
 }
 
 void health_check_own_host(const cx_config *config, const cx_health_policy *policy, json_t *checks)
