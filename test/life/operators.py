@@ -197,6 +197,15 @@ def new_kit(cluster):
     cluster.make_kit()
 
 
+@operator(costs=60, owns="the kit", must_finish=True)
+def set_up_again(cluster):
+    """The same receiver, and the kit once more. The judge would miss whatever else the settings lost."""
+    host = cluster.hosts[cluster.ca_host]
+    if "--notify-file" not in host.machine.as_user("caxton setup --help || true").check().out:
+        raise Skipped("this release has no setup")
+    cluster.kit = cluster.run_with_kit(f"echo http://{machines.OUTSIDE}:8000/page | sudo caxton setup --yes --notify-file - {KIT}", host)
+
+
 @operator(costs=90, owns="the kit", must_finish=True)
 def new_ca(cluster):
     is_under_way = len(cluster.type("sudo cx-ca authority status").check().json()["authorities"]) > 1
