@@ -52,6 +52,9 @@ refused() {
     refused --heartbeat-file --notify-file good --heartbeat-file dead
     refused --notify-file --notify-file "$server/hush"
     refused --storage --storage "sftp://me:hush@${server#*//}/x"
+    refused --host-key --storage "sftp://me@${server#*//}/x" --host-key missing.pub
+    refused --credentials-file --storage "s3://bucket?endpoint=$server" --credentials-file aws_secret_access_key=hush
+    refused --credentials-file --storage "s3://bucket?endpoint=$server" --credentials-file good
     refused --storage --storage "$PWD/good/below"
     refused --path --storage "$PWD/backups" --path "$PWD/missing"
     refused --passphrase-file --kit kit
@@ -83,6 +86,24 @@ refused() {
 }
 
 # bats test_tags=long
+@test "setup: the same receiver keeps its token, and a local file that hides the answer is a problem" {
+    local hiding
+    serve receiver http
+    echo "ntfy+$server/topic" >url
+    set_up --notify-file url
+    assert_success
+    caxton edit secrets/token --from - <<<hush
+    caxton edit alerts --merge - <<<'alerts: {actions: {page_oncall: {token_file: secrets/token}}}'
+    hiding=$(cx-config get policy_dir --raw)/alerts.yaml
+    install -D -m 644 /dev/stdin "$hiding" <<<'alerts: {disabled: [high_cpu_usage]}'
+    set_up --notify-file url
+    rm "$hiding"
+    assert_failure 1
+    assert_json "[.changed, (.problems[] | contains(\"$hiding\"))]" '[false,true]'
+    grep -q 'Bearer hush' received
+}
+
+# bats test_tags=long
 @test "setup: a bucket is tried and gets backups; a directory replaces it, and is said to be on the host" {
     serve s3-mock
     printf '%s\r\n' 'aws_access_key_id = key' 'aws_secret_access_key = hush' >keys
@@ -98,4 +119,8 @@ refused() {
     set_up --storage "$PWD/backups"
     assert_success
     [[ $stderr == *"on each host itself"* && -n $(find backups -name repo.json) ]]
+    set_up --storage "file://$PWD/backups?off_host=true"$' \r'
+    assert_success
+    run -0 cx-config policy backup
+    assert_json '[.backup.destinations[] | .path, .off_host]' "[\"$PWD/backups\",true]"
 }

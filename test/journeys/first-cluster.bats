@@ -90,21 +90,32 @@ make_hosts() {
     done
 }
 
-# finish_setup: answers the questions from the storage on.
-finish_setup() {
+name_storage() {
     reply_as_told "Storage [none]:" sftp://backups@10.0.0.9/~/caxton
     reply_as_told "Is that the fingerprint of your server? [y/N]" y
+}
+
+# make_key: sets made_key to the line for the server.
+make_key() {
     reply_as_told "File with the private ssh key [make a new key]:"
     await_question "Press Enter when it is there:"
-    grep -o '^ssh-ed25519 [[:graph:]]*' "$screen" | allow_key
+    made_key=$(grep -o '^ssh-ed25519 [[:graph:]]*' "$screen")
+}
+
+# finish_setup: gives the server that key, and answers the remaining questions.
+finish_setup() {
+    allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
     reply_as_told "Look after postgresql on node-1? [Y/n]"
     reply_as_told "Directory [no more]:" /srv/files
     reply_as_told "Directory [no more]:"
     reply_as_told "Kit [recovery-kit.age]:"
     reply_as_told "Passphrase, of 8 characters or more:" 'correct horse'
+    reply_as_told "The same again:" 'correct hose'
+    reply_as_told "Passphrase, of 8 characters or more:" 'correct horse'
     reply_as_told "The same again:" 'correct horse'
     await_end
+    on node-1 test ! -e /etc/caxton/setup-ssh-key
     assert_output --partial /home/ops/recovery-kit.age
     refute_output --regexp 'correct horse|\{"|not recoverable'
     (($(LC_ALL=C.UTF-8 wc -L <<<"$output") <= 80))
@@ -152,6 +163,8 @@ bring_back() {
     await_question "Heartbeat [none]:"
     has_received /topic 'this is a test'
     reply_as_told "Heartbeat [none]:" "$HOOK/beat"
+    name_storage
+    make_key
     finish_setup
     are_recoverable node-1 1
     has_received /beat .
@@ -168,10 +181,18 @@ bring_back() {
     make_hosts node-2 node-3
     enter node-1 "$(block "$page" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/interrupted
-    reply_as_told "Storage [none]:" $'\x03'
+    name_storage
+    make_key
+    reply "Press Enter when it is there:" $'\x03'
     await_end 130
+    assert_output --partial "No setting was changed"
     enter node-1 "$(block "$page" "Set it up")"
     reply_as_told "Notify [nobody]:" http://ntfy.example.org:8000/topic
+    name_storage
+    reply "[the key that was made before]:"
+    reply "Press Enter when it is there:"
+    reply "Storage [try again; or type skip]:"
+    reply "[the key that was made before]:"
     finish_setup
     are_recoverable node-1 3
     keep_kit
@@ -192,11 +213,12 @@ bring_back() {
         sed -i "1s/^/\xEF\xBB\xBF/; s/$/ \r/" *.url passphrase backup-key
         cat backup-key.pub' | allow_key
     line=$(block "$page" "In a script" | sed "s/backup.example.org/10.0.0.9/; s|ssh-ed25519 AAAA…|$(on node-9 cat /etc/ssh/ssh_host_ed25519_key.pub)|")
-    for mistake in s/backup-key/other-key/ 's/file passphrase/file short/'; do
+    for mistake in s/backup-key/other-key/ 's/file passphrase/file short/' 's,sftp:[^ ]*,/root/backups,; /--host-key/d'; do
         run ! as_user node-1 "$(sed "$mistake" <<<"$line")"
         assert_output --regexp '"--(storage|passphrase-file): '
         on node-1 test ! -e /var/lib/caxton-settings/current -a ! -e /home/ops/recovery-kit.age
     done
+    as_user node-1 "ssh-keyscan 10.0.0.9 &>scanned; $line --host-key scanned --dry-run"
     run -0 --separate-stderr as_user node-1 "sudo mkdir '/srv/a, b'; $line --path '/srv/a, b'"
     validate_schema setup-cluster
     assert_json '[.changed, .problems, .kit_on_host, (.checks[] | select(.name == "recoverable").status)]' '[true,[],"/home/ops/recovery-kit.age","ok"]'
@@ -210,4 +232,9 @@ bring_back() {
     put_off_timers node-2
     as_user node-2 "$join_line"
     wait_until 180 are_recoverable node-1 2
+    run -77 as_user node-2 'sudo caxton setup --yes'
+    assert_output --partial "on the first host"
+
+    as_user node-1 'sudo caxton backup kit --output second.age --from recovery-kit.age --passphrase-file passphrase; rm second.age'
+    assert_equal "$(as_user node-1 'sudo caxton status --json || true' | jq -r .kit_on_host)" /home/ops/recovery-kit.age
 }

@@ -1,6 +1,8 @@
 # setup.jq: what the answers of `caxton setup` mean. receiver, heartbeat and destination take an answer, and give an object, or a
 # text that says what is wrong. That text never quotes the answer, which may be a secret.
 
+def trimmed: sub("\\A\\s+"; "") | sub("\\s+\\z"; "");
+
 def percent_decoded:
     def number($base): reduce .[] as $digit (0; . * $base + $digit);
     def byte: ascii_downcase | explode | map(if . > 57 then . - 87 else . - 48 end) | number(16);
@@ -61,22 +63,29 @@ def heartbeat:
 
 # ---- backups
 
+# The query of a storage's URL, as keys of a destination.
+def storage_options:
+    .rest // "" | query | with_entries(
+        if IN(.key; "path_style", "off_host", "pruned_elsewhere") and IN(.value; "1", "true", "0", "false")
+        then .value |= IN("1", "true") else . end);
+
+def file_destination:
+    capture("\\Afile://(localhost)?(?<path>/[^?]*)(?<rest>\\?.*)?\\z") | {type: "local", path: (.path | percent_decoded)} + storage_options;
+
 def sftp_destination:
     capture("\\Asftp://(?<user>[^/:?]+)@(\\[(?<address>[^]]+)\\]|(?<host>[^/:?@]+))(:(?<port>[0-9]+))?(?<path>/[^?]*)?(?<rest>\\?.*)?\\z")
     | {type: "sftp", host: (.host // .address), port: (.port // "22" | tonumber), user: (.user | percent_decoded),
-       path: (.path // "/~" | percent_decoded | sub("^/~/?$"; "~") | ltrimstr("/~/"))} + (.rest // "" | query);
+       path: (.path // "/~" | percent_decoded | sub("^/~/?$"; "~") | ltrimstr("/~/"))} + storage_options;
 
 def s3_destination:
     capture("\\As3://(?<bucket>[^/:?@]+)/*(?<prefix>[^?]+)?(?<rest>\\?.*)?\\z")
-    | {type: "s3", bucket, prefix} + (.rest // "" | query)
-    | if .path_style then .path_style |= ({"1": true, "true": true, "0": false, "false": false}[.] as $flag | if $flag == null then . else $flag end)
-      else . end
+    | {type: "s3", bucket, prefix} + storage_options
     | with_entries(select(.value != null));
 
 def destination:
     if startswith("/") then {type: "local", path: .}
-    else sftp_destination // s3_destination
-        // "expected sftp://USER@HOST[:PORT]/PATH or s3://BUCKET[/PREFIX], without a password, or a directory that begins with /" end;
+    else sftp_destination // s3_destination // file_destination
+        // "expected sftp://USER@HOST[:PORT]/~/PATH or s3://BUCKET[/PREFIX], without a password, or a directory that begins with /" end;
 
 # Takes the destinations, and gives {list, index}. One at the same place keeps its other keys; a new place replaces the first.
 def place_destination($new):
