@@ -164,7 +164,7 @@ verify_cluster_health() {
     ! is_planned || return 0
     await "$timeout" "the cluster to be healthy" has_no_serious_problem
     detail=$(jq -c '{status, checks: [.checks[] | select(.status != "ok") | {name, node_id, status, message}]}
-        | .text = ([.checks[].message] | join("; "))' "$scratch/health")
+        | .text = ([.checks[].message] | unique | join("; "))' "$scratch/health")
 }
 
 # has_no_serious_problem: ignores problems that are normal in a new cluster (missing members, no backup, a service that is not

@@ -104,6 +104,31 @@ assert_fits() {
     seq 20 >"$BATS_TEST_TMPDIR/log/caxton.log"
     run caxton logs -n 2
     assert_output "$(printf '19\n20')"
+    run --separate-stderr caxton logs shop
+    assert_error usage
+}
+
+@test "logs: a terminal gets words that fit, without control characters, and a pipe gets the records" {
+    cd "$BATS_TEST_TMPDIR"
+    export CX_CONFIG=$PWD/config.yaml
+    echo "log_dir: $PWD" >"$CX_CONFIG"
+    jq -nc '{time: "2026-01-02T03:04:05.678Z", level: "warn", program: "cx-node"} + (
+        {event: "ready", ok: false, line: "a\u001b[2Jb"},
+        {event: "alert", alert: {name: "node_down", subject: "two", state: "firing", message: ("no answer " * 20)}})' >caxton.log
+    echo '{"torn' >>caxton.log
+    run -0 caxton logs
+    assert_output "$(<caxton.log)"
+    run -0 timeout 60 script -qec "caxton logs" /dev/null </dev/null
+    assert_fits
+    assert_line --partial "2026-01-02T03:04:05Z WARN cx-node ready ok=false line=a [2Jb"
+    assert_line --partial "node_down two firing: no answer"
+    assert_line --partial '{"torn'
+}
+
+@test "restore: the word alone restores nothing, and names the choices" {
+    run --separate-stderr caxton restore --json --config "$BATS_TEST_TMPDIR/none.yaml"
+    assert_error usage
+    [[ $stderr == *--path*--service*--latest* ]]
 }
 
 @test "every row of the table runs a program of ours and a command that it has" {

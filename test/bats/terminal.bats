@@ -89,6 +89,9 @@ END
     shows 'recovery kit of this' 'backup kit --output kit.age --passphrase-file passphrase'
     shows 'is intact' 'backup verify'
     shows "Restored .*$id" "restore $id --service $service --target restored"
+    shows 'write --path before it' "restore $PWD/data/orders"
+    shows 'Not restored: certificates' 'restore --latest --dry-run'
+    said_once certificates:
     shows orders "backup ls --name $service"
     shows 'Nothing is removed' 'backup prune'
     find storage -name '*.zst*' -exec truncate -s 100 {} +
@@ -141,6 +144,8 @@ END
 
 @test "alerts, and a runbook whose host is gone" {
     shows 'test .*page_oncall' 'alerts test page_oncall'
+    shows 'reached page_oncall' 'alerts test'
+    shows 'did you mean high_cpu_usage' 'silence cpu_usage'
     shows 'does not answer' 'health run-checks --once --here'
     local-cluster kill node-3 >killed
     wait_until 120 eval 'caxton alerts | jq -e "any(.alerts[]; .name == \"node_down\" and .state == \"firing\")"'

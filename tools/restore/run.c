@@ -233,6 +233,8 @@ static void remark_result(const cx_run *run, const restore_job *job, const json_
     json_array_foreach (overrides, at, item)
         cx_remark(run, "%s overrides the cluster's settings; remove it to use them",
                   json_string_value(item));
+    if (run->table && !run->is_format_given) /* the terminal's view has the rest */
+        return;
     for (size_t i = 0; i < job->place_count; i++)
         if (job->places[i].merged_into != NULL && previous_of(&job->places[i]) != NULL)
             cx_remark(run, "the files that were replaced are kept in %s", job->places[i].old);
@@ -294,6 +296,8 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     if (path != NULL && path[0] != '\0' && glob == NULL && option->target == NULL)
         return cx_fail(err, CX_USAGE, "--path %s means everything: give --target, or leave it out",
                        path);
+    if (run->arg_count > 0 && !cx_check_backup_id(run->args[0], err))
+        return cx_hint(err, "for a file, write --path before it; for a service, --service");
     job->backup->accepts_loss = option->partial || option->target != NULL || path != NULL;
     if (!open_backup(run, option, job, service, err) ||
         !confine_to_service(run, option, job, service, err))
@@ -396,6 +400,8 @@ const cx_command restore_run = {
     .ids = {.kind = "backup", .mode = CX_IDS_ONE},
     .summary = "restore a backup",
     .description =
+        "--path FILE brings back a file or a directory, --service NAME a service, and --latest "
+        "alone the node's agents and messages. --at TIME chooses an earlier backup.\n\n"
         "With --target or --path, files are merged into what is there: each file appears whole, "
         "and those that it replaces are kept in the directory that `previous` names. For the node, "
         "everything is read, checked and written into a fresh directory beside the old one while "

@@ -239,8 +239,8 @@ static void check_receivers(const struct census *census, json_t *checks)
 {
     static const char critical[] = "critical alerts",
                       warnings[] = "warnings, such as a failed backup,";
-    static const char shared[] = "policies/alerts.yaml, then `caxton config apply DIR`";
-    static const char local[] = "the local file /etc/caxton/policies/alerts.yaml";
+    static const char shared[] = "with `sudo caxton setup` or `sudo caxton edit alerts`";
+    static const char local[] = "in the local file /etc/caxton/policies/alerts.yaml";
     static const struct {
         const char *flag, *alerts, *action, *place;
     } gaps[] = {{"logs", critical, "page_oncall", shared},
@@ -257,13 +257,13 @@ static void check_receivers(const struct census *census, json_t *checks)
         const char *hosts = cx_json_text_or_empty(census->flags, gaps[i].flag);
 
         if (hosts[0] != '\0')
-            cx_buffer_addf(&message, "%s%s go only to the log on %s: set %s in %s",
+            cx_buffer_addf(&message, "%s%s go only to the log on %s: set %s %s",
                            message.size > 0 ? "; " : "", gaps[i].alerts, hosts, gaps[i].action,
                            gaps[i].place);
     }
     if (fails[0] != '\0')
         cx_buffer_addf(&message,
-                       "%sa receiver does not work on %s: run sudo caxton alerts test there",
+                       "%sa receiver does not work on %s: run sudo caxton alerts test NAME there",
                        message.size > 0 ? "; " : "", fails);
     if (lone_sender != NULL)
         cx_buffer_addf(&message, "%s%s", message.size > 0 ? "; " : "", lone_sender);

@@ -131,13 +131,14 @@ static void add_silences(cx_buffer *out, bool wraps, const json_t *silences)
     json_array_foreach (silences, at, silence) {
         CX_AUTO(cx_free) char *until = minute_of(silence, "ends_at");
         const char *subject = cx_json_text_or_empty(silence, "subject");
+        const char *reason = cx_json_text_or_empty(silence, "reason");
 
         cx_buffer_add_text(out, at == 0 ? "\nSilences:\n" : "");
         add_wrapped(out, wraps, 2,
-                    cx_format("%s%s%s until %s, by %s: %s (%s)",
+                    cx_format("%s%s%s until %s, by %s%s%s (%s)",
                               cx_json_text_or_empty(silence, "name"), subject[0] != '\0' ? " " : "",
                               subject, until, cx_json_text_or_empty(silence, "owner"),
-                              cx_json_text_or_empty(silence, "reason"),
+                              reason[0] != '\0' ? ": " : "", reason,
                               cx_json_text_or_empty(silence, "id")));
     }
 }

@@ -13,6 +13,7 @@ enum { MEMBERS_MS = 3000 };
 
 struct names {
     cx_list alerts;
+    cx_list of_check; /* the alerts on the check that was typed: the status names checks */
     cx_list hosts;
     cx_list subjects;    /* hosts, services and the cluster */
     bool is_about_host;  /* the alert that was typed */
@@ -23,6 +24,7 @@ struct names {
 static void free_names(struct names *names)
 {
     cx_list_free(&names->alerts);
+    cx_list_free(&names->of_check);
     cx_list_free(&names->hosts);
     cx_list_free(&names->subjects);
 }
@@ -58,6 +60,8 @@ static void add_from_files(const cx_config *config, const char *typed, struct na
         cx_check_kind kind = cx_check_named(rules.items[i].condition.name);
 
         cx_list_add(&names->alerts, rules.items[i].name);
+        if (strcmp(rules.items[i].condition.name, typed) == 0)
+            cx_list_add(&names->of_check, rules.items[i].name);
         if (strcmp(rules.items[i].name, typed) == 0 && kind != CX_CHECKS)
             names->is_about_host = strcmp(cx_checks[kind].scope, "node") == 0;
     }
@@ -125,6 +129,10 @@ bool health_check_names(const cx_run *run, const cx_config *config,
         if (cx_list_has(&names.subjects, name)) {
             cx_fail(err, CX_NOT_FOUND, "%s is a subject, not an alert", name);
             return cx_hint(err, "did you mean caxton %s '*' %s?", run->command->name, name);
+        }
+        if (names.has_all_alerts && names.of_check.count == 1) {
+            cx_fail(err, CX_NOT_FOUND, "%s is a check, not an alert", name);
+            return cx_hint(err, "did you mean %s?", names.of_check.items[0]);
         }
         if (names.has_all_alerts || find_nearest(&names.alerts, name) != NULL)
             return refuse_name("alert", name, &names.alerts, "caxton config policy alerts", err);

@@ -125,13 +125,18 @@ bool health_try_action(const cx_config *config, const json_t *policy, const char
     return true;
 }
 
+static const char *action_name(const cx_run *run)
+{
+    return run->arg_count > 0 ? run->args[0] : "page_oncall";
+}
+
 /* *result stays NULL when no watcher runs. `policy` NULL: the watcher's own. */
 static bool try_in_watcher(const cx_run *run, const cx_config *config, const json_t *policy,
                            json_t **result, cx_err *err)
 {
     CX_AUTO(cx_json_free)
     json_t *request = json_pack("{s:s, s:o, s:b, s:O*}", "command", "test_action", "action",
-                                cx_json_text(run->args[0]), "dry_run", 1, "policy", policy);
+                                cx_json_text(action_name(run)), "dry_run", 1, "policy", policy);
 
     /* A dry run first: a watcher that hangs is not waited for as long as a slow receiver. */
     if (!cx_watcher_ask(config->run_dir, request, cx_timeout_or(run, ANSWER_MS), result, err))
@@ -170,7 +175,7 @@ static bool test_action(cx_run *run, const void *parsed, cx_err *err)
         return false;
     is_by_watcher = result != NULL;
     if (!is_by_watcher &&
-        !health_try_action(config, policy, run->args[0], run->dry_run, &log, &result, err))
+        !health_try_action(config, policy, action_name(run), run->dry_run, &log, &result, err))
         return false;
     json_object_set_new(result, "by_watcher", json_boolean(is_by_watcher));
     json_object_set_new(result, "warning", cx_json_text(find_warning(result, is_by_watcher)));
@@ -180,8 +185,7 @@ static bool test_action(cx_run *run, const void *parsed, cx_err *err)
 
 const cx_command health_test_action = {
     .name = "test-action",
-    .arguments = "NAME",
-    .arguments_min = 1,
+    .arguments = "[NAME]",
     .arguments_max = 1,
     .summary = "send a test alert to one receiver, then resolve it",
     .description =
@@ -191,7 +195,7 @@ const cx_command health_test_action = {
         "sends real alerts. Without a watcher this command sends it, and `warning` says so. An "
         "action of type log notifies nobody: `delivered` is false. If the mail server refuses a "
         "recipient, `refused` says why, and the exit status is 1. The NAME `heartbeat` calls the "
-        "heartbeat once, unless an action has that name.",
+        "heartbeat once, unless an action has that name. The default is page_oncall.",
     .options = options,
     .options_size = sizeof(struct test_options),
     .changes = true,

@@ -237,7 +237,7 @@ static void check_delivery(const watch_self *watch, const json_t *member, json_t
     if (facts.has_outage && !watch_outbox_has_failed_recently(watch->outbox))
         cx_judge_as(&watch->policies.policy, about, NULL, "", CX_HEALTH_CRITICAL,
                     "that host can't reach a receiver, so other hosts send its alerts: run sudo "
-                    "caxton alerts test there",
+                    "caxton alerts test NAME there",
                     checks);
     else if (!facts.has_outage)
         cx_judge_as(&watch->policies.policy, about, NULL, "", CX_HEALTH_OK,

@@ -81,7 +81,7 @@ static bool check_integrity(const struct compaction *compaction, cx_err *err)
     if (strcmp(answer, "ok") == 0)
         return true;
     cx_fail(err, CX_CORRUPT, "database %s: %s", compaction->path, answer);
-    return cx_hint(err, "it was not touched; sudo caxton restore brings a backup back");
+    return cx_hint(err, "it was not touched; sudo caxton restore --latest brings a backup back");
 }
 
 static int64_t size_of(const char *path)
