@@ -155,6 +155,12 @@ has_received() { # PATH [PATTERN]
     jq -se --arg path "$1" --arg pattern "${2-}" 'any(.path == $path and (tojson | test($pattern)))' "$HOOKED/received"
 }
 
+# verify_sender NAME: checks the shop's certificate of that host against the revocation list of node-3.
+verify_sender() {
+    local certs=$MACHINES/node-3/etc/caxton/certs
+    openssl verify -crl_check -CAfile "$certs/ca.crt" -CRLfile "$certs/crl.pem" "$MACHINES/$1/etc/caxton-senders/shop/service.crt"
+}
+
 has_rebooted() { # NAME PID_BEFORE
     [[ $(<"$MACHINES/$1.pid") != "$2" ]] && is_up "$1"
 }

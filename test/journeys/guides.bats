@@ -30,7 +30,7 @@ setup_file() {
         runuser -u postgres -- createdb shop'
     sql node-1 'CREATE TABLE orders AS SELECT generate_series(1, 1000)'
     make_cluster 3
-    as_user node-1 "echo $HOOK/page >notify.url; echo $HOOK/beat >heartbeat.url; echo 'correct horse' >passphrase
+    as_user node-1 "umask 077; echo $HOOK/page >notify.url; echo $HOOK/beat >heartbeat.url; echo 'correct horse' >passphrase
         ssh-keygen -q -t ed25519 -N '' -f first-key; cat first-key.pub" | allow_key
     follow node-1 doc/first-cluster.md "In a script" 1 "$STORAGE; s/backup-key/first-key/" >&2
 }
@@ -291,7 +291,13 @@ setup_file() {
     typed node-1 "Another host" | jq -r .token | as_user node-5 'timeout 300 sudo caxton bootstrap --token-file -'
     hand_over node-5 cx.password
     as_user node-5 "$(block doc/shared-store.md "Set it up" && block doc/shared-store.md "The nodes")"
+    on node-5 install -D -m 644 /dev/stdin /etc/caxton/services/shop.yaml <<<'certificate: {sends_to: [webhooks], reload: ["true"]}'
+    as_user node-1 'sudo caxton security token create --service shop --sends-to webhooks' | jq -r .token |
+        as_user node-5 'sudo caxton security certify shop --token-file -'
     typed node-1 "Remove a node" 1 s/node-3/node-5/
+    run ! verify_sender node-5
+    assert_output --partial "certificate revoked"
+    verify_sender node-2
     power_off node-5
     typed node-1 "A new gossip key"
     typed node-1 "Check it"
@@ -299,14 +305,11 @@ setup_file() {
 }
 
 @test "guides: certificates" {
-    local unused serial
     begin_guide certificates
-    unused=$(on_all 'openssl x509 -in /etc/caxton-senders/shop/service.crt -noout -serial' | cut -d= -f2)
     typed node-1 "A certificate for a service" 1
     typed node-1 "A certificate for a service" 2
     certify_shop "A certificate for a service" 3
     typed node-1 "Check it"
-    for serial in $unused; do as_user node-1 "sudo caxton security revoke --serial $serial"; done
     typed node-1 "Replace the CA"
     renew_kit
     copy_certificate node-1 node-2

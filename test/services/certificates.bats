@@ -69,6 +69,27 @@ company_signs() {
     assert_error token_used
 }
 
+@test "certify: the CA knows the host of each key, and a new authority waits only for the latest key of a host" {
+    local other latest
+    serve
+    token --service shop --san shop.internal --hosts 2 >shop.token
+    sed 's/node_id: one/node_id: two/' "$CX_CONFIG" >etc/two.yaml
+    other=$(cx-ca certify shop --token-file shop.token --config etc/two.yaml | jq -r .serial)
+    rm -r shop
+    cx-ca certify shop --token-file shop.token
+    rm -r shop
+    latest=$(cx-ca certify shop --approve | jq -r .serial)
+    cx-ca authority add
+    run --separate-stderr cx-ca authority status
+    assert_json "[.remaining[] | select(.kind == \"service\").serial] == ([\"$other\", \"$latest\"] | sort)" true
+
+    cx-ca authority switch
+    cx-ca refresh --services
+    run --separate-stderr cx-ca list
+    validate_schema cx-ca-list
+    assert_json '[.certificates[] | select(.kind == "service").kept_on]' '["two","one","one","one"]'
+}
+
 @test "refresh: renews in time with the approved names, and repeats a reload that failed" {
     run --separate-stderr cx-ca refresh --services
     assert_json '.certificates[0].status' not_approved

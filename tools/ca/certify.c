@@ -1,5 +1,6 @@
 /* certify: the first certificate of a described service, or one with other names. The description only
  * asks for names. A token approves them, or an operator who has the CA's key. */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/io.h"
@@ -50,7 +51,7 @@ static bool fail_unapproved(const char *service, const ca_holder *holder, cx_err
 }
 
 static bool ask_with_token(const ca_source *source, const cx_token *token, const char *service,
-                           ca_holder *holder, cx_err *err)
+                           const char *node_id, ca_holder *holder, cx_err *err)
 {
     CX_AUTO(cx_free) char *names = cx_sans_text(&holder->names);
     CX_AUTO(cx_free) char *agents = cx_sans_agents_text(&holder->names);
@@ -58,7 +59,7 @@ static bool ask_with_token(const ca_source *source, const cx_token *token, const
     CX_AUTO(cx_json_free) json_t *body = NULL, *answer = NULL;
     const char *pem;
 
-    if (!cx_csr_make(holder->key, service, &request, err))
+    if (!cx_csr_make(holder->key, node_id, &request, err))
         return false;
     body = json_pack("{s:s, s:s, s:s, s:s, s:s*, s:s}", "token_id", token->id, "secret",
                      token->secret, "service", service, "names", names, "sends_to", agents,
@@ -69,7 +70,8 @@ static bool ask_with_token(const ca_source *source, const cx_token *token, const
            cx_cert_check_key(holder->cert, "the CA's answer", holder->key, holder->key_path, err);
 }
 
-static bool sign_here(const ca_source *source, const char *service, ca_holder *holder, cx_err *err)
+static bool sign_here(const ca_source *source, const char *service, const char *node_id,
+                      ca_holder *holder, cx_err *err)
 {
     CX_AUTO(ca_leaf_request_free) ca_leaf_request leaf_request = {0};
     CX_AUTO(ca_store_close) ca_store *store = NULL;
@@ -80,6 +82,7 @@ static bool sign_here(const ca_source *source, const char *service, ca_holder *h
         !ca_store_open(source->run, source->options, &store, err))
         return false;
     ca_leaf_request_bind(&leaf_request, store);
+    snprintf(store->kept_on, sizeof store->kept_on, "%s", node_id);
     return ca_leaf_make(store, holder->key, &leaf_request, "issued", false, &holder->cert, &is_new,
                         err);
 }
@@ -100,7 +103,7 @@ static bool is_certified(const ca_source *source, const ca_holder *holder)
 
 /* The key is written first, so that an interrupted run can use its token again. */
 static bool get_certificate(const ca_source *source, const cx_token *token, const char *service,
-                            ca_holder *holder, cx_err *err)
+                            const char *node_id, ca_holder *holder, cx_err *err)
 {
     if (is_certified(source, holder))
         return true;
@@ -109,8 +112,8 @@ static bool get_certificate(const ca_source *source, const cx_token *token, cons
     if (holder->dry_run)
         return true;
     if (ca_holder_make_key(holder, err) &&
-        (source->url != NULL ? ask_with_token(source, token, service, holder, err)
-                             : sign_here(source, service, holder, err)))
+        (source->url != NULL ? ask_with_token(source, token, service, node_id, holder, err)
+                             : sign_here(source, service, node_id, holder, err)))
         return true;
     if (err->code == CX_REVOKED)
         cx_hint(err, "remove %s and run this again: it makes a new key", holder->key_path);
@@ -147,7 +150,7 @@ static bool certify_service(cx_run *run, const void *parsed, cx_err *err)
                cx_hint(err, "--force replaces it");
     if (holder.cert != NULL && !option->force && !ca_holder_check_identity(&holder, err))
         return false;
-    if (!get_certificate(&source, &token, name, &holder, err) ||
+    if (!get_certificate(&source, &token, name, config->node_id, &holder, err) ||
         !ca_holder_write_trust(&holder, &source, err) ||
         (holder.cert != NULL && !ca_holder_write_cert(&holder, &source, err)) ||
         !ca_holder_reload(&holder, config->node_id, err))

@@ -12,13 +12,16 @@
 
 /* A node has one key. A person or a service may have one on each host. Once the old authority has expired (?2), a node
  * counts also with an expired certificate: it needs that authority to read its agents and settings. */
-static const char LATEST_CERTIFICATES[] =
+static const char LATEST_CERTIFICATES[] = CA_WITH_KEPT
     "SELECT kind, name, serial, key_sha256, not_after_ms, certificate_pem FROM issued i "
+    "LEFT JOIN kept k USING (uri, key_sha256) "
     "WHERE (not_after_ms > ?1 OR (?2 AND kind = 'node')) "
     "AND serial NOT IN (SELECT serial FROM revoked) "
     "AND NOT (kind = 'node' AND name = '" CX_CA_SERVER_NAME "') "
-    "AND NOT EXISTS (SELECT 1 FROM issued n WHERE n.uri = i.uri AND n.rowid > i.rowid "
-    "AND (i.kind = 'node' OR n.key_sha256 = i.key_sha256)) ORDER BY kind, name, serial";
+    "AND NOT EXISTS (SELECT 1 FROM issued n LEFT JOIN kept nk USING (uri, key_sha256) "
+    "WHERE n.uri = i.uri AND n.rowid > i.rowid "
+    "AND (i.kind = 'node' OR n.key_sha256 = i.key_sha256 OR nk.node_id = k.node_id)) "
+    "ORDER BY kind, name, serial";
 
 enum { KIND, NAME, SERIAL, KEY, NOT_AFTER, PEM };
 

@@ -28,12 +28,14 @@ static const cx_option options[] = {
 
 /* A newer certificate of the same identity that isn't revoked makes one superseded. */
 #define SELECT_ROWS                                                                            \
+    CA_WITH_KEPT                                                                               \
     "SELECT i.serial, i.kind, i.name, i.role, i.uri, i.how, i.not_before_ms, i.not_after_ms, " \
     "i.issued_at_ms, r.revoked_at_ms, r.reason, EXISTS (SELECT 1 FROM issued n WHERE n.uri = " \
     "i.uri "                                                                                   \
     "AND n.not_after_ms > i.not_after_ms AND n.serial NOT IN (SELECT serial FROM revoked)), "  \
-    "i.certificate_pem "                                                                       \
-    "FROM issued i LEFT JOIN revoked r ON r.serial = i.serial "
+    "i.certificate_pem, k.node_id "                                                            \
+    "FROM issued i LEFT JOIN kept k USING (uri, key_sha256) "                                  \
+    "LEFT JOIN revoked r ON r.serial = i.serial "
 static const char BY_NAME[] = SELECT_ROWS "ORDER BY i.kind, i.name, i.issued_at_ms, i.serial";
 
 /* Nodes, and services that came by a token, have checks on their own hosts. A certificate for up to a day is meant to end.
@@ -62,7 +64,8 @@ enum {
     REVOKED_AT,
     REASON,
     SUPERSEDED,
-    PEM
+    PEM,
+    KEPT_ON
 };
 
 static const char *status_of(cx_statement *row, int64_t now_ms)
@@ -111,6 +114,8 @@ static json_t *describe_row(cx_statement *row, int64_t now_ms)
     if (is_owner)
         json_object_set_new(item, "owner", json_true());
     put_agents(item, row);
+    if (!cx_column_is_null(row, KEPT_ON))
+        json_object_set_new(item, "kept_on", cx_json_text(cx_column_text(row, KEPT_ON)));
     json_object_set_new(item, "not_before", cx_json_time(cx_column_int(row, NOT_BEFORE)));
     json_object_set_new(item, "not_after", cx_json_time(not_after_ms));
     json_object_set_new(item, "days_left",

@@ -102,7 +102,7 @@ bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, 
     CX_AUTO(cx_list_free) cx_list sans = {0};
     ca_token_claim claim = {.sans = &sans};
     const char *csr, *names = "", *agents = NULL;
-    char unused_name[CX_ID_SIZE];
+    char node_id[CX_ID_SIZE];
     bool changed;
 
     if (!cx_json_only_keys(body, "certify", keys, err) ||
@@ -115,8 +115,10 @@ bool serve_certify(const serve_self *self, ca_store *store, const json_t *body, 
         !cx_check_id("service", claim.service, err) ||
         (names[0] != '\0' && !cx_sans_add(&sans, names, err)) ||
         (agents != NULL && !cx_sans_add_agents(&sans, agents, err)) ||
-        !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, unused_name, err))
+        !cx_csr_parse(cx_bytes_of(csr), "csr_pem", &key, node_id, err))
         return false;
+    if (strcmp(node_id, claim.service) != 0) /* a request of 0.3.0 names the service instead */
+        memcpy(store->kept_on, node_id, strlen(node_id) + 1);
     if (!ca_token_spend(store, &claim, key, self->option->validity_ms, &cert, &changed, err)) {
         audit_refusal(store, "certify_refused", claim.service, err);
         return false;

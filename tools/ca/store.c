@@ -154,6 +154,8 @@ static json_t *audit_fields(const ca_store *store, X509 *cert, const cx_identity
         json_object_set_new(fields, "owner", json_true());
     if (identity->is_sender)
         json_object_set_new(fields, "sends_to", cx_json_texts(&agents));
+    if (store->kept_on[0] != '\0')
+        json_object_set_new(fields, "kept_on", json_string(store->kept_on));
     if (store->peer[0] != '\0')
         json_object_set_new(fields, "from", cx_json_text(store->peer));
     return fields;

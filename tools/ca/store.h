@@ -30,8 +30,16 @@ typedef struct ca_store {
     int64_t now_ms; /* read once, so that all of a command has one time */
     bool dry_run;
     int lock;
-    char peer[64]; /* who asked over the network, for the audit log; "" for a command */
+    char peer[64];            /* who asked over the network, for the audit log; "" for a command */
+    char kept_on[CX_ID_SIZE]; /* the node whose host has the key that is certified; "": unknown */
 } ca_store;
+
+/* Begins a query that has the table `kept`: the node that has each key of a service. A key of several hosts is left out. */
+#define CA_WITH_KEPT                                                                       \
+    "WITH kept (uri, key_sha256, node_id) AS ("                                            \
+    "SELECT json_extract(line, '$.uri'), json_extract(line, '$.key_sha256'), "             \
+    "json_extract(line, '$.kept_on') AS host FROM audit WHERE instr(line, '\"kept_on\"') " \
+    "GROUP BY 1, 2 HAVING count(DISTINCT host) = 1) "
 
 typedef struct ca_key_options {
     ca_place_options place;
