@@ -1,7 +1,7 @@
 # ansible: what the journeys of doc/ansible.md load. The controller is this host, in the machines' network, and logs in as ops by ssh.
 # $CX_ANSIBLE_BIN: a directory with another ansible-playbook.
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # bats sets output
+# shellcheck disable=SC2034,SC2154 # the journeys use page; bats sets output
 
 load journey
 
@@ -14,7 +14,7 @@ begin_controller() {
     mkdir -p "$CONTROLLER"/{build,share}
     cp -r "$CX_ROOT/share/ansible" "$CONTROLLER/share/"
     cp "$PACKAGE" "$CONTROLLER/build/cx_0_all.deb"
-    (cd "$CONTROLLER" && bash -ec "$(block "$page" "The first run" 1)")
+    (cd "$CONTROLLER" && bash -ec "$(block doc/ansible.md "The first run" 1)")
     ssh-keygen -q -t ed25519 -N '' -f "$CONTROLLER/key"
     printf 'Host node-%s.example.com\nHostName 10.0.0.%s\n' {1,1,2,2,3,3} >"$CONTROLLER/ssh"
     printf '%s\n' 'Host *' 'User ops' "IdentityFile $CONTROLLER/key" "UserKnownHostsFile $CONTROLLER/known" \
