@@ -128,7 +128,7 @@ try_directory() {
     until [[ -e $existing ]]; do existing=$(dirname "$existing"); done
     ((EUID != 0)) || set_run_as_user "$(stat -c %u:%g "$(cx-config get data_dir --raw)")"
     if [[ -z $(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit 2>/dev/null) ]] && ! belongs_to_others "$1"; then
-        "${run_as[@]}" test -x "$existing" -o -e "$1" || refuse cant_create "the node's user can't enter $existing"
+        "${run_as[@]}" [ -x "$existing" -o -e "$1" ] || refuse cant_create "the node's user can't enter $existing"
         run_as=()
     fi
     probe=$("${run_as[@]}" mktemp -d -p "$existing" 2>/dev/null) || refuse cant_create "the node can't write to $1: name a new directory, such as /srv/backups"
