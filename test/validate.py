@@ -100,14 +100,16 @@ def main():
     new.write_text(f"{server.getsockname()[1]}\n")
     os.replace(new, file)
     asked = time.monotonic()
+    is_leaving = False  # from then on, the file is that of the next validator
     while True:
         try:
             connection, _ = server.accept()
         except TimeoutError:
-            if not file.exists():
+            if is_leaving or not file.exists():
                 return
             if time.monotonic() - asked > IDLE_SECONDS:
                 file.unlink(missing_ok=True)  # and one more second for those who have read it
+                is_leaving = True
             continue
         with connection:
             connection.settimeout(30)
