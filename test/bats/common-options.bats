@@ -284,7 +284,7 @@ assert_last() {
             | "\($command) --\(.name) \($first) --\(.name) \($second)"')
     done
     for path in $(all_scripts); do
-        for name in $("$path" --help | sed -nE 's/^  (--[a-z-]+) [A-Z][^ ,]* .*/\1/p' | grep -vxE -- '--(tag|config)'); do
+        for name in $("$path" --help | sed -nE '/may be repeated/d; s/^  (--[a-z-]+) [A-Z][^ ,]* .*/\1/p' | grep -vxE -- '--(tag|config)'); do
             output=$("$path" --help "$name" 1 "$name=2" 2>&1) || true
             [[ $output == *"$name is given twice"* ]] || fail "$path $name: $output"
             count=$((count + 1))
@@ -299,6 +299,9 @@ assert_last() {
         procedure "option+=([$name]=default)" 'parse_options "$@"' "echo \${option[$name]}"
         assert_equal "$("$small" "--$name" a "--$name=b,c" "--$name=")" a,b,c
     done
+    # shellcheck disable=SC2016 # a line of that script
+    procedure 'option+=([path]="") repeating_option=path' 'parse_options "$@"' 'echo "${repeated_values[@]}"'
+    assert_equal "$("$small" --path a --path=b,c)" "a b,c"
     run -0 --separate-stderr caxton rolling-run --dry-run --without node-1 --without node-2 -- true
     assert_equal "$(jq -sc 'map(.node_id // empty) | unique' <<<"$output")" '["node-3"]'
     run -64 caxton rolling-restart --service shop --service ship --dry-run
