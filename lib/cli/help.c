@@ -166,9 +166,9 @@ char *cx_cli_typed(const char *program, const char *command)
     const char *row = find_row(program);
     size_t size = row != NULL ? strcspn(row, "=") : 0;
 
-    if (row == NULL || strncmp(own, row, size) != 0 || (own[size] != ' ' && own[size] != '\0'))
-        return CX_TAKE(own);
-    return cx_format("%s%s", row + size + 1, own + size);
+    if (row != NULL && strncmp(own, row, size) == 0 && (own[size] == ' ' || own[size] == '\0'))
+        return cx_format("%s%s", row + size + 1, own + size);
+    return CX_TAKE(own);
 }
 
 const char *cx_cli_speaker(const char *program)
