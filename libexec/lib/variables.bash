@@ -34,7 +34,7 @@ repeated_values=()
 export -n dash_at="" dash_key="" # where in script_arguments a `-` stands for ids, and of which option; see take_ids
 export -n reply=""               # see ask
 declare -A id_kind_of=()         # see again.bash
-export -n script_arguments option given bare_value repeated_values arguments dry id_form id_kind_of
+export -n script_arguments option given bare_value repeated_values arguments dry id_form typed_name id_kind_of
 
 # ---- the run and the step under way (journal.bash)
 

@@ -381,7 +381,7 @@ has_backup() {
 
     as_user node-1 'sudo caxton on-node node-2 -- touch /root/stepped'
     [[ -e $MACHINES/node-2/root/stepped ]]
-    as_user node-1 "$(advice_of node-1 backup_age) --from -" <<<'backup: {destinations: [{type: local, path: /srv/backups}]}'
+    as_user node-1 "$(advice_of node-1 backup_age) --yes --storage /srv/backups"
     for name in node-{1,2}; do
         wait_until 60 on "$name" systemctl start --no-block cx-backup.service
     done
