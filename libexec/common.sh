@@ -114,10 +114,11 @@ integer() {
 # ---- waiting
 
 # poll SECONDS COMMAND…: waits until COMMAND succeeds. False when it has not done so after SECONDS.
+# COMMAND runs in a subshell. Else a signal's trap could run inside its redirection, and the script would end without a word.
 poll() {
     local deadline=$((SECONDS + $1)) pause_ms=20
     shift
-    until "$@" >/dev/null 2>&1; do
+    until ("$@") >/dev/null 2>&1; do
         ((SECONDS < deadline)) || return 1
         sleep "${pause_ms}e-3"
         ((pause_ms >= 200)) || pause_ms=$((pause_ms + 20))
