@@ -222,7 +222,7 @@ static bool merge_sections(section base, section addition, const char *name, siz
 
 /* ---- documents */
 
-static bool read_document(merge_input input, cx_conf **conf, cx_list *lines, section *whole,
+static bool read_document(merge_input input, cx_conf **conf, cx_list *lines, section *document,
                           cx_err *err)
 {
     CX_AUTO(cx_conf_errors_free) cx_conf_errors errors = {0};
@@ -244,7 +244,7 @@ static bool read_document(merge_input input, cx_conf **conf, cx_list *lines, sec
         rest += *rest == '\r';
         rest += *rest == '\n';
     }
-    *whole = make_section(root, lines, 0, lines->count);
+    *document = make_section(root, lines, 0, lines->count);
     return true;
 }
 
