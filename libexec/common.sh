@@ -163,8 +163,10 @@ read_pid() {
 }
 
 # close_inherited: closes all descriptors except 0, 1 and 2. A daemon must not keep our locks and pipes open.
+# It also drops the mark by which a lock's guard finds and kills all that is left of a killed run (lib/lease/guarded.h).
 close_inherited() {
     local path fd
+    unset CX_RUN_ID
     for path in "/proc/$BASHPID/fd/"*; do
         fd=${path##*/}
         ((fd < 3 || fd == 255)) || exec {fd}>&- # bash uses 255 itself, and closes it

@@ -188,6 +188,23 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
     local-cluster restart node-1
 }
 
+@test "a node that was started under a lock outlives the lock's killed holder" {
+    up 1 --no-watch
+    # shellcheck disable=SC2016 # expanded there
+    start_daemon holder local-cluster exec node-1 -- cx-lock run work --ttl 6s -- bash -ec '
+        local-cluster stop node-1 settings; local-cluster start node-1 settings
+        setsid sleep 600 & echo $! $PPID >"$0"; wait' "$BATS_TEST_TMPDIR/pids"
+    wait_until 30 test -s "$BATS_TEST_TMPDIR/pids"
+    local worker holder follower
+    read -r worker holder <"$BATS_TEST_TMPDIR/pids"
+    follower=$(cut -d' ' -f1 "$CX_CLUSTER_DIR/node-1/run/settings.pid")
+
+    kill -KILL "$holder"
+
+    wait_until 30 is_gone "$worker" # the lock's guard has done its work
+    is_running "$follower"
+}
+
 @test "up with more nodes: the cluster grows" {
     up 2
     run --separate-stderr up 3
