@@ -287,11 +287,11 @@ int64_t cx_cron_previous(const cx_cron *cron, int64_t at_ms)
     return last_ms;
 }
 
-bool cx_cron_parse(const char *text, const char *timezone, cx_cron *cron, cx_err *err)
+bool cx_cron_parse(const char *text, const char *zone_name, cx_cron *cron, cx_err *err)
 {
     cx_cron parsed = {0};
 
-    if (!cx_zone_load(timezone, &parsed.zone, err))
+    if (!cx_zone_load(zone_name, &parsed.zone, err))
         return false;
     do {
         CX_AUTO(cx_free) char *line = cx_strndup(text, strcspn(text, ";"));

@@ -28,8 +28,8 @@ typedef struct cx_cron {
     cx_zone zone;
 } cx_cron;
 
-/* timezone NULL: the host's. CONFIG names the field that is wrong. A schedule that never comes is refused. */
-CX_MUST_CHECK bool cx_cron_parse(const char *text, const char *timezone, cx_cron *cron,
+/* zone_name NULL: the host's. CONFIG names the field that is wrong. A schedule that never comes is refused. */
+CX_MUST_CHECK bool cx_cron_parse(const char *text, const char *zone_name, cx_cron *cron,
                                  cx_err *err);
 /* The first planned time after after_ms. INT64_MAX: none within 40 years, which only a change of the zone's rules can cause. */
 int64_t cx_cron_next(const cx_cron *cron, int64_t after_ms);

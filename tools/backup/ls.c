@@ -30,7 +30,7 @@ static void add_mode(cx_buffer *out, const cx_tar_entry *tar)
     cx_buffer_add(out, &kinds[tar->kind], 1);
     for (int who = 2; who >= 0; who--) {
         mode_t bits = tar->mode >> (3 * who);
-        const char *last = (tar->mode & (S_ISVTX << who)) == 0 ? "-x" : who == 0 ? "Tt" : "Ss";
+        const char *last = ((tar->mode >> who) & S_ISVTX) == 0 ? "-x" : who == 0 ? "Tt" : "Ss";
 
         cx_buffer_addf(out, "%c%c%c", bits & 4 ? 'r' : '-', bits & 2 ? 'w' : '-', last[bits & 1]);
     }
