@@ -24,7 +24,7 @@ stream() {
 }
 
 # start_load FOLDER RATE WORD AGENT/NODE…: sends RATE messages a second to each AGENT through NODE, until end_load. While a
-# node is out of service, the messages for it wait.
+# node is out of service, the messages for it wait. The senders end with this shell, or a failed test would hang for an hour.
 start_load() {
     local folder=$1 rate=$2 word=$3 pair agent
     shift 3
@@ -34,7 +34,7 @@ start_load() {
     for pair; do
         agent=${pair%/*}
         stream "$agent" "$rate" "$word" "$folder/stop" "$folder/$agent.sent" |
-            cx-queue send - --node "${pair#*/}" --timeout 1h --json \
+            setpriv --pdeathsig TERM cx-queue send - --node "${pair#*/}" --timeout 1h --json \
                 >"$folder/$agent.results" 2>"$folder/$agent.errors" &
         load_pids+=($!)
     done

@@ -128,16 +128,16 @@ is_paged() {
 
 # services_are STATUS…: of the checks of node-1's postgresql, node-2's nginx and node-3's redis.
 services_are() {
-    [[ $({ on node-3 cx-health services --all --json || true; } | jq -r '[.checks[] | "\(.name) \(.status)"] | sort | join(", ")') == "$1" ]]
+    assert_equal "$({ on node-3 cx-health services --all --json || true; } | jq -r '[.checks[] | "\(.name) \(.status)"] | sort | join(", ")')" "$1"
 }
 
 @test "hosts: PostgreSQL, nginx and Redis of Debian are watched once their descriptions are copied, and the runbook starts them again" {
     local number names=("" postgresql nginx redis) packages=("" postgresql nginx redis-server) well
     well="nginx.backup_age ok, nginx.page ok, nginx.unit ok, postgresql.backup_age ok, postgresql.sql ok, postgresql.unit ok"
-    well+=", redis.backup_age ok, redis.port ok, redis.unit ok"
+    well+=", redis.answer ok, redis.backup_age ok, redis.port ok, redis.unit ok"
     for number in 1 2 3; do
         on "node-$number" systemctl stop cx-backup-services.timer # the next test says when
-        on "node-$number" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-download "${packages[number]}" >&2
+        on "node-$number" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-download "${packages[number]}" >/dev/null
         on "node-$number" cp "/usr/share/cx/services/${names[number]}.yaml" /etc/caxton/services/
     done
     wait_until 60 services_are "$well"
