@@ -243,6 +243,26 @@ static void a_leaving_node_shows_as_left_not_as_failed(void **state)
     }
 }
 
+static void a_new_tag_does_not_undo_a_leave(void **state)
+{
+    static const cx_gossip_tag tag = {"state", "drained"};
+
+    (void)state;
+    for (int64_t delay_ms = 0; delay_ms < 3000; delay_ms += 200) {
+        CX_AUTO(world_close) struct world *world = world_new(3, 7);
+
+        world_start_all(world);
+        must(world, world_wait(world, 8000, world_agrees));
+        world_input(world, 2, &(cx_gossip_event){.kind = CX_GOSSIP_ON_LEAVE, .ticket = 5});
+        world_run(world, delay_ms);
+        world_input(world, 2,
+                    &(cx_gossip_event){
+                        .kind = CX_GOSSIP_ON_TAGS, .set = &tag, .set_count = 1, .ticket = 6});
+        world_run(world, 60000);
+        must(world, all_see_the_last_one_left(world));
+    }
+}
+
 static void who_left_may_come_back(void **state)
 {
     CX_AUTO(world_close) struct world *world = world_new(3, 5);
@@ -803,6 +823,7 @@ int main(void)
         cmocka_unit_test(a_node_without_its_state_comes_back_too),
         cmocka_unit_test(a_paused_node_refutes_and_accuses_nobody),
         cmocka_unit_test(a_leaving_node_shows_as_left_not_as_failed),
+        cmocka_unit_test(a_new_tag_does_not_undo_a_leave),
         cmocka_unit_test(who_left_may_come_back),
         cmocka_unit_test(leaving_alone_takes_no_time),
         cmocka_unit_test(a_partition_has_a_majority_and_heals),

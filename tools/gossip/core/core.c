@@ -269,7 +269,9 @@ static void on_tags(cx_gossip *core, const cx_gossip_event *event)
         cx_out_answer(core, event->ticket, &err);
         return;
     }
-    changed = !cx_bytes_equal(cx_buffer_bytes(&meta), cx_member_meta(core->self));
+    /* Tags travel in an alive message, which would undo a leave: the node would end as failed. */
+    changed = core->leave.phase == CX_LEAVE_NO &&
+              !cx_bytes_equal(cx_buffer_bytes(&meta), cx_member_meta(core->self));
     if (changed)
         cx_rules_announce(core, cx_buffer_bytes(&meta));
     cx_out_answer(core, event->ticket, NULL)->changed = changed;
