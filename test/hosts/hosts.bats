@@ -173,6 +173,7 @@ END
     on node-3 redis-cli <<<$'set basket full\nsave' >&2
     for number in 1 2 3; do
         on "node-$number" systemctl start cx-backup-services.service || fail "$(on "node-$number" journalctl -n 20 -u cx-backup-services)"
+        on "node-$number" systemctl start cx-backup-services.timer
     done
     wait_until 90 dashboard_has '[.checks[] | select(.scope == "service" and (.message | startswith("last backup at")))] | length == 3'
     dashboard_has '.services == {postgresql: {"node-1": true}, nginx: {"node-2": true}, redis: {"node-3": true}}'
