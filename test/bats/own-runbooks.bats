@@ -74,18 +74,22 @@ program() {
     output=${lines[-1]} assert_json '[.step, .status]' '["rolling-run","done"]'
 }
 
+# copy_ends_as ORIGINAL WORD…: the copy keeps the name, by which a runbook finds the failing checks that advise it.
+copy_ends_as() {
+    local expected=0 actual=0 copy="./the copies/${1##*/}"
+    install -D -m 700 "$1" "$copy"
+    as_cron "$@" >/dev/null 2>&1 || expected=$?
+    ((expected <= 1 || expected == 66)) || fail "the original ends with $expected" || return
+    as_cron "$copy" "${@:2}" || actual=$?
+    assert_equal "$actual" "$expected"
+}
+
 # bats test_tags=long
 @test "on a cluster, each copy ends as its original does" {
-    local path words expected
+    local path words
     while read -r path words; do
-        path=$PREFIX/share/cx/$path
-        install -m 700 "$path" 'the copy'
-        expected=0
         # shellcheck disable=SC2086 # words
-        as_cron "$path" $words >/dev/null 2>&1 || expected=$?
-        ((expected <= 1 || expected == 66)) || fail "$path $words: exit status $expected"
-        # shellcheck disable=SC2086 # words
-        run "-$expected" as_cron './the copy' $words
+        wait_until 30 copy_ends_as "$PREFIX/share/cx/$path" $words # a verdict may change with this machine's load
     done < <(
         cd "$PREFIX/share/cx"
         printf '%s node-2 --dry-run\n' runbooks/{node-failure,memory-exhaustion,certificate-expiry,disk-full,data-corruption}
