@@ -54,7 +54,7 @@ deploy_echo() { # ID [MORE]
     deploy "$1" "{\"id\": \"$1\", \"protocol\": \"lines\", \"command\": [\"cat\"], \"capabilities\": [\"copy\"]${2:+, $2}}"
 }
 
-# keeps_to_its_own AGENT: through node-1, wherever the agent runs.
+# keeps_to_its_own AGENT [STATUS]: through node-1, wherever the agent runs. STATUS answers other content under its own id.
 keeps_to_its_own() {
     local to="\"receiver\": \"$1\"" id
     wait_until 30 answers adam "{$to, \"message_id\": \"$1-adam\", \"content\": \"secret\"}"
@@ -63,7 +63,7 @@ keeps_to_its_own() {
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .reply]' '["done","mine"]'
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"again\"}" 10s
-    assert_equal "$(http_status)" 409
+    assert_equal "$(http_status)" "${2:-409}"
     run post shop "{$to, \"message_id\": \"$1-1\", \"content\": \"mine\"}" 10s
     assert_json '[.status, .duplicate, .reply]' '["done",true,"mine"]'
     id=$(post shop "{$to, \"content\": {\"n\": 1.50}}" | jq -r .message_id)
@@ -249,5 +249,5 @@ is_shut_out() {
 
     run on 2 post shop '{"receiver": "echo"}'
     assert_equal "$(http_status)" 403
-    keeps_to_its_own echo
+    keeps_to_its_own echo 200 # that node takes other content for a repetition
 }
