@@ -300,7 +300,7 @@ return_without_follower() {
     on 3 cx-backup run >backup 2>errors &
     local-cluster start node-3 settings
     wait $!
-    [[ -d new && ! -e old ]]
+    [[ -e new/local/node-3/repo.json && ! -e old/local/node-3/repo.json ]] # the follower has put recovery records into both
     local-cluster stop node-3 settings
     run --separate-stderr on 3 cx-backup run
     assert_success
