@@ -273,7 +273,7 @@ by_store() {
 
 # store_url: of this test's own PostgreSQL, which the first call starts and end_daemons ends.
 store_url() {
-    local folder=$BATS_TEST_TMPDIR/.store
+    local folder=${BATS_TEST_TMPDIR:?a store belongs to one test}/.store
     if [[ ! -d $folder ]]; then
         ln -sfn "$(mktemp -d /tmp/cx-test-store-XXXXXX)" "$folder"
         CX_POSTGRES_TEMPLATE=$BATS_RUN_TMPDIR/postgres store up "$CX_NETWORK.250" "$(free_port)" "$(free_port)" >"$folder.url"
