@@ -20,13 +20,14 @@ teardown() {
     mkdir -m 777 "$ledgers"
     install -m 666 /dev/null "$ledgers/done.ndjson"
     install -m 666 /dev/null "$ledgers/beats.ndjson"
+    install -m 666 /dev/null "$ledgers/put_off.ndjson"
     eval "$(local-cluster env node-1)"
     jq -n --arg witness "$CX_ROOT/test/chaos/witness" --arg ledgers "$ledgers" '{id: "roams", command: [$witness, "agent"],
         placement: "any", env: {LEDGERS: $ledgers}, write: [$ledgers], limits: {in_flight: 32}}' | cx-agents deploy - --wait 60s
     host=$(cx-agents show roams | jq -r .node_id)
     # Its process stands still, so the first messages are in flight and the others wait.
     kill -STOP "$(cx-agents show roams --node "$host" | jq .pid)"
-    jq -nc 'range(10000) | {receiver: "roams", message_id: "m-\(.)"}' | cx-queue send - --node "$host" --timeout 5m >/dev/null
+    jq -nc 'range(10000) | {receiver: "roams", message_id: "m-\(.)", content: {laters: 0}}' | cx-queue send - --node "$host" --timeout 5m >/dev/null
     [[ $(cx-queue stats --node "$host" | jq '.total | .queued + .in_flight') == 10000 ]]
 
     read -r destroyed _ </proc/uptime
