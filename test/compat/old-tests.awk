@@ -23,7 +23,7 @@ FILENAME == ARGV[1] {
     name = substr(name, 1, length(name) - length(skip))
     seen[name] = 1
     show_output = 0
-    if (/^ok/ && (skip != "" || !(name in listed)))
+    if (/^ok/ && (skip != "" || !(name in listed) || listed[name] ~ /\(depends on the load\)$/))
         report(1, name skip)
     else if (/^ok/)
         report(0, name " (passes, but is listed)")
