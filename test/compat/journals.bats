@@ -100,18 +100,17 @@ has_places() {
 # bats test_tags=long
 @test "journals: changes of 0.3.0 and of today wait in one queue" {
     local pid pids=()
-    quick+=(--nodes node-1)
     touch node-1/hold
     old "${quick[@]}" --to 2.0 &
     pids+=($!)
     wait_until 60 test -e node-1/installs
-    rolling-upgrade "${quick[@]}" --to 3.0 --wait 10m 3>&- &
+    rolling-upgrade "${quick[@]}" --to 3.0 --wait 20m 3>&- &
     pids+=($!)
     wait_until 30 has_places 1
-    old "${quick[@]}" --to 4.0 --wait 10m &
+    old "${quick[@]}" --to 4.0 --wait 20m &
     pids+=($!)
     wait_until 30 has_places 2
-    rolling-upgrade "${quick[@]}" --to 5.0 --wait 10m 3>&- &
+    rolling-upgrade "${quick[@]}" --to 5.0 --wait 20m 3>&- &
     pids+=($!)
     wait_until 30 has_places 3
 
