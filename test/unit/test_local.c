@@ -91,7 +91,7 @@ static void messages_are_bounded_and_complete(void **state)
         if (rows[i].is_line && cx_local_read_request(local, 0, &json, &err))
             assert_int_equal(json_array_size(json), 1);
         if (!rows[i].is_line && cx_local_read_rest(local, 0, &text, &err))
-            assert_string_equal(text.data, rows[i].text);
+            assert_string_equal((const char *)text.data, rows[i].text);
         assert_int_equal(err.code, rows[i].code);
     }
 }
