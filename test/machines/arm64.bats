@@ -13,10 +13,10 @@ setup() {
     make_node
 }
 
-# on_arm64 TOOL ARGUMENT…
+# on_arm64 TOOL ARGUMENT…: as $user, or root.
 on_arm64() {
     "$CX_ROOT/scripts/in-debian" "$DEBIAN" env CX_CONFIG="$CX_CONFIG" CX_SHARE="$CX_ROOT/share" \
-        qemu-aarch64 "build-arm64-$DEBIAN/$1" "${@:2}"
+        setpriv --reuid "${user:-root}" qemu-aarch64 "build-arm64-$DEBIAN/$1" "${@:2}"
 }
 
 create_on_arm64() {
@@ -49,7 +49,10 @@ is_restored() {
     assert_json .type incremental
 
     restore --latest --target "$BATS_TEST_TMPDIR/here" >&2
-    on_arm64 cx-restore run --quiet --repo "$repo" --identity "$identity" --trusted-key "$trusted" --latest \
+    # Root would start the program again to read the databases, and under qemu-user it can't start one for arm64.
+    chmod go+x "$BATS_RUN_TMPDIR"
+    chown -R nobody "$BATS_TEST_TMPDIR"
+    user=nobody on_arm64 cx-restore run --quiet --repo "$repo" --identity "$identity" --trusted-key "$trusted" --latest \
         --target "$BATS_TEST_TMPDIR/there" >&2
 
     is_restored "$BATS_TEST_TMPDIR/here"

@@ -352,6 +352,8 @@ enum { HOSTILE_SIZE = 256 * 1024 };
 /* Repeats each part up to HOSTILE_SIZE, and fails if redacting that takes too long. */
 static void redact_repeated(const char *const parts[], size_t count)
 {
+    time_t limit_seconds = getenv("CX_TEST_EMULATED") != NULL ? 100 : 10;
+
     for (size_t i = 0; i < count; i++) {
         CX_AUTO(cx_buffer_free) cx_buffer text = {0};
         CX_AUTO(cx_buffer_free) cx_buffer out = {0};
@@ -360,7 +362,7 @@ static void redact_repeated(const char *const parts[], size_t count)
         while (text.size < HOSTILE_SIZE)
             cx_buffer_add_text(&text, parts[i]);
         /* Of processor time, since others may be busy; a square would take minutes. */
-        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = 10}, NULL);
+        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = limit_seconds}, NULL);
         cx_redact(NULL, cx_buffer_bytes(&text), &out, &found);
         setitimer(ITIMER_PROF, &(struct itimerval){0}, NULL);
         assert_true(out.size > 0);
