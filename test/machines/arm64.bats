@@ -13,10 +13,28 @@ setup() {
     make_node
 }
 
-# on_arm64 TOOL ARGUMENT…: as $user, or root.
+has_own_users() { # PID
+    [[ $(readlink "/proc/$1/ns/user") != "$(readlink /proc/self/ns/user)" ]]
+}
+
+# with_emulator COMMAND…: below it, the kernel starts programs for arm64 through qemu; a restore starts itself again to read a
+# database. The rule holds only in a user namespace, so this host stays as it is. That needs Linux 6.7.
+with_emulator() {
+    # shellcheck disable=SC2016 # expanded there
+    unshare --user bash -c 'until grep -q . /proc/self/uid_map; do sleep 0.05; done; exec "$@"' - \
+        unshare --mount --pid --fork --mount-proc bash -ec 'mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
+            echo ":arm64:M:18:\xb7\x00::/usr/bin/qemu-aarch64:" >/proc/sys/fs/binfmt_misc/register
+            "$@"' - "$@" 3>&- &
+    wait_until 10 has_own_users $!
+    echo "0 0 65536" >"/proc/$!/gid_map"
+    echo "0 0 65536" >"/proc/$!/uid_map"
+    wait $!
+}
+
+# on_arm64 TOOL ARGUMENT…: below the function $wrapper, if that is set.
 on_arm64() {
-    "$CX_ROOT/scripts/in-debian" "$DEBIAN" env CX_CONFIG="$CX_CONFIG" CX_SHARE="$CX_ROOT/share" \
-        setpriv --reuid "${user:-root}" qemu-aarch64 "build-arm64-$DEBIAN/$1" "${@:2}"
+    ${wrapper-} "$CX_ROOT/scripts/in-debian" "$DEBIAN" env CX_CONFIG="$CX_CONFIG" CX_SHARE="$CX_ROOT/share" \
+        qemu-aarch64 "build-arm64-$DEBIAN/$1" "${@:2}"
 }
 
 create_on_arm64() {
@@ -42,6 +60,7 @@ is_restored() {
 }
 
 @test "arm64: it adds to a backup of this host, and both restore the chain" {
+    with_emulator true || skip "this kernel has no binfmt_misc for a user namespace"
     create >&2
     echo 'Grüße' >>"$node/data/agents/echo/large"
     sqlite3 "$node/data/queues.db" 'DELETE FROM message WHERE id % 7 = 0'
@@ -49,10 +68,7 @@ is_restored() {
     assert_json .type incremental
 
     restore --latest --target "$BATS_TEST_TMPDIR/here" >&2
-    # Root would start the program again to read the databases, and under qemu-user it can't start one for arm64.
-    chmod go+x "$BATS_RUN_TMPDIR"
-    chown -R nobody "$BATS_TEST_TMPDIR"
-    user=nobody on_arm64 cx-restore run --quiet --repo "$repo" --identity "$identity" --trusted-key "$trusted" --latest \
+    wrapper=with_emulator on_arm64 cx-restore run --quiet --repo "$repo" --identity "$identity" --trusted-key "$trusted" --latest \
         --target "$BATS_TEST_TMPDIR/there" >&2
 
     is_restored "$BATS_TEST_TMPDIR/here"
