@@ -44,13 +44,3 @@ script_jq() {
 teardown() {
     [[ -z ${CX_CLUSTER_DIR-} ]] || local-cluster down --timeout 5
 }
-
-@test "poll: a script that is interrupted while it asks still prints its last words" {
-    run -143 --separate-stderr bash -euc 'source "$0/libexec/common.sh"
-        trap "echo report; echo reason >&2" EXIT
-        trap "exit 143" TERM
-        interrupt() { kill $$; false; }
-        poll 5 interrupt' "$CX_ROOT"
-    assert_output report
-    assert_equal "$stderr" reason
-}

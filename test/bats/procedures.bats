@@ -63,6 +63,16 @@ procedure() {
     [[ -z $(ls "$TMPDIR") ]]
 }
 
+@test "poll: a script that is interrupted while it asks still prints its last words" {
+    run -143 --separate-stderr bash -euc 'source "$0/libexec/common.sh"
+        trap "echo report; echo reason >&2" EXIT
+        trap "exit 143" TERM
+        interrupt() { kill $$; false; }
+        poll 5 interrupt' "$CX_ROOT"
+    assert_output report
+    assert_equal "$stderr" reason
+}
+
 @test "of runs that begin within one second, the last one is found" {
     procedure 'parse_options "$@"' 'for _ in {1..8}; do' 'begun=$(cx-runs journal begin small --raw <<<"{}")' \
         '[[ $(find_run small) == "$begun" ]] || echo "$begun is not found"' 'done'

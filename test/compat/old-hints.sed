@@ -17,6 +17,3 @@ s/^(xyzzy plugh\|xyzzy\|).*/\1caxton --all/
 s/(nobody is paged: `)caxton edit alerts/\1sudo caxton setup/
 s/(local issue=.*host: )cx-ca issue/\1caxton security issue/
 s/(check_is .* ')cx-config opt-in/\1caxton config opt-in/
-
-# A test that runs every script without arguments can't know what a later one needs.
-s/^( +)(recover\) continue ;; # needs a kit)/\1reset-host | \2/
