@@ -88,10 +88,11 @@ step_upgrade() {
     write_note upgrading-from "$from"
     write_note upgrading "$to"
     if has_key upgrade; then
+        reset_start_limits
         run_described upgrade "CX_TO_VERSION=$to" "CX_FROM_VERSION=$from"
         write_note version "$to"
     else
-        keeping_holds "$notes/holds" install_package "$package" "$to"
+        keeping_holds "$notes/holds" install_package "$package" "$to" "${units[@]}"
     fi
     ((${#units[@]} == 0)) || step_restart
     version=$(installed_version)

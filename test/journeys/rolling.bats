@@ -211,7 +211,13 @@ start_typing() {
     assert_output --partial "apt has no version 99"
     refute_output --partial drain
 
+    # The broken version uses up the start limit, which outlasts the rollback.
+    local limit=$MACHINES/node-2/etc/systemd/system/nginx.service.d/limit.conf
+    printf '%s\n' '[Unit]' StartLimitIntervalSec=1h '[Service]' Restart=always | install -D -m 644 /dev/stdin "$limit"
+    on node-2 systemctl daemon-reload
     run --separate-stderr typed node-1 sudo caxton rolling-upgrade "${quick[@]}" --to "$BROKEN"
+    rm "$limit"
+    on node-2 systemctl daemon-reload
     assert_failure 1
     assert_json 'select(.status | IN("failed", "rolled_back")) | "\(.step) \(.status)"' $'upgrade_canary failed\nrolling-upgrade rolled_back'
     assert_serving "$OLD"
