@@ -42,8 +42,9 @@ use_repository() { # NAME…
     done
 }
 
+# The stage long runs this file from two releases, and each test from at least one of them. So CI may skip it for the other.
 need_last_release() {
-    [[ -z ${CX_UPGRADE_FROM-} ]] || skip "a rolling upgrade skips no release"
+    [[ -z ${CX_UPGRADE_FROM-} ]] || CI="" skip "a rolling upgrade skips no release"
 }
 
 # upgrade OPTION…: typed on node-1, or on $at.
@@ -327,7 +328,7 @@ assert_paged_once() {
 }
 
 need_release_without_settings() {
-    [[ ! -e $BATS_FILE_TMPDIR/had-settings ]] || skip "that release has opted in at its bootstrap: CX_UPGRADE_FROM=$(release_commit 0.2.0)"
+    [[ ! -e $BATS_FILE_TMPDIR/had-settings ]] || CI="" skip "that release has opted in at its bootstrap: CX_UPGRADE_FROM=$(release_commit 0.2.0)"
 }
 
 # bats test_tags=long
