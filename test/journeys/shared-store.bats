@@ -108,14 +108,7 @@ END
 
 # bats test_tags=long
 @test "shared store: after a new CA the standby starts again, and messages are done" {
-    local round name
-    for round in add switch retire; do
-        as_user node-1 "sudo cx-ca authority $round"
-        for name in node-{1,2,3}; do
-            as_user "$name" 'sudo cx-ca refresh'
-        done
-        [[ $round != switch ]] || as_user node-1 'sudo cx-agents endorse'
-    done
+    as_user node-1 'sudo caxton security rotate-ca' >&2
 
     restart_standby
     on node-1 systemctl restart caxton
