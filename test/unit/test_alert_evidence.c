@@ -191,6 +191,20 @@ static void a_split_pages_when_it_lasts_and_ends_when_the_nodes_answer(void **st
     expect_within(&world, 600, "prod is one cluster again;");
 }
 
+static void a_node_that_stays_down_pages_before_the_all_clear_of_a_split(void **state)
+{
+    CX_AUTO(world_close) struct world world;
+
+    (void)state;
+    world_open(&world);
+    world.shop[1] = world.shop[2] = NULL;
+    world.is_split = true;
+    expect_within(&world, 600, "node-1 can't reach node-2 and node-3;");
+    world.shop[1] = PAGE("ok", "");
+    world.is_split = false;
+    expect_within(&world, 90, "cx-node is down on node-3;prod is one cluster again;");
+}
+
 static void an_all_clear_has_the_figure_of_the_disk_that_it_names(void **state)
 {
     CX_AUTO(world_close) struct world world;
@@ -226,6 +240,7 @@ int main(void)
         cmocka_unit_test(a_site_that_all_hosts_check_pages_once_and_a_local_copy_each_time),
         cmocka_unit_test(a_blocked_path_is_named_so_and_does_not_hide_the_hosts_death),
         cmocka_unit_test(a_split_pages_when_it_lasts_and_ends_when_the_nodes_answer),
+        cmocka_unit_test(a_node_that_stays_down_pages_before_the_all_clear_of_a_split),
         cmocka_unit_test(an_all_clear_has_the_figure_of_the_disk_that_it_names),
     };
 

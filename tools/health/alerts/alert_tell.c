@@ -135,6 +135,25 @@ static bool all_clear_waits(const cx_alert *alert, const cx_alert_rule *rule, in
                                  (rule->condition.value * 1000 + (double)rule->duration_ms);
 }
 
+/* The page of a split stands for the nodes beyond it. Its all-clear waits until those that are still down have their own. */
+static bool stands_for_nodes(const cx_alerts *alerts, const cx_alert_rules *rules,
+                             const cx_alert *alert, int64_t wall_ms)
+{
+    if (cx_alert_about_of(rules, alert) != CX_ALERT_OF_SPLIT ||
+        wall_ms - alert->resolved_ms >= CX_ALERT_SETTLE_MS)
+        return false;
+    for (size_t i = 0; i < alerts->count; i++) {
+        const cx_alert *node = alerts->items[i];
+        const cx_alert_notice *notice = cx_alerts_notice(alerts, node->key);
+
+        if (cx_alert_about_of(rules, node) == CX_ALERT_OF_NODE &&
+            node->state != CX_ALERT_RESOLVED && node->clears == 0 && node->silence_id[0] == '\0' &&
+            (notice == NULL || !notice->firing))
+            return true;
+    }
+    return false;
+}
+
 static enum telling telling_of(const cx_alerts *alerts, const cx_alert_rules *rules,
                                cx_alert *alert, const cx_alert_rule *rule, const cx_list *watchers,
                                int64_t wall_ms)
@@ -147,7 +166,8 @@ static enum telling telling_of(const cx_alerts *alerts, const cx_alert_rules *ru
         return rule == NULL ? TELL_NOTHING
                             : telling_of_firing(alerts, rules, alert, rule, watchers, wall_ms);
     case CX_ALERT_RESOLVED:
-        return notice != NULL && notice->firing && !all_clear_waits(alert, rule, wall_ms)
+        return notice != NULL && notice->firing && !all_clear_waits(alert, rule, wall_ms) &&
+                       !stands_for_nodes(alerts, rules, alert, wall_ms)
                    ? TELL_RESOLVED
                    : TELL_NOTHING;
     }
