@@ -9,13 +9,16 @@ an operator after so many seconds, or when the command prints that text. The oth
 A plan that is kept for a fault has `about`, `fault` (its name in the file `known`), and `breaks`: the rule and cause by which
 it fails while cx has that fault, as release 0.3.0 has.
 """
+import importlib
 import json
 import random
 
-from life import operators, world  # noqa: F401 they declare the kinds
 from life.judge import RULES
 from life.outside import HOSTS_MAX
 from life.steps import KINDS
+
+for declaring_module in ("life.operators", "life.world"):  # they fill KINDS
+    importlib.import_module(declaring_module)
 
 PLAN_SECONDS = 300  # with the set-up, the advice and the last loss, a run takes about twice that
 SECONDS_MAX = 3600
