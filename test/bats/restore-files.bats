@@ -344,7 +344,7 @@ YAML
     echo "backup: {paths: [$W/src]}" >etc/services/shop.yaml
     run -1 --separate-stderr cx-restore drill --repo repo --no-start --scratch "$W"
     validate_schema cx-restore-drill
-    assert_json '.steps[0].detail | contains("shop.yaml")' true
+    assert_json '.steps[0].detail | contains("shop.yaml") and contains("`sudo caxton backup create`")' true
     cx-backup create --quiet --repo repo
     cx-restore drill --repo repo --no-start --scratch "$W"
 }

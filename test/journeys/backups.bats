@@ -119,6 +119,27 @@ AGENT
     assert_json '[.backups[].not_loaded[]]' '[]'
 }
 
+# advice_to_recover: prints the commands of backups that the status gives for the check recoverable.
+advice_to_recover() {
+    { as_user node-1 'sudo caxton status --json' || true; } |
+        jq -r '.advice[] | select(.check == "recoverable").command | select(startswith("sudo caxton backup "))'
+}
+
+@test "backups: after a drill has missed a file that is newer than the backup, the commands of the status help" {
+    echo 'checks: {page: {tcp: "127.0.0.1:80"}}' | as_user node-1 'sudo install -m 644 /dev/stdin /etc/caxton/services/late.yaml'
+    on node-1 rm /var/lib/caxton-services/drill.json # a drill is due
+    run ! on node-1 systemctl start cx-backup-drill.service
+    advises_backup() { advice_to_recover | grep -qx 'sudo caxton backup create'; }
+    wait_until 30 advises_backup
+
+    as_user node-1 "$(advice_to_recover)" >&2
+
+    run on node-1 cat /var/lib/caxton/drill.json
+    assert_json .ok true
+    run ! on node-1 systemctl is-failed cx-backup-drill.service
+    on node-1 rm /etc/caxton/services/late.yaml
+}
+
 @test "backups: nginx serves its page again, and Redis has what it had in memory" {
     on node-1 rm -r /var/www /etc/nginx /etc/caxton/services/nginx.yaml
     redis --pass 'two words' flushall

@@ -67,11 +67,13 @@ bool drill_check_named_files(const cx_run *run, const cx_config *config,
                                         : "only the newest one must have these");
         return true;
     }
+    /* `caxton status` passes the quoted command on as advice: another drill alone would fail again. */
     return first == NULL ||
            cx_fail(err, CX_NOT_FOUND,
-                   "the backup lacks %s, which %s names (%zu such files): make a new backup, "
-                   "and see what it leaves out",
-                   first->path, first->named_by, lacking);
+                   "the backup lacks %s, which %s names (%zu such files): `sudo caxton backup "
+                   "create%s%s` makes a new one, and names what it leaves out",
+                   first->path, first->named_by, lacking, name != NULL ? " --service " : "",
+                   name ?: "");
 }
 
 void drill_remark_expiry(const cx_run *run, const restore_backup *backup, const char *data)
