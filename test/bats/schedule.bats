@@ -32,6 +32,7 @@ END
     grep -q '^RandomizedDelaySec=' "$units/cx-backup.timer"
     grep -qx OnSuccess=cx-backup-drill.service "$units/cx-backup.service"
     grep -q '^Persistent=true' "$units/cx-maintenance-weekly.timer"
+    assert_equal "$(grep -lx SuccessExitStatus=UNAVAILABLE "$units"/*.service)" "$units/cx-maintenance-sample.service"
     systemd-analyze security --offline=true --threshold=45 "$units/cx-backup-drill.service"
 
     run --separate-stderr schedule --systemd --output "$units"
