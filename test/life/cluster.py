@@ -47,6 +47,7 @@ class Cluster:
     def __init__(self, history, base_disk, first_package, package, has_small_disks):
         self.history, self.base_disk, self.has_small_disks = history, base_disk, has_small_disks
         self.package, self.next_package = first_package, package
+        self.is_half_upgraded = False  # daemons of the earlier release may run beside the new package
         self.hosts, self.ca_host = {}, "node-1"
         self.joining = None  # a host whose join has not ended
         self.version = "1"  # of the shop, for a new host

@@ -153,8 +153,8 @@ def back_up(cluster):
 
 def add_local_service(cluster, host, name, description, install):
     """With its first backup, and one of the node, which has the description."""
-    if "resume" not in host.machine.as_user("cx-backup --help").check().out:
-        raise Skipped("this release lacks the keys of that description")
+    if cluster.is_half_upgraded or "resume" not in host.machine.as_user("cx-backup --help").check().out:
+        raise Skipped("the running release may lack the keys of that description")
     host.machine.write(f"/srv/{name}/first", "first")
     host.machine.as_root(install).check()
     host.machine.write(f"/etc/caxton/services/{name}.yaml", f"user: root\n{description}")
@@ -296,7 +296,7 @@ def second_cluster(cluster):
 @operator(costs=120, owns="the package", must_finish=True)
 def upgrade(cluster):
     """A plan with this step begins with the last release."""
-    cluster.package = cluster.next_package
+    cluster.package, cluster.is_half_upgraded = cluster.next_package, True
     cluster.hosts[cluster.ca_host].machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
     cluster.type("sudo dpkg --configure -a")  # as apt asks for after Ctrl-C
     install, command = machines.block("doc/upgrading.md", "Upgrade", 2).strip().splitlines()
@@ -304,4 +304,12 @@ def upgrade(cluster):
         cluster.type(install, stdin="y\n").check()
         last_run = cluster.type("sudo caxton rolling-upgrade --status --json || true").json() or {}
         is_unfinished = last_run.get("state") in ["running", "failed"] and not last_run.get("service")
-        cluster.run(f"{command} --canary-duration 10s --batch-delay 0s --yes{' --resume' if is_unfinished else ''}")
+        command += " --canary-duration 10s --batch-delay 0s --yes"
+        try:
+            cluster.run(command + " --resume" * is_unfinished)
+        except machines.Failure as failure:
+            # The words of 0.3.0 for an emptied storage, of which its status knows nothing. The error names this way out.
+            if "none of them exists now" not in str(failure):
+                raise
+            cluster.run(f"{command} --resume --backup-command none")
+    cluster.is_half_upgraded = False
