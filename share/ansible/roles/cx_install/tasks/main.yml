@@ -41,7 +41,7 @@
 
     # The module apt needs python3-apt, and takes two builds of one version for the same. The file gets its name when it is installed.
     # A node that runs keeps its version until cx_upgrade or an operator restarts it.
-    - name: Install the package
+    - name: Install the package  # noqa: no-handler
       ansible.builtin.shell: |
         set -e
         export DEBIAN_FRONTEND=noninteractive
