@@ -175,3 +175,21 @@ type_command() {
     run -0 --separate-stderr cx-restore drill --no-start
     [[ $stderr == *files.yaml* ]]
 }
+
+@test "the backup after the loss of an index and its packs does not build on these packs" {
+    local finder object
+    head -c 100000 /dev/urandom >src/unchanged
+    for finder in verify create; do
+        rm -rf repo cache data
+        back_up 1
+        # The indexes come last, so no pack looks newer than its index.
+        for object in "$stored"/packs/*/* "$stored"/{spare,index}/*; do
+            dd if=/dev/zero of="$object" bs=20 count=1 conv=notrunc status=none
+        done
+        [[ $finder != verify ]] || run -1 cx-backup verify --repo repo --name src
+
+        cx-backup create --quiet --path "$PWD/src" --name src --repo repo --type incremental
+
+        cx-backup verify --latest --repo repo --name src
+    done
+}

@@ -74,7 +74,7 @@ assert_fits() {
     refute_output --partial hunter2
 }
 
-@test "a backup that was found damaged is a problem until the next one is made" {
+@test "a backup that was found damaged is a problem until the next one is made, and its loss is confirmed" {
     local pack
     echo "backup: {destinations: [{type: local, path: $PWD/storage}]}" >team/policies/backup.yaml
     cx-config apply team >applied
@@ -91,6 +91,8 @@ assert_fits() {
     assert_fits
 
     cx-backup create >created
+    cx-backup verify
+    cx-backup confirm # the first backup lacks what has changed since
     wait_until 30 status_shows '^OK '
 }
 

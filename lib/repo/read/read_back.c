@@ -83,6 +83,13 @@ static bool count_fetched(const cx_fetched *fetched, void *arg, cx_err *err)
     return count_read(arg, fetched->read_bytes, err);
 }
 
+static bool read_objects(cx_read_back *reading, const cx_buffer *numbers, cx_err *err)
+{
+    const cx_fetch_spec spec = {.catalog = cx_repo_catalog(reading->repo), .checks = true};
+
+    return cx_fetch_each(&spec, numbers, count_fetched, reading, err);
+}
+
 static bool is_kept(const cx_packed *object)
 {
     return !object->is_marked &&
@@ -134,6 +141,23 @@ static void step_share(const cx_catalog *catalog, const cx_buffer *kept, cx_shar
     cx_share_step(share, cx_wall_ms(), items, count);
 }
 
+/* Reads the packs of each lost index that the backup at hand needs. Nobody could check them without it, and what has destroyed
+ * both of its copies may have hit them, too. Once the index is mended from the cache, they would count as good. */
+static bool read_behind_lost_indexes(cx_read_back *reading, const cx_buffer *kept, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer chosen = {0};
+    cx_catalog *catalog = cx_repo_catalog(reading->repo);
+
+    for (size_t i = 0; i < cx_numbers_count(kept); i++) {
+        const cx_packed *object = &catalog->objects[cx_numbers_items(kept)[i]];
+
+        if (!object->is_checked && object->index != 0 && catalog->objects[object->index].is_seen &&
+            cx_catalog_count_good(catalog, object->index) == 0)
+            cx_numbers_add(&chosen, cx_numbers_items(kept)[i]);
+    }
+    return read_objects(reading, &chosen, err);
+}
+
 static bool read_packs(cx_read_back *reading, cx_share *share, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer kept = {0}, chosen = {0};
@@ -149,8 +173,7 @@ static bool read_packs(cx_read_back *reading, cx_share *share, cx_err *err)
             is_touched(catalog, object, reading->touched_ms))
             cx_numbers_add(&chosen, cx_numbers_items(&kept)[i]);
     }
-    return cx_fetch_each(&(cx_fetch_spec){.catalog = catalog, .checks = true}, &chosen,
-                         count_fetched, reading, err);
+    return read_objects(reading, &chosen, err) && read_behind_lost_indexes(reading, &kept, err);
 }
 
 bool cx_read_back_is_news(const cx_packed *object)
