@@ -67,6 +67,7 @@ void cx_repo_close(cx_repo **owner)
     cx_free(&repo->dest_text);
     cx_free(&repo->cluster);
     cx_free(&repo->node_id);
+    cx_free(&repo->missed_id);
     cx_free(&repo->name);
     cx_earlier_keys_free(&repo->earlier_keys);
     cx_earlier_keys_free(&repo->stated_keys);

@@ -26,7 +26,8 @@ typedef struct cx_repo {
     bool finds_name;
     /* Set by a writer: it is the right storage, even if it lacks all backups that the name's cache remembers. */
     bool is_expected;
-    bool is_known;                /* its format was looked at */
+    char *missed_id; /* the last of those backups, if a writer was refused for their lack */
+    bool is_known;   /* its format was looked at */
     cx_earlier_keys stated_keys;  /* of repo.json: they prove only that a manifest is intact */
     cx_earlier_keys earlier_keys; /* one with a list signs nothing else, also as the given key */
     /* Set by a reader: a manifest may be signed by an earlier key instead of the given one. A writer builds only on its own. */

@@ -84,6 +84,24 @@ type_command() {
     run -1 cx-backup run
 }
 
+@test "a storage that was emptied before the host had a record becomes a finding, and its confirmation helps" {
+    set_up_node
+    echo first >src/file
+    echo "backup: {paths: [$PWD/src]}" >etc/services/files.yaml
+    cx-backup create
+    cx-backup create --service files
+    rm -r repo data/.cx-backup-findings.json # release 0.3.0 kept none
+
+    run ! cx-backup run
+    run ! cx-backup create --service files
+    findings_are 'emptied 2'
+    type_command
+
+    cx-backup run
+    cx-backup create --service files
+    findings_are ''
+}
+
 @test "a damaged backup of a service is a finding until a backup repairs it; what stays lost needs a confirmation" {
     set_up_node
     head -c 500k /dev/urandom >src/file

@@ -340,13 +340,17 @@ bool backup_create_and_note(const cx_run *run, const cx_create_spec *spec, cx_cr
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *findings = json_array();
     cx_minisign_public key;
+    bool is_made;
 
     for (size_t i = 0; i < spec->repo_count; i++) {
         if (spec->repos[i]->view == NULL) /* a timed run has noted its listing */
             backup_note_listing(run, spec->repos[i], NULL);
         backup_judge_history(run, spec->repos[i], spec->allow_missing);
     }
-    if (!cx_create_backup(spec, created, err))
+    is_made = cx_create_backup(spec, created, err);
+    for (size_t i = 0; i < spec->repo_count; i++)
+        backup_note_missed(run, spec->repos[i]);
+    if (!is_made)
         return false;
     cx_minisign_public_of(spec->sign_key, &key);
     for (size_t i = 0; i < created->target_count && !run->dry_run; i++)

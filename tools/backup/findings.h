@@ -56,6 +56,8 @@ void backup_remark_findings(const cx_run *run, const json_t *list);
 /* Compares the backups of all names (NULL: it lists them) with those that the host knows. Notes those that are gone, have come
  * back, or are dated in the future. */
 void backup_note_listing(const cx_run *run, cx_repo *repo, const cx_stored_backups *all);
+/* Notes the loss for which a backup was refused, if the record lacks it: an earlier release has made these backups. */
+void backup_note_missed(const cx_run *run, cx_repo *repo);
 /* Sets repo->is_expected before a backup. allow_missing confirms the loss of all backups. */
 void backup_judge_history(const cx_run *run, cx_repo *repo, bool allow_missing);
 /* UNAVAILABLE if this host has made backups in a local directory, the cluster's part of it is gone, and nobody has confirmed the loss. Notes nothing. */

@@ -137,6 +137,18 @@ static bool expects_backups(const cx_run *run, const cx_repo *repo)
     return false;
 }
 
+/* Returns whether the backup is new to the record. */
+static bool learn_missed(const cx_run *run, const cx_repo *repo)
+{
+    CX_AUTO(backup_close_entry) backup_entry entry = backup_open_entry(run, repo, true);
+    CX_AUTO(cx_free) char *name = cx_backup_name(repo->missed_id, repo->node_id);
+
+    if (json_object_get(json_object_get(entry.json, "known"), repo->missed_id) != NULL)
+        return false;
+    cx_findings_know(entry.json, repo->missed_id, name);
+    return true;
+}
+
 /* ---- public */
 
 void backup_note_listing(const cx_run *run, cx_repo *repo, const cx_stored_backups *all)
@@ -157,6 +169,12 @@ void backup_note_listing(const cx_run *run, cx_repo *repo, const cx_stored_backu
     if (repo->view != NULL && json_object_get(entry.json, "upkeep_owed_since") == NULL &&
         cx_wall_ms() - cx_json_time_or_zero(entry.json, "upkeep_at") > DAY_MS)
         json_object_set_new(entry.json, "upkeep_owed_since", cx_json_time(cx_wall_ms()));
+}
+
+void backup_note_missed(const cx_run *run, cx_repo *repo)
+{
+    if (repo->missed_id != NULL && !run->dry_run && learn_missed(run, repo))
+        backup_note_listing(run, repo, NULL);
 }
 
 /* A backup from before the loss shows that the right disk is mounted. */

@@ -68,6 +68,9 @@ static bool check_history(const cx_target *target, const cx_stored_backups *stor
             return true;
     if (known->count == 0 || target->repo->is_expected)
         return true;
+    cx_free(&target->repo->missed_id);
+    target->repo->missed_id =
+        cx_strdup(target->state.last[0] != '\0' ? target->state.last : known->items[0]);
     cx_fail(err, CX_UNAVAILABLE, "%s had backups of this node (%zu), and none of them exists now",
             cx_dest_name(target->repo->dest), known->count);
     return cx_hint(err, "is the disk mounted? If they are gone for good: sudo caxton backup "
