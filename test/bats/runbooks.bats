@@ -153,7 +153,8 @@ for line in sys.stdin:
     print(json.dumps({"in_reply_to": message["message_id"], "performative": "failure" if failed else "inform", "content": None}), flush=True)
 END
     chmod +x "$BATS_TEST_TMPDIR/odd"
-    jq -nc --arg id "$1" --arg path "$BATS_TEST_TMPDIR/odd" '{id: $id, command: [$path], max_attempts: 3, limits: {memory_bytes: 268435456}}' |
+    jq -nc --arg id "$1" --arg path "$BATS_TEST_TMPDIR/odd" '{id: $id, command: [$path], max_attempts: 3,
+        limits: {memory_bytes: 268435456, message_timeout: "10m"}}' |
         cx-agents deploy - --node "$2" >/dev/null
 }
 
