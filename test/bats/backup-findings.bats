@@ -211,3 +211,73 @@ type_command() {
         cx-backup verify --latest --repo repo --name src
     done
 }
+
+# list_objects: the packs of files, and both copies of the indexes.
+list_objects() {
+    find "$stored/packs" -type f -size +50k
+    find "$stored"/{index,spare} -name '*.ndjson.zst'
+}
+
+# rot_objects: those on stdin. Sizes and times stay.
+rot_objects() {
+    local object
+    while read -r object; do
+        touch -r "$object" stamp
+        dd if=/dev/zero of="$object" bs=20 count=1 conv=notrunc status=none
+        touch -r stamp "$object"
+    done
+}
+
+@test "an upkeep that stores a lost index again finds the damage of its packs" {
+    local loss number
+    for loss in damaged deleted; do
+        rm -rf repo cache data
+        set_up_node
+        for number in {1..12}; do # far more packs than the share of one night
+            head -c 1100k /dev/urandom >"data/large-$number"
+        done
+        cx-backup run --quiet
+        list_objects | rot_objects
+        [[ $loss != deleted ]] || rm "$stored"/{index,spare}/*.ndjson.zst
+        run -1 cx-backup verify
+
+        run cx-backup upkeep --quiet
+        cx-backup create --quiet
+
+        cx-backup verify --latest --identity etc/backup/identity.txt
+    done
+}
+
+@test "a file that returns is not taken from the damaged packs of an older backup that has lost its index" {
+    head -c 100k /dev/urandom >src/returns
+    back_up 1
+    list_objects >first
+    mv src/returns .
+    echo other >src/file
+    back_up 1
+    rot_objects <first
+    run -1 cx-backup verify --all --repo repo --name src
+    mv returns src
+
+    cx-backup create --quiet --path "$PWD/src" --name src --repo repo --type incremental
+
+    cx-backup verify --latest --repo repo --name src --identity etc/backup/identity.txt
+}
+
+@test "a lost index is not stored again while the storage refuses its packs" {
+    local number refused as_user=()
+    ((EUID != 0)) || as_user=(setpriv --inh-caps=-all '--bounding-set=-dac_override,-dac_read_search')
+    for number in {1..6}; do
+        head -c 1100k /dev/urandom >"src/large-$number"
+    done
+    back_up 1
+    list_objects | rot_objects
+    run -1 cx-backup verify --repo repo --name src
+    mapfile -t refused < <(find "$stored/packs" -type f -size +50k)
+    chmod 0 "${refused[@]}"
+
+    "${as_user[@]}" cx-backup create --quiet --path "$PWD/src" --name src --repo repo --type incremental
+
+    chmod 600 "${refused[@]}"
+    cx-backup verify --latest --repo repo --name src --identity etc/backup/identity.txt
+}

@@ -141,20 +141,21 @@ static void step_share(const cx_catalog *catalog, const cx_buffer *kept, cx_shar
     cx_share_step(share, cx_wall_ms(), items, count);
 }
 
-/* Reads the packs of each lost index that the backup at hand needs. Nobody could check them without it, and what has destroyed
- * both of its copies may have hit them, too. Once the index is mended from the cache, they would count as good. */
-static bool read_behind_lost_indexes(cx_read_back *reading, const cx_buffer *kept, cx_err *err)
+/* Nobody could check a pack while its index was lost, and what has destroyed both copies of that may have hit the pack, too. */
+static bool is_suspect(const cx_catalog *catalog, const cx_packed *pack)
+{
+    return is_kept(pack) && !pack->is_checked && pack->index != 0 &&
+           cx_catalog_count_good(catalog, pack->index) == 0;
+}
+
+static bool read_suspects(cx_read_back *reading, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer chosen = {0};
-    cx_catalog *catalog = cx_repo_catalog(reading->repo);
+    const cx_catalog *catalog = cx_repo_catalog(reading->repo);
 
-    for (size_t i = 0; i < cx_numbers_count(kept); i++) {
-        const cx_packed *object = &catalog->objects[cx_numbers_items(kept)[i]];
-
-        if (!object->is_checked && object->index != 0 && catalog->objects[object->index].is_seen &&
-            cx_catalog_count_good(catalog, object->index) == 0)
-            cx_numbers_add(&chosen, cx_numbers_items(kept)[i]);
-    }
+    for (uint32_t i = 1; i < catalog->object_end; i++)
+        if (is_suspect(catalog, &catalog->objects[i]))
+            cx_numbers_add(&chosen, i);
     return read_objects(reading, &chosen, err);
 }
 
@@ -173,7 +174,7 @@ static bool read_packs(cx_read_back *reading, cx_share *share, cx_err *err)
             is_touched(catalog, object, reading->touched_ms))
             cx_numbers_add(&chosen, cx_numbers_items(&kept)[i]);
     }
-    return read_objects(reading, &chosen, err) && read_behind_lost_indexes(reading, &kept, err);
+    return read_objects(reading, &chosen, err) && read_suspects(reading, err);
 }
 
 bool cx_read_back_is_news(const cx_packed *object)
@@ -184,8 +185,11 @@ bool cx_read_back_is_news(const cx_packed *object)
 
 void cx_read_back_mend(cx_catalog *catalog, int64_t *stored_bytes)
 {
+    CX_AUTO(cx_free) bool *has_suspects = cx_alloc(catalog->object_end, sizeof *has_suspects);
     cx_err ignored;
 
+    for (uint32_t i = 1; i < catalog->object_end; i++)
+        has_suspects[catalog->objects[i].index] |= is_suspect(catalog, &catalog->objects[i]);
     for (uint32_t i = 1; i < catalog->object_end; i++) {
         const cx_packed *object = &catalog->objects[i];
         CX_AUTO(cx_fetched_free) cx_fetched *fetched = NULL;
@@ -194,7 +198,7 @@ void cx_read_back_mend(cx_catalog *catalog, int64_t *stored_bytes)
 
         /* An index that is gone comes back only if a backup needs it. */
         if (object->is_marked || !(is_kept(object) || object->is_seen || object->tally > 0) ||
-            good == cx_packed_copies(object))
+            good == cx_packed_copies(object) || has_suspects[i])
             continue;
         if (object->is_loaded && cx_catalog_read_cached(catalog, i, &cached))
             (void)!cx_catalog_put(catalog, i, cx_buffer_bytes(&cached), stored_bytes, &ignored);

@@ -35,8 +35,10 @@ typedef struct cx_read_back {
         damaged_count; /* backups of format 1, which get a note; other damage is in the catalog */
 } cx_read_back;
 
+/* Also reads the packs of each index that has no good copy. */
 CX_MUST_CHECK bool cx_read_back_run(cx_read_back *reading, cx_err *err);
 /* Whether a copy was found damaged that has no note yet. */
 bool cx_read_back_is_news(const cx_packed *object);
-/* Stores the lost copies of indexes and listings again. Where the storage lets nothing be replaced, the other copy has to do. */
+/* Stores the lost copies of indexes and listings again. Where the storage lets nothing be replaced, the other copy has to do.
+ * An index without a good copy comes back only after its packs were read, since they then count as good. */
 void cx_read_back_mend(cx_catalog *catalog, int64_t *stored_bytes);
