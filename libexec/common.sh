@@ -186,6 +186,12 @@ for_others() {
     (umask 022 && "$@")
 }
 
+# uses_systemd: true when systemd runs here, and our configuration is the one that its units use. That file need not exist yet.
+uses_systemd() {
+    local own=/etc/caxton/config.yaml
+    [[ -d /run/systemd/system && (${CX_CONFIG:-$own} == "$own" || $CX_CONFIG -ef $own) ]]
+}
+
 # start_units start|restart|try-restart UNIT…: as systemctl. After a failure, the last line on stderr names a unit that does not
 # run, with its last log line. It needs no other function, so `declare -f` can send it to another host.
 start_units() {

@@ -21,11 +21,9 @@ is_own_address() {
     ip -j route get "$address" 2>/dev/null | jq -e '.[0].type == "local"' >/dev/null
 }
 
-# has_unit UNIT: true when systemd runs here and has this unit, and the unit uses our configuration, which may not exist yet.
+# has_unit UNIT: true when systemd has this unit, and runs it with our configuration.
 has_unit() {
-    [[ -d /run/systemd/system ]] || return 1
-    [[ ${CX_CONFIG:-/etc/caxton/config.yaml} == /etc/caxton/config.yaml || $CX_CONFIG -ef /etc/caxton/config.yaml ]] &&
-        systemctl cat "$1" >/dev/null 2>&1
+    uses_systemd && systemctl cat "$1" >/dev/null 2>&1
 }
 
 # read_port_options: checks those that the script has. `:PORT` stands for that port at the usual address.
