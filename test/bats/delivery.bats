@@ -185,7 +185,8 @@ fail_large() {
 
     assert_success
     assert_json .count 400
-    (($(awk '/VmHWM/ {print $2}' "/proc/$(pid_of node)/status") < 150000))
+    # The address sanitizer keeps what was freed for a while.
+    [[ $CX_BUILD == *address* ]] || (($(awk '/VmHWM/ {print $2}' "/proc/$(pid_of node)/status") < 150000))
 }
 
 @test "a file that the command names stays writable when the spec says so" {
