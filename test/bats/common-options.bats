@@ -183,7 +183,7 @@ assert_last() {
 @test "--timeout interrupts a script with its commands, also under the lock, and leaves a last record" {
     procedure 'parse_options "$@"' 'hold_lock cluster' 'waits() { changed=true; sh -c "echo \$\$ >$TMPDIR/pid; exec sleep ${arguments[0]}"; }' \
         'begin_run small "{}"' 'run_step a waits' 'end_run done'
-    run --separate-stderr "$small" 600 --timeout 5s --quiet-on-success
+    run --separate-stderr "$small" 600 --timeout "$((3 + 2 * $(patience)))s" --quiet-on-success # the step must have begun
     assert_failure 75
     assert_last '[.status, .changed]' '["failed",true]'
     assert_equal "$(tail -n 1 <<<"$stderr" | jq -r .error.code)" timeout
