@@ -441,6 +441,7 @@ root_opens_no_database() {
 
 @test "root opens no database of the node: not in a restore, not to verify it, not in a drill" {
     ((EUID == 0)) || skip "needs root"
+    [[ $CX_BUILD != *address* ]] || skip "LeakSanitizer fails under strace, and a confined program gets no variable that turns it off"
     need strace
     local data=$BATS_TEST_TMPDIR/node-1/data owner
     write_node 1
