@@ -44,7 +44,7 @@ class Host:
 
 
 class Cluster:
-    def __init__(self, history, base_disk, first_package, package, has_small_disks):
+    def __init__(self, history, base_disk, first_package, package, sending_example, has_small_disks):
         self.history, self.base_disk, self.has_small_disks = history, base_disk, has_small_disks
         self.package, self.next_package = first_package, package
         self.is_half_upgraded = False  # daemons of the earlier release may run beside the new package
@@ -53,7 +53,7 @@ class Cluster:
         self.version = "1"  # of the shop, for a new host
         self.kit = {}  # its files, kept outside the cluster
         self.numbers, self.machine_numbers = itertools.count(2), itertools.count(1)
-        self.outside = outside.Outside(history, base_disk)
+        self.outside = outside.Outside(history, base_disk, sending_example)
         self.outside.publish_shop(self.version)
         self.outside.publish_update(1)
 

@@ -78,8 +78,9 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 class Outside:
-    def __init__(self, history, base_disk):
+    def __init__(self, history, base_disk, sending_example):
         self.history, self.downloads, self.is_receiver_away = history, {"Packages": b""}, False
+        self.sending_example = sending_example
         for port, handler in [(8000, Web), (8002, Books)]:
             server = Server((machines.OUTSIDE, port), handler)
             server.outside = self
@@ -116,9 +117,7 @@ class Outside:
 
     def publish_shop(self, version):
         """The tarball of doc/deploy.md."""
-        example = machines.block("doc/sending.md", "With Python")
-        files = {"serve": (machines.HERE / "shop/serve").read_bytes(),
-                 "sending.py": example[example.index("\n"):example.index("\nsent = ")].encode()}
+        files = {"serve": (machines.HERE / "shop/serve").read_bytes(), "sending.py": self.sending_example.encode()}
         content = io.BytesIO()
         with tarfile.open(fileobj=content, mode="w:gz") as archive:
             for name, data in files.items():

@@ -127,9 +127,9 @@ def live_on(cluster, chosen, folder):
     history.write("phases", name="over")
 
 
-def live(chosen, history, folder, base_disk, first_package, package):
+def live(chosen, history, folder, base_disk, first_package, package, sending_example):
     with machines.network():
-        cluster = Cluster(history, base_disk, first_package, package, plan.has_kind(chosen, "full_disk"))
+        cluster = Cluster(history, base_disk, first_package, package, sending_example, plan.has_kind(chosen, "full_disk"))
         try:
             live_on(cluster, chosen, folder)
         finally:
