@@ -41,7 +41,8 @@ def find_unseen(chosen, known, findings):
     for entry in expected:
         if not any(map(entry.covers, findings)):
             yield f"{entry.rule} {entry.cause.pattern}"
-    if expected and "breaks" in chosen and not any(f"{finding.rule} {finding.cause}".startswith(chosen["breaks"]) for finding in findings):
+    ways = tuple(chosen.get("breaks", "").split(" or "))
+    if expected and "breaks" in chosen and not any(f"{finding.rule} {finding.cause}".startswith(ways) for finding in findings):
         yield chosen["breaks"]
 
 
