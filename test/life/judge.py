@@ -98,6 +98,11 @@ def tells_of(notice, trouble):
     return notice["name"] in TOLD_BY.get(trouble["effect"], ()) and (notice["subject"] == subject or notice["name"] == "cluster_split_brain")
 
 
+def names_cause(notice, trouble):
+    """A host with an ended certificate still answers on the connections that a watcher keeps, so this page may come a minute earlier."""
+    return (notice["name"], notice["subject"], trouble["cause"]) == ("certificate_about_to_expire", trouble["host"], "certificate_ends")
+
+
 def is_firing_in(notices, begin, end):
     """The receiver gets one of these in that time, or has one from before without its all-clear."""
     before = {(notice["name"], notice["subject"]): notice for notice in notices if notice["at"] < begin}
@@ -137,7 +142,8 @@ def find_unpaged(ledgers):
     for trouble in as_seen(ledgers):
         deadline = trouble["effect"] in TOLD_BY and page_deadline(ledgers, trouble)
         notices = [notice for notice in ledgers["notices"]
-                   if tells_of(notice, trouble) and (notice["severity"] == "critical" or trouble["effect"] in WARNING_IS_ENOUGH)]
+                   if (tells_of(notice, trouble) or names_cause(notice, trouble))
+                   and (notice["severity"] == "critical" or trouble["effect"] in WARNING_IS_ENOUGH)]
         if deadline and not is_firing_in(notices, trouble["at"], deadline):
             yield Finding("paged", with_context(trouble["cause"], ledgers, trouble["at"], trouble["until"]), trouble["at"],
                           f"{trouble['cause']} on {trouble['host']} lasted {trouble['until'] - trouble['at']:.0f} s, and no alert came in time")

@@ -89,6 +89,8 @@ TABLE = [
     ("paged shutdown", trouble(110, 150, "off", "power_cut") + notice(145, "node_down") + notice(180, "node_down", status="resolved") + SHUTDOWN,
      [trouble(110, 150, "off", "power_cut") + notice(145, "node_down") + SHUTDOWN]),
     ("paged stopped_shop with frozen", SHOP_DOWN + FROZEN, [SHOP_DOWN + FROZEN + notice(250, "service_down", "shop")]),
+    ("paged certificate_ends", trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire", severity="warning"),
+     [trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire")]),
     ("paged frozen", trouble(200, 400, "checks", "frozen"), [trouble(200, 300, "checks", "frozen")]),
     ("page_has_cause node_down with reboot", step(200, 300, "reboot") + notice(240, "node_down"),
      [notice(240, "unit_failed", severity="warning"), trouble(200, 235, "off", "power_cut") + notice(240, "node_down")]),
