@@ -14,6 +14,7 @@ judge() {
     assert_equal "$(judge 0.3.0 1..2 'not ok 1 issue: listed' 'ok 2 other')" 0
     assert_equal "$(judge 0.3.0 1..1 'ok 1 issue: listed # skip no root')" 0
     assert_equal "$(judge 0.3.0 1..2 'not ok 1 issue: listed' 'not ok 2 other')" 1
+    assert_equal "$(judge 0.3.0 1..2 'not ok 1 issue: listed # timeout after 600s' 'not ok 2 other # timeout after 600s')" 1
     assert_equal "$(judge 0.3.0 1..1 'ok 1 issue: listed')" 1
     assert_equal "$(judge 0.3.0 1..1 'ok 1 other')" 1
     assert_equal "$(judge 0.3.0 1..2 'not ok 1 issue: listed')" 1

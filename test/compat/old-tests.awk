@@ -19,18 +19,18 @@ FILENAME == ARGV[1] {
     results++
     name = $0
     sub(/^(not )?ok [0-9]+ /, "", name)
-    skip = match(name, / # skip.*/) ? substr(name, RSTART) : ""
-    name = substr(name, 1, length(name) - length(skip))
+    remark = match(name, / # (skip|timeout after ).*/) ? substr(name, RSTART) : ""
+    name = substr(name, 1, length(name) - length(remark))
     seen[name] = 1
     show_output = 0
-    if (/^ok/ && (skip != "" || !(name in listed) || listed[name] ~ /\(depends on the load\)$/))
-        report(1, name skip)
+    if (/^ok/ && (remark != "" || !(name in listed) || listed[name] ~ /\(depends on the load\)$/))
+        report(1, name remark)
     else if (/^ok/)
         report(0, name " (passes, but is listed)")
     else if (listed[name] != "")
-        report(1, name " (fails, as listed)")
+        report(1, name " (fails, as listed)" remark)
     else {
-        report(0, name)
+        report(0, name remark)
         show_output = 1
     }
     next
