@@ -40,6 +40,15 @@ count() {
     as_user node-1 'cx-queue send --to tally --content 1 --wait 30s --json' | jq -r .reply
 }
 
+# delay_end_of_starter: as on a busy host, the agents' unit is still stopping when the node is started again.
+delay_end_of_starter() {
+    on node-1 install -D -m 644 /dev/stdin /run/systemd/system/caxton-agents.service.d/slow.conf <<'END'
+[Service]
+ExecStopPost=+/bin/sh -c 'until systemctl list-jobs cx-node.service | grep -qw start; do sleep 0.1; done'
+END
+    on node-1 systemctl daemon-reload
+}
+
 @test "backups: the timer's backup brings back the state of an agent, after the data was destroyed" {
     on node-1 install -m 755 /dev/stdin /usr/local/bin/tally <<'AGENT'
 #!/bin/bash
@@ -54,7 +63,9 @@ AGENT
     run_timer cx-backup
 
     on node-1 bash -c 'find /var/lib/caxton -name tally -type f -delete; echo garbage >/var/lib/caxton/registry.db'
+    delay_end_of_starter
     follow node-1 "$page" "Restore the node"
+    on node-1 bash -c 'rm /run/systemd/system/caxton-agents.service.d/slow.conf && systemctl daemon-reload'
 
     assert_equal "$(count)" 2
     on node-1 bash -c 'nsenter --mount --target "$(systemctl show -P MainPID cx-health-watch)" test -w /var/lib/caxton'
