@@ -49,6 +49,13 @@ END
     on node-1 systemctl daemon-reload
 }
 
+assert_daemons_can_save() {
+    local unit
+    for unit in cx-health-watch cx-gossip; do
+        on node-1 nsenter --mount --target "$(on node-1 systemctl show -P MainPID "$unit")" test -w /var/lib/caxton
+    done
+}
+
 @test "backups: the timer's backup brings back the state of an agent, after the data was destroyed" {
     on node-1 install -m 755 /dev/stdin /usr/local/bin/tally <<'AGENT'
 #!/bin/bash
@@ -68,8 +75,19 @@ AGENT
     on node-1 bash -c 'rm /run/systemd/system/caxton-agents.service.d/slow.conf && systemctl daemon-reload'
 
     assert_equal "$(count)" 2
-    on node-1 bash -c 'nsenter --mount --target "$(systemctl show -P MainPID cx-health-watch)" test -w /var/lib/caxton'
-    on node-1 bash -c 'nsenter --mount --target "$(systemctl show -P MainPID cx-gossip)" test -w /var/lib/caxton'
+    assert_daemons_can_save
+}
+
+# bats test_tags=long
+@test "backups: the daemons can save after a restore with the runbook's commands, and after one of a stopped node" {
+    as_user node-1 'sudo caxton restore --latest --stop-command "systemctl stop cx-node" --start-command "systemctl start cx-node"'
+    assert_daemons_can_save
+
+    on node-1 systemctl stop cx-node
+    follow node-1 "$page" "Restore the node"
+    on node-1 systemctl start cx-node
+    assert_daemons_can_save
+    assert_equal "$(count)" 2
 }
 
 @test "backups: the drill passes, and the kit opens without cx and has the key of the backups" {

@@ -6,6 +6,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "restore.h"
 
 enum {
@@ -134,13 +135,16 @@ static bool wait_until_it_answers(const cx_config *config, int64_t timeout_ms, c
     return true;
 }
 
-/* A daemon's sandbox lets it write only to the directory that was there when it started. */
+/* A daemon's sandbox lets it write only to the directory that was there when it started. That holds whoever stops and starts
+ * the node. The units serve only the host's own configuration. */
 static void restart_writers(const cx_run *run, int64_t timeout_ms)
 {
     const char *const argv[] = {"systemctl", "try-restart", "cx-gossip.service",
                                 "cx-health-watch.service", NULL};
     cx_err err;
 
+    if (strcmp(run->config_path, cx_config_default) != 0 || !cx_exists("/run/systemd/system"))
+        return;
     if (!run_command(argv, "systemctl try-restart cx-gossip cx-health-watch", true, timeout_ms,
                      &err))
         cx_remark(run, "two daemons can't save their state until they restart: %s", err.message);
@@ -150,20 +154,16 @@ bool restore_start(const cx_run *run, const cx_config *config, const restore_ser
                    bool stopped, bool *started, cx_err *err)
 {
     int64_t timeout_ms = restore_step_ms(run, START_TIMEOUT_MS);
+    bool must_start =
+        services->start_command != NULL || (stopped && services->stop_command == NULL);
 
     *started = false;
     if (services->no_services)
         return true;
-    if (services->start_command != NULL) {
-        if (!run_shell(services->start_command, "--start-command", true, timeout_ms, err))
-            return false;
-    } else if (stopped && services->stop_command == NULL) {
-        if (!run_systemctl("start", timeout_ms, err))
-            return false;
-        restart_writers(run, timeout_ms);
-    } else {
-        return true;
-    }
-    *started = true;
-    return wait_until_it_answers(config, timeout_ms, err);
+    if (services->start_command != NULL)
+        *started = run_shell(services->start_command, "--start-command", true, timeout_ms, err);
+    else if (must_start)
+        *started = run_systemctl("start", timeout_ms, err);
+    restart_writers(run, timeout_ms);
+    return !must_start || (*started && wait_until_it_answers(config, timeout_ms, err));
 }
