@@ -79,8 +79,9 @@ AGENT
 }
 
 # bats test_tags=long
-@test "backups: the daemons can save after a restore with the runbook's commands, and after one of a stopped node" {
-    as_user node-1 'sudo caxton restore --latest --stop-command "systemctl stop cx-node" --start-command "systemctl start cx-node"'
+@test "backups: the daemons can save after the runbook data-corruption, and after a restore of a stopped node" {
+    on node-1 bash -c 'systemctl stop cx-node && echo garbage >/var/lib/caxton/registry.db'
+    as_user node-1 'sudo caxton runbook data-corruption node-1 --identity /etc/caxton/backup/identity.txt --yes'
     assert_daemons_can_save
 
     on node-1 systemctl stop cx-node
