@@ -579,6 +579,14 @@ bool cx_exists(const char *path)
     return lstat(path, &info) == 0;
 }
 
+bool cx_is_same_file(const char *path, const char *other)
+{
+    struct stat a, b;
+
+    return stat(path, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev &&
+           a.st_ino == b.st_ino;
+}
+
 /* The path without its last part; false when it has only one. */
 static bool cut_last_part(char *path)
 {

@@ -79,6 +79,8 @@ CX_MUST_CHECK bool cx_sweep_stages(const char *folder, cx_err *err);
 /* The same for those that were last written before this time. */
 CX_MUST_CHECK bool cx_sweep_stages_before(const char *folder, int64_t wall_ms, cx_err *err);
 bool cx_exists(const char *path); /* anything at all, a dangling link too */
+/* Whether both paths lead to one file that is there. */
+bool cx_is_same_file(const char *path, const char *other);
 /* Whether path is the folder or leads into it, by whatever links and mounts. Of a path that is not there
  * yet the nearest part that is there decides. */
 bool cx_path_is_within(const char *path, const char *folder);

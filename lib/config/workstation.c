@@ -93,6 +93,12 @@ bool cx_config_is_workstation(const cx_config *config)
     return has_only_client_keys(values) && (cx_exists(person) || !cx_exists(node));
 }
 
+bool cx_config_uses_systemd(const char *path)
+{
+    return cx_exists("/run/systemd/system") &&
+           (strcmp(path, cx_config_default) == 0 || cx_is_same_file(path, cx_config_default));
+}
+
 bool cx_config_is_enabled_host(const cx_config *config)
 {
     return strcmp(config->path, cx_config_default) == 0 && cx_exists(enabled_unit);

@@ -17,6 +17,8 @@ CX_MUST_CHECK bool cx_config_load_client(const char *path, bool missing_ok, cx_c
                                          cx_err *err);
 /* Whether the configuration is a workstation's: it has api_addr and no key of a daemon, and belongs to no node here. */
 bool cx_config_is_workstation(const cx_config *config);
+/* Whether the host's units of systemd serve the configuration at this path. The scripts' twin is uses_systemd. */
+bool cx_config_uses_systemd(const char *path);
 /* Tells whether it is the configuration of a node that systemd starts on this host. */
 bool cx_config_is_enabled_host(const cx_config *config);
 /* The path of a file, such as "policies/health.yaml", in a workstation's copy of the cluster's policies. NULL on a host, and

@@ -88,6 +88,11 @@ AGENT
     follow node-1 "$page" "Restore the node"
     on node-1 systemctl start cx-node
     assert_daemons_can_save
+
+    on node-1 ln -s config.yaml /etc/caxton/link
+    as_user node-1 'sudo caxton restore --latest --config /etc/caxton/link'
+    on node-1 rm /etc/caxton/link
+    assert_daemons_can_save
     assert_equal "$(count)" 2
 }
 

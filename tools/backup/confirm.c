@@ -5,6 +5,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "base/time.h"
+#include "config/workstation.h"
 #include "findings.h"
 #include "repo/home.h"
 
@@ -59,7 +60,7 @@ static void retry_failed_timers(const cx_run *run)
 {
     static const char *const names[] = {"cx-backup", "cx-backup-services"};
 
-    if (!run->config_is_default || geteuid() != 0 || !cx_exists("/run/systemd/system"))
+    if (geteuid() != 0 || !cx_config_uses_systemd(run->config_path))
         return;
     for (size_t i = 0; i < CX_COUNT(names); i++)
         if (run_systemctl("is-failed", names[i], "service") &&

@@ -416,20 +416,11 @@ bool ca_leaf_take_key(const ca_store *store, const ca_leaf_files *files, cx_key_
            (store->dry_run || write_key(files->key, cx_buffer_bytes(&pem), err));
 }
 
-/* Both paths lead to one file. */
-static bool is_same_file(const char *a, const char *b)
-{
-    struct stat of_a, of_b;
-
-    return stat(a, &of_a) == 0 && stat(b, &of_b) == 0 && of_a.st_dev == of_b.st_dev &&
-           of_a.st_ino == of_b.st_ino;
-}
-
 bool ca_leaf_check_ca_file(const ca_store *store, const ca_leaf_files *files, cx_err *err)
 {
     CX_AUTO(cx_certs_free) STACK_OF(X509) *certs = NULL;
 
-    if (!cx_exists(files->ca) || is_same_file(files->ca, store->place.cert))
+    if (!cx_exists(files->ca) || cx_is_same_file(files->ca, store->place.cert))
         return true;
     if (!cx_certs_read(files->ca, &certs, err))
         return false;
@@ -458,7 +449,7 @@ static bool publish_ca(const ca_store *store, const ca_leaf_files *files, bool *
 {
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0};
 
-    if (is_same_file(files->ca, store->place.cert) ||
+    if (cx_is_same_file(files->ca, store->place.cert) ||
         (store->other_cert == NULL && cx_certs_hold(files->ca, store->cert)))
         return true;
     return cx_read_file(store->place.cert, CX_CERTS_BYTES_MAX, &pem, err) &&
@@ -471,7 +462,7 @@ static bool publish_crl(const ca_store *store, ca_leaf_files *files, bool *chang
     CX_AUTO(cx_buffer_free) cx_buffer pem = {0}, present = {0};
     cx_err unused;
 
-    if (is_same_file(files->crl, store->place.crl))
+    if (cx_is_same_file(files->crl, store->place.crl))
         return true;
     if (!cx_exists(store->place.crl)) {
         if (!cx_trust_drop_foreign_crl(files->ca, files->crl, &files->dropped_crl, err))

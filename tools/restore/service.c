@@ -143,7 +143,7 @@ static void restart_writers(const cx_run *run, int64_t timeout_ms)
                                 "cx-health-watch.service", NULL};
     cx_err err;
 
-    if (strcmp(run->config_path, cx_config_default) != 0 || !cx_exists("/run/systemd/system"))
+    if (!cx_config_uses_systemd(run->config_path))
         return;
     if (!run_command(argv, "systemctl try-restart cx-gossip cx-health-watch", true, timeout_ms,
                      &err))

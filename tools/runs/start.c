@@ -1,9 +1,7 @@
 /* start: run a job now, by hand. */
-#include <string.h>
 #include <unistd.h>
 
 #include "attempt.h"
-#include "base/io.h"
 #include "base/time.h"
 #include "command/hold.h"
 #include "commands.h"
@@ -45,8 +43,7 @@ static bool start_job(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(job_holder_close) job_holder holder = {0};
     CX_AUTO(cx_json_free) json_t *record = NULL;
     const described_job *job = NULL;
-    bool has_unit =
-        strcmp(run->config_path, cx_config_default) == 0 && cx_exists("/run/systemd/system");
+    bool has_unit = cx_config_uses_systemd(run->config_path);
 
     (void)parsed;
     if (!cx_api_start(run->config_path, &config, &api, err) ||
