@@ -165,7 +165,6 @@ turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
     assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
 
-# bats test_tags=long
 # during_turn STEP NUMBER CMD…: starts the run, and returns while that node takes the step. end_turn lets it go on.
 during_turn() {
     touch "$shop/node-$2/hold-$1"
@@ -182,6 +181,7 @@ end_turn() {
     assert_equal "$status" 1
 }
 
+# bats test_tags=long
 @test "upgrade: a canary that crashes once during the next copy's turn is rolled back, and the run fails" {
     during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
     echo 1 >"$shop/node-2/restarts"
