@@ -59,11 +59,12 @@ tell_cluster() {
 
 # ---- steps
 
+# step_download: the lists from before the wait may still have the update that has failed on another host, and lack its fix.
 step_download() {
-    ! ${option[resume]} || refresh_lists
+    refresh_lists
     find_work
     download_updates
-    ! ${option[resume]} || make_room
+    make_room
     detail=$(due '{text, updates}')
 }
 

@@ -153,6 +153,18 @@ is_free_to_go() {
     assert_json '[.status, (.detail | contains("shop=3"))]' '["skipped",true]'
 }
 
+@test "a turn installs the fix that has come out since the timer has refreshed the lists" {
+    sed -i s/file:/copy:/ "$apt/etc/apt/sources.list" # the list of a `file` source is a link, which is never old
+    publish shop 1 && install_packages shop
+    policy "{time: \"$(date +%R)\", reboot: never, watch: 0s}"
+    run -0 caxton maintenance patch
+    text=broken publish shop 2 && apt-get update -qq
+    text=fixed publish shop 3
+
+    run -0 caxton maintenance patch
+    assert_equal "$(<"$apt/shop")" fixed
+}
+
 # bats test_tags=long
 @test "a hook that fails stops the turn; a host that has missed its dismissal goes back by its timer" {
     publish shop 1 && install_packages shop && publish shop 2
