@@ -166,6 +166,7 @@ installed() {
 
 @test "ansible: the roles and the example are well formed" {
     cd "$CX_ROOT/share/ansible"
+    export PYTHONDONTWRITEBYTECODE=1 # nothing appears beside the sources
     run yamllint -s -d '{extends: default, rules: {line-length: {max: 160}}}' .
     assert_success
     assert_output ""
