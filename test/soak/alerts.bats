@@ -143,11 +143,12 @@ ends_within() {
 # may be told too (see alerts-real.bats).
 @test "a split, and its end" {
     need_right firewall
-    local from=$EPOCHSECONDS number
+    local from=$EPOCHSECONDS number after
     cause_cluster_split_brain
-    wait_until 60 was_told firing cluster_split_brain local
-    echo "# told after $(($(told_at firing cluster_split_brain local) - from)) s" >&3
-    (($(told_at firing cluster_split_brain local) - from <= 30 + GRACE))
+    wait_until 150 was_told firing cluster_split_brain local
+    after=$(($(told_at firing cluster_split_brain local) - from))
+    echo "# told after $after s (60 to 90)" >&3
+    ((after >= 60 && after <= 90 + GRACE))
     end_cluster_split_brain
     wait_until 90 was_told resolved cluster_split_brain local
     for number in 1 2 3; do
