@@ -49,14 +49,20 @@ told_at() {
         | \$at] | first // empty | floor"
 }
 
-# fires_within FROM EARLIEST LATEST NAME [SUBJECT]: it is told, so many seconds after FROM, and all watchers say so.
-fires_within() {
-    local from=$1 earliest=$2 latest=$3 name=$4 subject=${5-$(subject_of "$4")} number after
+# is_told_within FROM EARLIEST LATEST NAME SUBJECT: the receiver gets the alert, so many seconds after FROM.
+is_told_within() {
+    local from=$1 earliest=$2 latest=$3 name=$4 subject=$5 after
     wait_until $((latest + 60)) was_told firing "$name" "$subject"
     after=$(($(told_at firing "$name" "$subject") - from))
     echo "# $name $subject: told after $after s ($earliest to $latest)" >&3
     ((after >= earliest && after <= latest + GRACE)) ||
         fail "$name $subject: told after $after s, not $earliest to $latest + $GRACE"
+}
+
+# fires_within FROM EARLIEST LATEST NAME [SUBJECT]: the alert is told in that time, and all watchers say that it fires.
+fires_within() {
+    local name=$4 subject=${5-$(subject_of "$4")} number
+    is_told_within "${@:1:4}" "$subject"
     for number in 1 2 3; do
         wait_until 70 state_is "$number" "$name" "$subject" firing
     done
@@ -143,12 +149,9 @@ ends_within() {
 # may be told too (see alerts-real.bats).
 @test "a split, and its end" {
     need_right firewall
-    local from=$EPOCHSECONDS number after
+    local from=$EPOCHSECONDS number
     cause_cluster_split_brain
-    wait_until 150 was_told firing cluster_split_brain local
-    after=$(($(told_at firing cluster_split_brain local) - from))
-    echo "# told after $after s (60 to 90)" >&3
-    ((after >= 60 && after <= 90 + GRACE))
+    is_told_within "$from" 60 90 cluster_split_brain local
     end_cluster_split_brain
     wait_until 90 was_told resolved cluster_split_brain local
     for number in 1 2 3; do
