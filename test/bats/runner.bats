@@ -78,6 +78,16 @@ ok 2 second # skip needs a lighthouse"
 }
 
 # bats test_tags=long
+@test "scripts/test runs a file that is named like a stage when it is given with its ending" {
+    write_tests journeys/services '# bats test_tags=long' '@test "wanted" { true; }'
+    write_tests journeys/other '# bats test_tags=long' '@test "not wanted" { false; }'
+
+    run -0 apart scripts/test long services.bats
+
+    assert_line --regexp '^long +1 passed +0 failed'
+    refute_line --regexp '^services '
+}
+
 @test "scripts/test says how a shallow clone gets its history, and fails there with CI=true" {
     write_tests compat/old '@test "old" { need_history HEAD~; }'
     git init -q
