@@ -273,6 +273,11 @@ END
     assert_equal "$(status_of error_rate)" ok
     assert_json '.checks[] | select(.name == "error_rate").value' null # high_error_rate would page
 
+    # Three of nine failed, and the node has rounded that down.
+    answers "{\"GET /api/v1/node\": {json: $(node '.error_rate_percent = 33.333 | .latency_ms.count = 9')}, \"GET /api/v1/agents\": {json: $agents}}"
+    run --separate-stderr cx-health agents
+    assert_equal "$(status_of error_rate)" critical
+
     answers "{\"GET /api/v1/node\": {json: $(node '.error_rate_percent = 6')}, \"GET /api/v1/agents\": {json: {agents: [
         {id: \"a\", state: \"failed\"}, {id: \"b\", state: \"running\", responsive: false}, {id: \"c\", state: \"running\", failed_recently: 6}]}}}"
     run --separate-stderr cx-health agents

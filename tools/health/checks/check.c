@@ -1,5 +1,6 @@
 #include "check.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "base/time.h"
@@ -352,7 +353,7 @@ static void check_error_rate(const cx_health_policy *policy, const cx_health_nod
     const json_t *percent = json_object_get(node->node, "error_rate_percent");
     const json_t *count = get_field(node->node, "latency_ms", "count");
     double messages = json_number_value(count);
-    double failed = messages * json_number_value(percent) / 100;
+    double failed = round(messages * json_number_value(percent) / 100); /* 33.333 % of 9 are 3 */
     CX_AUTO(cx_free) char *agents = name_failing_agents(node->agents);
 
     if (json_is_number(count) && failed > 0 && messages < MESSAGES_MIN && failed < FAILURES_MIN)
