@@ -98,6 +98,24 @@ ends_within() {
     done
 }
 
+@test "a CPU that is busy for five minutes, on every node of this machine" {
+    local from=$EPOCHSECONDS number
+    for ((number = 0; number < $(nproc); number++)); do
+        start_daemon "hog-$number" bash -c 'while :; do :; done'
+    done
+    for number in 1 2 3; do
+        fires_within "$from" 300 310 high_cpu_usage "node-$number"
+    done
+    for ((number = 0; number < $(nproc); number++)); do
+        stop_daemon "hog-$number" KILL
+    done
+    from=$EPOCHSECONDS
+    for number in 1 2 3; do
+        ends_within "$from" 60 high_cpu_usage "node-$number"
+    done
+}
+
+# The rate of errors is over five minutes. This test follows that of the CPU, by which time the first test's messages have left it.
 @test "a full disk, errors of an agent, and a certificate of 29 days" {
     local from=$EPOCHSECONDS name
     for name in disk_space_low high_error_rate certificate_expiring; do
@@ -117,23 +135,6 @@ ends_within() {
     ends_within "$from" 30 disk_space_low
     ends_within "$from" 360 high_error_rate
     ends_within "$from" 60 certificate_expiring
-}
-
-@test "a CPU that is busy for five minutes, on every node of this machine" {
-    local from=$EPOCHSECONDS number
-    for ((number = 0; number < $(nproc); number++)); do
-        start_daemon "hog-$number" bash -c 'while :; do :; done'
-    done
-    for number in 1 2 3; do
-        fires_within "$from" 300 310 high_cpu_usage "node-$number"
-    done
-    for ((number = 0; number < $(nproc); number++)); do
-        stop_daemon "hog-$number" KILL
-    done
-    from=$EPOCHSECONDS
-    for number in 1 2 3; do
-        ends_within "$from" 60 high_cpu_usage "node-$number"
-    done
 }
 
 @test "a node that is killed, and comes back" {
