@@ -77,7 +77,6 @@ ok 2 second # skip needs a lighthouse"
     assert_equal "${lines[-1]}" "2 passed, 1 failed"
 }
 
-# bats test_tags=long
 @test "scripts/test runs a file that is named like a stage when it is given with its ending" {
     write_tests journeys/services '# bats test_tags=long' '@test "wanted" { true; }'
     write_tests journeys/other '# bats test_tags=long' '@test "not wanted" { false; }'
@@ -88,6 +87,7 @@ ok 2 second # skip needs a lighthouse"
     refute_line --regexp '^services '
 }
 
+# bats test_tags=long
 @test "scripts/test says how a shallow clone gets its history, and fails there with CI=true" {
     write_tests compat/old '@test "old" { need_history HEAD~; }'
     git init -q
