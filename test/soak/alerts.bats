@@ -115,7 +115,7 @@ ends_within() {
     done
 }
 
-# The rate of errors is over five minutes. This test follows that of the CPU, by which time the first test's messages have left it.
+# The rate of errors is over five minutes. This test follows that of the CPU, by which time the first test's messages no longer count.
 @test "a full disk, errors of an agent, and a certificate of 29 days" {
     local from=$EPOCHSECONDS name
     for name in disk_space_low high_error_rate certificate_expiring; do
