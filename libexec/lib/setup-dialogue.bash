@@ -84,7 +84,11 @@ read_clean() {
         [[ $1 != *[:=[:space:]]* && ($question != passphrase_file || $1 == */*) ]] || refuse not_found "this is not the name of a readable file"
         refuse not_found "can't read the file $1"
     fi
-    head -c 65536 -- "$1" | LC_ALL=C sed -E '1s/^\xEF\xBB\xBF//; s/^[[:space:]]+|[[:space:]]+$//g' | LC_ALL=C grep -a . ||
+    head -c 65536 -- "$1" >"$scratch/text"
+    # A passphrase in another encoding would not open its kit when typed, and bash drops the zero bytes of UTF-16.
+    cmp -s "$scratch/text" <(tr -d '\0' <"$scratch/text" | iconv -c -f UTF-8 -t UTF-8 2>/dev/null) ||
+        refuse invalid "$1 is not UTF-8 text: save it as UTF-8"
+    LC_ALL=C sed -E '1s/^\xEF\xBB\xBF//; s/^[[:space:]]+|[[:space:]]+$//g' "$scratch/text" | LC_ALL=C grep -a . ||
         refuse invalid "$1 is empty"
 }
 
