@@ -64,6 +64,18 @@ refused() {
     [[ ! -e backups ]]
 }
 
+@test "setup: a file that is not UTF-8 is refused, so no kit gets a passphrase that nobody can type" {
+    local encoding
+    for encoding in UTF-16 UTF-16BE UTF-32 LATIN1; do
+        printf 'hush hush café\r\n' | iconv -f UTF-8 -t "$encoding" >saved
+        refused "--passphrase-file: saved is not UTF-8" --storage "$PWD/backups" --kit kit --passphrase-file saved
+        refused "--notify-file: saved is not UTF-8" --notify-file saved
+    done
+    [[ ! -e kit ]]
+    run --separate-stderr caxton backup kit --output kit --passphrase-file - --dry-run <saved
+    [[ $stderr == *"not UTF-8"* ]]
+}
+
 @test "setup: a URL becomes a secret and a receiver of its kind, and the rest of the file stays" {
     serve receiver http
     caxton edit alerts --from - <<<$'alerts:\n  disabled: [high_cpu_usage] # ours\n'"  heartbeat: {url: '$server/old', every: 5m}"
@@ -123,4 +135,21 @@ refused() {
     assert_success
     run -0 cx-config policy backup
     assert_json '[.backup.destinations[] | .path, .off_host]' "[\"$PWD/backups\",true]"
+}
+
+@test "setup: a kit with another passphrase is put aside and named, and the status reminds of it, too" {
+    (umask 077 && printf '\xEF\xBB\xBFthe first café \r\n\r\n' >first && echo 'the second one' >second)
+    set_up --storage "$PWD/backups" --kit kit --passphrase-file first
+    assert_success
+    set_up --kit kit --passphrase-file second
+    assert_success
+    [[ $stderr == *"$PWD/kit.old-1"* ]] || fail "$stderr"
+    cx-backup kit check kit.old-1 --passphrase-file - <<<'the first café'
+
+    rm kit
+    run --separate-stderr caxton status --json
+    assert_json .kit_on_host "$PWD/kit.old-1"
+    rm kit.old-1
+    run --separate-stderr caxton status --json
+    assert_json .kit_on_host null
 }

@@ -237,4 +237,8 @@ bring_back() {
 
     as_user node-1 'sudo caxton backup kit --output second.age --from recovery-kit.age --passphrase-file passphrase; rm second.age'
     assert_equal "$(as_user node-1 'sudo caxton status --json || true' | jq -r .kit_on_host)" /home/ops/recovery-kit.age
+
+    as_user node-1 'cp recovery-kit.age before.age; echo "another horse" >another
+        sudo caxton setup --yes --kit recovery-kit.age --passphrase-file another
+        cmp before.age recovery-kit.age.old-1'
 }

@@ -72,6 +72,7 @@ struct kit {
     char *paths[ROOTS_MAX]; /* of the roots; owned */
     json_t *files;          /* the inventory */
     json_t *missing;
+    char *earlier_path; /* where the file that was at the output is kept; or NULL */
     cx_buffer stream;
     const char *ca_dir;
     bool is_for_cluster;
@@ -85,6 +86,7 @@ static void free_kit(struct kit *kit)
         cx_free(&kit->paths[i]);
     cx_json_free(&kit->files);
     cx_json_free(&kit->missing);
+    cx_free(&kit->earlier_path);
     kit_wipe(&kit->stream);
     kit_cluster_free(&kit->cluster);
 }
@@ -317,7 +319,8 @@ static void note_place(const cx_config *config, const char *output)
 }
 
 /* An earlier kit at the output may have the only identity that opens some backups, so it gets a second name. */
-static bool keep_earlier(const cx_run *run, const char *output, cx_err *err)
+static bool keep_earlier(const cx_run *run, const cx_config *config, const char *output,
+                         struct kit *kit, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer sealed = {0};
     CX_AUTO(cx_free) char *path = NULL;
@@ -334,7 +337,11 @@ static bool keep_earlier(const cx_run *run, const char *output, cx_err *err)
     }
     cx_remark(run, "the new kit lacks the identities of the earlier %s, which is kept as %s",
               output, path);
-    return cx_create(path, 0600, cx_buffer_bytes(&sealed), err);
+    if (!cx_create(path, 0600, cx_buffer_bytes(&sealed), err))
+        return false;
+    note_place(config, path);
+    kit->earlier_path = CX_TAKE(path);
+    return true;
 }
 
 static bool read_earlier(const cx_config *config, const struct kit_options *option,
@@ -378,11 +385,11 @@ static bool prepare_for_cluster(const cx_run *run, const cx_config *config,
     if (kit->cluster.lacks_credentials)
         json_array_append_new(kit->missing, json_string("storage_credentials"));
     return (has_old && strcmp(option->from ?: option->output, option->output) == 0) ||
-           keep_earlier(run, option->output, err);
+           keep_earlier(run, config, option->output, kit, err);
 }
 
 static bool prepare_for_host(const cx_run *run, const cx_config *config,
-                             const struct kit_options *option, const struct kit *kit, cx_err *err)
+                             const struct kit_options *option, struct kit *kit, cx_err *err)
 {
     CX_AUTO(cx_free) char *recipients = find_recipients(run, option);
     CX_AUTO(cx_json_free) json_t *recovery = cx_settings_recovery(config);
@@ -402,7 +409,7 @@ static bool prepare_for_host(const cx_run *run, const cx_config *config,
     return backup_check_kit_keys(
                run, config,
                &(backup_kit_keys){kit->paths[0], kit->paths[1], recipients, &option->repos}, err) &&
-           (json_array_size(recovery) == 0 || keep_earlier(run, option->output, err));
+           (json_array_size(recovery) == 0 || keep_earlier(run, config, option->output, kit, err));
 }
 
 /* The recipient is published last: no backup is ever encrypted for an identity that is not in a kit on the disk. */
@@ -475,6 +482,8 @@ static bool kit_run(cx_run *run, const void *parsed, cx_err *err)
                   "verified", !run->dry_run, "missing", kit.missing);
     if (!run->dry_run && !make_kit(run, config, option, &kit, passphrase, document, err))
         return false;
+    if (kit.earlier_path != NULL)
+        json_object_set_new(document, "earlier_kit", cx_json_text(kit.earlier_path));
     if (!run->table || !kit.is_for_cluster)
         json_object_set(document, "files", kit.files);
     if (json_array_size(kit.missing) > 0)
