@@ -45,6 +45,9 @@ bool cx_passphrase_is_piped(const char *path);
 /* The first line of a pipe or a passphrase file (mode 0600) in memory that isn't swapped and is
  * wiped by the destructor. INVALID when it is empty. */
 CX_MUST_CHECK bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err);
+/* The same for a key that is yet to be made. Also INVALID when the line has a zero byte, as in UTF-16: the passphrase
+ * would end there. Keys that were made with such a file still open by cx_passphrase_read. */
+CX_MUST_CHECK bool cx_passphrase_read_new(const char *path, char **passphrase, cx_err *err);
 void cx_passphrase_free(char **owner);
 /* Wipes a buffer, then frees it. */
 void cx_secret_free(cx_buffer *buffer);

@@ -110,6 +110,22 @@ mode_of() {
     [[ ! -e x ]]
 }
 
+@test "init: a passphrase in UTF-16 makes no key, and still opens a key that it has made" {
+    umask 077
+    echo 'correct horse' | iconv -t UTF-16LE >wide
+    run --separate-stderr cx-ca init --ca-dir locked --passphrase-file wide
+    assert_error invalid
+    run --separate-stderr cx-ca root init --dir top --passphrase-file wide
+    assert_error invalid
+    [[ ! -e locked/ca.key && ! -e top/root.key ]]
+
+    echo c >cut # what 0.3.0 read from that file
+    cx-ca init --ca-dir locked --passphrase-file cut
+    cx-ca root init --dir top --passphrase-file cut
+    cx-ca issue --ca-dir locked --passphrase-file wide --node-id node-1 --output issued
+    cx-ca root init --dir top --passphrase-file wide
+}
+
 @test "init: the operators' own paths: certificate and key apart from the CA's folder" {
     run --separate-stderr cx-ca init --ca-cert etc/caxton/ca.crt --ca-key etc/caxton/ca.key \
         --validity 3650d --config /dev/null

@@ -101,7 +101,7 @@ static bool write_key(ca_store *store, const struct init_options *option, cx_err
     cx_key_type type;
 
     if (option->ca.passphrase_file != NULL &&
-        !cx_passphrase_read(option->ca.passphrase_file, &passphrase, err))
+        !cx_passphrase_read_new(option->ca.passphrase_file, &passphrase, err))
         return cx_wrap(err, "--passphrase-file");
     if (!cx_key_type_parse(option->key_type, &type, err) ||
         !cx_key_generate(type, &store->key, err) ||

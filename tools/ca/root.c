@@ -58,9 +58,13 @@ static bool find_root(const struct root_options *option, struct root *root, cx_e
         return cx_fail(err, CX_USAGE, "--dir DIR is needed");
     root->key_path = cx_path_join(option->folder, "root.key");
     root->cert_path = cx_path_join(option->folder, "root.crt");
-    return cx_cert_check_validity(option->validity_ms, err) &&
-           (option->passphrase_file == NULL ||
-            cx_passphrase_read(option->passphrase_file, &root->passphrase, err));
+    if (!cx_cert_check_validity(option->validity_ms, err))
+        return false;
+    if (option->passphrase_file == NULL)
+        return true;
+    return cx_exists(root->key_path)
+               ? cx_passphrase_read(option->passphrase_file, &root->passphrase, err)
+               : cx_passphrase_read_new(option->passphrase_file, &root->passphrase, err);
 }
 
 static bool read_root(struct root *root, cx_err *err)
