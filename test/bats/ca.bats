@@ -119,9 +119,9 @@ mode_of() {
     assert_error invalid
     [[ ! -e locked/ca.key && ! -e top/root.key ]]
 
-    echo c >cut # what 0.3.0 read from that file
-    cx-ca init --ca-dir locked --passphrase-file cut
-    cx-ca root init --dir top --passphrase-file cut
+    echo c >letter # what 0.3.0 read from that file
+    cx-ca init --ca-dir locked --passphrase-file letter
+    cx-ca root init --dir top --passphrase-file letter
     cx-ca issue --ca-dir locked --passphrase-file wide --node-id node-1 --output issued
     cx-ca root init --dir top --passphrase-file wide
 }
