@@ -67,11 +67,11 @@ def find_leftovers(cluster):
 
 def note_ending(cluster):
     status = follow_advice(cluster)
-    leftovers = find_leftovers(cluster)
-    for _ in range(4):  # what only passes is not left over
-        if leftovers:
-            time.sleep(10)
-            leftovers = [each for each in find_leftovers(cluster) if each in leftovers]
+    deadline, leftovers = time.monotonic() + ADVICE_SECONDS, find_leftovers(cluster)
+    # The status is healthy while a run goes on after a reboot, and that run still has its lock and silence.
+    while leftovers and time.monotonic() < deadline:
+        time.sleep(10)
+        leftovers = [each for each in find_leftovers(cluster) if each in leftovers]
     runs = cluster.ask("caxton runs chores --limit 9999")
     cluster.history.write(
         "ending", status=status, release=cluster.hosts[cluster.ca_host].machine.as_root("dpkg-query -W -f '${Version}' cx").out,
