@@ -45,6 +45,8 @@ TOLD_BY = {
     "checks": {"services_not_checked", "host_not_watched", "service_down", "timer_failed"},
 }
 WARNING_IS_ENOUGH = {"watcher", "checks"}  # the application still works
+# For these, the watchers of 0.3.0 may send no page or an early all-clear: see `breaks` in plans/.
+MISSED_BY_OLD_WATCHERS = {"shutdown", "stopped_shop", "cut_inward", "certificate_ends", "lost_disk"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -66,6 +68,11 @@ def troubles_in(ledgers, effects, begin, end, host=None):
 
 def taken_steps(ledgers):
     return [step for step in ledgers["steps"] if step.get("outcome") != "skipped"]
+
+
+def is_before_upgrade(ledgers, at):
+    """A plan with an upgrade begins with the last release, which may still run until the last try has ended."""
+    return any(step["kind"] == "upgrade" and at <= step["until"] for step in taken_steps(ledgers))
 
 
 def members_at(ledgers, at):
@@ -129,11 +136,17 @@ def page_deadline(ledgers, trouble):
     return None
 
 
+def is_left_to_old_watchers(ledgers, trouble):
+    return trouble["cause"] in MISSED_BY_OLD_WATCHERS and is_before_upgrade(ledgers, trouble["at"])
+
+
 def as_seen(ledgers):
     """The troubles for as long as cx must know of them: a lost host only until somebody begins to replace it or takes over."""
     answers = [(record["host"], record["began"]) for record in ledgers["recoveries"]]
     answers += [(step["host"], step["at"]) for step in taken_steps(ledgers) if step["kind"] == "take_over"]
     for trouble in ledgers["troubles"]:
+        if is_left_to_old_watchers(ledgers, trouble):
+            continue
         ends = [at for host, at in answers if trouble["cause"] == "lost_disk" and host == trouble["host"] and at >= trouble["at"] - SETTLE_SECONDS]
         yield {**trouble, "until": min([trouble["until"], *ends])}
 
@@ -249,8 +262,7 @@ def find_false_recoveries(ledgers):
         late = {request["row"] for request in ledgers["requests"] if request["row"] in bare and any(
             dump["host"] == host and abs(dump["at"] - request["at"]) < DUMP_SECONDS for dump in ledgers["dumps"])}
         # Release 0.3.0 lists the files first, and no upgrade can complete the backups that it has made.
-        upgrades = [step for step in taken_steps(ledgers) if step["kind"] == "upgrade"]
-        before_upgrade = {request["row"] for request in ledgers["requests"] if overlapping(upgrades, request["at"], math.inf)}
+        before_upgrade = {request["row"] for request in ledgers["requests"] if is_before_upgrade(ledgers, request["at"])}
         for cause, rows in [("file_of_new_row_missing", late - before_upgrade), ("file_missing", bare - late)]:
             if rows:
                 yield Finding("ok_is_true", cause, at, f"on {host}, {len(rows)} rows have no file, such as {min(rows)}")
@@ -367,6 +379,9 @@ def find_unknown(ledgers):
     for ledger in ["requests", "sends"]:
         if count := sum(call["result"] == "unknown" for call in ledgers[ledger]):
             yield f"{count} {ledger} got no answer from the shop, as when its host is off"
+    for trouble in ledgers["troubles"]:
+        if is_left_to_old_watchers(ledgers, trouble):
+            yield f"the alerts of {trouble['cause']} on {trouble['host']}: the upgrade had not ended"
     if not ledgers["ending"]:
         yield "advice, leftovers, missed times and the last loss: a host stayed lost"
     for ending in ledgers["ending"]:

@@ -75,6 +75,8 @@ SHUTDOWN = trouble(200, 400, "off", "shutdown")
 SHOP_DOWN = trouble(200, 400, "service", "stopped_shop")
 FROZEN = trouble(190, 410, "watcher", "frozen", "a") + notice(230, "watcher_down", "a", severity="warning")
 GONE = trouble(200, 230, "backups_gone", "rollback", None)
+INWARD_CUT = trouble(200, 400, "cut", "cut_inward")
+HALF_UPGRADED = step(110, 120, "upgrade", "interrupted") + step(500, 600, "upgrade")
 FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 
 # (rule and cause, a history that breaks it, similar ones that break nothing)
@@ -91,6 +93,8 @@ TABLE = [
     ("paged stopped_shop with frozen", SHOP_DOWN + FROZEN, [SHOP_DOWN + FROZEN + notice(250, "service_down", "shop")]),
     ("paged certificate_ends", trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire", severity="warning"),
      [trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire")]),
+    ("paged cut_inward", step(110, 120, "upgrade") + INWARD_CUT, [HALF_UPGRADED + INWARD_CUT]),
+    ("paged power_cut with unfinished_upgrade", HALF_UPGRADED + trouble(200, 400, "off", "power_cut"), []),
     ("paged frozen", trouble(200, 400, "checks", "frozen"), [trouble(200, 300, "checks", "frozen")]),
     ("page_has_cause node_down with reboot", step(200, 300, "reboot") + notice(240, "node_down"),
      [notice(240, "unit_failed", severity="warning"), trouble(200, 235, "off", "power_cut") + notice(240, "node_down")]),
