@@ -256,7 +256,7 @@ bool cx_passphrase_is_piped(const char *path)
     return strcmp(path, "-") == 0 || (stat(path, &info) == 0 && S_ISFIFO(info.st_mode));
 }
 
-static bool read_passphrase(const char *path, bool is_new, char **passphrase, cx_err *err)
+bool cx_passphrase_read(const char *path, char **passphrase, bool *is_cut, cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer text = {0};
     cx_bytes line;
@@ -265,10 +265,7 @@ static bool read_passphrase(const char *path, bool is_new, char **passphrase, cx
     if (!(cx_passphrase_is_piped(path) ? cx_read_file(path, CX_PASSPHRASE_MAX, &text, err)
                                        : cx_read_secret_file(path, CX_PASSPHRASE_MAX, &text, err)))
         return false;
-    line = cx_secret_line(cx_buffer_bytes(&text));
-    if (is_new && line.size > 0 && memchr(line.data, '\0', line.size) != NULL)
-        return cx_fail(err, CX_INVALID, "%s: a zero byte would cut the passphrase short", path) ||
-               cx_hint(err, "save the file as UTF-8 text");
+    *is_cut = text.size > 0 && memchr(text.data, '\0', text.size) != NULL;
     line = (cx_bytes){text.data, text.size > 0 ? strcspn((const char *)text.data, "\r\n") : 0};
     if (cx_secret_line(line).size == 0 && cx_secret_line(cx_buffer_bytes(&text)).size > 0)
         line = cx_secret_line(cx_buffer_bytes(&text));
@@ -282,14 +279,11 @@ static bool read_passphrase(const char *path, bool is_new, char **passphrase, cx
     return true;
 }
 
-bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err)
+bool cx_passphrase_refuse_cut(cx_err *err)
 {
-    return read_passphrase(path, false, passphrase, err);
-}
-
-bool cx_passphrase_read_new(const char *path, char **passphrase, cx_err *err)
-{
-    return read_passphrase(path, true, passphrase, err);
+    cx_fail(err, CX_INVALID, "--passphrase-file: a zero byte would cut the passphrase short");
+    return cx_hint(err, "save the file as UTF-8 text. If a key has that passphrase already, "
+                        "see UTF-16 in doc/upgrading.md");
 }
 
 void cx_passphrase_free(char **owner)

@@ -43,11 +43,12 @@ void cx_key_id(const EVP_PKEY *key, char id[CX_KEY_ID_SIZE]);
 /* Whether path is "-" or a pipe, which can be read only once. */
 bool cx_passphrase_is_piped(const char *path);
 /* The first line of a pipe or a passphrase file (mode 0600) in memory that isn't swapped and is
- * wiped by the destructor. INVALID when it is empty. */
-CX_MUST_CHECK bool cx_passphrase_read(const char *path, char **passphrase, cx_err *err);
-/* The same for a key that is yet to be made. Also INVALID when the line has a zero byte, as in UTF-16: the passphrase
- * would end there. Keys that were made with such a file still open by cx_passphrase_read. */
-CX_MUST_CHECK bool cx_passphrase_read_new(const char *path, char **passphrase, cx_err *err);
+ * wiped by the destructor. INVALID when it is empty. is_cut: the file has a zero byte, as in UTF-16, so the passphrase may
+ * be far shorter than its owner thinks. It still opens its keys, but must not protect a new one. */
+CX_MUST_CHECK bool cx_passphrase_read(const char *path, char **passphrase, bool *is_cut,
+                                      cx_err *err);
+/* Fails with INVALID, and the way out. */
+CX_MUST_CHECK bool cx_passphrase_refuse_cut(cx_err *err);
 void cx_passphrase_free(char **owner);
 /* Wipes a buffer, then frees it. */
 void cx_secret_free(cx_buffer *buffer);

@@ -117,6 +117,9 @@ mode_of() {
     assert_error invalid
     run --separate-stderr cx-ca root init --dir top --passphrase-file wide
     assert_error invalid
+    printf '\xff\xfe\n\x4e\x2d\x4e\n\0' >early # its first character has the byte of a line end
+    run --separate-stderr cx-ca init --ca-dir locked --passphrase-file early
+    assert_error invalid
     [[ ! -e locked/ca.key && ! -e top/root.key ]]
 
     echo c >letter # what 0.3.0 read from that file
@@ -124,6 +127,38 @@ mode_of() {
     cx-ca root init --dir top --passphrase-file letter
     cx-ca issue --ca-dir locked --passphrase-file wide --node-id node-1 --output issued
     cx-ca root init --dir top --passphrase-file wide
+}
+
+@test "authority: a passphrase in UTF-16 makes no next key, until the upgrade note has replaced it" {
+    local step remedy
+    umask 077
+    echo 'correct horse' | iconv -t UTF-16LE >OLD
+    echo c >cut # what 0.3.0 read from that file
+    cx-ca init --ca-dir locked --passphrase-file cut
+    cp locked/ca.key KEY
+    for step in request add; do
+        run --separate-stderr cx-ca authority "$step" --ca-dir locked --passphrase-file OLD
+        assert_error invalid
+        cmp KEY locked/ca.key
+    done
+
+    echo 'correct horse' >NEW
+    remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/doc/upgrading.md")
+    $remedy >locked/ca.key
+    run --separate-stderr cx-ca authority add --ca-dir locked --passphrase-file cut
+    assert_error permission
+    cx-ca authority add --ca-dir locked --passphrase-file NEW
+}
+
+@test "authority: a change that 0.3.0 has begun with a passphrase in UTF-16 can end" {
+    umask 077
+    echo 'correct horse' | iconv -t UTF-16LE >wide
+    echo c >cut
+    cx-ca init --ca-dir locked --passphrase-file cut
+    cx-ca authority request --ca-dir locked --passphrase-file cut
+    cx-ca authority add --ca-dir locked --passphrase-file wide
+    run -0 --separate-stderr cx-ca authority switch --ca-dir locked --passphrase-file wide
+    assert_json .state switched
 }
 
 @test "init: the operators' own paths: certificate and key apart from the CA's folder" {

@@ -99,10 +99,13 @@ static bool write_key(ca_store *store, const struct init_options *option, cx_err
     CX_AUTO(cx_passphrase_free) char *passphrase = NULL;
     CX_AUTO(cx_secret_free) cx_buffer pem = {0};
     cx_key_type type;
+    bool is_cut = false;
 
     if (option->ca.passphrase_file != NULL &&
-        !cx_passphrase_read_new(option->ca.passphrase_file, &passphrase, err))
+        !cx_passphrase_read(option->ca.passphrase_file, &passphrase, &is_cut, err))
         return cx_wrap(err, "--passphrase-file");
+    if (is_cut)
+        return cx_passphrase_refuse_cut(err);
     if (!cx_key_type_parse(option->key_type, &type, err) ||
         !cx_key_generate(type, &store->key, err) ||
         !cx_key_to_pem(store->key, passphrase, &pem, err))

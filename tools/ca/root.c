@@ -54,6 +54,8 @@ static void free_root(struct root *root)
 
 static bool find_root(const struct root_options *option, struct root *root, cx_err *err)
 {
+    bool is_cut;
+
     if (option->folder == NULL)
         return cx_fail(err, CX_USAGE, "--dir DIR is needed");
     root->key_path = cx_path_join(option->folder, "root.key");
@@ -62,9 +64,8 @@ static bool find_root(const struct root_options *option, struct root *root, cx_e
         return false;
     if (option->passphrase_file == NULL)
         return true;
-    return cx_exists(root->key_path)
-               ? cx_passphrase_read(option->passphrase_file, &root->passphrase, err)
-               : cx_passphrase_read_new(option->passphrase_file, &root->passphrase, err);
+    return cx_passphrase_read(option->passphrase_file, &root->passphrase, &is_cut, err) &&
+           (!is_cut || cx_exists(root->key_path) || cx_passphrase_refuse_cut(err));
 }
 
 static bool read_root(struct root *root, cx_err *err)

@@ -23,6 +23,7 @@ typedef struct ca_store {
     X509 *other_cert; /* the next or the last authority, one of certs; NULL: none */
     EVP_PKEY *other_key;
     char *passphrase;        /* of both keys; NULL: none */
+    bool is_passphrase_cut;  /* see cx_passphrase_read */
     cx_db *db;               /* in a dry run a copy in memory, or NULL where there is none yet */
     int64_t crl_number_seen; /* the highest one of a list that was taken in */
     bool has_new_crl;        /* crl.pem was replaced since the store was opened */

@@ -65,7 +65,8 @@ bool ca_store_read_key(ca_store *store, const ca_key_options *options, cx_err *e
     const char *second;
 
     if (options->passphrase_file != NULL &&
-        !cx_passphrase_read(options->passphrase_file, &store->passphrase, err))
+        !cx_passphrase_read(options->passphrase_file, &store->passphrase, &store->is_passphrase_cut,
+                            err))
         return cx_wrap(err, "--passphrase-file");
     /* Stricter than cx_key_read: no group may read the CA's key. */
     if (!cx_read_secret_file(store->place.key, CX_KEY_BYTES_MAX, &text, err))
@@ -94,6 +95,8 @@ bool ca_store_add_key(ca_store *store, cx_key_type type, cx_err *err)
 {
     CX_AUTO(cx_secret_free) cx_buffer text = {0};
 
+    if (store->is_passphrase_cut)
+        return cx_passphrase_refuse_cut(err);
     cx_buffer_reserve(&text, CX_KEY_BYTES_MAX); /* growing would leave copies of a key behind */
     store->state = CA_REQUESTED;
     return cx_key_generate(type, &store->other_key, err) &&
