@@ -74,6 +74,9 @@ refused() {
     [[ ! -e kit ]]
     run --separate-stderr caxton backup kit --output kit --passphrase-file - --dry-run <saved
     [[ $stderr == *"not UTF-8"* ]]
+    echo 'Пароль длинный' | iconv -f UTF-8 -t UTF-16LE >saved # all its bytes are ASCII
+    run --separate-stderr caxton backup kit --output kit --passphrase-file - --dry-run <saved
+    [[ $stderr == *"not UTF-8"* ]]
 }
 
 @test "setup: a URL becomes a secret and a receiver of its kind, and the rest of the file stays" {
