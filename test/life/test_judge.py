@@ -77,6 +77,7 @@ FROZEN = trouble(190, 410, "watcher", "frozen", "a") + notice(230, "watcher_down
 GONE = trouble(200, 230, "backups_gone", "rollback", None)
 INWARD_CUT = trouble(200, 400, "cut", "cut_inward")
 HALF_UPGRADED = step(110, 120, "upgrade", "interrupted") + step(500, 600, "upgrade")
+PAGE_AND_ALL_CLEAR = notice(240, "node_down") + notice(300, "node_down", status="resolved")
 FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 
 # (rule and cause, a history that breaks it, similar ones that break nothing)
@@ -94,6 +95,8 @@ TABLE = [
     ("paged certificate_ends", trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire", severity="warning"),
      [trouble(200, 400, "node", "certificate_ends") + notice(210, "certificate_about_to_expire")]),
     ("paged cut_inward", step(110, 120, "upgrade") + INWARD_CUT, [HALF_UPGRADED + INWARD_CUT]),
+    ("paged cut_inward with upgrade", step(110, 210, "upgrade") + INWARD_CUT, [step(110, 350, "upgrade") + INWARD_CUT]),
+    ("all_clear shutdown with unfinished_upgrade", HALF_UPGRADED + SHUTDOWN + PAGE_AND_ALL_CLEAR, [HALF_UPGRADED + INWARD_CUT + PAGE_AND_ALL_CLEAR]),
     ("paged power_cut with unfinished_upgrade", HALF_UPGRADED + trouble(200, 400, "off", "power_cut"), []),
     ("paged frozen", trouble(200, 400, "checks", "frozen"), [trouble(200, 300, "checks", "frozen")]),
     ("page_has_cause node_down with reboot", step(200, 300, "reboot") + notice(240, "node_down"),
