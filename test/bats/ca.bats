@@ -133,8 +133,8 @@ mode_of() {
     local step remedy
     umask 077
     echo 'correct horse' | iconv -t UTF-16LE >OLD
-    echo c >cut # what 0.3.0 read from that file
-    cx-ca init --ca-dir locked --passphrase-file cut
+    echo c >first-letter # what 0.3.0 read from that file
+    cx-ca init --ca-dir locked --passphrase-file first-letter
     cp locked/ca.key KEY
     for step in request add; do
         run --separate-stderr cx-ca authority "$step" --ca-dir locked --passphrase-file OLD
@@ -145,7 +145,7 @@ mode_of() {
     echo 'correct horse' >NEW
     remedy=$(grep -o 'openssl pkcs8 [^`]*' "$CX_ROOT/doc/upgrading.md")
     $remedy >locked/ca.key
-    run --separate-stderr cx-ca authority add --ca-dir locked --passphrase-file cut
+    run --separate-stderr cx-ca authority add --ca-dir locked --passphrase-file first-letter
     assert_error permission
     cx-ca authority add --ca-dir locked --passphrase-file NEW
 }
@@ -153,9 +153,9 @@ mode_of() {
 @test "authority: a change that 0.3.0 has begun with a passphrase in UTF-16 can end" {
     umask 077
     echo 'correct horse' | iconv -t UTF-16LE >wide
-    echo c >cut
-    cx-ca init --ca-dir locked --passphrase-file cut
-    cx-ca authority request --ca-dir locked --passphrase-file cut
+    echo c >first-letter
+    cx-ca init --ca-dir locked --passphrase-file first-letter
+    cx-ca authority request --ca-dir locked --passphrase-file first-letter
     cx-ca authority add --ca-dir locked --passphrase-file wide
     run -0 --separate-stderr cx-ca authority switch --ca-dir locked --passphrase-file wide
     assert_json .state switched
