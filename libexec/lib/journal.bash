@@ -46,9 +46,18 @@ record() {
     done
     [[ -n $line ]] || { complain "$remark" && return 1; }
     [[ -z $remark ]] || say "$remark; its journal is in ${journal%/*}"
-    step_status["$1/$2/$node"]=$3
-    [[ -z $text ]] || step_detail["$1/$2/$node"]=$text
+    note_step "$1/$2/$node" "$3" "$text"
     show_record "$line"
+}
+
+# note_step PLACE STATUS DETAIL: a failed step has no detail. Its record has the reason, which later steps must not take for a result.
+note_step() {
+    step_status[$1]=$2
+    if [[ $2 == failed ]]; then
+        step_detail[$1]=""
+    elif [[ -n $3 ]]; then
+        step_detail[$1]=$3
+    fi
 }
 
 start_writer() {
@@ -199,10 +208,9 @@ load_steps() {
     while IFS=$'\t' read -r place status text; do
         if [[ $status == undone ]]; then
             forget_steps "${place%%/*}" "${place##*/}"
-            continue
+        else
+            note_step "$place" "$status" "$text"
         fi
-        step_status[$place]=$status
-        [[ -z $text ]] || step_detail[$place]=$text
     done < <(records "$run_dir" | jq -r '
         ["\(.phase)/\(.step)/\(.node_id // "")", .status,
          (.detail | if . == null then "" elif type == "string" then . else tojson end)]

@@ -48,7 +48,7 @@ export -n outcome=ok       # what the step's record will say: a step may set ski
 export -n detail=""        # what the step adds to its record: JSON or text
 export -n is_change=true   # an action of a runbook sets it to false when it has changed nothing
 declare -A step_status=()  # last status of each step, by PHASE/STEP/NODE
-declare -A step_detail=()  # last detail of each step
+declare -A step_detail=()  # last detail of each step; none after a failure
 export -n step_status step_detail
 
 export -n reports="" # folder of the maintenance reports

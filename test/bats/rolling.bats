@@ -400,6 +400,31 @@ has_lines() {
     assert_success
 }
 
+# failed_at STEP…: cuts the journal of a whole run at each of these steps, as Ctrl-C does, and resumes it on nodes of the old version.
+failed_at() {
+    local name file
+    upgrade >/dev/null
+    file=$(echo "$CX_RUNS"/*/*/journal.ndjson)
+    cp "$file" "$BATS_TEST_TMPDIR/journal"
+    for name; do
+        jq -cs --arg name "$name" '.[:(map(.step) | index($name)) + 1] | .[], ((last, first) | .status = "failed" | .detail = "interrupted by a signal")' \
+            "$BATS_TEST_TMPDIR/journal" >"$file"
+        cluster 0.1.0 0.1.0 0.1.0
+        run --separate-stderr rolling-upgrade --resume
+        [[ $status == 0 ]] || fail "at $name: $stderr"
+        assert_equal "$name: $(versions) $(states)" "$name: 0.1.1 0.1.1 0.1.1 active"
+    done
+}
+
+@test "upgrade: a run that has failed while it chose its canary can be resumed" {
+    failed_at select_canary_node
+}
+
+# bats test_tags=long
+@test "upgrade: a run that has failed at another step up to the canary's watch can be resumed" {
+    failed_at verify_cluster_health backup_critical_state verify_version_compatibility drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h
+}
+
 # bats test_tags=long
 @test "upgrade: a journal whose last line is torn is read and continued" {
     behaves '{"0.1.1/node-3": "gone"}'
