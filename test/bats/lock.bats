@@ -239,7 +239,7 @@ SCRIPT
     for round in 1 2 3 4 5; do
         pids=()
         for node in node-1 node-2 node-3; do
-            local-cluster exec "$node" --dir "$dir" -- cx-lock run --once 20s "once-$round" -- \
+            local-cluster exec "$node" --dir "$dir" -- cx-lock run --once 10m "once-$round" -- \
                 "$BASH" -c "echo $round-$node >>$ran" &>>"$status_of.$node" || echo "failed: $?" >>"$status_of.$node" &
             pids+=($!)
         done
@@ -248,7 +248,7 @@ SCRIPT
     assert_equal "$(cut -d- -f1 "$ran")" "$(printf '%s\n' 1 2 3 4 5)"
     assert_equal "$(cat "$status_of".*)" ""
     # Later, but within the time, and from the same host, too.
-    run --separate-stderr cx-lock run --once 20s --verbose once-1 -- touch "$BATS_TEST_TMPDIR/again"
+    run --separate-stderr cx-lock run --once 10m --verbose once-1 -- touch "$BATS_TEST_TMPDIR/again"
     assert_success
     [[ $stderr == *skipped* && ! -e $BATS_TEST_TMPDIR/again ]]
 }
