@@ -311,15 +311,16 @@ reopen_step() { step_status["$phase/$step/$node"]=undone; }
 run_step() {
     local run=${4:-$2}
     phase=$1 step=$2 node=${3-} detail="" outcome=ok
-    if step_is_done "$phase" "$step" "$node"; then
-        [[ $(type -t "${run}_holds") != function ]] || "${run}_holds"
-        ! step_is_done "$1" "$2" "${3-}" || return 0
+    if step_is_done "$phase" "$step" "$node" && [[ $(type -t "${run}_holds") == function ]]; then
+        "${run}_holds"
     fi
-    : >"$scratch/reason"
-    record "$phase" "$step" started
-    "$run"
-    note_step_change
-    record "$phase" "$step" "$outcome" "$detail"
+    if ! step_is_done "$1" "$2" "${3-}"; then
+        : >"$scratch/reason"
+        record "$phase" "$step" started
+        "$run"
+        note_step_change
+        record "$phase" "$step" "$outcome" "$detail"
+    fi
     step=""
 }
 

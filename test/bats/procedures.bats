@@ -35,6 +35,12 @@ procedure() {
     [[ -z $(ls "$TMPDIR") ]]
 }
 
+@test "a failure after a step that was done already is not recorded for that step, so a resumed run does not repeat it" {
+    procedure 'parse_options "$@"' 'works() { :; }' 'begin_run small "{}"' 'run_step a works' 'run_step a works' false
+    run -1 --separate-stderr "$small"
+    assert_equal "$(jq -r '"\(.step) \(.status)"' <<<"$output" | paste -sd,)" "small started,works started,works ok,small failed"
+}
+
 @test "a run that is stopped between two steps names its host, and no step" {
     procedure 'parse_options "$@"' 'begin_run small "{}"' 'node=node-2' 'kill -s TERM $$'
     run --separate-stderr "$small"
