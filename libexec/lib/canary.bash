@@ -10,7 +10,7 @@ unknown_limit=3         # how many times in a row the state of the canary may be
 
 run_canary_phase() { # PHASE STEP…
     local steps=("${@:2}") name canary="" changed_before=$changed is_current=false
-    if [[ ${option[canary]} == none ]]; then
+    if [[ ${option[canary]} == none ]] || has_skipped_canary; then
         for name in "${steps[@]}"; do
             step_is_done "$1" "$name" || record "$1" "$name" skipped "--canary none"
         done
@@ -44,7 +44,10 @@ is_left_out() {
     [[ ,${option[without]}, == *,$1,* ]]
 }
 
+has_skipped_canary() { [[ ${step_status["canary_deployment/select_canary_node/"]-} == skipped ]]; }
+
 chosen_canary() {
+    ! has_skipped_canary || return 0
     jq -r '.canary? // ""' <<<"${step_detail["canary_deployment/select_canary_node/"]:-null}"
 }
 

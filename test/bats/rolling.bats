@@ -421,6 +421,20 @@ failed_at() {
 }
 
 # bats test_tags=long
+@test "upgrade: a run that was once resumed with --canary none goes on without a canary" {
+    local file
+    upgrade >/dev/null
+    file=$(echo "$CX_RUNS"/*/*/journal.ndjson)
+    sed -i '/select_canary_node/,$d' "$file"
+    rolling-upgrade --resume --canary none >/dev/null
+    sed -i '/"phase":"rolling_upgrade"/,$d' "$file"
+    cluster 0.1.0 0.1.0 0.1.0
+    run -0 --separate-stderr rolling-upgrade --resume
+    assert_equal "$(versions)" "0.1.1 0.1.1 0.1.1"
+    refute_output --partial upgrade_canary
+}
+
+# bats test_tags=long
 @test "upgrade: a run that has failed at another step up to the canary's watch can be resumed" {
     failed_at verify_cluster_health backup_critical_state verify_version_compatibility drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h
 }
