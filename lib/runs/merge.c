@@ -163,23 +163,37 @@ static bool is_stop_by_retired(const cx_trust *trust, const json_t *run)
            cx_trust_is_retired(trust, cx_json_text_or_empty(author_of(run), "serial"));
 }
 
+/* A node of 0.3.0 signs no runs, and does not note from whom it has one. */
+static bool is_old_node(const struct hearing *hearing, const char *node_id)
+{
+    const json_t *answer = json_object_get(hearing->answers, node_id);
+
+    return json_is_object(answer) && !keeps_authors(answer);
+}
+
+/* All that an old node has stored is hearsay. Its own host must believe that, or it would start a planned time again. */
+static bool lacks_proof(const struct hearing *hearing, const json_t *run)
+{
+    const json_t *answer = json_object_get(hearing->answers, cx_run_host(run));
+
+    return proof_of(run) == HEARSAY && !is_old_node(hearing, hearing->reader->node_id) &&
+           (answer == NULL || keeps_authors(answer) || json_object_get(run, "signature") != NULL);
+}
+
 /* NULL: it counts. */
 static const char *why_ignored(const struct hearing *hearing, const json_t *run)
 {
     const char *host = cx_run_host(run);
-    const json_t *answer = json_object_get(hearing->answers, host);
-    bool is_old_host = json_is_object(answer) && !keeps_authors(answer); /* it signs no runs */
 
     if (json_is_true(json_object_get(author_of(run), "revoked")))
         return "its certificate is revoked";
     if (!cx_run_is_watched(run) || cx_run_is_removed(run))
         return NULL;
     /* Any node may pause a job, and a pause must outlast the certificate that has signed it. */
-    if (proof_of(run) == HEARSAY && !cx_run_has_kind(run, "pause") &&
-        !is_stop_by_retired(hearing->reader->trust, run) &&
-        (answer == NULL || keeps_authors(answer) || json_object_get(run, "signature") != NULL))
+    if (lacks_proof(hearing, run) && !cx_run_has_kind(run, "pause") &&
+        !is_stop_by_retired(hearing->reader->trust, run))
         return "nothing proves who has stored it";
-    if (!cx_author_has_host_rights(author_of(run)) && !is_old_host)
+    if (!cx_author_has_host_rights(author_of(run)) && !is_old_node(hearing, host))
         return "it was stored by a person who is no owner";
     if (cx_run_has_kind(run, "job") && host[0] != '\0' &&
         !(is_job_of_service(run) &&

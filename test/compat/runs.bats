@@ -34,8 +34,9 @@ all_answer() {
     for number in 1 2 3; do on "$number" cx-node status >/dev/null || return; done
 }
 
-@test "runs: nodes and clients of 0.3.0 and of today start each planned time once, and read each other's runs" {
-    local number program first=$((EPOCHSECONDS / 60 * 60 + 60))
+# start_mixed_cluster: three hosts with a job for each minute. The nodes of the second and third are of 0.3.0.
+start_mixed_cluster() {
+    local number
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster
     cd "$BATS_TEST_TMPDIR"
     local-cluster up --nodes 3 --no-watch --base "$CX_NETWORK" >started 3>&-
@@ -48,6 +49,11 @@ all_answer() {
         start_daemon "old-$number" "$OLD/cx-node" run --config "$CX_CLUSTER_DIR/node-$number/etc/config.yaml"
     done
     wait_until 30 all_answer
+}
+
+@test "runs: nodes and clients of 0.3.0 and of today start each planned time once, and read each other's runs" {
+    local program first=$((EPOCHSECONDS / 60 * 60 + 60))
+    start_mixed_cluster
 
     job_at 0 2 "$OLD/cx-runs"
     job_at 0 1 cx-runs
@@ -65,4 +71,19 @@ all_answer() {
         run -0 --separate-stderr on 2 "$program" list shop.job
         assert_json '[.runs[] | select(.status != "missed") | [.status, .by, .ignored]] | [length, unique]' '[3,[["ok","schedule",null]]]'
     done
+}
+
+@test "runs: a host with the new package and the old node does not repeat the run of a host that was replaced" {
+    local first=$((EPOCHSECONDS / 60 * 60 + 60))
+    start_mixed_cluster
+    job_at 0 2 "$OLD/cx-runs"
+    stop_daemon old-2
+    rm "$(on 2 cx-config get data_dir --raw)"/runs.db*
+    local-cluster start node-2 node >started 3>&-
+    wait_until 30 all_answer
+
+    job_at 0 3 cx-runs
+    job_at 1 1 cx-runs
+
+    assert_equal "$(xargs <ledger)" "node-2 node-1"
 }
