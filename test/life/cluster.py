@@ -11,6 +11,7 @@ from life import machines, outside
 
 KIT = "--kit recovery-kit.age --passphrase-file passphrase"
 DOWNLOADS = f"http://{machines.OUTSIDE}:8000"
+NO_BACKUP = {"node", "data of shop"}  # what a recovery calls missing if the storage has no backup of it
 UNIT = "[Service]\nUser=www-data\nNice=-10\nExecStart=/srv/shop/current/serve\nRestart=always\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -38,6 +39,7 @@ class Host:
     machine: machines.Machine  # of a lost host: the destroyed one, until a recovery begins
     end_loss: object = None  # while it is lost: ends that trouble
     has_clerk: bool = False  # an agent is pinned to it
+    lacks: frozenset = frozenset()  # those of NO_BACKUP that its recovery has named
 
     def is_wiki_paused(self):
         return self.machine.as_root("test -e /srv/wiki-read-only || { systemctl is-enabled wiki && ! systemctl is-active wiki; }").status == 0
@@ -230,19 +232,25 @@ class Cluster:
             self.run_with_kit(command, host)
 
     def recover(self, host):
-        """On a new machine; a second try is on the same one."""
+        """On a new machine; a second try is on the same one. The operator then replaces what had no backup, as the first try has said."""
         if not host.machine.init_pid():
             host.machine = self.new_machine(host.name)
         record = {"began": time.time(), "host": host.name}
         try:
+            if "data of shop" in host.lacks:
+                host.machine.write("/srv/data/uploads/first", "first")
             self.run_recovery(host)
+            if "node" in host.lacks and host.has_clerk:
+                self.deploy_agent(f"clerk-{host.name}", host.name, "pinned")
             rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").check().out.split()
         except machines.Failure as failure:
             is_interrupted = KEYBOARD.get(Keyboard()).interrupted
-            self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure))
+            lacks = NO_BACKUP & {entry["what"] for entry in (failure.answer or {}).get("missing", []) if "has no backup" in entry["reason"]}
+            host.lacks |= lacks
+            self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure), lacks=sorted(lacks))
             raise
         files = [file.name for file in (host.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
         self.history.write("recoveries", **record, outcome="done", rows=rows, files=files)
         self.outside.balance(host.name, host.machine.address)
         host.end_loss()
-        host.end_loss = None
+        host.end_loss, host.lacks = None, frozenset()

@@ -18,6 +18,10 @@ CLONE_NEWNET = 0x40000000
 class Failure(Exception):
     """A command has failed, or a condition has not come."""
 
+    def __init__(self, text, answer=None):
+        super().__init__(text)
+        self.answer = answer  # the JSON that the command has printed last
+
 
 @dataclasses.dataclass
 class Result:
@@ -28,7 +32,7 @@ class Result:
 
     def check(self):
         if self.status != 0:
-            raise Failure(f"exit status {self.status}: {(self.err or self.out).strip()[-1000:]}")
+            raise Failure(f"exit status {self.status}: {(self.err or self.out).strip()[-1000:]}", self.json())
         return self
 
     def json(self):

@@ -78,6 +78,7 @@ GONE = trouble(200, 230, "backups_gone", "rollback", None)
 INWARD_CUT = trouble(200, 400, "cut", "cut_inward")
 HALF_UPGRADED = step(110, 120, "upgrade", "interrupted") + step(500, 600, "upgrade")
 PAGE_AND_ALL_CLEAR = notice(240, "node_down") + notice(300, "node_down", status="resolved")
+NO_BACKUP = at(530, "recoveries", began=510, host="b", outcome="failed", error="", lacks=["node"])
 FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 
 # (rule and cause, a history that breaks it, similar ones that break nothing)
@@ -115,6 +116,7 @@ TABLE = [
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed"),
      [recovery(outcome="failed", recoverable=False) + GONE, recovery(outcome="failed") + trouble(505, 570, "storage", "away", None)]),
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed", recoverable=False), []),
+    ("ok_is_true no_backup with lost_disk", recovery() + NO_BACKUP, [recovery(recoverable=False) + NO_BACKUP + GONE]),
     ("ok_is_true work_before_data", recovery() + done(540, has_data=False), [recovery() + done(540)]),
     ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status("recoverable")), [GONE + at(240, "statuses", **status("backup")), GONE]),
     ("ok_is_true versions_differ with deploy unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
