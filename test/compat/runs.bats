@@ -38,7 +38,7 @@ all_answer() {
 start_mixed_cluster() {
     local number
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster
-    cd "$BATS_TEST_TMPDIR"
+    cd "$BATS_TEST_TMPDIR" || return
     local-cluster up --nodes 3 --no-watch --base "$CX_NETWORK" >started 3>&-
     for number in 1 2 3; do
         install -D -m 644 /dev/stdin "$CX_CLUSTER_DIR/node-$number/etc/services/shop.yaml" \
