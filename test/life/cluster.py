@@ -218,39 +218,44 @@ class Cluster:
         host.machine.power_off()
         self.history.write("losses", host=host.name, recoverable=is_recoverable)
 
-    def run_recovery(self, host):
-        """Whichever step recovers a host with the archive of `give_up` begins an empty one."""
-        command = f"sudo caxton recover {KIT} --node-id {host.name} --yes"
+    def try_recovery(self, host):
+        """The operator first fills a shop of which an earlier try has found no backup."""
+        if "data of shop" in host.lacks:
+            host.machine.write("/srv/data/uploads/first", "first")
         try:
-            self.run_with_kit(command, host)
+            self.run_with_kit(f"sudo caxton recover {KIT} --node-id {host.name} --yes", host)
+        except machines.Failure as failure:
+            host.lacks |= NO_BACKUP & {entry["what"] for entry in (failure.answer or {}).get("missing", []) if "has no backup" in entry["reason"]}
+            raise
+
+    def run_recovery(self, host):
+        """Whichever step recovers a host with the archive of `give_up` begins an empty one, and deploys a clerk that had no backup."""
+        try:
+            self.try_recovery(host)
         except machines.Failure:
             is_awaited = host.machine.as_root("jq .pending /etc/caxton/config.yaml.recovering | grep archive").status == 0
             if not is_awaited or KEYBOARD.get(Keyboard()).interrupted:
                 raise
             host.machine.write("/srv/archive/first", "first")
             self.run("sudo caxton recover --give-up archive", host)
-            self.run_with_kit(command, host)
+            self.try_recovery(host)
+        if "node" in host.lacks and host.has_clerk:
+            self.deploy_agent(f"clerk-{host.name}", host.name, "pinned")
 
     def recover(self, host):
-        """On a new machine; a second try is on the same one. The operator then replaces what had no backup, as the first try has said."""
+        """On a new machine; a second try is on the same one."""
         if not host.machine.init_pid():
             host.machine = self.new_machine(host.name)
         record = {"began": time.time(), "host": host.name}
         try:
-            if "data of shop" in host.lacks:
-                host.machine.write("/srv/data/uploads/first", "first")
             self.run_recovery(host)
-            if "node" in host.lacks and host.has_clerk:
-                self.deploy_agent(f"clerk-{host.name}", host.name, "pinned")
             rows = host.machine.as_root("sqlite3 -readonly -cmd '.timeout 15000' /srv/data/db/shop 'SELECT name FROM uploads'").check().out.split()
         except machines.Failure as failure:
             is_interrupted = KEYBOARD.get(Keyboard()).interrupted
-            lacks = NO_BACKUP & {entry["what"] for entry in (failure.answer or {}).get("missing", []) if "has no backup" in entry["reason"]}
-            host.lacks |= lacks
-            self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure), lacks=sorted(lacks))
+            self.history.write("recoveries", **record, outcome="interrupted" if is_interrupted else "failed", error=str(failure))
             raise
         files = [file.name for file in (host.machine.disk / "srv/data/uploads").glob("*") if file.is_file() and file.read_text() == file.name]
-        self.history.write("recoveries", **record, outcome="done", rows=rows, files=files)
+        self.history.write("recoveries", **record, outcome="done", rows=rows, files=files, lacks=sorted(host.lacks))
         self.outside.balance(host.name, host.machine.address)
         host.end_loss()
         host.end_loss, host.lacks = None, frozenset()

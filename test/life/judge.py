@@ -248,10 +248,10 @@ def find_false_recoveries(ledgers):
         is_last_try = not any(other["host"] == host and other["at"] > at for other in ledgers["recoveries"])
         if recovery["outcome"] == "failed" and is_last_try and is_owed(ledgers, loss, recovery):
             yield Finding("ok_is_true", with_context("recovery_fails", ledgers, 0, at), at, f"{host} stays lost: {recovery['error']}")
-        if recovery.get("lacks") and is_owed(ledgers, loss, recovery):
-            yield Finding("ok_is_true", with_context("no_backup", ledgers, 0, at), at, f"{host} finds no backup: {', '.join(recovery['lacks'])}")
         if recovery["outcome"] != "done":
             continue
+        if recovery["lacks"] and is_owed(ledgers, loss, recovery):
+            yield Finding("ok_is_true", with_context("no_backup", ledgers, 0, at), at, f"{host} finds no backup: {', '.join(recovery['lacks'])}")
         if missing := rows_to_expect(ledgers, loss, recovery) - set(recovery["rows"]):
             yield Finding("ok_is_true", with_context("rows_lost", ledgers, 0, at), at,
                           f"{host} lacks {len(missing)} rows from before its last backup, such as {min(missing)}")

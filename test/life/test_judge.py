@@ -37,11 +37,12 @@ def upload(time, row, result="ok"):
     return at(time, "requests", began=time, result=result, host="b", row=row, error="refused")
 
 
-def recovery(rows="", files=None, outcome="done", recoverable=True):
+def recovery(rows="", files=None, outcome="done", recoverable=True, lacks=()):
     """Of b, which has a backup from 200 and is lost at 500."""
     return (at(210, "backups", began=200, host="b") + at(205, "dumps", host="b") + trouble(500, 560, "off", "lost_disk")
             + at(501, "losses", host="b", recoverable=recoverable)
-            + at(560, "recoveries", began=510, host="b", outcome=outcome, rows=list(rows), files=list(rows if files is None else files), error=""))
+            + at(560, "recoveries", began=510, host="b", outcome=outcome, rows=list(rows), files=list(rows if files is None else files),
+                 lacks=lacks, error=""))
 
 
 def message(time, agent="clerk-b"):
@@ -78,7 +79,6 @@ GONE = trouble(200, 230, "backups_gone", "rollback", None)
 INWARD_CUT = trouble(200, 400, "cut", "cut_inward")
 HALF_UPGRADED = step(110, 120, "upgrade", "interrupted") + step(500, 600, "upgrade")
 PAGE_AND_ALL_CLEAR = notice(240, "node_down") + notice(300, "node_down", status="resolved")
-NO_BACKUP = at(530, "recoveries", began=510, host="b", outcome="failed", error="", lacks=["node"])
 FAILED_SEND = at(210, "sends", began=210, result="failed", error="503")
 
 # (rule and cause, a history that breaks it, similar ones that break nothing)
@@ -116,7 +116,7 @@ TABLE = [
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed"),
      [recovery(outcome="failed", recoverable=False) + GONE, recovery(outcome="failed") + trouble(505, 570, "storage", "away", None)]),
     ("ok_is_true recovery_fails with lost_disk", recovery(outcome="failed", recoverable=False), []),
-    ("ok_is_true no_backup with lost_disk", recovery() + NO_BACKUP, [recovery(recoverable=False) + NO_BACKUP + GONE]),
+    ("ok_is_true no_backup with lost_disk", recovery(lacks=["node"]), [recovery(recoverable=False, lacks=["node"]) + GONE]),
     ("ok_is_true work_before_data", recovery() + done(540, has_data=False), [recovery() + done(540)]),
     ("ok_is_true unnoticed_rollback", GONE + at(240, "statuses", **status("recoverable")), [GONE + at(240, "statuses", **status("backup")), GONE]),
     ("ok_is_true versions_differ with deploy unfinished_deploy", step(110, 120, "deploy", "interrupted") + ending(versions={"a": "1", "b": "2"}),
