@@ -171,7 +171,7 @@ static bool is_old_node(const struct hearing *hearing, const char *node_id)
     return json_is_object(answer) && !keeps_authors(answer);
 }
 
-/* All that an old node has stored is hearsay. Its own host must believe that, or it would start a planned time again. */
+/* A host whose own node is old believes hearsay: it has nothing better of other hosts, and would start a planned time again. */
 static bool lacks_proof(const struct hearing *hearing, const json_t *run)
 {
     const json_t *answer = json_object_get(hearing->answers, cx_run_host(run));
