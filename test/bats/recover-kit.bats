@@ -164,6 +164,8 @@ by_hand() {
     run -0 --separate-stderr on 2 cx-backup kit --output own.age --passphrase-file passphrase
     assert_json .scope host
     [[ $stderr == *"node-2 alone"* ]]
+    run --separate-stderr on 2 caxton status --json
+    assert_json .kit_on_host "$PWD/own.age"
 }
 
 # bats test_tags=long

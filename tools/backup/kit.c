@@ -431,9 +431,9 @@ static bool make_kit(const cx_run *run, const cx_config *config, const struct ki
         !cx_replace(option->output, 0600, cx_buffer_bytes(&sealed), err) ||
         !kit_read(option->output, passphrase, NULL, &opened, err))
         return false;
+    note_place(config, option->output);
     if (!kit->is_for_cluster)
         return kit_check_identity(&opened, err) && write_note(config, kit, option->output, err);
-    note_place(config, option->output);
     if (!kit_publish(run, &kit->cluster, kit->ca_dir, option->ca_passphrase_file, err))
         return cx_wrap(err, "%s is written, but the settings lack it, so run this again",
                        option->output);
