@@ -236,7 +236,7 @@ has_beats() {
     waits() { [[ $(cx-health alerts | jq .outbox.page) == 2 ]]; }
     wait_until 10 waits
     fresh=$(sqlite3 "$db" "SELECT json_extract(document, '$.name') FROM outbox ORDER BY id DESC LIMIT 1")
-    sqlite3 "$db" "UPDATE outbox SET document = json_set(document, '$.at', '2020-01-01T00:00:00Z') WHERE id = (SELECT min(id) FROM outbox)"
+    sqlite3 -cmd '.timeout 5000' "$db" "UPDATE outbox SET document = json_set(document, '$.at', '2020-01-01T00:00:00Z') WHERE id = (SELECT min(id) FROM outbox)"
     wait_until 20 grep -q '"event":"gave_up"' "$BATS_TEST_TMPDIR/watch.log"
     assert_equal "$(jq -c 'select(.event == "gave_up") | .notices | length' "$BATS_TEST_TMPDIR/watch.log")" 1
 
