@@ -1,4 +1,4 @@
-# backups.bash: whether backups are set up on this host, and how to start them now.
+# backups.bash: whether backups are set up on this host, and how to start or suspend their jobs.
 # shellcheck shell=bash
 
 # backup_key_directory: prints the directory of the backups' keys.
@@ -61,6 +61,25 @@ start_job() {
     else
         systemctl start --no-block "$1.service"
     fi
+}
+
+# suspend_backup_jobs: ends the backups and drills that systemd runs, and lets no timer start one until resume_backup_jobs. systemd
+# takes a job that was ended for a failed one, which would notify somebody. It has not failed: it will run again.
+suspend_backup_jobs() {
+    local unit
+    suspended_units=()
+    for unit in cx-backup{,-services,-drill}.timer cx-backup{,-services,-drill}.service; do
+        # A unit that waits for another one is inactive, but has a job.
+        [[ $(systemctl show --property ActiveState,Job --value "$unit" | xargs) != @(inactive|failed) ]] || continue
+        suspended_units+=("$unit")
+        systemctl stop "$unit" 2>/dev/null || true         # it warns of the unit's timer
+        systemctl reset-failed "$unit" 2>/dev/null || true # only a loaded unit can be reset
+    done
+}
+
+# resume_backup_jobs: starts what suspend_backup_jobs has ended, if anything, and does not wait.
+resume_backup_jobs() {
+    [[ ! -v suspended_units ]] || systemctl start --no-block "${suspended_units[@]}"
 }
 
 # has_backup_jobs: true when the timers of this host, by systemd or cron, make backups with this configuration.

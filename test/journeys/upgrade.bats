@@ -112,6 +112,17 @@ has_policies_of_others() {
         jq -e --arg alone "($1)" 'all(.checks[]; .name != "policy_consistency" or (.message | contains($alone) | not))'
 }
 
+# back_up_during_install NAME: as when its timers fire after the drain: each backup waits for the host's return.
+back_up_during_install() {
+    on "$1" tee /etc/dpkg/dpkg.cfg.d/backups <<<'pre-invoke=systemctl start --no-block cx-backup cx-backup-services' >/dev/null
+}
+
+# has_backed_up NAME: since it has got its keys.
+has_backed_up() {
+    on "$1" cx-backup list --json | jq -e --arg since "$(date -u -r "$MACHINES/$1/etc/caxton/backup/sign.key" +%FT%TZ)" \
+        'any(.backups[]; .state == "complete" and .created_at >= $since)'
+}
+
 # The machines share the CPUs and the disk of this host, which other tests keep busy.
 notifications() {
     jq -r '.body.alerts[] | select(.name | test("^(high_cpu_usage|disk_space_low|filesystem_)") | not) | "\(.name): \(.message)"' "$HOOKED/received"
@@ -163,8 +174,11 @@ active_timers() {
         [[ -z ${CX_UPGRADE_FROM-} ]] || follow "$name" doc/upgrading.md "By hand" >&2
     done
     if [[ -z ${CX_UPGRADE_FROM-} ]]; then
+        back_up_during_install node-3
         follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
         assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
+        on node-3 rm /etc/dpkg/dpkg.cfg.d/backups
+        wait_until 120 has_backed_up node-3
     fi
     go_on
     touch stop
@@ -181,7 +195,7 @@ active_timers() {
         [[ $name != node-1 ]] || units+=(cx-ca-serve)
         assert_equal "$name: $(on "$name" systemctl is-active "${units[@]}" | sort -u | xargs)" "$name: active"
         assert_equal "$(comm -23 "timers.$name" <(active_timers "$name"))" ""
-        assert_equal "$(on "$name" systemctl --failed --no-legend)" ""
+        assert_equal "$name: $(on "$name" systemctl --failed --no-legend)" "$name: "
         assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
     done
     assert_equal "$(notifications)" ""
