@@ -1,4 +1,4 @@
-# backups.bash: whether backups are set up on this host, and how to start or suspend their jobs.
+# backups.bash: whether backups are set up on this host, and how to start, end and repeat their jobs.
 # shellcheck shell=bash
 
 # backup_key_directory: prints the directory of the backups' keys.
@@ -63,23 +63,32 @@ start_job() {
     fi
 }
 
-# suspend_backup_jobs: ends the backups and drills that systemd runs, and lets no timer start one until resume_backup_jobs. systemd
-# takes a job that was ended for a failed one, which would notify somebody. It has not failed: it will run again.
-suspend_backup_jobs() {
+last_start_of() { # UNIT
+    systemctl show --property InactiveExitTimestampMonotonic --value "$1"
+}
+
+# end_backup_jobs: ends the backups and drills that systemd runs, before their keys change. systemd takes a job that was ended for a
+# failed one, which would notify somebody. The timers stay on, since a stopped one would, too.
+end_backup_jobs() {
     local unit
-    suspended_units=()
-    for unit in cx-backup{,-services,-drill}.timer cx-backup{,-services,-drill}.service; do
+    declare -gA last_starts=()
+    for unit in cx-backup{,-services,-drill}.service; do
+        last_starts[$unit]=$(last_start_of "$unit")
         # A unit that waits for another one is inactive, but has a job.
         [[ $(systemctl show --property ActiveState,Job --value "$unit" | xargs) != @(inactive|failed) ]] || continue
-        suspended_units+=("$unit")
+        last_starts[$unit]=ended
         systemctl stop "$unit" 2>/dev/null || true         # it warns of the unit's timer
         systemctl reset-failed "$unit" 2>/dev/null || true # only a loaded unit can be reset
     done
 }
 
-# resume_backup_jobs: starts what suspend_backup_jobs has ended, if anything, and does not wait.
-resume_backup_jobs() {
-    [[ ! -v suspended_units ]] || systemctl start --no-block "${suspended_units[@]}"
+# repeat_backup_jobs: starts again what end_backup_jobs has ended, and what has begun since. It does not wait.
+repeat_backup_jobs() {
+    local unit again=()
+    for unit in "${!last_starts[@]}"; do
+        [[ $(last_start_of "$unit") == "${last_starts[$unit]}" ]] || again+=("$unit")
+    done
+    ((${#again[@]} == 0)) || systemctl restart --no-block "${again[@]}"
 }
 
 # has_backup_jobs: true when the timers of this host, by systemd or cron, make backups with this configuration.

@@ -112,15 +112,23 @@ has_policies_of_others() {
         jq -e --arg alone "($1)" 'all(.checks[]; .name != "policy_consistency" or (.message | contains($alone) | not))'
 }
 
-# back_up_during_install NAME: as when its timers fire after the drain: each backup waits for the host's return.
-back_up_during_install() {
-    on "$1" tee /etc/dpkg/dpkg.cfg.d/backups <<<'pre-invoke=systemctl start --no-block cx-backup cx-backup-services' >/dev/null
+# begin_endless_backups NAME: as when its timers fire after the drain, and the backups wait for its return. Later runs are as always.
+begin_endless_backups() {
+    local unit
+    for unit in cx-backup{,-services}.service; do
+        on "$1" install -D -m 644 /dev/stdin "/run/systemd/system/$unit.d/endless.conf" <<<"[Service]
+ExecStartPre=+/bin/sh -c '! mkdir /run/%n.begun 2>/dev/null || exec sleep infinity'"
+    done
+    on "$1" systemctl daemon-reload
+    wait_until 120 on "$1" sh -c 'systemctl start --no-block cx-backup cx-backup-services; ls /run/cx-backup.service.begun /run/cx-backup-services.service.begun'
 }
 
-# has_backed_up NAME: since it has got its keys.
-has_backed_up() {
-    on "$1" cx-backup list --json | jq -e --arg since "$(date -u -r "$MACHINES/$1/etc/caxton/backup/sign.key" +%FT%TZ)" \
-        'any(.backups[]; .state == "complete" and .created_at >= $since)'
+# has_backed_up_as_root NAME: both units have run to their end, and there is a backup with root's key.
+has_backed_up_as_root() {
+    local key=$MACHINES/$1/etc/caxton/backup/sign.key
+    [[ -O $key && $(on "$1" systemctl show --property ActiveState --value cx-backup cx-backup-services | xargs) == "inactive inactive" ]] &&
+        on "$1" cx-backup list --json |
+        jq -e --arg since "$(date -u -r "$key" +%FT%TZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
 }
 
 # The machines share the CPUs and the disk of this host, which other tests keep busy.
@@ -174,11 +182,10 @@ active_timers() {
         [[ -z ${CX_UPGRADE_FROM-} ]] || follow "$name" doc/upgrading.md "By hand" >&2
     done
     if [[ -z ${CX_UPGRADE_FROM-} ]]; then
-        back_up_during_install node-3
+        begin_endless_backups node-3
         follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
         assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
-        on node-3 rm /etc/dpkg/dpkg.cfg.d/backups
-        wait_until 120 has_backed_up node-3
+        wait_until 120 has_backed_up_as_root node-3
     fi
     go_on
     touch stop
@@ -310,6 +317,22 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     assert_success
     assert_equal "$(package_on node-6) $(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "ii $NEW $NEW active"
     power_off node-6
+}
+
+# bats test_tags=long
+@test "upgrade: without the package, too, a backup that is under way starts again as root" {
+    need_last_release
+    new_machines --empty node-7
+    install_package_of "$(release_commit last)" node-7
+    as_user node-7 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
+    wait_until 60 on node-7 systemctl is-active --quiet cx-backup-services.timer
+    begin_endless_backups node-7
+
+    as_user node-7 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW --restart" >&2
+
+    wait_until 120 has_backed_up_as_root node-7
+    assert_equal "$(on node-7 systemctl --failed --no-legend)" ""
+    power_off node-7
 }
 
 times_paged() { # SERVICE
