@@ -185,6 +185,9 @@ END
     # Started again, it knows of nobody yet what he hosts.
     stop_daemon node-1 KILL
     start_node 1
+    names_node_2() { on 1 send_message '{"receiver":"echo"}' | tee /dev/stderr | grep -F 'node-2 could not be asked'; }
+    wait_until 15 names_node_2
+    assert_equal "$(http_status)" 503
     jq --arg api "$(<"$BATS_TEST_TMPDIR/node-2/address")" '.tags.api = $api | .status = "failed"' "$file" >"$file.new"
     mv "$file.new" "$file"
     wait_until 5 figure_is /api/v1/debug/state '.peers | length' 1

@@ -349,6 +349,7 @@ static void open_outside(node_self *node)
                                                 .tls = node->tls,
                                                 .node_id = node->config->node_id,
                                                 .agents = node->agents,
+                                                .recovery = node_leases_recovery(node->leases),
                                                 .registry = node->registry,
                                                 .expected = node->config->bootstrap_expect,
                                                 .learned = on_learned,

@@ -7,6 +7,7 @@
 
 #include "http/client.h"
 #include "node/agents/agents.h"
+#include "node/leases/recovery.h"
 #include "node/store/registry.h"
 #include "pki/tls.h"
 
@@ -20,6 +21,7 @@ typedef struct node_router_options {
     const char *node_id;
     const node_agents *agents;
     int64_t expected;              /* nodes of the cluster, by the configuration */
+    const node_recovery *recovery; /* knows the nodes that count, also before gossip does */
     const node_registry *registry; /* of the placed agents */
     /* A peer's registry was read. */
     void (*learned)(const char *node_id, const json_t *registry, void *arg);
@@ -60,6 +62,8 @@ typedef struct node_lane {
 node_lane node_router_lane(const node_router *router, const char *receiver,
                            const node_target *target);
 
+/* Whether this node has just started, and knows fewer nodes than it expects. */
+bool node_router_is_joining(const node_router *router);
 /* Who has not told yet what it hosts, since we started: a receiver that nobody is known to host may
  * be there. NULL: nobody; lives until the loop runs on. */
 const char *node_router_unasked(const node_router *router);

@@ -348,13 +348,31 @@ void node_router_members(node_router *router, const json_t *members)
     forget_unseen(router);
 }
 
+bool node_router_is_joining(const node_router *router)
+{
+    return (int64_t)cx_map_count(router->peers) + 1 < router->options.expected &&
+           cx_now_ms() - router->opened_ms < MEMBERS_MS;
+}
+
+/* A node becomes a peer when gossip tells its address: not while it is down, or our gossip agent has not joined. */
+static const char *find_node_without_address(const node_router *router)
+{
+    size_t cursor = 0;
+    const char *node_id;
+
+    while ((node_id = node_recovery_next(router->options.recovery, &cursor)) != NULL)
+        if (cx_map_get(router->peers, node_id) == NULL &&
+            node_router_reach(router, node_id) == NODE_REACH_AWAY)
+            return node_id;
+    return NULL;
+}
+
 const char *node_router_unasked(const node_router *router)
 {
     size_t cursor = 0;
     void *value = NULL;
 
-    if ((int64_t)cx_map_count(router->peers) + 1 < router->options.expected &&
-        cx_now_ms() - router->opened_ms < MEMBERS_MS)
+    if (node_router_is_joining(router))
         return "the cluster";
     while (cx_map_next(router->peers, &cursor, NULL, &value)) {
         const peer *each = value;
@@ -362,7 +380,7 @@ const char *node_router_unasked(const node_router *router)
         if (each->agents == NULL && !each->left)
             return each->node_id;
     }
-    return NULL;
+    return find_node_without_address(router);
 }
 
 bool node_router_is_informed(const node_router *router, const char *node_id)

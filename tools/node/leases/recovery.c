@@ -303,6 +303,11 @@ bool node_recovery_has_seeds(const node_recovery *recovery)
     return recovery->options.has_seeds;
 }
 
+const char *node_recovery_next(const node_recovery *recovery, size_t *cursor)
+{
+    return cx_recovery_next(recovery->core, cursor);
+}
+
 void node_recovery_list(const node_recovery *recovery, cx_list *nodes)
 {
     const char *node_id;

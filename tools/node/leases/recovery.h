@@ -65,7 +65,8 @@ void node_recovery_prove(node_recovery *recovery, const char *node_id);
 json_t *node_recovery_nodes(const node_recovery *recovery);
 /* Whether the member counts as a node of the cluster. */
 bool node_recovery_counts(const node_recovery *recovery, const char *node_id);
-/* Adds the other nodes that count, as far as this node knows them yet. */
+/* The other nodes that count, as far as this node knows them yet: one by one from cursor 0 until NULL, or added to a list. */
+const char *node_recovery_next(const node_recovery *recovery, size_t *cursor);
 void node_recovery_list(const node_recovery *recovery, cx_list *nodes);
 /* Whether this node has proof that the other one left, or was removed. */
 bool node_recovery_is_removed(const node_recovery *recovery, const char *node_id);
