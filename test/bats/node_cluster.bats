@@ -202,6 +202,23 @@ END
     assert_json .error.code not_found
 }
 
+@test "a node that starts again knows of the others before its gossip agent answers, and denies none of their agents" {
+    nodes_up 1 2
+    on 2 deploy echo
+    run on 1 send_message '{"receiver":"echo","content":1}' 10s
+    assert_json .reply 1
+    NODE=2 wait_until 10 figure_is /api/v1/debug/state '.peers[0].fetched_revision >= 0' true # it has shown its certificate
+    stop_daemon gossip-1 KILL
+    stop_daemon node-1
+    sed -i '/^bootstrap_expect:/d; $a bootstrap_expect: 1' "$BATS_TEST_TMPDIR/node-1/config.yaml" # as after caxton bootstrap
+    start_node 1
+
+    run on 1 send_message '{"receiver":"echo"}'
+
+    assert_json .error.message "no agent echo is known, and node-2 could not be asked yet"
+    assert_equal "$(http_status)" 503
+}
+
 @test "a peer's word is not passed on: forwarded messages are for agents of ours" {
     nodes_up 1 2 3
     on 3 deploy echo

@@ -62,8 +62,6 @@ typedef struct node_lane {
 node_lane node_router_lane(const node_router *router, const char *receiver,
                            const node_target *target);
 
-/* Whether this node has just started, and knows fewer nodes than it expects. */
-bool node_router_is_joining(const node_router *router);
 /* Who has not told yet what it hosts, since we started: a receiver that nobody is known to host may
  * be there. NULL: nobody; lives until the loop runs on. */
 const char *node_router_unasked(const node_router *router);

@@ -348,12 +348,6 @@ void node_router_members(node_router *router, const json_t *members)
     forget_unseen(router);
 }
 
-bool node_router_is_joining(const node_router *router)
-{
-    return (int64_t)cx_map_count(router->peers) + 1 < router->options.expected &&
-           cx_now_ms() - router->opened_ms < MEMBERS_MS;
-}
-
 /* A node becomes a peer when gossip tells its address: not while it is down, or our gossip agent has not joined. */
 static const char *find_node_without_address(const node_router *router)
 {
@@ -372,7 +366,8 @@ const char *node_router_unasked(const node_router *router)
     size_t cursor = 0;
     void *value = NULL;
 
-    if (node_router_is_joining(router))
+    if ((int64_t)cx_map_count(router->peers) + 1 < router->options.expected &&
+        cx_now_ms() - router->opened_ms < MEMBERS_MS)
         return "the cluster";
     while (cx_map_next(router->peers, &cursor, NULL, &value)) {
         const peer *each = value;

@@ -27,7 +27,7 @@ static bool is_bound(const node_self *node, const send_item *item)
 static bool is_last_node(const node_self *node)
 {
     return node_router_next_active(node->router, "") == NULL &&
-           !node_router_is_joining(node->router) &&
+           node_router_unasked(node->router) == NULL &&
            (node->has_heard_members || !node_gossip_is_connected(node->gossip));
 }
 
