@@ -63,6 +63,9 @@ start_job() {
     fi
 }
 
+backup_units=(cx-backup{,-services,-drill}.service) # in the order in which they run
+declare -gA last_starts=()                          # by unit: see end_backup_jobs
+
 last_start_of() { # UNIT
     systemctl show --property InactiveExitTimestampMonotonic --value "$1"
 }
@@ -71,8 +74,7 @@ last_start_of() { # UNIT
 # failed one, which would notify somebody. The timers stay on, since a stopped one would, too.
 end_backup_jobs() {
     local unit
-    declare -gA last_starts=()
-    for unit in cx-backup{,-services,-drill}.service; do
+    for unit in "${backup_units[@]}"; do
         last_starts[$unit]=$(last_start_of "$unit")
         # A unit that waits for another one is inactive, but has a job.
         [[ $(systemctl show --property ActiveState,Job --value "$unit" | xargs) != @(inactive|failed) ]] || continue
@@ -85,7 +87,8 @@ end_backup_jobs() {
 # repeat_backup_jobs: starts again what end_backup_jobs has ended, and what has begun since. It does not wait.
 repeat_backup_jobs() {
     local unit again=()
-    for unit in "${!last_starts[@]}"; do
+    ((${#last_starts[@]})) || return 0
+    for unit in "${backup_units[@]}"; do
         [[ $(last_start_of "$unit") == "${last_starts[$unit]}" ]] || again+=("$unit")
     done
     ((${#again[@]} == 0)) || systemctl restart --no-block "${again[@]}"
