@@ -156,6 +156,7 @@ installed_cluster_runs() {
     assert_json .reply 7
 }
 
+# bats test_tags=long
 @test "installed from a git URL into a user's prefix, the demo's cluster runs without the checkout" {
     clone_sources
     # What this checkout has compiled spares the compiler. All of it gets one time, later than that of the sources.

@@ -137,6 +137,7 @@ is_free_to_go() {
     assert_json '[.status, (.detail | contains("apt-get update"))]' '["failed",true]'
 }
 
+# bats test_tags=long
 @test "a turn finishes what was cut off, between its hooks; a later update waits for the next window" {
     local hook="[/bin/sh, -c, 'cat $apt/shop >>$apt/seen']"
     text=old publish shop 1 && install_packages shop
@@ -153,6 +154,7 @@ is_free_to_go() {
     assert_json '[.status, (.detail | contains("shop=3"))]' '["skipped",true]'
 }
 
+# bats test_tags=long
 @test "a turn installs the fix that has come out since the timer has refreshed the lists" {
     sed -i s/file:/copy:/ "$apt/etc/apt/sources.list" # the list of a `file` source is a link, which is never old
     publish shop 1 && install_packages shop

@@ -26,6 +26,7 @@ script_jq() {
     assert_output $'1\nafter'
 }
 
+# bats test_tags=long
 @test "rolling-run: the host gets the bytes that were typed, to the last word" {
     local words=('a b' '' $'two\nlines\n' --help --dry-run -- -n --args '$x' '~' '*' 1.10 $'\xe4\xff' "$(printf 'ä%.0s' {1..5000})" last '')
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK

@@ -211,6 +211,7 @@ here_is_there() {
     export CX_REMOTE=$BATS_TEST_TMPDIR/remote
 }
 
+# bats test_tags=long
 @test "disk-full: what is large is found among thousands of folders, too" {
     need_right mount
     here_is_there
@@ -223,6 +224,7 @@ here_is_there() {
     assert_json '.detail | [.outcome, (.text | contains("name-7/state 1 MiB"))]' '["planned",true]'
 }
 
+# bats test_tags=long
 @test "disk-full: on other disks it names blocks or inodes, the largest files and a deleted open one, and removes nothing" {
     need_right mount
     here_is_there
@@ -264,6 +266,7 @@ stand_in() {
     chmod +x "$BATS_TEST_TMPDIR/bin/$1"
 }
 
+# bats test_tags=long
 @test "more agents, and more kinds of errors, than an argument of a program may hold: they are looked at all the same" {
     mkdir -p "$BATS_TEST_TMPDIR"/{data,log/reports}
     stand_in cx-agents '{agents: [range(3000) | {id: "an-agent-of-a-rather-long-name-\(. + 100000)", node_id: "node-1", state: "running", placement: "pinned",

@@ -207,6 +207,7 @@ journal() {
     assert_success
 }
 
+# bats test_tags=long
 @test "upgrade: what was wrong with a host before stops nothing, nor does a due reboot, or a check that only the new version has" {
     set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "warning", parts: ["a.service", "b.service"]},
             {name: "filesystem_space", status: "critical", parts: ["/srv"]}, {name: "reboot_due", status: "ok"}]}
@@ -416,6 +417,7 @@ failed_at() {
     done
 }
 
+# bats test_tags=long
 @test "upgrade: a run that has failed while it chose its canary can be resumed" {
     failed_at select_canary_node
 }

@@ -53,6 +53,7 @@ has_come() {
     assert_unchanged 3
 }
 
+# bats test_tags=long
 @test "ansible: one host is added and one removed by editing the inventory" {
     run control "$(block "$page" "Add and remove hosts")"
 
@@ -62,6 +63,7 @@ has_come() {
     on node-1 cx-ca list --json | jq -e 'all(.certificates[]; .name != "web-3")'
 }
 
+# bats test_tags=long
 @test "ansible: a real alert arrives, and the new host's backup restores" {
     power_off node-2
     rm "$MACHINES/node-4/srv/files/note"

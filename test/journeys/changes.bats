@@ -123,6 +123,7 @@ has_ended_well() { # SERVICE
     assert_equal "$(as_user node-1 'cx-runs exec try -- seq 200000 | cksum')" "$(seq 200000 | cksum)"
 }
 
+# bats test_tags=long
 @test "rolling: Ctrl-C stops with no copy out, the status names the way on, and that outlives its login session" {
     local resume
     on node-2 touch /run/hold-wiki

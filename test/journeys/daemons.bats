@@ -115,6 +115,7 @@ while_frozen() {
     while_stopped cx-settings 'settings_not_in_force node-2:'
 }
 
+# bats test_tags=long
 @test "daemons: a frozen watcher swallows nothing, and is restarted" {
     while_frozen cx-health-watch
 }

@@ -352,6 +352,7 @@ assert_no_row_is_lost() {
     assert_no_page
 }
 
+# bats test_tags=long
 @test "recipes: PostgreSQL's primary is restarted last, after its role moved; no committed row is lost" {
     start_databases
     start_writer

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Setting hosts up with bad luck (doc/install.md): a strict umask, taken ports, a forgotten token, a purge.
+# bats file_tags=long
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey
@@ -91,7 +92,6 @@ purge_and_install() {
     [[ -n $(find "$MACHINES/node-2/srv/backups/" -name 'manifest.json*') ]]
 }
 
-# bats test_tags=long
 @test "setup: files that a umask has closed, and a join without gossip keys, heal when the commands run again" {
     on node-1 chmod 600 /etc/caxton/certs/ca.crt
     on node-2 bash -ec 'systemctl stop caxton; cd /etc/caxton; rm certs/gossip.keys /var/lib/caxton/gossip.state
@@ -106,7 +106,6 @@ purge_and_install() {
     grep ^seeds: "$MACHINES/node-2/etc/caxton/config.yaml"
 }
 
-# bats test_tags=long
 @test "setup: a unit that does not start is reported with its last log line" {
     on node-2 bash -ec 'systemctl stop caxton; echo CX_HEALTH_WATCH=--nonsense >>/etc/default/cx'
     run ! --separate-stderr as_user node-2 'sudo caxton bootstrap'
@@ -117,7 +116,6 @@ purge_and_install() {
     on node-2 systemctl is-active caxton
 }
 
-# bats test_tags=long
 @test "setup: after the purge of an earlier release, name and cluster come from the certificate" {
     local name
     for name in node-{2,1}; do
@@ -137,7 +135,6 @@ purge_and_install() {
     done
 }
 
-# bats test_tags=long
 @test "setup: the CA moves to a host where its port is taken, and a member leaves for a cluster of its own" {
     take_ports node-2 8453
     copy_certificate node-1 node-2
