@@ -77,6 +77,16 @@ ok 2 second # skip needs a lighthouse"
     assert_equal "${lines[-1]}" "2 passed, 1 failed"
 }
 
+@test "scripts/test shows what an assertion has found, however much the test had printed" {
+    write_tests compat/wordy '@test "wordy" {' 'seq -f line-%g 100' 'assert_equal found wanted' '}'
+
+    run -1 apart scripts/test compat
+
+    assert_line --regexp '^  # actual +: found$'
+    assert_line '  # line-1'
+    refute_line '  # line-100'
+}
+
 @test "scripts/test runs a file that is named like a stage when it is given with its ending" {
     write_tests journeys/services '# bats test_tags=long' '@test "wanted" { true; }'
     write_tests journeys/other '# bats test_tags=long' '@test "not wanted" { false; }'

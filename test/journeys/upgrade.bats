@@ -113,6 +113,7 @@ has_policies_of_others() {
 }
 
 # begin_endless_backups NAME: as when its timers fire after the drain, and the backups wait for its return. Later runs are as always.
+# Only an upgrade from 0.3.0 ends them, since it gives their keys to root.
 begin_endless_backups() {
     local unit
     for unit in cx-backup{,-services}.service; do
