@@ -1,5 +1,6 @@
 #include "base/confined.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -32,10 +33,17 @@ static void list_variables(cx_list *names)
             cx_list_take(names, cx_strndup(*variable, strcspn(*variable, "=")));
 }
 
+/* While a backup runs, a package may replace its program by one that has other jobs. */
+static char *find_program(const char *name)
+{
+    return strcmp(name, program_invocation_short_name) == 0 ? cx_strdup("/proc/self/exe")
+                                                            : cx_proc_sibling(name);
+}
+
 void cx_confined_command(const char *program, const char *const *args, const cx_user *user,
                          cx_list *argv, cx_list *env)
 {
-    cx_list_take(argv, cx_proc_sibling(program));
+    cx_list_take(argv, find_program(program));
     for (; *args != NULL; args++)
         cx_list_add(argv, *args);
     cx_list_add(argv, mark);

@@ -70,6 +70,16 @@ forge() {
     [[ -z $(find "$node/data" ! -user nobody) ]]
 }
 
+@test "a backup goes on when another release replaces its program" {
+    local running
+    cp bin/cx-backup other-release
+    exec {running}<bin/cx-backup
+    install "$(type -P false)" bin/cx-backup
+    (exec -a cx-backup "/proc/self/fd/$running" create --quiet)
+    ./other-release dump queues.db >saved.db
+    assert_equal "$(sqlite3 saved.db 'SELECT count(*) FROM message')" 3000
+}
+
 @test "what lies in the node's directories is read with the node's rights" {
     mkdir -m 700 closed
     echo "of root" >closed/file
