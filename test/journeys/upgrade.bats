@@ -10,6 +10,7 @@ setup_file() {
     [[ -n $commit ]] || commit=$(release_commit last)
     need_history "$commit"
     begin_journey 3 --empty
+    move_to_noon node-{1,2,3}
     install_package_of "$commit" node-{1,2,3}
     make_cluster 3
     [[ ! -e $MACHINES/node-1/var/lib/caxton-settings/trust/ca.crt ]] || touch "$BATS_FILE_TMPDIR/had-settings"
@@ -23,6 +24,13 @@ setup_file() {
     NEXT=${NEW%.*}.$((${NEW##*.} + 1))
     serve_repository >&2
     use_repository node-{1,2,3} >&2
+}
+
+# move_to_noon NAME…: by the time zone. The maintenance of the night rightly fails on a host that has no backup yet.
+move_to_noon() {
+    local name zone
+    printf -v zone 'Etc/GMT%+d' $(($(date -u +%-H) - 12))
+    for name; do on "$name" ln -sf "/usr/share/zoneinfo/$zone" /etc/localtime; done
 }
 
 # serve_repository: it has only the new version, under the name that a release gives it.
@@ -124,6 +132,19 @@ ExecStartPre=+/bin/sh -c '! mkdir /run/%n.begun 2>/dev/null || exec sleep infini
     wait_until 120 on "$1" sh -c 'systemctl start --no-block cx-backup cx-backup-services; ls /run/cx-backup.service.begun /run/cx-backup-services.service.begun'
 }
 
+# back_up_as_soon_as NAME CONDITION: as its timer may. Each daemon-reload draws the timer's delay again, so it tends to fire just then.
+back_up_as_soon_as() {
+    on "$1" systemd-run --quiet --collect sh -c "until $2; do sleep 0.2; done; systemctl start --no-block cx-backup"
+}
+
+# assert_no_failed_unit NAME: shows why it has failed.
+assert_no_failed_unit() {
+    local unit
+    for unit in $(on "$1" systemctl --failed --plain --no-legend | cut -d' ' -f1); do
+        assert_equal "$1: $unit: $(on "$1" journalctl --lines 6 --output cat --unit "$unit")" "no failed unit"
+    done
+}
+
 # has_backed_up_as_root NAME: both units have run to their end, and there is a backup with root's key.
 has_backed_up_as_root() {
     local key=$MACHINES/$1/etc/caxton/backup/sign.key
@@ -154,6 +175,7 @@ active_timers() {
     wait_until 60 has_policies_of_others node-2
     on node-2 install -d -o www-data /etc/caxton-senders/shop
     on node-2 sh -c 'echo "$1" >/etc/caxton-senders/shop/config.json' - '{"node_id":"node-2","nodes":[]}'
+    back_up_as_soon_as node-2 "cx-backup --version | grep -qF $OLD"
     on node-2 systemctl kill --signal KILL cx-node
 
     assert_upgrade_fails rolled_back
@@ -165,6 +187,7 @@ active_timers() {
     grep -F '"backed_up":["node-2","node-3","node-1"]' "$BATS_TEST_TMPDIR/out"
     assert_serving "$OLD" "$OLD" "$OLD"
     assert_equal "$(package_on node-2)" "hi $OLD"
+    assert_no_failed_unit node-2
     on node-2 timeout 120 systemctl start cx-backup || fail "$(on node-2 journalctl --lines 20 --unit cx-backup)"
 }
 
@@ -184,6 +207,7 @@ active_timers() {
     done
     if [[ -z ${CX_UPGRADE_FROM-} ]]; then
         begin_endless_backups node-3
+        back_up_as_soon_as node-2 '! systemctl show --property DropInPaths cx-backup | grep -q downgraded'
         follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
         assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
         wait_until 120 has_backed_up_as_root node-3
@@ -203,7 +227,7 @@ active_timers() {
         [[ $name != node-1 ]] || units+=(cx-ca-serve)
         assert_equal "$name: $(on "$name" systemctl is-active "${units[@]}" | sort -u | xargs)" "$name: active"
         assert_equal "$(comm -23 "timers.$name" <(active_timers "$name"))" ""
-        assert_equal "$name: $(on "$name" systemctl --failed --no-legend)" "$name: "
+        assert_no_failed_unit "$name"
         assert_equal "$(on "$name" bash -c 'ls -l /proc/[0-9]*/exe 2>/dev/null | grep "/cx-.*deleted"')" ""
     done
     assert_equal "$(notifications)" ""
