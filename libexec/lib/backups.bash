@@ -70,11 +70,12 @@ last_start_of() { # UNIT
     systemctl show --property InactiveExitTimestampMonotonic --value "$1"
 }
 
-# end_backup_jobs: ends the backups and drills that systemd runs, before their keys change. systemd takes a job that was ended for a
-# failed one, which would notify somebody. The timers stay on, since a stopped one would, too.
+# end_backup_jobs [UNIT…]: ends the backups and drills that systemd runs, before their keys or programs change. systemd takes a job
+# that was ended for a failed one, which would notify somebody. The timers stay on, since a stopped one would, too.
 end_backup_jobs() {
     local unit
-    for unit in "${backup_units[@]}"; do
+    (($#)) || set -- "${backup_units[@]}"
+    for unit; do
         last_starts[$unit]=$(last_start_of "$unit")
         # A unit that waits for another one is inactive, but has a job.
         [[ $(systemctl show --property ActiveState,Job --value "$unit" | xargs) != @(inactive|failed) ]] || continue

@@ -210,6 +210,7 @@ active_timers() {
         back_up_as_soon_as node-2 '! systemctl show --property DropInPaths cx-backup | grep -q downgraded'
         follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
         assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
+        [[ ! -e $MACHINES/node-2/etc/systemd/system/cx-backup.service.d/downgraded.conf ]]
         wait_until 120 has_backed_up_as_root node-3
     fi
     go_on
