@@ -5,6 +5,7 @@ import dataclasses
 import itertools
 import json
 import os
+import subprocess
 import time
 
 from life import machines, outside
@@ -20,6 +21,10 @@ def for_each(function, items):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         futures = [pool.submit(contextvars.copy_context().run, function, item) for item in items]
     return [future.result() for future in futures]
+
+
+class Skipped(Exception):
+    """The step does not fit the cluster as it is now."""
 
 
 @dataclasses.dataclass
@@ -40,6 +45,10 @@ class Host:
     end_loss: object = None  # while it is lost: ends that trouble
     has_clerk: bool = False  # an agent is pinned to it
     lacks: frozenset = frozenset()  # those of NO_BACKUP that its recovery has named
+
+    def has_package(self, package):
+        version = subprocess.check_output(["dpkg-deb", "--field", package, "Version"], text=True).strip()
+        return self.machine.as_user("dpkg-query --show cx").check().out.split()[1] == version
 
     def is_wiki_paused(self):
         return self.machine.as_root("test -e /srv/wiki-read-only || { systemctl is-enabled wiki && ! systemctl is-active wiki; }").status == 0
@@ -89,6 +98,8 @@ class Cluster:
     def run(self, command, host=None, **options):
         """Types a step's main command, which must work."""
         result = self.type(command, host, is_main=True, **options)
+        if result.status == os.EX_USAGE and not (host or self.hosts[self.ca_host]).has_package(self.next_package):
+            raise Skipped(f"the earlier release lacks the command: {command}")
         assert result.status != os.EX_USAGE, f"a step has a wrong command: {command}: {result.err}"
         return result.check()
 

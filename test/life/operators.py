@@ -3,8 +3,8 @@ import functools
 import time
 
 from life import machines, outside
-from life.cluster import KIT, Host, for_each
-from life.steps import Skipped, kind
+from life.cluster import KIT, Host, Skipped, for_each
+from life.steps import kind
 
 operator = functools.partial(kind, "operator")
 

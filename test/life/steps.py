@@ -7,13 +7,9 @@ import threading
 import time
 
 from life import machines
-from life.cluster import KEYBOARD, Keyboard
+from life.cluster import KEYBOARD, Keyboard, Skipped
 
 KINDS = {}
-
-
-class Skipped(Exception):
-    """The step does not fit the cluster as it is now."""
 
 
 @dataclasses.dataclass

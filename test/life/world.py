@@ -4,9 +4,9 @@ import functools
 import time
 
 from life import machines, operators
-from life.cluster import for_each
+from life.cluster import Skipped, for_each
 from life.outside import STORAGE
-from life.steps import Skipped, kind
+from life.steps import kind
 
 world = functools.partial(kind, "world")
 
