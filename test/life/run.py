@@ -1,4 +1,5 @@
 """run: one life from its first day to its last loss. It only records; judge.py decides."""
+import collections
 import contextlib
 import time
 
@@ -6,7 +7,7 @@ from life import judge, load, machines, outside, plan, steps
 from life.cluster import Cluster, for_each
 
 ADVICE_SECONDS = 120  # after the last command; a job that has failed stays critical for 90
-ADVICE_TRIES = 2  # of one command
+ADVICE_TRIES = 2  # of one command, while its check advises the same
 FIND_KEYS = "grep -rlsIE -D skip 'BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-' /tmp /var/tmp /dev/shm /run /root /home /etc/caxton/ca"
 KEYS_OF_CA_HOST = ("/etc/caxton/ca/", "/home/ops/.config/caxton/", "/home/ops/settings/secrets/")
 
@@ -22,18 +23,27 @@ def type_advice(cluster, advice):
         cluster.type(command + " --yes" * (is_asking and " -- " not in command), cluster.hosts.get(advice["node_id"]), timeout=300)
 
 
+def take_advice(earlier, current, tries):
+    """The advice that both statuses give and that has a try left; counts it in `tries`. A check that names another repair has
+    moved on, so the command that proves the repair, such as a drill, gets new tries."""
+    for advice in current:
+        check = (advice["check"], advice["node_id"])
+        attempt = (check, advice["command"], *(each["command"] for each in current if (each["check"], each["node_id"]) == check))
+        if advice in earlier and tries[attempt] < ADVICE_TRIES:
+            tries[attempt] += 1
+            yield advice
+
+
 def follow_advice(cluster):
     """Types what `caxton status` prints, until that is healthy. Returns the last status."""
-    deadline, typed = time.monotonic() + ADVICE_SECONDS, []
+    deadline, tries = time.monotonic() + ADVICE_SECONDS, collections.Counter()
     while not (status := cluster.status())["healthy"] and time.monotonic() < deadline:
         if status["healthy"] is not None and status["advice"] is None and status["recoverable"]:
             break  # release 0.3.0
         time.sleep(10)  # what is about to end by itself needs no command
-        for advice in cluster.status()["advice"] or []:
-            if advice in (status["advice"] or []) and typed.count(advice) < ADVICE_TRIES:
-                typed.append(advice)
-                type_advice(cluster, advice)
-                deadline = time.monotonic() + ADVICE_SECONDS
+        for advice in take_advice(status["advice"] or [], cluster.status()["advice"] or [], tries):
+            type_advice(cluster, advice)
+            deadline = time.monotonic() + ADVICE_SECONDS
     return status
 
 

@@ -17,6 +17,11 @@ teardown() { :; } # life ends its machines itself
     assert_success
 }
 
+@test "life: the operator follows advice that moves on, and gives up advice that does not" {
+    run "$BATS_TEST_DIRNAME/test_advice.py"
+    assert_success
+}
+
 @test "life: a wrong plan is refused with its place, before a machine boots" {
     run -64 "$life" --plan <(echo '{"hosts": 2, "steps": [{"kind": "deploy"}, {"kind": "cut", "host": "node-9"}]}')
     assert_output --partial 'steps[1].host: "node-9"'
