@@ -64,6 +64,15 @@ teardown() {
     done
 }
 
+# assert_no_failed_unit NAME: shows why it has failed. A machine that does not answer fails, too.
+assert_no_failed_unit() {
+    local units unit
+    units=$(on "$1" systemctl --failed --plain --no-legend)
+    [[ -n $units ]] || return 0
+    read -r unit _ <<<"$units"
+    assert_equal "$1: $unit: $(on "$1" journalctl --lines 6 --output cat --unit "$unit")" "no failed unit"
+}
+
 # new_machines [--empty] NAME…: boots each with a fresh disk, also in place of one that is powered off. The package lies in the home
 # directory of ops, and is installed unless they are to be empty.
 new_machines() {

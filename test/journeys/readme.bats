@@ -77,8 +77,7 @@ break_three_things() {
     assert_success
     assert_json 'select(.members) | [.members[] | [.node_id, .status]] | sort' '[["node-1","alive"],["node-2","alive"],["node-3","alive"]]'
     for name in node-{1,2,3}; do
-        run -0 on "$name" systemctl --failed --no-legend
-        assert_output ""
+        assert_no_failed_unit "$name"
     done
 }
 

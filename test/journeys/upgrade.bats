@@ -137,14 +137,6 @@ back_up_as_soon_as() {
     on "$1" systemd-run --quiet --collect sh -c "until $2; do sleep 0.2; done; systemctl start --no-block cx-backup"
 }
 
-# assert_no_failed_unit NAME: shows why it has failed.
-assert_no_failed_unit() {
-    local unit
-    for unit in $(on "$1" systemctl --failed --plain --no-legend | cut -d' ' -f1); do
-        assert_equal "$1: $unit: $(on "$1" journalctl --lines 6 --output cat --unit "$unit")" "no failed unit"
-    done
-}
-
 # has_backed_up_as_root NAME: both units have run to their end, and there is a backup with root's key.
 has_backed_up_as_root() {
     local key=$MACHINES/$1/etc/caxton/backup/sign.key
@@ -357,7 +349,7 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     as_user node-7 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW --restart" >&2
 
     wait_until 120 has_backed_up_as_root node-7
-    assert_equal "$(on node-7 systemctl --failed --no-legend)" ""
+    assert_no_failed_unit node-7
     power_off node-7
 }
 
