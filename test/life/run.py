@@ -24,8 +24,8 @@ def type_advice(cluster, advice):
 
 
 def take_advice(earlier, current, tries):
-    """The advice that both statuses give and that has a try left; counts it in `tries`. A check that names another repair has
-    moved on, so the command that proves the repair, such as a drill, gets new tries."""
+    """The advice that both statuses give and that has a try left; counts it in `tries`. A check that advises another list of
+    commands has moved on, so the command that proves a repair, such as a drill, gets new tries."""
     for advice in current:
         check = (advice["check"], advice["node_id"])
         attempt = (check, advice["command"], *(each["command"] for each in current if (each["check"], each["node_id"]) == check))
