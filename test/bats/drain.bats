@@ -256,6 +256,8 @@ write_through() { cx-queue send --node "$1" --to scribe --id "m-$2" --text "$2" 
     [[ $(cx-queue messages stats --node node-2 | jq .done) == 4 ]]
 }
 
+has_one_in_flight() { cx-queue stats --node "$1" | jq -e '.total.in_flight == 1'; }
+
 @test "a node that hangs: --timeout and the deadline hold, and its state is as it was" {
     local started=$SECONDS command
     cx-agents deploy "$CX_ROOT/share/agents/slow.json" --node node-2
@@ -266,13 +268,14 @@ write_through() { cx-queue send --node "$1" --to scribe --id "m-$2" --text "$2" 
     done
     local-cluster resume node-2 node --dir "$dir"
     state_is node-2 active
-    messages 1 3000 | cx-queue send - >"$BATS_TEST_TMPDIR/sent"
-    cx-drain enter node-2 --deadline 5s 2>"$BATS_TEST_TMPDIR/late" &
+    messages 1 55000 | cx-queue send - >"$BATS_TEST_TMPDIR/sent"
+    wait_until 5 has_one_in_flight node-2
+    cx-drain enter node-2 --deadline "$((5 * ${CX_TEST_PATIENCE:-1}))s" 2>"$BATS_TEST_TMPDIR/late" &
     local drain_pid=$!
     wait_until 5 state_is node-2 draining
     local-cluster pause node-2 node --dir "$dir"
     wait "$drain_pid" || true
-    local-cluster resume node-2 node --dir "$dir"
+    local-cluster kill node-2 node --dir "$dir" # a stop would wait for the message
     [[ $(jq -r .error.code "$BATS_TEST_TMPDIR/late") == timeout ]]
     ((SECONDS - started < 20 * $(patience)))
 }
