@@ -452,7 +452,7 @@ mode_of() {
     local pids=() number
     new_ca
     for ((number = 1; number <= 20; number++)); do
-        issue_node "node-$number" "out-$number" >/dev/null &
+        issue_node "node-$number" "out-$number" --timeout "$((10 * $(patience)))s" >/dev/null &
         pids+=($!)
     done
     wait "${pids[@]}"

@@ -76,7 +76,7 @@ write_journal() {
 }
 
 @test "a run whose process is killed is lost when its lease ends" {
-    cx-lock run --once 1m --ttl 2s killed -- sleep 300 >/dev/null 2>&1 3>&- &
+    cx-lock run --once 1m --ttl "$((2 * $(patience)))s" killed -- sleep 300 >/dev/null 2>&1 3>&- &
     wait_until 10 has_status killed running
     kill -KILL $!
     wait_until 10 has_status killed lost
