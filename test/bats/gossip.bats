@@ -115,7 +115,7 @@ start_cluster() {
 @test "remove: a failed member becomes left everywhere" {
     start_cluster 3
     stop_daemon node-3 KILL
-    wait_until 15 sees_as node-1 node-3 failed
+    for n in 1 2; do wait_until 15 sees_as "node-$n" node-3 failed; done
     [[ $(ask node-2 remove node-3 --dry-run | jq .dry_run) == true ]]
     ask node-2 remove node-3
     for n in 1 2; do wait_until 5 sees_as "node-$n" node-3 left; done
