@@ -2,9 +2,8 @@
 # shellcheck shell=bash
 
 setup() {
-    within=()         # what a page runs in
-    moved=""          # script for sed: paths of a host that are elsewhere here
-    on_error="set -e" # what the shell does when a command fails
+    within=() # what a page runs in
+    moved=""  # script for sed: paths of a host that are elsewhere here
     unset CX_CLUSTER_WATCH
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
 }
@@ -40,9 +39,8 @@ run_page() {
         exec {BASH_XTRACEFD}>&2
         PS4="+ $0:\$LINENO: "
         sudo() { "$@"; }
-        set -mx -o pipefail
-        eval "$2"
-        source "$1"' "$page" "$script" "$on_error"
+        set -emx -o pipefail
+        source "$1"' "$page" "$script"
     wait "$daemon_pid" || status=$?
     ((status == 0)) || fail "$(grep "^+* $page:" "$log" | tail -n 1 | sed 's/^+* //'): exit status $status
 $(<"$log")"

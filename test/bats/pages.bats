@@ -3,44 +3,23 @@
 # shellcheck disable=SC2016 # patterns, and code for other shells
 
 load common
-load fake
-load hosts
 load pages
-load receiver
 
-# Pages that are read on servers, and the test that runs their commands.
+# Pages that are read on servers, and the test that runs their commands. test/journeys/guides.bats types the guides.
 declare -gA run_elsewhere=(
     ["README.md"]=test/journeys/readme.bats
-    ["doc/ansible.md"]=test/journeys/ansible.bats
-    ["doc/applications.md"]=test/journeys/wordpress.bats
-    ["doc/backup-storage.md"]=test/bats/backup-s3.bats
-    ["doc/certificates.md"]=test/services/rotate-ca.bats
-    ["doc/compose.md"]=test/journeys/compose.bash
-    ["doc/dashboard.md"]=test/bats/dashboard-proxy.bats
-    ["doc/databases.md"]=test/journeys/backups.bats
-    ["doc/deploy.md"]=test/journeys/deploy.bats
-    ["doc/disaster-recovery.md"]=test/journeys/recover.bats
     ["doc/first-cluster.md"]=test/journeys/first-cluster.bats
     ["doc/install.md"]=test/journeys/install.bats
-    ["doc/jobs.md"]=test/journeys/jobs.bats
-    ["doc/patching.md"]=test/journeys/patching.bats
-    ["doc/pipelines.md"]=test/bats/pipelines.bats
     ["doc/programs.md"]=test/journeys/alerts.bats
     ["doc/reference/certificates.md"]=test/services/rotate-ca.bats
     ["doc/reference/changes.md"]=test/services/rolling.bats
     ["doc/reference/jobs.md"]=test/services/cron-line.bats
     ["doc/reference/members.md"]=test/journeys/members.bats
-    ["doc/operators.md"]=test/bats/first-steps.bats
     ["doc/reference/applications.md"]=test/journeys/wordpress.bats
     ["doc/reference/databases.md"]=test/journeys/databases.bats
     ["doc/reference/recovery.md"]=test/journeys/recover.bats
     ["doc/reference/services.md"]=test/journeys/backup-stop.bash
     ["doc/reference/settings.md"]=test/journeys/settings.bats
-    ["doc/rehearsal.md"]=test/journeys/rehearse.bats
-    ["doc/rolling.md"]=test/services/rolling.bats
-    ["doc/runbooks.md"]=test/journeys/alerts.bats
-    ["doc/sending.md"]=test/journeys/readme.bats
-    ["doc/shared-store.md"]=test/store/page.bats
     ["doc/upgrading.md"]=test/journeys/install.bats
 )
 
@@ -90,18 +69,6 @@ need_installed() {
     assert_output --partial "$page:3: sleep 1000: exit status 124"
 }
 
-@test "doc/agents.md works as it stands" {
-    move_host_folders
-    moved+="; s,https://example.com/,file:///dev/null,"
-    run_page doc/agents.md --nodes 2 --no-watch
-    grep -q '"reply":"resized dog.jpg"' "$BATS_TEST_TMPDIR/page.log"
-    cx-queue drain --agent webhooks --timeout 30s
-    run cx-queue messages list --agent webhooks --state "done"
-    assert_json .count 1
-    run cx-queue messages list --agent resize --state delayed
-    assert_json '[.messages[].content]' '["fish.jpg"]'
-}
-
 @test "doc/reference/agents.md works as it stands" {
     move_host_folders
     moved+="; s,/srv/reports,$BATS_TEST_TMPDIR/folder/files,g; s,-o caxton-agents,-m 777,"
@@ -137,12 +104,14 @@ takes_commands() {
 }
 
 @test "every page with commands is run by a test" {
-    local page
+    local page guides
     cd "$CX_ROOT"
+    guides=$(sed -n 's,^ *begin_guide \(.*\), doc/\1.md ,p' test/journeys/guides.bats)
     for page in README.md doc/*.md doc/reference/*.md; do
         ! grep -nE '^ *```(bash|shell|console)' "$page" || fail "$page: \`\`\`sh is what the tests run"
         grep -qE '^ *```sh' "$page" || continue
         grep -qE "^ *run_page $page( |\$)" "$BATS_TEST_FILENAME" ||
+            [[ $guides == *" $page "* ]] ||
             takes_commands "${run_elsewhere[$page]:-/dev/null}" "$page" ||
             fail "$page: no test runs its commands; run_page does"
     done
@@ -152,39 +121,14 @@ takes_commands() {
     run_page doc/tour.md --nodes 3
 }
 
-# need_backups: the page finds keys, a destination and a shop. These hosts make no keys and directories by themselves;
-# test/journeys/backups.bats has one that does.
-need_backups() {
-    need_installed
-    moved="1s,^,cx-backup keygen; mkdir /srv/backups /srv/shop; echo open >/srv/shop/index.html; "
-    moved+="caxton edit backup --from - <<<'backup: {destinations: [{type: local\, path: /srv/backups}]}',"
-}
-
-# bats test_tags=long
-@test "doc/backups.md works as it stands: both restores bring a deleted file back" {
-    need_backups
-    moved+="; /restore .*shop/s,.*,rm /srv/shop/index.html; &; grep open /srv/shop/index.html,"
-    run_page doc/backups.md --nodes 1 --no-watch
-}
-
 # bats test_tags=long
 @test "doc/reference/backups.md works as it stands" {
-    need_backups
+    need_installed
+    # The page expects keys, a destination and a shop. This host makes none of them by itself; that of test/journeys/backups.bats does.
+    moved="1s,^,cx-backup keygen; mkdir /srv/backups /srv/shop; echo open >/srv/shop/index.html; "
+    moved+="caxton edit backup --from - <<<'backup: {destinations: [{type: local\, path: /srv/backups}]}',"
     moved+="; /--replace-key/s/.*//" # it needs the server of the CA: test/journeys/upgrade-backups.bats
     run_page doc/reference/backups.md --nodes 1 --no-watch
-}
-
-# bats test_tags=long
-@test "doc/settings.md works as it stands" {
-    moved="1s,^,caxton edit services/shop --from - <<<'hosts: []',"
-    run_page doc/settings.md --nodes 1 --no-watch
-    grep hosts "$BATS_TEST_TMPDIR/folder/cluster-settings/services/shop.yaml"
-}
-
-# bats test_tags=long
-@test "doc/hosts.md works as it stands" {
-    run_page doc/hosts.md --nodes 1 --no-watch
-    cx-config policy health | grep /srv/scratch
 }
 
 # bats test_tags=long
@@ -194,53 +138,6 @@ need_backups() {
     assert_json '[.killed, .detected, .false_positives]' '[20,20,0]'
     run grep -xE '[0-9]+' "$BATS_TEST_TMPDIR/page.log"
     assert_json '. <= 3200' true
-}
-
-# bats test_tags=long
-@test "doc/alerts.md works as it stands" {
-    local mail=$BATS_TEST_TMPDIR/mail address port
-    address=$(free_loopback) port=$(free_port)
-    mkdir "$mail"
-    start_daemon mail /usr/bin/python3 "$CX_ROOT/test/receiver.py" smtp "$address" "$port" "$mail"
-    new_receiver
-    start_receiver
-    moved="s,https://hc-ping.com,http://$RECEIVER,; s,server: localhost,server: '$address:$port',"
-    run_page doc/alerts.md --nodes 3
-    grep -q you@example.com "$mail/received"
-    received | grep YOUR-CHECK
-}
-
-# bats test_tags=long
-@test "doc/services.md works as it stands" {
-    move_host_folders
-    on_error="trap '((\$? == 1)) || exit' ERR" # there is no shop: `no` is an answer
-    moved+='; $s/^/true/'                      # also for the last command
-    run_page doc/services.md --nodes 1 --no-watch
-    run cx-node status
-    assert_json '[.beats[] | .name, .failed]' '["shop.feed",false]'
-}
-
-# scripts/demo is run by demo.bats, and the questions of `caxton setup` by the journey of the tutorial.
-@test "README.md works as it stands: three servers and a work queue" {
-    need_hosts
-    local script=$BATS_TEST_TMPDIR/script log=$BATS_TEST_TMPDIR/readme.log name join
-    start_hosts one two three
-    script_of "$CX_ROOT/README.md" | sed 's,^scripts/demo$,,; s,^sudo caxton setup$,& --help,' >"$script"
-
-    # `no` is an answer: a busy machine is not well.
-    # shellcheck disable=SC2016 # the new shell expands them
-    on one bash -c 'sudo() { "$@"; }
-        set -o pipefail
-        trap '"'"'(($? == 1)) || exit'"'"' ERR
-        cd ~ && source "$1"' README.md "$script" >"$log" 2>&1 || fail "$(<"$log")"
-
-    join=$(grep -o 'echo cxj1[^"]*' "$log" | sed 's/ sudo / /')
-    for name in two three; do
-        on "$name" bash -c "$join"
-    done
-    run --separate-stderr on three caxton cluster members
-    assert_json '[.members[] | select(.status == "alive")] | length' 3
-    grep -F '"reply":"hello!"' "$log"
 }
 
 @test "manual: the index has every page, links and hints resolve, and guides are short and name no version" {

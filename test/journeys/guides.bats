@@ -61,6 +61,7 @@ setup_file() {
 @test "guides: hosts" {
     begin_guide hosts
     typed node-1 "Switch something off"
+    on node-1 cx-config policy health | grep /srv/scratch
     end_guide
 }
 
@@ -94,12 +95,16 @@ setup_file() {
 }
 
 @test "guides: backups" {
+    local heading
     begin_guide backups
     typed node-1 "Choose what is saved"
     typed node-1 "Back up now"
     typed node-1 "Keep backups for longer"
-    typed node-1 "Restore a file"
-    typed node-1 "Restore a service"
+    for heading in "Restore a file" "Restore a service"; do
+        on node-1 rm /srv/shop/index.html
+        typed node-1 "$heading"
+        on node-1 grep -x open /srv/shop/index.html
+    done
     typed node-1 "Restore the node"
     typed node-1 "Check it"
     end_guide

@@ -249,10 +249,10 @@ has_called() {
     assert_json '[.failed, .lost]' '[0,0]'
 }
 
-@test "recipes: a script is a work queue" {
-    run --separate-stderr follow node-2 doc/agents.md "A work queue for a script"
+@test "readme: a line of sed is an agent, and answers" {
+    run --separate-stderr follow node-1 README.md "Agents and queues"
     assert_success
-    assert_output --partial "resized dog.jpg"
+    assert_output --partial '"reply":"hello!"'
 }
 
 @test "readme: with a local receiver on one host of three, a stopped service, a frozen one and a host without power each send a mail" {
