@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/backups.md, doc/databases.md and the shipped descriptions: data is written, saved by the timers' own units,
+# doc/backups.md and the shipped descriptions: data is written, saved by the timers' own units,
 # destroyed and restored, and read again without cx.
 # shellcheck disable=SC2016 # scripts for the machines
 
@@ -245,19 +245,6 @@ findings_are() {
     as_user node-1 'sudo caxton runbook backup-failure --yes'
 
     run ! on node-1 systemctl is-failed cx-backup.service
-}
-
-@test "backups: an application's own dump brings its table back" {
-    local before
-    before=$(digest_of_orders)
-    follow node-1 doc/databases.md "The database of one application"
-    follow node-1 doc/databases.md "Check it" 1 '/drill/d; s/$/ --wait 2m/'
-    sql shop 'DROP TABLE orders'
-
-    follow node-1 doc/databases.md Restore
-
-    assert_equal "$(digest_of_orders)" "$before"
-    as_user node-1 'sudo caxton edit services/shop --remove'
 }
 
 @test "backups: cron sends a dump of pg_dump -Fc to S3 encrypted, and it replaces the database" {

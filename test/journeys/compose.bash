@@ -237,5 +237,5 @@ replace_host() {
     for image; do "import_$image" node-3; done
     as_user node-3 'tar -x' <"$BATS_FILE_TMPDIR/kept.tar"
     output=$(follow node-3 doc/disaster-recovery.md "The one command" 1 s/node-2/node-1/ | tail -n 1)
-    assert_json '(.detail // .).missing' '[]'
+    assert_json '(.detail // .) | [.lost, .missing]' '["cluster",[]]'
 }

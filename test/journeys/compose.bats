@@ -20,7 +20,8 @@ setup_file() {
     back_up shop
     on node-1 systemctl stop uploads
     rows=$(shop_sql node-1 'SELECT count(*) FROM uploads')
-    run_timer cx-backup-drill cx-backup-drill # the first may join one that has begun before the backup
+    run_timer cx-backup-drill cx-backup-drill   # the first may join one that has begun before the backup
+    as_user node-1 'sudo cx-backup records' >&2 # it changes its user before it connects
     wait_until 90 recoverable_says '.status == "ok"'
     assert_equal "$(list_starts)" "$(<"$BATS_FILE_TMPDIR/starts")"
     run ! was_paged shop

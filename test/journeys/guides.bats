@@ -138,6 +138,7 @@ setup_file() {
     typed node-1 "Check it"
     sql node-1 'DROP TABLE orders'
     typed node-1 Restore
+    assert_equal "$(sql node-1 'TABLE orders ORDER BY 1')" "$(seq 1000)"
     end_guide
 }
 

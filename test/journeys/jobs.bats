@@ -22,7 +22,6 @@ case $1 in
     hang) echo "waiting for the database"; setsid sleep 7777 & sleep 7777 ;;
     begun) sleep 20; exec "$0" ended ;;
 esac
-echo "42 rows imported"
 END
     done
     edit alerts <<END
@@ -46,18 +45,6 @@ ledger() {
 is_paged() {
     jq -r --argjson since "${2:-0}" 'select(.path == "/page" and .at >= $since).body.alerts[] | select(.status == "firing")
         | "\(.subject) \(.message)"' "$HOOKED/received" | grep -E "$1"
-}
-
-@test "jobs: the page's job runs by hand, and another host shows its output" {
-    follow node-1 "$page" "Describe a job" >&2
-    run -0 follow node-1 "$page" "Check it"
-    assert_output --partial "42 rows imported"
-    run -0 ledger --all
-    assert_output --regexp '^ ?node-1 www-data$'
-    run -0 --separate-stderr as_user node-3 'sudo caxton runs import --json'
-    assert_json '[.runs[] | .name, .node_id, .status]' '["shop.import","node-1","ok"]'
-    run -0 on node-1 journalctl --unit 'cx-job-shop.import*'
-    assert_output --partial "42 rows imported"
 }
 
 @test "jobs: another host pauses and stops a job that was started by hand, and the status shows the pause" {

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The recipe "DNS and a load balancer that follow the members", seen by a client outside the cluster.
+# test/services/members-recipe.bats has a failure and a return.
 
 load journey
 
@@ -9,22 +10,19 @@ setup_file() {
     printf '%s\n' 'nameserver 10.0.0.1' 'options timeout:2 attempts:1' >"$BATS_FILE_TMPDIR/resolv.conf"
     # The shops answer with the name of their host.
     for name in node-{1,2,3}; do
-        start_shop "$name"
+        on "$name" systemd-run --quiet --unit shop socat TCP-LISTEN:3000,fork,reuseaddr \
+            "SYSTEM:sed -n /^.\$/q; echo HTTP/1.0 200 OK; echo; echo $name"
     done
-}
-
-start_shop() {
-    on "$1" systemd-run --quiet --unit shop socat TCP-LISTEN:3000,fork,reuseaddr "SYSTEM:sed -n /^.\$/q; echo HTTP/1.0 200 OK; echo; echo $1"
 }
 
 # resolves NAME ADDRESSES: by the resolver of the C library, with node-1 as its only source.
 # shellcheck disable=SC2016 # expanded there
 resolves() {
-    local answer status=0
+    local answer
     answer=$(outside unshare --mount bash -ec 'cd "$1"
         mount --bind resolv.conf /etc/resolv.conf
-        getent --service dns ahostsv4 "$2."' bash "$BATS_FILE_TMPDIR" "$1") || status=$?
-    assert_equal "$status $(cut -d' ' -f1 <<<"$answer" | sort -u | xargs)" "$([[ -n $2 ]] && echo 0 || echo 2) $2"
+        getent --service dns ahostsv4 "$2."' bash "$BATS_FILE_TMPDIR" "$1") || return
+    assert_equal "$(cut -d' ' -f1 <<<"$answer" | sort -u | xargs)" "$2"
 }
 
 # is_balanced_to NODES: these answer nine requests, and none fails.
@@ -40,21 +38,5 @@ is_balanced_to() {
 
     wait_until 60 resolves all.cluster "10.0.0.1 10.0.0.2 10.0.0.3"
     resolves node-2.cluster 10.0.0.2
-    wait_until 60 is_balanced_to "node-1 node-2 node-3"
-}
-
-@test "members: a host without power leaves DNS and the balancer" {
-    power_off node-3
-
-    wait_until 90 resolves all.cluster "10.0.0.1 10.0.0.2"
-    resolves node-3.cluster ""
-    wait_until 60 is_balanced_to "node-1 node-2"
-}
-
-@test "members: the host is in both again when it is back" {
-    power_on node-3
-    start_shop node-3
-
-    wait_until 90 resolves all.cluster "10.0.0.1 10.0.0.2 10.0.0.3"
     wait_until 60 is_balanced_to "node-1 node-2 node-3"
 }

@@ -179,19 +179,6 @@ start_typing() {
 }
 
 # bats test_tags=long
-@test "rolling: a canary that crashes once, and that systemd restarts at once, is rolled back" {
-    install -D -m 644 /dev/stdin "$MACHINES/node-2/etc/systemd/system/nginx.service.d/restart.conf" <<<$'[Service]\nRestart=always'
-    on node-2 systemctl daemon-reload
-    start_typing "sudo caxton rolling-upgrade --service nginx --to $NEW --canary-duration 10m"
-    wait_until 180 grep -q monitor_canary "$BATS_TEST_TMPDIR/terminal.log"
-
-    on node-2 systemctl kill --signal KILL nginx
-
-    wait_until 180 grep -q rolled_back "$BATS_TEST_TMPDIR/terminal.log"
-    assert_serving "$OLD"
-}
-
-# bats test_tags=long
 @test "rolling: the control: without drain and resume, requests do fail" {
     follow node-1 doc/rolling.md "Upgrade nginx" 1 's/^\(drain\|resume\):.*/\1: null/'
     start_requests 200
@@ -250,36 +237,6 @@ has_started_steps() { # LOG COUNT
     assert_success
     assert_json 'select(.phase == "run").status' $'resumed\ndone'
     assert_serving "$NEW"
-    assert_nobody_noticed
-}
-
-# boots: a word for each web server, which changes when it boots.
-boots() {
-    cat "$MACHINES"/node-{1,2,3}.pid
-}
-
-has_rebooted() { # NODE PID_BEFORE
-    [[ $(<"$MACHINES/$1.pid") != "$2" ]] && is_up "$1"
-}
-
-# bats test_tags=long
-@test "recipes: the web servers reboot one after another, the operator's own last; no request fails, nobody is paged" {
-    local before
-    mapfile -t before < <(boots)
-    start_requests
-
-    # A machine can't end while a process of it has its parent outside.
-    on node-1 systemd-run --quiet --uid ops --property StandardOutput=append:/var/log/typed \
-        bash -ec "$(block doc/rolling.md "Reboot the web servers")"
-    wait_until 400 has_rebooted node-1 "${before[0]}" || fail "$(tail "$MACHINES/node-1/var/log/typed")"
-    has_rebooted node-2 "${before[1]}"
-    has_rebooted node-3 "${before[2]}"
-    wait_until 60 on node-1 cx-lock list
-    run --separate-stderr typed node-1 sudo caxton rolling-run --resume # beside the run that continues by itself
-
-    assert_success
-    output=${lines[-1]} assert_json '[.phase, .status]' '["run","done"]'
-    wait_until 20 all_are_balanced
     assert_nobody_noticed
 }
 

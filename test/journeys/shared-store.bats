@@ -9,6 +9,7 @@ PAGE=doc/shared-store.md
 setup_file() {
     begin_journey 3
     make_cluster 3
+    set_up_store >&2
 }
 
 # type_block NAME HEADING [NUMBER]: in a shell that began with the page's first block. $SERVERS: the primary and the standby.
@@ -46,7 +47,7 @@ restart_standby() {
     on node-2 bash -c 'pg_ctlcluster "$(ls /usr/lib/postgresql)" cx restart'
 }
 
-@test "shared store: set up as the page says, every node has its messages on two hosts" {
+set_up_store() {
     local name
     for name in node-{2,3}; do
         on "$name" systemctl enable --quiet postgresql # as after apt install
