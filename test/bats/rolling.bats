@@ -65,7 +65,7 @@ journal() {
     cat "$CX_RUNS"/*/*/journal.ndjson
 }
 
-@test "upgrade: every node gets the new version, each step once, the canary first, this host's node last" {
+@test "upgrade: every node gets the new version, one at a time and by the policy's steps, the canary first, this host's node last" {
     run --separate-stderr upgrade
     assert_success
     assert_equal "$(versions)" "0.1.1 0.1.1 0.1.1"
@@ -75,13 +75,10 @@ journal() {
     validate_schema --lines procedure-record
     assert_equal "$(jq -rs 'last | .status' <<<"$output")" 'done'
     [[ -s $(echo "$CX_RUNS"/*/*/report.md) ]]
-}
-
-# bats test_tags=long
-@test "upgrade: the steps are those of the policy, in its order" {
-    upgrade >"$BATS_TEST_TMPDIR/out"
-    run jq -rs '[.[] | select(.status == "started" and .phase != "run" and (.node_id == null or .node_id == "node-2")) | .step] | join(" ")' "$BATS_TEST_TMPDIR/out"
+    run jq -rs '[.[] | select(.status == "started" and .phase != "run" and (.node_id == null or .node_id == "node-2")) | .step] | join(" ")' <<<"$output"
     assert_output "verify_cluster_health backup_critical_state verify_version_compatibility select_canary_node drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h verify_cluster_consistency run_integration_tests update_documentation"
+    run awk '/^cx-drain enter/ {open++; if (open > 1) print "two at once"} /^cx-drain exit/ {open--}' "$FAKE/calls"
+    assert_output ""
 }
 
 # bats test_tags=long
@@ -98,12 +95,6 @@ journal() {
     run ! upgrade 0.1.3
     assert_output --partial "--backup-command none"
     run ! grep -q '^fake-upgrade' "$FAKE/calls"
-}
-
-@test "upgrade: no node is touched before the one before it works again" {
-    upgrade >/dev/null
-    run awk '/^cx-drain enter/ {open++; if (open > 1) print "two at once"} /^cx-drain exit/ {open--}' "$FAKE/calls"
-    assert_output ""
 }
 
 @test "upgrade: another major version, two minors at once and a downgrade are refused before anything is touched" {
@@ -418,11 +409,6 @@ failed_at() {
 }
 
 # bats test_tags=long
-@test "upgrade: a run that has failed while it chose its canary can be resumed" {
-    failed_at select_canary_node
-}
-
-# bats test_tags=long
 @test "upgrade: a run that was once resumed with --canary none goes on without a canary" {
     local file
     upgrade >/dev/null
@@ -437,8 +423,9 @@ failed_at() {
 }
 
 # bats test_tags=long
-@test "upgrade: a run that has failed at another step up to the canary's watch can be resumed" {
-    failed_at verify_cluster_health backup_critical_state verify_version_compatibility drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h
+@test "upgrade: a run that has failed at any step up to the canary's watch can be resumed" {
+    failed_at verify_cluster_health backup_critical_state verify_version_compatibility select_canary_node \
+        drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h
 }
 
 # bats test_tags=long

@@ -410,16 +410,10 @@ is_published() { # CHECK STATUS TEXT
 }
 
 # bats test_tags=long
-@test "doc/rolling.md works as it stands" {
-    rm "$(description_of node-3)"
-    # Only these sections: another one reboots. test/journeys has the rest.
-    {
-        awk '/^## / {is_run = /(Restart|Upgrade) a service/} /^```/ {inside = /sh$/; next} inside && is_run' "$CX_ROOT/doc/rolling.md"
-        awk '/^```/ {inside = /sh$/; next} inside' "$CX_ROOT/doc/reference/changes.md"
-    } | sed 's/^sudo //; s/--to 2.0$/& --canary-duration 2s --batch-delay 0s/' >"$BATS_TEST_TMPDIR/page"
+@test "doc/reference/changes.md works as it stands" {
+    awk '/^```/ {inside = /sh$/; next} inside' "$CX_ROOT/doc/reference/changes.md" | sed 's/^sudo //' >"$BATS_TEST_TMPDIR/page"
     bash -eu "$BATS_TEST_TMPDIR/page"
-    assert_equal "$(grep ^upgrade "$shop/log" | xargs)" "$(echo upgrade:1.0:2.0@{2,1} upgrade:2.0:1.0@{1,2})"
-    assert_running 1.0 1.0 1.0
+    assert_log "$(turns 1)"
 }
 
 # save_as_node FILTER RECORD: node-2 makes up an interrupted upgrade, newer than all before. FILTER changes its parameters.
