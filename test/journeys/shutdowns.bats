@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# doc/alerts.md: a host that is shut down pages, unless it is in maintenance. Three hosts, with the installed alerts.
+# doc/alerts.md: a host that is shut down pages, unless it is in maintenance. Three hosts; node_down fires after 20 s.
 
 load journey
 
@@ -10,6 +10,8 @@ setup_file() {
     start_hook
     make_cluster 3
     send_alerts_to_hook
+    as_user node-1 'sudo caxton edit alerts --merge -' >&2 \
+        <<<'alerts: {critical: [{name: node_down, condition: node_unreachable > 20s, action: page_oncall}]}'
     touch "$HOOKED/received"
     as_user node-1 'sudo cx-agents deploy --node node-2 -' >&2 \
         <<<'{"id":"slow","protocol":"lines","command":["sh","-c","while read -r l; do sleep 3; echo done; done"]}'
