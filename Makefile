@@ -18,7 +18,7 @@
 
 # ---- what
 
-VERSION := 0.4.0
+VERSION := 0.5.0
 TOOLS   := $(patsubst tools/%/main.c,%,$(wildcard tools/*/main.c))
 
 # ---- how
