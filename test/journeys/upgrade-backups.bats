@@ -133,3 +133,55 @@ is_recoverable() {
     on node-1 cx-backup verify --all >&2
     assert_equal "$(on node-1 cx-backup records | jq .key_recorded)" true
 }
+
+# begin_endless_backups NAME: as when its timers fire after the drain, and the backups wait for its return. Later runs are as always.
+begin_endless_backups() {
+    local unit
+    for unit in cx-backup{,-services}.service; do
+        on "$1" install -D -m 644 /dev/stdin "/run/systemd/system/$unit.d/endless.conf" <<<"[Service]
+ExecStartPre=+/bin/sh -c '! mkdir /run/%n.begun 2>/dev/null || exec sleep infinity'"
+    done
+    on "$1" systemctl daemon-reload
+    wait_until 120 on "$1" sh -c 'systemctl start --no-block cx-backup cx-backup-services; ls /run/cx-backup.service.begun /run/cx-backup-services.service.begun'
+}
+
+# has_backed_up_as_root NAME: both units have run to their end, and there is a backup with root's key.
+has_backed_up_as_root() {
+    local key=$MACHINES/$1/etc/caxton/backup/sign.key
+    [[ -O $key && $(on "$1" systemctl show --property ActiveState --value cx-backup cx-backup-services | xargs) == "inactive inactive" ]] &&
+        on "$1" cx-backup list --json |
+        jq -e --arg since "$(date -u -r "$key" +%FT%TZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
+}
+
+@test "upgrade of backups: without the package, too, a backup that is under way starts again as root" {
+    local new
+    new=$(cx-node --version | cut -d' ' -f2)
+    new_machines --empty node-4
+    install_package_of "$(release_commit 0.3.0)" node-4
+    as_user node-4 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
+    wait_until 60 on node-4 systemctl is-active --quiet cx-backup-services.timer
+    begin_endless_backups node-4
+
+    as_user node-4 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $new --restart" >&2
+
+    wait_until 120 has_backed_up_as_root node-4
+    assert_no_failed_unit node-4
+    power_off node-4
+}
+
+@test "upgrade of backups: a host that goes back to 0.3.0 still backs up, and the next upgrade removes the drop-in for that" {
+    local drop_in=$MACHINES/node-5/etc/systemd/system/cx-backup.service.d/downgraded.conf
+    new_machines node-5
+    as_user node-5 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
+    wait_until 60 on node-5 systemctl is-active --quiet cx-backup.timer
+    run_timers node-5 cx-backup
+
+    install_package_of "$(release_commit 0.3.0)" node-5
+    on node-5 systemctl restart caxton
+    [[ -e $drop_in ]]
+    run_timers node-5 cx-backup
+
+    follow node-5 doc/upgrading.md "By hand" >&2
+    wait_until 60 test ! -e "$drop_in"
+    run_timers node-5 cx-backup
+}

@@ -120,31 +120,6 @@ has_policies_of_others() {
         jq -e --arg alone "($1)" 'all(.checks[]; .name != "policy_consistency" or (.message | contains($alone) | not))'
 }
 
-# begin_endless_backups NAME: as when its timers fire after the drain, and the backups wait for its return. Later runs are as always.
-# Only an upgrade from 0.3.0 ends them, since it gives their keys to root.
-begin_endless_backups() {
-    local unit
-    for unit in cx-backup{,-services}.service; do
-        on "$1" install -D -m 644 /dev/stdin "/run/systemd/system/$unit.d/endless.conf" <<<"[Service]
-ExecStartPre=+/bin/sh -c '! mkdir /run/%n.begun 2>/dev/null || exec sleep infinity'"
-    done
-    on "$1" systemctl daemon-reload
-    wait_until 120 on "$1" sh -c 'systemctl start --no-block cx-backup cx-backup-services; ls /run/cx-backup.service.begun /run/cx-backup-services.service.begun'
-}
-
-# back_up_as_soon_as NAME CONDITION: as its timer may. Each daemon-reload draws the timer's delay again, so it tends to fire just then.
-back_up_as_soon_as() {
-    on "$1" systemd-run --quiet --collect sh -c "until $2; do sleep 0.2; done; systemctl start --no-block cx-backup"
-}
-
-# has_backed_up_as_root NAME: both units have run to their end, and there is a backup with root's key.
-has_backed_up_as_root() {
-    local key=$MACHINES/$1/etc/caxton/backup/sign.key
-    [[ -O $key && $(on "$1" systemctl show --property ActiveState --value cx-backup cx-backup-services | xargs) == "inactive inactive" ]] &&
-        on "$1" cx-backup list --json |
-        jq -e --arg since "$(date -u -r "$key" +%FT%TZ)" 'any(.backups[]; .state == "complete" and .created_at >= $since)'
-}
-
 # The machines share the CPUs and the disk of this host, which other tests keep busy.
 notifications() {
     jq -r '.body.alerts[] | select(.name | test("^(high_cpu_usage|disk_space_low|filesystem_)") | not) | "\(.name): \(.message)"' "$HOOKED/received"
@@ -160,20 +135,14 @@ active_timers() {
     for name in node-{1,2,3}; do on "$name" install -d -o caxton /srv/backups; done
     as_user node-1 'sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
     as_user node-2 'sudo apt-mark hold cx; echo "# mine" | sudo tee -a /etc/default/cx' >&2
-    follow node-1 doc/upgrading.md "Upgrade" 1 /rolling-upgrade/d >&2
+    as_user node-1 'sudo apt update && sudo apt install -y cx' >&2 # so today's script leads the run
 
     upgrade_until monitor_canary_24h --to "$NEW" --canary-duration 8m
     assert_serving "$OLD" "$NEW" "$OLD"
     wait_until 60 has_policies_of_others node-2
-    on node-2 install -d -o www-data /etc/caxton-senders/shop
-    on node-2 sh -c 'echo "$1" >/etc/caxton-senders/shop/config.json' - '{"node_id":"node-2","nodes":[]}'
-    back_up_as_soon_as node-2 "cx-backup --version | grep -qF $OLD"
     on node-2 systemctl kill --signal KILL cx-node
 
     assert_upgrade_fails rolled_back
-    # The cx-queue of that release refuses `nodes`.
-    assert_equal "$(on node-2 cat /etc/caxton-senders/shop/config.json)" '{"node_id":"node-2"}'
-    on node-2 rm -r /etc/caxton-senders/shop
     assert_regex "$stderr" "a way back to $OLD on node-2, node-3"
     assert_regex "$stderr" "no way back to $OLD on node-1"
     grep -F '"backed_up":["node-2","node-3","node-1"]' "$BATS_TEST_TMPDIR/out"
@@ -198,12 +167,8 @@ active_timers() {
         [[ -z ${CX_UPGRADE_FROM-} ]] || follow "$name" doc/upgrading.md "By hand" >&2
     done
     if [[ -z ${CX_UPGRADE_FROM-} ]]; then
-        begin_endless_backups node-3
-        back_up_as_soon_as node-2 '! systemctl show --property DropInPaths cx-backup | grep -q downgraded'
         follow node-1 doc/upgrading.md "Upgrade" 1 's/caxton rolling-upgrade .*/timeout 600 & --canary-duration 5s --batch-delay 0s/' >&2
         assert_equal "$(package_on node-2) $(tail -n 1 "$MACHINES/node-2/etc/default/cx")" "hi $NEW # mine"
-        [[ ! -e $MACHINES/node-2/etc/systemd/system/cx-backup.service.d/downgraded.conf ]]
-        wait_until 120 has_backed_up_as_root node-3
     fi
     go_on
     touch stop
@@ -335,22 +300,6 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     assert_success
     assert_equal "$(package_on node-6) $(on node-6 cx-node status --json | jq -r '.version, .state' | xargs)" "ii $NEW $NEW active"
     power_off node-6
-}
-
-# bats test_tags=long
-@test "upgrade: without the package, too, a backup that is under way starts again as root" {
-    need_last_release
-    new_machines --empty node-7
-    install_package_of "$(release_commit last)" node-7
-    as_user node-7 'sudo caxton bootstrap; sudo caxton edit backup --from -' >&2 <<<"backup: {destinations: [{type: local, path: /srv/backups}]}"
-    wait_until 60 on node-7 systemctl is-active --quiet cx-backup-services.timer
-    begin_endless_backups node-7
-
-    as_user node-7 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW --restart" >&2
-
-    wait_until 120 has_backed_up_as_root node-7
-    assert_no_failed_unit node-7
-    power_off node-7
 }
 
 times_paged() { # SERVICE

@@ -45,8 +45,6 @@ TOLD_BY = {
     "checks": {"services_not_checked", "host_not_watched", "service_down", "timer_failed"},
 }
 WARNING_IS_ENOUGH = {"watcher", "checks"}  # the application still works
-# For each rule, the failures with which the watchers of 0.3.0 can break it: see `breaks` in plans/.
-OLD_WATCHER_FAULTS = {"paged": {"shutdown", "stopped_shop", "cut_inward", "certificate_ends"}, "all_clear": {"stopped_shop", "cut_inward", "lost_disk"}}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -68,11 +66,6 @@ def troubles_in(ledgers, effects, begin, end, host=None):
 
 def taken_steps(ledgers):
     return [step for step in ledgers["steps"] if step.get("outcome") != "skipped"]
-
-
-def end_of_upgrade(ledgers):
-    """A plan with an upgrade begins with the last release, which may still run until the last try has ended. 0 in other plans."""
-    return max((step["until"] for step in taken_steps(ledgers) if step["kind"] == "upgrade"), default=0)
 
 
 def members_at(ledgers, at):
@@ -136,19 +129,17 @@ def page_deadline(ledgers, trouble):
     return None
 
 
-def as_seen(ledgers, rule):
-    """The troubles for as long as cx must know of them: a lost host only until somebody begins to replace it or takes over, and
-    what the old watchers get wrong only from the end of the upgrade."""
+def as_seen(ledgers):
+    """The troubles for as long as cx must know of them: a lost host only until somebody begins to replace it or takes over."""
     answers = [(record["host"], record["began"]) for record in ledgers["recoveries"]]
     answers += [(step["host"], step["at"]) for step in taken_steps(ledgers) if step["kind"] == "take_over"]
     for trouble in ledgers["troubles"]:
-        begin = max(trouble["at"], end_of_upgrade(ledgers) if trouble["cause"] in OLD_WATCHER_FAULTS[rule] else 0)
         ends = [at for host, at in answers if trouble["cause"] == "lost_disk" and host == trouble["host"] and at >= trouble["at"] - SETTLE_SECONDS]
-        yield {**trouble, "at": begin, "until": min([trouble["until"], *ends])}
+        yield {**trouble, "until": min([trouble["until"], *ends])}
 
 
 def find_unpaged(ledgers):
-    for trouble in as_seen(ledgers, "paged"):
+    for trouble in as_seen(ledgers):
         deadline = trouble["effect"] in TOLD_BY and page_deadline(ledgers, trouble)
         notices = [notice for notice in ledgers["notices"]
                    if (tells_of(notice, trouble) or names_cause(notice, trouble))
@@ -197,7 +188,7 @@ def find_false_pages(ledgers):
 
 
 def find_early_all_clears(ledgers):
-    for notice, trouble in itertools.product(ledgers["notices"], as_seen(ledgers, "all_clear")):
+    for notice, trouble in itertools.product(ledgers["notices"], as_seen(ledgers)):
         if notice["status"] != "resolved" or not tells_of(notice, trouble) or notice["at"] >= trouble["until"] - EDGE_SECONDS:
             continue
         told = [other for other in ledgers["notices"] if tells_of(other, trouble) and other["at"] <= notice["at"] + 1]
@@ -259,9 +250,7 @@ def find_false_recoveries(ledgers):
         # Only the rows at the end of a dump can have come after the files were listed.
         late = {request["row"] for request in ledgers["requests"] if request["row"] in bare and any(
             dump["host"] == host and abs(dump["at"] - request["at"]) < DUMP_SECONDS for dump in ledgers["dumps"])}
-        # Release 0.3.0 lists the files first, and no upgrade can complete the backups that it has made.
-        before_upgrade = {request["row"] for request in ledgers["requests"] if request["at"] <= end_of_upgrade(ledgers)}
-        for cause, rows in [("file_of_new_row_missing", late - before_upgrade), ("file_missing", bare - late)]:
+        for cause, rows in [("file_of_new_row_missing", late), ("file_missing", bare - late)]:
             if rows:
                 yield Finding("ok_is_true", cause, at, f"on {host}, {len(rows)} rows have no file, such as {min(rows)}")
     for work in [*ledgers["done"], *ledgers["jobs"]]:
@@ -377,9 +366,6 @@ def find_unknown(ledgers):
     for ledger in ["requests", "sends"]:
         if count := sum(call["result"] == "unknown" for call in ledgers[ledger]):
             yield f"{count} {ledger} got no answer from the shop, as when its host is off"
-    for trouble in ledgers["troubles"]:
-        if trouble["at"] < end_of_upgrade(ledgers) and any(trouble["cause"] in causes for causes in OLD_WATCHER_FAULTS.values()):
-            yield f"some alerts of {trouble['cause']} on {trouble['host']}: the upgrade had not ended"
     if not ledgers["ending"]:
         yield "advice, leftovers, missed times and the last loss: a host stayed lost"
     for ending in ledgers["ending"]:

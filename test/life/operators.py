@@ -299,17 +299,10 @@ def upgrade(cluster):
     cluster.package, cluster.is_half_upgraded = cluster.next_package, True
     cluster.hosts[cluster.ca_host].machine.write("/home/ops/cx_new.deb", cluster.package.read_bytes())
     cluster.type("sudo dpkg --configure -a")  # as apt asks for after Ctrl-C
-    install, command = machines.block("doc/upgrading.md", "Upgrade", 2).strip().splitlines()
+    command = machines.block("doc/upgrading.md", "Upgrade", 2).strip()
     with cluster.history.trouble("maintenance", "upgrade"):
-        cluster.type(install, stdin="y\n").check()
         last_run = cluster.type("sudo caxton rolling-upgrade --status --json || true").json() or {}
         is_unfinished = last_run.get("state") in ["running", "failed"] and not last_run.get("service")
         command += " --canary-duration 10s --batch-delay 0s --yes"
-        try:
-            cluster.run(command + " --resume" * is_unfinished)
-        except machines.Failure as failure:
-            # The words of 0.3.0 for an emptied storage, of which its status knows nothing. The error names this way out.
-            if "none of them exists now" not in str(failure):
-                raise
-            cluster.run(f"{command} --resume --backup-command none")
+        cluster.run(command + " --resume" * is_unfinished)
     cluster.is_half_upgraded = False
