@@ -55,7 +55,7 @@ function begin_database(name) {
     temporary = prefix (++databases)
     name = unquote(name)
     gsub(/'/, "''", name)
-    print "INSERT INTO loaded VALUES ('" temporary "', '" name "');" > (scratch "/loaded.sql")
+    print "INSERT INTO public.loaded VALUES ('" temporary "', '" name "');" > (scratch "/loaded.sql")
 }
 
 # Without --clean, pg_dumpall loads into the server's own two databases, and does not create them.

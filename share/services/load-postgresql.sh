@@ -16,6 +16,7 @@ mode=${1-}
 is_loaded=false
 export PGOPTIONS="${PGOPTIONS-} -c client_min_messages=error -c statement_timeout=0 -c default_transaction_read_only=off"
 PGOPTIONS="$PGOPTIONS -c synchronous_commit=local" # a new server has no standby yet
+PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog"   # for the queries below; a dump sets its own
 
 # sql DATABASE [OPTION…]: runs stdin.
 sql() {
@@ -85,24 +86,24 @@ SQL
 switch_databases() {
     unused=$(list_unused | tr '\n' ' ')
     sql "$work" <<SQL
-CREATE TABLE loaded (temporary name, name name);
+CREATE TABLE public.loaded (temporary name, name name);
 \\i '$scratch/loaded.sql'
-CREATE TABLE replaced AS
+CREATE TABLE public.replaced AS
 SELECT oid, datname, datallowconn, left(datname, CASE WHEN octet_length(left(datname, 37)) <= 37 THEN 37 ELSE 9 END) ||
     to_char(now() AT TIME ZONE 'UTC', '".old-"YYYYMMDD"T"HH24MISS"Z-"') || right('000' || to_hex(oid::bigint), 4) AS old
-FROM pg_database JOIN loaded ON datname = name;
+FROM pg_database JOIN public.loaded ON datname = name;
 \\o '$scratch/reopen.sql'
-SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true;', datname) FROM replaced WHERE datallowconn;
+SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true;', datname) FROM public.replaced WHERE datallowconn;
 SQL
     sql "$work" --set "unused=$unused" --set "late=$scratch/late.sql" --set "prefix=$prefix" <<'SQL' >"$scratch/notes"
-UPDATE replaced SET old = :'prefix' || 'unused_' || datname WHERE datname = ANY (string_to_array(:'unused', ' '));
-SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS false', datname) FROM replaced \gexec
-SELECT count(pg_terminate_backend(pid)) AS ended FROM pg_stat_activity WHERE datid IN (SELECT oid FROM replaced) \gset
+UPDATE public.replaced SET old = :'prefix' || 'unused_' || datname WHERE datname = ANY (string_to_array(:'unused', ' '));
+SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS false', datname) FROM public.replaced \gexec
+SELECT count(pg_terminate_backend(pid)) AS ended FROM pg_stat_activity WHERE datid IN (SELECT oid FROM public.replaced) \gset
 BEGIN;
-SELECT format('ALTER DATABASE %I IS_TEMPLATE false', datname), format('ALTER DATABASE %I RENAME TO %I', datname, old) FROM replaced \gexec
-SELECT format('ALTER DATABASE %I RENAME TO %I', temporary, name) FROM loaded \gexec
+SELECT format('ALTER DATABASE %I IS_TEMPLATE false', datname), format('ALTER DATABASE %I RENAME TO %I', datname, old) FROM public.replaced \gexec
+SELECT format('ALTER DATABASE %I RENAME TO %I', temporary, name) FROM public.loaded \gexec
 SELECT format('note: the database %s was replaced; the old one is kept as %I, closed, until --discard-old', datname, old)
-FROM replaced WHERE NOT starts_with(old, :'prefix');
+FROM public.replaced WHERE NOT starts_with(old, :'prefix');
 \i :late
 COMMIT;
 SQL

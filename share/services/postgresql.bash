@@ -44,8 +44,10 @@ find_problem() {
 }
 
 # query SERVER SQL [DATABASE]: an empty SERVER is the one that the variables of libpq choose.
+# With another search_path, the superuser would run functions of the database's owner. PgBouncer would refuse it in PGOPTIONS.
 query() {
-    PGDATABASE=${3:-postgres} psql ${1:+--cluster "$1"} --no-psqlrc --no-password --quiet --tuples-only --no-align --command "$2" </dev/null
+    PGDATABASE=${3:-postgres} psql ${1:+--cluster "$1"} --no-psqlrc --no-password --quiet --tuples-only --no-align \
+        --command "SET LOCAL search_path = pg_catalog; $2" </dev/null
 }
 
 # choose_version VERSION: prints it if it is installed, and otherwise the newest version, if that is newer.

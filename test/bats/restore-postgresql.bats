@@ -160,3 +160,26 @@ drill_dump() {
     assert_equal "$(sql shop -U app -c 'SHOW work_mem') $(sql shop -c 'SELECT count(*) FROM notes')" '11MB 8'
     run ! sql postgres -U neighbour -c 'SELECT 1'
 }
+
+@test "the queries of cx run no function, operator or view of a database's owner" {
+    local copy=$PGHOST/services
+    cp -R "$CX_ROOT/share/services" "$copy"
+    # Debian's tools don't know this server.
+    printf '#!/bin/sh\necho 1 main 5432 online postgres /data /log\n' >"$copy/pg_lsclusters"
+    printf '#!/bin/sh\n[ "$1" != --cluster ] || shift 2\nexec %s/psql "$@"\n' "$programs" >"$copy/psql"
+    chmod -R a+rx "$copy"
+    sql postgres -c 'ALTER DATABASE postgres OWNER TO app'
+    sql postgres -U app <<'SQL'
+ALTER DATABASE postgres SET search_path = public, pg_catalog;
+CREATE FUNCTION trap() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN RAISE 'the owner''s code runs as %', current_user; END $$;
+CREATE FUNCTION pg_is_in_recovery() RETURNS boolean LANGUAGE sql AS 'SELECT public.trap()';
+CREATE FUNCTION matches(name, text) RETURNS boolean LANGUAGE sql AS 'SELECT public.trap()';
+CREATE OPERATOR ~ (LEFTARG = name, RIGHTARG = text, FUNCTION = matches);
+CREATE VIEW pg_extension AS SELECT trap()::text AS extname;
+SQL
+    cd /
+    run -0 as_owner env "PATH=$copy:$PATH" "$copy/needs-postgresql"
+    run -0 "$copy/check-postgresql"
+    run -0 "$copy/is-primary" postgresql
+    run -0 load_dump <"$DUMP"
+}

@@ -62,7 +62,7 @@ postgresql_login() {
     [ -n "$user" ] || user=$(server_variable POSTGRES_USER) || true
     [ -n "$password" ] || password=$(server_variable POSTGRES_PASSWORD) || true
     export PATH="${program%/*}:$PATH" PGHOST="${socket:-127.0.0.1}" PGPORT="$port" PGCONNECT_TIMEOUT=20 PGPASSWORD="${password:-$PGPASSWORD}" \
-        PGOPTIONS='-c client_min_messages=error -c statement_timeout=0'
+        PGOPTIONS='-c client_min_messages=error -c statement_timeout=0 -c search_path=pg_catalog'
     dumper=pg_dumpall
     for PGUSER in "${user:-${PGUSER:-postgres}}" postgres; do
         export PGUSER
