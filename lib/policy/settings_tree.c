@@ -99,23 +99,48 @@ static bool names_path(const json_t *value, const char *path)
     return json_is_string(value) && cx_ends_with(json_string_value(value), path);
 }
 
-/* A secret that only jobs name is for their users alone. */
-static void add_readers(json_t *service, const char *path, json_t *readers)
+static void add_reader(const char *user, json_t *readers)
 {
-    CX_AUTO(cx_json_free) json_t *rest = json_copy(service);
-    size_t count = json_array_size(readers);
-    const char *name;
-    json_t *job;
+    if (!cx_json_list_has(readers, user))
+        json_array_append_new(readers, cx_json_text(user));
+}
 
+/* Returns the user of a job or stream. */
+static const char *find_user(const json_t *service, const json_t *part)
+{
+    const char *own = cx_json_text_or_empty(part, "user");
+
+    return own[0] != '\0' ? own : cx_json_text_or_empty(service, "user");
+}
+
+/* Adds the users who run the commands that name the secret. Root runs those of all keys that are not listed here. */
+static void add_readers(const json_t *service, const char *path, json_t *readers)
+{
+    static const char *const keys[] = {"checks", "version", "primary"};
+    static const char *const backup_keys[] = {"before", "after", "after_restore", "needs",
+                                              "verify"};
+    const json_t *backup = json_object_get(service, "backup");
+    const char *user = cx_json_text_or_empty(service, "user"), *name;
+    json_t *job, *stream;
+
+    for (size_t i = 0; i < CX_COUNT(keys); i++)
+        if (names_path(json_object_get(service, keys[i]), path))
+            add_reader(user, readers);
+    for (size_t i = 0; i < CX_COUNT(backup_keys); i++)
+        if (names_path(json_object_get(backup, backup_keys[i]), path))
+            add_reader(user, readers);
     json_object_foreach (json_object_get(service, "jobs"), name, job)
         if (names_path(job, path))
-            json_array_append(
-                readers,
-                json_object_get(cx_json_has_text(job, "user", "") ? service : job, "user"));
-    json_object_del(rest, "jobs");
-    json_object_del(rest, "references");
-    if (json_array_size(readers) == count || names_path(rest, path))
-        json_array_append(readers, json_object_get(service, "user"));
+            add_reader(find_user(service, job), readers);
+    json_object_foreach (json_object_get(backup, "streams"), name, stream) {
+        if (names_path(stream, path))
+            add_reader(find_user(service, stream), readers);
+        /* In the sandbox of a drill, the drill's user stands in for root. */
+        if (strcmp(find_user(service, stream), "root") == 0 &&
+            !json_is_false(json_object_get(stream, "drill_sandbox")) &&
+            names_path(json_object_get(stream, "drill"), path))
+            add_reader("caxton-drill", readers);
+    }
 }
 
 json_t *cx_settings_secret_users(const cx_config *config, const char *directory)

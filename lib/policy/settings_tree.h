@@ -8,8 +8,8 @@
 void cx_settings_check_tree(const char *directory, cx_conf_errors *errors);
 /* The descriptions in the directory, as in service.h. New reference. */
 json_t *cx_settings_services(const char *directory);
-/* {"NAME":["postgres"]}: for each secrets/NAME, the `user` of each description or job in the directory that names it and is for
- * this host. A secret that only descriptions for other hosts name has an empty list. New reference. */
+/* {"NAME":["postgres"]}: for each secrets/NAME, the users who run the commands that name it, by the descriptions in the
+ * directory that are for this host. A secret that only descriptions for other hosts name has an empty list. New reference. */
 json_t *cx_settings_secret_users(const cx_config *config, const char *directory);
 /* {"SERVICE":HOSTS} for every description of the version in force, also those for other hosts. HOSTS is a list of node
  * ids, {"tag":"role=web"}, or null for every host. New reference. */

@@ -106,6 +106,46 @@ static void a_tree_says_which_hosts_and_users_it_needs(void **state)
     assert_null(cx_settings_current(*state));
 }
 
+/* Each & stands for a command that names the secret. */
+static void a_secret_is_for_the_users_of_its_commands(void **state)
+{
+    static const struct {
+        const char *keys, *users;
+    } cases[] = {
+        {"prepare: &, migrate: &, upgrade: &, drain: &, resume: &", ""},
+        {"certificate: {names: [a], certificate: /c, key: /k, reload: &}", ""},
+        {"version: &, upgrade: &", "\"web\""},
+        {"primary: &", "\"web\""},
+        {"checks: {a: {exec: &}}", "\"web\""},
+        {"backup: {paths: [/a], before: &}", "\"web\""},
+        {"backup: {paths: [/a], after: &}", "\"web\""},
+        {"backup: {paths: [/a], after_restore: &}", "\"web\""},
+        {"backup: {paths: [/a], needs: &}", "\"web\""},
+        {"backup: {paths: [/a], verify: &}", "\"web\""},
+        {"backup: {streams: {a: {save: &}}}", "\"web\""},
+        {"backup: {streams: {a: {user: db, save: &, load: &, drill: &}}}", "\"db\""},
+        {"backup: {streams: {a: {user: root, save: &}}}", "\"root\""},
+        {"backup: {streams: {a: {user: root, save: [x], drill: &}}}", "\"root\",\"caxton-drill\""},
+        {"jobs: {a: {schedule: '@daily', user: db, run: &}}, primary: &", "\"web\",\"db\""},
+    };
+
+    write_file("data-settings/trees/a/secrets/pass", "x");
+    for (size_t i = 0; i < CX_COUNT(cases); i++) {
+        CX_AUTO(cx_free) char *expected = cx_format("{\"pass\":[%s]}", cases[i].users);
+        CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+
+        cx_buffer_addf(&text, "{user: web, ");
+        for (const char *at = cases[i].keys; *at != '\0'; at++)
+            if (*at == '&')
+                cx_buffer_addf(&text, "[env, secrets/pass]");
+            else
+                cx_buffer_addf(&text, "%c", *at);
+        cx_buffer_addf(&text, "}");
+        write_file("data-settings/trees/a/services/shop.yaml", (const char *)text.data);
+        assert_json(cx_settings_secret_users(*state, "data-settings/current"), expected);
+    }
+}
+
 /* Asks a follower that reads the request and answers with `reply`; with NULL it waits until the caller hangs up. */
 static cx_code ask(const cx_config *config, const char *reply)
 {
@@ -179,6 +219,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(ranks_are_numbers_and_the_epoch_comes_first),
         ON_HOST(a_tree_says_which_hosts_and_users_it_needs),
+        cmocka_unit_test_setup_teardown(a_secret_is_for_the_users_of_its_commands, make_host,
+                                        remove_host),
         ON_HOST(only_a_whole_line_is_an_answer_of_the_follower),
         ON_HOST(the_node_expects_the_backups_of_the_settings),
         ON_HOST(the_node_reads_a_new_version_at_once),

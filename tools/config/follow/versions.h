@@ -4,7 +4,7 @@
  *     versions/ID.json  the packages of the newest FOLLOW_VERSIONS_KEPT versions, readable like secrets
  *     orders/ID.json    their "order" and "countersignature" alone, which anybody may read
  *
- * Secrets are root's, 0600, with an access list for the node's user and for the users of the descriptions that name them.
+ * Secrets are root's, 0600, with an access list for the node's user and for the users of the commands that name them.
  * The node's group does not read them, because administrators are in it. Where the file system has no access lists, they
  * belong to the node's user. Whoever changes the store holds its lock. */
 #pragma once
