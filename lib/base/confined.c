@@ -1,11 +1,9 @@
 #include "base/confined.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -84,24 +82,12 @@ bool cx_confined_run(const cx_confined_job *job, const cx_user *user, int folder
     return true;
 }
 
-void cx_confined_leave_terminal(void)
-{
-    CX_AUTO(cx_fd_close) int fd = open("/dev/tty", O_RDONLY | O_CLOEXEC);
-    struct sigaction before;
-
-    sigaction(SIGHUP, &(struct sigaction){.sa_handler = SIG_IGN}, &before);
-    if (fd >= 0)
-        ioctl(fd, TIOCNOTTY);
-    sigaction(SIGHUP, &before, NULL);
-}
-
 static bool confine(char **words, cx_err *err)
 {
     CX_AUTO(cx_user_free)
     cx_user user = cx_user_by_id((uid_t)strtoul(words[UID_AT], NULL, 10),
                                  (gid_t)strtoul(words[GID_AT], NULL, 10));
 
-    cx_confined_leave_terminal();
     if (is_other_user(&user) && !cx_become_user(&user, err))
         return false;
     return (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&

@@ -30,6 +30,3 @@ void cx_confined_command(const char *program, const char *const *args, const cx_
                          cx_list *argv, cx_list *env);
 /* For the main of such a program: confines this process if it was started so, or exits. Returns the number of its own words. */
 int cx_confined_enter(int argc, char **argv);
-
-/* A process that shares root's terminal could type commands into it. Ctrl-C still reaches the caller. */
-void cx_confined_leave_terminal(void);

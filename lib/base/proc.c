@@ -106,10 +106,22 @@ static char **build_environment(const char *const *additions)
     return list;
 }
 
+static bool is_root_at_terminal(void)
+{
+    if (getuid() != 0)
+        return false;
+
+    CX_AUTO(cx_fd_close) int terminal = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    return terminal >= 0 || errno != ENXIO;
+}
+
 /* A group of its own, so that its children end with it; signals as a shell would give them, since
- * ours may be ignored (SIGPIPE) or blocked (in a worker thread). */
+ * ours may be ignored (SIGPIPE) or blocked (in a worker thread). Any command of root may become another user, who
+ * could type into root's terminal: a new session is a new group, too, and has no terminal. */
 static void describe_process(posix_spawnattr_t *attributes)
 {
+    short apart = is_root_at_terminal() ? POSIX_SPAWN_SETSID : POSIX_SPAWN_SETPGROUP;
     sigset_t none, defaults;
 
     sigemptyset(&none);
@@ -120,8 +132,7 @@ static void describe_process(posix_spawnattr_t *attributes)
     posix_spawnattr_setpgroup(attributes, 0);
     posix_spawnattr_setsigmask(attributes, &none);
     posix_spawnattr_setsigdefault(attributes, &defaults);
-    posix_spawnattr_setflags(attributes, POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK |
-                                             POSIX_SPAWN_SETSIGDEF);
+    posix_spawnattr_setflags(attributes, apart | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
 }
 
 static void describe_start(const cx_proc_spec *spec, const struct pair *in, const struct pair *out,

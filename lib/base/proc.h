@@ -1,4 +1,5 @@
-/* Child processes with a deadline: run a command, feed it, take its output, within bounds. */
+/* Child processes with a deadline: run a command, feed it, take its output, within bounds.
+ * Root's children do not get its controlling terminal. */
 #pragma once
 
 #include <sys/types.h>
@@ -38,7 +39,8 @@ typedef struct cx_proc_result {
 CX_MUST_CHECK bool cx_proc_run(const cx_proc_spec *spec, cx_proc_result *result, cx_err *err);
 void cx_proc_result_free(cx_proc_result *result);
 
-/* Starts a command in a process group of its own; `fds` become its descriptors 0, 1, 2 and so on. The caller ends and reaps it. */
+/* Starts a command in a process group of its own; `fds` become its descriptors 0, 1, 2 and so on. The caller ends and reaps it.
+ * For a command of another user, none of them may be a terminal. */
 CX_MUST_CHECK bool cx_proc_start(const char *const *argv, const int *fds, int fd_count, pid_t *pid,
                                  cx_err *err);
 /* The same with changes to the environment and a working folder, as in cx_proc_spec. */

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/fsuid.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
@@ -118,10 +119,22 @@ bool cx_drop_capabilities(cx_err *err)
            cx_fail_errno(err, "drop capabilities");
 }
 
+/* The other user must not type into root's terminal. The process group stays, so Ctrl-C still ends the process. */
+static void leave_terminal(void)
+{
+    int terminal = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    if (terminal < 0)
+        return;
+    ioctl(terminal, TIOCNOTTY);
+    close(terminal);
+}
+
 bool cx_become_user(const cx_user *user, cx_err *err)
 {
     CX_AUTO(renew_parent_tie) struct parent_tie tie = note_parent_tie();
 
+    leave_terminal();
     if ((can_be_root() || user->uid != geteuid()) &&
         (seteuid(0) < 0 || setgroups(user->group_count, user->groups) < 0 ||
          setresgid(user->gid, user->gid, user->gid) < 0 ||

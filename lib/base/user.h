@@ -31,10 +31,11 @@ void cx_user_free(cx_user *user);
 
 /* For good, unless the process is root. */
 CX_MUST_CHECK bool cx_drop_capabilities(cx_err *err);
-/* For good: all ids and groups, and no capability is left, unless the user is root. Call it while the process has one
- * thread. It allocates and looks up nothing, so it can stand between fork and exec. After a failure the process must exit. */
+/* For good: all ids and groups, no controlling terminal, and no capability, unless the user is root. Call it while the
+ * process has one thread. It allocates and looks up nothing, so it can stand between fork and exec. After a failure the
+ * process must exit. */
 CX_MUST_CHECK bool cx_become_user(const cx_user *user, cx_err *err);
-/* The same for a program that is started: adds the words to put before it. Only for root. */
+/* The same for a program that base/proc.h starts: adds the words to put before it. Only for root. */
 void cx_become_user_by_command(const cx_user *user, cx_list *argv);
 
 /* What cx_act_as_user has replaced. {0}: nothing. */

@@ -87,16 +87,27 @@ set_run_as_owner() {
     ! belongs_to_others "$1" || [[ $owner == 0:* ]] || set_run_as_user "$owner"
 }
 
-# as_owner PATH PROGRAM…: runs the program as the owner of PATH, without a way back to root's rights: see detach.
-as_owner() {
-    local run_as owner
-    set_run_as_owner "$1"
-    shift
+# as_chosen_user PROGRAM…: runs the program as the user of run_as, without a way back to root's rights: see detach.
+as_chosen_user() {
     if ((${#run_as[@]})); then
         (detach "${run_as[@]}" setpriv --pdeathsig TERM "$@")
     else
         "$@"
     fi
+}
+
+# as_owner PATH PROGRAM…: the same as the owner of PATH.
+as_owner() {
+    local run_as owner
+    set_run_as_owner "$1"
+    as_chosen_user "${@:2}"
+}
+
+# hide_terminal: replaces each standard stream that is a terminal. Whoever has one of them can read what root types.
+hide_terminal() {
+    [[ ! -t 0 ]] || exec </dev/null
+    [[ ! -t 1 ]] || exec > >(exec cat)
+    [[ ! -t 2 ]] || exec 2> >(exec cat >&2)
 }
 
 # detach PROGRAM…: replaces this process by the program, in a new session, without our terminal and open files: a program on
@@ -107,9 +118,7 @@ detach() {
         close_inherited
         SHELL=$BASH exec script -qec "$(printf '%q ' exec "$@")" /dev/null
     fi
-    [[ ! -t 0 ]] || exec </dev/null
-    [[ ! -t 1 ]] || exec > >(exec cat)
-    [[ ! -t 2 ]] || exec 2> >(exec cat >&2)
+    hide_terminal
     close_inherited
     exec setsid --fork --wait "$@"
 }

@@ -26,7 +26,11 @@ END
 start() {
     local name=$1
     shift
-    setsid setpriv --pdeathsig TERM env --default-signal=INT,QUIT "$@" </dev/null &
+    (
+        trap '' INT # the daemons' last words come after Ctrl-C
+        ((${#run_as[@]} == 0)) || hide_terminal
+        exec setsid setpriv --pdeathsig TERM env --default-signal=INT,QUIT "$@"
+    ) </dev/null &
     pids[$name]=$!
 }
 
@@ -51,7 +55,7 @@ choose_user() {
     data_dir=$(setting data_dir) && run_dir=$(setting run_dir) || return 0
     set_run_as_owner "$data_dir"
     # shellcheck disable=SC2016 # expanded there
-    ((${#run_as[@]} == 0)) || "${run_as[@]}" bash -c '[[ -r $1 && -r $2/node.key && -w $3 && -x $(type -P cx-node) ]] &&
+    ((${#run_as[@]} == 0)) || as_chosen_user bash -c '[[ -r $1 && -r $2/node.key && -w $3 && -x $(type -P cx-node) ]] &&
         [[ -z $(find "$4" -maxdepth 1 -type f ! -writable -print -quit) ]]' - "$config" "$(setting cert_dir)" "$run_dir" "$data_dir" \
         </dev/null 2>/dev/null || run_as=()
 }
@@ -63,9 +67,9 @@ choose_log() {
     [[ ! /dev/stderr -ef $path ]] || return 0
     # Root must not write through a directory of another user.
     ((${#run_as[@]})) || ! belongs_to_others "$path" || return 0
-    "${run_as[@]}" touch "$path" 2>/dev/null || return 0
+    as_chosen_user touch "$path" </dev/null 2>/dev/null || return 0
     log=$path
-    "${run_as[@]}" tail -c "+$(($(stat -c %s "$log") + 1))" -F -s 0.2 --pid $$ "$log" </dev/null >&2 2>/dev/null &
+    (detach "${run_as[@]}" tail -c "+$(($(stat -c %s "$log") + 1))" -F -s 0.2 --pid $$ "$log") </dev/null >&2 2>/dev/null &
 }
 
 # start_watching: what the unit caxton starts beside agent and node. They serve the node, so their end does not stop it.

@@ -128,10 +128,10 @@ try_directory() {
     until [[ -e $existing ]]; do existing=$(dirname "$existing"); done
     ((EUID != 0)) || set_run_as_user "$(stat -c %u:%g "$(cx-config get data_dir --raw)")"
     if [[ -z $(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit 2>/dev/null) ]] && ! belongs_to_others "$1"; then
-        "${run_as[@]}" [ -x "$existing" -o -e "$1" ] || refuse cant_create "the node's user can't enter $existing"
+        as_chosen_user [ -x "$existing" -o -e "$1" ] </dev/null || refuse cant_create "the node's user can't enter $existing"
         run_as=()
     fi
-    probe=$("${run_as[@]}" mktemp -d -p "$existing" 2>/dev/null) || refuse cant_create "the node can't write to $1: name a new directory, such as /srv/backups"
+    probe=$(as_chosen_user mktemp -d -p "$existing" 2>/dev/null) || refuse cant_create "the node can't write to $1: name a new directory, such as /srv/backups"
     rmdir "$probe"
     [[ $(destination_value off_host) != true ]] || return 0
     tell "$1 is on each host itself, and is lost with it, unless another machine's disk is mounted there."

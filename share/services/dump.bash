@@ -7,6 +7,17 @@ fail() {
     exit "$1"
 }
 
+# become_user USER [OPTION OF setpriv…] PROGRAM…: runs the program as that user, in place of this script. When root has typed the
+# command, that user must not get the terminal. TIOCNOTTY (0x5422) keeps the process group, so Ctrl-C still ends the program.
+become_user() {
+    local words=(setpriv "--reuid=$1" "--regid=$1" --init-groups "${@:2}")
+    (: </dev/tty) 2>/dev/null || exec "${words[@]}"
+    [[ ! -t 0 ]] || exec </dev/null
+    words=(perl -e 'open(TTY, "</dev/tty") && ioctl(TTY, 0x5422, 0) or die "/dev/tty: $!\n"; exec @ARGV; exit 127' "${words[@]}")
+    { PERL_BADLANG=0 "${words[@]}" 2>&1 >&3 3>&- | tee --ignore-interrupts >&2; } 3>&1 | tee --ignore-interrupts
+    exit
+}
+
 # The dump on stdin may be root's file, which can't be opened again.
 rewind_dump() {
     LC_ALL=C perl -e 'sysseek STDIN, 0, 0 or die "the dump: $!\n"'

@@ -10,7 +10,7 @@ connection=(--default-character-set=utf8mb4 --max-allowed-packet=1G ${MYSQL_UNIX
 # leave_root ARGUMENT…: runs this script again as mysql. That account has all rights by the socket, whatever root's password is.
 leave_root() {
     ((EUID == 0)) && [[ -z ${MYSQL_UNIX_PORT-} ]] || return 0
-    exec setpriv --reuid=mysql --regid=mysql --init-groups env -C / HOME=/nonexistent USER=mysql LOGNAME=mysql "$(readlink -f "$0")" "$@"
+    become_user mysql env -C / HOME=/nonexistent USER=mysql LOGNAME=mysql "$(readlink -f "$0")" "$@"
 }
 
 # Runs stdin. In binary mode the client changes no line ends, and starts no programs.

@@ -108,6 +108,23 @@ has_no_guard() {
     assert_equal "$(saved own) $(saved usual)" "nobody root"
 }
 
+@test "what root's backup and restore start as the service's user has no terminal, and ends with Ctrl-C" {
+    ((EUID == 0)) || skip "needs root"
+    local look='["/bin/sh", "-c", "cat >/dev/null; echo MARK >/dev/tty; echo ran"]' session
+    echo "{user: nobody, backup: {paths: [$PWD/src], before: $look, after: $look, after_restore: $look,
+        streams: {dump: {save: $look, load: $look}}}}" >etc/services/shop.yaml
+    run -0 script -qec 'cx-backup create --service shop && cx-restore run --service shop' /dev/null </dev/null
+    refute_output --partial MARK
+
+    echo "{user: nobody, backup: {streams: {dump: {save: [/bin/sh, -c, 'sleep 600.$$; true']}}}}" >etc/services/shop.yaml
+    mkfifo keys
+    timeout --foreground 60 script -qec 'cx-backup create --service shop' /dev/null <>keys >/dev/null 3>&- &
+    wait_until 20 pgrep -xf "sleep 600.$$"
+    session=$(ps -o sid= -p "$(pgrep -xf "sleep 600.$$")" | xargs)
+    printf '\003' >keys
+    wait_until 20 session_is_gone "$session"
+}
+
 @test "the backup keeps what needs prints, and a wrong line only warns" {
     printf '{"kind":"locale","name":"de_DE"}\r\n\nnonsense\n' >needs
     describe "needs: [cat, $PWD/needs]"

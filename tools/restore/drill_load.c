@@ -202,8 +202,6 @@ static drill_outcome load_dump(const drill_dump *dump, const json_t *words, cons
             cx_wrap(err, "this host can't isolate a scratch server");
             return DRILL_NOT_TRIED;
         }
-    } else if (user->uid != geteuid()) {
-        cx_confined_leave_terminal();
     }
     add_words(&argv, (const char *const *)command.items);
     return run_command(&(cx_proc_spec){.argv = (const char *const *)argv.items,

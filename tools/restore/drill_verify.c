@@ -81,7 +81,6 @@ static bool let_user_in(const char *scratch, const char *data, const json_t *bac
         return cx_fail(err, CX_PERMISSION,
                        "other users than root can't reach %s: choose another place with --scratch",
                        scratch);
-    cx_confined_leave_terminal();
     if (!give_files(data, backup, user, err))
         return false;
     if (chown(data, user->uid, 0) < 0 || chmod(data, 0700) < 0)

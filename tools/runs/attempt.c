@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/io.h"
@@ -114,22 +113,12 @@ static bool prepare_launch(const job_holder *holder, const json_t *record, struc
     return true;
 }
 
-/* The job's user must not type into root's terminal. The process group stays, so Ctrl-C still ends the job. */
-static void leave_terminal(void)
-{
-    CX_AUTO(cx_fd_close) int terminal = open("/dev/tty", O_RDONLY | O_CLOEXEC);
-
-    if (terminal >= 0)
-        ioctl(terminal, TIOCNOTTY);
-}
-
 /* In the command's process. */
 static bool become_job(void *arg)
 {
     const struct launch *launch = arg;
     cx_err ignored; /* the caller reports errno */
 
-    leave_terminal();
     cx_tap_attach(launch->tap);
     clearenv();
     for (size_t i = 0; i < launch->environment.count; i++)

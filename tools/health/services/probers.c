@@ -1,6 +1,7 @@
 #include "probers.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -58,7 +59,9 @@ static bool start_process(const service_probers *probers, const json_t *service,
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
         return cx_fail_errno(err, "socketpair");
 
-    const int fds[] = {pair[1], pair[1], STDERR_FILENO};
+    /* With root's terminal as stderr, the service's user could read what root types. */
+    CX_AUTO(cx_fd_close) int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    const int fds[] = {pair[1], pair[1], isatty(STDERR_FILENO) ? null : STDERR_FILENO};
     bool is_started =
         cx_proc_start_with((const char *const *)argv.items, (const char *const *)env.items, NULL,
                            fds, CX_COUNT(fds), &started->pid, err);
