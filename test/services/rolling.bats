@@ -4,28 +4,18 @@
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
 
 load ../bats/common
+load ../bats/shop
 
 setup() {
     local name
     export CX_CLUSTER_DIR=$BATS_TEST_TMPDIR/cluster CX_CLUSTER_BASE=$CX_NETWORK
-    shop=$BATS_TEST_TMPDIR/shop
-    mkdir -p "$shop"/{bin,node-{1,2,3}}
-    write_programs
-    PATH=$shop/bin:$PATH
+    make_shop "$BATS_TEST_TMPDIR/shop"
     local-cluster up --nodes 3 >/dev/null
     eval "$(local-cluster env node-1)"
     for name in node-{1,2,3}; do
-        echo 1.0 | tee "$shop/$name/installed" >"$shop/$name/running"
         mkdir -p "$CX_CLUSTER_DIR/$name/etc/services"
-        cat >"$(description_of "$name")" <<END
-unit: shop
-user: $(id -un)
-ready_within: 1s
-checks: {page: {exec: [$shop/bin/shop, check], interval: 1s}}
-$(for key in primary version upgrade drain resume; do echo "$key: [$shop/bin/shop, $key]"; done)
-END
+        describe_shop >"$(description_of "$name")"
     done
-    : >"$shop/log"
     quick=(--service shop --canary-duration 0s --batch-delay 0s --backup-command none --health-timeout 1s)
 }
 
@@ -35,41 +25,7 @@ teardown() {
     local-cluster down --timeout 5
 }
 
-# write_programs: a file in a node's folder changes its copy: down, primary, warns, restarts, fail-STEP, hold-STEP, bad-VERSION.
-write_programs() {
-    cat >"$shop/bin/shop" <<'END'
-#!/bin/bash
-cd "${0%/bin/*}/$CX_NODE" || exit 3
-case $1 in
-    check) [[ ! -e down && ! -e bad-$(<running) ]] || exit 2; [[ ! -e warns ]]; exit ;;
-    primary) [[ -e primary ]]; exit ;;
-    version) exec cat installed ;;
-esac
-echo "$1${CX_TO_VERSION:+:$CX_FROM_VERSION:$CX_TO_VERSION}@${CX_NODE#node-}" >>../log
-while [[ -e hold-$1 ]]; do sleep 0.1; done
-[[ ! -e fail-$1 ]] || { echo "no $1 today" >&2; exit 1; }
-case $1 in
-    upgrade) echo "$CX_TO_VERSION" >installed ;;
-    restart) cp installed running; rm -f down restarts ;;
-esac
-END
-    cat >"$shop/bin/systemctl" <<'END'
-#!/bin/bash
-case $1 in
-    show)
-        restarts=${0%/bin/*}/$(cx-config get node_id --raw)/restarts
-        printf '%s\n' Id=shop.service LoadState=loaded ActiveState=active "NRestarts=$(cat "$restarts" 2>/dev/null)"
-        ;;
-    restart) CX_NODE=$(cx-config get node_id --raw) exec "${0%/*}/shop" restart ;;
-esac
-END
-    chmod 755 "$shop"/bin/*
-}
-
 description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
-assert_log() { assert_equal "$(xargs <"$shop/log")" "$*"; }
-assert_running() { assert_equal "$(cat "$shop"/node-*/running | xargs)" "$*"; }
-turns() { for number; do echo {drain,restart,resume}"@$number"; done | xargs; }
 
 @test "restart: a copy that is down goes first, the primary last; a warning stops nothing; no command travels" {
     touch "$shop"/{node-1/down,node-2/primary,node-3/warns}
