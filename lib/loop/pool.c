@@ -22,15 +22,15 @@ struct queue {
 };
 
 struct cx_pool {
-    pthread_mutex_t lock; /* guards todo, finished, waiting and closing */
+    pthread_mutex_t lock; /* guards todo, finished, waiting, working and closing */
     pthread_cond_t wake;
     struct queue todo;
     struct queue finished;
-    size_t waiting;
+    size_t waiting, working; /* jobs */
     bool closing;
 
     pthread_t *threads;
-    size_t thread_count;
+    size_t thread_count, threads_max;
     size_t jobs_max;
     int wake_fd;
     struct event *event;
@@ -89,9 +89,11 @@ static void *work_on_jobs(void *arg)
         struct task *task = pop_task(&pool->todo);
 
         pool->waiting--;
+        pool->working++;
         pthread_mutex_unlock(&pool->lock);
         task->work(task->job);
         pthread_mutex_lock(&pool->lock);
+        pool->working--;
         push_task(&pool->finished, task);
         tell_loop(pool);
     }
@@ -168,22 +170,19 @@ static void on_batch_end(evutil_socket_t fd, short what, void *arg)
 }
 
 /* Signals belong to the loop's thread: a worker that took one would be the wrong one to stop. */
-static bool start_threads(cx_pool *pool, size_t threads, void *(*main)(void *), cx_err *err)
+static bool start_thread(cx_pool *pool, cx_err *err)
 {
     sigset_t all, before;
-    int fault = 0;
+    int fault;
 
-    pool->threads = cx_alloc(threads, sizeof(*pool->threads));
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    while (fault == 0 && pool->thread_count < threads) {
-        fault = pthread_create(&pool->threads[pool->thread_count], NULL, main, pool);
-        if (fault == 0)
-            pool->thread_count++;
-    }
+    fault = pthread_create(&pool->threads[pool->thread_count], NULL,
+                           pool->batch_max > 0 ? work_on_batches : work_on_jobs, pool);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (fault != 0)
         return cx_fail(err, CX_BUSY, "start a worker thread: %s", strerrordesc_np(fault));
+    pool->thread_count++;
     return true;
 }
 
@@ -195,18 +194,21 @@ static bool open_pool(struct event_base *loop, size_t threads, size_t jobs_max, 
     pool->todo.end = &pool->todo.first;
     pool->finished.end = &pool->finished.first;
     pool->jobs_max = jobs_max;
+    pool->threads = cx_alloc(threads, sizeof(*pool->threads));
+    pool->threads_max = threads;
     pool->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (pool->wake_fd < 0)
         return cx_fail_errno(err, "eventfd");
     pool->event = event_new(loop, pool->wake_fd, EV_READ | EV_PERSIST, on_wake, pool);
     if (!pool->event || event_add(pool->event, NULL) < 0)
         return cx_fail(err, CX_INTERNAL, "watch an eventfd");
-    return start_threads(pool, threads, pool->batch_max > 0 ? work_on_batches : work_on_jobs, err);
+    return start_thread(pool, err);
 }
 
 static bool add_task(cx_pool *pool, void (*work)(void *job), void (*done)(void *job), void *job)
 {
     struct task *task = NULL;
+    cx_err ignored;
 
     pthread_mutex_lock(&pool->lock);
     if (pool->waiting < pool->jobs_max && !pool->closing) {
@@ -214,6 +216,9 @@ static bool add_task(cx_pool *pool, void (*work)(void *job), void (*done)(void *
         *task = (struct task){.job = job, .work = work, .done = done};
         push_task(&pool->todo, task);
         pool->waiting++;
+        if (pool->waiting + pool->working > pool->thread_count &&
+            pool->thread_count < pool->threads_max)
+            start_thread(pool, &ignored); /* else the job waits for a thread that runs already */
     }
     pthread_mutex_unlock(&pool->lock);
     if (pool->batch_end)

@@ -11,6 +11,7 @@
 
 typedef struct cx_pool cx_pool;
 
+/* Starts one thread, and the others when a job finds all busy: a short command needs few. */
 CX_MUST_CHECK bool cx_pool_open(struct event_base *loop, size_t threads, size_t jobs_max,
                                 cx_pool **pool, cx_err *err);
 /* Finishes the queued jobs, joins the threads, calls the outstanding `done`s, frees. Not from within
