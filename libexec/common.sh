@@ -19,19 +19,26 @@ jq() {
     done
     [[ ${2-} != -- ]] || shift
     (($# == 0)) || words+=(--args -- "${@:2}")
-    if [[ ! "${words[*]:0:3} " =~ ^(-[A-Za-z]+ )*-[A-Za-z]*e[A-Za-z]*\  ]]; then
-        TZ=UTC command jq "${words[@]}"
-        return $? # in a trap, a bare return has the status from before the trap
+    if [[ "${words[*]:0:3} " =~ ^(-[A-Za-z]+ )*-[A-Za-z]*e[A-Za-z]*\  ]]; then
+        output=$(TZ=UTC command jq "${words[@]}" && echo .0 || echo ".$?") # $(…) would drop newlines at the end
+        [[ $output != .0 ]] || return 4
+        printf %s "${output%.*}"
+        return "${output##*.}"
     fi
-    output=$(TZ=UTC command jq "${words[@]}" && echo .0 || echo ".$?") # $(…) would drop newlines at the end
-    [[ $output != .0 ]] || return 4
-    printf %s "${output%.*}"
-    return "${output##*.}"
+    TZ=UTC command jq "${words[@]}" # as the last command, it takes the place of the subshell of a $(jq …)
 }
 
 # typed_name: this script as the person has typed it, such as `caxton backup drill` for dr-drill.
 typed_name=${0##*/}
 [[ ${CX_WORDS-} != "$typed_name="* ]] || typed_name=${CX_WORDS#*=}
+
+has_function() { declare -F "$1" >/dev/null; }
+
+# print_file FILE: as cat, but it starts no program for a short text.
+print_file() {
+    local LC_ALL=C text=""
+    if IFS= read -rd '' -n 65536 text <"$1"; then cat "$1"; else printf %s "$text"; fi
+}
 
 # ---- errors, in the same form as those of the tools (lib/base/err.h)
 
@@ -55,7 +62,7 @@ exit_status_of() {
 # status of the code.
 tell_error() {
     exit_status_of "$1"
-    if [[ -t 2 ]] && declare -F fit_error >/dev/null; then # this file also travels alone, without lib/terminal.bash
+    if [[ -t 2 ]] && has_function fit_error; then # this file also travels alone, without lib/terminal.bash
         fit_error "$typed_name: $2" "${3-}" >&2
     elif [[ -t 2 ]]; then
         echo "$typed_name: $2${3:+ ($3)}" >&2

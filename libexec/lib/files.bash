@@ -7,20 +7,20 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 # power failure. The file gets the owner of its folder (owner.bash). Writes nothing in a dry run. Returns an error status
 # also where `set -e` is off.
 write_file() {
-    if ((${#dry[@]})); then
+    if is_dry_run; then
         cat >/dev/null
         return
     fi
     # shellcheck disable=SC2016 # expanded there
     as_owner "$1" bash -c 'set -euo pipefail
         umask 027
-        mkdir -p "${1%/*}"
+        [[ -d ${1%/*} ]] || mkdir -p "${1%/*}"
         temp=$(mktemp "${1%/*}/.${1##*/}.cxtmp-$$-XXXXXXXXXX")
         cat >"$temp"
         chmod "$2" "$temp"
         sync "$temp"
         mv -T "$temp" "$1"
-        sync "${1%/*}"' write_file "$1" "${2:-0640}"
+        exec sync "${1%/*}"' write_file "$1" "${2:-0640}"
 }
 
 # keep_newest_records FOLDER COUNT: removes all but the newest COUNT files NAME.json, each with its NAME.md.

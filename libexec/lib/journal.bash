@@ -16,7 +16,8 @@ mv "$scratch/pid.new" "$scratch/pid"
 trap 'rm -rf "$scratch"' EXIT
 
 # A run may replace cx by another release. So the cx-runs that belongs to this library stays open.
-runs_program=$(type -P cx-runs) && exec {runs_program_fd}<"$runs_program"
+runs_program=""
+hash cx-runs 2>/dev/null && runs_program=${BASH_CMDS["cx-runs"]} && exec {runs_program_fd}<"$runs_program"
 
 # exec_runs ARGUMENT…: replaces this process by that cx-runs.
 exec_runs() {
@@ -70,7 +71,7 @@ start_writer() {
 
 # show_record RECORD: prints it. For people, a script may have a function show_step of its own, which takes the record.
 show_record() {
-    if is_for_people && [[ $(type -t show_step) == function ]]; then
+    if is_for_people && has_function show_step; then
         show_step "$1" || true
     elif is_on_terminal; then
         print_step "$1" || true
@@ -89,7 +90,8 @@ show_record() {
 
 # records FOLDER: prints the journal of a run, without a line that a crash has cut off.
 records() {
-    [[ ! -e $1/journal.ndjson ]] || jq -cR 'fromjson? // empty' "$1/journal.ndjson"
+    [[ -e $1/journal.ndjson ]] || return 0
+    jq -cR 'fromjson? // empty' "$1/journal.ndjson"
 }
 
 current_user() {
@@ -268,8 +270,8 @@ on_exit() {
         note_step_change
         record "$phase" "$step" failed "${reason:-exit status $status}"
     fi
-    [[ -n ${caught-} || $(type -t show_unit_logs) != function ]] || show_unit_logs || true
-    if [[ -z ${caught-} && $(type -t on_failure) == function ]] && ((${#dry[@]} == 0)); then
+    if [[ -z ${caught-} ]] && has_function show_unit_logs; then show_unit_logs || true; fi
+    if [[ -z ${caught-} ]] && has_function on_failure && ! is_dry_run; then
         on_failure "$reason"
     fi
     release_host
@@ -311,7 +313,7 @@ reopen_step() { step_status["$phase/$step/$node"]=undone; }
 run_step() {
     local run=${4:-$2}
     phase=$1 step=$2 node=${3-} detail="" outcome=ok
-    if step_is_done "$phase" "$step" "$node" && [[ $(type -t "${run}_holds") == function ]]; then
+    if step_is_done "$phase" "$step" "$node" && has_function "${run}_holds"; then
         "${run}_holds"
     fi
     if ! step_is_done "$1" "$2" "${3-}"; then
@@ -327,14 +329,15 @@ run_step() {
 # step_progress KEY: prints this value of the last `progress` record of the step under way, also when the step was interrupted
 # since; nothing when there is none, or the step was undone.
 step_progress() {
-    records "$run_dir" | jq -rs --arg phase "$phase" --arg step "$step" --arg node "$node" --arg key "$1" '
-        map(select(.phase == $phase and (.node_id // "") == $node
-                   and (.status == "undone" or (.step == $step and .status == "progress")))) | last | .detail[$key] // ""'
+    [[ -e $run_dir/journal.ndjson ]] || return 0
+    jq -Rnr --arg phase "$phase" --arg step "$step" --arg node "$node" --arg key "$1" '[inputs | fromjson?]
+        | map(select(.phase == $phase and (.node_id // "") == $node and (.status == "undone" or (.step == $step and .status == "progress"))))
+        | last | .detail[$key] // ""' "$run_dir/journal.ndjson"
 }
 
 # is_planned: true in a dry run. The step's record then says `planned`, and the step must change nothing.
 is_planned() {
-    ((${#dry[@]})) || return 1
+    is_dry_run || return 1
     outcome=planned
 }
 

@@ -6,11 +6,17 @@ source "${BASH_SOURCE[0]%/*}/variables.bash"
 
 # ---- who holds what
 
-# held_lock: prints the name of the lock under which this script runs; nothing without one.
-held_lock() {
+# is_locked_by PATTERN: true when this script runs under a lock whose name matches.
+is_locked_by() {
     local name pid start
     read -r name pid start <<<"${CX_LOCK_HELD-}"
-    [[ -z $start || $(start_time "$pid" || true) != "$start" ]] || echo "$name"
+    # shellcheck disable=SC2053 # a pattern
+    [[ $name == $1 ]] && is_holder_alive "$pid" "$start"
+}
+
+# held_lock: prints the name of the lock under which this script runs; nothing without one.
+held_lock() {
+    if is_locked_by '*'; then echo "${CX_LOCK_HELD%% *}"; fi
 }
 
 # holds_lock NAME: true when this script, or the one that called it, holds NAME, or a lock that would keep NAME from it forever.
@@ -44,7 +50,8 @@ lock_reason() {
 }
 
 is_holder_alive() { # PID START_TIME
-    [[ -n ${2-} && $(start_time "$1" || true) == "$2" ]]
+    local process
+    [[ -n ${2-} ]] && find_process "$1" && [[ $process == "$1 $2 "* ]]
 }
 
 stop_holder() { # PID START_TIME
@@ -106,20 +113,22 @@ clear_dead_lease() (exec_runs queue clear "$1" >/dev/null)
 # hold_host, or the end of the script. A run holds one host at a time, so two runs never wait for each other. Under the lock
 # `cluster` there is no other change.
 hold_host() {
-    local held pid start pipe answer=""
-    [[ ${#dry[@]} == 0 && $(held_lock) == cx-change.* ]] || return 0
+    local held pid start pipe part answer=""
+    if is_dry_run || ! is_locked_by 'cx-change.*'; then return 0; fi
     read -r held pid start _ <<<"${CX_HOST_HELD-}"
-    [[ $held != "$1" ]] || ! is_holder_alive "$pid" "$start" || return 0
+    if [[ $held == "$1" ]] && is_holder_alive "$pid" "$start"; then return 0; fi
     release_host
     exec {pipe}< <(trap '' INT && close_inherited && exec_runs queue hold "$(lease_name "cx-host.$1")" --reason "$(lock_reason)" --json </dev/null)
     export CX_HOST_HELD
     CX_HOST_HELD="- $! $(start_time $! || echo 0) $$" # no host yet, but release_host ends the wait
-    until poll 2 read -rt 0 -u "$pipe"; do
-        [[ $(type -t while_host_is_busy) != function ]] || while_host_is_busy
+    # The status of `read` is above 128 when its time is over.
+    until IFS= read -rt 2 -u "$pipe" part || (($? <= 128)); do
+        answer+=$part
+        if has_function while_host_is_busy; then while_host_is_busy; fi
     done
-    read -r -u "$pipe" answer || true
+    answer+=$part
     exec {pipe}<&-
-    jq -e .held <<<"$answer" >/dev/null || fail_step "$1 can't be locked: $(jq -r .problem <<<"$answer")"
+    [[ $answer == '{"held":true'* ]] || fail_step "$1 can't be locked: $(jq -r .problem <<<"$answer")"
     CX_HOST_HELD=$1${CX_HOST_HELD#-}
 }
 
@@ -134,7 +143,7 @@ release_host() {
 
 # list_changing_hosts: prints the nodes that have their turn in a change beside ours, one a line.
 list_changing_hosts() {
-    [[ $(held_lock) == cx-change.* ]] || return 0
+    is_locked_by 'cx-change.*' || return 0
     # A name of full length may have been shortened.
     list_leases | jq -r '.[].name | select(startswith("cx-host.") and length < 64)[8:]' | ids_only
 }
@@ -142,7 +151,7 @@ list_changing_hosts() {
 # outlast_restart NODE: after a step could not be sent. If cx itself is being changed beside our service, this node or our own
 # may just be restarting: then it waits for the node, and is true.
 outlast_restart() {
-    [[ $(held_lock) == cx-change.service.* ]] || return 1
+    is_locked_by 'cx-change.service.*' || return 1
     poll "$start_timeout" is_restart_over "$1" && list_leases | jq -e 'any(.[]; .name == "cx-change.cx")' >/dev/null
 }
 

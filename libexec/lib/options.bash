@@ -4,8 +4,16 @@
 
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
-# One readlink for both: the folder of this library, and the script.
-{ IFS= read -r lib && IFS= read -r script; } < <(readlink -m "${BASH_SOURCE[0]%/*}" "$0")
+
+# is_real_path PATH: true when it is absolute, and readlink would print it as it is.
+is_real_path() {
+    [[ -z $1 ]] || { [[ $1 == /* && ${1##*/} != @(|.|..) && ! -L $1 ]] && is_real_path "${1%/*}"; }
+}
+
+lib=${0%/*}/lib script=$0 # as when caxton has started the script
+if [[ ! $lib -ef ${BASH_SOURCE[0]%/*} || -L $script ]] || ! is_real_path "$lib"; then
+    { IFS= read -r lib && IFS= read -r script; } < <(readlink -m "${BASH_SOURCE[0]%/*}" "$0")
+fi
 scripts=${lib%/*}
 # shellcheck source=../common.sh
 source "$lib/../common.sh"
@@ -139,26 +147,24 @@ no_arguments() {
     ((${#arguments[@]} == 0)) || give_up usage "unexpected argument ${arguments[0]}" "$typed_name --help"
 }
 
-# duration_ms TEXT: prints a duration in milliseconds. TEXT: 250ms, 30s, 5m, 1h, 30d, or a number of seconds.
-duration_ms() {
-    local factor
-    [[ $1 =~ ^([0-9]{1,9})(ms|s|m|h|d|)$ ]] ||
-        give_up usage "not a duration: $1" "250ms, 30s, 5m, 1h, 30d"
-    case ${BASH_REMATCH[2]} in
-        ms) factor=1 ;;
-        s | "") factor=1000 ;;
-        m) factor=60000 ;;
-        h) factor=3600000 ;;
-        d) factor=86400000 ;;
-    esac
-    echo $((10#${BASH_REMATCH[1]} * factor))
+# parse_duration TEXT: sets ms, and seconds: rounded up, at least 1. TEXT: 250ms, 30s, 5m, 1h, 30d, or a number of seconds.
+parse_duration() {
+    local -A ms_of=([ms]=1 [s]=1000 [m]=60000 [h]=3600000 [d]=86400000)
+    [[ $1 =~ ^([0-9]{1,9})(ms|s|m|h|d|)$ ]] || give_up usage "not a duration: $1" "250ms, 30s, 5m, 1h, 30d"
+    ms=$((10#${BASH_REMATCH[1]} * ${ms_of[${BASH_REMATCH[2]:-s}]}))
+    seconds=$((ms < 1000 ? 1 : (ms + 999) / 1000))
 }
 
-# seconds_of DURATION: prints it in seconds, rounded up, at least 1.
-seconds_of() {
-    local ms
-    ms=$(duration_ms "$1")
-    echo $((ms < 1000 ? 1 : (ms + 999) / 1000))
+duration_ms() { # TEXT
+    local ms seconds
+    parse_duration "$1"
+    echo "$ms"
+}
+
+seconds_of() { # TEXT
+    local ms seconds
+    parse_duration "$1"
+    echo "$seconds"
 }
 
 # ---- printing as the options say

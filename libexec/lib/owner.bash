@@ -52,7 +52,7 @@ only_root_can_change() {
         mode=$((16#$mode))
         ((uid == 0 && ((mode & 8#22) == 0 || (mode & 8#1000) != 0))) || return 1
         count=$((count + 1))
-    done < <(stat -c '%u %f' "${paths[@]}" 2>/dev/null)
+    done < <(exec stat -c '%u %f' "${paths[@]}" 2>/dev/null)
     ((count == ${#paths[@]}))
 }
 

@@ -50,12 +50,15 @@ on_node() {
 # for all. NODES are separated by blanks or newlines. FUNCTION, such as on_node, must have a deadline. DIRECTORY is made anew,
 # and gets these files for each call: NODE (its stdout), NODE.err, NODE.status, and NODE.reason (why it has failed).
 at_once() {
-    local names pids=() i status
-    mapfile -t names < <(tr ' ' '\n' <<<"$2" | ids_only | awk '!seen[$0]++')
-    rm -rf "$1" && mkdir -p "$1" || return
+    local name wanted names=() pids=() i status
+    read -rd '' -a wanted <<<"$2" || true # it ends with its input
+    for name in "${wanted[@]}"; do
+        if is_id "$name" && [[ " ${names[*]} " != *" $name "* ]]; then names+=("$name"); fi
+    done
+    rm -rf "$1" "${names[@]/#/"$scratch/look-"}" && mkdir -p "$1" "${names[@]/#/"$scratch/look-"}" || return
     for i in "${!names[@]}"; do
-        ((i < hosts_at_once)) || wait "${pids[i - hosts_at_once]}" || true
-        mkdir -p "$scratch/look-${names[i]}" && : >"$scratch/look-${names[i]}/reason" || return
+        if ((i >= hosts_at_once)); then wait "${pids[i - hosts_at_once]}" || true; fi
+        : >"$scratch/look-${names[i]}/reason" || return
         scratch=$scratch/look-${names[i]} "$3" "${names[i]}" "${@:4}" >"$1/${names[i]}" 2>"$1/${names[i]}.err" 7>&- 8>&- &
         pids+=($!)
     done
@@ -63,7 +66,7 @@ at_once() {
         status=0
         wait "${pids[i]}" || status=$?
         echo "$status" >"$1/${names[i]}.status"
-        mv "$scratch/look-${names[i]}/reason" "$1/${names[i]}.reason" && rm -rf "$scratch/look-${names[i]}" || return
+        print_file "$scratch/look-${names[i]}/reason" >"$1/${names[i]}.reason" || return
     done
 }
 
@@ -78,7 +81,7 @@ reach_and_check() {
     [[ ! -s $held ]] || cx-config answer -- "${schema[@]}" <"$held" 2>"$held.err" || verdict=$?
     # 66: no schema has that name. 64: a rollback has just put an earlier cx-config on this host.
     if [[ $verdict == @(0|64|66) ]]; then
-        cat "$held"
+        print_file "$held"
     elif ((status <= 1)); then
         note_reason "$held.err" "$verdict" cx-config
         status=76
@@ -86,7 +89,6 @@ reach_and_check() {
         echo "$reason" >"$scratch/reason"
         complain "$reason"
     fi
-    rm -f "$held" "$held.err"
     return "$status"
 }
 
@@ -159,7 +161,7 @@ reach_node() {
         status=0
         run_remote_command || status=$?
     fi
-    cat "$output_path.out"
+    print_file "$output_path.out"
     ((status == 0)) || explain_remote "$target" "$output_path.err" "${1##*/}"
     return "$status"
 }
@@ -296,10 +298,13 @@ check_host_identity() {
 
 # choose_output_path NODE NAME: sets output_path, where the output of a command is saved: .out and .err are added to it.
 choose_output_path() {
-    local folder=${run_dir:-$scratch/remote}/output/$1
-    [[ -d $folder ]] || mkdir -p "$folder"
+    local prefix=$scratch/output-$1-
+    if [[ -n $run_dir ]]; then
+        prefix=$run_dir/output/$1/
+        [[ -d $prefix ]] || mkdir -p "$prefix"
+    fi
     # A resumed run has files already.
-    while printf -v output_path '%s/%03d-%s' "$folder" "$remote_count" "$2" && [[ -e $output_path.out ]]; do
+    while printf -v output_path '%s%03d-%s' "$prefix" "$remote_count" "$2" && [[ -e $output_path.out ]]; do
         remote_count=$((remote_count + 1))
     done
 }

@@ -96,7 +96,7 @@ fit_error() {
 
 # relay_errors FILE: passes on what a tool has written to stderr. A terminal gets sentences for its JSON.
 relay_errors() {
-    [[ -t 2 ]] || { cat "$1" >&2 && return 0; } || return 1
+    [[ -t 2 ]] || { print_file "$1" >&2 && return 0; } || return 1
     jq -Rr --arg name "$typed_name" '. as $line | (fromjson? | objects) // {} | select(has("progress") | not)
         | (.error | objects | "\(.message)\(if (.hint // "") == "" then "" else " (\(.hint))" end)") // .remark
         | if . then "\($name): \(.)" | gsub("[[:cntrl:]]"; " ") else $line end' "$1" | uniq | fit >&2

@@ -36,6 +36,8 @@ export -n reply=""               # see ask
 declare -A id_kind_of=()         # see again.bash
 export -n script_arguments option given bare_value repeated_values arguments dry id_form typed_name id_kind_of
 
+is_dry_run() { ((${#dry[@]})); }
+
 # ---- the run and the step under way (journal.bash)
 
 export -n run_id=""        # of this run
