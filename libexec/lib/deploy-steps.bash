@@ -4,20 +4,30 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
-# installed_version: prints it; nothing when it is unknown.
-installed_version() {
-    local line="" version
+# find_version: sets version to the installed one; to nothing when it is unknown.
+find_version() {
     if has_key version; then
-        # A broken version may lack the program. That must not stand in the way of the rollback.
-        ! (build_command version "$user" && run_limited "$question_seconds" "${words[@]}") ||
-            read -r -n 400 line <"$scratch/output" || true
-        version=$(version_in_line "$line")
+        version=$(ask_version) || version="" # a broken version may lack the program; that must not stand in the way of the rollback
     elif [[ -n $package ]]; then
         version=$(package_version "$package")
     else
-        version=$(read_note version)
+        read_notes version
+        version=${note[version]}
     fi
-    ! is_service_version "$version" || echo "$version"
+    is_service_version "$version" || version=""
+}
+
+ask_version() {
+    local line=""
+    build_command version "$user" && run_limited "$question_seconds" "${words[@]}" || return
+    read -r -n 400 line <"$scratch/output" || true
+    version_in_line "$line"
+}
+
+installed_version() {
+    local version
+    find_version
+    echo "$version"
 }
 
 # prepare_version FROM: runs `prepare`, and sets `to` to the version that it names, if any. The installed version comes first,
@@ -61,7 +71,8 @@ step_fetch() {
 }
 
 is_migration_due() {
-    [[ -z ${option[run]} || $(read_note migrated) != "${option[run]}" ]]
+    read_notes migrated
+    [[ -z ${option[run]} || ${note[migrated]} != "${option[run]}" ]]
 }
 
 # step_migrate: the caller may be gone when the command ends, so this host remembers for which run it has ended well.
@@ -83,8 +94,9 @@ step_upgrade() {
     is_upgrade_due || return 0
     from=$(installed_version)
     keep_quiet
-    ! same_version "$from" "$to" || from=$(read_note upgrading)
-    ! same_version "$from" "$to" || from=$(read_note upgrading-from) # the same upgrade once more
+    read_notes upgrading upgrading-from
+    if same_version "$from" "$to"; then from=${note[upgrading]}; fi
+    if same_version "$from" "$to"; then from=${note["upgrading-from"]}; fi # the same upgrade once more
     write_note upgrading-from "$from"
     write_note upgrading "$to"
     if has_key upgrade; then
@@ -95,7 +107,7 @@ step_upgrade() {
         keeping_holds "$notes/holds" install_package "$package" "$to" "${units[@]}"
     fi
     ((${#units[@]} == 0)) || step_restart
-    version=$(installed_version)
+    find_version
     same_version "$version" "$to" || { has_key upgrade && may_stand_for "$to" "$version"; } ||
         give_up invalid "$name: after the upgrade the version is ${version:-unknown}, not $to"
     remove_notes upgrading upgrading-from

@@ -337,6 +337,16 @@ is_published() { # CHECK STATUS TEXT
     assert_log
 }
 
+@test "step: the words of a description's command arrive as they are" {
+    cat >"$(description_of node-1)" <<END
+drain: [sh, -c, 'printf "[%s]" "\$@" >$shop/words', sh, '', " a\tb\n", '\x41\c ä']
+ready_within: 1500ms
+END
+    run -0 --separate-stderr caxton service drain shop
+    assert_json '[.state, .ready_within_seconds]' '["drained",2]'
+    assert_equal "$(<"$shop/words")" $'[][ a\tb\n][\\x41\\c ä]'
+}
+
 @test "step: each can be run twice, and what is wrong is refused before anything runs" {
     local step
     for step in drain "upgrade --to=1:2.0~rc+1" resume; do

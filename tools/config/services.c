@@ -1,4 +1,5 @@
 /* services: the descriptions of this host's services, completed; or what all hosts publish of theirs. */
+#include <math.h>
 #include <string.h>
 
 #include "base/proc.h"
@@ -11,12 +12,15 @@
 enum { CALL_MS = 10000, CALLS_MAX = 3 /* in a row: who the members are, then the nodes */ };
 
 struct services_options {
-    bool all;
+    bool all, raw;
 };
 
 static const cx_option options[] = {
     {"all", CX_FLAG(struct services_options, all), NULL, NULL,
      "the services of every alive member, without their commands"},
+    {"raw", CX_FLAG(struct services_options, raw), NULL, NULL,
+     "for scripts: a line for each field, with service, key (such as units.0) and value between "
+     "tabs. Numbers are rounded up, and `printf %b` restores a text"},
     {0},
 };
 
@@ -152,6 +156,55 @@ static bool list_all(const cx_run *run, json_t *entries, json_t *errors, cx_err 
     return cx_hint(err, "caxton config services --all lists the services");
 }
 
+/* ---- --raw */
+
+static void add_escaped(cx_buffer *lines, const char *text, char end)
+{
+    for (; *text != '\0'; text++)
+        cx_buffer_addf(lines, strchr("\\\t\n", *text) != NULL ? "\\x%02x" : "%c", *text);
+    cx_buffer_addf(lines, "%c", end);
+}
+
+/* Adds the line of a field, and those of the fields in it. A list or an object has an empty value. */
+static void add_field(cx_buffer *lines, const char *service, const char *key, json_t *value)
+{
+    const char *name;
+    json_t *item;
+    size_t i;
+
+    add_escaped(lines, service, '\t');
+    add_escaped(lines, key, '\t');
+    if (json_is_number(value))
+        cx_buffer_addf(lines, "%.0f", ceil(json_number_value(value)));
+    if (json_is_boolean(value))
+        cx_buffer_add_text(lines, json_is_true(value) ? "true" : "false");
+    add_escaped(lines, json_is_string(value) ? json_string_value(value) : "", '\n');
+    json_array_foreach (value, i, item) {
+        CX_AUTO(cx_free) char *inner = cx_format("%s.%zu", key, i);
+
+        add_field(lines, service, inner, item);
+    }
+    json_object_foreach (value, name, item) {
+        CX_AUTO(cx_free) char *inner = cx_format("%s.%s", key, name);
+
+        add_field(lines, service, inner, item);
+    }
+}
+
+static bool print_raw(cx_run *run, const json_t *entries, cx_err *err)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer lines = {0};
+    json_t *entry, *value;
+    const char *key;
+    size_t i;
+
+    cx_buffer_add_text(&lines, "");
+    json_array_foreach (entries, i, entry)
+        json_object_foreach (entry, key, value)
+            add_field(&lines, cx_json_text_or_empty(entry, "name"), key, value);
+    return cx_emit_text(run, (const char *)lines.data, err);
+}
+
 /* ---- the command */
 
 static bool run_services(cx_run *run, const void *parsed, cx_err *err)
@@ -172,7 +225,7 @@ static bool run_services(cx_run *run, const void *parsed, cx_err *err)
         json_object_set(document, "errors", errors);
     json_array_foreach (entries, i, entry)
         run->answer_no |= json_object_get(entry, "error") != NULL;
-    return cx_emit(run, document, err);
+    return option->raw ? print_raw(run, entries, err) : cx_emit(run, document, err);
 }
 
 const cx_command config_services = {
