@@ -7,9 +7,14 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+has_baselines() {
+    [[ -e $run_dir/journal.ndjson && $(<"$run_dir/journal.ndjson") == *'"baseline"'* ]] 2>/dev/null # bash warns of the NULs that a crash leaves
+}
+
 # list_baselines: prints these records.
 list_baselines() {
-    records "$run_dir" | grep -F '"step":"baseline"' || true
+    has_baselines || return 0
+    jq -cR 'fromjson? | objects | select(.step == "baseline")' "$run_dir/journal.ndjson"
 }
 
 # note_baseline: of $node, before its first turn: a second turn must not excuse what the first has broken.
@@ -25,8 +30,9 @@ note_baseline() {
 
 # ask_host_checks: prints those of $node, as a JSON array. Reboots and updates become overdue by time alone, so they are not among them.
 ask_host_checks() {
-    { cx-health node "$node" --json 2>/dev/null || true; } |
-        jq -sc --arg node "$node" '[.[0].checks[]? | select(.host and .node_id == $node and .status != "unknown" and (.name | IN("reboot_due", "updates") | not))]'
+    cx-health node "$node" --json >"$scratch/host-checks" 2>/dev/null || true
+    jq -sc --arg node "$node" '[.[0].checks[]?
+        | select(.host and .node_id == $node and .status != "unknown" and (.name | IN("reboot_due", "updates") | not))]' "$scratch/host-checks"
 }
 
 # renew_host_checks: the host of $node looks at itself now, and not only within 15 s, when the next host may have had its turn.
@@ -42,6 +48,7 @@ renew_host_checks() {
 # ask_changed_hosts: prints {checks} of the hosts that have a baseline.
 ask_changed_hosts() {
     local baselines
+    has_baselines || return 0
     baselines=$(list_baselines)
     [[ -n $baselines ]] || return 0
     { jq .node_id <<<"$baselines" | cx-health node - --json 2>/dev/null || true; } |
@@ -63,6 +70,6 @@ ask_other_services() {
 
 # ask_other_services_again: prints {others}, if the baseline of $node has any.
 ask_other_services_again() {
-    [[ $(list_baselines | grep -F "\"node_id\":\"$node\"") == *'.description":'* ]] || return 0
+    has_baselines && [[ $(list_baselines | grep -F "\"node_id\":\"$node\"") == *'.description":'* ]] || return 0
     { ask_other_services || true; } | jq -sc --arg node "$node" '{others: (.[0] // [{node_id: $node, message: "its other services give no results"}])}'
 }

@@ -12,27 +12,32 @@ step_margin_seconds=60 # for the connection, and the work around the commands of
 
 # look QUESTION: has one of the questions of jq/turn.jq decided by new answers.
 look() {
-    local health hosts
-    health=$(ask_health "$1") && hosts=$(ask_hosts "$1") || return
+    local facts
+    facts=$(ask_health "$1" && ask_hosts "$1") || return
     # Only the results that the nodes publish say since when a copy fails, and which copies a silent host has.
-    [[ $hosts != *'"problem":"'* ]] || hosts+=$(list_published null 0)
-    decide_turn "$1" <<<"$health$hosts"
+    if [[ $facts == *'"problem":"'* ]]; then facts+=$(list_published null 0); fi
+    decide_turn "$1" <<<"$facts"
 }
 
 # decide_turn QUESTION: stdin has JSON objects, whose fields are added to the input of jq/turn.jq.
 decide_turn() {
-    {
-        jq -nc --arg question "$1" --arg node "$node" --arg parts "$parts" --arg service "${option[service]-}" --arg phase "$phase" \
-            --arg to "${option[to]-}" --arg canary "${option[canary]-}" --arg job "${CX_JOB-}" --argjson is_single "$is_single_turn" \
-            --slurpfile journal <([[ -z $run_dir ]] || records "$run_dir") --slurpfile last <(cat "$scratch/verdict" 2>/dev/null) \
-            '$ARGS.named + {order: $ARGS.positional, by_person: ($job == ""), memory: $last[0].memory, now: now}' --args "${order[@]}"
-        cat
-    } | jq -sc -f "$lib/jq/turn.jq" >"$scratch/verdict.new" && mv "$scratch/verdict.new" "$scratch/verdict"
+    local decision journal_file=/dev/null last=/dev/null
+    if [[ -n $run_dir && -e $run_dir/journal.ndjson ]]; then journal_file=$run_dir/journal.ndjson; fi
+    if [[ -e $scratch/verdict ]]; then last=$scratch/verdict; fi
+    decision=$(jq -sc -f "$lib/jq/turn.jq" --arg question "$1" --arg node "$node" --arg parts "$parts" --arg service "${option[service]-}" \
+        --arg phase "$phase" --arg to "${option[to]-}" --arg canary "${option[canary]-}" --arg job "${CX_JOB-}" \
+        --argjson is_single "$is_single_turn" --rawfile lines "$journal_file" --slurpfile last "$last" --args "${order[@]}") || return
+    echo "$decision" >"$scratch/verdict"
 }
 
 # verdict FILTER: prints a part of the last decision.
 verdict() {
     jq -rc "$1" "$scratch/verdict"
+}
+
+# verdict_lists FIELD: true unless this list of the last decision is empty. Most are, and this starts no jq.
+verdict_lists() {
+    [[ $(<"$scratch/verdict") != *"\"$1\":[]"* ]]
 }
 
 # list_copies KEY: prints the services that the last decision lists for $node, one a line.
@@ -47,11 +52,11 @@ list_copies() {
 # that the run has changed, and their first incident fails the step. Nothing stops a rollback.
 list_obstacles() {
     look "$1" || { echo "the answers of the hosts can't be read" && return 0; }
-    if [[ $phase != rollback && ${#dry[@]} == 0 && $(verdict .broken) != "[]" ]]; then
+    if [[ $phase != rollback ]] && ! is_dry_run && verdict_lists broken; then
         verdict '.broken[].node_id' >"$scratch/broken"
         fail_step "$(verdict '[.broken[].text] | join("; ")')"
     fi
-    problems_text "$(verdict .wait_for)"
+    if verdict_lists wait_for; then problems_text "$(verdict .wait_for)"; fi
 }
 
 # list_broken: prints the hosts whose incidents have failed the step, one a line.
@@ -99,13 +104,13 @@ ask_hosts() {
     elif [[ $1 == ready ]]; then
         names=""
     elif [[ $1 == own ]] || { $is_single_turn && [[ $1 != turn ]]; }; then
-        names=$node
+        names=$(leave_out "$node")
     elif [[ $parts == service ]]; then
         names=${copies[*]}
     else
-        names="$(list_nodes) ${copies[*]}" || return
+        names=$(list_nodes) && names=$(leave_out "$names ${copies[*]}") || return
     fi
-    ask_each "$(leave_out "$names")" look_at_host | jq -c '{hosts: .}'
+    printf '{"hosts":' && ask_each "$names" look_at_host && echo '}'
 }
 
 # list_published SINCE SECONDS: prints {published}, as jq/published_hosts.jq describes it.
@@ -117,41 +122,48 @@ list_published() {
 # ask_each NAMES FUNCTION [ARGUMENT…]: prints what `FUNCTION NAME ARGUMENT…` prints for each name, as a JSON array. Hosts are
 # asked often, so the run's directory does not keep these answers.
 ask_each() {
-    local name files=()
+    local name list=""
     run_dir="" at_once "$scratch/answers" "$@" || return
-    for name in $1; do files+=("$scratch/answers/$name"); done
-    jq -sce --argjson count "${#files[@]}" 'select(length == $count)' /dev/null "${files[@]}"
+    for name in $1; do
+        [[ -s $scratch/answers/$name ]] || return 1
+        list+=${list:+,}$(<"$scratch/answers/$name")
+    done
+    echo "[$list]"
 }
 
 # look_at_host NODE: prints {node_id, services}, or {node_id, problem}.
 look_at_host() {
-    local names
+    local names services silence
     if [[ $parts == service ]]; then
-        ask_copy "$1" check | jq -c '{node_id, services: [.]}'
+        services=[$(ask_copy "$1" check)] || return
     elif names=$(list_descriptions "$1" | jq -r '.[].name' | ids_only); then
-        hosts_at_once=4 ask_each "$names" check_service "$1" | jq -c --arg node "$1" '{node_id: $node, services: .}'
+        services=$(hosts_at_once=4 ask_each "$names" check_service "$1") || return
     else
-        jq -nc --arg node "$1" --arg problem "$(explain_silence "$1")" '{node_id: $node, problem: $problem}'
+        explain_silence "$1"
+        jq -nc --arg node "$1" --arg problem "$silence" '{node_id: $node, problem: $problem}'
+        return $?
     fi
+    echo "{\"node_id\":\"$1\",\"services\":$services}"
 }
 
 check_service() { ask_copy "$2" check "$1"; } # SERVICE NODE
 
 # ask_copy NODE STEP [SERVICE]: prints the answer to `status` or `check`; without one, {node_id, service, exit, problem}.
 ask_copy() {
-    local status=0 service=${3:-${option[service]}} document
+    local status=0 service=${3:-${option[service]}} silence
     : >"$scratch/reason"
-    document=$(run_dir="" on_node "$1" caxton service "$2" "$service" 2>/dev/null) || status=$?
-    jq -Rsc --arg node "$1" --arg service "$service" --argjson status "$status" --arg problem "$(explain_silence "$1")" '
+    run_dir="" on_node "$1" caxton service "$2" "$service" >"$scratch/copy" 2>/dev/null || status=$?
+    explain_silence "$1"
+    jq -Rsc --arg node "$1" --arg service "$service" --argjson status "$status" --arg problem "$silence" '
         ((fromjson? | objects | select($status <= 1 and .state != null)) // {exit: $status, problem: $problem})
-        | map_values((strings | .[:500] | gsub("[[:cntrl:]]"; " ")) // scalars) + {node_id: $node, service: $service}' <<<"$document"
+        | map_values((strings | .[:500] | gsub("[[:cntrl:]]"; " ")) // scalars) + {node_id: $node, service: $service}' "$scratch/copy"
 }
 
-explain_silence() { # NODE
-    local reason
-    reason=$(<"$scratch/reason")
-    reason=${reason#"$1: "}
-    echo "${reason:-its answer is unreadable}"
+# explain_silence NODE: sets silence to the reason why it has not answered.
+explain_silence() {
+    silence=$(<"$scratch/reason")
+    silence=${silence#"$1: "}
+    silence=${silence:-its answer is unreadable}
 }
 
 # list_descriptions NODE: prints the descriptions of its services, as a JSON array.
@@ -189,13 +201,16 @@ parts_state() {
 # service_step NODE STEP SERVICE SECONDS [OPTION…]: changes a copy, and prints the result. Each command of the step has SECONDS.
 # A step may wait for an earlier one, and an upgrade both installs and restarts.
 service_step() {
-    local relay=() seconds=$((3 * $4 + step_margin_seconds))
+    local relay=() status=0 seconds=$((3 * $4 + step_margin_seconds))
     if [[ $2 == @(fetch|upgrade) ]]; then
         choose_output_path "$1" caxton # as on_node will
         relay=(showing_waits "$output_path.err" "$1: ")
     fi
-    CX_REMOTE_TIMEOUT=$((seconds < 86400 ? seconds : 86400)) "${relay[@]}" on_node "$1" caxton service "$2" "$3" --timeout "$4s" "${@:5}" "${dry[@]}" |
-        jq -c '{changed, state, version, can_roll_back, resolved, closed_connections} | with_entries(select(.value != null))'
+    # In a subshell, for the reason that `poll` gives.
+    (CX_REMOTE_TIMEOUT=$((seconds < 86400 ? seconds : 86400)) "${relay[@]}" on_node "$1" caxton service "$2" "$3" --timeout "$4s" "${@:5}" "${dry[@]}") \
+        >"$scratch/copy" || status=$?
+    jq -c '{changed, state, version, can_roll_back, resolved, closed_connections} | with_entries(select(.value != null))' "$scratch/copy" || return
+    return "$status"
 }
 
 drain_seconds() { seconds_of "${option[drain_deadline]}"; }

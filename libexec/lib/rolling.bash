@@ -48,7 +48,9 @@ plan_turns() {
     fi
     wanted=$(only_nodes "$(ids_as_json "$nodes")" "${option[nodes]-}" | jq -r '.[]')
     [[ $parts != host ]] || wanted=$(plan_order "$wanted")
-    [[ $parts == node ]] || verdict '.remarks[]' | while read -r remark; do say "$remark"; done
+    if [[ $parts != node ]] && verdict_lists remarks; then
+        verdict '.remarks[]' | while read -r remark; do say "$remark"; done
+    fi
     jq -nc --argjson order "$(ids_as_json "$wanted")" --argjson copies "$(ids_as_json "$nodes")" --argjson known "$known" \
         --argjson options "$(options_json)" '{order: $order, copies: $copies, known: $known} + $options'
 }
@@ -174,7 +176,7 @@ each_host() {
     done
     [[ -e $scratch/verdict ]] || look hosts
     while ((${#waiting[@]})); do
-        for name in $(verdict '.order[]' | ids_only) "${order[@]}"; do
+        for name in $(verdict '.order[]') "${order[@]}"; do
             [[ -z ${waiting[$name]-} ]] || break
         done
         unset -v 'waiting[$name]'

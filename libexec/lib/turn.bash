@@ -75,9 +75,8 @@ wait_for_work() {
 
 # note_failed_copies: the run goes on without these copies until their own turn. One that fails later stops it.
 note_failed_copies() {
-    local copies
-    copies=$(verdict '.passes_over | select(. != []) | {text: "not waiting for the failed \(join(", "))", copies: .}')
-    [[ -z $copies ]] || record "$phase" failed_copies progress "$copies"
+    verdict_lists passes_over || return 0
+    record "$phase" failed_copies progress "$(verdict '.passes_over | {text: "not waiting for the failed \(join(", "))", copies: .}')"
 }
 
 # wait_again_if_drained: for a resumed run that has drained the host, but not yet changed it. Much may have happened since.
@@ -181,7 +180,7 @@ health_check() {
 check_copies() {
     local name seconds
     await_answer
-    [[ $(verdict .own.has_rebooted) == false ]] || renew_drains "$(drain_seconds)"
+    if [[ $(verdict .own.has_rebooted) != false ]]; then renew_drains "$(drain_seconds)"; fi
     [[ -n $(verdict .own.problem) ]] || return 0
     seconds=$(verdict .own.ready_seconds | integer)
     for name in $(list_copies to_await); do

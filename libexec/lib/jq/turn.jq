@@ -225,7 +225,12 @@ def own:
        to_resume: [$copies[] | select(.is_ours).service],
        to_put_back: [$copies[] | select(may_be_put_back($in)).service]};
 
-add
+# decide_turn (look.bash) gives what it knows of the run as arguments: the journal as `lines`, and the `last` decision.
+def arguments:
+    $ARGS.named + {order: $ARGS.positional, now: now}
+    | . + {journal: [(.lines // "") / "\n" | .[] | fromjson?], by_person: (.job == ""), memory: .last[0].memory};
+
+arguments + add
 | . as $in | .hosts = [(.hosts // .published)[] | complete_host($in)]
 | if .question == "plan" and .parts == "service" then drop_hosts_without_service else . end
 | .order = sort_order
