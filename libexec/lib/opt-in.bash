@@ -33,7 +33,7 @@ has_been_node() {
 
 # begin_first_bootstrap: before the first change of this host.
 begin_first_bootstrap() {
-    is_first_bootstrap || ! has_been_node || return 0
+    if ! is_first_bootstrap && has_been_node; then return; fi
     if ${option[no_settings]}; then
         note_trust out
     elif ! is_first_bootstrap; then
@@ -53,10 +53,8 @@ note_ca() {
 # opt_in_by IS_SEED TOKEN: the work of the step opt_in. Root pins the CA before the node starts.
 opt_in_by() {
     local noted proof=() status=0
-    if ((${#dry[@]})); then
-        outcome=planned
-        ! has_been_node && ! ${option[no_settings]} || outcome=skipped
-        [[ $outcome == skipped ]] || changed=true
+    if is_dry_run; then
+        if has_been_node || ${option[no_settings]}; then outcome=skipped; else outcome=planned changed=true; fi
         return
     fi
     if ! is_first_bootstrap; then
