@@ -1,4 +1,5 @@
-# Runs the default stages of scripts/test for a push and a pull request, and every stage at night and on request.
+# Runs `scripts/test ci` for a push and a pull request. At night and on request, it runs the release check, and each stage of
+# `scripts/test night` on a runner of its own.
 name: ci
 
 on:
@@ -16,47 +17,40 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  first:
-    name: quick and lint
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
     outputs:
-      stages: ${{ steps.remaining.outputs.stages }}
+      runs: ${{ steps.list.outputs.runs }}
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0, persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
-        with: {init-shell: none, post-cleanup: none}
-      - run: .github/test-in-debian quick lint
-      - name: List the remaining stages
-        id: remaining
+        with: {persist-credentials: false}
+      - name: List the runs
+        id: list
         shell: bash
-        env:
-          STAGES: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'default' || 'full' }}
         run: |
-          wanted=$(scripts/test --list "$STAGES")
-          stages=$(grep -vxFf <(scripts/test --list setup quick lint) <<<"$wanted" | jq -Rnc '[inputs]')
-          echo "stages=$stages" >>"$GITHUB_OUTPUT"
-      - if: failure()
-        uses: actions/upload-artifact@v4
-        with: {name: first, path: logs.tar.gz}
+          runs='[{"tier": "ci"}]'
+          if [[ $GITHUB_EVENT_NAME == schedule || $GITHUB_EVENT_NAME == workflow_dispatch ]]; then
+            runs=$(scripts/test --list night | grep -v '^setup\|^build$' | jq -Rnc '[{tier: "release"}, {tier: "night", stage: inputs}]')
+          fi
+          echo "runs=$runs" >>"$GITHUB_OUTPUT"
 
-  stage:
-    name: ${{ matrix.stage }}
-    needs: first
+  test:
+    name: ${{ matrix.tier }} ${{ matrix.stage }}
+    needs: plan
     runs-on: ubuntu-24.04
     strategy:
       fail-fast: false
       matrix:
-        stage: ${{ fromJSON(needs.first.outputs.stages) }}
+        include: ${{ fromJSON(needs.plan.outputs.runs) }}
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false} # tests build earlier releases from the history
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none, post-cleanup: none}
-      - run: .github/test-in-debian build "$STAGE"
+      - run: .github/test-in-debian "$TIER" ${STAGE:+"$STAGE"}
         env:
+          TIER: ${{ matrix.tier }}
           STAGE: ${{ matrix.stage }}
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: {name: "${{ matrix.stage }}", path: logs.tar.gz}
+        with: {name: "${{ matrix.tier }}-${{ matrix.stage }}", path: logs.tar.gz}

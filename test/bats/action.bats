@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # cx-health test-action: each way to tell somebody, against a receiver of ours.
 # shellcheck disable=SC2153 # receiver.bash sets RECEIVED
+# bats file_tags=default
 
 load common
 load fake

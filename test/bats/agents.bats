@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-agents against a stand-in for a node.
+# bats file_tags=default
 
 load common
 load fake

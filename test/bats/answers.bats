@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What a node or a step answers is data: a field of the wrong type is an error of that node. lying-node.bats has the procedures.
 # shellcheck disable=SC2016,SC2154 # shell text that must not be run; bats sets stderr
+# bats file_tags=default
 
 load common
 load fake

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # scripts/apt-repository, read over HTTP by real apt in a root directory of its own. test/hosts/release.bats has `make release`.
 # shellcheck disable=SC2154 # bats sets stderr; make_apt_root sets apt
+# bats file_tags=long
 
 load common
 load apt

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup create: a success has saved what was meant, where it was meant, and can be read.
+# bats file_tags=default
 
 load common
 load backup-host

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Everyday use of backups: look into them, choose one in the same way everywhere, leave things out, save stdin.
 # shellcheck disable=SC2016 # scripts for inner shells
+# bats file_tags=default
 
 load common
 load backup

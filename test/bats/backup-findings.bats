@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The host's record of findings: what gets into it, and what ends each finding.
+# bats file_tags=default
 
 load common
 

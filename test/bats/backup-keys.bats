@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup keygen and kit: no key is handed out that does not fit the backups.
+# bats file_tags=default
 
 load common
 load backup-host

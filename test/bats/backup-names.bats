@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup on a host that has more than one thing to back up.
+# bats file_tags=default
 
 load common
 load backup-age

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Properties of backups on random trees, beside crashes and beside each other. test/backup_properties.py says what each one is.
 # A failure prints the command, with its seed, that repeats it.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup prune: it removes what the rules say, and nothing that it can't judge.
+# bats file_tags=default
 
 load common
 load backup-age

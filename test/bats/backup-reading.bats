@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What a backup reads: changes and a share each night, no holes, and never a byte that the file did not have.
+# bats file_tags=default
 
 load common
 load backup

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Root's backups of a node that has a user of its own. Here that is nobody.
 # shellcheck disable=SC2154 # backup.bash sets node, repo and identity
+# bats file_tags=default
 
 load common
 load backup

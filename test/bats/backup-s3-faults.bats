@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup with S3 storage that fails: test/s3-mock.py.
+# bats file_tags=default
 
 load common
 load backup-host

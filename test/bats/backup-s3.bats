@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup and cx-restore with S3-compatible storage: Ceph's radosgw, which checks signatures and payloads.
+# bats file_tags=long
 
 load common
 load backup
@@ -271,7 +272,6 @@ teardown() {
     assert_error usage
 }
 
-# bats test_tags=long
 @test "s3: as_of finds the right version beyond the first page of a listing" {
     make_node
     local before

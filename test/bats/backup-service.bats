@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The backup of an application: the order of its steps, `after`, its own frequency, and what it needs. test/journeys has `stop`.
+# bats file_tags=default
 
 load common
 load backup-age

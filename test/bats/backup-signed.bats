@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Only what is signed decides: the copies of a manifest, wrong clocks, and the end of a loss.
+# bats file_tags=default
 
 load common
 load backup-host

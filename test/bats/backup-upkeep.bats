@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The daily upkeep of backups, and what the hourly runs do without it.
+# bats file_tags=default
 
 load common
 load backup-age

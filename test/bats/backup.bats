@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup: keys, backups, what they hold, how long they stay.
+# bats file_tags=default
 
 load common
 load backup-age

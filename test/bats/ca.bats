@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-ca from the outside: what it prints, what it writes, what openssl says of it.
+# bats file_tags=default
 
 bats_require_minimum_version 1.5.0
 

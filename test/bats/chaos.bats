@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # chaos: one short run of test/chaos, with a local-cluster of its own. The long ones: scripts/test chaos.
+# bats file_tags=long
 
 load common
 

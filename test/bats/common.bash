@@ -27,31 +27,22 @@ unset CX_CONFIG CX_NODE
 # A test that is not about watchers has none beside it.
 export CX_CLUSTER_WATCH=no
 
-# The tests' own lines use the jq that starts quickly (see scripts/test). What they test has this host's, as users do,
-# except in the files for which scripts/test sets $CX_TEST_QUICK_JQ.
-if [[ -x $CX_ROOT/build/quick/bin/jq ]]; then
-    [[ -z ${CX_TEST_QUICK_JQ-} ]] || PATH=$CX_ROOT/build/quick/bin:$PATH
-    jq() {
-        "$CX_ROOT/build/quick/bin/jq" "$@"
-    }
-else
-    # With -e and no input, the jq of Debian 12 succeeds, and later ones fail. An assertion must not pass on no answer.
-    jq() {
-        local word printed status has_e=false
-        for word; do
-            [[ $word != -*([a-z])e*([a-z]) ]] || has_e=true
-        done
-        if ! $has_e; then
-            command jq "$@"
-            return
-        fi
-        printed=$(command jq "$@" && echo .0 || echo ".$?")
-        status=${printed##*.} printed=${printed%.*}
-        printf %s "$printed"
-        [[ -n $printed || $status != 0 ]] || status=4
-        return "$status"
-    }
-fi
+# With -e and no input, the jq of Debian 12 succeeds, and later ones fail. An assertion must not pass on no answer.
+jq() {
+    local word printed status has_e=false
+    for word; do
+        [[ $word != -*([a-z])e*([a-z]) ]] || has_e=true
+    done
+    if ! $has_e; then
+        command jq "$@"
+        return
+    fi
+    printed=$(command jq "$@" && echo .0 || echo ".$?")
+    status=${printed##*.} printed=${printed%.*}
+    printf %s "$printed"
+    [[ -n $printed || $status != 0 ]] || status=4
+    return "$status"
+}
 
 # share_programs FOLDER: for tests that act as another user. If others can't enter the checkout, the programs are copied to
 # FOLDER, once, and run from there.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-config merge, on which `caxton edit --merge` and `caxton setup` rest.
+# bats file_tags=default
 
 load common
 

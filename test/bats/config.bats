@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-config: the configuration and the policies as people write them, right and wrong.
+# bats file_tags=default
 
 load common
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The recipe of doc/dashboard.md: a real watcher, nginx and Chromium, and a stand-in for the node.
 # shellcheck disable=SC2016 # jq's variables, and code for another shell
+# bats file_tags=long
 
 load common
 load fake

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The dashboard of cx-health watch, as a browser shows it: a real cluster, a headless Chromium.
+# bats file_tags=long
 
 load common
 load browser

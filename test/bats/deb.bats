@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What is installed: the Debian package, unpacked and looked at, and what is made from `--describe`. That it
 # installs in a fresh Debian is a stage of its own: scripts/test package.
+# bats file_tags=long
 
 load common
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A job runs once, and its data stays as it is: stops by cx, answers that can't be read, numbers, long lists.
 # With CX_TEST_STORE=postgresql the same holds for the shared store.
+# bats file_tags=default
 
 load common
 load real

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The tour that a newcomer takes first: README.md begins with it.
 # shellcheck disable=SC2016 # scripts for another user
+# bats file_tags=long
 
 load common
 
@@ -66,7 +67,6 @@ leaves_all_well() {
     run ! curl -fsS --max-time 10 "$shop"
 }
 
-# bats test_tags=long
 @test "demo --quick kills no node; run again, it begins with a new cluster" {
     local ca
     run demo --quick
@@ -88,7 +88,6 @@ leaves_all_well() {
     local-cluster status | jq -e '.nodes[0].node.state == "running"'
 }
 
-# bats test_tags=long
 @test "Ctrl-C at any step leaves no process behind" {
     local words pid
     for words in "1. Start" "caxton backup create" "rm -r shop"; do
@@ -156,7 +155,6 @@ installed_cluster_runs() {
     assert_json .reply 7
 }
 
-# bats test_tags=long
 @test "installed from a git URL into a user's prefix, the demo's cluster runs without the checkout" {
     clone_sources
     # What this checkout has compiled spares the compiler. All of it gets one time, later than that of the sources.
@@ -167,7 +165,6 @@ installed_cluster_runs() {
     installed_cluster_runs
 }
 
-# bats test_tags=long
 @test "cloned, compiled and installed by a user, the demo's cluster runs without the checkout" {
     clone_sources
     installed_cluster_runs

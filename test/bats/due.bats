@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Due times: delayed messages, pauses between attempts, "later" and "failed", cancelling.
 # shellcheck disable=SC2016 # the agents' scripts
+# bats file_tags=default
 
 load common
 load real

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What somebody meets who installed the package today: why a daemon does not start, and which command helps on this host.
+# bats file_tags=default
 
 load common
 load fake

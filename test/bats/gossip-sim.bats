@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-gossip sim: what it reports follows from the faults, and from nothing but its options.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-gossip: agents find each other, notice who fails, and withstand what strangers send.
+# bats file_tags=default
 
 load common
 load gossip

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The commands that hints and remarks name.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What the checks say of a real host whose files or daemons are not as they should be.
+# bats file_tags=default
 
 load common
 

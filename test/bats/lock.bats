@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # cx-lock: leases of a cluster of three real nodes, which die, hang and come back. The cluster is the
 # file's; each test has names of its own and leaves all nodes running.
+# bats file_tags=default
 
 load common
 

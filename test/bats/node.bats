@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-node run: agents, messages, the API's door. One node, without a gossip agent.
+# bats file_tags=default
 
 load common
 load fake
@@ -768,6 +769,7 @@ END
     diff "$BATS_TEST_TMPDIR/documented" "$BATS_TEST_TMPDIR/served"
 }
 
+# bats test_tags=ci
 @test "under valgrind: no error and no leak in a node's whole life" {
     [[ $CX_BUILD != *-* ]] || skip "valgrind and sanitizers exclude each other"
     need valgrind

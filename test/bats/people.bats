@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The ends of the certificates of people and other machines.
+# bats file_tags=default
 
 bats_require_minimum_version 1.5.0
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A host's own policy adds to the installed one: nothing is switched off unless the file says so.
+# bats file_tags=default
 
 load common
 

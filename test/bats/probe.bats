@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What the checks http, tcp, dns and exec say of pages, names and commands.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-queue against a stand-in for a node: hostile, busy, dying.
+# bats file_tags=default
 
 load common
 load fake

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A running watcher and its receivers: changed policies and secrets, the test command, reminders.
+# bats file_tags=default
 
 load common
 load fake

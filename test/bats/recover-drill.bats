@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The drill of a host: the node and its services, `verify`, the note, when the timer drills, and what root keeps to itself.
 # shellcheck disable=SC2016,SC2030,SC2031 # scripts for inner shells; each test is a subshell of its own
+# bats file_tags=default
 
 load common
 load backup

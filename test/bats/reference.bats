@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The reference pages of doc say what the programs do. scripts/reference writes them.
+# bats file_tags=default
 
 load common
 load fake

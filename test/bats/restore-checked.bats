@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Every file that comes back is compared with its SHA-256, and a path costs only what leads to it.
+# bats file_tags=default
 
 load common
 load backup

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Damage in the storage costs a restore only the files in it, and never a file that is still there.
+# bats file_tags=default
 
 load common
 load backup

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # cx-restore among files that are not the node's: directories in use, single files, several names, SQLite, descriptions.
 # shellcheck disable=SC2016 # scripts for inner shells
+# bats file_tags=default
 
 load common
 load backup

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Backups that no cx would write, signed with the host's key, in both formats: test/write-backup.py.
+# bats file_tags=default
 
 load common
 load backup

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A service's dumps: the order of a restore, their load in a drill, and the kit that opens older ones.
 # shellcheck disable=SC2016 # scripts for inner shells
+# bats file_tags=default
 
 load common
 

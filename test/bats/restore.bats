@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-restore: into a folder, in place, in part; drills; what must not be restored.
+# bats file_tags=default
 
 load common
 load backup

@@ -6,7 +6,7 @@ load common
 
 setup() {
     cd "$BATS_TEST_TMPDIR" || return
-    mkdir -p tree/test/{bats,journeys,compat}
+    mkdir -p tree/test/{bats,journeys,compat,services}
     (cd "$CX_ROOT" && cp --parents .gitignore scripts/{test,sources} test/bats/{common,runner}.bash "$BATS_TEST_TMPDIR/tree")
     cd tree || return
     echo 'all:' >Makefile
@@ -88,12 +88,12 @@ ok 2 second # skip needs a lighthouse"
 }
 
 @test "scripts/test runs a file that is named like a stage when it is given with its ending" {
-    write_tests journeys/services '# bats test_tags=long' '@test "wanted" { true; }'
-    write_tests journeys/other '# bats test_tags=long' '@test "not wanted" { false; }'
+    write_tests journeys/services '@test "wanted" { true; }'
+    write_tests journeys/other '@test "not wanted" { false; }'
 
-    run -0 apart scripts/test long services.bats
+    run -0 apart scripts/test journeys services.bats
 
-    assert_line --regexp '^long +1 passed +0 failed'
+    assert_line --regexp '^journeys +1 passed +0 failed'
     refute_line --regexp '^services '
 }
 
@@ -143,17 +143,55 @@ ok 2 second # skip needs a lighthouse"
         "helper:2 caller:4 each:4 helper:2 once:5"
 }
 
-@test "a default run ends by naming the stages that it has left out, and how to run them" {
-    local left_out
-    install /dev/stdin scripts/setup <<<'#!/bin/sh'
+# make_other_stages_pass: so a whole tier can run.
+make_other_stages_pass() {
+    local program
+    for program in scripts/setup build/{ruff/bin/ruff,actionlint/bin/actionlint} test/chaos/chaos; do
+        install -D /dev/stdin "$program" <<<'#!/bin/sh'
+    done
+    install -D /dev/stdin test/life/journey <<<$'#!/bin/sh\necho no machines'
     echo 'all layers lint style fuzz:' >Makefile
-    left_out=$(grep -vxFf <(scripts/test --list) <(scripts/test --list full) | xargs)
+}
 
-    run -0 apart scripts/test
+# assert_runs "TEST…" WORD…: scripts/test with these WORDs runs just those tests.
+assert_runs() {
+    : >../ran
+    run -0 apart scripts/test "${@:2}"
+    assert_equal "$(sort ../ran | xargs)" "$1"
+}
 
-    [[ $left_out == *" long "* ]]
-    assert_line "These stages did not run: $left_out"
-    assert_line --partial "scripts/test full"
+# noting NAME: prints a test that notes its run.
+noting() {
+    echo "@test \"$1\" { echo $1 >>../ran; }"
+}
+
+@test "the last tier that a test's tags name decides where it runs, and a tier prints its time beside its budget" {
+    make_other_stages_pass
+    write_tests bats/cheap '# bats file_tags=default' "$(noting a)" '# bats test_tags=ci' "$(noting b)" '# bats test_tags=long' "$(noting d)"
+    write_tests services/untagged "$(noting c)" '# bats test_tags=long,night' "$(noting e)"
+
+    assert_runs "a"
+    assert_line --regexp '^Took [0-9]+:[0-9]{2} minutes .* of CPU time. The budget: 10 minutes'
+    assert_runs "a b c" ci
+    assert_runs "a b c d" release tools
+    assert_runs "e" night tools
+    assert_runs "a b d" bats cheap
+}
+
+@test "a release check goes on where it has stopped, unless the product has changed" {
+    make_other_stages_pass
+    write_tests bats/early "$(noting early)"
+    write_tests journeys/late '@test "late" { false; }'
+    run -1 apart scripts/test release
+    echo 'int changed;' >product.c
+    run -1 apart scripts/test release
+    assert_equal "$(xargs <../ran)" "early early"
+
+    write_tests journeys/late "$(noting late)"
+    assert_runs "late" release
+
+    assert_line --regexp '^tools +1 passed +0 failed'
+    [[ ! -e build/passed ]]
 }
 
 @test "jq -e fails on no input, with every version of jq, and is otherwise unchanged" {

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What the watchers make of runs: the checks of jobs and of the patching, their alerts, and the dashboard. Three real nodes.
+# bats file_tags=long
 
 load common
 load browser
@@ -103,7 +104,6 @@ page_lists() {
     assert_json '[.runs[] | "\(.kind) \(.status) \(.summary != null)"] | sort' '["backup failed true","backup ok false","drill failed true"]'
 }
 
-# bats test_tags=long
 @test "a job pages when its only host is dead, also by watchers that were restarted since" {
     local number
     describe_job "{schedule: '* * * * *', run: [/bin/true]}"

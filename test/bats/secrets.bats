@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Files with a secret, in the tools beside the alerts' actions: blanks and a byte order mark don't count.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Each "can't" of doc/security.md has a test, and test/security-claims.txt says which.
+# bats file_tags=default
 
 load common
 

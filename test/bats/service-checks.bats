@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The checks of a service: time-outs, trying them through the daemon, jobs that never ran.
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The role owner, the CA's countersignature, and what root pins when a host opts in.
+# bats file_tags=default
 
 bats_require_minimum_version 1.5.0
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # How the tools read the cluster's settings. Most tests lay out DATA_DIR-settings as the follower does.
+# bats file_tags=default
 
 load common
 load backup-host

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The watchers and the cluster's settings, on three real nodes: a version is in force without a reload, no alert goes to an
 # old receiver, and the checks name a host that differs. Each test has a receiver of its own, and leaves all nodes running.
+# bats file_tags=long
 
 load common
 load fake
@@ -148,7 +149,6 @@ return_without_follower() {
     refute_line --regexp '^/(old|first|second) firing configuration_bad'
 }
 
-# bats test_tags=long
 @test "a dead follower delays the alerts of its host once, and other hosts report it to the newest receiver" {
     local holds
     return_without_follower
@@ -164,7 +164,6 @@ return_without_follower() {
     wait_until 30 has_notice '/third resolved settings_not_in_force node-3'
 }
 
-# bats test_tags=long
 @test "a member that announces a version which does not exist can't silence alerts" {
     apply
     is_disturbed=true
@@ -194,7 +193,6 @@ return_without_follower() {
     wait_until 20 has_notice '/old resolved settings_not_in_force local'
 }
 
-# bats test_tags=long
 @test "both kinds of status name the check that a local description drops on another host" {
     printf 'hosts: [node-2]\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
     run_checks_on 2
@@ -212,7 +210,6 @@ return_without_follower() {
     [[ $(tr -s ' \r\n' ' ' <<<"$output") == *"Note node-2: "*"drops the check up"* ]]
 }
 
-# bats test_tags=long
 @test "settings fails for a host that lacks a service, could not apply a version, or has not opted in" {
     local settings=$CX_CLUSTER_DIR/node-3/data-settings
     printf 'checks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml
@@ -238,7 +235,6 @@ return_without_follower() {
     wait_until 20 check_is settings node-3 ok
 }
 
-# bats test_tags=long
 @test "the alert about a service ends when the settings remove it while its host is down" {
     run_checks_on 3
     broken_service wiki '[node-3]'
@@ -251,7 +247,6 @@ return_without_follower() {
     wait_until 30 has_notice '/old resolved service_down wiki'
 }
 
-# bats test_tags=long
 @test "a service that moves to another host raises no alert" {
     run_checks_on 2 3
     printf 'hosts: [node-2]\nuser: %s\nchecks: {up: {exec: [/bin/ls, %s], interval: 1s}}\n' "$(id -un)" "$PWD/runs" >team/services/mail.yaml
@@ -268,7 +263,6 @@ return_without_follower() {
     assert_equal "$(received '[.[].body.alerts[] | select(.subject == "mail").message | contains("node-2")]')" '[false]'
 }
 
-# bats test_tags=long
 @test "ca_reachable warns when the CA has stopped, until it is back" {
     local url
     url=https://$(free_loopback):$(free_port)
@@ -287,7 +281,6 @@ return_without_follower() {
     serve_ca
 }
 
-# bats test_tags=long
 @test "cx-backup run fetches the newest policy first, and goes on without a follower" {
     is_disturbed=true
     on 3 cx-backup keygen >/dev/null
@@ -307,7 +300,6 @@ return_without_follower() {
     [[ $stderr == *"may lack the newest settings"* ]]
 }
 
-# bats test_tags=long
 @test "timed maintenance fetches the newest settings first, and goes on without a follower" {
     is_disturbed=true
     echo 'maintenance: {daily: [rotate_logs]}' >team/policies/maintenance.yaml
@@ -323,7 +315,6 @@ return_without_follower() {
     [[ $stderr != *"may lack the newest settings"* ]]
 }
 
-# bats test_tags=long
 @test "the dashboard shows overrides, a host that differs, and a hosts: that fits no node" {
     local text
     printf 'hosts: {tag: role=none}\nchecks: {up: {exec: [/bin/true]}}\n' >team/services/blog.yaml

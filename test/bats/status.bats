@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What `caxton status` shows a person at a terminal. Three real nodes; the tests build on each other.
+# bats file_tags=default
 
 load common
 

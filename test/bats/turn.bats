@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The decision about a host's turn, libexec/lib/jq/turn.jq, as tables. Each row changes a scene with three healthy hosts.
 # shellcheck disable=SC2016 # programs for jq
+# bats file_tags=default
 
 load common
 

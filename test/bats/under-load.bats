@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # One cluster goes through a join, a drain, a restore and an upgrade, while 100 messages a second flow.
+# bats file_tags=long
 
 load common
 load load

@@ -2,6 +2,7 @@
 # rolling-upgrade over three real nodes, each with releases of its own, while 200 messages a second flow: what it
 # does to them is read from the queues and from the ledger of the agents.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell of its own
+# bats file_tags=long
 
 load common
 load load
@@ -127,7 +128,6 @@ states() {
 }
 
 # The next one has it with interruptions, under-load.bats without.
-# bats test_tags=long
 @test "upgrade: three nodes under 200 messages a second: none fails, none is lost, none is done twice" {
     releases new
     begin_load
@@ -164,7 +164,6 @@ read_lines() {
     done
 }
 
-# bats test_tags=long
 @test "upgrade: killed with -9 at ten random moments it resumes and finishes; nothing fails, nothing is lost" {
     local number pid records command=(rolling-upgrade --to "$NEW" "${quick[@]}")
     mkfifo "$BATS_TEST_TMPDIR/records"
@@ -253,7 +252,6 @@ everything() {
     [[ $stderr == *registry.db* ]]
 }
 
-# bats test_tags=long
 @test "upgrade: a rollback to a version that can't read the migrated data is refused before a node is drained" {
     local path
     releases new

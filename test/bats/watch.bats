@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-health watch against a stand-in for a node, and a receiver of ours.
+# bats file_tags=default
 
 load common
 load fake

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The body of a webhook, and the recipes of doc/receivers.md against strict mocks of their services.
+# bats file_tags=default
 
 load common
 load fake

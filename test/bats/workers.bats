@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Several workers share the queue of one agent.
 # shellcheck disable=SC2016 # the agent's script
+# bats file_tags=default
 
 load common
 load real

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A repository that 0.2.0 has begun in format 1 goes on in format 2. The old cx-backup is built from the history of git, once.
+# bats file_tags=long
 
 load compat
 load ../bats/backup-host

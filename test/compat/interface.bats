@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A program that was written for an earlier release keeps working: what `interface` has found in that release is still there.
+# bats file_tags=default
 
 load compat
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Rolling changes that the scripts and programs of 0.3.0 have begun. They are built from the history of git, once.
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+# bats file_tags=long
 
 load compat
 
@@ -82,7 +83,6 @@ assert_serving() { # VERSION RUN_STATUSES
     assert_equal "$(<node-1/installs)" 2.0
 }
 
-# bats test_tags=long
 @test "journals: an upgrade that 0.3.0 has left half done is rolled back, and 0.3.0 reads that" {
     leave_half_done
 
@@ -97,7 +97,6 @@ has_places() {
     cx-lock list | jq -e --argjson count "$1" '[.leases[] | select(.held and (.name | startswith("cx-waiting.")))] | length == $count'
 }
 
-# bats test_tags=long
 @test "journals: changes of 0.3.0 and of today wait in one queue" {
     local pid pids=()
     touch node-1/hold

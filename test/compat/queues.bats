@@ -2,6 +2,7 @@
 # The embedded queues of 0.2.0, which has no due times: its queues.db, and its nodes and clients beside today's. Its programs are
 # built from the history of git, once.
 # shellcheck disable=SC2016,SC2154 # scripts for agents; bats sets stderr
+# bats file_tags=long
 
 load compat
 load ../bats/fake
@@ -159,7 +160,6 @@ check_migration() {
     echo "${found%% *}" >>versions
 }
 
-# bats test_tags=long
 @test "queues: a node that is killed at any step of the migration loses nothing" {
     make_old_queues
     CRASH_CALLS='fsync fdatasync' crash_at_every_step lay_out_old_queues migrate check_migration
@@ -253,7 +253,6 @@ assert_on_time() {
     [[ $times =~ ^[0-9]+$ ]] && ((times >= $2 * 1000000))
 }
 
-# bats test_tags=long
 @test "queues: delayed messages of an agent that moves to a node of 0.2.0 and back come when they are due" {
     local due
     up new old

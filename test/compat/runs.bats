@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Runs and jobs while a cluster is upgraded from 0.3.0, whose runs have no author. Its programs are built from the history of git, once.
 # shellcheck disable=SC2016,SC2154 # the job's script; bats sets stderr
+# bats file_tags=long
 
 load compat
 

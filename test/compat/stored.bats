@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What an earlier release has stored opens, whole: today's programs answer the questions of questions.bash as its own did.
+# bats file_tags=default
 
 load compat
 load questions
@@ -45,10 +46,12 @@ assert_same_answers() {
     assert_same_answers backups
 }
 
+# bats test_tags=ci
 @test "stored: a cluster comes back with its members, agents, messages, leases, alerts and routes, and a token and a procedure go on" {
     assert_same_answers cluster
 }
 
+# bats test_tags=ci
 @test "stored: the messages in PostgreSQL are there, and their queue goes on" {
     assert_same_answers store
 }

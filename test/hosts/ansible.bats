@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # share/ansible with its rarer variables: no sudo, no systemd, cron, and other directories. The three "hosts" are on this machine: a
-# folder and an address each. Runs by name (scripts/test package ansible). test/journeys/ansible.bats tests the defaults.
+# folder and an address each. Runs at night, or by `scripts/test package ansible`. test/journeys/ansible.bats tests the defaults.
+# bats file_tags=night
 
 load ../bats/common
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
-# What a new user does on three empty Debian machines: the blocks of doc/install.md and backups.md, as they stand. Runs only by name
-# (scripts/test package hosts), as root, and needs a Debian mirror. $CX_DEBIAN: bookworm, or trixie (the default).
+# What a new user does on three empty Debian machines: the blocks of doc/install.md and backups.md, as they stand. Runs at night, or by
+# `scripts/test package hosts`, as root, and needs a Debian mirror. $CX_DEBIAN: bookworm, or trixie (the default).
+# bats file_tags=night
 
 load ../bats/common
 load machines

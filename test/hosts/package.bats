@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# The Debian package in a fresh Debian: debootstrap and chroot, with what it depends on and nothing more. Runs only by
-# name (scripts/test package), as root, and needs a Debian mirror ($CX_DEBIAN_MIRROR). $CX_DEBIAN names another release than bookworm.
+# The Debian package in a fresh Debian: debootstrap and chroot, with what it depends on and nothing more. Runs in the
+# stage package, as root, and needs a Debian mirror ($CX_DEBIAN_MIRROR). $CX_DEBIAN names another release than bookworm.
 
 load ../bats/common
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# `make release` of what is committed, read by the apt of each Debian. Runs only by name (scripts/test package release), as root, and
+# `make release` of what is committed, read by the apt of each Debian. Runs in the stage package, as root, and
 # needs a Debian mirror. It compiles cx four times; $DEBIANS and $ARCHITECTURES choose fewer.
 
 load ../bats/common

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # The later days of doc/ansible.md, with the shipped inventory: a cluster that the roles and the package of 0.2.0 have made is taken
 # over, changed, and given wrong inventories.
-# bats file_tags=long
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
+# bats file_tags=night
 
 load ansible
 

@@ -2,6 +2,7 @@
 # doc/backups.md and the shipped descriptions: data is written, saved by the timers' own units,
 # destroyed and restored, and read again without cx.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077
@@ -78,7 +79,6 @@ AGENT
     assert_daemons_can_save
 }
 
-# bats test_tags=long
 @test "backups: the daemons can save after the runbook data-corruption, and after a restore of a stopped node" {
     on node-1 bash -c 'systemctl stop cx-node && echo garbage >/var/lib/caxton/registry.db'
     as_user node-1 'sudo caxton runbook data-corruption node-1 --identity /etc/caxton/backup/identity.txt --yes'
@@ -224,7 +224,6 @@ findings_are() {
     as_user node-1 'sudo cx-backup status --all-names'
 }
 
-# bats test_tags=long
 @test "backups: a timer that has failed at an emptied storage makes a backup once the loss is confirmed" {
     on node-1 bash -c 'rm -r /srv/backups/*/node-1/v2/backups/*'
     run ! on node-1 systemctl start cx-backup.service
@@ -236,7 +235,6 @@ findings_are() {
     run_timer cx-backup-services
 }
 
-# bats test_tags=long
 @test "backups: the runbook runs a timer again that has failed while the storage was away" {
     on node-1 mount -t tmpfs empty /srv/backups
     run ! on node-1 systemctl start cx-backup.service
@@ -270,7 +268,6 @@ findings_are() {
     assert_equal "$(head -n 1 "$BATS_TEST_TMPDIR/segment")" age-encryption.org/v1
 }
 
-# bats test_tags=long
 @test "backups: Redis with an append-only file has what it had" {
     on node-1 bash -c "sed -i '/^requirepass/d; s/^appendonly no/appendonly yes/' /etc/redis/redis.conf && systemctl restart redis-server"
     redis set basket full

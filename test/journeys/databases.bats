@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # doc/databases.md: a host of Debian 12 with two servers of PostgreSQL 15 and MariaDB is lost, and comes back on Debian 13.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 
@@ -29,7 +30,6 @@ assert_data_is_back() {
     assert_equal "$(on node-2 mariadb -N -u blog -psecret blog -e 'SELECT count_posts(), @@max_connections' | xargs)" '300 77'
 }
 
-# bats test_tags=long
 @test "databases: each server is checked, saved and drilled; one that is down fails check and backup" {
     on node-1 bash -e <<'END'
 localedef -i en_US -f UTF-8 en_US.UTF-8
@@ -70,7 +70,6 @@ END
     assert_json '[.ok, [.backups[].name], [.backups[].not_loaded[]?]]' '[true,[null,"mariadb","postgresql"],[]]'
 }
 
-# bats test_tags=long
 @test "databases: a host of Debian 12 comes back on Debian 13, with every server and its settings" {
     BASE_DISK=$("$CX_ROOT/test/journeys/base-disk" trixie) new_machines node-2
     on node-1 tar -c srv/backups home/ops/{recovery-kit.age,passphrase} | on node-2 tar -x
@@ -92,7 +91,6 @@ END
     assert_equal "$(check_of node-2 postgresql) $(check_of node-2 mariadb)" 'ok ok'
 }
 
-# bats test_tags=long
 @test "databases: they are there after a reboot, and come back from the new host's backup when their data is destroyed" {
     power_off node-2
     power_on node-2
@@ -108,7 +106,6 @@ END
     assert_data_is_back
 }
 
-# bats test_tags=long
 @test "databases: a dump of pg_dumpall loads on the newer system, and the server that it lacks does not come back empty" {
     on node-2 bash -ec 'systemctl stop "postgresql@*"; rm -r /etc/postgresql/* /var/lib/postgresql/17/books'
     on node-2 tar -x --no-same-owner < <(tar -C "$MACHINES/node-1/" -c etc/postgresql/15)

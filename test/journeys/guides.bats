@@ -2,7 +2,6 @@
 # All guides of doc/README.md, typed in its order on the tutorial's cluster. The last tests find their work still in force.
 # node-4 is HAProxy, node-5 joins and leaves, node-8 is a spare, and node-9 the SFTP server.
 # shellcheck disable=SC2016,SC2034,SC2154 # scripts for the machines; variables of guides.bash and of bats
-# bats file_tags=long
 
 load ansible
 load balancer

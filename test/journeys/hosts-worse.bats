@@ -2,6 +2,7 @@
 # doc/reference/changes.md: the host's own checks stop a change only when they get worse. node-1 has an old failed unit and
 # a full disk.
 # shellcheck disable=SC2154 # bats sets stderr
+# bats file_tags=night
 
 load journey
 
@@ -20,7 +21,6 @@ last_turn_is() { # STATUS
     on node-1 cx-runs list --kind patch | jq -e --arg status "$1" '.runs[0] | debug | .status == $status'
 }
 
-# bats test_tags=long
 @test "rolling: a change passes the full disk and the old failed unit, and stops at a unit that it breaks" {
     as_user node-1 'sudo caxton rolling-run --yes -- true' >&2
 
@@ -32,7 +32,6 @@ last_turn_is() { # STATUS
     on node-2 systemctl reset-failed broken
 }
 
-# bats test_tags=long
 @test "patching: a unit that fails since the reboot fails the turn; one that had failed before, and a full disk, do not" {
     on node-1 bash -ec 'systemctl enable --quiet new; touch /run/reboot-required'
 

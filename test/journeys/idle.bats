@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # doc/hosts.md: the defaults are quiet on healthy hosts.
+# bats file_tags=night
 
 load journey
 
@@ -24,7 +25,6 @@ stay_quiet_until() {
     done
 }
 
-# bats test_tags=long
 @test "idle: three hosts send nothing for 30 minutes, a reboot in maintenance included" {
     local before
     SECONDS=0 before=$(<"$MACHINES/node-2.pid")

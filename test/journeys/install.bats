@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # doc/install.md and doc/upgrading.md on two machines: install, upgrade, remove, install again, purge. upgrade.bats has the real package of a release.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077

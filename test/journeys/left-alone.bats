@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # "When a certificate ends" and "A new address" of doc/reference/access.md.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 
@@ -107,7 +108,6 @@ follow_first_advice() {
     on node-1 systemctl enable --now cx-renew.timer
 }
 
-# bats test_tags=long
 @test "a member that listens at its old address moves, then the CA's host, then both" {
     local old
     old=$(on node-1 cx-config get advertise_addr --raw) old=${old%:*}

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # doc/patching.md: three hosts serve a shop behind HAProxy, and take their updates from a repository outside.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+# bats file_tags=long
 
 load journey
 load balancer
@@ -76,7 +77,7 @@ teardown() {
     wait_until 60 status_says "node-1, node-2.* node-3: held: held"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "patching: an update that breaks the service reaches one host, and an alert says so; after a fix all go on" {
     local broken name
     publish shop-base 3 false
@@ -102,7 +103,7 @@ teardown() {
     assert_no_request_failed 8001
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "patching: a window that is missed raises an alert, and no turn begins after its end" {
     publish shop-base 5 true 'rm -f /srv/shop/index.html; chmod 0 /srv/shop'
     as_user node-3 'sudo caxton service drain shop'
@@ -117,7 +118,7 @@ teardown() {
     [[ $(versions shop-base) != *5* ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "patching: the failure of a host that is gone is dismissed on another one" {
     run -1 as_user node-3 'sudo caxton maintenance patch --now'
     power_off node-3

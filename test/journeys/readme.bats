@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the README promises, on three empty machines, with its commands and those of the guides. The stage long runs this file again on Debian 12.
+# What the README promises, on three empty machines, with its commands and those of the guides. The stage older runs this file again on Debian 12.
 # shellcheck disable=SC2016 # scripts for the machines
 
 load journey

@@ -4,6 +4,7 @@
 #
 # $CX_RECOVER_MB: this much random data lies on node-1 and node-2 (default 1). Each recovery prints how long it took.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077
@@ -327,7 +328,6 @@ before_loss() {
     assert_works node-1
 }
 
-# bats test_tags=long
 @test "recover: one command replaces an ordinary host" {
     before_loss node-2
     lose node-2
@@ -338,7 +338,6 @@ before_loss() {
     assert_works node-2
 }
 
-# bats test_tags=long
 @test "recover: all hosts are lost just after a revocation, and one command each brings them back" {
     employ mallory
     before_loss node-{1,2,3}
@@ -353,7 +352,6 @@ before_loss() {
     assert_works node-{1,2,3}
 }
 
-# bats test_tags=long
 @test "recover: the revoked stay refused when the CA's directory is put back from an old copy, and after a reboot" {
     local machine
     machine=$(machine_of node-1)
@@ -379,7 +377,6 @@ is_down_for_its_data() {
         jq -e 'any(.alerts[]; .name == "node_down" and .subject == "node-3" and .state == "firing" and (.message | contains("being recovered")))'
 }
 
-# bats test_tags=long
 @test "recover: a host that lacks a user stays down and idle through a reboot, and then its own unit starts at boot" {
     local machine command='sudo caxton recover --kit recovery-kit.age --passphrase-file passphrase --node-id node-3 --yes'
     at node-3 'sudo useradd --system gallery && sudo install -D /dev/null /srv/gallery/one

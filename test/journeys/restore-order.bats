@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # An application and its MariaDB in one description that does not say which unit is the database.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 
@@ -37,7 +38,6 @@ END
     as_user node-1 'sudo cx-backup create --wait 2m && sudo cx-backup create --wait 2m --service shop'
 }
 
-# bats test_tags=long
 @test "restore order: the timer's drill loads the dump, and the application starts only when its rows are back" {
     on node-1 systemctl start cx-backup-drill || fail "$(on node-1 journalctl --lines 20 --unit cx-backup-drill)"
     on node-1 journalctl --lines 20 --unit cx-backup-drill
@@ -51,7 +51,6 @@ END
     assert_equal "$(on node-1 cat /run/seen /srv/shop/last | xargs)" "7 7 www-data"
 }
 
-# bats test_tags=long
 @test "restore order: a dump that does not load fails the drill, and its restore leaves only the database running" {
     on node-1 tee /srv/damage <<<'s/^CREATE TABLE/CREATE NONSENSE/'
     as_user node-1 'sudo cx-backup create --wait 2m --service shop'

@@ -3,6 +3,7 @@
 # the database's client are on node-4, which has no cx. No host runs sshd.
 # $CX_SEED repeats the moments of the kills.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
+# bats file_tags=long
 
 load journey
 
@@ -170,7 +171,7 @@ start_typing() {
     assert_nobody_noticed
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: nginx is rolled back under 200 requests a second, and none fails" {
     start_requests 200
     typed node-1 sudo caxton rolling-upgrade --service nginx --rollback
@@ -178,7 +179,7 @@ start_typing() {
     assert_nobody_noticed
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: the control: without drain and resume, requests do fail" {
     follow node-1 doc/rolling.md "Upgrade nginx" 1 's/^\(drain\|resume\):.*/\1: null/'
     start_requests 200
@@ -190,7 +191,7 @@ start_typing() {
     assert_serving "$OLD"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: a version that does not start is rolled back by itself; one that apt lacks takes no copy out" {
     start_requests
     run typed node-1 sudo caxton rolling-upgrade "${quick[@]}" --to 99
@@ -215,7 +216,7 @@ has_started_steps() { # LOG COUNT
     (($(grep '"status":"started"' "$1" | grep -o '"phase":"[a-z_]*","step":"[a-z_0-9]*".*' | sort -u | wc -l) >= $2))
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: the run is killed at ten random moments, and --resume finishes" {
     local seed=${CX_SEED:-$RANDOM} kill signals=(KILL HUP) log=$BATS_TEST_TMPDIR/terminal.log places=""
     local command=(env SUDO_USER=ops caxton rolling-upgrade "${quick[@]}" --to "$NEW")
@@ -240,7 +241,7 @@ has_started_steps() { # LOG COUNT
     assert_nobody_noticed
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: one line of sudoers lets a user take the steps, and nothing else" {
     on node-2 useradd ada
     run --separate-stderr on node-2 sudo -u ada caxton service drain nginx
@@ -309,7 +310,7 @@ assert_no_row_is_lost() {
     assert_no_page
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "recipes: PostgreSQL's primary is restarted last, after its role moved; no committed row is lost" {
     start_databases
     start_writer
@@ -317,14 +318,14 @@ assert_no_row_is_lost() {
     assert_no_row_is_lost
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: the role moves back at the next restart" {
     start_writer
     restart_databases 3 2
     assert_no_row_is_lost
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling: a standby that does not keep up is not promoted, and the primary goes on" {
     sql node-3 "SELECT pg_wal_replay_pause()"
     sql node-2 "INSERT INTO orders VALUES (-1)"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What doc/services.md and doc/certificates.md promise, on one machine with its real systemd and sandbox.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 export USER_UMASK=077
@@ -98,7 +99,6 @@ served_serial() {
     [[ $(served_serial) != "$serial" ]]
 }
 
-# bats test_tags=long
 @test "services: a renewal that keeps failing reaches the receiver" {
     rm "$MACHINES/node-1/etc/caxton/wiki/tls.key"
     run ! on node-1 systemctl start caxton-certificates

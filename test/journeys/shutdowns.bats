@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # doc/alerts.md: a host that is shut down pages, unless it is in maintenance. Three hosts; node_down fires after 20 s.
+# bats file_tags=night
 
 load journey
 
@@ -37,7 +38,6 @@ shut_down() {
     rm "$MACHINES/node-2.pid"
 }
 
-# bats test_tags=long
 @test "ten reboots in maintenance page never" {
     for _ in {1..10}; do
         as_user node-1 'sudo cx-drain enter node-2 --mode maintenance'
@@ -51,7 +51,6 @@ shut_down() {
     done
 }
 
-# bats test_tags=long
 @test "five shutdowns of a busy host, each after the all-clear, page five times" {
     local round
     for round in {1..5}; do

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# bats file_tags=long
 # Nodes that run and can't be talked to page; a short cut and a busy minute don't. Three hosts with one receiver.
+# bats file_tags=night
 
 load journey
 

@@ -2,6 +2,7 @@
 # Three hosts go from the package of the last release to today's, from an apt repository, while a client sends messages. The old
 # package is built from the history of git, once: see test/journeys/package. $CX_UPGRADE_FROM names another commit.
 # shellcheck disable=SC2154 # bats sets stderr
+# bats file_tags=long
 
 load ansible
 
@@ -50,7 +51,7 @@ use_repository() { # NAME…
     done
 }
 
-# The stage long runs this file from two releases, and each test from at least one of them. So CI may skip it for the other.
+# The stage older runs this file from 0.2.0, and each test runs from at least one release. So CI may skip it for the other.
 need_last_release() {
     [[ -z ${CX_UPGRADE_FROM-} ]] || CI="" skip "a rolling upgrade skips no release"
 }
@@ -203,7 +204,6 @@ make_next() {
     dpkg-deb --build "$tree.empty" "$next" >&2
 }
 
-# bats test_tags=long
 @test "upgrade: a dry run changes nothing, and a host goes back by itself when its node does not start or stays down" {
     need_last_release
     make_next '/^ExecStart=/i ExecStartPre=/bin/sh -c "test ! -e /etc/sick || { echo sick >&2; sleep 1; false; }"'
@@ -227,7 +227,6 @@ make_next() {
     on node-3 rm /etc/sick
 }
 
-# bats test_tags=long
 @test "upgrade: from a .deb, killed while it waits for dpkg, it resumes; a host leaves /opt/caxton; --rollback takes all back" {
     need_last_release
     as_user node-2 "dpkg-deb -x cx_new.deb tree; sudo caxton release install tree --run-unsigned; sudo caxton release activate $NEW
@@ -250,7 +249,6 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     assert_equal "$(package_on node-1)" "ii $NEW"
 }
 
-# bats test_tags=long
 @test "upgrade: with the package installed beforehand there is no way back, and a canary that crashes stays in service" {
     local name
     need_last_release
@@ -270,7 +268,6 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     for name in node-{4,5}; do power_off "$name"; done
 }
 
-# bats test_tags=long
 @test "upgrade: a lone host that starts slowly is upgraded from a .deb, and goes back to the last release" {
     need_last_release
     new_machines --empty node-6
@@ -286,7 +283,6 @@ fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'
     on node-6 systemctl is-active cx-ca-serve
 }
 
-# bats test_tags=long
 @test "upgrade: Ansible's cx_upgrade_to brings a host of the last release to the package of apt" {
     need_last_release
     need ansible-playbook ssh-keygen
@@ -335,7 +331,6 @@ need_release_without_settings() {
     [[ ! -e $BATS_FILE_TMPDIR/had-settings ]] || CI="" skip "that release has opted in at its bootstrap: CX_UPGRADE_FROM=$(release_commit 0.2.0)"
 }
 
-# bats test_tags=long
 @test "upgrade: the local policies count as before, and bootstrap opts nothing in and makes no owner" {
     need_release_without_settings
     as_user node-1 'sudo caxton bootstrap' >&2
@@ -348,7 +343,6 @@ need_release_without_settings() {
     assert_failure 77
 }
 
-# bats test_tags=long
 @test "upgrade: the hosts opt in one after another, and no alert is lost meanwhile" {
     local fingerprint name
     need_release_without_settings
@@ -365,7 +359,6 @@ need_release_without_settings() {
     assert_json '[.hosts[] | [.version, .overrides]] | unique' '[[1,[]]]'
 }
 
-# bats test_tags=long
 @test "upgrade: timers that the old package took away with it come back with the new one" {
     on node-3 dpkg --install /root/old.deb >&2
     on node-3 dpkg --remove cx >&2

@@ -27,6 +27,7 @@ teardown() { :; } # life ends its machines itself
     assert_output --partial 'steps[1].host: "node-9"'
 }
 
+# bats test_tags=long
 @test "life: three hosts page, work on, and get a lost host back; the history gives the same verdict again" {
     local reason verdict
     reason=$(why_no_machines)

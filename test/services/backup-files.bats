@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-backup and cx-restore of any folders, as people use restic.
+# bats file_tags=default
 
 load ../bats/common
 load ../bats/backup

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The shared store gets schema 2 when no node needs schema 1, and keeps due times from then on.
+# bats file_tags=night
 
 export CX_TEST_STORE=postgresql
 load ../bats/common
@@ -131,7 +132,6 @@ postgres() {
     on 2 figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 0,1,1,0
 }
 
-# bats test_tags=long
 @test "a released node is not locked out while it comes late, is off or is rolled back; its removal lets the store migrate" {
     local number sender
     need_release 0.2.0
@@ -171,7 +171,6 @@ postgres() {
     end_sending "$sender"
 }
 
-# bats test_tags=long
 @test "delayed and cancelled messages of a node's own queue wait there for schema 2, or until they are due" {
     CX_TEST_STORE='' write_node 1
     start_node 1
@@ -199,7 +198,6 @@ postgres() {
     figure_is /api/v1/messages/stats '[.delayed, .cancelled, .done, .lost] | @csv' 1,1,2,0
 }
 
-# bats test_tags=long
 @test "a dump of schema 1 is restored over schema 2, and migrates again" {
     make_released_store
     nodes_up 1
@@ -221,7 +219,6 @@ postgres() {
     figure_is /api/v1/messages/stats '[.delayed, .done, .lost] | @csv' 0,1,0
 }
 
-# bats test_tags=long
 @test "delayed messages follow a change of placement, go to a receiver that comes later, and fail with their agent" {
     nodes_up 1
     deploy teller '{"command":["jq","-c","--unbuffered","{receiver: \"sink\", message_id: \"told\", delay: \"1h\"}, {in_reply_to: .message_id}"]}'

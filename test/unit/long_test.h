@@ -1,6 +1,6 @@
 /* Slow unit tests, such as simulations of many seeds. A long test always runs in the plain build.
- * Under the sanitizers it takes five times as long, so the stage sanitize-unit skips it and the
- * stage long runs it. Include this file after cmocka.h. */
+ * Under the sanitizers it takes five times as long, so it runs there only at night, or by
+ * `scripts/test sanitize-unit`. Include this file after cmocka.h. */
 #pragma once
 
 #include <stdlib.h>
