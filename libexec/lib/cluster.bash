@@ -163,8 +163,8 @@ drain() {
             "$scratch/reason"
         return "$status"
     }
-    detail=$(jq -c . <<<"$result")
-    ((${#dry[@]} == 0)) || return 0
+    detail=$result
+    if is_dry_run; then return 0; fi
     [[ $(jq -r '.remaining // 0' <<<"$result") == 0 ]] ||
         fail_step "$1 still has $(jq -r .remaining <<<"$result") messages after ${option[drain_deadline]:-60s}"
     [[ $(node_state "$1") == drained ]] || fail_step "$1 is not drained, though cx-drain says so"
@@ -174,10 +174,10 @@ drain() {
 restore() {
     local result
     result=$(answer cx-drain exit "$1" --json "${dry[@]}") # exit 1: not healthy; the caller checks that
-    ((${#dry[@]} == 0)) || {
+    if is_dry_run; then
         detail=$result
         return 0
-    }
+    fi
     await 60 "$1 to be active" is_in_state "$1" active
     detail=$(jq -c 'del(.health)' <<<"$result")
 }
@@ -190,7 +190,7 @@ is_in_state() {
 }
 
 checkpoint() {
-    detail=$(tool cx-node checkpoint --node "$1" --json "${dry[@]}" | jq -c .)
+    detail=$(tool cx-node checkpoint --node "$1" --json "${dry[@]}")
 }
 
 # run_command NODE NAME COMMAND [VARIABLE=VALUE…]: runs a command that the operator gave as an option, by bash on this host.

@@ -108,12 +108,13 @@ runs_directory() (exec_runs journal place --raw "$@")
 # of the run, the folder is a temporary copy: the run's own folder changes only under the lock, in resume_run.
 find_run() {
     (exec_runs journal find "$@" --subject "${option[service]-}" --copies "$scratch/fetched" --json) >"$scratch/found" || return
+    jq -r 'to_entries[] | "\(.key) \([.value | values] | flatten[])" | gsub("[[:cntrl:]]"; " ")' "$scratch/found" >"$scratch/run-facts" || return
     run_fact directory
 }
 
 # run_fact NAME: prints this field of what the last find_run has learned; see share/schemas/cx-runs-journal-find.json.
 run_fact() {
-    jq -r --arg name "$1" '[.[$name] | values] | flatten[] | tostring | gsub("[[:cntrl:]]"; " ")' "$scratch/found"
+    sed -n "s/^$1 //p" "$scratch/run-facts"
 }
 
 # parameter NAME: prints this parameter of the run in $run_dir; empty when there is none.

@@ -89,7 +89,7 @@ ask_health() {
     [[ $1 == @(turn|ready|settled) ]] || return 0
     [[ $1 != settled ]] || except=""
     if [[ -z ${option[service]-} && $parts/$1 != node/turn ]] && ! $is_single_turn; then
-        list_problems "$(ids_as_json "${order[*]}")" "$except" "$(parameter known)" || return
+        list_problems "$(ids_as_json "${order[*]}")" "$except" "$known_problems" || return
     fi
     ask_changed_hosts || return
     [[ $1 != settled || -z $node ]] || ask_other_services_again
@@ -99,7 +99,7 @@ ask_health() {
 ask_hosts() {
     local names
     if [[ $parts == node ]]; then
-        list_published null 0 | jq -c '{hosts: [.published[] | {node_id, started_at, services: []}]}'
+        list_published null 0 '{hosts: [.published[] | {node_id, started_at, services: []}]}'
         return $?
     elif [[ $1 == ready ]]; then
         names=""
@@ -113,10 +113,10 @@ ask_hosts() {
     printf '{"hosts":' && ask_each "$names" look_at_host && echo '}'
 }
 
-# list_published SINCE SECONDS: prints {published}, as jq/published_hosts.jq describes it.
+# list_published SINCE SECONDS [FILTER]: prints {published}, as jq/published_hosts.jq describes it, or what FILTER makes of that.
 list_published() {
     { cx-node status --all --json 2>/dev/null || true; } |
-        jq -sc --argjson since "$1" --argjson calm "$2" -f "$lib/jq/published_hosts.jq"
+        jq -sc --argjson since "$1" --argjson calm "$2" "$(<"$lib/jq/published_hosts.jq") | ${3:-.}"
 }
 
 # ask_each NAMES FUNCTION [ARGUMENT…]: prints what `FUNCTION NAME ARGUMENT…` prints for each name, as a JSON array. Hosts are

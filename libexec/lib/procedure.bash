@@ -81,8 +81,9 @@ answer() {
 note_reason() {
     local line
     line=$(tail -n 1 "$1")
-    line=$(jq -r '.error | .message + if (.hint // "") == "" then "" else " (\(.hint))" end' \
-        <<<"$line" 2>/dev/null) || line=$(tail -n 1 "$1")
+    if [[ $line == "{"* ]]; then
+        line=$(jq -r '.error | .message + if (.hint // "") == "" then "" else " (\(.hint))" end' <<<"$line" 2>/dev/null || echo "$line")
+    fi
     echo "${line:-$3: exit status $2}" >"$scratch/reason"
 }
 

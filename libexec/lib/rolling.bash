@@ -157,10 +157,14 @@ load_timeouts() {
     [[ -z ${given[drain_deadline]-} && ${option[drain_deadline]} == 60s ]] || work_seconds=$(drain_seconds)
 }
 
-# load_order: sets order and copies from run.json.
+# load_order: sets order, copies and known_problems from run.json.
 load_order() {
-    mapfile -t order < <(leave_out "$(jq -r '.order[]?' "$run_dir/run.json" | ids_only)")
-    mapfile -t copies < <(leave_out "$(jq -r '(.copies // .order)[]?' "$run_dir/run.json" | ids_only)")
+    local lines
+    mapfile -t lines < <(jq -rc --arg id "\\A$id_form\\z" \
+        '(.order, .copies // .order | [.[]? | strings | select(test($id))] | join(" ")), .known // []' "$run_dir/run.json")
+    mapfile -t order < <(leave_out "${lines[0]-}")
+    mapfile -t copies < <(leave_out "${lines[1]-}")
+    known_problems=${lines[2]-}
     [[ -z ${option[without]-} ]] || ((${#order[@]})) || give_up usage "--without leaves no host"
 }
 
