@@ -36,8 +36,9 @@ has_function() { declare -F "$1" >/dev/null; }
 
 # print_file FILE: as cat, but it starts no program for a short text.
 print_file() {
-    local LC_ALL=C text=""
-    if IFS= read -rd '' -n 65536 text <"$1"; then cat "$1"; else printf %s "$text"; fi
+    local text
+    # It is read as bytes. When bash returns to a locale that this host lacks, it warns.
+    if [[ ! -r $1 ]] || { LC_ALL=C IFS= read -rd '' -n 65536 text <"$1"; } 2>/dev/null; then cat "$1"; else printf %s "$text"; fi
 }
 
 # ---- errors, in the same form as those of the tools (lib/base/err.h)

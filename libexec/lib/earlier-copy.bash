@@ -14,14 +14,15 @@ original_of_copy() {
         54f7d922079c2811* | 01c769008ac821bf*) echo rolling-restart ;;
         82f80fbc716ab4e3* | cf4e379a423d0d39* | 2ac85ba8fdf194a6*) echo rolling-run ;;
         aa33c24e4e37a364* | 814adef0d4ed8f69*) echo rolling-upgrade ;;
+        3cc9a312483b101e*) echo service-step ;;
     esac
 }
 
-# missing_function: prints a function of an earlier library that the script calls, and does not define.
+# missing_function: prints a function or jq program of an earlier library that the script calls, and does not define.
 missing_function() {
     local name text
     text=$(grep -vE '^\s*#' "$script")
-    for name in load_subject drain_services find_own_run keep_backup_identity choose_runs_folder; do
+    for name in load_subject drain_services find_own_run keep_backup_identity choose_runs_folder copy_faults.jq; do
         if [[ $text =~ [^[:alnum:]_]${name}[^[:alnum:]_] && $text != *"$name()"* ]]; then
             echo "$name"
             return

@@ -20,7 +20,7 @@ teardown_file() {
 setup() {
     use_cluster
     etc=$CLUSTER/node-1/etc
-    rm -rf "$etc/runbooks" "$etc/files"
+    rm -rf "$etc/runbooks" "$etc/files" "$etc/services/plain.yaml"
     cd "$BATS_TEST_TMPDIR" || return
 }
 
@@ -132,6 +132,16 @@ copy_ends_as() {
     git -C "$CX_ROOT" show "$(release_commit 0.3.0):libexec/tasks/cleanup_temp_files" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," >ours
     run -0 --separate-stderr as_cron ./ours --dry-run
     assert_json .ok true
+}
+
+@test "an unchanged copy of the service-step of 0.4.0 hands over to the installed one" {
+    need_release 0.4.0
+    git -C "$CX_ROOT" show "$(release_commit 0.4.0):libexec/service-step" | sed "s,:/usr/local/bin ,:$PREFIX/bin ," | install /dev/stdin ours
+    install -D -m 644 /dev/stdin "$etc/services/plain.yaml" <<<"{user: $(id -un), checks: {well: {exec: [/bin/true]}}}"
+
+    run -0 --separate-stderr as_cron ./ours check plain
+
+    assert_json .well true
 }
 
 @test "without conclude, the actions run in the order of the file, after consent, and detect judges the result" {
