@@ -30,7 +30,8 @@ jobs:
         run: |
           runs='[{"tier": "ci"}]'
           if [[ $GITHUB_EVENT_NAME == schedule || $GITHUB_EVENT_NAME == workflow_dispatch ]]; then
-            runs=$(scripts/test --list night | grep -v '^setup\|^build$' | jq -Rnc '[{tier: "release"}, {tier: "night", stage: inputs}]')
+            stages=$(scripts/test --list night)
+            runs=$(grep -v '^setup\|^build$' <<<"$stages" | jq -Rnc '[{tier: "release"}, {tier: "night", stage: inputs}]')
           fi
           echo "runs=$runs" >>"$GITHUB_OUTPUT"
 
