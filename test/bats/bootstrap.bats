@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The operators' own bootstrap, line by line as it stands in their procedures
 # (test/reference/operational-procedures.md), and scripts/bootstrap.
+# bats file_tags=long
 
 load common
 
@@ -226,7 +227,6 @@ automated() {
         --cert-dir "$root/certs" --log-dir "$root/log" --run-dir "$root/run" --gossip-profile local --yes "${@:2}"
 }
 
-# bats test_tags=long
 @test "bootstrap: a port that a stranger has ends it with the check and the reason; a rerun finishes" {
     local address
     address=$(free_loopback)
@@ -323,7 +323,6 @@ automated() {
     kill -TERM $(pgrep -f -- "caxton server start --config $root/")
 }
 
-# bats test_tags=long
 @test "bootstrap: a host that joins by a request pins the CA that has answered" {
     local first second
     first=$(free_loopback) second=$(free_loopback)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # cx-ca is killed before each durable step: what is left is as before or as after, never between, and
 # the same command again finishes.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 
@@ -121,7 +122,6 @@ check_reissue() {
     fi
 }
 
-# bats test_tags=long
 @test "issue: with a certificate there, it is the old or the new one at any time" {
     crash_at_every_step with_node run_reissue check_reissue
 }
@@ -135,7 +135,6 @@ check_new_key() {
     [[ $1 == crashed ]] || check_ca
 }
 
-# bats test_tags=long
 @test "issue --new-key: a certificate never stands beside another key" {
     crash_at_every_step with_node run_new_key check_new_key
 }
@@ -158,7 +157,6 @@ check_renew() {
     }
 }
 
-# bats test_tags=long
 @test "renew: it is the old or the new one at any time" {
     crash_at_every_step with_node run_renew check_renew
 }

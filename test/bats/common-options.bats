@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What all scripts and runbooks have in common with the tools: the options, `changed` in the last record, and `-` for ids.
 # shellcheck disable=SC2016 # what is in single quotes is expanded in the small scripts
+# bats file_tags=long
 
 load common
 

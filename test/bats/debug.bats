@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-debug: the way of a message over several nodes, the state of all, where an agent's time goes.
+# bats file_tags=long
 
 load common
 load fake
@@ -233,7 +234,7 @@ END
     grep -q 'sleep' <<<"$output"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "profile: --rate limits the samples a second" {
     start_nodes 1
     deploy_busy

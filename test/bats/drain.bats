@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-drain: a node is taken out of service and back, in a cluster of three real nodes.
+# bats file_tags=long
 
 load common
 
@@ -143,7 +144,7 @@ write_through() { cx-queue send --node "$1" --to scribe --id "m-$2" --text "$2" 
     assert_equal "$(sort "$BATS_TEST_TMPDIR/written" | xargs)" "1 2 3"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "kept messages outlast the host that took them, and hold up the removal of their keeper but not its drain" {
     deploy_scribe node-2
     cx-drain enter node-2
@@ -160,7 +161,7 @@ write_through() { cx-queue send --node "$1" --to scribe --id "m-$2" --text "$2" 
     wait_until 60 has_written 2
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a sender's config.json keeps a node that is away, and loses one that is removed" {
     export CX_SENDERS=$BATS_TEST_TMPDIR/senders
     lists() {

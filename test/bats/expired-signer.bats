@@ -101,7 +101,7 @@ has_refused() {
     knows 1 kept
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "nodes that join or lose their disk get a spec that was signed in time, and none that one node has dated back" {
     nodes_up 1
     issue_brief 4
@@ -129,7 +129,7 @@ has_refused() {
     assert_json .changed true
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node that was off learns of the spec and the farewell that were signed in time" {
     nodes_up 1 2 3
     wait_until 20 counts 1 3
@@ -155,7 +155,7 @@ grants() {
     NODE=$1 api olga POST "/api/v1/leases/probe-$1" --data '{"owner":"olga","ttl":"1s"}' | jq -e '.outcome == "granted"'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a farewell that one node has dated back does not make the cluster smaller, also not after a restart" {
     nodes_up 1 2 3
     wait_until 20 counts 1 3
@@ -176,7 +176,7 @@ grants() {
     counts 1 3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "endorse signs an expired signer's spec that most nodes have, and none that one node has dated back" {
     nodes_up 1 2
     issue_brief 5
@@ -199,7 +199,7 @@ grants() {
     knows 2 timely
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "beside a node of 0.3.0, specs and joins work, and what that node takes from an expired key goes no further" {
     local old
     need_release 0.3.0

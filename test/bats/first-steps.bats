@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What a newcomer types on fresh hosts: one command each, without options.
+# bats file_tags=long
 
 load common
 load hosts
@@ -128,7 +129,7 @@ caxton_ends() {
     on alpha cx-lock run try -- true
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "remove-node: a host without systemd is stopped by an owner's order" {
     need_hosts
     cluster_of alpha beta gamma
@@ -151,7 +152,7 @@ serial_of() {
     on "$1" openssl x509 -noout -serial -in "$2"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "certificates that live for 20 s: after ten lives the cluster works, and nobody has touched it" {
     need_hosts
     local life=20 begin name first own passes=0
@@ -196,7 +197,7 @@ blocks_of() {
     awk -v fence="\`\`\`$1" '$0 == "```" && inside {inside = 0; print "%%"} inside; $0 == fence {inside = 1}' "$CX_ROOT/doc/operators.md"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "doc/operators.md: every block runs as it stands" {
     need_hosts
     local block="" line count=0

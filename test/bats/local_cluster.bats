@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A cluster of real processes: it comes up, loses nodes and finds them again.
+# bats file_tags=long
 
 load common
 
@@ -113,7 +114,7 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
     assert_json '.changed, .nodes[0].watch.state' $'false\nstopped'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a killed agent and a stopped one are failed for all others, nobody else is accused, and they come back" {
     up 5
     watch node-1 node-2 node-3
@@ -172,7 +173,7 @@ s = socket.create_server(('$CX_NETWORK.13', 8080)); time.sleep(60)"
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a cluster of an earlier release does not opt in, and a node with such a release runs no follower" {
     local release=$CX_CLUSTER_DIR/node-1/opt/current/bin
     up 1
@@ -290,7 +291,7 @@ counts() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a cluster that grew to five is counted as four after one left, and as three after an operator removed one" {
     up 3 --no-watch
     up 5 --no-watch

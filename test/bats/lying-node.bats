@@ -155,7 +155,7 @@ hears_others() {
     assert_json '[.checks[] | select(.name == "node_reachable" and .status != "ok").node_id] | unique' '["node-3"]'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "no single field of a node's answer hides the other nodes" {
     local command field
     add_service
@@ -181,7 +181,7 @@ hears_others() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in place of every number of a node: no runbook makes the marker" {
     add_service
     touch "$cluster/down"
@@ -189,14 +189,14 @@ hears_others() {
     all_runbooks_survive
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in place of every number of a node: no procedure makes the marker" {
     add_service
     lie numbers
     all_procedures_survive
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in every text of a node: no runbook makes the marker" {
     add_service
     touch "$cluster/down"
@@ -204,14 +204,14 @@ hears_others() {
     all_runbooks_survive
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in every text of a node: no procedure makes the marker" {
     add_service
     lie texts
     all_procedures_survive
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in place of every field of a node: no runbook makes the marker" {
     add_service
     touch "$cluster/down"
@@ -219,7 +219,7 @@ hears_others() {
     all_runbooks_survive
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "shell text in place of every field of a node: no procedure makes the marker" {
     add_service
     lie all
@@ -227,7 +227,7 @@ hears_others() {
 }
 
 # With false answers, most procedures and runbooks stop at their first look. Here they get as far as the node's host.
-# bats test_tags=long
+# bats test_tags=night
 @test "a node whose API is honest, and whose steps print shell text: no rolling procedure makes the marker" {
     local into
     add_service
@@ -238,7 +238,7 @@ hears_others() {
     grep -q step "$cluster/all-lies"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node whose API is honest, and whose steps print shell text: no runbook makes the marker" {
     add_service
     touch "$cluster/down"

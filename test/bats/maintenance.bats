@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # maintenance: each task of the policy does its work on a real node, twice, and says truthfully what it did.
 # shellcheck disable=SC2030,SC2031 # each test is a subshell of its own
+# bats file_tags=long
 
 load common
 load backup

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # caxton security move-ca, on a cluster of three whose CA begins on node-1.
+# bats file_tags=long
 
 load common
 
@@ -76,7 +77,6 @@ END
     [[ $stderr == *"the CA has moved"* ]]
 }
 
-# bats test_tags=long
 @test "a dry run and a caller who is no owner change nothing; a kit does in place of an owner; an expired workstation finds the CA" {
     local before
     on 1 cx-ca issue --operator bob --role admin --output "$PWD/bob"
@@ -109,7 +109,6 @@ END
     CX_CONFIG=$PWD/carol/config.yaml cx-node status --all
 }
 
-# bats test_tags=long
 @test "an interrupted move leaves no two CAs; the next run finishes it, and the old host can cancel it" {
     move_until stop after
     assert_equal "$(keys)" "${first#"$PWD/"}/ca.key.leaving"
@@ -135,7 +134,6 @@ END
     assert_json .changed false
 }
 
-# bats test_tags=long
 @test "a revocation is in the storage when revoke returns, and holds after the CA's directory is put back from an old copy" {
     mkdir -p settings/policies
     echo "backup: {destinations: [{type: local, path: $PWD/storage}]}" >settings/policies/backup.yaml

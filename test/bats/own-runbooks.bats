@@ -2,6 +2,7 @@
 # doc/runbooks.md: copies of the scripts, the team's own runbooks, and the names that stay stable. An installation at a prefix of
 # its own, and a cluster of three nodes. test/journeys/alerts.bats types the page on real hosts.
 # shellcheck disable=SC2016,SC2154 # scripts of the tests; bats sets stderr
+# bats file_tags=long
 
 load common
 load runbooks
@@ -84,7 +85,6 @@ copy_ends_as() {
     assert_equal "$actual" "$expected"
 }
 
-# bats test_tags=long
 @test "on a cluster, each copy ends as its original does" {
     local path words
     while read -r path words; do

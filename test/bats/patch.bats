@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # patch: the window, what is due, and who may go. apt has a directory of its own here; test/journeys/patching.bats installs.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # scripts for other shells; each test is a subshell; bats sets stderr
+# bats file_tags=long
 
 load common
 load apt
@@ -137,7 +138,6 @@ is_free_to_go() {
     assert_json '[.status, (.detail | contains("apt-get update"))]' '["failed",true]'
 }
 
-# bats test_tags=long
 @test "a turn finishes what was cut off, between its hooks; a later update waits for the next window" {
     local hook="[/bin/sh, -c, 'cat $apt/shop >>$apt/seen']"
     text=old publish shop 1 && install_packages shop
@@ -154,7 +154,6 @@ is_free_to_go() {
     assert_json '[.status, (.detail | contains("shop=3"))]' '["skipped",true]'
 }
 
-# bats test_tags=long
 @test "a turn installs the fix that has come out since the timer has refreshed the lists" {
     sed -i s/file:/copy:/ "$apt/etc/apt/sources.list" # the list of a `file` source is a link, which is never old
     publish shop 1 && install_packages shop
@@ -167,7 +166,6 @@ is_free_to_go() {
     assert_equal "$(<"$apt/shop")" fixed
 }
 
-# bats test_tags=long
 @test "a hook that fails stops the turn; a host that has missed its dismissal goes back by its timer" {
     publish shop 1 && install_packages shop && publish shop 2
     policy "{time: \"$(date -d '5 hours' +%R)\", reboot: never, before: [/bin/sh, -c, 'echo no snapshot; exit 3']}"
@@ -181,7 +179,6 @@ is_free_to_go() {
     wait_until 10 bash -c 'caxton maintenance patch && cx-drain status node-1 | jq -e ".state == \"active\""'
 }
 
-# bats test_tags=long
 @test "a turn installs; a broken update stays out of service and stops later turns, until it is resumed or dismissed" {
     mkdir -p "$dir/node-1/etc/services"
     text=good publish shop 1

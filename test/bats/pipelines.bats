@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # `-` in place of an id: every command that takes one, and the lines of doc/pipelines.md.
+# bats file_tags=long
 
 load common
 load pages
@@ -68,7 +69,7 @@ paste_line() {
     cx-config services | jq '.services[]' | cx-drain status - | prints '[.. | .node_id? | strings] == ["node-1"]' cat
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "each command takes its ids in every layout" {
     make_things
     /usr/bin/python3 "$CX_ROOT/test/pipelines.py" feed all

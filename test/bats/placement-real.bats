@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Agents with placement any in a cluster of real processes: gossip tells who is there.
+# bats file_tags=long
 
 load common
 
@@ -139,7 +140,7 @@ while True:
     wait_until 20 test -e "$BATS_TEST_TMPDIR/saw-one"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node hangs, its host does not: its copy ends before another one starts, and gets nothing from it" {
     local host asked pid
     # Beside it runs a process that has left its group.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Agents with placement any: one copy, on a node that works, and no message lost or done twice.
+# bats file_tags=long
 
 load common
 load fake
@@ -187,7 +188,7 @@ refute_on() {
     [[ -z $(host_of "$2" "$1") ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "what is queued goes along from node to node, also back to where it was first" {
     up 1 2 3
     on 1 deploy_any counter
@@ -284,7 +285,7 @@ holder_of() {
     wait_until 30 runs_somewhere counter "$host" "${rest[0]}"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a gossip agent that starts again, and knows nobody yet, moves nothing" {
     up 1 2 3
     on 1 deploy_any counter
@@ -323,7 +324,7 @@ all_run_on() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a program that one node alone has, and max_agents: the agent runs where it can, and has a node when none can" {
     mkdir "$BATS_TEST_TMPDIR/bin-2"
     ln -s "$CX_ROOT/share/agents/counter" "$BATS_TEST_TMPDIR/bin-2/only-here"
@@ -349,7 +350,7 @@ all_run_on() {
     (($(on 3 figure /api/v1/node .agents.total) <= 1))
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node whose disk is full gives its agents with placement any to others, and takes none; the log says so once" {
     need_right mount
     mkdir -p "$BATS_TEST_TMPDIR/node-3/data"
@@ -418,7 +419,7 @@ counted_one() {
     assert_json .status 'done'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a filter with protocol lines answers from every node" {
     up 1 2
     run on 1 api adam PUT /api/v1/agents/upper --data-binary \
@@ -447,7 +448,7 @@ counted_one() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a message whose host died is done at once elsewhere, marked, when it is sent again; and once when that node is back" {
     up 1 2 3
     write_ledger_agent
@@ -500,7 +501,7 @@ counted_one() {
     assert_equal "$(paste -sd' ' "$BATS_TEST_TMPDIR/counted")" "finished/1 begun/2 waiting/1 last/1"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an agent that goes and comes back takes its queue along both times, and nothing is done twice" {
     up 1 2 3
     write_ledger_agent

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The check `recoverable`, on two real nodes with a directory as the storage. Each reason is caused, seen, and fixed.
+# bats file_tags=long
 
 load common
 load browser
@@ -172,7 +173,6 @@ make_recoverable() {
     wait_until 30 alerts_are 'all(.name != "second_cluster" or .state == "resolved")'
 }
 
-# bats test_tags=long
 @test "kit check fails on a backup that the kit does not open, and the host is not recoverable until the next one" {
     make_recoverable
     mkdir other
@@ -185,7 +185,6 @@ make_recoverable() {
     wait_until 20 reasons_are 2 ''
 }
 
-# bats test_tags=long
 @test "a new destination needs a new kit, S3 at an own address is not off the host, and the alert names the reasons" {
     local address port
     make_recoverable
@@ -206,7 +205,6 @@ make_recoverable() {
     wait_until 20 alerts_are 'all(.name != "not_recoverable" or .state != "firing")'
 }
 
-# bats test_tags=long
 @test "a service counts: it needs a backup and a drill of its own; so does a recovery that is pending" {
     local etc=$CX_CLUSTER_DIR/node-2/etc
     make_recoverable
@@ -245,7 +243,6 @@ save_hours_ago() {
     on 2 env FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 faketime -f "-$2h" cx-backup create --service "$1" --quiet >created
 }
 
-# bats test_tags=long
 @test "backup_age and recoverable judge a service by its own frequency" {
     need faketime
     local etc=$CX_CLUSTER_DIR/node-2/etc name
@@ -270,7 +267,6 @@ save_hours_ago() {
     make_recoverable
 }
 
-# bats test_tags=long
 @test "the dashboard has a row for each host, and a host that is down is not recoverable there or in the status" {
     make_recoverable
     open_page

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A cluster that has lost hosts: the survivor takes over, and new hosts take the places of lost ones.
 # shellcheck disable=SC2016 # with_majority takes shell code
+# bats file_tags=long
 
 load common
 
@@ -85,7 +86,7 @@ lose() {
     for number; do local-cluster kill "$number" >/dev/null; done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "one of three is replaced without an epoch" {
     start_cluster 3
     lose 3
@@ -95,7 +96,7 @@ lose() {
     (($(fence_on 3) < 100))
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "two of three are replaced one after the other" {
     start_cluster 3
     lose 2 3
@@ -108,7 +109,7 @@ lose() {
     [[ $(epoch_of 1) == 1 && $(epoch_of 3) == 1 ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "after all hosts were lost, the saved settings come back, and no host grants a lower fence" {
     local before
     start_cluster 3
@@ -238,7 +239,7 @@ is_shown_as_lost() {
     on 1 caxton status --json | jq -e 'all(.checks[]; .node_id != "node-2")'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a takeover is refused while the other host lives, goes on after an interruption, and the host can be replaced" {
     start_cluster 2
     on 1 take-over | tail -n 1 | jq -e '.detail.changed == false'
@@ -260,7 +261,7 @@ is_shown_as_lost() {
     come_back 2 2 1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "the survivor takes over the CA too, and shuts out a certificate that is newer than the kit and the backup" {
     start_cluster 2
     on 1 cx-backup keygen

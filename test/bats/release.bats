@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # release: versions side by side, one link, switched by rename.
 # shellcheck disable=SC2030,SC2031 # each test is a subshell of its own
+# bats file_tags=long
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The script restore-by-hand of the recovery kit, on a machine without cx.
+# bats file_tags=long
 
 load common
 load backup
@@ -109,7 +110,6 @@ store_piece() {
     [[ ! -e out ]]
 }
 
-# bats test_tags=long
 @test "the script takes a lost piece from a later backup, and names a directory whose listing is lost" {
     openssl rand 900000 >src/file
     id=$(create --path "$PWD/src" | jq -r .id)
@@ -126,7 +126,6 @@ store_piece() {
     assert_output 'lost: ./'
 }
 
-# bats test_tags=long
 @test "the script writes nothing outside its target, and takes no listing from an index that the manifest does not name" {
     local listing list
     mkdir -p outside "$stored"/backups/{bad,foreign}
@@ -152,7 +151,6 @@ store_piece() {
     assert_equal "$(ls other)" ''
 }
 
-# bats test_tags=long
 @test "a kit and a backup of an earlier release: the page restores it, and kit check asks for a new kit after the next backup" {
     local data place format is_outdated
     for data in "$CX_ROOT"/test/compat/releases/*/data.tar.gz; do

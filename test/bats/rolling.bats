@@ -2,6 +2,7 @@
 # rolling-upgrade and rolling-restart over tools that play a cluster: what they do, in which order, and what is
 # left when something fails or somebody kills them.
 # shellcheck disable=SC2119,SC2120,SC2030,SC2031 # each test is a subshell of its own
+# bats file_tags=long
 
 load common
 
@@ -81,7 +82,7 @@ journal() {
     assert_output ""
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: nodes that are set up for backups are backed up before; without a verified one nothing is touched" {
     install -D /dev/null "$BATS_TEST_TMPDIR/backup/recipients.txt"
     echo '[{"id": "b1", "verified": true}, {"id": null, "verified": false}]' >"$FAKE/backups"
@@ -107,7 +108,7 @@ journal() {
     [[ ! -e $CX_RUNS ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: 0.x goes to 1.0" {
     run --separate-stderr upgrade 1.0.0
     assert_success
@@ -130,7 +131,7 @@ journal() {
     assert_equal "$(rolling-upgrade --status | jq -r .state)" rolled_back
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a canary that falls sick while it is watched goes back too" {
     quick+=(--canary-duration 20s)
     rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>&1 &
@@ -142,7 +143,7 @@ journal() {
     assert_equal "$(states)" active
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a canary that starts again by itself goes back, although every check is good" {
     start_daemon upgrade rolling-upgrade --to 0.1.1 "${quick[@]}" --canary-duration 30s
     wait_until 60 eval 'journal | grep monitor_canary'
@@ -151,7 +152,7 @@ journal() {
     assert_equal "$(versions)" "0.1.0 0.1.0 0.1.0"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a node that never comes back stops it; it is rolled back, the others keep their version" {
     behaves '{"0.1.1/node-3": "gone"}'
     run --separate-stderr upgrade
@@ -191,14 +192,14 @@ journal() {
     assert_equal "$(grep -cE '^(cx-drain|fake-upgrade)' "$FAKE/calls" || true)" 0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a full disk that was there before is not blamed on the version; a busy CPU only when it lasts" {
     set_node '.nodes["node-3"].critical = ["disk_usage", "cpu_usage"]'
     run --separate-stderr upgrade
     assert_success
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: what was wrong with a host before stops nothing, nor does a due reboot, or a check that only the new version has" {
     set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "warning", parts: ["a.service", "b.service"]},
             {name: "filesystem_space", status: "critical", parts: ["/srv"]}, {name: "reboot_due", status: "ok"}]}
@@ -211,7 +212,7 @@ journal() {
     validate_schema --lines procedure-record
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: one more failed unit after the change, or a graver status, stops the run, but not the rollback" {
     local change
     for change in '.parts += ["new.service"]' '.status = "critical"'; do
@@ -228,7 +229,7 @@ journal() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: --resume does not excuse the unit that the run has broken; a journal without a baseline resumes" {
     set_node '.nodes["node-2"] += {host: [{name: "failed_units", status: "ok"}],
         host_after: [{name: "failed_units", status: "warning", parts: ["new.service"]}]}'
@@ -271,7 +272,7 @@ journal() {
     assert_equal "$(grep 'cx-drain' "$FAKE/calls" | grep -vc -- --dry-run || true)" 0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: --canary none goes straight to the nodes; a named one is taken" {
     run --separate-stderr upgrade 0.1.1 --canary none
     assert_success
@@ -284,7 +285,7 @@ journal() {
     assert_error invalid
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: again to the same version changes nothing" {
     upgrade >/dev/null
     : >"$FAKE/calls"
@@ -312,7 +313,7 @@ killed_after() {
         | group_by(.) | map(select(length > 1) | .[0] | select(startswith("drain_") | not)) | join(" ")')" ""
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed with -9 while it validates, it resumes and finishes" {
     killed_after 5
 }
@@ -321,22 +322,22 @@ killed_after() {
     killed_after 10
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed with -9 while it watches the canary, it resumes and finishes" {
     killed_after 14
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed with -9 in the middle of the nodes, it resumes and finishes" {
     killed_after 22
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed with -9 at the last node and near the end, it resumes and finishes" {
     killed_after 45
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed with -9 before the first record, --resume with --to starts" {
     run --separate-stderr rolling-upgrade --to 0.1.1 "${quick[@]}" --resume
     assert_success
@@ -347,7 +348,7 @@ has_lines() {
     (($(wc -l <"$1") >= $2))
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed while it rolls a sick canary back, it goes on with that" {
     behaves '{"0.1.1": "sick"}'
     setsid rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" &
@@ -362,7 +363,7 @@ has_lines() {
     assert_equal "$(rolling-upgrade --status | jq -r .state)" rolled_back
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: SIGTERM ends it where it is, and --resume goes on" {
     quick+=(--canary-duration 60s)
     rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" &
@@ -377,7 +378,7 @@ has_lines() {
     assert_equal "$(versions)" "0.1.1 0.1.1 0.1.1"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a signal to all its processes, as Ctrl-C sends it, is told in the journal, and --resume goes on" {
     quick+=(--canary-duration 60s)
     setsid rolling-upgrade --to 0.1.1 "${quick[@]}" >"$BATS_TEST_TMPDIR/out" 2>"$BATS_TEST_TMPDIR/err" &
@@ -408,7 +409,7 @@ failed_at() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a run that was once resumed with --canary none goes on without a canary" {
     local file
     upgrade >/dev/null
@@ -422,13 +423,13 @@ failed_at() {
     refute_output --partial upgrade_canary
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a run that has failed at any step up to the canary's watch can be resumed" {
     failed_at verify_cluster_health backup_critical_state verify_version_compatibility select_canary_node \
         drain_canary_traffic upgrade_canary validate_canary monitor_canary_24h
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a journal whose last line is torn is read and continued" {
     behaves '{"0.1.1/node-3": "gone"}'
     upgrade >/dev/null 2>&1 || true
@@ -509,7 +510,7 @@ look_by() {
     "${turn[@]}" timeout 60 "$1" "${words[@]}" </dev/null >"$BATS_TEST_TMPDIR/out-${1##*/}" 2>&1 || true
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "no script or runbook takes a name, tag or address that others choose for a path, an option or a command" {
     local name program pids=()
     cluster 0.1.0 0.1.0 0.1.0

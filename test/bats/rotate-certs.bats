@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # rotate-certs: the certificates of a real cluster, renewed node by node while its daemons run.
+# bats file_tags=long
 
 load common
 
@@ -108,7 +109,7 @@ eve_is_out() { ! eve_reads "$1"; }
     assert_error not_found
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a CA beside cert_dir, as init-ca --ca-key makes it, renews too" {
     local before
     before=$(serials)

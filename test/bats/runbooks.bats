@@ -2,6 +2,7 @@
 # The runbooks, each on its incident made for real, in one cluster of three nodes: it ends it, and no acknowledged
 # message is lost; or it says that it can't. With nothing wrong it changes nothing.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell of its own
+# bats file_tags=long
 
 load common
 load runbooks
@@ -94,7 +95,7 @@ teardown() {
     none_lost
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "node-failure: a node that hangs (SIGSTOP) is restarted; one that left in order is not" {
     local-cluster pause node-2 node >/dev/null
     runbook ended 0 node-failure node-2 --yes
@@ -115,7 +116,7 @@ slow_remote() {
     export CX_REMOTE=$BATS_TEST_TMPDIR/remote
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "node-failure: a slow host that answers ping is asked for longer; its daemons are to blame then, or itself, not the network" {
     local real=$CX_REMOTE
     type -P ping >/dev/null || skip "no ping here"
@@ -206,7 +207,7 @@ message_is() {
     cx-agents remove hangs --node node-2 --force >/dev/null
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "performance-degradation: names limits.in_flight when a quick agent has a long queue" {
     jq '.id = "busy"' "$CX_ROOT/share/agents/slow.json" | cx-agents deploy - --node node-2 >/dev/null
     jq -nc 'range(900) | {receiver: "busy", content: {sleep_ms: 200}}' | cx-queue send - --node node-2 >/dev/null
@@ -238,7 +239,7 @@ message_is() {
     cx-agents remove fails --node node-3 --force >/dev/null
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "high-error-rate: an agent that puts the retried message off is not suspended" {
     cx-agents deploy --node node-3 - >/dev/null <<<'{"id": "patient", "protocol": "lines", "status_word": true, "placement": "pinned",
         "command": ["/bin/sh", "-c", "while read -r line; do if [ -e seen ]; then echo later 1h; else : >seen; echo failed; fi; done"],

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Who may store, change and remove a run or a beat, and whose counts. Three real nodes; only node-1 has the jobs.
 # shellcheck disable=SC2016,SC2154 # jq's variables; bats sets stderr
+# bats file_tags=long
 
 load common
 

@@ -244,7 +244,7 @@ start_anew() {
     run -73 cx-config apply pulled
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a directory may take back its own change, and passes once it has the lines of another's" {
     seq 5 >team/files/list
     cx-config apply team --force
@@ -338,7 +338,7 @@ start_anew() {
     grep -F node-3 "$(jq -r '.kept // empty' <<<"$stderr")"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "caxton edit begins a new file with the example, and does not overwrite another person's version" {
     apply_team
     VISUAL="cp -t ." run --separate-stderr caxton edit alerts
@@ -354,7 +354,7 @@ start_anew() {
     assert_error usage
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a host that can't take a version fails with its reason, and the same files bring it along" {
     is_disturbed=true
     apply_team
@@ -372,7 +372,7 @@ start_anew() {
     assert_json '[.changed, .hosts[2].state]' '[false,"applied"]'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "status names a local file that overrides the settings" {
     local own=$CX_CLUSTER_DIR/node-2/etc/services/shop.yaml
     apply_team
@@ -383,7 +383,7 @@ start_anew() {
     assert_json '[.hosts[].overrides]' "[[],[\"$own\"],[]]"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a host that is down is pending, and with two down nothing changes" {
     is_disturbed=true
     local-cluster kill node-3
@@ -398,7 +398,7 @@ start_anew() {
     assert_failure 1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a minority that is cut off changes nothing" {
     need_right firewall
     is_disturbed=true
@@ -413,7 +413,7 @@ start_anew() {
     assert_equal "$(newest)" "$version"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "hosts that have not opted in are named, and do not hold up the others" {
     local number status_of=()
     apply_team
@@ -436,7 +436,7 @@ start_anew() {
     wait_until 30 cx-config status
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node that calls the others failed and not opted in does not decide alone what is newest" {
     local number
     members_are() { [[ $(cx-gossip members --json | jq "[.members[] | select($1)] | length") == "$2" ]]; }
@@ -456,7 +456,7 @@ start_anew() {
     [[ $stderr == *"may not be the newest"* ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a version whose owner is revoked before any countersignature is signed again by the next apply" {
     local ca=$CX_CLUSTER_DIR/node-1/certs/ca number
     cx-ca issue --ca-dir "$ca" --operator rita --role owner --output "$CX_CLUSTER_DIR/rita"
@@ -473,7 +473,7 @@ start_anew() {
     assert_json '[.changed, .version, .changes]' "[true,$((version + 1)),[]]"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "from a workstation the CA countersigns an owner's version, but not a revoked owner's" {
     local ca=$CX_CLUSTER_DIR/node-1/certs/ca url=https://$CX_NETWORK.11:8443
     cx-ca issue --ca-dir "$ca" --operator wanda --role owner --output home/.config/caxton
@@ -517,7 +517,7 @@ check_trees() {
     [[ $1 != crashed ]] || cx-lock clear settings --force || true
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "after kill -9 of apply at any step, each host has one whole version" {
     apply_team
     CRASH_CALLS=SSL_write_ex crash_at_every_step change_team run_apply check_trees

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A workstation: a person's directory in ~/.config/caxton, and no daemon.
+# bats file_tags=long
 
 bats_require_minimum_version 1.5.0
 
@@ -73,7 +74,7 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     [[ $stderr == *gossip.sock* ]]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a workstation: roles, bad input, seeds, and another cluster's directory" {
     local id
     on 1 cx-ca issue --operator val --role viewer --output "$BATS_TEST_TMPDIR/val" >/dev/null
@@ -108,7 +109,7 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     assert_json .node_id node-3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a workstation restarts all nodes, and removes one as far as that needs no CA key" {
     export CX_CLUSTER_DIR=$dir CX_REMOTE="local-cluster exec"
     run caxton rolling-restart --yes
@@ -159,7 +160,7 @@ has_status() { cx-gossip members --status "$2" | jq -e --arg node "$1" 'any(.mem
     assert_json '[.origin, .overrides]' "[\"local\",\"$own/settings.cache/policies/health.yaml\"]"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a role that gossip was given stays only on a host that has opted in" {
     tags_of() { cx-gossip members | jq -c --arg node "$1" '.members[] | select(.node_id == $node).tags'; }
     has_tags() { tags_of "$1" | jq -e "$2"; }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Steps by signed order, in one cluster of three nodes that have opted in. There is no ssh: every login is refused.
 # shellcheck disable=SC2016 # commands are expanded on the hosts
+# bats file_tags=long
 
 load common
 load node
@@ -183,7 +184,7 @@ END
     assert_output node-3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an admin upgrades a service whose description allows it, and may run no other command" {
     describe_shop node-2 admin
     describe_shop node-3 admin
@@ -196,7 +197,7 @@ END
     assert [ ! -e "$mark" ]
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a command runs on when its caller is interrupted" {
     on-node node-2 -- sh -c 'echo begun; until [ -e "$0.go" ]; do sleep 0.1; done; echo more; touch "$0"' "$mark" </dev/null >"$mark.out" 3>&- &
     wait_until 10 grep -q begun "$mark.out"
@@ -206,7 +207,7 @@ END
     wait_until 10 test -e "$mark"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an owner restarts the node that a workstation asks first" {
     [[ ! -e /etc/caxton/config.yaml ]] || skip "this host is a node"
     cx-ca issue --operator eve --role owner --output "$HOME/.config/caxton"
@@ -216,7 +217,7 @@ END
     caxton rolling-restart --yes --nodes node-1 --health-timeout 30s
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "node-failure does not take a host for gone that only refuses ssh" {
     local-cluster kill node-2 node
     run --separate-stderr caxton runbook node-failure node-2 --yes --incident-dir "$BATS_TEST_TMPDIR/incidents"
@@ -225,7 +226,7 @@ END
     assert_equal "$(jq -r .cause "$BATS_TEST_TMPDIR"/incidents/*.json)" no_login
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "rolling-run, rotate-certs, a runbook and remove-node need no ssh, and a removed host takes no orders" {
     rolling-run --yes --nodes node-2 -- sh -c 'echo "$CX_NODE" >"$0"' "$mark"
     assert_equal "$(<"$mark")" node-2

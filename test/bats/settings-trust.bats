@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Root's pinned trust in a living cluster: it follows the CA, and not the node's files.
+# bats file_tags=long
 
 load common
 
@@ -137,7 +138,7 @@ apply_as() {
     cmp settings/secrets/password c/node-3/data-settings/current/secrets/password
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "without ca_url, rotate-ca has the settings countersigned, and keeps the old CA until they are" {
     cx-ca issue --operator gone --role owner --output gone
     apply_as gone
@@ -156,7 +157,7 @@ apply_as() {
     assert_equal "$(on 2 cx-config get ca_url --raw)" ""
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node gets revocations at a sync, and soon after a start at which the CA came later" {
     local name started
     set_ca_url
@@ -177,7 +178,7 @@ apply_as() {
     node_has_list
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an answer of the CA is dropped when root has pinned another CA meanwhile" {
     local sync
     set_ca_url

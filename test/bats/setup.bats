@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # setup: what it does to the host, with an apt that only plays, in a /usr/sbin of its own.
 # shellcheck disable=SC2016 # what is in single quotes is expanded in the small programs
+# bats file_tags=long
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # What the everyday words print on a terminal of 80 columns. Three real nodes; the tests build on each other.
+# bats file_tags=long
 
 load common
 

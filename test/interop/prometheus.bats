@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Debian's prometheus and its alertmanager take ours: metrics, rules, alerts; Grafana's dashboard asks for what there is.
+# bats file_tags=long
 
 load ../bats/common
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # One cluster with real serf agents: each lists the other with its tags, failures and leaves are seen
 # on both sides, plain and encrypted.
+# bats file_tags=long
 
 load ../bats/common
 load ../bats/gossip

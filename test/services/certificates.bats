@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Certificates of services, and the steps that replace an authority: one host with its CA, without a node.
+# bats file_tags=long
 
 load ../bats/common
 
@@ -323,7 +324,6 @@ agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | jo
     run ! curl -fsS --cacert company.crt --cert false/node.crt --key false/node.key "$url/ca.crt"
 }
 
-# bats test_tags=long
 @test "authority add: a certificate that the cluster can't work with changes nothing" {
     local extension
     cx-ca authority request >new.csr
@@ -344,7 +344,6 @@ agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | jo
     cmp ca/ca.crt certs/ca.crt
 }
 
-# bats test_tags=long
 @test "during a change, hosts join, the revoked stay out, and a thief of the old key gets no new certificate" {
     serve
     cp -r ca stolen
@@ -369,7 +368,6 @@ agents_in() { cx-ca show "$1" | jq -r '[.. | .sends_to? // empty] | flatten | jo
     cx-ca audit verify
 }
 
-# bats test_tags=long
 @test "keys with a passphrase stay encrypted: the offline root's, and both of a change" {
     local with=(--passphrase-file phrase --ca-dir closed)
     install -m 600 <(echo secret) phrase
@@ -393,7 +391,6 @@ all_works() {
     [[ $1 == crashed ]] || cmp -s {,saved/}shop/tls.crt || [[ -s reloads ]]
 }
 
-# bats test_tags=long
 @test "each step of a change can be killed at any moment, and run again" {
     local step words CRASH_CALLS="rename renameat renameat2 fdatasync unlink unlinkat"
     serve

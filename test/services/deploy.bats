@@ -2,6 +2,7 @@
 # prepare, migrate and the names of versions, on three real nodes. The service is a few files; test/journeys/deploy.bats has a
 # real one.
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+# bats file_tags=long
 
 load ../bats/common
 
@@ -83,7 +84,7 @@ assert_log() {
     assert_equal "$(version_in_line 'not installed')" ""
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "deploy: a branch that moves during the run gives all hosts one commit; a rollback runs no migration" {
     start_shop prepare migrate
     echo "$newer" >"$shop/moves"
@@ -102,7 +103,7 @@ assert_log() {
     assert_json .resolved "$newer"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "deploy: without prepare, the first copy says what the branch is; the next run deploys its new commit" {
     start_shop
     echo "$newer" >"$shop/moves"
@@ -115,7 +116,7 @@ assert_log() {
     assert_log upgrade:b1@{1,3,2}
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "deploy: whatever the policy, a failed migration takes no copy out, and one that outlives its caller is not repeated" {
     start_shop prepare migrate
     echo 'upgrade_strategy: {type: rolling, phases: [{name: rolling_upgrade,

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The ways back after certificates have expired. Each cluster is made in the past, and switched off.
+# bats file_tags=long
 
 load ../bats/common
 
@@ -78,7 +79,7 @@ is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/c
     wait_until 30 has_alive 3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an old certificate stays out by --grace, by a revocation of its service, and once another key has its name" {
     up_in_the_past 730 3
     power_off
@@ -97,7 +98,7 @@ is_shop_valid() { openssl verify -crl_check -CRLfile shop/crl.pem -CAfile shop/c
     run -65 renew_host 3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a host that has missed a new CA and a new gossip key comes back by the fingerprint; what the old key has forged does not" {
     local fingerprint word
     up_in_the_past 400 2

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # cx-gossip for other programs: the command that follows the members, and what an agent says about names and addresses.
+# bats file_tags=long
 
 load ../bats/common
 load ../bats/gossip
@@ -75,7 +76,7 @@ start_as() {
     wait_until 5 is_quiet a
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a command that hangs runs alone, does not delay gossip, and is ended by its time limit and with the agent" {
     write_hook 'echo $$ >>pids; exec sleep 1000'
     start_member a --on-members-change "$PWD/hook"
@@ -91,7 +92,7 @@ start_as() {
     assert_failure
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "on a node, the gossip key puts no address into the members: not by a new name, a node's name, or a revoked certificate" {
     local api seed lists='[[.members[].node_id], [.unconfirmed[].node_id]]'
     local-cluster up --base "$CX_NETWORK" --nodes 3 --no-watch
@@ -145,7 +146,7 @@ start_as() {
     validate_schema cx-health
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a second host with the name of a living member ends, and a warning names both addresses" {
     local status=0
     start_member a
@@ -159,7 +160,7 @@ start_as() {
     ask a ping web
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node whose name was taken while it was away warns, and does not end" {
     local-cluster up --base "$CX_NETWORK" --nodes 2 --no-watch
     local-cluster kill node-2
@@ -171,7 +172,7 @@ start_as() {
     wait_until 20 warns cluster/node-2/run "$(<thief/address):"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a rotation goes on only when each member has the new key on disk, and no error shows a key" {
     local old
     mkdir disk
@@ -200,7 +201,7 @@ start_as() {
     assert_failure 64
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a host that crashed and has another address is a member again within seconds" {
     has_moved() { ask a members --status alive | grep -F "$(<moved/address):"; }
     start_member a
@@ -215,7 +216,7 @@ start_as() {
     is_quiet moved
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an advertised address that nobody reaches is named, and UDP is not blamed" {
     local wrong
     wrong=$(free_loopback):7946
@@ -242,7 +243,7 @@ start_as() {
     done
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "the state of a failed member is marked as old, also after the agent's restart" {
     start_member a --tag state=active
     join_a b --tag state=active

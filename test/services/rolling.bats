@@ -2,6 +2,7 @@
 # Rolling procedures of a service on three real nodes: order, gates, failures. The service is a few files, and a stand-in for
 # systemctl restarts it; test/journeys/rolling.bats has real ones.
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+# bats file_tags=long
 
 load ../bats/common
 load ../bats/shop
@@ -42,7 +43,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     run -1 grep -vE '^caxton service [a-z]+ shop( --timeout [0-9]+s)?( --dry-run)?$' "$shop/sent"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: no copy goes out while another is down or drained, also one that --nodes leaves alone" {
     touch "$shop/node-3/down"
     run -1 rolling-restart --service shop --nodes node-2 --health-timeout 1s
@@ -56,7 +57,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     assert_log drain@1 resume@1 "$(turns 2)"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: a host that is down, or has a bad description, stops all; one without the service does not" {
     echo "drain: [/no/such/program]" >"$(description_of node-2)"
     run --separate-stderr rolling-restart --service shop
@@ -74,14 +75,14 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     assert_log "$(turns 1)"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: --resume without any run begins one" {
     run -66 rolling-restart --service shop --resume no-such-run
     rolling-restart --service shop --nodes node-2 --resume
     assert_log "$(turns 2)"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: a drain that fails or hangs restarts nothing, and the copy goes back" {
     touch "$shop/node-2/fail-drain"
     run -1 rolling-restart --service shop
@@ -108,7 +109,7 @@ description_of() { echo "$CX_CLUSTER_DIR/$1/etc/services/shop.yaml"; }
     assert_log {drain,upgrade:2.0:1.0,restart,resume}@2
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a version that breaks all copies later can still be rolled back, the primary last" {
     touch "$shop/node-3/primary"
     rolling-upgrade "${quick[@]}" --to 2.0
@@ -137,7 +138,7 @@ end_turn() {
     assert_equal "$status" 1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a canary that crashes once during the next copy's turn is rolled back, and the run fails" {
     during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
     echo 1 >"$shop/node-2/restarts"
@@ -146,7 +147,7 @@ end_turn() {
     assert_running 1.0 1.0 2.0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: when the canary breaks during the next copy's turn, that copy stays in service until the canary is back" {
     during_turn resume 3 rolling-upgrade "${quick[@]}" --to 2.0
     touch "$shop/node-2/bad-2.0"
@@ -159,7 +160,7 @@ has_failed_check() { # NODE
     jq -e 'any(.services[].checks[]; .last_failure)' "$CX_CLUSTER_DIR/$1"/run-services/results.json
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: a check that fails for a moment in the last turn, while the run does not look, rolls that copy back" {
     start_daemon checks env CX_CONFIG="$CX_CLUSTER_DIR/node-3/etc/config.yaml" cx-health run-checks
     during_turn resume 1 rolling-upgrade "${quick[@]}" --to 2.0
@@ -170,7 +171,7 @@ has_failed_check() { # NODE
     assert_running 2.0 2.0 1.0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "restart: a crash before the run stops nothing; one after a copy's turn does, and --resume gives it another turn" {
     echo 5 | tee "$shop"/node-{1,2,3}/restarts
     during_turn resume 3 rolling-restart --service shop
@@ -189,7 +190,7 @@ kill_at() {
     rm "$shop/node-2/hold-$1"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed between installation and restart, --resume leaves no old version running, and a new primary to the end" {
     kill_at restart rolling-upgrade "${quick[@]}" --to 2.0
     touch "$shop/node-3/primary"
@@ -198,7 +199,7 @@ kill_at() {
     assert_equal "$(tail -n 1 "$shop/log")" resume@3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: killed in a drain, --resume looks at the other copies again, and --rollback puts the copy back" {
     kill_at drain rolling-upgrade "${quick[@]}" --to 2.0
     touch "$shop/node-3/down"
@@ -208,7 +209,7 @@ kill_at() {
     assert_log drain@2 resume@2
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: without a known version it says that there is no way back, and remembers the new one" {
     rm "$(description_of node-2)" "$(description_of node-3)"
     sed -i /^version/d "$(description_of node-1)"
@@ -231,7 +232,7 @@ kill_at() {
     assert_json '[.state, .well]' '["drained",false]'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "run: a lost connection without a reboot is a failure; without --service the node is drained" {
     run -1 caxton rolling-run --service shop -- sh -c 'exit 255'
     assert_log drain@2 resume@2
@@ -276,7 +277,7 @@ is_down_for_a_minute() { # NODE
         | (.written_at | seconds) - (.services[].checks[] | select(.status == "critical").since | seconds) >= 60'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a running job keeps a restart, a command and maintenance mode from its host, until it has ended" {
     echo "jobs: {import: {schedule: '@yearly', run: [$shop/bin/shop, import]}}" >>"$(description_of node-1)"
     touch "$shop/node-1/hold-import"
@@ -312,7 +313,7 @@ is_published() { # CHECK STATUS TEXT
     is_published in_service warning "caxton service resume shop"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "upgrade: the service is backed up first where backups are set up; when that fails, no copy goes out" {
     rm "$(description_of node-2)" "$(description_of node-3)"
     echo "backup: {streams: {dump: {save: [cat, $shop/dump]}}}" >>"$(description_of node-1)"
@@ -375,7 +376,7 @@ END
     assert_log
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "doc/reference/changes.md works as it stands" {
     awk '/^```/ {inside = /sh$/; next} inside' "$CX_ROOT/doc/reference/changes.md" | sed 's/^sudo //' >"$BATS_TEST_TMPDIR/page"
     bash -eu "$BATS_TEST_TMPDIR/page"

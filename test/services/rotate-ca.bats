@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # rotate-ca: the CA of a living cluster is replaced. nginx and haproxy use its certificates, and check those of their clients.
+# bats file_tags=long
 
 load ../bats/common
 load ../bats/load
@@ -111,7 +112,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     assert_equal "$(cx-ca authority status | jq -r .state)" single
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "killed in every round, it is resumed; agents that were deployed before survive a restart" {
     local moment resume=() id
     up 2
@@ -138,7 +139,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     run -1 grep -r agent_unreadable c/node-*/log
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "it waits for a host that is away, and for a colleague, whose certificate follows by itself" {
     up 2
     serve
@@ -156,7 +157,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     cx-ca verify --cert bob/.config/caxton/operator.crt
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an agent that a thief of the old key has deployed is not signed again" {
     up 1
     cp -r c/node-1/certs/ca stolen
@@ -180,7 +181,7 @@ agents_are() { [[ $(cx-agents list --all | jq -r '[.agents[] | "\(.id):\(.state)
     wait_until 60 grep -r 'ca_expiring' c/node-1/log
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "doc/certificates.md works as it stands" {
     up 2
     serve

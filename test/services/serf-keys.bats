@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Three serf agents and three of ours, encrypted: each kind changes the key of all six.
+# bats file_tags=long
 
 load ../bats/common
 load ../bats/gossip
@@ -82,7 +83,7 @@ rotate_by_both() {
     rotate_by_both
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "nodes with gossip_keys_by: gossip: serf and cx-gossip each rotate the key of all six" {
     local node
     start_nodes
@@ -94,7 +95,7 @@ rotate_by_both() {
     rotate_by_both
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "nodes by default: who has only the gossip key neither changes nor learns a key, and both sides name the setting" {
     local before
     start_nodes

@@ -2,6 +2,7 @@
 # rolling-run on whole hosts, with three real nodes: order, gates, failures. The services are a few files;
 # test/journeys/reboot.bats has real ones, and real reboots.
 # shellcheck disable=SC2016,SC2154 # scripts for the hosts; bats sets stderr
+# bats file_tags=long
 
 load ../bats/common
 
@@ -78,7 +79,7 @@ is_published_down() {
 
 assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "all services go out, the one in front first, and come back in reverse; the host of a primary goes last" {
     touch "$state/node-2/db.primary"
 
@@ -89,7 +90,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     assert_log drain:db@3 change@3 resume:db@3 drain:web@1 change@1 resume:web@1 drain:{web,db}@2 change@2 resume:{db,web}@2
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a command that breaks one service leaves its host out and reaches no other host; --resume repairs that host first" {
     echo 'touch db.down' >"$state/node-2/effect"
     caxton rolling-run --dry-run -- change
@@ -105,7 +106,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     assert_log drain:{web,db}@2 change@2 change@2 resume:{db,web}@2 drain:db@3 change@3 resume:db@3 drain:web@1 change@1 resume:web@1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "no host goes while another copy of one of its services is down; a crash on a changed host stops the run" {
     touch "$state/node-3/db.down"
     wait_until 30 is_published_down
@@ -121,7 +122,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     run -1 grep @1 "$state/log"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a copy that a person has drained stays out, and keeps the other copies in" {
     local-cluster exec node-3 -- caxton service drain db
 
@@ -135,7 +136,7 @@ assert_log() { assert_equal "$(xargs <"$state/log")" "$*"; }
     run -1 grep resume:db@3 "$state/log"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "maintenance mode drains the services only with --services, and not while another copy is down" {
     caxton maintenance mode enter node-2
     caxton maintenance mode exit node-2

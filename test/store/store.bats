@@ -51,7 +51,7 @@ has_counted() {
     figure_is /api/v1/node 'has("store")' false
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "refused: a password, a server that is not verified, another cluster, a newer schema" {
     node_fails 'store: postgresql://cx:secret@127.0.0.1/cx' password
     node_fails 'store: postgresql://cx@127.0.0.1/cx?pass%77ord=secret' password
@@ -68,7 +68,7 @@ has_counted() {
     node_fails "$(store_line)" 'does not belong'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "nodes that start together make the tables once" {
     local number
     for number in 1 2 3; do write_node "$number"; done
@@ -101,7 +101,7 @@ has_counted() {
     has_counted m
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a commit whose answer was lost is settled by the message's id" {
     up_one
     deploy counter
@@ -123,7 +123,7 @@ has_counted() {
     figure_is /api/v1/messages/stats '[.accepted_total, .processed_total, .in_flight, .lost] | @csv' 1,1,0,0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "the store hangs: sends are refused within a second, answers are kept, a waiting sender gets its reply" {
     nodes_up 1 2
     on 2 deploy slow
@@ -145,7 +145,7 @@ has_counted() {
     figure_is /api/v1/messages/begun .attempts 1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a node hands over what its own queue holds, in order, also when the store comes later; and goes back by a drain" {
     CX_TEST_STORE='' write_node 1
     start_node 1
@@ -180,7 +180,7 @@ has_counted() {
     assert_json .reply.count 453
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an older fence is refused; an agent whose granters have forgotten the fences runs again, with a higher one" {
     up_one
     deploy slow '{"command":["slow"],"placement":"any"}'
@@ -195,7 +195,7 @@ has_counted() {
     sql_is a "SELECT holder, fence FROM cx.lane WHERE home = ''" 'node-1|501'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "what an agent sends to a receiver that is not there yet, or drains, waits and keeps its order" {
     nodes_up 1 2
     on 2 deploy echo
@@ -213,7 +213,7 @@ has_counted() {
     wait_until 30 has_counted 'a.fwd b.fwd c.fwd d.fwd'
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "an agent with a long queue is removed in small commits, and all its messages fail" {
     up_one
     deploy counter
@@ -233,7 +233,7 @@ has_counted() {
     wait_until 10 figure_is /api/v1/messages/stats '[.queued, .failed, .lost] | @csv' 0,2500,0
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "a busy queue does not bloat, without any autovacuum; old messages are purged; a message that is gone counts as lost" {
     up_one
     store sql a 'ALTER SYSTEM SET autovacuum = off'
