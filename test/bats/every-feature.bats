@@ -249,9 +249,24 @@ is_silenced() {
 
 # ---- changes
 
+@test "rolling command: it stops before a host on which a job of the service still runs" {
+    { describe_shop && echo "jobs: {import: {schedule: '@yearly', run: [$shop/bin/shop, import]}}"; } | edit services/shop
+    touch shop/node-1/hold-import
+    start_daemon job env "CX_CONFIG=$PWD/old/node-1/etc/config.yaml" "CX_CERT_DIR=$PWD/old/operator" caxton runs start shop.import
+    wait_until 30 grep -q import shop/log
+
+    run -1 caxton_on 1 rolling-run --service shop --nodes node-1 --drain-deadline 1s --yes -- true
+
+    assert_output --partial shop.import
+    assert_log import@1
+    rm shop/node-1/hold-import
+    wait "$(pid_of job)"
+}
+
 @test "rolling restart: one instance is out at a time, and the primary goes last" {
     describe_shop | edit services/shop
     touch shop/node-2/primary
+    : >shop/log
 
     caxton_on 1 rolling-restart --service shop --nodes node-2,node-3 --health-timeout 30s --yes
 

@@ -301,6 +301,9 @@ start_at() {
         [[ -e $BATS_TEST_TMPDIR/next ]]
     }
     wait_until 10 runs_again
+    run -1 cx-lock run --once 10m failing -- false
+    run -0 --separate-stderr cx-lock run --once 10m failing -- echo again
+    assert_output ""
     run --separate-stderr cx-lock run --once 20s missing -- /no/such/program
     assert_failure
     run cx-lock run --once 20s missing -- echo here

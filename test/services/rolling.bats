@@ -278,14 +278,12 @@ is_down_for_a_minute() { # NODE
 }
 
 # bats test_tags=night
-@test "a running job keeps a restart, a command and maintenance mode from its host, until it has ended" {
+@test "a running job keeps a restart and maintenance mode from its host, until it has ended" {
     echo "jobs: {import: {schedule: '@yearly', run: [$shop/bin/shop, import]}}" >>"$(description_of node-1)"
     touch "$shop/node-1/hold-import"
     start_daemon job caxton runs start shop.import
     wait_until 30 grep -q import "$shop/log"
 
-    run -1 rolling-run --service shop --nodes node-1 --drain-deadline 1s -- true
-    assert_output --partial shop.import
     run -1 caxton maintenance mode enter --deadline 1s
     assert_output --partial shop.import
     start_daemon terminal rolling-restart --service shop --nodes node-1

@@ -1,6 +1,8 @@
 /* tar streams: ours read by tar(1), tar's read by us, and what a stream may not do to a host. */
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +18,7 @@
 #include "base/io.h"
 #include "base/proc.h"
 #include "repo/files/beneath.h"
-#include "repo/read/extract.h"
+#include "repo/read/extract_private.h"
 
 struct pieces { /* a stream that comes in pieces of so many bytes */
     cx_bytes rest;
@@ -395,6 +397,29 @@ static void a_hard_link_leads_to_a_file_of_the_backup_only(void **state)
     assert_int_equal(info.st_nlink, 1);
 }
 
+/* Debian's user and group `games` have different numbers. */
+static void owners_come_back_by_name_or_else_by_number(void **state)
+{
+    CX_AUTO(remove_folder) char *folder = make_folder();
+    CX_AUTO(cx_extract_close) cx_extract *to = NULL;
+    cx_tar_entry entry = {.path = "file", .uid = 1234, .gid = 4321};
+    struct folder chosen;
+    cx_err err;
+
+    (void)state;
+    assert_true(cx_extract_open(folder, &to, &err));
+    to->is_root = true; /* nothing is written, so every user can test this */
+    entry.user = entry.group = "games";
+    chosen = cx_extract_choose_attributes(to, &entry);
+    assert_int_equal(chosen.uid, getpwnam("games")->pw_uid);
+    assert_int_equal(chosen.gid, getgrnam("games")->gr_gid);
+
+    entry.user = entry.group = "no-such-name";
+    chosen = cx_extract_choose_attributes(to, &entry);
+    assert_int_equal(chosen.uid, 1234);
+    assert_int_equal(chosen.gid, 4321);
+}
+
 static void a_device_comes_from_a_trusted_backup_only(void **state)
 {
     const cx_tar_entry device = {.kind = CX_TAR_BLOCK_DEVICE, .path = "disk", .device_major = 8};
@@ -568,6 +593,7 @@ int main(void)
         cmocka_unit_test(a_kind_that_is_not_known_is_refused),
         openat2_test(nothing_is_written_through_a_link),
         openat2_test(a_hard_link_leads_to_a_file_of_the_backup_only),
+        cmocka_unit_test(owners_come_back_by_name_or_else_by_number),
         cmocka_unit_test(a_device_comes_from_a_trusted_backup_only),
         cmocka_unit_test(zeros_of_a_file_with_holes_take_no_room),
         cmocka_unit_test(what_is_there_is_not_overwritten),
