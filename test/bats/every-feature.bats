@@ -263,6 +263,15 @@ is_silenced() {
     wait "$(pid_of job)"
 }
 
+@test "rolling command: one that is killed stops the run, and its instance returns to service" {
+    describe_shop | edit services/shop
+    : >shop/log
+
+    run -1 caxton_on 1 rolling-run --service shop --nodes node-2,node-3 --yes -- sh -c 'kill $$'
+
+    assert_log drain@2 resume@2
+}
+
 @test "rolling restart: one instance is out at a time, and the primary goes last" {
     describe_shop | edit services/shop
     touch shop/node-2/primary

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The alert messages_failed, by messages that fail on real nodes, and what delayed messages must not raise.
+# bats file_tags=default
 
 load common
 load fake

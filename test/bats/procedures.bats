@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What the procedures and runbooks stand on (libexec/lib), tried by small ones of the tests' own, without a cluster.
 # shellcheck disable=SC2016 # what is in single quotes is expanded in the small scripts
+# bats file_tags=default
 
 load common
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A sender's certificate at real nodes: what it may send, and what it learns. test/services/certificates.bats has its approval.
+# bats file_tags=default
 
 load common
 load fake

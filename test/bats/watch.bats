@@ -45,6 +45,21 @@ setup() {
     validate_schema cx-health-notices "$(received '.[0].body')"
 }
 
+@test "a receiver with send_resolved: false gets each alert, and no all-clear" {
+    write_policies '  warning: [{name: cpu, condition: cpu_usage > 70%, action: page}, {name: disk, condition: disk_usage > 80%, action: page}]'
+    sed -i 's/type: webhook/&, send_resolved: false/' "$ALERTS"
+    start_receiver
+    start_fake "$(all_say '.system.cpu_percent = 90')"
+    start_watch
+    wait_until 10 paged 'firing cpu node-1'
+
+    answers "$(all_say)"
+    wait_until 10 alert_is cpu resolved
+    answers "$(all_say '.system.disk_percent = 82')"
+
+    wait_until 10 paged $'firing cpu node-1\nfiring disk node-1'
+}
+
 @test "a folder that can't be written to fires the alert of the shipped policy, about its node" {
     write_policies "$(sed '/^#/d; /^alerts:/d' "$CX_ROOT/share/policies/alerts.yaml")"
     start_fake "$(all_say '.disks = [{path: "/data", used_percent: 5, full_by: "blocks", free_bytes: 9,
@@ -59,7 +74,6 @@ shop() {
         checks: [{name: "port", status: "%s", message: "connection refused"}]}]}' "$1"
 }
 
-# bats test_tags=long
 @test "a critical check of a service pages without an entry in the policy, about the service, with its runbook" {
     write_policies
     start_receiver
