@@ -171,6 +171,7 @@ names() {
 }
 
 @test "create: an exclude file, caches and other file systems are left out, by options and by a description" {
+    need_right mount
     local kept='#a a cache cache/CACHEDIR.TAG disk fake fake/CACHEDIR.TAG fake/b keep.tmp'
     mkdir src/{cache,fake,disk,old}
     touch src/{'#a',b.tmp,keep.tmp,'a b',cache/b,fake/b,old/b}
@@ -198,6 +199,7 @@ names() {
 }
 
 @test "restore of a service: what one_file_system or a lost exclude file left out is never discarded" {
+    need_right mount
     mkdir src/disk
     echo '*.tmp' >skip
     touch src/b.tmp

@@ -113,8 +113,13 @@ END
 with_mounts() {
     local options=(--mount)
     ((EUID == 0)) || options+=(--map-root-user)
-    unshare "${options[@]}" true 2>/dev/null || skip "this host allows no mounts"
     unshare "${options[@]}" "$@"
+}
+
+# need_mounts: skips the test where with_mounts can't mount. For an ordinary user, root's files belong to nobody there: a test
+# that reads a description, or restores owners, begins with `need_right mount` instead.
+need_mounts() {
+    with_mounts mount -t tmpfs trial /tmp 2>/dev/null || skip "this host allows no mounts"
 }
 
 # never_answering_node FOLDER: the tools, of which cx-restore finds a cx-node beside itself that never answers: a drill

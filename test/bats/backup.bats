@@ -386,6 +386,7 @@ END
 
 # bats test_tags=long
 @test "create: the source need not be writable" {
+    need_mounts
     make_node
     sqlite3 "$node/data/queues.db" 'CREATE TABLE late (x); INSERT INTO late VALUES (1)'
     read_only_create() {
@@ -406,6 +407,7 @@ END
 }
 
 @test "create: a folder that had files and has none now is named; one whose disk is not mounted, until it is back" {
+    need_mounts
     make_node
     mkdir -p "$node/data/agents/echo/disk/a" "$node/data/agents/echo/old"
     touch "$node/data/agents/echo/old/file"

@@ -551,8 +551,9 @@ answers() {
     cx-lock list --config "$BATS_TEST_TMPDIR/config.yaml" --node "$1"
 }
 
+# is_traced PID: or the tracer has killed it already, at a call that it made unasked.
 is_traced() {
-    ! grep -q '^TracerPid:[[:space:]]*0$' "/proc/$1/status"
+    is_gone "$1" || ! grep -q '^TracerPid:[[:space:]]*0$' "/proc/$1/status"
 }
 
 # alone_acquire NAME OWNER: of the one node that is a cluster by itself.

@@ -155,7 +155,7 @@ END
 
 # bats test_tags=long
 @test "/etc/default/cx is replaced once, and a later run keeps the operator's change" {
-    ((EUID == 0)) || skip "needs root"
+    need_right mount
     pin_backups
     install -D /dev/stdin lost/old/config/elsewhere/etc/default/cx <<<OLD=1
     with_mounts bash -ec 'mount -t tmpfs -o mode=755 none /etc/default

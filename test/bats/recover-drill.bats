@@ -199,6 +199,7 @@ readable_by() {
 
 # bats test_tags=long
 @test "a verify that hangs is ended; too little scratch space is named before anything is written" {
+    need_mounts
     describe 'sleep 100'
     back_up
     run -1 --separate-stderr cx-restore drill --name shop --timeout 2s

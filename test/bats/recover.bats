@@ -472,6 +472,7 @@ ask_roamer() {
 
 # with_srv SCRIPT ARGUMENT…: runs it on node-2, with an empty /srv.
 with_srv() {
+    need_mounts
     on old/node-2 with_mounts bash -ec "mount -t tmpfs -o mode=755 none /srv; $1" - "${@:2}"
 }
 

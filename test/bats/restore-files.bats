@@ -69,6 +69,7 @@ state() {
 }
 
 @test "--target: a mount point works, and so does a disk that is mounted in the target" {
+    need_right mount
     mkdir src/disk out
     echo saved | tee src/a >src/disk/b
     save
@@ -168,6 +169,7 @@ state() {
 }
 
 @test "--service: excluded files and mounted disks stay in place; other new files are kept with the old ones" {
+    need_right mount
     echo "backup: {paths: [$W/src], exclude: [uploads/], exclude_file: $W/skip, exclude_caches: true}" >etc/services/shop.yaml
     echo '*.log' >skip
     mkdir src/uploads src/cache
@@ -317,6 +319,7 @@ YAML
 }
 
 @test "the node's restore works where data_dir is a mount point" {
+    need_mounts
     mkdir -p disk/agents data
     echo saved | tee disk/agents/state >disk/gossip.state
     sqlite3 disk/registry.db 'CREATE TABLE saved (x)'

@@ -474,6 +474,7 @@ root_opens_no_database() {
 
 # bats test_tags=long
 @test "run: messages accepted after the backup are kept also where data_dir is a mount point of the node's user" {
+    need_mounts
     local data=$BATS_TEST_TMPDIR/node-1/data
     write_node 1
     start_node 1

@@ -892,9 +892,11 @@ signal.pause()' "$listen"
     run curl -s "${pass[@]}" -H 'X-CX-Dashboard: 1' --json "$(jq -c '{id}' <<<"$output")" "http://$listen/api/v1/unsilence"
     assert_json .changed true
     wait_until 10 alert_is disk firing
-    id=$(SUDO_USER=somebody cx-health silence disk | jq -r .id)
-    assert_equal "$(status_of "${pass[@]}" -H 'X-CX-Dashboard: 1' --json "{\"id\": \"$id\"}" /api/v1/unsilence)" 403
-    assert_equal "$(status_of "${pass[@]}" -H 'X-CX-Dashboard: 1' --json "{\"id\": \"$id\", \"force\": true}" /api/v1/unsilence)" 200
+    if ((EUID == 0)); then # only root can act for another person
+        id=$(SUDO_USER=somebody cx-health silence disk | jq -r .id)
+        assert_equal "$(status_of "${pass[@]}" -H 'X-CX-Dashboard: 1' --json "{\"id\": \"$id\"}" /api/v1/unsilence)" 403
+        assert_equal "$(status_of "${pass[@]}" -H 'X-CX-Dashboard: 1' --json "{\"id\": \"$id\", \"force\": true}" /api/v1/unsilence)" 200
+    fi
     stop_daemon watch
     run cx-health dashboard # its link would lead nowhere
     assert_failure 66

@@ -27,6 +27,7 @@ names() {
 }
 
 @test "create --path, list, verify, restore: on a host without any configuration" {
+    need_mounts
     local x=$BATS_TEST_TMPDIR/srv/x y=$BATS_TEST_TMPDIR/y repo=$BATS_TEST_TMPDIR/srv/repo out=$BATS_TEST_TMPDIR/out id
     mkdir -p "$x/cache" "$x/sub" "$y"
     echo text | tee "$x/a" "$x/sub/b" "$x/sub/b.tmp" "$x/cache/c" "$y/d" "$y/e" >"$BATS_TEST_TMPDIR/.written"
@@ -133,6 +134,7 @@ differences() {
 }
 
 @test "create --path, restore: every kind of file and metadata comes back as it was" {
+    need_mounts
     local home=$BATS_TEST_TMPDIR/alice out=$BATS_TEST_TMPDIR/out type
     need rsync
     make_home "$home"
@@ -169,6 +171,7 @@ differences() {
 }
 
 @test "a full disk: the error says how to make room, and prune makes it" {
+    need_mounts
     export repo=$BATS_TEST_TMPDIR/disk/repo node keys
     make_node
     repo=$BATS_TEST_TMPDIR/disk/repo
@@ -199,6 +202,7 @@ differences() {
 }
 
 @test "restore: a backup of an older release" {
+    need_mounts
     tar -xzf "$CX_ROOT/test/vectors/backup-0.1.tar.gz" -C "$BATS_TEST_TMPDIR"
     run -0 on_bare_host cx-restore run --quiet --repo "$BATS_TEST_TMPDIR/repo" --identity "$BATS_TEST_TMPDIR/keys/identity.txt" \
         --trusted-key "$BATS_TEST_TMPDIR/keys/sign.pub" --target "$BATS_TEST_TMPDIR/out"

@@ -1,4 +1,5 @@
 #include <arpa/inet.h>
+#include <netdb.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -317,6 +318,10 @@ static void a_request_is_sent_again_when_the_kept_connection_ends_under_it(void 
 static void a_member_is_found_by_name_and_takes_a_large_body(void **state)
 {
     enum { LARGE = 8 * 1024 * 1024 }; /* more than a socket holds */
+
+    if (gethostbyname("localhost") == NULL)
+        skip(); /* a system fresh from debootstrap has no /etc/hosts */
+
     test_cert cert = test_cert_make("both", -60, 3600);
     SSL_CTX *context = test_context(TLS_server_method(), &cert, &cert);
     http_server *server = http_server_open(&(cx_httpd_options){.body_max = LARGE}, context);
