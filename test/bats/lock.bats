@@ -551,9 +551,8 @@ answers() {
     cx-lock list --config "$BATS_TEST_TMPDIR/config.yaml" --node "$1"
 }
 
-# is_traced PID: or the tracer has killed it already, at a call that it made unasked.
 is_traced() {
-    is_gone "$1" || ! grep -q '^TracerPid:[[:space:]]*0$' "/proc/$1/status"
+    ! grep -q '^TracerPid:[[:space:]]*0$' "/proc/$1/status"
 }
 
 # alone_acquire NAME OWNER: of the one node that is a cluster by itself.
@@ -563,6 +562,7 @@ alone_acquire() {
 }
 
 @test "a grant is on disk before it is told: a node killed at any step forgets none" {
+    ((EUID == 0)) || skip "only root can trace a node"
     need strace
     local number address told killed=0 calls='fsync,fdatasync,pwrite64,write,sendto'
     address=$(free_loopback):8080

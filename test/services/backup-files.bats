@@ -134,7 +134,7 @@ differences() {
 }
 
 @test "create --path, restore: every kind of file and metadata comes back as it was" {
-    need_mounts
+    need_right mount
     local home=$BATS_TEST_TMPDIR/alice out=$BATS_TEST_TMPDIR/out type
     need rsync
     make_home "$home"
