@@ -176,6 +176,8 @@ noting() {
     assert_runs "a b c d" release tools
     assert_runs "e" night tools
     assert_runs "a b d" bats cheap
+    run -1 apart scripts/test default services untagged
+    assert_line --partial "No test ran"
 }
 
 @test "a release check goes on where it has stopped, unless the product has changed" {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# What the tools for arm64 store, those of this host read, and the other way round. Runs only by name: scripts/test arm64,
-# which builds them first.
+# What the tools for arm64 store, those of this host read, and the other way round. The stage arm64 of scripts/test runs it,
+# and builds them first.
 
 load ../bats/common
 load ../bats/backup
