@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/ansible.md, typed on a controller that reaches empty hosts by ssh, as their sudo user. The machine node-N is web-N in the inventory.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets output
-# bats file_tags=long
+# bats file_tags=night
 
 load ansible
 
@@ -54,7 +54,6 @@ has_come() {
     assert_unchanged 3
 }
 
-# bats test_tags=night
 @test "ansible: one host is added and one removed by editing the inventory" {
     run control "$(block "$page" "Add and remove hosts")"
 
@@ -64,7 +63,6 @@ has_come() {
     on node-1 cx-ca list --json | jq -e 'all(.certificates[]; .name != "web-3")'
 }
 
-# bats test_tags=night
 @test "ansible: a real alert arrives, and the new host's backup restores" {
     power_off node-2
     rm "$MACHINES/node-4/srv/files/note"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Several people change several services: ops works on node-1, and the owner eve on node-2. Each host logs what is installed there.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 
@@ -124,7 +124,6 @@ has_ended_well() { # SERVICE
     assert_equal "$(as_user node-1 'cx-runs exec try -- seq 200000 | cksum')" "$(seq 200000 | cksum)"
 }
 
-# bats test_tags=night
 @test "rolling: Ctrl-C stops with no copy out, the status names the way on, and that outlives its login session" {
     local resume
     on node-2 touch /run/hold-wiki
@@ -157,7 +156,6 @@ has_ended_well() { # SERVICE
     has_leftovers
 }
 
-# bats test_tags=night
 @test "rolling: a second Ctrl-C leaves a copy out, which the status names; without sudo, the rollback outlives its terminal" {
     on node-2 touch /run/hold-wiki
     log_in "trap : INT; caxton rolling-upgrade --service wiki --to 3 --canary node-2 --yes; echo status \$?"
@@ -180,7 +178,6 @@ has_ended_well() { # SERVICE
     on node-1 systemctl stop login
 }
 
-# bats test_tags=night
 @test "rolling: an upgrade is killed on node-1, which is powered off; another owner resumes it on node-2, later also for node-1" {
     on node-3 touch /run/hold-shop
     start_typing terminal node-1 "sudo caxton rolling-upgrade --service shop --to 2 $quick"
@@ -206,7 +203,6 @@ has_ended_well() { # SERVICE
     assert_json '[.state, .to, .nodes[].version]' '["done","2","2","2","2"]'
 }
 
-# bats test_tags=night
 @test "rolling: --rollback undoes a colleague's newer upgrade, only once; the older run is stale" {
     local first
     upgrade node-1 --service blog --to 2 "$quick" >&2
@@ -226,7 +222,6 @@ has_ended_well() { # SERVICE
     assert_installed node-3 blog:2 blog:3 blog:2
 }
 
-# bats test_tags=night
 @test "rolling: --resume is refused after a version was installed by hand, and after a later upgrade" {
     local killed
     start_typing terminal node-1 "sudo caxton rolling-upgrade --service blog --to 4"
@@ -249,7 +244,6 @@ has_ended_well() { # SERVICE
     assert_versions blog 5 5 5
 }
 
-# bats test_tags=night
 @test "rolling: two services change at once, but not on one host; --wait queues in order; --resume waits for a live run" {
     on node-2 touch /run/hold-shop
     start_typing first node-1 "sudo caxton rolling-upgrade --service shop --to 6 $quick"
@@ -276,7 +270,6 @@ has_ended_well() { # SERVICE
     assert_versions blog 6 6 6
 }
 
-# bats test_tags=night
 @test "rolling: the lock of earlier releases excludes both ways; a service's run outlasts a restart of all nodes" {
     start_typing old node-2 "cx-lock run cluster --reason 'an earlier release' -- sh -c 'echo held; until [ -e /run/enough ]; do sleep 0.2; done'"
     await_line old held
@@ -295,7 +288,6 @@ has_ended_well() { # SERVICE
     assert_versions shop 9 9 9
 }
 
-# bats test_tags=night
 @test "rolling: an owner takes over an admin's upgrade, but not one that has a command" {
     give_certificate node-3 ada admin
     upgrade node-3 --service blog --to 10 "$quick" >&2

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A rolling reboot of three hosts with two services each, behind HAProxy, typed by the sudo user on one of those hosts.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 load balancer
@@ -71,13 +71,11 @@ reboot_all() {
     reboot_all "sudo caxton rolling-run -- systemctl reboot" 20
 }
 
-# bats test_tags=night
 @test "the same with a service that needs 40 s to start, without sudo, and with --service for the other service" {
     delay_search 40
     reboot_all "caxton rolling-run --service shop -- sh -c 'sync && systemctl reboot'"
 }
 
-# bats test_tags=night
 @test "a reboot that nobody could foresee: the other service is awaited, and drained on the next host" {
     delay_search 15
     install -m 755 /dev/stdin "$MACHINES/node-2/usr/local/bin/update" <<<$'#!/bin/sh\nsystemctl reboot'
@@ -90,7 +88,6 @@ reboot_all() {
     on node-3 caxton service check search
 }
 
-# bats test_tags=night
 @test "a running job is awaited; one that outlasts the drain deadline stops the run, and the host serves again" {
     on node-2 systemd-run --quiet --unit cx-job-shop.import sleep infinity
 

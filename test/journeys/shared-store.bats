@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # What doc/shared-store.md promises. node-1 has the CA, node-2 begins as the primary, and node-3 as the standby.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 
@@ -89,7 +89,6 @@ END
     wait_until 90 ledger_is 'a b'
 }
 
-# bats test_tags=night
 @test "shared store: the old primary boots again, and every node that starts finds the new one" {
     local name
     power_on node-2
@@ -108,7 +107,6 @@ END
     wait_until 60 stores_are 'on two hosts' node-{1,2,3}
 }
 
-# bats test_tags=night
 @test "shared store: after a new CA the standby starts again, and messages are done" {
     as_user node-1 'sudo caxton security rotate-ca' >&2
 
@@ -121,7 +119,6 @@ END
     wait_until 90 ledger_is 'a b c d'
 }
 
-# bats test_tags=night
 @test "shared store: nodes and the standby refuse a server whose certificate is revoked" {
     as_user node-1 'sudo cx-ca revoke --service store --reason key_compromise && sudo caxton security distribute-crl'
     is_refused() { on "$1" cx-node status --json | jq -e '.store | .state == "away" and (.problem | contains("revoked"))'; }
