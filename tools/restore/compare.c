@@ -7,6 +7,7 @@
 
 #include <openssl/evp.h>
 
+#include "base/interrupt.h"
 #include "base/io.h"
 #include "repo/files/beneath.h"
 #include "restore.h"
@@ -24,17 +25,19 @@ static bool fail_differs(cx_err *err)
     return cx_fail(err, CX_CORRUPT, "its content differs from the backup");
 }
 
-static bool compare_digest(int fd, const cx_content_entry *entry, cx_err *err)
+bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err)
 {
     uint8_t block[READ_SIZE], digest[sizeof entry->sha256];
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     ssize_t size;
 
     EVP_DigestInit_ex(sum, EVP_sha256(), NULL);
-    while ((size = read(fd, block, sizeof block)) > 0)
+    while ((size = read(fd, block, sizeof block)) > 0 && !cx_interrupted())
         EVP_DigestUpdate(sum, block, (size_t)size);
     if (size < 0)
         cx_fail_errno(err, "read %s", entry->path);
+    else if (size > 0)
+        cx_fail(err, CX_INTERRUPTED, "interrupted");
     EVP_DigestFinal_ex(sum, digest, NULL);
     EVP_MD_CTX_free(sum);
     return size == 0 && (memcmp(digest, entry->sha256, sizeof digest) == 0 || fail_differs(err));
@@ -110,7 +113,7 @@ bool restore_compare_file(const restore_backup *backup, cx_content_entry *entry,
     if (info.st_size != entry->size)
         return fail_differs(err);
     if (entry->listed == NULL || !entry->listed->has_holes)
-        return compare_digest(fd, entry, err);
+        return restore_compare_digest(fd, entry, err);
     return cx_content_read(&(cx_content_spec){.repo = backup->repo,
                                               .manifest = backup->manifest,
                                               .index = &backup->index,

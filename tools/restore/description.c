@@ -220,7 +220,8 @@ bool restore_take_description(const cx_run *run, const cx_config *config, restor
         return cx_hint(err, "add it with caxton config apply; --target DIR puts the saved "
                             "description into DIR/cx-service");
     }
-    if (!restore_extract(config, backup, cx_manifest_description, &scratch, err))
+    if (!cx_scratch_open(NULL, "cx-restore-", &scratch, err) ||
+        !restore_extract(config, backup, cx_manifest_description, &scratch, err))
         return false;
     path = cx_format("%s/%s/cx-service/%s.yaml", scratch.path, cx_manifest_description, name);
     if (cx_exists(path) ? !restore_check_usable(run, backup, err)

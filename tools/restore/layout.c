@@ -85,7 +85,8 @@ static void add_place(restore_job *job, const char *path, const char *prefix, bo
                              .prefix = prefix,
                              .is_file = is_file,
                              .parent_fd = -1,
-                             .stage_fd = -1};
+                             .stage_fd = -1,
+                             .earlier_fd = -1};
     place->named = cx_strdup(place->path);
 }
 

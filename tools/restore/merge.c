@@ -227,7 +227,7 @@ static bool is_other_file_system(const struct level *level)
     return false;
 }
 
-/* What no backup has, on purpose, what this one has lost, and what belongs to a restore or to the file system. */
+/* What is right already, what no backup has on purpose, what this one has lost, and what belongs to a restore or to the file system. */
 static bool is_left_alone(const struct level *level, const char *name, const struct statx *info)
 {
     const cx_exclude *exclude = &level->job->exclude;
@@ -238,7 +238,8 @@ static bool is_left_alone(const struct level *level, const char *name, const str
         return true;
     return (level->place->is_data && !restore_covers_data(level->job, path)) ||
            (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||
-           strstr(name, restore_merge_name) != NULL || restore_is_lost(level->job, path);
+           strstr(name, restore_merge_name) != NULL || restore_is_lost(level->job, path) ||
+           (level->job->unchanged != NULL && cx_map_get(level->job->unchanged, path) != NULL);
 }
 
 /* A service must find its files as they were: a newer log of a database, or a broken configuration file, would undo the

@@ -57,13 +57,15 @@ void restore_job_close(restore_job *job)
         restore_place *place = &job->places[i];
 
         /* Not exchanged: nothing of it counts. Else the next run gives the old one its name. */
-        if (place->stage != NULL && !place->is_exchanged)
+        if (place->stage != NULL && !place->is_exchanged && !job->keeps_stages)
             (void)!cx_remove_tree(place->stage, &ignored);
         cx_free(&place->path);
         cx_free(&place->stage);
         cx_free(&place->old);
         cx_free(&place->named);
         cx_free(&place->inside);
+        cx_free(&place->earlier);
+        cx_fd_close(&place->earlier_fd);
         cx_fd_close(&place->stage_fd);
         cx_attributes_free(&place->attributes);
     }
@@ -74,6 +76,9 @@ void restore_job_close(restore_job *job)
     cx_exclude_free(&job->exclude);
     cx_map_close(&job->stand_ins);
     cx_map_close(&job->folders);
+    cx_map_close(&job->unchanged);
+    cx_free(&job->present);
+    restore_close_head(job);
     cx_list_free(&job->texts);
     cx_json_free(&job->messages);
     cx_faults_free(&job->withheld);
@@ -183,6 +188,33 @@ static bool is_unfinished_stage(const char *path)
            cx_json_has_text(mark, "stage", restore_name(path));
 }
 
+/* Chooses the newest unfinished stage that nobody else can have entered. */
+static bool choose_earlier(const restore_place *visited, const char *path, void *arg, cx_err *err)
+{
+    restore_place *place = arg;
+    CX_AUTO(cx_fd_close) int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct stat info;
+
+    (void)visited, (void)err;
+    if (fd < 0 || fstat(fd, &info) < 0 || info.st_uid != geteuid() || (info.st_mode & 077) != 0 ||
+        !is_unfinished_stage(path) || strcmp(path, place->earlier ?: "") < 0)
+        return true;
+    cx_free(&place->earlier);
+    cx_fd_close(&place->earlier_fd);
+    place->earlier = cx_strdup(path);
+    place->earlier_fd = fd;
+    fd = -1;
+    return true;
+}
+
+bool restore_find_earlier(restore_job *job, cx_err *err)
+{
+    for (size_t i = 0; i < job->place_count; i++)
+        if (!visit_siblings(&job->places[i], "new", choose_earlier, &job->places[i], err))
+            return false;
+    return true;
+}
+
 /* NAME.new-X without a mark of its own is the old data of a run that was killed between the exchange
  * and the last rename: it gets the name that it should have had. The stage of a merge never holds old data. */
 static bool recover_sibling(const restore_place *place, const char *path, void *arg, cx_err *err)
@@ -193,6 +225,8 @@ static bool recover_sibling(const restore_place *place, const char *path, void *
     CX_AUTO(cx_free) char *parent = restore_parent(place->path);
 
     (void)arg;
+    if (place->earlier != NULL && strcmp(path, place->earlier) == 0)
+        return true;
     if (place->merged_into != NULL || is_unfinished_stage(path))
         return cx_remove_tree(path, err);
     if (rmdir(path) == 0) /* killed before the mark was written */
@@ -219,9 +253,8 @@ static bool make_stage(const restore_job *job, restore_place *place, const char 
     return cx_sync_folder(parent, err) && write_mark(job, place, err);
 }
 
-bool restore_make_stages(restore_job *job, cx_err *err)
+bool restore_lock(restore_job *job, cx_err *err)
 {
-    CX_AUTO(cx_free) char *suffix = make_suffix();
     const restore_place *last = &job->places[job->place_count - 1];
     CX_AUTO(cx_free) char *parent = NULL;
 
@@ -232,7 +265,14 @@ bool restore_make_stages(restore_job *job, cx_err *err)
             return false;
     parent = restore_parent(last->path);
     job->lock = cx_format("%s/.%s.cx-restore.lock", parent, restore_name(last->path));
-    if (!cx_make_folders(parent, 0755 | CX_MODE_MASKED, NULL, err) || !take_lock(job, err))
+    return cx_make_folders(parent, 0755 | CX_MODE_MASKED, NULL, err) && take_lock(job, err);
+}
+
+bool restore_make_stages(restore_job *job, cx_err *err)
+{
+    CX_AUTO(cx_free) char *suffix = make_suffix();
+
+    if (job->lock == NULL && !restore_lock(job, err))
         return false;
     for (size_t i = 0; i < job->place_count; i++)
         if (!visit_siblings(&job->places[i], "new", recover_sibling, NULL, err) ||
@@ -347,6 +387,8 @@ static bool swap_place(const restore_job *job, restore_place *place, cx_err *err
 /* The data comes last, so that everything that the node needs to read it is already in place. */
 bool restore_swap(restore_job *job, cx_err *err)
 {
+    if (!restore_recheck_present(job, err))
+        return false;
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
         bool is_exchanged = place->is_used && place->merged_into == NULL;
@@ -359,6 +401,8 @@ bool restore_swap(restore_job *job, cx_err *err)
             (is_exchanged && !place->is_file && !restore_hand_over(job, place, err)))
             return false;
     }
+    if (!restore_adjust_present(job, err))
+        return false;
     for (size_t i = 0; i < job->place_count; i++) {
         restore_place *place = &job->places[i];
 

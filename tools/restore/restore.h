@@ -9,7 +9,7 @@
 #include "command/source.h"
 #include "policy/policy.h"
 #include "repo/files/exclude.h"
-#include "repo/files/fault.h"
+#include "repo/read/extract.h"
 
 extern const cx_command restore_plan, restore_run, restore_verify, restore_drill;
 
@@ -70,9 +70,27 @@ typedef struct restore_place {
     cx_attributes attributes;
     char *
         stage; /* the new one, beside the old one: root's alone until it is exchanged, if root restores */
-    char *inside; /* the path for work in the stage; it begins at stage_fd, if that is held */
-    char *old;    /* where the old one was moved; NULL: there was none */
+    char *inside;  /* the path for work in the stage; it begins at stage_fd, if that is held */
+    char *old;     /* where the old one was moved; NULL: there was none */
+    char *earlier; /* the stage of a restore that was cut off; NULL: none */
+    int earlier_fd;
 } restore_place;
+
+typedef enum restore_state {
+    RESTORE_TO_FETCH,
+    RESTORE_IN_PLACE,
+    RESTORE_IN_EARLIER, /* stage */
+    RESTORE_STAGED,
+} restore_state;
+
+/* What this host has of an entry. */
+typedef struct restore_present {
+    ino_t inode;
+    int64_t changed_ns;
+    restore_state state;
+    cx_fit fit;
+    bool is_settled; /* any write from now on moves changed_ns */
+} restore_present;
 
 extern const char restore_mark_name[], restore_merge_name[];
 bool restore_is_data(const char *component);
@@ -105,8 +123,16 @@ typedef struct restore_job {
     /* With a glob: of a file whose name is not wanted, the wanted hard link that gets its content. */
     cx_map *stand_ins;
     cx_map *folders; /* the directories that are restored themselves, by their path in the backup */
-    size_t replaced; /* files that a merge replaces */
-    cx_list texts;   /* what the places borrow */
+    size_t replaced; /* files of a merge that exist */
+    restore_present *present; /* for each entry of the index; NULL: all are fetched */
+    cx_map *unchanged;        /* those that stay in place, by their path in the backup */
+    size_t adjusted;          /* those of them that have got their owner, mode or time back */
+    cx_content_head head;     /* what an earlier stage had of a large file */
+    cx_content_head noted;    /* what this one has, by its note */
+    int64_t fetched_bytes;    /* of the files that must be fetched */
+    int64_t staged_bytes;     /* that are in the stages so far */
+    bool keeps_stages;        /* for the next restore */
+    cx_list texts;            /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     cx_progress progress;
@@ -144,11 +170,24 @@ CX_MUST_CHECK bool restore_hold_parent(restore_place *place, cx_err *err);
 CX_MUST_CHECK bool restore_hold_stage(restore_place *place, const char *stage, cx_err *err);
 /* Replaces the paths of held folders in a message by those that people know. */
 void restore_explain(const restore_job *job, cx_err *err);
+/* Keeps other restores out of the places. */
+CX_MUST_CHECK bool restore_lock(restore_job *job, cx_err *err);
+/* Sets `earlier` of each place. */
+CX_MUST_CHECK bool restore_find_earlier(restore_job *job, cx_err *err);
 /* Locks, clears up what a crash left, makes the stages. Nothing that is in use is touched. */
 CX_MUST_CHECK bool restore_make_stages(restore_job *job, cx_err *err);
 /* Restores into the stages and checks what came. */
 CX_MUST_CHECK bool restore_fill_stages(restore_job *job, cx_err *err);
 bool restore_has_place(restore_job *job, const cx_content_entry *entry);
+/* The place of an entry that is asked for, and its path below that; else NULL. */
+restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry,
+                                const char **below);
+/* Opens `folder` with the rules for owners and rights that hold in the place. */
+CX_MUST_CHECK bool restore_open_extract(const restore_job *job, const restore_place *place,
+                                        const char *folder, cx_extract **extract, cx_err *err);
+/* Adds what the extract has withheld or lost to the job. */
+void restore_note_faults(restore_job *job, const cx_extract *extract);
+bool restore_is_never_restored(const char *path); /* in data_dir */
 /* [{"kind","name","reason"}], for a job that is laid out. is_whole: no component was asked for. New reference. */
 json_t *restore_left_out(restore_job *job, bool is_whole);
 /* Whether a process has the node's lock. */
@@ -183,6 +222,26 @@ CX_MUST_CHECK bool restore_list_old(const restore_job *job, cx_list *paths, cx_e
  * when something could not be carried over. */
 CX_MUST_CHECK bool restore_discard_old(const cx_run *run, const restore_job *job, size_t *count,
                                        cx_err *err);
+
+/* ---- present.c, room.c, resume.c: a restore costs what differs */
+
+/* Sets job->present, before the stages are made. Changes nothing. */
+CX_MUST_CHECK bool restore_find_present(restore_job *job, cx_err *err);
+/* The service ran while its files were compared. Fetches those that have changed since. */
+CX_MUST_CHECK bool restore_recheck_present(restore_job *job, cx_err *err);
+/* Gives the files that stay the owner, mode and time of the backup. */
+CX_MUST_CHECK bool restore_adjust_present(restore_job *job, cx_err *err);
+size_t restore_count_unchanged(const restore_job *job);
+/* IO unless all fits that is not in place; with `dumps` (it may have no path yet), the streams too. Sets job->fetched_bytes. */
+CX_MUST_CHECK bool restore_check_room(const cx_run *run, restore_job *job, const cx_scratch *dumps,
+                                      cx_err *err);
+/* Moves what is right from the earlier stages into the extracts of the places, and removes the rest. */
+CX_MUST_CHECK bool restore_take_earlier(restore_job *job, cx_extract *const *extracts, cx_err *err);
+void restore_note_head(restore_job *job, const restore_place *place, const cx_content_head *head);
+void restore_remove_note(const restore_place *place);
+void restore_close_head(restore_job *job);
+/* After a failure to fill the stages: they stay if only the way to the storage was cut, and the hint says so. Returns false. */
+bool restore_keep_stages(restore_job *job, cx_err *err);
 
 /* ---- databases: each is opened in a confined process, which does one of these jobs */
 
@@ -248,7 +307,7 @@ const char *restore_stream_user(const json_t *service, const json_t *stream);
 const char *restore_find_loader(const json_t *stream);
 /* The end of a command's stderr, for a message. */
 const char *restore_last_words(const cx_buffer *errors);
-/* Restores one component into SCRATCH/COMPONENT, in a new temporary directory. */
+/* Restores one component into SCRATCH/COMPONENT. If the fetch is cut off, the directory may stay for the next restore. */
 CX_MUST_CHECK bool restore_extract(const cx_config *config, restore_backup *backup,
                                    const char *component, cx_scratch *scratch, cx_err *err);
 /* Whether FOLDER/BELOW is in DATA_DIR-settings. No restore writes there: root's trust never comes from a backup. */
@@ -263,8 +322,9 @@ CX_MUST_CHECK bool restore_take_description(const cx_run *run, const cx_config *
                                             json_t **service, cx_err *err);
 /* Installs the files of the `certificate` of the job's description that the host lacks, unless they come with its paths. */
 CX_MUST_CHECK bool restore_take_certificate(const cx_run *run, const restore_job *job, cx_err *err);
-/* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. *scratch stays
- * NULL when there are none. */
+/* Takes over the directory of a fetch of this backup's streams that was cut off, or makes a new one. */
+CX_MUST_CHECK bool restore_open_dumps(const restore_job *job, cx_scratch *scratch, cx_err *err);
+/* Before anything is replaced: checks that the commands `load` can be started, and reads and checks all streams. */
 CX_MUST_CHECK bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *err);
 /* Stops the service, puts the stages in place if `swaps`, gives each fetched stream (scratch may be NULL) to its `load` while
  * only the database runs, and starts the service. Adds the streams' names to `loaded`. After a failed load the application
@@ -284,6 +344,8 @@ void restore_list_writers(const json_t *service, cx_list *units);
 
 /* ---- compare.c */
 
+/* Reads an open file to its end. CORRUPT unless it has the entry's SHA-256. From any thread. */
+CX_MUST_CHECK bool restore_compare_digest(int fd, const cx_content_entry *entry, cx_err *err);
 /* Compares a file below the folder with its entry in the backup. No link is followed: the folder may belong to a running node. */
 CX_MUST_CHECK bool restore_compare_file(const restore_backup *backup, cx_content_entry *entry,
                                         int folder, cx_err *err);

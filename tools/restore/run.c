@@ -142,6 +142,15 @@ static void remark_withheld(const cx_run *run, const restore_job *job)
                   job->withheld.total - RESTORE_REMARKS_MAX, CX_FAULTS_MAX);
 }
 
+static size_t count_replaced(const restore_job *job)
+{
+    size_t unchanged = restore_count_unchanged(job);
+
+    for (size_t i = 0; unchanged > 0 && i < job->place_count; i++)
+        unchanged -= job->places[i].is_file && cx_map_get(job->unchanged, job->places[i].prefix);
+    return job->replaced > unchanged ? job->replaced - unchanged : 0;
+}
+
 static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left_out, bool started,
                          size_t discarded)
 {
@@ -165,8 +174,8 @@ static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left
                       "previous", cx_json_text(previous_of(place))));
     }
     return json_pack(
-        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:O, "
-        "s:o}",
+        "{s:b, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o, s:I, s:I, "
+        "s:I, s:I, s:O, s:o}",
         "changed", job->backup->lost == NULL || json_array_size(places) > 0, "id",
         job->backup->manifest->id, "node_id", job->backup->manifest->node_id, "created_at",
         cx_json_time(job->backup->manifest->created_ms), "restored", restored, "places", places,
@@ -175,8 +184,10 @@ static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left
         (json_int_t)discarded, "missing_count", (json_int_t)job->backup->manifest->missing,
         "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
         (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
-        withheld_to_json(job), "replaced_count", (json_int_t)job->replaced, "left_out", left_out,
-        "duration_seconds", cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
+        withheld_to_json(job), "replaced_count", (json_int_t)count_replaced(job), "unchanged_count",
+        (json_int_t)restore_count_unchanged(job), "adjusted_count", (json_int_t)job->adjusted,
+        "fetched_bytes", (json_int_t)job->fetched_bytes, "left_out", left_out, "duration_seconds",
+        cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
 }
 
 /* Nothing is stopped when all that was asked for is lost. */
@@ -188,15 +199,32 @@ static bool has_something_to_swap(const restore_job *job)
     return job->place_count > 0 && job->backup->lost == NULL;
 }
 
+static bool compare_places(const cx_run *run, const struct run_options *option, restore_job *job,
+                           cx_err *err)
+{
+    if (job->place_count == 0)
+        return true;
+    job->progress =
+        cx_progress_start(run->quiet ? "none" : option->progress, "comparing", 0, cx_now_ms());
+    if ((!run->dry_run && !restore_lock(job, err)) || !restore_find_present(job, err))
+        return false;
+    if (job->progress.done > 0)
+        cx_progress_end(&job->progress, cx_now_ms());
+    return true;
+}
+
 static bool stage_folders(cx_run *run, const struct run_options *option, restore_job *job,
                           cx_err *err)
 {
     const cx_manifest *manifest = job->backup->manifest;
+    const bool fetches_all = job->glob == NULL && job->progress.done == 0;
 
     job->progress = cx_progress_start(run->quiet ? "none" : option->progress, "restoring",
-                                      job->glob == NULL ? stored_bytes(job) : 0, cx_now_ms());
-    if (!restore_make_stages(job, err) || !restore_fill_stages(job, err))
+                                      fetches_all ? stored_bytes(job) : 0, cx_now_ms());
+    if (!restore_make_stages(job, err))
         return false;
+    if (!restore_fill_stages(job, err))
+        return restore_keep_stages(job, err);
     cx_progress_end(&job->progress, cx_now_ms());
     if (manifest->missing > 0)
         cx_remark(run,
@@ -319,22 +347,38 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
                    job->backup->manifest->id);
 }
 
+static bool wants_streams(const struct run_options *option, const restore_job *job)
+{
+    return job->service != NULL && option->target == NULL && job->glob == NULL &&
+           (option->components.count == 0 || cx_list_has(&option->components, cx_manifest_streams));
+}
+
+static bool has_dumps(const struct run_options *option, const restore_job *job)
+{
+    return wants_streams(option, job) &&
+           cx_manifest_find(job->backup->manifest, cx_manifest_streams) != NULL;
+}
+
 /* The old data is discarded last: until the streams are loaded it may still be needed. */
 static bool restore_job_data(cx_run *run, const struct run_options *option, restore_job *job,
                              json_t *loaded, bool *started, size_t *discarded, cx_err *err)
 {
     CX_AUTO(cx_scratch_close) cx_scratch streams = {0};
     bool is_service = job->service != NULL && option->target == NULL;
-    bool takes_all_files = is_service && job->glob == NULL;
-    bool wants_streams = takes_all_files && (option->components.count == 0 ||
-                                             cx_list_has(&option->components, cx_manifest_streams));
     /* `--component files --no-services` is the first half of a restore, as in a recovery. */
-    bool has_last_command = takes_all_files && restore_last_command(job->service) != NULL &&
-                            (wants_streams || !option->services.no_services);
+    bool has_last_command = is_service && job->glob == NULL &&
+                            restore_last_command(job->service) != NULL &&
+                            (wants_streams(option, job) || !option->services.no_services);
 
-    if ((wants_streams && !restore_fetch_streams(job, &streams, err)) ||
-        (job->place_count > 0 && !stage_folders(run, option, job, err)) ||
-        !restore_check_usable(run, job->backup, err))
+    if ((has_dumps(option, job) && !restore_open_dumps(job, &streams, err)) ||
+        !restore_check_room(run, job, streams.path != NULL ? &streams : NULL, err) ||
+        (streams.path != NULL && !restore_fetch_streams(job, &streams, err)))
+        return false;
+    if (job->place_count > 0 && !stage_folders(run, option, job, err)) {
+        streams.stays = job->keeps_stages;
+        return false;
+    }
+    if (!restore_check_usable(run, job->backup, err))
         return false;
 
     bool swaps = has_something_to_swap(job);
@@ -371,7 +415,10 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     if (!plan_job(run, option, &job, &service, err))
         return false;
     left_out = restore_left_out(&job, option->components.count == 0);
-    if (!run->dry_run && !restore_job_data(run, option, &job, loaded, &started, &discarded, err)) {
+    if (!compare_places(run, option, &job, err) ||
+        !(run->dry_run ? restore_check_room(run, &job,
+                                            has_dumps(option, &job) ? &(cx_scratch){0} : NULL, err)
+                       : restore_job_data(run, option, &job, loaded, &started, &discarded, err))) {
         restore_explain(&job, err);
         return false;
     }
@@ -403,7 +450,10 @@ const cx_command restore_run = {
         "--path FILE brings back a file or a directory, --service NAME a service, and --latest "
         "alone the node's agents and messages. --at TIME chooses an earlier backup.\n\n"
         "With --target or --path, files are merged into what is there: each file appears whole, "
-        "and those that it replaces are kept in the directory that `previous` names. For the node, "
+        "and those that it replaces are kept in the directory that `previous` names. A file that "
+        "has the right SHA-256 already is not fetched. If the rest does not fit, nothing is "
+        "restored, and --dry-run fails too. A restore that was cut off goes on at the next run. "
+        "For the node, "
         "everything is read, checked and written into a fresh directory beside the old one while "
         "the node runs; then the node is stopped, the directories are exchanged in one step, and "
         "it is started again. The old data stays as NAME.old-… until --discard-old. If the command "

@@ -1,45 +1,23 @@
-/* Filling the stages: what the backup has, and what is carried over from the old data. */
-#include <errno.h>
+/* Fills the stages with what the backup has. */
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/db_files.h"
-#include "base/interrupt.h"
 #include "base/io.h"
 #include "base/time.h"
-#include "policy/findings.h"
 #include "repo/files/snapshot.h"
-#include "repo/files/walk.h"
-#include "repo/read/extract.h"
 #include "restore.h"
-
-enum { COPY_SIZE = 1024 * 1024, EXCEPT_MAX = 16 };
-
-static const char lease_mark_name[] = "leases.carried"; /* see mark_leases */
-
-/* What else than a folder of files belongs to one component alone. */
-static const struct {
-    const char *component;
-    const char *file;
-    const char *companions;
-} databases[] = {{"agent_registry", "registry.db", "registry.db-*"},
-                 {"message_queues", "queues.db", "queues.db-*"}};
-
-/* Never carried over: they belong to a process, or to the files as they were. */
-static const char *const left_behind[] = {"node.lock", ".cx-backup"};
 
 /* Files that must never go back in time: the leases that the node granted, who belongs to the
  * cluster, and which messages are done. The present files stay. Backups of 0.1.0
  * contain such files; these are ignored. */
-static bool is_never_restored(const char *path)
+bool restore_is_never_restored(const char *path)
 {
     return cx_starts_with(path, "leases.") || cx_starts_with(path, "starts.") ||
            strcmp(path, "gossip.state") == 0;
 }
-
-/* ---- restoring */
 
 struct restoring {
     restore_job *job;
@@ -144,7 +122,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
         return true;
     }
     if (strcmp(below, restore_mark_name) == 0 || /* of an earlier restore */
-        (restore_is_data(restoring->component) && is_never_restored(entry->path)))
+        (restore_is_data(restoring->component) && restore_is_never_restored(entry->path)))
         return true;
     if (entry->attributes != NULL && entry->attributes->left_out > 0)
         restoring->job->attributes_lost++; /* a directory that is there keeps its own */
@@ -173,6 +151,7 @@ static bool write_data(void *arg, cx_bytes piece, cx_err *err)
         cx_list_take(&restoring->job->databases,
                      cx_path_join(restoring->place->inside, restoring->path));
     restoring->is_at_start = false;
+    restoring->job->staged_bytes += (int64_t)piece.size;
     return cx_extract_data(restoring->current, piece, err);
 }
 
@@ -273,6 +252,7 @@ static void choose_entries(struct restoring *restoring)
     restore_job *job = restoring->job;
     const cx_content_index *index = &job->backup->index;
 
+    cx_map_close(&job->stand_ins);
     job->stand_ins = cx_map_open();
     restoring->ways = cx_map_open();
     for (size_t i = 0; job->glob != NULL && i < index->count; i++) {
@@ -296,7 +276,11 @@ static void choose_entries(struct restoring *restoring)
 static bool is_wanted(const cx_content_entry *entry, void *arg)
 {
     const struct restoring *restoring = arg;
+    const restore_job *job = restoring->job;
 
+    if (job->present != NULL &&
+        job->present[entry - job->backup->index.entries].state != RESTORE_TO_FETCH)
+        return false;
     return restore_is_named(restoring->job->glob, entry->path) ||
            cx_map_get(restoring->job->stand_ins, entry->path) != NULL ||
            (entry->kind == CX_TAR_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
@@ -307,6 +291,14 @@ static void add_progress(void *arg, int64_t stored_bytes)
     cx_progress *progress = arg;
 
     cx_progress_set(progress, progress->done + stored_bytes, cx_now_ms());
+}
+
+static void note_head(void *arg, const cx_content_head *head)
+{
+    const struct restoring *restoring = arg;
+
+    if (restoring->current != NULL)
+        restore_note_head(restoring->job, restoring->place, head);
 }
 
 /* Checks the databases from number `first` on. One with a journal beside it was saved as it was, and only SQLite's recovery
@@ -343,12 +335,81 @@ static void set_owner(const restore_job *job, const restore_place *place, cx_ext
         cx_extract_set_owner(extract, geteuid(), getegid());
 }
 
+bool restore_open_extract(const restore_job *job, const restore_place *place, const char *folder,
+                          cx_extract **extract, cx_err *err)
+{
+    if (!cx_extract_open(folder, extract, err))
+        return false;
+    set_owner(job, place, *extract);
+    if (job->gives_rights)
+        cx_extract_trust(*extract);
+    if (job->target != NULL && strcmp(job->target, "/") == 0)
+        cx_extract_open_parents(*extract);
+    return true;
+}
+
+void restore_note_faults(restore_job *job, const cx_extract *extract)
+{
+    job->attributes_lost += cx_extract_lost(extract);
+    cx_faults_add_all(&job->withheld, NULL, cx_extract_withheld(extract));
+}
+
 bool restore_has_place(restore_job *job, const cx_content_entry *entry)
 {
     const char *below;
     size_t at;
 
     return find_place(job, entry->component, entry->path, &below, &at) != NULL;
+}
+
+restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry, const char **below)
+{
+    size_t at;
+
+    if (!cx_list_has(&job->components, entry->component) ||
+        !restore_is_named(job->glob, entry->path))
+        return NULL;
+    return find_place(job, entry->component, entry->path, below, &at);
+}
+
+/* Directories are made again with any later files, which would change their times. */
+static void mark_staged(restore_job *job)
+{
+    const cx_content_index *index = &job->backup->index;
+
+    for (size_t i = 0; job->present != NULL && i < index->count; i++)
+        if (job->present[i].state == RESTORE_TO_FETCH && index->entries[i].kind != CX_TAR_FOLDER)
+            job->present[i].state = RESTORE_STAGED;
+}
+
+static bool finish_stages(struct restoring *restoring, cx_err *err)
+{
+    restore_job *job = restoring->job;
+    bool any = restore_count_unchanged(job) > 0;
+
+    mark_staged(job);
+    restore_close_head(job);
+    for (size_t i = 0; i < job->place_count; i++) {
+        restore_place *place = &job->places[i];
+        CX_AUTO(cx_free) char *file = cx_path_join(place->inside, restore_name(place->path));
+
+        if (place->is_file && !cx_exists(file))
+            place->is_used = false;
+        any = any || place->is_used;
+        restore_remove_note(place);
+        if (!cx_extract_finish(restoring->extracts[i], err))
+            return false;
+        place->has_owner = cx_extract_owner(restoring->extracts[i], &place->uid, &place->gid);
+        restore_note_faults(job, restoring->extracts[i]);
+    }
+    if (!any && job->backup->lost != NULL)
+        return true;
+    if (!any && job->glob != NULL)
+        return cx_fail(err, CX_NOT_FOUND, "no path of the backup matches %s", job->glob);
+    /* A component may be empty; what is there now is replaced by nothing all the same. */
+    for (size_t i = 0; i < job->place_count && !any; i++)
+        job->places[i].is_used = job->places[i].is_data;
+    return true;
 }
 
 bool restore_fill_stages(restore_job *job, cx_err *err)
@@ -365,27 +426,26 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         .manifest = job->backup->manifest,
         .index = &job->backup->index,
         .identities = job->backup->identities,
-        .filter = job->glob != NULL ? is_wanted : NULL,
+        .filter = job->glob != NULL || job->present != NULL ? is_wanted : NULL,
         .filter_arg = &restoring,
         .sink = &sink,
         .passed = add_progress,
         .passed_arg = &job->progress,
         .lost = note_lost,
         .lost_arg = &restoring,
+        .head = &job->head,
+        .reached = note_head,
+        .reached_arg = &restoring,
     };
-    bool any = false;
 
-    for (size_t i = 0; i < job->place_count; i++) {
-        if (!cx_extract_open(job->places[i].inside, &restoring.extracts[i], err))
+    for (size_t i = 0; i < job->place_count; i++)
+        if (!restore_open_extract(job, &job->places[i], job->places[i].inside,
+                                  &restoring.extracts[i], err))
             return false;
-        set_owner(job, &job->places[i], restoring.extracts[i]);
-        if (job->gives_rights)
-            cx_extract_trust(restoring.extracts[i]);
-        if (job->target != NULL && strcmp(job->target, "/") == 0)
-            cx_extract_open_parents(restoring.extracts[i]);
-    }
+    if (!restore_take_earlier(job, restoring.extracts, err))
+        return false;
     choose_entries(&restoring);
-    job->folders = cx_map_open();
+    job->folders = job->folders ?: cx_map_open();
     for (size_t i = 0; i < job->components.count; i++) {
         size_t first_database = job->databases.count;
 
@@ -395,279 +455,5 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
             !check_databases(job, restoring.component, first_database, err))
             return false;
     }
-    for (size_t i = 0; i < job->place_count; i++) {
-        restore_place *place = &job->places[i];
-        CX_AUTO(cx_free) char *file = cx_path_join(place->inside, restore_name(place->path));
-
-        if (place->is_file && !cx_exists(file))
-            place->is_used = false;
-        any = any || place->is_used;
-        if (!cx_extract_finish(restoring.extracts[i], err))
-            return false;
-        place->has_owner = cx_extract_owner(restoring.extracts[i], &place->uid, &place->gid);
-        job->attributes_lost += cx_extract_lost(restoring.extracts[i]);
-        cx_faults_add_all(&job->withheld, NULL, cx_extract_withheld(restoring.extracts[i]));
-    }
-    if (!any && job->backup->lost != NULL)
-        return true;
-    if (!any && job->glob != NULL)
-        return cx_fail(err, CX_NOT_FOUND, "no path of the backup matches %s", job->glob);
-    /* A component may be empty; what is there now is replaced by nothing all the same. */
-    for (size_t i = 0; i < job->place_count && !any; i++)
-        job->places[i].is_used = job->places[i].is_data;
-    return true;
-}
-
-/* ---- carrying over */
-
-static bool is_selected(const restore_job *job, const char *component)
-{
-    return cx_list_has(&job->components, component);
-}
-
-/* Top names of the old folder that the backup replaces, or that nobody wants. */
-static void list_exceptions(const restore_job *job, const char *except[EXCEPT_MAX])
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < CX_COUNT(left_behind); i++)
-        except[count++] = left_behind[i];
-    except[count++] = restore_mark_name;
-    for (size_t i = 0; i < CX_COUNT(databases) && job->glob == NULL; i++)
-        if (is_selected(job, databases[i].component) && !restore_is_lost(job, databases[i].file)) {
-            except[count++] = databases[i].file;
-            except[count++] = databases[i].companions;
-        }
-    except[count] = NULL;
-}
-
-bool restore_covers_data(const restore_job *job, const char *path)
-{
-    for (size_t i = 0; i < CX_COUNT(left_behind); i++)
-        if (strcmp(path, left_behind[i]) == 0)
-            return false;
-    for (size_t i = 0; i < CX_COUNT(databases); i++)
-        if (strcmp(path, databases[i].file) == 0 ||
-            cx_snapshot_is_companion(path, databases[i].file))
-            return is_selected(job, databases[i].component);
-    /* backup.json tells when the last backup was made, drill.json how the last drill went. */
-    return is_selected(job, "agent_state") && strcmp(path, "backup.json") != 0 &&
-           strcmp(path, "drill.json") != 0 && !cx_starts_with(path, CX_FINDINGS_NAME) &&
-           !is_never_restored(path);
-}
-
-/* Holes stay holes: a file of a few bytes may say that it has terabytes. */
-static bool copy_content(int fd, const char *path, cx_extract *extract, int64_t size, cx_err *err)
-{
-    CX_AUTO(cx_free) uint8_t *buffer = cx_alloc(size < COPY_SIZE ? (size_t)size : COPY_SIZE, 1);
-    int64_t at = 0;
-
-    while (at < size) {
-        off_t data = lseek(fd, at, SEEK_DATA);
-        ssize_t size_read;
-
-        if (data < 0 && errno != ENXIO) /* the file system knows of no holes */
-            data = at;
-        if (data < 0 || data > size)
-            data = size;
-        if (data > at && !cx_extract_hole(extract, data - at, err))
-            return false;
-        at = data;
-        if (cx_interrupted())
-            return cx_fail(err, CX_INTERRUPTED, "interrupted");
-        size_read = at == size ? 0
-                               : pread(fd, buffer,
-                                       size - at < COPY_SIZE ? (size_t)(size - at) : COPY_SIZE, at);
-        if (size_read < 0)
-            return cx_fail_errno(err, "read %s", path);
-        if (size_read == 0)
-            break;
-        if (!cx_extract_data(extract, (cx_bytes){buffer, (size_t)size_read}, err))
-            return false;
-        at += size_read;
-    }
-    return true;
-}
-
-/* Opens what the walk saw. Others may put something else there: what is not of the same kind is not copied. */
-static bool open_entry(const cx_walk *walk, const cx_walk_entry *entry, int *fd,
-                       cx_file_identity *identity, cx_err *err)
-{
-    CX_AUTO(cx_fd_close)
-    int opened = cx_walk_open(
-        walk, entry, entry->kind == CX_TAR_FILE ? O_RDONLY | O_NONBLOCK | O_NOCTTY : O_PATH);
-    struct stat info;
-
-    if (opened < 0 && errno != ELOOP && errno != EXDEV && errno != ENOTDIR)
-        return cx_fail_errno(err, "open %s", entry->path);
-    if (opened < 0 || fstat(opened, &info) < 0 ||
-        (info.st_mode & S_IFMT) != cx_walk_type(entry->kind))
-        return cx_fail(err, CX_PERMISSION,
-                       "it was replaced by another file, or there is a link in its path");
-    if (!cx_identity_of(opened, entry->path, identity, err))
-        return false;
-    *fd = opened;
-    opened = -1;
-    return true;
-}
-
-/* What can't be opened any more stays in the old folder alone. */
-static bool copy_entry(restore_job *job, const cx_walk *walk, const cx_walk_entry *entry,
-                       cx_extract *extract, cx_err *err)
-{
-    CX_AUTO(cx_fd_close) int fd = -1;
-    CX_AUTO(cx_attributes_free) cx_attributes attributes = {0};
-    cx_file_identity identity;
-
-    if (!open_entry(walk, entry, &fd, &identity, err)) {
-        cx_faults_add(&job->left, NULL, entry->path, err);
-        return true;
-    }
-    if (entry->kind != CX_TAR_LINK)
-        cx_attributes_read(fd, &attributes);
-
-    cx_tar_entry tar = {
-        .kind = entry->kind,
-        .path = entry->path,
-        .target = entry->target,
-        .mode = cx_attributes_mode(&attributes, identity.mode),
-        .uid = identity.uid,
-        .gid = identity.gid,
-        .size = identity.size,
-        .mtime_seconds = identity.mtime.tv_sec,
-        .mtime_ns = identity.mtime.tv_nsec,
-        .attributes = &attributes,
-    };
-
-    return cx_extract_begin(extract, &tar, err) &&
-           (entry->kind != CX_TAR_FILE ||
-            copy_content(fd, entry->path, extract, identity.size, err)) &&
-           cx_extract_end(extract, err);
-}
-
-/* By what the backup has, even if that is nothing. */
-static bool is_replaced(const restore_job *job, const restore_place *place, const char *path)
-{
-    CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
-    CX_AUTO(cx_free)
-    char *saved = place->prefix[0] != '\0' ? cx_path_join(place->prefix, path) : cx_strdup(path);
-
-    for (size_t i = 0; i < job->databases.count; i++)
-        if (cx_snapshot_is_companion(staged, job->databases.items[i]) &&
-            cx_exists(job->databases.items[i]))
-            return true;
-    return cx_exists(staged) ||
-           (job->glob == NULL && (!place->is_data || restore_covers_data(job, path)) &&
-            !restore_is_lost(job, saved));
-}
-
-/* Whether the folder was restored only because something in it was. Then it gets the attributes
- * of the old one. */
-static bool is_only_parent(const restore_job *job, const restore_place *place, const char *path)
-{
-    CX_AUTO(cx_free) char *staged = cx_path_join(place->inside, path);
-    struct stat info;
-
-    return job->glob != NULL && lstat(staged, &info) == 0 && S_ISDIR(info.st_mode) &&
-           !restore_is_named(job->glob, path);
-}
-
-/* Marks the copied leases as the latest ones. Without the mark, the node would take them for an
- * old copy. */
-static bool mark_leases(const restore_place *place, cx_err *err)
-{
-    CX_AUTO(cx_free) char *leases = cx_path_join(place->inside, "leases.db");
-    CX_AUTO(cx_free) char *mark = cx_path_join(place->inside, lease_mark_name);
-
-    return !cx_exists(leases) || cx_replace(mark, 0600, (cx_bytes){0}, err);
-}
-
-bool restore_carry_over(restore_job *job, restore_place *place, cx_err *err)
-{
-    CX_AUTO(cx_extract_close) cx_extract *extract = NULL;
-    CX_AUTO(cx_walk_free) cx_walk walk = {0};
-    CX_AUTO(cx_free) bool *is_copied = NULL;
-    const char *except[EXCEPT_MAX];
-    cx_walk_root root = {.path = place->path,
-                         .name = "",
-                         .except = except,
-                         .optional = true,
-                         .raw = true,
-                         .every_kind = true};
-
-    /* A place that is replaced as a whole keeps only what the backup has lost. */
-    if (place->is_file || (!place->is_data && job->glob == NULL && job->backup->lost == NULL))
-        return true;
-    list_exceptions(job, except);
-    if (!cx_walk_run(&root, 1, &walk, err) || !cx_extract_open(place->inside, &extract, err))
-        return false;
-    is_copied = cx_alloc(walk.count + 1, sizeof *is_copied);
-    cx_extract_set_owner(extract, 0, 0); /* what is root's here is so in truth */
-    for (size_t i = 0; i < walk.faults.count; i++)
-        if (!is_replaced(job, place, walk.faults.items[i].path))
-            cx_faults_add(&job->left, NULL, walk.faults.items[i].path, &walk.faults.items[i].error);
-    for (size_t i = 0; i < walk.count; i++) {
-        cx_walk_entry *entry = &walk.entries[i];
-        size_t left = job->left.total;
-
-        if (is_replaced(job, place, entry->path) &&
-            (entry->kind != CX_TAR_FOLDER || !is_only_parent(job, place, entry->path)))
-            continue;
-        /* A second name keeps the old content if the first one is restored, or can't be copied. */
-        if (entry->kind == CX_TAR_HARD_LINK && !is_copied[entry->file]) {
-            entry->kind = CX_TAR_FILE;
-            cx_free(&entry->target);
-        }
-        if (!copy_entry(job, &walk, entry, extract, err))
-            return cx_wrap(err, "carry over");
-        is_copied[i] = job->left.total == left;
-    }
-    if (!cx_extract_finish(extract, err))
-        return false;
-    job->attributes_lost += cx_extract_lost(extract);
-    cx_faults_add_all(&job->withheld, NULL, cx_extract_withheld(extract));
-    return mark_leases(place, err);
-}
-
-/* The old folder's owner, mode and ACL; without one what the backup says. */
-static void choose_access(const restore_place *place, restore_place *access)
-{
-    CX_AUTO(cx_fd_close) int fd = open(place->path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    struct stat info;
-
-    if (fd < 0 || fstat(fd, &info) < 0) {
-        *access = (restore_place){.has_owner = place->has_owner,
-                                  .uid = place->uid,
-                                  .gid = place->gid,
-                                  .has_mode = place->has_mode,
-                                  .mode = place->mode};
-        (void)cx_attributes_copy(&place->attributes, CX_RIGHTS_NONE, &access->attributes);
-        return;
-    }
-    *access = (restore_place){
-        .has_owner = true, .uid = info.st_uid, .gid = info.st_gid, .has_mode = true};
-    cx_attributes_read(fd, &access->attributes);
-    access->mode = cx_attributes_mode(&access->attributes, info.st_mode & 07777);
-}
-
-bool restore_hand_over(restore_job *job, const restore_place *place, cx_err *err)
-{
-    static const char *const ours[] = {restore_mark_name, lease_mark_name};
-    restore_place access;
-    CX_AUTO(cx_fd_close)
-    int fd = open(place->inside, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    bool done = fd >= 0;
-
-    choose_access(place, &access);
-    if (geteuid() == 0 && access.has_owner) {
-        for (size_t i = 0; i < CX_COUNT(ours) && done; i++)
-            done = fchownat(fd, ours[i], access.uid, access.gid, AT_SYMLINK_NOFOLLOW) == 0 ||
-                   errno == ENOENT;
-        done = done && fchown(fd, access.uid, access.gid) == 0;
-    }
-    done = done && (!access.has_mode || fchmod(fd, access.mode) == 0);
-    if (done && access.has_mode)
-        job->attributes_lost += cx_attributes_apply(&access.attributes, fd);
-    cx_attributes_free(&access.attributes);
-    return done || cx_fail_errno(err, "give %s to its owner", place->inside);
+    return finish_stages(&restoring, err);
 }

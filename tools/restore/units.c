@@ -230,12 +230,23 @@ bool restore_extract(const cx_config *config, restore_backup *backup, const char
     CX_AUTO(restore_job_close)
     restore_job job = {.config = config, .backup = backup, .lock_fd = -1, .node_lock_fd = -1};
 
-    if (!cx_scratch_open(NULL, "cx-restore-", scratch, err))
-        return false;
     job.target = folder = cx_path_join(scratch->path, component);
     cx_list_add(&components, component);
-    return restore_lay_out(&job, &components, err) && restore_make_stages(&job, err) &&
-           restore_fill_stages(&job, err) && restore_swap(&job, err);
+    if (!restore_lay_out(&job, &components, err) || !restore_lock(&job, err) ||
+        !restore_find_present(&job, err) || !restore_make_stages(&job, err))
+        return false;
+    if (restore_fill_stages(&job, err))
+        return restore_swap(&job, err);
+    restore_keep_stages(&job, err);
+    scratch->stays = job.keeps_stages;
+    return false;
+}
+
+bool restore_open_dumps(const restore_job *job, cx_scratch *scratch, cx_err *err)
+{
+    CX_AUTO(cx_free) char *label = cx_format("%s-", job->backup->manifest->id);
+
+    return cx_scratch_resume("cx-dumps-", label, scratch, err);
 }
 
 static bool check_load(const restore_job *job, const char *name, const json_t *stream, cx_err *err)
@@ -256,8 +267,6 @@ bool restore_fetch_streams(const restore_job *job, cx_scratch *scratch, cx_err *
     const char *name;
     json_t *stream;
 
-    if (cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
-        return true;
     json_object_foreach (restore_streams_of(job->service), name, stream)
         if (!check_load(job, name, stream, err))
             return false;

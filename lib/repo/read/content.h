@@ -87,6 +87,14 @@ typedef struct cx_content_sink {
 /* Whether an entry is wanted; NULL: all are. */
 typedef bool cx_content_filter(const cx_content_entry *entry, void *arg);
 
+/* The first pieces of a file, and their bytes. */
+typedef struct cx_content_head {
+    const cx_content_entry *file; /* NULL: none */
+    size_t piece_count;
+    int64_t size;
+    int fd; /* a file on this host that may begin with them. Its room is freed as it is read */
+} cx_content_head;
+
 typedef struct cx_content_spec {
     cx_repo *repo;
     const cx_manifest *manifest;
@@ -101,6 +109,11 @@ typedef struct cx_content_spec {
      * then goes on. NULL: the first one is a failure (CORRUPT). */
     void (*lost)(void *arg, const char *component, const char *path, const cx_err *reason);
     void *lost_arg;
+    /* For a reading that goes on after a cut; each may be NULL. A head is not fetched, unless its file then has a wrong SHA-256; the sink must
+     * be able to abandon. `reached` is called after the sink has got a piece. */
+    const cx_content_head *head;
+    void (*reached)(void *arg, const cx_content_head *head);
+    void *reached_arg;
 } cx_content_spec;
 
 /* Reads one component. A directory comes before what is in it, and a file before its hard links; no other order is promised.

@@ -1,6 +1,7 @@
 #include "repo/read/extract.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
@@ -368,6 +369,18 @@ bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed, cx_
     *removed = unlinkat(extract->parent.fd, name, 0) == 0;
     return *removed || errno == ENOENT || errno == EISDIR || errno == ENAMETOOLONG ||
            cx_extract_fail(extract, path, err);
+}
+
+bool cx_extract_take(cx_extract *extract, const cx_tar_entry *entry, int folder, bool *is_taken,
+                     cx_err *err)
+{
+    CX_AUTO(cx_fd_close) int fd = cx_open_beneath(folder, entry->path, O_PATH, 0);
+    const char *name;
+
+    if (!cx_extract_open_parent(extract, &extract->parent, entry->path, &name, err))
+        return false;
+    *is_taken = fd >= 0 && renameat(folder, entry->path, extract->parent.fd, name) == 0;
+    return !*is_taken || cx_extract_adjust(extract, entry, fd, err);
 }
 
 bool cx_extract_finish(cx_extract *extract, cx_err *err)

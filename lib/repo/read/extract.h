@@ -13,6 +13,8 @@
  * belongs to root. What was withheld is named. Only cx_extract_trust changes that. */
 #pragma once
 
+#include <sys/stat.h>
+
 #include "repo/files/fault.h"
 #include "repo/files/tar.h"
 
@@ -43,6 +45,23 @@ CX_MUST_CHECK bool cx_extract_wait(cx_extract *extract, cx_err *err);
 /* Takes a file back, if it is there; for the one under way, instead of its end. */
 CX_MUST_CHECK bool cx_extract_remove(cx_extract *extract, const char *path, bool *removed,
                                      cx_err *err);
+
+typedef enum cx_fit {
+    CX_FIT_NONE,
+    CX_FIT_ADJUSTABLE, /* it has one name, and nothing that only a fresh file may get */
+    CX_FIT_SAME,
+} cx_fit;
+
+/* Compares owner, mode, time and attributes of a file or link that exists (O_PATH will do) with those of the entry. */
+cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd,
+                          const struct stat *info);
+/* Gives such a file those that a restored one would get. */
+CX_MUST_CHECK bool cx_extract_adjust(cx_extract *extract, const cx_tar_entry *entry, int fd,
+                                     cx_err *err);
+/* Moves the entry's file here from the same path in another private folder, and adjusts it. */
+CX_MUST_CHECK bool cx_extract_take(cx_extract *extract, const cx_tar_entry *entry, int folder,
+                                   bool *is_taken, cx_err *err);
+
 /* How many extended attributes and ACLs this file system or user could not have. */
 size_t cx_extract_lost(const cx_extract *extract);
 /* Entries that got fewer rights than they had, and why. */

@@ -1,9 +1,12 @@
 /* Which owner, mode and attributes an entry gets: part of repo/read/extract.h. */
 #include <grp.h>
 #include <pwd.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/io.h"
+#include "repo/files/beneath.h"
 #include "repo/read/extract_private.h"
 
 /* The number that the name has on this host; without such a name the number of the backup. */
@@ -108,6 +111,71 @@ bool cx_extract_set_attributes(const cx_extract *extract, int fd, const struct f
         return false;
     *lost += cx_attributes_apply(&attributes->attributes, fd);
     return futimens(fd, times) == 0;
+}
+
+static bool has_attribute(const cx_attributes *attributes, const cx_attribute *wanted)
+{
+    for (size_t i = 0; attributes != NULL && i < attributes->count; i++) {
+        const cx_attribute *item = &attributes->items[i];
+
+        if (strcmp(item->key, wanted->key) == 0)
+            return cx_bytes_equal((cx_bytes){item->value, item->size},
+                                  (cx_bytes){wanted->value, wanted->size});
+    }
+    return false;
+}
+
+/* Somebody may hold the file open for writing, so it never gets rights beyond its owner's. And cx_attributes_apply removes only
+ * ACLs. */
+static bool is_adjustable(const cx_extract *extract, const cx_tar_entry *entry,
+                          const struct stat *info, const cx_attributes *present)
+{
+    CX_AUTO(cx_attributes_free) cx_attributes harmless = {0};
+
+    for (size_t i = 0; i < present->count; i++)
+        if (!cx_starts_with(present->items[i].key, "SCHILY.acl.") &&
+            !has_attribute(entry->attributes, &present->items[i]))
+            return false;
+    return S_ISREG(info->st_mode) && info->st_nlink == 1 &&
+           (extract->is_root || info->st_uid == geteuid()) &&
+           (entry->mode & (S_ISUID | S_ISGID)) == 0 &&
+           (entry->attributes == NULL ||
+            cx_attributes_copy(entry->attributes, CX_RIGHTS_ROOTS, &harmless) == 0);
+}
+
+cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd,
+                          const struct stat *info)
+{
+    CX_AUTO(cx_attributes_free) cx_attributes present = {0};
+    struct folder wanted = {.uid = geteuid(), .gid = info->st_gid};
+    bool is_same;
+
+    if (extract->is_root)
+        find_owner(extract, entry, &wanted);
+    if (S_ISREG(info->st_mode))
+        cx_attributes_read(fd, &present);
+    is_same = info->st_uid == wanted.uid && info->st_gid == wanted.gid &&
+              cx_attributes_mode(&present, info->st_mode & 07777) == entry->mode &&
+              info->st_mtim.tv_sec == entry->mtime_seconds &&
+              info->st_mtim.tv_nsec == entry->mtime_ns &&
+              present.count == (entry->attributes != NULL ? entry->attributes->count : 0);
+    for (size_t i = 0; is_same && i < present.count; i++)
+        is_same = has_attribute(entry->attributes, &present.items[i]);
+    if (is_same)
+        return CX_FIT_SAME;
+    return is_adjustable(extract, entry, info, &present) ? CX_FIT_ADJUSTABLE : CX_FIT_NONE;
+}
+
+bool cx_extract_adjust(cx_extract *extract, const cx_tar_entry *entry, int fd, cx_err *err)
+{
+    CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
+    CX_AUTO(cx_fd_close) int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    cx_attributes_free(&extract->attributes.attributes);
+    extract->attributes = cx_extract_choose_attributes(extract, entry);
+    return (file >= 0 &&
+            cx_extract_set_attributes(extract, file, &extract->attributes, &extract->lost)) ||
+           cx_fail_errno(err, "restore the owner and mode of %s", entry->path);
 }
 
 size_t cx_extract_lost(const cx_extract *extract)

@@ -2,8 +2,10 @@
  * order of their packs, and each pack is fetched once. */
 #include "repo/read/packs_read.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <openssl/evp.h>
 
@@ -11,6 +13,8 @@
 #include "base/map.h"
 #include "repo/read/excerpt.h"
 #include "repo/read/pieces.h"
+
+enum { HEAD_BLOCK = 1024 * 1024 };
 
 struct step {
     uint32_t rank, entry;
@@ -96,6 +100,17 @@ static uint32_t find_pack(const struct reading *reading, const cx_piece_id *id)
     return place == NULL ? 0 : place->pack;
 }
 
+/* How many pieces of a file this host has already. */
+static size_t count_head(const struct reading *reading, const cx_content_entry *file)
+{
+    const cx_content_head *head = reading->spec->head;
+
+    return head != NULL && head->file == file && head->piece_count < file->piece_count &&
+                   !file->listed->has_holes
+               ? head->piece_count
+               : 0;
+}
+
 static void plan_fetches(struct reading *reading)
 {
     struct step *steps = (void *)reading->files.data;
@@ -107,7 +122,7 @@ static void plan_fetches(struct reading *reading)
     for (size_t i = 0; i < count; i++) {
         const cx_content_entry *file = &reading->spec->index->entries[steps[i].entry];
 
-        for (size_t j = 0; j < file->piece_count; j++) {
+        for (size_t j = count_head(reading, file); j < file->piece_count; j++) {
             const uint32_t pack = find_pack(reading, &file->pieces[j]);
             const uint8_t is_next = pack != 0 && pack != last;
 
@@ -203,18 +218,46 @@ static bool feed_sink(const cx_content_sink *sink, struct attempt *attempt, cx_e
     return sink->data(sink->arg, attempt->piece, err);
 }
 
+/* A head that is too short leaves the file too short, which counts as wrong. */
+static bool read_head(struct reading *reading, struct attempt *attempt, cx_err *err)
+{
+    const cx_content_head *head = reading->spec->head;
+    CX_AUTO(cx_free) uint8_t *block = cx_alloc(HEAD_BLOCK, 1);
+
+    attempt->hole = 0;
+    for (int64_t at = 0; at < head->size; at += HEAD_BLOCK) {
+        const ssize_t size =
+            pread(head->fd, block,
+                  head->size - at < HEAD_BLOCK ? (size_t)(head->size - at) : HEAD_BLOCK, at);
+
+        if (size <= 0)
+            break;
+        (void)fallocate(head->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, at, size);
+        attempt->piece = (cx_bytes){block, (size_t)size};
+        attempt->left -= size;
+        EVP_DigestUpdate(reading->digest, block, (size_t)size);
+        if (!feed_sink(reading->spec->sink, attempt, err))
+            return false;
+    }
+    return true;
+}
+
 /* The sink gets the last piece only after the comparison, so it never sees a byte of a wrong small file. */
 static bool read_content(struct reading *reading, const cx_content_entry *file,
                          struct attempt *attempt, cx_err *err)
 {
-    const cx_content_sink *sink = reading->spec->sink;
+    const cx_content_spec *spec = reading->spec;
+    const cx_content_sink *sink = spec->sink;
+    const size_t first = attempt->is_planned ? count_head(reading, file) : 0;
 
     attempt->damage.code = 0;
     attempt->has_passed_data = attempt->is_wrong = false;
     attempt->left = file->size;
     cx_buffer_clear(&reading->trail);
     EVP_DigestInit_ex(reading->digest, reading->sha256, NULL);
-    for (size_t i = 0; i < file->piece_count; i++) {
+    if (first > 0 && !read_head(reading, attempt, err))
+        return false;
+    for (size_t i = first; i < file->piece_count; i++) {
         if (attempt->is_planned && !pass_piece(reading, err))
             return false;
         if (cx_interrupted())
@@ -224,6 +267,9 @@ static bool read_content(struct reading *reading, const cx_content_entry *file,
         if (!read_piece(reading, file, &file->pieces[i], attempt, err) ||
             (attempt->left > 0 && !feed_sink(sink, attempt, err)))
             return false;
+        if (spec->reached != NULL && attempt->left > 0 && attempt->damage.code == 0)
+            spec->reached(spec->reached_arg,
+                          &(cx_content_head){file, i + 1, file->size - attempt->left, -1});
     }
     if (attempt->damage.code == 0 && attempt->left != 0) {
         cx_fail(&attempt->damage, CX_CORRUPT,
@@ -244,11 +290,16 @@ static bool read_file(struct reading *reading, const cx_content_entry *file,
 
     for (attempt->is_planned = true; read_content(reading, file, attempt, err);
          attempt->is_planned = false) {
-        if (attempt->damage.code == 0)
+        /* A head is doubted before the storage is. */
+        const bool had_head = attempt->is_planned && count_head(reading, file) > 0;
+
+        if (attempt->damage.code == 0) {
             cx_pieces_confirm(&reading->trail);
-        if (!attempt->is_wrong ||
-            !cx_pieces_doubt(reading->pieces, &reading->trail, &file->listing) ||
-            (attempt->has_passed_data && sink->abandon == NULL))
+            return true;
+        }
+        if (!had_head && (!attempt->is_wrong ||
+                          !cx_pieces_doubt(reading->pieces, &reading->trail, &file->listing) ||
+                          (attempt->has_passed_data && sink->abandon == NULL)))
             return true;
         if (attempt->has_passed_data &&
             !(sink->abandon(sink->arg, err) && sink->begin(sink->arg, file->listed, err)))
