@@ -181,6 +181,8 @@ static void set_signature(CURL *handle, const char *url, const cx_http_aws *aws)
      * the libcurl of Debian 13 refuses to sign with it. */
     cx_curl->easy_setopt(handle, CURLOPT_PATH_AS_IS, (long)has_dot_segment(url));
     cx_curl->easy_setopt(handle, CURLOPT_AWS_SIGV4, provider);
+    /* Its header Expect can't be removed, but a round trip need not be spent on it. */
+    cx_curl->easy_setopt(handle, CURLOPT_EXPECT_100_TIMEOUT_MS, 1L);
     cx_curl->easy_setopt(handle, CURLOPT_USERNAME, aws->access_key);
     cx_curl->easy_setopt(handle, CURLOPT_PASSWORD, aws->secret_key);
 }

@@ -5,12 +5,12 @@
 
 #include "base/interrupt.h"
 #include "repo/flow.h"
+#include "repo/search.h"
 #include "seal/sha256.h"
 
 enum {
-    THREADS_MIN = 4, /* they also wait for disk or network */
     AHEAD_MAX = 32,
-    AHEAD_BYTES = 16 * 1024 * 1024, /* with more threads than THREADS_MIN, more */
+    THREAD_BYTES = 4 * 1024 * 1024, /* of packs that are ahead */
 };
 
 typedef enum verdict { UNKNOWN, GOOD, BAD } verdict;
@@ -27,7 +27,7 @@ struct cx_fetcher {
     cx_fetch_spec spec;
     const uint32_t *numbers;
     size_t count, begun, taken;
-    size_t threads, ahead_bytes;
+    size_t threads, ahead_bytes, ahead_stored_bytes;
     struct job *ahead[AHEAD_MAX]; /* a ring */
     cx_flow *flow;
 };
@@ -70,7 +70,7 @@ static verdict read_copy(const cx_repo *repo, const cx_packed *object, size_t co
     CX_AUTO(cx_free) char *key = cx_packed_key(repo, object, copy);
     uint8_t digest[CX_PACK_NAME_SIZE];
 
-    if (cx_dest_get(repo->dest, key, CX_PACK_STORED_MAX, stored, err)) {
+    if (cx_repo_get(repo, key, CX_PACK_STORED_MAX, stored, err)) {
         cx_sha256_bulk(cx_buffer_bytes(stored), digest);
         if (memcmp(digest, object->name, sizeof digest) == 0)
             return GOOD;
@@ -177,11 +177,13 @@ static void leave_in_ring(void *job)
 static bool fetch_ahead(cx_fetcher *fetcher, cx_err *err)
 {
     while (fetcher->begun < fetcher->count && fetcher->begun - fetcher->taken < AHEAD_MAX &&
-           fetcher->ahead_bytes < AHEAD_BYTES / THREADS_MIN * fetcher->threads) {
+           fetcher->ahead_bytes < THREAD_BYTES * fetcher->threads &&
+           fetcher->ahead_stored_bytes < cx_dest_ahead_bytes(fetcher->spec.catalog->repo->dest)) {
         struct job *job = make_job(fetcher->spec.catalog, fetcher->numbers[fetcher->begun]);
 
         fetcher->ahead[fetcher->begun++ % AHEAD_MAX] = job;
         fetcher->ahead_bytes += job->object.size;
+        fetcher->ahead_stored_bytes += job->object.stored_bytes;
         if (!cx_flow_put(fetcher->flow, job, err))
             return false;
     }
@@ -192,7 +194,8 @@ bool cx_fetcher_open(const cx_fetch_spec *spec, const uint32_t *numbers, size_t 
                      cx_fetcher **fetcher, cx_err *err)
 {
     cx_fetcher *opened = *fetcher = cx_alloc(1, sizeof *opened);
-    const size_t threads = cx_flow_processors() > THREADS_MIN ? cx_flow_processors() : THREADS_MIN;
+    const size_t waiting = cx_dest_count_threads(spec->catalog->repo->dest);
+    const size_t threads = cx_flow_processors() > waiting ? cx_flow_processors() : waiting;
 
     *opened = (cx_fetcher){.spec = *spec, .numbers = numbers, .count = count, .threads = threads};
     return count == 0 || (cx_flow_open(&(cx_flow_spec){.threads = count < threads ? count : threads,
@@ -214,6 +217,7 @@ bool cx_fetcher_next(cx_fetcher *fetcher, cx_fetched **fetched, cx_err *err)
     } while (sem_wait(&(*oldest)->done) < 0);
     fetcher->taken++;
     fetcher->ahead_bytes -= (*oldest)->object.size;
+    fetcher->ahead_stored_bytes -= (*oldest)->object.stored_bytes;
     *fetched = note_verdicts(fetcher->spec.catalog, CX_TAKE(*oldest));
     return fetch_ahead(fetcher, err);
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "backup.h"
+#include "repo/flow.h"
 #include "repo/lock.h"
 #include "repo/running.h"
 
@@ -19,6 +20,7 @@ struct copying {
     cx_segments *segments;
     /* Format 2 keeps prune from deleting by a run that has seen no mark. */
     cx_running *running;
+    cx_flow *uploads; /* NULL: none is under way */
 };
 
 /* One backup: it gets all that it lacks at `to`, but its manifest. */

@@ -63,23 +63,69 @@ static uint32_t introduce(cx_catalog *catalog, const cx_packed *object)
     return number;
 }
 
-/* A dry run only counts. */
+struct upload {
+    char *key;
+    cx_buffer stored;
+};
+
+static void drop_upload(void *job)
+{
+    struct upload *upload = job;
+
+    cx_free(&upload->key);
+    cx_buffer_free(&upload->stored);
+    cx_free(&upload);
+}
+
+static bool store_upload(void *job, void *dest, cx_err *err)
+{
+    const struct upload *upload = job;
+    const bool is_stored =
+        cx_dest_put(dest, upload->key, cx_buffer_bytes(&upload->stored), CX_PUT_LATER, err);
+
+    drop_upload(job);
+    return is_stored;
+}
+
+static bool send_copy(struct copying *copying, char *key, cx_bytes stored, cx_err *err)
+{
+    const cx_flow_spec spec = {.threads = cx_dest_count_threads(copying->to->dest),
+                               .jobs_max = 1,
+                               .work = store_upload,
+                               .drop = drop_upload,
+                               .arg = copying->to->dest};
+    struct upload *upload = cx_alloc(1, sizeof *upload);
+
+    upload->key = key;
+    cx_buffer_add(&upload->stored, stored.data, stored.size);
+    if (copying->uploads != NULL || cx_flow_open(&spec, &copying->uploads, err))
+        return cx_flow_put(copying->uploads, upload, err);
+    drop_upload(upload);
+    return false;
+}
+
+/* The catalog takes the object as stored, which it is when the uploads have ended. A dry run only counts. */
 static bool put_object(struct copying *copying, uint32_t number, cx_bytes stored, cx_err *err)
 {
     cx_catalog *catalog = copying->to->catalog;
+    cx_packed *object;
 
     if (catalog->objects[number].is_index && !catalog->objects[number].is_loaded)
         cx_catalog_add_index(catalog, number, stored);
+    object = &catalog->objects[number];
     if (!copying->dry_run)
-        return cx_catalog_put(catalog, number, stored, &copying->stored_bytes, err) &&
-               copy_go_on(copying, err);
-    for (size_t i = 0; i < cx_packed_copies(&catalog->objects[number]); i++) {
-        const uint32_t size = catalog->objects[number].stored_bytes;
-
-        copying->stored_bytes += cx_catalog_has_copy(catalog, number, i) ? 0 : size;
-        catalog->objects[number].copies[i] = (cx_copy){.arrived_ms = 1, .listed_bytes = size};
+        object->stored_bytes = (uint32_t)stored.size;
+    for (size_t i = 0; i < cx_packed_copies(object); i++) {
+        if (cx_catalog_has_copy(catalog, number, i))
+            continue;
+        if (!copying->dry_run &&
+            !send_copy(copying, cx_packed_key(copying->to, object, i), stored, err))
+            return false;
+        object->copies[i] =
+            (cx_copy){INT64_MAX, object->stored_bytes, object->copies[i].note, false};
+        copying->stored_bytes += object->stored_bytes;
     }
-    return true;
+    return copying->dry_run || copy_go_on(copying, err);
 }
 
 static bool put_fetched(const cx_fetched *fetched, void *arg, cx_err *err)
@@ -153,6 +199,13 @@ static bool fill_gaps(struct copying *copying, const struct copied *copied, cons
     return cx_fetch_each(&(cx_fetch_spec){.catalog = from}, &wanted, put_fetched, copying, err);
 }
 
+static bool end_uploads(struct copying *copying, bool are_sent, cx_err *err)
+{
+    CX_AUTO(cx_flow_close) cx_flow *uploads = CX_TAKE(copying->uploads);
+
+    return are_sent && (uploads == NULL || cx_flow_finish(uploads, err));
+}
+
 bool copy_packs(struct copying *copying, struct copied *copied, cx_err *err)
 {
     CX_AUTO(cx_needs_free) cx_needs needs = {0};
@@ -165,7 +218,7 @@ bool copy_packs(struct copying *copying, struct copied *copied, cx_err *err)
         return false;
     for (bool is_done = false; !is_done;)
         if (!cx_catalog_needs(catalog, copied->manifest, &needs, err) ||
-            !fill_gaps(copying, copied, &needs, &is_done, err))
+            !end_uploads(copying, fill_gaps(copying, copied, &needs, &is_done, err), err))
             return false;
     for (size_t i = 0; i < cx_numbers_count(&needs.faulty); i++) {
         cx_catalog_fail(catalog, cx_numbers_items(&needs.faulty)[i], &copied->damage);

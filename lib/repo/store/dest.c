@@ -6,6 +6,7 @@
 #include "base/io.h"
 #include "base/time.h"
 #include "repo/store/dest_private.h"
+#include "repo/store/lanes.h"
 #include "repo/store/rehearsal.h"
 #include "repo/store/s3.h"
 #include "repo/store/sftp.h"
@@ -13,6 +14,8 @@
 enum {
     URGENT_MAX = 4096, /* such objects, like a backup's sign of life, don't queue behind the data */
     REMOVERS_MAX = 16,
+    FOLDER_THREADS = 4,
+    LANE_BYTES = 1536 * 1024, /* a little more than a pack */
 };
 
 struct cx_dest {
@@ -22,6 +25,7 @@ struct cx_dest {
     bool may_be_new;
     atomic_bool is_writer;
     cx_pace upload, download;
+    cx_lanes up_lanes, down_lanes;
 };
 
 /* What a host remembers of a repository is filed under its name, so where the keys are is no part of the name. */
@@ -87,6 +91,8 @@ bool cx_dest_open(const char *text, cx_dest **dest, cx_err *err)
                        .text = cx_strdup(text),
                        .name = is_s3 ? name_of_bucket(text)
                                      : cx_strndup(text, strcspn(text, is_sftp ? "?" : ""))};
+    cx_lanes_open(&(*dest)->up_lanes);
+    cx_lanes_open(&(*dest)->down_lanes);
     return true;
 }
 
@@ -97,6 +103,8 @@ void cx_dest_close(cx_dest **owner)
     if (dest == NULL)
         return;
     dest->kind->close(dest->self);
+    cx_lanes_close(&dest->up_lanes);
+    cx_lanes_close(&dest->down_lanes);
     cx_free(&dest->name);
     cx_free(&dest->text);
     cx_free(&dest);
@@ -122,6 +130,18 @@ const char *cx_dest_endpoint(const cx_dest *dest)
     if (dest->kind == &cx_dest_sftp_kind)
         return cx_dest_sftp_endpoint(dest->self);
     return dest->kind == &cx_dest_owned_dir_kind ? NULL : cx_s3_get_place(dest->self)->endpoint;
+}
+
+size_t cx_dest_count_threads(const cx_dest *dest)
+{
+    return cx_dest_folder(dest) != NULL ? FOLDER_THREADS : CX_LANES_MAX;
+}
+
+size_t cx_dest_ahead_bytes(const cx_dest *dest)
+{
+    return cx_dest_folder(dest) != NULL && dest->download.rate == 0
+               ? SIZE_MAX
+               : dest->down_lanes.count * LANE_BYTES;
 }
 
 bool cx_dest_has_whole_seconds(const cx_dest *dest)
@@ -161,6 +181,8 @@ bool cx_dest_limit(cx_dest *dest, const cx_dest_limits *given, const json_t *of_
         return cx_wrap(err, "--limit-upload");
     if (given->download != NULL && !cx_rate_parse(given->download, &dest->download.rate, err))
         return cx_wrap(err, "--limit-download");
+    cx_lanes_limit(&dest->up_lanes, dest->upload.rate);
+    cx_lanes_limit(&dest->down_lanes, dest->download.rate);
     if (dest->kind->set_pace != NULL && (dest->upload.rate > 0 || dest->download.rate > 0))
         dest->kind->set_pace(dest->self, &dest->upload, &dest->download);
     return true;
@@ -201,7 +223,7 @@ bool cx_dest_says_full(const char *reason)
     return false;
 }
 
-bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
+static bool put_object(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
 {
     if (!cx_storage_allow_change(err))
         return false;
@@ -214,6 +236,21 @@ bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_
            keep_pace(dest, &dest->upload, bytes.size, err);
 }
 
+bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how, cx_err *err)
+{
+    if (bytes.size < CX_LANES_LARGE || cx_dest_folder(dest) != NULL)
+        return put_object(dest, key, bytes, how, err);
+
+    const bool has_lane = cx_lanes_enter(&dest->up_lanes, err);
+    const int64_t began_ms = cx_now_ms();
+    const bool is_stored = has_lane && put_object(dest, key, bytes, how, err);
+
+    if (is_stored)
+        cx_lanes_note(&dest->up_lanes, cx_now_ms() - began_ms);
+    cx_lanes_leave(&dest->up_lanes, is_stored ? NULL : err);
+    return is_stored;
+}
+
 bool cx_dest_flush(cx_dest *dest, cx_err *err)
 {
     return name_failure(dest, dest->kind->flush(dest->self, err), err);
@@ -221,10 +258,15 @@ bool cx_dest_flush(cx_dest *dest, cx_err *err)
 
 bool cx_dest_get(cx_dest *dest, const char *key, size_t size_max, cx_buffer *bytes, cx_err *err)
 {
-    size_t before = bytes->size;
+    const size_t before = bytes->size;
+    const int64_t began_ms = cx_now_ms();
 
-    return name_failure(dest, dest->kind->get(dest->self, key, size_max, bytes, err), err) &&
-           keep_pace(dest, &dest->download, bytes->size - before, err);
+    if (!name_failure(dest, dest->kind->get(dest->self, key, size_max, bytes, err), err) ||
+        !keep_pace(dest, &dest->download, bytes->size - before, err))
+        return false;
+    if (bytes->size - before >= CX_LANES_LARGE)
+        cx_lanes_note(&dest->down_lanes, cx_now_ms() - began_ms);
+    return true;
 }
 
 bool cx_dest_stat(cx_dest *dest, const char *key, cx_object *object, cx_err *err)

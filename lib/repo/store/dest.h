@@ -62,6 +62,10 @@ const char *cx_dest_text(const cx_dest *dest);
 const char *cx_dest_folder(const cx_dest *dest);
 /* The server, as http(s)://host[:port] or sftp://host[:port]; NULL for a folder. */
 const char *cx_dest_endpoint(const cx_dest *dest);
+/* How many threads keep it busy. */
+size_t cx_dest_count_threads(const cx_dest *dest);
+/* How many bytes a reader should have asked for ahead, by how fast they have come so far. */
+size_t cx_dest_ahead_bytes(const cx_dest *dest);
 /* Objects that arrive in the same second have the same time there. */
 bool cx_dest_has_whole_seconds(const cx_dest *dest);
 /* For a caller that is going to make it: until cx_dest_prepare, a folder or bucket that does not exist is empty. */
@@ -73,7 +77,7 @@ CX_MUST_CHECK bool cx_dest_limit(cx_dest *dest, const cx_dest_limits *given,
                                  const json_t *of_policy, cx_err *err);
 /* Makes the folder or the bucket unless it is there. */
 CX_MUST_CHECK bool cx_dest_prepare(cx_dest *dest, cx_err *err);
-/* IO when the storage is full, whatever its own word for that is. */
+/* Large objects for a server wait their turn (lanes.h). IO when the storage is full, whatever its own word for that is. */
 CX_MUST_CHECK bool cx_dest_put(cx_dest *dest, const char *key, cx_bytes bytes, cx_put how,
                                cx_err *err);
 CX_MUST_CHECK bool cx_dest_flush(cx_dest *dest, cx_err *err);

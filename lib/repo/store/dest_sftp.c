@@ -11,7 +11,6 @@
 
 enum {
     BLOCK_MIN = 512,
-    SILENCE_MS = 60000,
     OUTAGE_MS = 60000,
     PAUSE_MAX_MS = 8000,
 };
@@ -45,7 +44,7 @@ static bool get_connection(struct server *server, cx_sftp **sftp, cx_err *err)
                cx_sftp_connect(&server->place, server->timeout_ms ?: SILENCE_MS, &server->sftp,
                                err)) {
         server->was_reached = true;
-        *sftp = cx_sftp_share(server->sftp);
+        cx_sftp_choose_connection(server, sftp);
     } else if (err->code == CX_UNAUTHENTICATED) { /* servers ban those who keep trying */
         server->failure = *err;
         server->given_up_until_ms = cx_now_ms() + OUTAGE_MS;
@@ -66,6 +65,8 @@ static bool may_retry(struct server *server, const cx_sftp *sftp, int tries, int
     pthread_mutex_lock(&server->mutex);
     if (sftp != NULL && server->sftp == sftp)
         cx_sftp_close(&server->sftp);
+    if (server->more_count > 0)
+        cx_sftp_close_more(server);
     retries = cx_sftp_is_lost(err) && !cx_interrupted() && cx_now_ms() >= server->given_up_until_ms;
     if (retries && (server->timeout_ms > 0               ? tries > 1 || err->code == CX_TIMEOUT
                     : server->was_reached || may_be_busy ? cx_now_ms() - since_ms > OUTAGE_MS
@@ -190,7 +191,10 @@ static bool get_object(void *self, const char *key, size_t size_max, cx_buffer *
     CX_AUTO(cx_free) char *path = cx_sftp_make_path(self, key);
     struct file_job job = {path, .bytes = bytes, .start = bytes->size, .size_max = size_max};
 
-    return cx_sftp_run_step(self, cx_sftp_get_step, &job, err);
+    if (!cx_sftp_run_step(self, cx_sftp_get_step, &job, err))
+        return false;
+    cx_sftp_note_moved(self, bytes->size - job.start);
+    return true;
 }
 
 static bool stat_object(void *self, const char *key, cx_object *object, cx_err *err)
@@ -208,6 +212,7 @@ static void close_server(void *self)
 {
     struct server *server = self;
 
+    cx_sftp_close_more(server);
     cx_sftp_close(&server->sftp);
     cx_sftp_place_free(&server->place);
     cx_list_free(&server->unflushed);

@@ -10,6 +10,8 @@ enum {
     BLOCK_SIZE = 32 * 1024, /* of a read or write: what every server must take */
     BLOCKS_MAX = 128,       /* in a batch */
     FOLDERS_MAX = 32,       /* that are open at once */
+    MORE_MAX = 2,           /* connections beside the first */
+    SILENCE_MS = 60000,
 };
 enum { READS = 1, WRITES = 2, CREATES = 8, TRUNCATES = 16, EXCLUSIVE = 32, WITH_MODE = 4 };
 
@@ -26,6 +28,10 @@ struct server {
     bool was_reached;
     cx_err failure; /* is given again without a try, until then: */
     int64_t given_up_until_ms;
+    cx_sftp *more[MORE_MAX]; /* NULL: not open */
+    size_t more_count;       /* that were tried */
+    bool has_given_up_more;
+    int64_t looked_ms, moved_bytes; /* since then */
 
     atomic_bool takes_no_mode; /* it has refused a new file or folder with one */
 
@@ -58,6 +64,14 @@ CX_MUST_CHECK bool cx_sftp_get_step(struct server *server, cx_sftp *sftp, void *
 /* PROTOCOL for a file without size or time. */
 CX_MUST_CHECK bool cx_sftp_describe_object(const char *key, const cx_sftp_file *file,
                                            cx_object *object, cx_err *err);
+
+/* ---- dest_sftp_more.c; the first two need the mutex */
+
+/* Shares the connection that has the least to do. The first is open. */
+void cx_sftp_choose_connection(struct server *server, cx_sftp **sftp);
+void cx_sftp_close_more(struct server *server);
+/* After an object was read or written. It may log in once more. */
+void cx_sftp_note_moved(struct server *server, size_t bytes);
 
 /* ---- dest_sftp_write.c: as in cx_dest_kind */
 

@@ -289,9 +289,11 @@ bool cx_sftp_put_object(void *self, const char *key, cx_bytes bytes, cx_put how,
     bool is_stored = cx_sftp_run_step(self, put_step, &job, err);
 
     cx_free(&job.temporary);
-    if (is_stored)
-        flush_later(self, path);
-    return is_stored && (how == CX_PUT_LATER || cx_sftp_flush_objects(self, err));
+    if (!is_stored)
+        return false;
+    flush_later(self, path);
+    cx_sftp_note_moved(self, bytes.size);
+    return how == CX_PUT_LATER || cx_sftp_flush_objects(self, err);
 }
 
 static bool remove_step(struct server *server, cx_sftp *sftp, void *key, cx_err *err)

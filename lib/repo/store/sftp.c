@@ -35,6 +35,7 @@ struct waiter {
     cx_sftp_batch *batch;
     uint32_t first_id;
     size_t missing;
+    pthread_cond_t woken; /* when it has its answers, or is to move the bytes */
     struct waiter *next;
 };
 
@@ -45,10 +46,10 @@ struct cx_sftp {
     pid_t pid;
     int fd, errors_fd;
     cx_sftp_batch greeting;
+    _Atomic int64_t round_trip_ms;
 
     pthread_mutex_t mutex; /* of all below */
-    pthread_cond_t moved;
-    bool is_moving; /* a thread waits for the socket */
+    bool is_moving;        /* a thread waits for the socket */
     cx_buffer out, in;
     size_t sent; /* of out */
     uint32_t next_id;
@@ -239,7 +240,8 @@ static bool deliver_answer(cx_sftp *sftp, cx_bytes packet, cx_err *err)
         if (at < waiter->batch->count && waiter->batch->answers[at].packet == NULL) {
             if (!cx_sftp_parse(packet, &waiter->batch->answers[at], err))
                 return false;
-            waiter->missing--;
+            if (--waiter->missing == 0)
+                pthread_cond_signal(&waiter->woken);
             sftp->heard_ms = cx_now_ms();
         }
     }
@@ -280,7 +282,6 @@ static bool move_bytes(cx_sftp *sftp, cx_err *err)
     poll(&watched, 1, LOOK_MS);
     pthread_mutex_lock(&sftp->mutex);
     sftp->is_moving = false;
-    pthread_cond_broadcast(&sftp->moved);
     send_some(sftp);
     return receive_some(sftp, err) &&
            (cx_now_ms() - sftp->heard_ms < sftp->silence_ms ||
@@ -293,7 +294,9 @@ static bool move_bytes(cx_sftp *sftp, cx_err *err)
 bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err)
 {
     const int64_t began_ms = cx_now_ms();
-    struct waiter waiter = {.batch = batch, .missing = batch->count}, **link = &sftp->waiters;
+    struct waiter waiter = {
+        .batch = batch, .missing = batch->count, .woken = PTHREAD_COND_INITIALIZER};
+    struct waiter **link = &sftp->waiters;
     cx_err failure;
 
     pthread_mutex_lock(&sftp->mutex);
@@ -309,15 +312,20 @@ bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err)
         if (cx_interrupted() && cx_now_ms() - began_ms > LAST_WORDS_MS)
             cx_fail(&sftp->failure, CX_INTERRUPTED, "interrupted");
         else if (sftp->is_moving)
-            pthread_cond_wait(&sftp->moved, &sftp->mutex);
+            pthread_cond_wait(&waiter.woken, &sftp->mutex);
         else if (!move_bytes(sftp, &failure))
             sftp->failure = failure;
     }
     while (*link != &waiter)
         link = &(*link)->next;
     *link = waiter.next;
+    /* The oldest has the least left to wait for, so the newest moves the bytes for longest. */
+    if (sftp->waiters != NULL && !sftp->is_moving)
+        pthread_cond_signal(&sftp->waiters->woken);
     if (waiter.missing > 0)
         *err = sftp->failure;
+    else if (batch->count > 0 && cx_now_ms() - began_ms < sftp->round_trip_ms)
+        sftp->round_trip_ms = cx_now_ms() - began_ms;
     pthread_mutex_unlock(&sftp->mutex);
     return waiter.missing == 0;
 }
@@ -341,12 +349,12 @@ bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_ms, cx_sftp **c
 
     sftp->owners = 1;
     sftp->place = place;
+    sftp->round_trip_ms = INT32_MAX;
     sftp->silence_ms = silence_ms;
     sftp->fd = sftp->errors_fd = -1;
     /* The first request and its answer have the version where all others have their id. */
     sftp->next_id = PROTOCOL_VERSION;
     pthread_mutex_init(&sftp->mutex, NULL);
-    pthread_cond_init(&sftp->moved, NULL);
     cx_sftp_ask(&sftp->greeting, CX_SFTP_INIT, "");
     if (!start_ssh(sftp, err) || !cx_sftp_exchange(sftp, &sftp->greeting, err) ||
         !cx_sftp_expect(sftp->greeting.answers, CX_SFTP_VERSION, "greet", place->host, err))
@@ -380,9 +388,18 @@ void cx_sftp_close(cx_sftp **owner)
     cx_sftp_batch_free(&sftp->greeting);
     cx_buffer_free(&sftp->out);
     cx_buffer_free(&sftp->in);
-    pthread_cond_destroy(&sftp->moved);
     pthread_mutex_destroy(&sftp->mutex);
     cx_free(&sftp);
+}
+
+int cx_sftp_count_owners(const cx_sftp *sftp)
+{
+    return sftp->owners;
+}
+
+int64_t cx_sftp_round_trip_ms(const cx_sftp *sftp)
+{
+    return sftp->round_trip_ms;
 }
 
 bool cx_sftp_offers(const cx_sftp *sftp, const char *extension)

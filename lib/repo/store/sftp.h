@@ -4,7 +4,7 @@
  * (draft-ietf-secsh-filexfer-02), with two extensions of OpenSSH (its file PROTOCOL). libcurl's SFTP
  * would not do: it lists as `ls -l` does, with times to the minute, and can't ask for fsync.
  *
- * All threads share one connection, because storage boxes allow only a few. */
+ * Threads share connections, because storage boxes allow only a few. */
 #pragma once
 
 #include "base/err.h"
@@ -119,6 +119,9 @@ CX_MUST_CHECK bool cx_sftp_connect(const cx_sftp_place *place, int64_t silence_m
 /* One more owner. The last one that closes ends the connection. */
 cx_sftp *cx_sftp_share(cx_sftp *sftp);
 void cx_sftp_close(cx_sftp **owner);
+int cx_sftp_count_owners(const cx_sftp *sftp);
+/* The shortest exchange so far. */
+int64_t cx_sftp_round_trip_ms(const cx_sftp *sftp);
 bool cx_sftp_offers(const cx_sftp *sftp, const char *extension);
 /* Sends the batch and waits for all its answers. From any thread. After a failure the connection is of no more use. */
 CX_MUST_CHECK bool cx_sftp_exchange(cx_sftp *sftp, cx_sftp_batch *batch, cx_err *err);
