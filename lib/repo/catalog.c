@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "repo/doubts.h"
+#include "repo/fetch.h"
 #include "repo/format/line.h"
 
 static const char spare_note[] = ".spare";
@@ -31,6 +32,9 @@ void cx_catalog_close(cx_catalog **owner)
     if (catalog == NULL)
         return;
     cx_catalog_close(&catalog->listings);
+    for (size_t at = 0; at < catalog->kept.size; at += sizeof(cx_fetched *))
+        cx_fetched_free((cx_fetched **)(catalog->kept.data + at));
+    cx_buffer_free(&catalog->kept);
     cx_doubts_free(catalog);
     cx_free(&catalog->objects);
     cx_free(&catalog->pieces);

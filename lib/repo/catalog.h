@@ -67,6 +67,7 @@ struct cx_catalog {
     void *doubts; /* of repo/doubts.h */
     bool has_listed_doubts;
     cx_catalog *listings; /* of repo/read/excerpt.h; NULL: none */
+    cx_buffer kept;       /* of cx_fetched *: the packs that a search has read so far */
     char *cache; /* how the paths of this host's copies of the indexes begin; NULL: it has none */
 };
 

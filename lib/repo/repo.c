@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "repo/catalog.h"
+#include "repo/search.h"
 
 enum { REPO_JSON_MAX = 64 * 1024 };
 
@@ -63,6 +64,7 @@ void cx_repo_close(cx_repo **owner)
     if (repo == NULL)
         return;
     cx_catalog_close(&repo->catalog);
+    cx_search_close(&repo->search);
     cx_dest_close(&repo->dest);
     cx_free(&repo->dest_text);
     cx_free(&repo->cluster);

@@ -13,6 +13,7 @@ enum { CX_REPO_FORMAT = 1, CX_REPO_BACKUPS_MAX = 100000 };
 enum { CX_REPO_FUTURE_MS = 5 * 60 * 1000 }; /* a date that is less far ahead counts as now */
 
 typedef struct cx_catalog cx_catalog;
+typedef struct cx_search cx_search;
 typedef struct cx_view cx_view;
 
 typedef struct cx_repo {
@@ -37,6 +38,7 @@ typedef struct cx_repo {
     struct cx_repo **others;
     size_t other_count;
     cx_catalog *catalog; /* see repo/catalog.h; NULL until it is needed */
+    cx_search *search;   /* see repo/search.h; NULL: none */
     cx_view *view;       /* see repo/view.h; set by a timed run, and borrowed */
 } cx_repo;
 

@@ -5,7 +5,7 @@
 
 #include "base/interrupt.h"
 #include "base/time.h"
-#include "repo/repo.h"
+#include "repo/search.h"
 
 static const char spare_name[] = "spare", text_name[] = "manifest.json",
                   signature_name[] = "manifest.json.minisig";
@@ -141,7 +141,7 @@ static bool append_object(cx_repo *repo, const char *id, const char *name, size_
 {
     CX_AUTO(cx_free) char *key = cx_repo_backup_key(repo, copy->format, id, name);
 
-    return cx_dest_get(repo->dest, key, size_max, &copy->bytes, err);
+    return cx_repo_get(repo, key, size_max, &copy->bytes, err);
 }
 
 /* Gets the bytes of a copy. A signature that is missing is left empty. */

@@ -26,7 +26,7 @@ static size_t cut_all(const cx_cutter *cutter, cx_bytes data, uint64_t pieces[CU
     size_t count = 0;
 
     while (data.size > 0) {
-        size_t size = cx_cut_content(cutter, data);
+        size_t size = cx_cut_content(cutter, CX_CUT_MEAN, data);
         uint64_t hash = 0;
 
         for (size_t i = 0; i < size; i++)
@@ -132,11 +132,16 @@ static void the_hash_of_a_name_is_even_and_depends_on_the_seed(void **state)
     assert_in_range(cuts, 4500, 5500);
 }
 
-static void a_databases_block_holds_whole_pages(void **state)
+static void fine_pieces_grow_with_the_root_of_the_offset(void **state)
 {
+    const int64_t mebibyte = 1024 * 1024;
+
     (void)state;
-    for (int page = 512; page <= 65536; page *= 2)
-        assert_int_equal(CX_CUT_BLOCK % page, 0);
+    assert_int_equal(cx_cut_fine_size(0), 8192);
+    assert_int_equal(cx_cut_fine_size(128 * mebibyte - 1), 8192);
+    assert_int_equal(cx_cut_fine_size(128 * mebibyte), 16384);
+    assert_int_equal(cx_cut_fine_size(6000 * mebibyte), 65536);
+    assert_int_equal(cx_cut_fine_size(INT64_MAX), CX_CUT_MEAN);
 }
 
 int main(void)
@@ -146,7 +151,7 @@ int main(void)
         cmocka_unit_test(an_insert_in_a_file_changes_few_pieces),
         cmocka_unit_test(another_seed_cuts_elsewhere),
         cmocka_unit_test(the_hash_of_a_name_is_even_and_depends_on_the_seed),
-        cmocka_unit_test(a_databases_block_holds_whole_pages),
+        cmocka_unit_test(fine_pieces_grow_with_the_root_of_the_offset),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

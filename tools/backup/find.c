@@ -6,6 +6,7 @@
 #include "base/map.h"
 #include "cli/terminal.h"
 #include "look.h"
+#include "repo/search.h"
 
 /* One path in the backups of one name. */
 struct history {
@@ -107,6 +108,9 @@ static bool note_entry(const cx_index_entry *entry, void *arg, cx_err *err)
         !(finder->is_name && slash != NULL && cx_scope_names(finder->look.source.glob, slash + 1)))
         return true;
 
+    if (finder->look.source.repo->search != NULL)
+        finder->look.source.repo->search->hits++;
+
     struct history *history = history_of(finder, entry);
     look_state state = look_state_of(entry);
     look_change change = look_compare(&history->state, &state);
@@ -207,6 +211,11 @@ static bool find_path(cx_run *run, const void *parsed, cx_err *err)
     if (!look_open(run, parsed, typed, &finder.look, err) || !cx_source_list(source, err))
         return false;
     source->lists_all = finder.is_name;
+    if (run->arg_count == 1 && !source->options.latest) {
+        cx_source_begin_search(source);
+        for (size_t i = 0; i < source->count; i++)
+            source->places[i].repo->search->skips_misses = true;
+    }
     do {
         if (!search_backups(&finder, run->arg_count > 1 ? run->args[0] : NULL, err))
             return false;

@@ -4,12 +4,12 @@
 
 #include "base/rng.h"
 
-/* 20 bits make a cut every mean bytes; 2 more before the mean and 2 fewer after it bring the sizes
+enum { FINE_SIZE = 8 * 1024, FINE_UNTIL = 128 * 1024 * 1024 };
+
+/* 20 bits make a cut every MiB; 2 more before the mean and 2 fewer after it bring the sizes
  * together (the paper's normalisation level 2). The upper bits, since they depend on the last 64
  * bytes and not on the last 20 only. */
 #define MASK(bits) (~UINT64_C(0) << (64 - (bits)))
-#define MASK_EARLY MASK(22)
-#define MASK_LATE  MASK(18)
 
 cx_cutter cx_cutter_from(const uint8_t seed[CX_CUT_SEED_SIZE])
 {
@@ -59,16 +59,25 @@ static bool find_cut(const uint64_t *gear, const uint8_t *data, size_t *at, size
     return false;
 }
 
-size_t cx_cut_content(const cx_cutter *cutter, cx_bytes data)
+size_t cx_cut_fine_size(int64_t offset)
 {
-    size_t end = data.size < CX_CUT_MAX ? data.size : CX_CUT_MAX;
-    size_t mean = end < CX_CUT_MEAN ? end : CX_CUT_MEAN;
-    uint64_t hash = 0;
-    size_t at = CX_CUT_MIN;
+    size_t size = FINE_SIZE;
 
-    if (data.size <= CX_CUT_MIN)
+    for (; offset >= FINE_UNTIL && size < CX_CUT_MEAN; offset /= 4)
+        size *= 2;
+    return size;
+}
+
+size_t cx_cut_content(const cx_cutter *cutter, size_t mean, cx_bytes data)
+{
+    const int bits = __builtin_ctzll(mean);
+    const size_t end = data.size < 4 * mean ? data.size : 4 * mean;
+    uint64_t hash = 0;
+    size_t at = mean / 2;
+
+    if (data.size <= at)
         return data.size;
-    if (!find_cut(cutter->gear, data.data, &at, mean, MASK_EARLY, &hash))
-        find_cut(cutter->gear, data.data, &at, end, MASK_LATE, &hash);
+    if (!find_cut(cutter->gear, data.data, &at, end < mean ? end : mean, MASK(bits + 2), &hash))
+        find_cut(cutter->gear, data.data, &at, end, MASK(bits - 2), &hash);
     return at;
 }

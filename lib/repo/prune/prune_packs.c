@@ -4,7 +4,10 @@
 #include "base/map.h"
 #include "repo/prune/prune_private.h"
 
-enum { MARK_OBJECTS_MIN = 32 }; /* on a full disk, one block may be all that is free */
+enum {
+    MARK_OBJECTS_MIN = 32, /* on a full disk, one block may be all that is free */
+    UPLOAD_GRACES = 30,    /* so many grace periods may a backup take, over many cuts */
+};
 
 bool cx_prune_open_packs(struct prune *prune, cx_err *err)
 {
@@ -66,17 +69,37 @@ static bool is_over(const struct prune *prune, int64_t since_ms)
     return (since_ms < prune->now_ms ? prune->now_ms - since_ms : 0) >= prune->spec->grace_ms;
 }
 
-/* A marked pack would be stored again. So what a backup has stored that is still under way, or was interrupted lately, is left
- * for it. */
-static bool is_awaited(const struct prune *prune, const cx_packed *object)
+/* Whether it is of a backup that has not ended. */
+static bool is_unfinished(const struct prune *prune, const cx_packed *object)
 {
-    if (object->is_chosen || prune->catalog->objects[object->index].is_chosen)
+    return !object->is_chosen && !prune->catalog->objects[object->index].is_chosen;
+}
+
+/* The upkeep runs only on a host that will try again. Another machine sees that by what has arrived lately. */
+static bool does_upload_go_on(const struct prune *prune)
+{
+    for (uint32_t i = 1; i < prune->catalog->object_end; i++) {
+        const cx_packed *object = &prune->catalog->objects[i];
+
+        if (is_unfinished(prune, object) && !object->is_marked && find_arrival_ms(object) != 0 &&
+            !is_over(prune, find_arrival_ms(object)))
+            return true;
+    }
+    return prune->spec->is_timed;
+}
+
+/* A marked pack would be stored again. So what a backup has stored that is still under way, or was interrupted, is left for it. */
+static bool is_awaited(const struct prune *prune, const cx_packed *object, bool goes_on)
+{
+    const int64_t age_ms = prune->now_ms - find_arrival_ms(object);
+
+    if (!is_unfinished(prune, object))
         return false;
     for (size_t i = 0; i < prune->writers.count; i++)
         if (prune->writers.items[i].is_alive &&
             find_arrival_ms(object) >= prune->writers.items[i].began_ms)
             return true;
-    return !is_over(prune, find_arrival_ms(object));
+    return goes_on && (age_ms > 0 ? age_ms : 0) / UPLOAD_GRACES < prune->spec->grace_ms;
 }
 
 /* On a full disk it marks as many as there is room for, and fails with IO. */
@@ -104,11 +127,13 @@ static bool add_marks(struct prune *prune, const cx_buffer *objects, int64_t sin
 
 static void find_unmarked(const struct prune *prune, cx_buffer *unused)
 {
+    const bool goes_on = does_upload_go_on(prune);
+
     for (uint32_t i = 1; i < prune->catalog->object_end; i++) {
         const cx_packed *object = &prune->catalog->objects[i];
 
         if (object->tally == 0 && !object->is_marked && find_arrival_ms(object) != 0 &&
-            !is_awaited(prune, object))
+            !is_awaited(prune, object, goes_on))
             cx_numbers_add(unused, i);
     }
 }

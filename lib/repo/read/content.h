@@ -102,6 +102,8 @@ typedef struct cx_content_spec {
     const cx_age_identities *identities;
     cx_content_filter *filter;
     void *filter_arg;
+    size_t
+        first; /* the number of the entry whose file is read first, and then round to the one before */
     const cx_content_sink *sink;                     /* NULL: only check */
     void (*passed)(void *arg, int64_t stored_bytes); /* for progress; may be NULL */
     void *passed_arg;

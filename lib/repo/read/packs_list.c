@@ -2,16 +2,20 @@
 #include <string.h>
 
 #include "base/interrupt.h"
+#include "base/text.h"
 #include "repo/files/walk.h"
 #include "repo/format/listing.h"
 #include "repo/read/excerpt.h"
 #include "repo/read/packs_read.h"
 #include "repo/read/sift.h"
+#include "repo/search.h"
 
 struct listing {
     const cx_packs_lister *lister;
     const cx_catalog *catalog;
     cx_pieces *pieces;
+    cx_search *search; /* if it skips misses; else NULL */
+    size_t gaps;
     const char *component;
     size_t entries; /* of the component; a few listings that name each other can claim any number */
     cx_buffer path, names;
@@ -36,8 +40,9 @@ static const char *current_path(const struct listing *listing)
 }
 
 /* False unless it is damage. */
-static bool note_gap(const struct listing *listing, const cx_err *reason)
+static bool note_gap(struct listing *listing, const cx_err *reason)
 {
+    listing->gaps++;
     if (cx_fetch_is_damage(reason) && listing->mode != GUESSING)
         listing->lister->gap(listing->component, current_path(listing), reason,
                              listing->lister->arg);
@@ -176,6 +181,17 @@ static bool list_lines(struct listing *listing, const cx_piece_id *id, cx_bytes 
     return true;
 }
 
+/* Names a piece in its place, for cx_search.misses; NULL: misses are not kept. Caller owns. */
+static char *name_miss(const struct listing *listing, const cx_piece_id *id)
+{
+    if (listing->search == NULL || listing->mode != WALKING)
+        return NULL;
+
+    CX_AUTO(cx_free) char *hex = cx_hex((cx_bytes){id->bytes, sizeof id->bytes});
+
+    return cx_format("%s %s/%s", hex, listing->component, current_path(listing));
+}
+
 static bool list_folder(struct listing *listing, cx_reach reach, cx_buffer *ids, cx_err *err)
 {
     bool has_gap = false;
@@ -184,13 +200,19 @@ static bool list_folder(struct listing *listing, cx_reach reach, cx_buffer *ids,
         narrow_folder(listing, ids);
     for (size_t at = 0; at < ids->size; at += sizeof(cx_piece_id)) {
         const cx_piece_id *id = (const cx_piece_id *)(ids->data + at);
+        CX_AUTO(cx_free) char *miss = name_miss(listing, id);
+        const size_t findings = miss != NULL ? listing->search->hits + listing->gaps : 0;
         cx_bytes piece;
 
         if (cx_interrupted())
             return cx_fail(err, CX_INTERRUPTED, "interrupted");
+        if (miss != NULL && cx_map_get(listing->search->misses, miss) != NULL)
+            continue;
         if (cx_pieces_get(listing->pieces, id, NULL, &piece, err)) {
             if (!list_lines(listing, id, piece, err))
                 return false;
+            if (miss != NULL && listing->search->hits + listing->gaps == findings)
+                cx_map_put(listing->search->misses, miss, listing->search);
         } else if (!(has_gap = has_gap ? cx_fetch_is_damage(err) : note_gap(listing, err))) {
             return false;
         }
@@ -230,8 +252,11 @@ bool cx_packs_list(cx_repo *repo, const cx_manifest *manifest, const cx_age_iden
     struct listing listing = {.lister = lister, .catalog = cx_repo_catalog(repo)};
     cx_catalog *excerpt = NULL;
 
-    if ((!lister->names_packs || lister->files != NULL) && lister->scope != NULL &&
-        lister->scope->glob != NULL && cx_excerpt_pays(repo, manifest, 0)) {
+    if (repo->search != NULL && repo->search->skips_misses)
+        listing.search = repo->search;
+    if ((!lister->names_packs || lister->files != NULL) &&
+        (repo->search != NULL || (lister->scope != NULL && lister->scope->glob != NULL)) &&
+        cx_excerpt_pays(repo, manifest, 0)) {
         if (repo->catalog->listings == NULL)
             repo->catalog->listings = cx_catalog_open(repo);
         listing.catalog = excerpt = repo->catalog->listings;

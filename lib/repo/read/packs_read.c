@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "base/map.h"
 #include "repo/read/excerpt.h"
+#include "repo/read/fetch_plan.h"
 #include "repo/read/pieces.h"
 
 enum { HEAD_BLOCK = 1024 * 1024 };
@@ -28,8 +29,10 @@ struct reading {
     cx_pieces *pieces;
     cx_buffer files, hard_links; /* of struct step; of numbers in the index */
     cx_buffer packs;             /* to fetch, in their order, */
-    cx_buffer fetches; /* a byte for each piece of the files: whether the next pack is for it */
-    size_t piece;      /* the next of these */
+    cx_buffer fetches;           /* a cx_fetch_step for each piece of the files */
+    size_t piece;                /* the next of these */
+    cx_fetched **held;           /* by the number of the pack */
+    uint32_t held_end, spent;    /* spent: the pack that goes when another is needed; 0: none */
     cx_fetcher *fetcher;
     cx_map *lost;  /* files, by path */
     cx_map *known; /* all files; only where there are gaps */
@@ -51,6 +54,9 @@ static void free_reading(struct reading *reading)
 {
     cx_fetcher_close(&reading->fetcher);
     cx_pieces_close(&reading->pieces);
+    for (uint32_t i = 0; i < reading->held_end; i++)
+        cx_fetched_free(&reading->held[i]);
+    cx_free(&reading->held);
     cx_catalog_close(&reading->excerpt);
     cx_buffer_free(&reading->files);
     cx_buffer_free(&reading->hard_links);
@@ -115,22 +121,22 @@ static void plan_fetches(struct reading *reading)
 {
     struct step *steps = (void *)reading->files.data;
     const size_t count = reading->files.size / sizeof *steps;
-    uint32_t last = 0;
 
     if (count > 1)
         qsort(steps, count, sizeof *steps, compare_steps);
     for (size_t i = 0; i < count; i++) {
         const cx_content_entry *file = &reading->spec->index->entries[steps[i].entry];
 
-        for (size_t j = count_head(reading, file); j < file->piece_count; j++) {
-            const uint32_t pack = find_pack(reading, &file->pieces[j]);
-            const uint8_t is_next = pack != 0 && pack != last;
-
-            cx_buffer_add(&reading->fetches, &is_next, 1);
-            if (is_next)
-                cx_numbers_add(&reading->packs, last = pack);
-        }
+        for (size_t j = count_head(reading, file); j < file->piece_count; j++)
+            cx_buffer_add(
+                &reading->fetches,
+                &(cx_fetch_step){.pack = find_pack(reading, &file->pieces[j]) & 0x3fffffff},
+                sizeof(cx_fetch_step));
     }
+    cx_fetch_plan(reading->catalog, (void *)reading->fetches.data,
+                  reading->fetches.size / sizeof(cx_fetch_step), &reading->packs);
+    reading->held_end = reading->catalog->object_end;
+    reading->held = cx_alloc(reading->held_end, sizeof(cx_fetched *));
 }
 
 /* The files of a pack come when the first of them is due. Returns the entries without content, which come before all. */
@@ -153,7 +159,7 @@ static void plan_entries(struct reading *reading, cx_buffer *first)
         }
         pack = entry->piece_count == 1 ? find_pack(reading, entry->pieces) : 0;
         if (pack == 0 || ranks[pack] == 0)
-            ranks[pack] = i + 1;
+            ranks[pack] = (uint32_t)((i + index->count - reading->spec->first) % index->count) + 1;
         cx_buffer_add(&reading->files, &(struct step){ranks[pack], i}, sizeof(struct step));
     }
     plan_fetches(reading);
@@ -161,23 +167,27 @@ static void plan_entries(struct reading *reading, cx_buffer *first)
 
 /* ---- entries */
 
-/* Takes the next pack from the threads when the plan says so. */
+/* Offers the pack of the next piece, and takes it from the threads when the plan says so. */
 static bool pass_piece(struct reading *reading, cx_err *err)
 {
     const cx_content_spec *spec = reading->spec;
-    cx_fetched *fetched = NULL;
+    const cx_fetch_step step = ((const cx_fetch_step *)reading->fetches.data)[reading->piece++];
+    cx_fetched **pack = &reading->held[step.pack];
 
     if (cx_pieces_is_down(reading->pieces))
         cx_fetcher_close(&reading->fetcher);
-    if (reading->fetches.data[reading->piece++] == 0 || reading->fetcher == NULL)
+    if (step.pack == 0)
         return true;
-    if (!cx_fetcher_next(reading->fetcher, &fetched, err)) {
-        cx_fetched_free(&fetched);
-        return false;
+    cx_pieces_offer(reading->pieces, NULL);
+    cx_fetched_free(&reading->held[reading->spent]);
+    reading->spent = step.is_dropped ? step.pack : 0;
+    if (step.is_fetched && reading->fetcher != NULL) {
+        if (!cx_fetcher_next(reading->fetcher, pack, err))
+            return false;
+        if (spec->passed != NULL)
+            spec->passed(spec->passed_arg, (*pack)->read_bytes);
     }
-    if (spec->passed != NULL)
-        spec->passed(spec->passed_arg, fetched->read_bytes);
-    cx_pieces_offer(reading->pieces, fetched);
+    cx_pieces_offer(reading->pieces, *pack);
     return true;
 }
 

@@ -41,10 +41,29 @@ struct cx_pieces {
     struct source *sources; /* an excerpt if there is one, the repository itself, the others */
     struct source *own;     /* the repository itself */
     size_t source_count;
-    cx_fetched *offered;
+    const cx_fetched *offered;
     struct kept kept[KEPT_MAX]; /* the one that was used last comes last */
     size_t kept_count, kept_bytes;
 };
+
+static bool is_searching(const cx_pieces *pieces)
+{
+    return pieces->own->catalog->repo->search != NULL;
+}
+
+/* Between the backups of a search, the catalog has the packs. */
+static void take_packs_back(cx_pieces *pieces)
+{
+    cx_buffer *kept = &pieces->sources[0].catalog->kept;
+
+    for (size_t at = 0; at < kept->size; at += sizeof(cx_fetched *)) {
+        cx_fetched *fetched = *(cx_fetched **)(kept->data + at);
+
+        pieces->kept[pieces->kept_count++] = (struct kept){pieces->sources, fetched};
+        pieces->kept_bytes += fetched->pack.content.size;
+    }
+    cx_buffer_clear(kept);
+}
 
 bool cx_pieces_open(cx_repo *repo, const cx_manifest *manifest, const cx_age_identities *identities,
                     cx_catalog *excerpt, cx_buffer *ids, cx_pieces **pieces, cx_err *err)
@@ -62,6 +81,7 @@ bool cx_pieces_open(cx_repo *repo, const cx_manifest *manifest, const cx_age_ide
     for (size_t i = 0; i <= repo->other_count; i++)
         opened->sources[opened->source_count++].catalog =
             cx_repo_catalog(i == 0 ? repo : repo->others[i - 1]);
+    take_packs_back(opened);
     if (excerpt != NULL ? cx_excerpt_load(excerpt, manifest, ids, err)
                         : cx_catalog_mark_uses(repo->catalog, manifest, err)) {
         cx_doubts_list(repo);
@@ -80,9 +100,11 @@ void cx_pieces_close(cx_pieces **owner)
     for (size_t i = 0; i < pieces->source_count; i++)
         if (pieces->sources[i].failure.code == 0)
             cx_catalog_write_notes(pieces->sources[i].catalog, false);
-    for (size_t i = 0; i < pieces->kept_count; i++)
-        cx_fetched_free(&pieces->kept[i].fetched);
-    cx_fetched_free(&pieces->offered);
+    for (struct kept *kept = pieces->kept; kept < pieces->kept + pieces->kept_count; kept++)
+        if (is_searching(pieces) && kept->source == pieces->sources && kept->fetched->is_read)
+            cx_buffer_add(&pieces->sources[0].catalog->kept, &kept->fetched, sizeof(cx_fetched *));
+        else
+            cx_fetched_free(&kept->fetched);
     cx_free(&pieces->sources);
     cx_free(&pieces);
 }
@@ -116,11 +138,10 @@ const cx_piece *cx_pieces_find(const cx_pieces *pieces, const cx_piece_id *id)
     return found;
 }
 
-void cx_pieces_offer(cx_pieces *pieces, cx_fetched *fetched)
+void cx_pieces_offer(cx_pieces *pieces, const cx_fetched *fetched)
 {
-    cx_fetched_free(&pieces->offered);
     pieces->offered = fetched;
-    if (!fetched->is_read && !cx_fetch_is_damage(&fetched->error))
+    if (fetched != NULL && !fetched->is_read && !cx_fetch_is_damage(&fetched->error))
         pieces->sources[0].failure = fetched->error;
 }
 
@@ -145,7 +166,8 @@ static void drop_oldest(cx_pieces *pieces, size_t bytes_max)
 
 void cx_pieces_trim(cx_pieces *pieces)
 {
-    drop_oldest(pieces, TRIMMED_BYTES);
+    if (!is_searching(pieces))
+        drop_oldest(pieces, TRIMMED_BYTES);
 }
 
 /* A pack that is at hand, or with may_fetch any; it may be one that could not be read. NULL: neither. */

@@ -13,12 +13,12 @@ CX_MUST_CHECK bool cx_pieces_open(cx_repo *repo, const cx_manifest *manifest,
                                   cx_buffer *ids, cx_pieces **pieces, cx_err *err);
 void cx_pieces_close(cx_pieces **owner);
 
-/* Frees all but the last packs that were read. */
+/* Frees all but the last packs that were read, unless a search will need them again. */
 void cx_pieces_trim(cx_pieces *pieces);
 /* The best place of a piece in the excerpt, or else in the repository's catalog, as far as that is known by now; NULL: it has none. */
 const cx_piece *cx_pieces_find(const cx_pieces *pieces, const cx_piece_id *id);
-/* Takes over a pack of the repository itself that the caller has fetched, or has failed to. */
-void cx_pieces_offer(cx_pieces *pieces, cx_fetched *fetched);
+/* Borrows a pack of the repository itself that the caller has fetched, or has failed to, until the next call. It may be NULL. */
+void cx_pieces_offer(cx_pieces *pieces, const cx_fetched *fetched);
 /* The bytes live until the next call. If cx_fetch_is_damage, only this piece is lost. The place is added to `trail` (may be NULL). */
 CX_MUST_CHECK bool cx_pieces_get(cx_pieces *pieces, const cx_piece_id *id, cx_buffer *trail,
                                  cx_bytes *piece, cx_err *err);

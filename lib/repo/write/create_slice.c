@@ -111,22 +111,32 @@ static bool add_piece(cx_slicer *slicer, cx_piece_kind kind, cx_bytes piece, cx_
     return cx_packer_check_last(packer, piece, &slicer->ids, err);
 }
 
+/* Takes the next piece of a large file or dump from the window, which has all that the cut depends on. */
+static bool cut_piece(cx_slicer *slicer, cx_err *err)
+{
+    const cx_record *item = slicer->item;
+    cx_bytes piece = {slicer->window.data + slicer->used, slicer->window.size - slicer->used};
+    const size_t mean = item->is_database || item->stream != 0
+                            ? cx_cut_fine_size(item->content_bytes - (int64_t)piece.size)
+                            : CX_CUT_MEAN;
+
+    if (!item->is_database)
+        piece.size = cx_cut_content(&slicer->create->cutter, mean, piece);
+    else if (piece.size > mean)
+        piece.size = mean;
+    return add_piece(slicer, mean < CX_CUT_MEAN ? CX_PIECE_FINE : CX_PIECE_PART, piece, err);
+}
+
 /* Makes pieces of the window: of all of it at the end, else as long as each cut is sure. */
 static bool cut_window(cx_slicer *slicer, bool has_ended, cx_err *err)
 {
-    const bool is_small = !slicer->is_cut && has_ended && slicer->window.size < CX_CUT_LARGE;
-    const size_t piece_max = slicer->item->is_database && !is_small ? CX_CUT_BLOCK : CX_CUT_MAX;
-
-    while (slicer->window.size - slicer->used >= (has_ended ? 1 : piece_max)) {
-        cx_bytes piece = {slicer->window.data + slicer->used, slicer->window.size - slicer->used};
-
-        if (piece.size > piece_max)
-            piece.size = piece_max;
-        if (!is_small && !slicer->item->is_database)
-            piece.size = cx_cut_content(&slicer->create->cutter, piece);
-        if (!add_piece(slicer, is_small ? CX_PIECE_FILE : CX_PIECE_PART, piece, err))
+    if (!slicer->is_cut && has_ended && slicer->window.size > 0 &&
+        slicer->window.size < CX_CUT_LARGE &&
+        !add_piece(slicer, CX_PIECE_FILE, cx_buffer_bytes(&slicer->window), err))
+        return false;
+    while (slicer->window.size - slicer->used >= (has_ended ? 1 : CX_CUT_MAX))
+        if (!cut_piece(slicer, err))
             return false;
-    }
     /* Seldom, so that little is moved to the window's start. */
     if (slicer->used == slicer->window.size || slicer->used >= 2 * CX_CUT_MAX) {
         cx_buffer_consume(&slicer->window, slicer->used);

@@ -9,7 +9,7 @@ enum {
     /* A damaged pack costs all its files, and a restore of one file reads its whole pack. */
     PACK_BYTES = 1024 * 1024,
     OPEN_MAX = 8,
-    STORE_THREADS = 4,
+    STORE_WAITING_MAX = 8,
 };
 
 struct job {
@@ -182,13 +182,17 @@ bool cx_packer_open(cx_targets *targets, const cx_age_recipients *recipients,
                     const cx_naming *naming, cx_packer **packer, cx_err *err)
 {
     cx_packer *opened = *packer = cx_alloc(1, sizeof *opened);
+    size_t threads = 1;
 
+    for (size_t i = 0; i < targets->count; i++)
+        if (cx_dest_count_threads(targets->items[i].repo->dest) > threads)
+            threads = cx_dest_count_threads(targets->items[i].repo->dest);
     opened->targets = targets;
     opened->recipients = recipients;
     opened->naming = naming;
     opened->namer = cx_namer_open(naming);
-    return cx_flow_open(&(cx_flow_spec){.threads = STORE_THREADS,
-                                        .jobs_max = 2 * STORE_THREADS,
+    return cx_flow_open(&(cx_flow_spec){.threads = threads,
+                                        .jobs_max = STORE_WAITING_MAX,
                                         .work = store_pack,
                                         .drop = free_job,
                                         .arg = opened},

@@ -12,6 +12,7 @@
 typedef enum cx_piece_kind {
     CX_PIECE_FILE,    /* a whole small file */
     CX_PIECE_PART,    /* of a large one */
+    CX_PIECE_FINE,    /* of a dump or a database */
     CX_PIECE_LISTING, /* or a list */
 } cx_piece_kind;
 

@@ -17,7 +17,7 @@ enum {
     BACKUPS_SPARE = 1000, /* for those that are under way */
     BACKUPS_REMEMBERED = 1000,
     RESERVE_BYTES = 32 * 1024,
-    /* Sparse packs are replaced when they waste so much, and a twentieth of the backup. */
+    /* Sparse packs are replaced when they waste so much, and a twentieth of their component. */
     WASTE_BYTES_MIN = 4 * 1024 * 1024,
 };
 
@@ -137,6 +137,19 @@ static bool begin_run(const cx_targets *targets, cx_target *target, cx_view *vie
                             &target->state.marks, &target->running, err);
 }
 
+/* Another run of this host may have made a backup since the view was listed. */
+static bool refresh_view(const cx_target *target, cx_view *view, cx_err *err)
+{
+    bool has_last = target->state.last[0] == '\0';
+
+    for (size_t i = 0; i < view->backups.count && !has_last; i++)
+        has_last = view->backups.items[i].is_complete &&
+                   strcmp(view->backups.items[i].id, target->state.last) == 0;
+    if (!has_last)
+        cx_view_free(view);
+    return cx_view_refresh(view, target->repo, err);
+}
+
 /* The previous manifest and the marks are read after the run has begun: a prune that has not seen the run has by then removed
  * its backups and stored its marks. */
 static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
@@ -150,8 +163,7 @@ static bool open_target(cx_targets *targets, cx_target *target, cx_err *err)
     target->catalog = cx_repo_catalog(target->repo);
     name_cache_files(target, spec->cache_dir);
     cx_target_read_state(target);
-    if (!check_place(target->repo, spec->replaced, err) ||
-        !cx_view_refresh(view, target->repo, err) ||
+    if (!check_place(target->repo, spec->replaced, err) || !refresh_view(target, view, err) ||
         (!spec->allow_missing && !check_history(target, &view->backups, err)) ||
         (!spec->dry_run && !begin_run(targets, target, view, err)) ||
         !learn_backups(target, &view->backups, &targets->key, err) ||
@@ -244,7 +256,7 @@ cx_piece *cx_target_find(const cx_target *target, const cx_piece_id *id)
 }
 
 /* Packs and index become durable together. An index without its packs does no harm: a writer uses only what is listed. */
-static bool store_index(cx_target *target, const cx_targets_spec *spec, cx_err *err)
+static bool store_index(cx_target *target, const cx_targets_spec *spec, bool flushes, cx_err *err)
 {
     CX_AUTO(cx_buffer_free) cx_buffer stored = {0};
     cx_catalog *catalog = target->catalog;
@@ -273,7 +285,7 @@ static bool store_index(cx_target *target, const cx_targets_spec *spec, cx_err *
     cx_buffer_clear(&target->unindexed);
     target->unindexed_bytes = 0;
     if (!cx_catalog_put(catalog, number, cx_buffer_bytes(&stored), &target->stored_bytes, err) ||
-        !cx_dest_flush(target->repo->dest, err))
+        (flushes && !cx_dest_flush(target->repo->dest, err)))
         return false;
     cx_catalog_cache(catalog, number, cx_buffer_bytes(&stored));
     return true;
@@ -294,8 +306,10 @@ void cx_targets_add_pack(cx_targets *targets, size_t at, uint32_t number,
     target->unindexed_bytes += pack->stored_bytes;
     cx_numbers_add(&target->unindexed, number);
     cx_pack_index_add(pack, &target->lines);
+    /* A server has what it was given; only a directory waits for the flush. */
     if ((target->unindexed_bytes >= INDEX_AFTER_BYTES || target->lines.size >= INDEX_LINES_MAX) &&
-        !target->failed && !store_index(target, &targets->spec, &err))
+        !target->failed &&
+        !store_index(target, &targets->spec, cx_dest_folder(target->repo->dest) != NULL, &err))
         cx_targets_fail(targets, at, &err);
     if (!target->has_listed && !target->failed && target->stored_bytes >= LIST_AFTER_BYTES &&
         !cx_target_widen(targets, target, &err))
@@ -322,23 +336,42 @@ static bool check_packs(cx_target *target, const cx_manifest *manifest, cx_err *
     return true;
 }
 
-static void find_sparse(cx_target *target)
+static bool is_sparse(const cx_packed *pack)
+{
+    return pack->tally > 0 && pack->tally < pack->size / 2 && pack->piece_count > 1;
+}
+
+/* Each component is judged by itself: beside many photos, the waste of a dump would never count. */
+static void find_sparse(cx_target *target, size_t component_count)
 {
     const cx_catalog *catalog = target->catalog;
-    int64_t used = 0, wasted = 0;
+    CX_AUTO(cx_free) uint16_t *users = cx_alloc(catalog->object_end, sizeof *users);
+    uint16_t wasters = 0;
 
-    cx_list_free(&target->state.sparse);
-    for (uint32_t i = 1; i < catalog->object_end; i++) {
-        const cx_packed *pack = &catalog->objects[i];
+    for (uint32_t i = 1; i < catalog->piece_end; i++)
+        users[catalog->pieces[i].pack] |= catalog->pieces[i].uses;
+    target->state.is_wasteful = false;
+    for (size_t component = 0; component < component_count; component++) {
+        int64_t used = 0, wasted = 0;
 
-        used += pack->tally;
-        if (pack->tally == 0 || pack->tally >= pack->size / 2 || pack->piece_count == 1)
+        for (uint32_t i = 1; i < catalog->object_end; i++) {
+            const cx_packed *pack = &catalog->objects[i];
+
+            if ((users[i] >> component & 1) == 0)
+                continue;
+            used += pack->tally;
+            wasted += is_sparse(pack) ? pack->size - pack->tally : 0;
+        }
+        if (wasted < WASTE_BYTES_MIN || wasted < used / 20)
             continue;
-        wasted += pack->size - pack->tally;
-        cx_list_take(&target->state.sparse, cx_hex((cx_bytes){pack->name, sizeof pack->name}));
+        wasters |= (uint16_t)(1U << component);
+        target->state.is_wasteful |= wasted > used;
     }
-    if (wasted < WASTE_BYTES_MIN || wasted < used / 20)
-        cx_list_free(&target->state.sparse);
+    cx_list_free(&target->state.sparse);
+    for (uint32_t i = 1; i < catalog->object_end; i++)
+        if ((users[i] & wasters) != 0 && is_sparse(&catalog->objects[i]))
+            cx_list_take(&target->state.sparse,
+                         cx_hex((cx_bytes){catalog->objects[i].name, CX_PACK_NAME_SIZE}));
 }
 
 static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_targets_spec *spec,
@@ -346,7 +379,7 @@ static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_tar
 {
     if (spec->is_full)
         cx_target_merge_indexes(target);
-    if (!store_index(target, spec, err))
+    if (!store_index(target, spec, true, err))
         return false;
     cx_catalog_fill_manifest(target->catalog, manifest);
     /* If the run is still there afterwards, every prune that deletes from now on has seen the manifest. */
@@ -359,7 +392,7 @@ static bool finish_target(cx_target *target, cx_manifest *manifest, const cx_tar
     cx_list_add(&target->state.backups, manifest->id);
     cx_free(&target->state.last);
     target->state.last = cx_strdup(manifest->id);
-    find_sparse(target);
+    find_sparse(target, manifest->component_count);
     cx_target_write_state(target);
     if (target->has_listed || spec->is_full)
         cx_catalog_trim_cache(target->catalog);
@@ -384,7 +417,7 @@ void cx_targets_close(cx_targets *targets)
 
         /* With a limit of bandwidth, an interrupted put has stored its object all the same. */
         if (target->running != NULL && !target->finished && !target->failed &&
-            !store_index(target, &targets->spec, &ignored) && ignored.code == CX_INTERRUPTED)
+            !store_index(target, &targets->spec, true, &ignored) && ignored.code == CX_INTERRUPTED)
             (void)!cx_dest_flush(target->repo->dest, &ignored);
         /* No time is spent on a destination that is out of reach. */
         cx_running_end(&target->running,

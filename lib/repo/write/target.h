@@ -14,10 +14,11 @@ enum { CX_TARGETS_MAX = 16 };
 
 /* What this host remembers of a destination. Without it, only work is lost. */
 typedef struct cx_target_state {
-    cx_list backups; /* the newest that were there */
-    char *last;      /* the id of the backup that has saved this state */
-    cx_list marks;   /* whose objects that backup has not used */
-    cx_list sparse;  /* names of packs of which the last backup used little */
+    cx_list backups;  /* the newest that were there */
+    char *last;       /* the id of the backup that has saved this state */
+    cx_list marks;    /* whose objects that backup has not used */
+    cx_list sparse;   /* names of packs of which the last backup used little */
+    bool is_wasteful; /* a restore of it would fetch more waste than data */
 } cx_target_state;
 
 typedef struct cx_target {

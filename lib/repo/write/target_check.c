@@ -34,7 +34,7 @@ static void choose_usable(const cx_targets *targets, cx_target *target)
                              (catalog->is_listed || object->is_seen) &&
                              cx_catalog_count_good(catalog, i) > 0;
     }
-    if (targets->spec.is_full)
+    if (targets->spec.is_full || target->state.is_wasteful)
         avoid_sparse(target);
 }
 

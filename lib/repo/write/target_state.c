@@ -39,6 +39,7 @@ void cx_target_read_state(cx_target *target)
     add_texts(json_object_get(json, "backups"), &state->backups);
     add_texts(json_object_get(json, "sparse"), &state->sparse);
     add_texts(json_object_get(json, "marks"), &state->marks);
+    state->is_wasteful = json_is_true(json_object_get(json, "wasteful"));
     state->last = cx_strdup(cx_json_text_or_empty(json, "last"));
 }
 
@@ -46,10 +47,11 @@ void cx_target_write_state(const cx_target *target)
 {
     const cx_target_state *state = &target->state;
     CX_AUTO(cx_json_free)
-    json_t *json = json_pack("{s:i, s:o, s:o, s:s, s:o, s:o}", "format", FORMAT, "repo",
+    json_t *json = json_pack("{s:i, s:o, s:o, s:s, s:o, s:o, s:b}", "format", FORMAT, "repo",
                              cx_json_text(cx_dest_name(target->repo->dest)), "backups",
                              cx_json_texts(&state->backups), "last", state->last, "marks",
-                             cx_json_texts(&state->marks), "sparse", cx_json_texts(&state->sparse));
+                             cx_json_texts(&state->marks), "sparse", cx_json_texts(&state->sparse),
+                             "wasteful", state->is_wasteful);
     CX_AUTO(cx_free) char *line = cx_json_line(json);
     cx_err ignored;
 
