@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "base/io.h"
 #include "base/time.h"
 #include "findings.h"
 #include "pause.h"
@@ -180,7 +181,7 @@ static void create_backups(struct session *session, const char *type)
                       .has_new_recipients = session->has_new_recipients,
                       .reads_share =
                           !json_is_true(json_object_get(session->backup, "read_all_files")),
-                      .wait_ms = WAIT_MS,
+                      .wait_ms = session->option->skips_busy ? 0 : WAIT_MS,
                       .turn_wait_ms = BACKUP_TURN_WAIT_MS};
     size_t at;
     const json_t *component;
@@ -245,16 +246,22 @@ static bool run_session(struct session *session, struct outcome *outcome, cx_err
 }
 
 /* A service that can't be backed up does not keep the others from it. */
-static void add_failure(const struct session *session, struct outcome *outcome, const json_t *error)
+static json_t *add_error(const struct session *session, struct outcome *outcome,
+                         const json_t *error)
 {
-    json_t *result = json_pack("{s:n, s:s, s:n, s:b, s:b, s:i}", "repo", "name", session->name,
+    json_t *result = json_pack("{s:n, s:s?, s:n, s:b, s:b, s:i}", "repo", "name", session->name,
                                "id", "verified", false, "checked", false, "pruned", 0);
 
     json_object_set(result, "error", (json_t *)(uintptr_t)error);
     json_array_append_new(outcome->destinations, result);
     outcome->ok = false;
-    backup_note_service(session->run, session->config, session->name, backup_failure_of(result),
-                        session->content);
+    return result;
+}
+
+static void add_failure(const struct session *session, struct outcome *outcome, const json_t *error)
+{
+    backup_note_service(session->run, session->config, session->name,
+                        backup_failure_of(add_error(session, outcome, error)), session->content);
 }
 
 /* When nothing was due and nothing failed, the note stays as it is. */
@@ -295,8 +302,6 @@ static bool run_service(const struct session *like, const json_t *service, struc
 
     session.name = name;
     session.content = &content;
-    if (!is_wanted(&session, outcome))
-        return true;
     if (error == NULL && !(check_rested(&session, &failure) &&
                            backup_describe(like->config, service, &content, &failure))) {
         CX_AUTO(cx_json_free) json_t *described = cx_err_to_json(&failure);
@@ -319,19 +324,49 @@ static bool run_service(const struct session *like, const json_t *service, struc
     return true;
 }
 
-/* Their files and commands need root. */
-static bool run_services(const struct session *like, struct outcome *outcome, cx_err *err)
+/* service: null for the node. With `busy`, a name that another run is at goes there; else this run waits for it. */
+static bool run_name(const struct session *like, json_t *service, json_t *busy,
+                     struct outcome *outcome, cx_err *err)
 {
-    CX_AUTO(cx_json_free) json_t *services = NULL;
-    const json_t *service;
+    CX_AUTO(close_session) struct session session = *like;
+    CX_AUTO(cx_fd_close) int lock_fd = -1;
+
+    session.name = json_string_value(json_object_get(service, "service"));
+    if (!is_wanted(&session, outcome))
+        return true;
+    if (!backup_lock_name(&session, busy != NULL ? 0 : WAIT_MS, &lock_fd, err)) {
+        CX_AUTO(cx_json_free) json_t *described = cx_err_to_json(err);
+
+        /* The other run notes how it went. */
+        if (busy != NULL)
+            json_array_append(busy, service);
+        else
+            add_error(&session, outcome, json_object_get(described, "error"));
+        return true;
+    }
+    for (size_t i = 0; busy == NULL && i < DESTINATIONS_MAX; i++)
+        cx_view_free(&like->views[i]);
+    return session.name != NULL ? run_service(like, service, outcome, err)
+                                : run_session(&session, outcome, err);
+}
+
+static bool run_names(const struct session *like, struct outcome *outcome, cx_err *err)
+{
+    const struct run_options *option = like->option;
+    CX_AUTO(cx_json_free) json_t *services = NULL, *busy = json_array();
+    json_t *service;
     size_t at;
 
-    if (like->option->no_services || (geteuid() != 0 && !like->option->services))
-        return true;
-    if (!cx_services_load(like->config, &services, err))
+    /* The files and commands of services need root. */
+    if ((!option->services && !run_name(like, json_null(), busy, outcome, err)) ||
+        (!option->no_services && (geteuid() == 0 || option->services) &&
+         !backup_load_services(like->config, &services, err)))
         return false;
     json_array_foreach (services, at, service)
-        if (!run_service(like, service, outcome, err))
+        if (backup_is_described(service) && !run_name(like, service, busy, outcome, err))
+            return false;
+    json_array_foreach (busy, at, service)
+        if (!option->skips_busy && !run_name(like, service, NULL, outcome, err))
             return false;
     return true;
 }
@@ -339,13 +374,10 @@ static bool run_services(const struct session *like, struct outcome *outcome, cx
 bool backup_run_sessions(struct session like, struct outcome *outcome, cx_err *err)
 {
     cx_view views[DESTINATIONS_MAX] = {0};
-    CX_AUTO(close_session) struct session node = like;
     bool is_done;
 
-    node.views = like.views = views;
-    is_done =
-        (like.option->services || !is_wanted(&node, outcome) || run_session(&node, outcome, err)) &&
-        run_services(&like, outcome, err);
+    like.views = views;
+    is_done = run_names(&like, outcome, err);
     for (size_t i = 0; i < DESTINATIONS_MAX; i++)
         cx_view_free(&views[i]);
     return is_done;

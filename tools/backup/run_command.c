@@ -24,6 +24,9 @@ static const cx_option options[] = {
     {"services", CX_FLAG(struct run_options, services), NULL, NULL,
      "only the services of this host, not the node"},
     {"no-services", CX_FLAG(struct run_options, no_services), NULL, NULL, "only the node"},
+    {"skip-busy", CX_FLAG(struct run_options, skips_busy), NULL, NULL,
+     "don't wait for a backup that another run is making; a run that lasts starts such a one every "
+     "ten minutes"},
     CX_DEST_UPLOAD_OPTION(struct run_options, limits),
     CX_DEST_DOWNLOAD_OPTION(struct run_options, limits),
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "none",
@@ -121,6 +124,11 @@ static bool run_policy(cx_run *run, const void *parsed, cx_err *err)
     if ((option->policy == NULL && !cx_need_host(run->config_path, err)) ||
         !backup_config(run, &config, err) || !backup_announce(run, config, false, err))
         return false;
+
+    CX_AUTO(backup_beside_close)
+    backup_beside *beside =
+        option->skips_busy || option->only_upkeep || run->dry_run ? NULL : backup_beside_open();
+
     if (follow_policy(run, option, config, err))
         return true;
     if (!option->only_upkeep) /* no backup has failed */
@@ -157,7 +165,8 @@ const cx_command backup_run = {
     .name = "run",
     .summary = "do what the policy says is due: back up, verify, prune; for timers",
     .description =
-        "Backs up the node, and as root its services too, each in a separate backup. Full or "
+        "Backs up the node, and as root its services too, each in a separate backup, those with "
+        "dumps first. Full or "
         "incremental is decided for each destination by the policy's schedule and by what is "
         "there. Once a day it then does what caxton backup upkeep does. If a destination fails, "
         "the others go on, and its old backups are kept. Exit status 1: a destination failed, or "

@@ -1,4 +1,4 @@
-/* What run.c, which does the work of the timers, shares with run_command.c. */
+/* What run.c, which does the work of the timers, shares with run_command.c and run_beside.c. */
 #pragma once
 
 #include "backup.h"
@@ -12,7 +12,7 @@ struct run_options {
     backup_key_options keys;
     int64_t grace_ms;
     const char *progress;
-    bool services, no_services, only_upkeep;
+    bool services, no_services, only_upkeep, skips_busy;
     cx_dest_limits limits;
 };
 
@@ -55,3 +55,14 @@ CX_MUST_CHECK bool backup_run_sessions(struct session like, struct outcome *outc
 /* Does the upkeep of the policy's destination number `at`, if that is due. */
 CX_MUST_CHECK bool backup_run_upkeep(const struct session *like, size_t at, struct outcome *outcome,
                                      cx_err *err);
+
+/* ---- run_beside.c */
+
+/* Keeps other runs from the session's name while *fd is open. Fails only with BUSY. */
+CX_MUST_CHECK bool backup_lock_name(const struct session *session, int64_t wait_ms, int *fd,
+                                    cx_err *err);
+
+/* Starts this command again every ten minutes, with --skip-busy, until it is closed. Closing waits for these runs. */
+typedef struct backup_beside backup_beside;
+backup_beside *backup_beside_open(void);
+void backup_beside_close(backup_beside **owner);
