@@ -10,6 +10,7 @@
 #include "base/time.h"
 #include "policy/policy.h"
 #include "repo/home.h"
+#include "repo/search.h"
 
 /* ---- keys */
 
@@ -284,6 +285,23 @@ bool cx_source_list_more(cx_source *source)
     for (size_t i = 0; i < source->count; i++)
         added += list_place(source, &source->places[i]);
     return added > 0;
+}
+
+void cx_source_begin_search(cx_source *source)
+{
+    CX_AUTO(cx_list_free) cx_list ids = {0}, none = {0};
+
+    for (size_t i = 0; i < source->backups.count; i++) {
+        const cx_stored_backup *stored = &source->backups.items[i];
+
+        if (stored->is_complete && stored->created_ms <= source->limit_ms &&
+            (source->options.name == NULL || cx_stored_has_name(stored, source->options.name)))
+            cx_list_add(&ids, stored->id);
+    }
+    /* The other destinations only fill gaps. */
+    for (size_t i = 0; i < source->count; i++)
+        cx_search_begin(source->places[i].repo,
+                        i == 0 && source->places[i].is_listed ? &ids : &none, true);
 }
 
 bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifest, cx_err *err)

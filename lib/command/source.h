@@ -24,7 +24,7 @@ typedef struct cx_source_options {
     bool is_first_only; /* for a test of one destination: no other stands in */
 } cx_source_options;
 
-#define CX_SOURCE_OPTIONS(type, field)                                                             \
+#define CX_SOURCE_OPTIONS_BUT_SERVICE(type, field)                                                 \
     {"latest", CX_FLAG(type, field.latest), NULL, NULL, "the newest backup"},                      \
         {"at", CX_TEXT(type, field.at), "TIME", NULL,                                              \
          "the newest one made up to then: '2026-12-01 12:00' or a day in local time, or RFC "      \
@@ -49,6 +49,12 @@ typedef struct cx_source_options {
             "of a service or of directories, as caxton backup list names them; default: the one "  \
             "that "                                                                                \
             "has the path, else the node's own"                                                    \
+    }
+
+#define CX_SOURCE_OPTIONS(type, field)                                              \
+    CX_SOURCE_OPTIONS_BUT_SERVICE(type, field),                                     \
+    {                                                                               \
+        "service", CX_TEXT(type, field.name), "SERVICE", NULL, "the same as --name" \
     }
 
 typedef enum cx_source_need {
@@ -97,6 +103,8 @@ CX_MUST_CHECK bool cx_source_list(cx_source *source, cx_err *err);
 void cx_source_remark_future(const cx_run *run, const cx_stored_backups *stored);
 /* Adds the backups of the servers that were not asked yet. False: there is nothing new. */
 bool cx_source_list_more(cx_source *source);
+/* For a command that is going to read most of the listed backups, or of those of --name: see repo/search.h. */
+void cx_source_begin_search(cx_source *source);
 /* From the first destination that has it intact, which becomes source->repo. */
 CX_MUST_CHECK bool cx_source_manifest(cx_source *source, const char *id, cx_manifest **manifest,
                                       cx_err *err);

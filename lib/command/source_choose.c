@@ -163,6 +163,7 @@ static bool choose_by_path(cx_source *source, cx_manifest **manifest, cx_err *er
         if (search.best != NULL || search.doubt.code != 0 || source->options.latest ||
             source->limit_ms != INT64_MAX)
             continue;
+        cx_source_begin_search(source);
         search_backups(&search, true);
         if (search.best != NULL)
             cx_remark(source->run,

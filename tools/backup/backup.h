@@ -26,21 +26,25 @@ typedef struct backup_place {
     cx_dest_limits limits;
 } backup_place;
 
-#define BACKUP_PLACE_OPTIONS(type, field)                                                      \
-    {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                         \
-     "a directory, sftp://user@host[:port]/path, or "                                          \
-     "s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "                    \
-     "policy's"},                                                                              \
-        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                                \
-         "default: the configuration's, else the only one in the repository"},                 \
-        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                             \
-         "the node whose backups are meant; default: this node, else the only one in the "     \
-         "repository"},                                                                        \
-    {                                                                                          \
-        "name", CX_TEXT(type, field.name), "NAME", NULL,                                       \
-            "backups of a service or of directories, as list names them; default: the node's " \
-            "own, "                                                                            \
-            "and for list, prune and status all"                                               \
+#define BACKUP_PLACE_OPTIONS_BUT_SERVICE(type, field)                                      \
+    {"repo", CX_LIST(type, field.repos), "DEST", NULL,                                     \
+     "a directory, sftp://user@host[:port]/path, or "                                      \
+     "s3://bucket/prefix?endpoint=URL&region=R&path_style=1; default: the "                \
+     "policy's"},                                                                          \
+        {"cluster", CX_TEXT(type, field.cluster), "NAME", NULL,                            \
+         "default: the configuration's, else the only one in the repository"},             \
+        {"node-id", CX_TEXT(type, field.node_id), "NODE_ID", NULL,                         \
+         "the node whose backups are meant; default: this node, else the only one in the " \
+         "repository"},                                                                    \
+    {                                                                                      \
+        "name", CX_TEXT(type, field.name), "NAME", NULL,                                   \
+            "only the backups of this service or of these directories, as list names them" \
+    }
+
+#define BACKUP_PLACE_OPTIONS(type, field)                                           \
+    BACKUP_PLACE_OPTIONS_BUT_SERVICE(type, field),                                  \
+    {                                                                               \
+        "service", CX_TEXT(type, field.name), "SERVICE", NULL, "the same as --name" \
     }
 
 /* The configuration; all defaults where no file was named and none is there. */
@@ -76,9 +80,11 @@ CX_MUST_CHECK bool backup_limit(const cx_config *config, const cx_dest_limits *g
 /* The first of what backup_open_repos opens. */
 CX_MUST_CHECK bool backup_open_repo(const cx_config *config, const backup_place *place,
                                     cx_repo **repo, cx_err *err);
-/* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. Where the
- * name is to be found and the node has no backups of its own, the newest of each name. NOT_FOUND: there is none. */
-CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, cx_list *ids, cx_err *err);
+/* The backups that a command is about when it gets no id, the oldest first: all complete ones, or the newest. With all_names, or where the
+ * name is to be found and the node has no backups of its own, the newest of each name. `left` (may be NULL) gets the names of
+ * the others. NOT_FOUND: there is none. */
+CX_MUST_CHECK bool backup_choose_ids(cx_repo *repo, bool all, bool all_names, cx_list *ids,
+                                     cx_list *left, cx_err *err);
 /* Whether a complete backup of the same name stands behind this one. */
 bool backup_has_newer(const cx_stored_backups *stored, size_t at);
 /* For a command that has taken only the node's own backups. */
@@ -209,6 +215,11 @@ typedef struct backup_content {
     cx_err *command_failure;  /* of the service's last failed command, without its output */
 } backup_content;
 
+/* As cx_services_load, in the order for their backups: those with dumps first, and then who has waited longest. So one whose
+ * backup was cut off comes last the next time. */
+CX_MUST_CHECK bool backup_load_services(const cx_config *config, json_t **services, cx_err *err);
+/* Whether the description names anything to save, or can't be read. */
+bool backup_is_described(const json_t *service);
 /* The content that the description of a service names; asks whether this host has the primary. */
 CX_MUST_CHECK bool backup_describe(const cx_config *config, const json_t *service,
                                    backup_content *content, cx_err *err);

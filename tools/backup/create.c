@@ -26,6 +26,7 @@ struct create_options {
     const char *progress;
     int64_t wait_ms;
     bool allow_missing;
+    bool all_names, no_services;
 };
 
 static const cx_option options[] = {
@@ -48,12 +49,17 @@ static const cx_option options[] = {
     {"service", CX_TEXT(struct create_options, service), "SERVICE", NULL,
      "back up what the description of this service names: its directories, and what its commands "
      "print"},
+    {"all-names", CX_FLAG(struct create_options, all_names), NULL, NULL,
+     "back up the node, and each service that need not be stopped for it; on a terminal the "
+     "default"},
+    {"no-services", CX_FLAG(struct create_options, no_services), NULL, NULL,
+     "back up only the node; the default where JSON is printed"},
     {"type", CX_CHOICE(struct create_options, type), "full|incremental|auto", "auto",
      "full reads every file; auto is full when the last full one is a day old"},
     {"component", CX_LIST(struct create_options, components), "C", NULL,
      "only this component: agent_registry, agent_state, message_queues, configuration, "
      "certificates"},
-    BACKUP_PLACE_OPTIONS(struct create_options, place),
+    BACKUP_PLACE_OPTIONS_BUT_SERVICE(struct create_options, place),
     CX_DEST_UPLOAD_OPTION(struct create_options, place.limits),
     CX_DEST_DOWNLOAD_OPTION(struct create_options, place.limits),
     BACKUP_KEY_OPTIONS(struct create_options, keys),
@@ -100,14 +106,18 @@ static bool make_missing_keys(const cx_run *run, const cx_config *config,
     return backup_make_keys(run, err);
 }
 
+static int count_subjects(const struct create_options *option)
+{
+    return (option->paths.count > 0) + (option->components.count > 0) + (option->service != NULL) +
+           option->from_stdin + option->no_services;
+}
+
 static bool check_options(const struct create_options *option, cx_err *err)
 {
-    int subjects = (option->paths.count > 0) + (option->components.count > 0) +
-                   (option->service != NULL) + option->from_stdin;
-
-    if (subjects > 1)
+    if (count_subjects(option) + option->all_names > 1)
         return cx_fail(err, CX_USAGE,
-                       "create: --path, --stdin, --component or --service, not two of them");
+                       "create: --path, --stdin, --component, --service, --all-names or "
+                       "--no-services, not two of them");
     if (option->stdin_filename != NULL && !option->from_stdin)
         return cx_fail(err, CX_USAGE, "create: --stdin-filename needs --stdin");
     if (option->paths.count == 0 && (option->exclude.count + option->exclude_files.count > 0 ||
@@ -264,43 +274,131 @@ static void report_created(const cx_run *run, const cx_config *config, const cha
     backup_report(run, config, results, !run->answer_no);
 }
 
-static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
+/* Makes one backup, and notes and reports how it went. Sets run->answer_no. */
+static bool create_one(cx_run *run, const struct create_options *option, const cx_config *config,
+                       const json_t *service, json_t **document, cx_err *err)
 {
-    const struct create_options *option = parsed;
-    CX_AUTO(cx_config_free) cx_config *config = NULL;
-    CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(backup_content_free) backup_content content = {0};
-    CX_AUTO(cx_json_free) json_t *document = NULL;
     /* A backup of some paths, or of stdin, is a person's own. */
     bool is_of_cluster = option->paths.count == 0 && !option->from_stdin;
 
-    if (!check_options(option, err) || !backup_config(run, &config, err) ||
-        (option->service != NULL && !cx_service_find(config, option->service, &service, err)) ||
-        !backup_announce(run, config, true, err))
-        return false;
     if (!read_content(run, config, option, service, &content, err) ||
-        !store_content(run, config, option, &content, &document, err)) {
+        !store_content(run, config, option, &content, document, err)) {
         if (service != NULL)
             note_error(run, config, option->service, &content, err);
-        if (is_of_cluster && !(content.is_elsewhere && content.paths.count == 0))
+        if (content.is_elsewhere && content.paths.count == 0)
+            return option->all_names; /* among others, it is no failure */
+        if (is_of_cluster)
             backup_report_error(run, config, err);
         return false;
     }
     if (service != NULL)
-        backup_note_service(run, config, option->service, find_failure(document), &content);
+        backup_note_service(run, config, option->service, find_failure(*document), &content);
     /* A backup that some destinations don't have, or that lacks files, must not count as a
      * success. */
-    run->answer_no = !run->dry_run && !json_is_true(json_object_get(document, "verified"));
+    run->answer_no = !run->dry_run && !json_is_true(json_object_get(*document, "verified"));
     if (is_of_cluster) {
         backup_note_unsaved(run, config);
-        report_created(run, config, option->service, document);
+        report_created(run, config, option->service, *document);
     }
+    return true;
+}
+
+/* ---- the whole host */
+
+/* Adds the service to `saved` or `unsaved` of the result; a terminal is told at once. False: it has failed. */
+static bool create_service(cx_run *run, struct create_options option, const cx_config *config,
+                           const json_t *listed, json_t *result)
+{
+    CX_AUTO(cx_json_free) json_t *service = NULL, *document = NULL;
+    bool needs_stop = false;
+    cx_err err;
+
+    option.service = cx_json_text_or_empty(listed, "service");
+    if (cx_service_find(config, option.service, &service, &err)) {
+        needs_stop =
+            json_array_size(json_object_get(json_object_get(service, "backup"), "stop")) > 0;
+        if (needs_stop)
+            cx_fail(&err, CX_USAGE, "its backup stops it: sudo caxton backup create --service %s",
+                    option.service);
+        else if (create_one(run, &option, config, service, &document, &err))
+            return document == NULL ||
+                   (json_array_append(json_object_get(result, "services"), document) == 0 &&
+                    (!run->table || cx_emit(run, document, &err)) && !run->answer_no);
+    }
+    cx_remark(run, "%s is NOT saved: %s%s%s", option.service, err.message,
+              err.hint[0] != '\0' ? "; " : "", err.hint);
+    json_array_append_new(json_object_get(result, "unsaved_services"),
+                          json_pack("{s:s, s:b, s:o}", "name", option.service, "needs_stop",
+                                    needs_stop, "reason", cx_json_text(err.message)));
+    return needs_stop;
+}
+
+/* One that fails does not keep the others from their backup. */
+static bool create_all(cx_run *run, struct create_options option, const cx_config *config,
+                       const json_t *services, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *node = NULL;
+    CX_AUTO(cx_json_free)
+    json_t *result = json_pack("{s:[], s:[]}", "services", "unsaved_services");
+    const bool has_node = create_one(run, &option, config, NULL, &node, err);
+    bool is_whole = !run->answer_no;
+    const json_t *service;
+    size_t at;
+
+    if (has_node && run->table && !cx_emit(run, node, err))
+        return false;
+    option.all_names = true;
+    json_array_foreach (services, at, service)
+        if (backup_is_described(service) && !cx_interrupted())
+            is_whole &= create_service(run, option, config, service, result);
+    run->answer_no = !is_whole;
+    if (cx_interrupted())
+        return cx_fail(err, CX_INTERRUPTED, "interrupted");
+    return has_node &&
+           (run->table || (json_object_update(node, result) == 0 && cx_emit(run, node, err)));
+}
+
+static void remark_services(const cx_run *run, const json_t *services)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+    const json_t *service;
+    size_t at;
+
+    json_array_foreach (services, at, service)
+        if (backup_is_described(service))
+            cx_buffer_addf(&names, "%s%s", names.size > 0 ? ", " : "",
+                           cx_json_text_or_empty(service, "service"));
+    if (names.size > 0)
+        cx_remark(run, "only the node is saved, and not %.300s: %s includes them",
+                  (const char *)names.data, run->table ? "sudo" : "--all-names");
+}
+
+static bool create_backup(cx_run *run, const void *parsed, cx_err *err)
+{
+    const struct create_options *option = parsed;
+    CX_AUTO(cx_config_free) cx_config *config = NULL;
+    CX_AUTO(cx_json_free) json_t *service = NULL, *services = NULL, *document = NULL;
+    const bool is_plain = count_subjects(option) == 0;
+    /* The files and commands of services need root. */
+    const bool takes_all = option->all_names || (is_plain && run->table && geteuid() == 0);
+
+    if (!check_options(option, err) || !backup_config(run, &config, err) ||
+        (option->service != NULL && !cx_service_find(config, option->service, &service, err)) ||
+        (is_plain && !backup_load_services(config, &services, err) && takes_all) ||
+        !backup_announce(run, config, true, err))
+        return false;
+    if (takes_all)
+        return create_all(run, *option, config, services, err);
+    if (!create_one(run, option, config, service, &document, err))
+        return false;
+    remark_services(run, services);
     return cx_emit(run, document, err);
 }
 
 const cx_command backup_create = {
     .name = "create",
-    .summary = "back up this node, a service, any directories, or stdin",
+    .summary = "back up this host, a service, any directories, or stdin",
     .description =
         "With --path or --stdin it needs no configuration and no node: on such a host, the first "
         "backup makes the keys. Databases are captured as consistent snapshots while the node "

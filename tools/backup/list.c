@@ -4,6 +4,7 @@
 #include "backup.h"
 #include "base/time.h"
 #include "command/source.h"
+#include "repo/search.h"
 
 struct list_options {
     backup_place place;
@@ -103,6 +104,36 @@ static json_t *describe_backup(struct path_finder *finder, cx_repo *repo,
     return json;
 }
 
+static void read_ahead(cx_repo *repo, const cx_stored_backups *stored)
+{
+    CX_AUTO(cx_list_free) cx_list ids = {0};
+
+    for (size_t i = 0; i < stored->count; i++)
+        if (stored->items[i].is_complete &&
+            (repo->name == NULL || cx_repo_has_name(repo, &stored->items[i])))
+            cx_list_add(&ids, stored->items[i].id);
+    cx_search_begin(repo, &ids, false);
+}
+
+static bool add_size(const cx_object *object, void *total, cx_err *err)
+{
+    (void)err;
+    *(int64_t *)total += object->size;
+    return true;
+}
+
+/* Backups share their data, so only a listing tells what they take together. New reference; null: not known. */
+static json_t *count_stored_bytes(const cx_repo *repo)
+{
+    CX_AUTO(cx_free) char *prefix = cx_repo_key(repo, "%s", "");
+    int64_t total = 0;
+    cx_err ignored;
+
+    return repo->name == NULL && cx_dest_list(repo->dest, prefix, add_size, &total, &ignored)
+               ? json_integer(total)
+               : json_null();
+}
+
 static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
 {
     const struct list_options *option = parsed;
@@ -121,12 +152,14 @@ static bool list_backups(cx_run *run, const void *parsed, cx_err *err)
         !open_finder(run, option, &finder, err))
         return false;
     cx_source_remark_future(run, &stored);
+    read_ahead(repo, &stored);
     for (size_t i = stored.count; i-- > 0;)
         if (repo->name == NULL || cx_repo_has_name(repo, &stored.items[i]))
             json_array_insert_new(backups, 0, describe_backup(&finder, repo, &stored.items[i]));
     for (size_t i = 0; i < json_array_size(backups); i++)
         backup_add_place(run, repo, json_array_get(backups, i));
     json_object_set_new(document, "count", json_integer((json_int_t)json_array_size(backups)));
+    json_object_set_new(document, "stored_bytes", count_stored_bytes(repo));
     json_object_set_new(document, "cluster", json_string(repo->cluster));
     json_object_set_new(document, "node_id", json_string(repo->node_id));
     json_object_set_new(document, "repo", cx_json_text(cx_dest_name(repo->dest)));
@@ -138,7 +171,8 @@ const cx_command backup_list = {
     .summary = "the backups that are stored, the newest last",
     .description = "`name` says what a backup is of: a service, or directories that were backed up "
                    "by --path; the node's own has none. `paths` are these directories; null: the "
-                   "keys on this host can't read them.",
+                   "keys on this host can't read them. Without --name, `stored_bytes` is what all "
+                   "backups of the node take together.",
     .options = options,
     .options_size = sizeof(struct list_options),
     .run = list_backups,

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "backup.h"
 #include "cli/terminal.h"
 #include "look.h"
 
@@ -9,7 +10,8 @@ struct listing {
     look_scope look;
     cx_manifest *manifest;
     size_t count;
-    cx_buffer folder; /* of the line before, as it was printed */
+    bool names_backups; /* in each line of JSON */
+    cx_buffer folder;   /* of the line before, as it was printed */
 };
 
 static void close_listing(struct listing *listing)
@@ -89,28 +91,76 @@ static bool print_entry(const cx_index_entry *entry, void *arg, cx_err *err)
     if (!look_wants(&listing->look, entry->component, entry->tar.path))
         return true;
     listing->count++;
-    if (!run->table)
-        return look_entry_json(entry, &json, err) && cx_emit_line(run, json, err);
-    add_line(listing, entry, &text);
-    return cx_emit_fitted(run, (const char *)text.data, err);
+    if (run->table) {
+        add_line(listing, entry, &text);
+        return cx_emit_fitted(run, (const char *)text.data, err);
+    }
+    if (!look_entry_json(entry, &json, err))
+        return false;
+    if (listing->names_backups)
+        json_object_set_new(json, "id", json_string(listing->manifest->id));
+    return cx_emit_line(run, json, err);
+}
+
+/* Lists the newest backup of each name up to --at; the node's own comes first, so the user's files stay in sight. */
+static bool list_names(struct listing *listing, const cx_list *names, cx_err *err)
+{
+    cx_source *source = &listing->look.source;
+    bool has_listed = false;
+
+    listing->names_backups = true;
+    for (size_t i = 0; i <= names->count; i++)
+        for (size_t j = source->backups.count; j-- > 0;) {
+            const cx_stored_backup *stored = &source->backups.items[j];
+
+            if (!cx_stored_has_name(stored, i > 0 ? names->items[i - 1] : NULL) ||
+                !cx_source_is_in_time(source, stored))
+                continue;
+            if (listing->count > 0 && source->run->table &&
+                !cx_emit_text(listing->look.run, "\n", err))
+                return false;
+            listing->count = 0;
+            cx_buffer_clear(&listing->folder);
+            cx_manifest_free(&listing->manifest);
+            if (!cx_source_manifest(source, stored->id, &listing->manifest, err) ||
+                !cx_source_entries(source, listing->manifest, print_entry, listing, err))
+                return false;
+            has_listed = true;
+            break;
+        }
+    return has_listed || cx_source_choose(source, NULL, &listing->manifest, err); /* says why */
 }
 
 static bool list_content(cx_run *run, const void *parsed, cx_err *err)
 {
+    const look_options *option = parsed;
+    const bool is_open =
+        run->arg_count == 0 && option->source.name == NULL && option->source.path == NULL;
     CX_AUTO(close_listing) struct listing listing = {0};
+    CX_AUTO(cx_list_free) cx_list names = {0};
     cx_source *source = &listing.look.source;
 
     if (run->arg_count > 0 && strchr(run->args[0], '/') != NULL)
         return cx_fail(err, CX_INVALID, "no backup has an id like \"%.40s\"", run->args[0]) ||
                cx_hint(err, "for a path, write --path before it");
-    if (!look_open(run, parsed, NULL, &listing.look, err))
+    if (option->all_names && !is_open)
+        return cx_fail(err, CX_USAGE, "ls: --all-names does not go with an ID, --name or --path");
+    if (!look_open(run, option, NULL, &listing.look, err) ||
+        (is_open && !cx_source_list(source, err)))
         return false;
+    cx_stored_names(&source->backups, &names);
+    if (names.count > 0 && (run->table || option->all_names)) {
+        source->names_packs = !run->table;
+        return list_names(&listing, &names, err);
+    }
     if (!cx_source_choose(source, run->arg_count > 0 ? run->args[0] : NULL, &listing.manifest,
                           err)) {
         if (source->lacks_path)
             cx_remark(run, "%s", err->message);
         return source->lacks_path;
     }
+    if (source->places[0].repo->name == NULL)
+        backup_remark_other_names(run, source->repo, &names);
     source->names_packs = !run->table;
     if (!cx_source_entries(source, listing.manifest, print_entry, &listing, err))
         return false;
@@ -124,6 +174,9 @@ static const cx_option options[] = {
     {"path", CX_TEXT(look_options, source.path), "GLOB", NULL,
      "only paths that match, or that are in a matching directory, from the newest backup that has "
      "any"},
+    {"all-names", CX_FLAG(look_options, all_names), NULL, NULL,
+     "the newest backup of the node and of each service, each line with its `id`; on a terminal "
+     "the default"},
     {"component", CX_TEXT(look_options, component), "C", NULL, "only this component"},
     {0},
 };

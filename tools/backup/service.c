@@ -84,6 +84,15 @@ static void add_texts(const json_t *texts, cx_list *list)
         cx_list_add(list, json_string_value(text));
 }
 
+bool backup_is_described(const json_t *service)
+{
+    const json_t *backup = json_object_get(service, "backup");
+
+    return json_object_get(service, "error") != NULL ||
+           json_array_size(json_object_get(backup, "paths")) > 0 ||
+           json_object_size(json_object_get(backup, "streams")) > 0;
+}
+
 bool backup_describe(const cx_config *config, const json_t *service, backup_content *content,
                      cx_err *err)
 {

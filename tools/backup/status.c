@@ -11,6 +11,7 @@
 #include "repo/lock.h"
 #include "repo/running.h"
 #include "schedule/backup_schedule.h"
+#include "service/notes.h"
 #include "service/service.h"
 
 enum { NOTE_MAX = 64 * 1024, MAX_AGE_SECONDS = 26 * 3600 };
@@ -27,8 +28,8 @@ static const cx_option options[] = {
      "the newest backup of every destination must be younger than this; default: 26h, or 2h more "
      "than the `frequency` of a service"},
     {"all-names", CX_FLAG(struct status_options, all_names), NULL, NULL,
-     "each name in turn; default: the node's own backups, or each name where --repo has none of "
-     "these"},
+     "each name in turn; default: the node's own backups, on a terminal also those of this host's "
+     "services; or each name where --repo has none of the node"},
     {0},
 };
 
@@ -37,6 +38,8 @@ struct judging {
     const cx_config *config;
     int64_t max_age_ms;           /* -1: not given */
     cx_age_recipients recipients; /* of today; none: not known */
+    bool
+        is_of_host; /* the host's services count: that each has a backup, and how its last try went */
 };
 
 static json_t *backup_to_json(const struct judging *judging, const cx_manifest *manifest,
@@ -168,6 +171,34 @@ static bool describe_destination(const struct judging *judging, cx_repo *repo, j
     return true;
 }
 
+static bool is_own_repo(const struct judging *judging, const cx_repo *repo)
+{
+    return judging->config->path[0] != '\0' && strcmp(repo->node_id, judging->config->node_id) == 0;
+}
+
+/* Adds the services that this host has to save. Of one that has only streams, the host of the primary makes the backups. */
+static void list_services(const cx_config *config, cx_list *names)
+{
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    const json_t *service;
+    size_t at;
+    cx_err ignored;
+
+    (void)!cx_services_load(config, &services, &ignored);
+    json_array_foreach (services, at, service) {
+        const char *name = cx_json_text_or_empty(service, "service");
+        CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(config, name);
+        const json_t *last = json_object_get(note, "last_success_at");
+        const bool is_elsewhere =
+            last != NULL && !json_equal(last, json_object_get(note, "streams_saved_at")) &&
+            json_object_get(note, "failure") == NULL &&
+            json_array_size(json_object_get(json_object_get(service, "backup"), "paths")) == 0;
+
+        if (backup_is_described(service) && !is_elsewhere)
+            cx_list_add(names, name);
+    }
+}
+
 /* failure: why the destination can't be asked; NULL: it can. */
 static bool add_result(const struct judging *judging, cx_repo *repo, const char *name,
                        const cx_err *failure, json_t *destinations)
@@ -185,6 +216,12 @@ static bool add_result(const struct judging *judging, cx_repo *repo, const char 
 
         json_object_set(result, "error", json_object_get(error, "error"));
     }
+    if (judging->is_of_host && name != NULL && is_own_repo(judging, repo)) {
+        CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(judging->config, name);
+
+        good = good && json_object_get(note, "failure") == NULL;
+        json_object_set(result, "failure", json_object_get(note, "failure"));
+    }
     json_object_set_new(result, "ok", json_boolean(good));
     json_array_append_new(destinations, result);
     return good;
@@ -195,7 +232,7 @@ static bool add_results(const struct judging *judging, const struct status_optio
                         cx_repo *repo, json_t *destinations)
 {
     CX_AUTO(cx_stored_backups_free) cx_stored_backups all = {0};
-    CX_AUTO(cx_list_free) cx_list names = {0};
+    CX_AUTO(cx_list_free) cx_list names = {0}, services = {0}, left = {0};
     bool is_open, is_trusted, good = true;
     cx_minisign_public key;
     cx_err err;
@@ -212,12 +249,18 @@ static bool add_results(const struct judging *judging, const struct status_optio
     is_open = names.count > 0 && cx_repo_is_name_open(repo, &all);
     if (!is_open)
         good = add_result(judging, repo, NULL, NULL, destinations);
-    if (!is_open && !option->all_names) {
-        backup_remark_other_names(judging->run, repo, &names);
-        return good;
-    }
+    if (judging->is_of_host && is_own_repo(judging, repo))
+        list_services(judging->config, &services);
+    /* A destination that was named may have only a copy of some backups. */
+    for (size_t i = 0; i < services.count; i++)
+        if (option->place.repos.count == 0 && !cx_list_has(&names, services.items[i]))
+            cx_list_add(&names, services.items[i]);
     for (size_t i = 0; i < names.count; i++)
-        good &= add_result(judging, repo, names.items[i], NULL, destinations);
+        if (is_open || option->all_names || cx_list_has(&services, names.items[i]))
+            good &= add_result(judging, repo, names.items[i], NULL, destinations);
+        else
+            cx_list_add(&left, names.items[i]);
+    backup_remark_other_names(judging->run, repo, &left);
     return good;
 }
 
@@ -314,7 +357,8 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL, *findings = NULL;
     CX_AUTO(cx_free) char *note = NULL;
     CX_AUTO(cx_free) char *cache_dir = NULL;
-    struct judging judging = {.run = run, .max_age_ms = -1};
+    struct judging judging = {
+        .run = run, .max_age_ms = -1, .is_of_host = run->table || option->all_names};
     json_t *destinations = json_array();
     bool all_good;
 
