@@ -27,13 +27,17 @@ read_dump() {
     rewind_dump && cat
 }
 
+# make_dump_a_file DIRECTORY
+make_dump_a_file() {
+    [[ ! -f /dev/stdin ]] || return 0
+    cat >"$1/dump"
+    exec <"$1/dump"
+}
+
 # take_dump DIRECTORY LAST: makes stdin a file, whose last line must begin with LAST. A dump that is cut off between two statements
 # would load without an error.
 take_dump() {
-    if [[ ! -f /dev/stdin ]]; then
-        cat >"$1/dump"
-        exec <"$1/dump"
-    fi
+    make_dump_a_file "$1"
     rewind_dump
     [[ $(tail -c 200 | tr -d '\0' | grep -a '[^[:space:]]' | tail -n 1) == "$2"* ]] ||
         fail 65 "the dump is not complete: it does not end with \"$2\""

@@ -1,6 +1,6 @@
 #!/bin/sh
 # The part of load-postgresql that loads the dump on stdin into one running server, which the variables of libpq choose.
-# With the argument `scratch`, that server is a drill's.
+# With the argument `scratch`, that server is a drill's. psql may run in a container, so it gets no files.
 #
 # Each database is loaded under a temporary name. When all are complete, one transaction gives them their names, and gives roles
 # the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections; with
@@ -60,13 +60,13 @@ read_dump() {
 }
 
 load_databases() {
-    sql "$home" --command "CREATE DATABASE $work TEMPLATE template0"
+    sql "$home" --command "CREATE DATABASE $work TEMPLATE template0" </dev/null
     sql "$work" --record-separator "$(printf '\001')" >"$scratch/existing" <<'SQL'
 SELECT 'ROLE ' || rolname FROM pg_roles UNION ALL SELECT 'TABLESPACE ' || spcname FROM pg_tablespace UNION ALL SELECT '';
 SQL
-    version=$(sql "$work" --command 'SHOW server_version_num')
-    read_dump | LC_ALL=C awk -v mode="$mode" -v version="$version" -v prefix="$prefix" -v scratch="$scratch" -f "$here/load-postgresql.awk" |
-        sql "$work" --output /dev/null
+    version=$(sql "$work" --command 'SHOW server_version_num' </dev/null)
+    read_dump | LC_ALL=C awk -v mode="$mode" -v version="$version" -v prefix="$prefix" -v scratch="$scratch" \
+        -f "$here/postgresql-dump.awk" -f "$here/load-postgresql.awk" | sql "$work" --output /dev/null
     [ -e "$scratch/complete" ] || {
         echo "The dump is not complete, or not one of pg_dumpall or of pg_dump -Fc." >&2
         return 65
@@ -85,17 +85,16 @@ SQL
 # Programs that connect again at once would keep a database from being renamed, so it is closed first.
 switch_databases() {
     unused=$(list_unused | tr '\n' ' ')
-    sql "$work" <<SQL
+    sql "$work" >"$scratch/reopen.sql" <<SQL
 CREATE TABLE public.loaded (temporary name, name name);
-\\i '$scratch/loaded.sql'
+$(cat "$scratch/loaded.sql")
 CREATE TABLE public.replaced AS
 SELECT oid, datname, datallowconn, left(datname, CASE WHEN octet_length(left(datname, 37)) <= 37 THEN 37 ELSE 9 END) ||
     to_char(now() AT TIME ZONE 'UTC', '".old-"YYYYMMDD"T"HH24MISS"Z-"') || right('000' || to_hex(oid::bigint), 4) AS old
 FROM pg_database JOIN public.loaded ON datname = name;
-\\o '$scratch/reopen.sql'
 SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true;', datname) FROM public.replaced WHERE datallowconn;
 SQL
-    sql "$work" --set "unused=$unused" --set "late=$scratch/late.sql" --set "prefix=$prefix" <<'SQL' >"$scratch/notes"
+    cat - "$scratch/late.sql" >"$scratch/switch.sql" <<'SQL'
 UPDATE public.replaced SET old = :'prefix' || 'unused_' || datname WHERE datname = ANY (string_to_array(:'unused', ' '));
 SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS false', datname) FROM public.replaced \gexec
 SELECT count(pg_terminate_backend(pid)) AS ended FROM pg_stat_activity WHERE datid IN (SELECT oid FROM public.replaced) \gset
@@ -104,9 +103,9 @@ SELECT format('ALTER DATABASE %I IS_TEMPLATE false', datname), format('ALTER DAT
 SELECT format('ALTER DATABASE %I RENAME TO %I', temporary, name) FROM public.loaded \gexec
 SELECT format('note: the database %s was replaced; the old one is kept as %I, closed, until --discard-old', datname, old)
 FROM public.replaced WHERE NOT starts_with(old, :'prefix');
-\i :late
-COMMIT;
 SQL
+    echo 'COMMIT;' >>"$scratch/switch.sql"
+    sql "$work" --set "unused=$unused" --set "prefix=$prefix" <"$scratch/switch.sql" >"$scratch/notes"
 }
 
 trap finish EXIT

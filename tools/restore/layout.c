@@ -20,6 +20,11 @@ bool restore_is_data(const char *name)
     return false;
 }
 
+bool restore_is_bulk(const char *component)
+{
+    return strcmp(component, cx_manifest_files) == 0 || strcmp(component, "agent_state") == 0;
+}
+
 const char *restore_below(const char *path, const char *folder)
 {
     size_t size = strlen(folder);

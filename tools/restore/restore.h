@@ -81,6 +81,7 @@ typedef enum restore_state {
     RESTORE_IN_PLACE,
     RESTORE_IN_EARLIER, /* stage */
     RESTORE_STAGED,
+    RESTORE_LEFT_OUT, /* by a drill */
 } restore_state;
 
 /* What this host has of an entry. */
@@ -94,8 +95,9 @@ typedef struct restore_present {
 
 extern const char restore_mark_name[], restore_merge_name[];
 bool restore_is_data(const char *component);
-char *restore_parent(const char *path);     /* its folder; caller owns */
-const char *restore_name(const char *path); /* its name there */
+bool restore_is_bulk(const char *component); /* it can be of any size, and is no database */
+char *restore_parent(const char *path);      /* its folder; caller owns */
+const char *restore_name(const char *path);  /* its name there */
 /* The rest of the path below the directory; "" for the directory itself; NULL when it is elsewhere. All is below "". */
 const char *restore_below(const char *path, const char *folder);
 /* Whether --path asks for an entry: for itself, for a directory above it, or for the database whose journal it is. A glob
@@ -131,8 +133,15 @@ typedef struct restore_job {
     cx_content_head noted;    /* what this one has, by its note */
     int64_t fetched_bytes;    /* of the files that must be fetched */
     int64_t staged_bytes;     /* that are in the stages so far */
-    bool keeps_stages;        /* for the next restore */
-    cx_list texts;            /* what the places borrow */
+    /* Of a drill, which may take only a share of the bulk (restore_is_bulk): */
+    size_t first;    /* the entry that it begins with */
+    int64_t bulk_ms; /* then it fetches no more of that; 0: no limit */
+    bool is_share;
+    int64_t bulk_files, bulk_bytes; /* that are restored */
+    const char *database, *database_as,
+        *database_stream; /* only this one is loaded, under this name, from this stream; NULL: not given */
+    bool keeps_stages; /* for the next restore */
+    cx_list texts;     /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     cx_progress progress;
@@ -333,6 +342,16 @@ CX_MUST_CHECK bool restore_replace_service(const cx_run *run, restore_job *job,
                                            const restore_services *services, bool swaps,
                                            const char *scratch, json_t *loaded, cx_err *err);
 CX_MUST_CHECK bool restore_run_last_command(const cx_run *run, const restore_job *job, cx_err *err);
+
+/* ---- one_database.c */
+
+/* USAGE unless it can be the name of a database, with so many bytes for its server. */
+CX_MUST_CHECK bool restore_check_database_name(const char *option, const char *name,
+                                               size_t more_bytes, cx_err *err);
+/* Finds the host's only service that has dumps of databases; caller owns. */
+CX_MUST_CHECK bool restore_find_database_service(const cx_config *config, char **name, cx_err *err);
+/* Leaves of the fetched streams only job->database. */
+CX_MUST_CHECK bool restore_pick_database(const restore_job *job, const char *scratch, cx_err *err);
 
 /* ---- writers.c */
 

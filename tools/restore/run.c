@@ -8,6 +8,8 @@
 #include "restore.h"
 #include "service/service.h"
 
+enum { SERVER_NAME_MAX = 200 }; /* as in 17/main/NAME */
+
 struct run_options {
     cx_source_options source;
     restore_services services;
@@ -18,10 +20,11 @@ struct run_options {
     bool with_rights;
     bool partial;
     const char *service;
+    const char *database, *database_as, *database_stream;
 };
 
 static const cx_option options[] = {
-    CX_SOURCE_OPTIONS(struct run_options, source),
+    CX_SOURCE_OPTIONS_BUT_SERVICE(struct run_options, source),
     {"target", CX_TEXT(struct run_options, target), "DIR", NULL,
      "restore into this directory, and leave the node alone; what is there and not in the backup "
      "stays; / puts backed-up directories back in their place"},
@@ -29,6 +32,13 @@ static const cx_option options[] = {
      "restore this service: its directories with its units stopped, then what its commands "
      "printed, with only its database running; a description that the host lacks comes from the "
      "backup"},
+    {"database", CX_TEXT(struct run_options, database), "NAME", NULL,
+     "restore only this database of PostgreSQL or MariaDB from a service's dump; --service is "
+     "needed only if several have dumps"},
+    {"as", CX_TEXT(struct run_options, database_as), "NAME", NULL,
+     "with --database: load it under this name; nothing is stopped"},
+    {"stream", CX_TEXT(struct run_options, database_stream), "NAME", NULL,
+     "with --database: the dump to take it from, if several of the service have that name"},
     {"component", CX_LIST(struct run_options, components), "C", NULL,
      "only this component; default: everything in the node's data directory (with --target: "
      "everything)"},
@@ -337,8 +347,13 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         job->target = "/";
     job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
     job->discards_old = option->discard_old;
+    if (job->database != NULL &&
+        cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
+        return cx_fail(err, CX_NOT_FOUND, "backup %s has no dump", job->backup->manifest->id) ||
+               cx_hint(err, "the host of the primary saves the dumps");
     if (!restore_lay_out(job, &option->components, err) ||
-        (job->service != NULL && job->glob == NULL && !restore_take_certificate(run, job, err)))
+        (job->service != NULL && job->glob == NULL && job->database == NULL &&
+         !restore_take_certificate(run, job, err)))
         return false;
     return job->place_count > 0 || job->backup->lost != NULL ||
            (job->service != NULL && job->glob == NULL) ||
@@ -366,13 +381,14 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
     CX_AUTO(cx_scratch_close) cx_scratch streams = {0};
     bool is_service = job->service != NULL && option->target == NULL;
     /* `--component files --no-services` is the first half of a restore, as in a recovery. */
-    bool has_last_command = is_service && job->glob == NULL &&
+    bool has_last_command = is_service && job->glob == NULL && job->database_as == NULL &&
                             restore_last_command(job->service) != NULL &&
                             (wants_streams(option, job) || !option->services.no_services);
 
     if ((has_dumps(option, job) && !restore_open_dumps(job, &streams, err)) ||
         !restore_check_room(run, job, streams.path != NULL ? &streams : NULL, err) ||
-        (streams.path != NULL && !restore_fetch_streams(job, &streams, err)))
+        (streams.path != NULL && !restore_fetch_streams(job, &streams, err)) ||
+        (job->database != NULL && !restore_pick_database(job, streams.path, err)))
         return false;
     if (job->place_count > 0 && !stage_folders(run, option, job, err)) {
         streams.stays = job->keeps_stages;
@@ -395,9 +411,39 @@ static bool restore_job_data(cx_run *run, const struct run_options *option, rest
            (!option->discard_old || restore_discard_old(run, job, discarded, err));
 }
 
+/* Turns --database into a restore of the service's streams. `option` borrows *service and `streams`. */
+static bool choose_database(struct run_options *option, restore_job *job, char **service,
+                            cx_list *streams, cx_err *err)
+{
+    if (option->database == NULL)
+        return (option->database_as == NULL && option->database_stream == NULL) ||
+               cx_fail(err, CX_USAGE, "--as and --stream need a --database");
+    if (option->target != NULL || option->source.path != NULL || option->components.count > 0)
+        return cx_fail(err, CX_USAGE,
+                       "--database does not go with --target, --path or --component");
+    if (!restore_check_database_name("--database", option->database, SERVER_NAME_MAX, err) ||
+        (option->database_as != NULL &&
+         !restore_check_database_name("--as", option->database_as, 0, err)))
+        return false;
+    option->service = option->service ?: option->source.name;
+    if (option->service == NULL && !restore_find_database_service(job->config, service, err))
+        return false;
+    option->service = option->service ?: *service;
+    cx_list_add(streams, cx_manifest_streams);
+    option->components = *streams;
+    job->database = option->database;
+    job->database_stream = option->database_stream;
+    if (option->database_as != NULL && strcmp(option->database_as, option->database) != 0)
+        job->database_as = option->database_as;
+    return true;
+}
+
 static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
 {
-    const struct run_options *option = parsed;
+    struct run_options chosen = *(const struct run_options *)parsed;
+    const struct run_options *option = &chosen;
+    CX_AUTO(cx_free) char *database_service = NULL;
+    CX_AUTO(cx_list_free) cx_list streams = {0};
     CX_AUTO(cx_config_free) cx_config *config = NULL;
     CX_AUTO(cx_json_free) json_t *service = NULL;
     CX_AUTO(restore_close) restore_backup backup = {0};
@@ -412,7 +458,8 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     if (!restore_config(run, &config, err))
         return false;
     job.config = config;
-    if (!plan_job(run, option, &job, &service, err))
+    if (!choose_database(&chosen, &job, &database_service, &streams, err) ||
+        !plan_job(run, option, &job, &service, err))
         return false;
     left_out = restore_left_out(&job, option->components.count == 0);
     if (!compare_places(run, option, &job, err) ||
@@ -425,6 +472,10 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     remark_result(run, &job, left_out);
     document = result_of(run, &job, left_out, started, discarded);
     restore_tell_lost(run, &backup, document);
+    if (job.database != NULL)
+        json_object_update_new(document,
+                               json_pack("{s:o, s:o}", "database", cx_json_text(job.database),
+                                         "database_as", cx_json_text(job.database_as)));
     if (run->dry_run) {
         json_object_set_new(document, "changed", json_false());
         json_object_set_new(document, "verified", json_false());
@@ -447,7 +498,8 @@ const cx_command restore_run = {
     .ids = {.kind = "backup", .mode = CX_IDS_ONE},
     .summary = "restore a backup",
     .description =
-        "--path FILE brings back a file or a directory, --service NAME a service, and --latest "
+        "--path FILE brings back a file or a directory, --database NAME one database, --service "
+        "NAME a service, and --latest "
         "alone the node's agents and messages. --at TIME chooses an earlier backup.\n\n"
         "With --target or --path, files are merged into what is there: each file appears whole, "
         "and those that it replaces are kept in the directory that `previous` names. A file that "

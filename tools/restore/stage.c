@@ -28,6 +28,9 @@ struct restoring {
     char *path;       /* of the entry below the place */
     bool is_at_start; /* no content came yet */
     cx_list lost;     /* paths of this component */
+    int64_t size;     /* of the file under way; -1: it is none */
+    int64_t until_ms; /* for this component; 0: no limit */
+    bool is_cut;      /* by that time */
     cx_map *ways;     /* with a glob: the directories above what it names */
 };
 
@@ -92,6 +95,12 @@ static const char *name_here(const restore_job *job, const char *path)
     return stand_in != NULL ? stand_in : path;
 }
 
+static bool check_time(struct restoring *restoring, cx_err *err)
+{
+    restoring->is_cut = restoring->until_ms != 0 && cx_now_ms() > restoring->until_ms;
+    return !restoring->is_cut || cx_fail(err, CX_TIMEOUT, "the time for files is over");
+}
+
 static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
 {
     struct restoring *restoring = arg;
@@ -102,6 +111,8 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     cx_tar_entry moved = *entry;
 
     restoring->current = NULL;
+    if (!check_time(restoring, err))
+        return false;
     if (place == NULL)
         return true;
     if (entry->kind == CX_TAR_HARD_LINK) {
@@ -137,6 +148,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     restoring->place = place;
     restoring->current = restoring->extracts[at];
     restoring->is_at_start = entry->kind == CX_TAR_FILE;
+    restoring->size = entry->kind == CX_TAR_FILE ? entry->size : -1;
     return cx_extract_begin(restoring->current, &moved, err);
 }
 
@@ -146,6 +158,9 @@ static bool write_data(void *arg, cx_bytes piece, cx_err *err)
 
     if (restoring->current == NULL)
         return true;
+    /* A small file that has come is not thrown away. */
+    if (!restoring->is_at_start && !check_time(restoring, err))
+        return false;
     if (restoring->is_at_start && strcmp(restoring->component, cx_manifest_files) != 0 &&
         cx_snapshot_is_header(piece))
         cx_list_take(&restoring->job->databases,
@@ -167,7 +182,13 @@ static bool end_entry(void *arg, cx_err *err)
 {
     struct restoring *restoring = arg;
 
-    return restoring->current == NULL || cx_extract_end(restoring->current, err);
+    if (restoring->current == NULL)
+        return true;
+    if (restoring->size >= 0 && restore_is_bulk(restoring->component)) {
+        restoring->job->bulk_files++;
+        restoring->job->bulk_bytes += restoring->size;
+    }
+    return cx_extract_end(restoring->current, err);
 }
 
 static bool abandon_entry(void *arg, cx_err *err)
@@ -382,6 +403,19 @@ static void mark_staged(restore_job *job)
             job->present[i].state = RESTORE_STAGED;
 }
 
+static bool read_component(struct restoring *restoring, const cx_content_spec *spec, cx_err *err)
+{
+    restore_job *job = restoring->job;
+
+    restoring->until_ms =
+        job->bulk_ms > 0 && restore_is_bulk(restoring->component) ? cx_now_ms() + job->bulk_ms : 0;
+    restoring->is_cut = false;
+    if (cx_content_read(spec, cx_manifest_find(spec->manifest, restoring->component), err))
+        return true;
+    job->is_share |= restoring->is_cut;
+    return restoring->is_cut && abandon_entry(restoring, err);
+}
+
 static bool finish_stages(struct restoring *restoring, cx_err *err)
 {
     restore_job *job = restoring->job;
@@ -428,6 +462,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         .identities = job->backup->identities,
         .filter = job->glob != NULL || job->present != NULL ? is_wanted : NULL,
         .filter_arg = &restoring,
+        .first = job->first,
         .sink = &sink,
         .passed = add_progress,
         .passed_arg = &job->progress,
@@ -450,8 +485,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         size_t first_database = job->databases.count;
 
         restoring.component = job->components.items[i];
-        if (!cx_content_read(&spec, cx_manifest_find(spec.manifest, restoring.component), err) ||
-            !end_component(&restoring, err) ||
+        if (!read_component(&restoring, &spec, err) || !end_component(&restoring, err) ||
             !check_databases(job, restoring.component, first_database, err))
             return false;
     }

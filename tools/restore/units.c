@@ -407,7 +407,8 @@ bool restore_replace_service(const cx_run *run, restore_job *job, const restore_
 
     if (!restore_await_backup(run, job, &lock_fd, err))
         return false;
-    restore_list_writers(job->service, &units);
+    if (job->database_as == NULL) /* no application knows the copy */
+        restore_list_writers(job->service, &units);
     if (scratch != NULL)
         list_dumps(job, scratch, &dumps);
     if (((swaps || dumps.count > 0) && !stop_service(&order, swaps, err)) ||

@@ -22,9 +22,9 @@ find_container() {
     [[ -n $container ]] || fail "the service $service of the Compose project $project has no container" 69
 }
 
-# inside ACTION: see in-container.sh.
+# inside ACTION [ARGUMENT…]: see in-container.sh.
 inside() {
-    timeout --foreground "$limit" docker exec --interactive ${owner:+"--user=$owner"} "$container" sh -c "$(<"$parts/in-container.sh")" sh "$kind" "$1"
+    timeout --foreground "$limit" docker exec --interactive ${owner:+"--user=$owner"} "$container" sh -c "$(<"$parts/in-container.sh")" sh "$kind" "$@"
 }
 
 # Sets answer to the server's pid, or to why it does not answer. PostgreSQL may let only its own user in.
@@ -144,12 +144,56 @@ quietly() {
     )
 }
 
+# The script for the host's own servers does the work, with the container's client.
+load_one_postgresql() (
+    # shellcheck disable=SC2317,SC2329 # the script calls it
+    psql() { limit=24h inside sql "$@"; }
+    # shellcheck source=/dev/null
+    source "${self%/*}/load-postgresql.sh"
+)
+
+# load_one_mariadb NAME SUFFIX: MariaDB can't rename a database, so the one that is replaced is dumped first.
+load_one_mariadb() {
+    local old=/var/backups/$project-$service.$2.sql names end
+    names=$(inside sql <<<'SHOW DATABASES')
+    if ! grep -qxF -- "$1" <<<"$names"; then
+        old=""
+    elif ! (umask 077 && limit=24h inside save "$1" </dev/null >"$old" && sync "$old"); then
+        rm -f "$old"
+        fail "no database was replaced: the present $1 can't be saved first" 74
+    fi
+    if ! end=$({ LC_ALL=C sed -e '/^-- scratch: /d' -e '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed' ]]; then
+        { echo "DROP DATABASE IF EXISTS \`${1//\`/\`\`}\`;" && cat "${old:-/dev/null}"; } | limit=24h inside sql >/dev/null ||
+            fail "the dump is loaded only in part${old:+; the old database is in $old}" 74
+        fail "the dump does not load${old:+; the old database was put back from $old}" 65
+    fi
+    if [[ -n ${CX_DISCARD_OLD-} ]]; then
+        rm -f "/var/backups/$project-$service".old-????????T??????Z.sql
+    elif [[ -n $old ]]; then
+        echo "note: the database $1 was replaced; the old one is kept as $old until --discard-old" >&2
+    fi
+}
+
+# load_one_database NAME SUFFIX: for a dump of pick-database. The container keeps its other databases.
+load_one_database() {
+    find_container </dev/null
+    ask_docker start "$container" >/dev/null </dev/null
+    wait_for_server
+    if [[ $kind == postgresql ]]; then load_one_postgresql; else load_one_mariadb "$@"; fi
+}
+
 do_load() {
-    local suffix
+    local suffix first=""
     suffix=old-$(date -u +%Y%m%dT%H%M%SZ)
     parse_database "$@"
     command -v docker >/dev/null || fail "this host lacks Docker: sudo apt install docker.io docker-cli docker-compose" 69
     systemctl start docker.service || true
+    IFS= read -r first || true
+    if [[ $first == "-- One database: "* ]]; then
+        load_one_database "${first#*: }" "$suffix"
+        return
+    fi
+    exec < <(printf '%s\n' "$first" && cat)
     read_description
     choose_files
     quietly create_containers

@@ -1,9 +1,10 @@
-# in-container.sh KIND ACTION: what compose does inside a database's container, by `sh -c`. Passwords never leave the container.
+# in-container.sh KIND ACTION [ARGUMENT…]: what compose does inside a database's container, by `sh -c`. Passwords never leave the container.
 #
 #   owner    prints the server's UID:GID
 #   server   prints the server's pid, if it answers and can be dumped. The temporary server of a first start does not count
 #   dump     prints all databases and their users
-#   sql      runs stdin
+#   save     prints the databases of MariaDB that follow
+#   sql      runs stdin; the arguments go to the client
 #   configure   adds stdin to the settings of PostgreSQL
 # shellcheck shell=sh
 set -e
@@ -124,6 +125,13 @@ for_accounts() {
     printf '%s\n' "$statements" | sed 's/..*/&;/'
 }
 
+mariadb_save() {
+    gtid=--set-gtid-purged=OFF
+    case $("$dumper" --version) in *MariaDB*) gtid="" ;; esac
+    "$dumper" --user="$user" --host=localhost "$socket" --default-character-set=utf8mb4 --max-allowed-packet=1G ${gtid:+"$gtid"} \
+        --single-transaction --routines --events --hex-blob --no-tablespaces --add-drop-database --databases -- "$@"
+}
+
 mariadb_dump() {
     names=$(mariadb_sql -e 'SHOW DATABASES')
     set --
@@ -132,13 +140,10 @@ mariadb_dump() {
     done <<END
 $names
 END
-    gtid=--set-gtid-purged=OFF
-    case $("$dumper" --version) in *MariaDB*) gtid="" ;; esac
     echo 'SET NAMES utf8mb4;'
     for_accounts "IF(host = '', CONCAT('SELECT ', QUOTE(CONCAT('CREATE ROLE IF NOT EXISTS ', account))),
         CONCAT('SELECT ', QUOTE(CONCAT('DROP USER IF EXISTS ', account)), '; SHOW CREATE USER ', account))"
-    [ $# = 0 ] || "$dumper" --user="$user" --host=localhost "$socket" --default-character-set=utf8mb4 --max-allowed-packet=1G ${gtid:+"$gtid"} \
-        --single-transaction --routines --events --hex-blob --no-tablespaces --add-drop-database --databases -- "$@"
+    [ $# = 0 ] || mariadb_save "$@"
     for_accounts "'SHOW GRANTS FOR ', account"
     echo '-- MariaDB database cluster dump complete'
 }
@@ -154,6 +159,8 @@ case $2 in
         ;;
     *)
         "${kind}_login" </dev/null
-        "${kind}_$2"
+        action=$2
+        shift 2
+        "${kind}_$action" "$@"
         ;;
 esac
