@@ -23,6 +23,7 @@ enum {
     START_TIMEOUT_MS = 60000,
     STOP_TIMEOUT_MS = 20000,
     VERIFY_TIMEOUT_MS = 30 * 60 * 1000,
+    FILES_BYTES_MAX = 1000 * 1000 * 1000,
     POLL_MS = 50,
     STATS_MS = 10000,
     LOG_TAIL = 300
@@ -32,6 +33,8 @@ struct drill_options {
     cx_source_options source;
     const char *scratch;
     const char *progress;
+    const char *max_files;
+    int64_t files_ms;
     bool no_start;
     bool keep;
 };
@@ -40,6 +43,11 @@ static const cx_option options[] = {
     CX_SOURCE_OPTIONS(struct drill_options, source),
     {"scratch", CX_TEXT(struct drill_options, scratch), "DIR", NULL,
      "make the scratch directory in this one; default: $TMPDIR, else /var/tmp"},
+    {"max-files", CX_TEXT(struct drill_options, max_files), "SIZE", NULL,
+     "restore no more of the files than this, like 10G; 0: as many as there is room for; default: "
+     "1 GB, and with --keep 0"},
+    {"files-time", CX_DURATION(struct drill_options, files_ms), "DUR", "15m",
+     "restore files for no longer than this; no limit with --max-files 0"},
     {"no-start", CX_FLAG(struct drill_options, no_start), NULL, NULL,
      "restore and check only; start no node"},
     {"keep", CX_FLAG(struct drill_options, keep), NULL, NULL,
@@ -55,7 +63,8 @@ struct drill {
     int lock_fd;   /* of drill.lock in it: whoever clears up sees that we live */
     char *data;
     cx_user user; /* of the scratch node */
-    json_t *steps, *loaded, *not_loaded;
+    json_t *steps, *loaded, *not_loaded, *share;
+    int64_t bytes_max; /* of files; 0: no limit */
     /* Set by a step whose error may quote a command, a log or a database: the failure without that text, for viewers. */
     char *summary;
     int64_t step_started_ms;
@@ -87,6 +96,7 @@ static void close_drill(struct drill *drill)
     cx_json_free(&drill->steps);
     cx_json_free(&drill->loaded);
     cx_json_free(&drill->not_loaded);
+    cx_json_free(&drill->share);
 }
 
 /* Notes the result of a step. A step that fails is a result of the drill, not an error of the
@@ -268,21 +278,25 @@ static bool restore_data(struct drill *drill, const cx_config *config, restore_b
     restore_job job = {.config = config,
                        .backup = backup,
                        .target = drill->data,
+                       .bulk_ms = drill->bytes_max > 0 ? drill->option->files_ms : 0,
                        .lock_fd = -1,
                        .node_lock_fd = -1};
     cx_list all = {0};
 
-    if (!drill_check_room(drill->scratch, &backup->index, err) || !restore_lay_out(&job, &all, err))
+    if (!restore_lay_out(&job, &all, err) ||
+        !drill_choose_share(&job, drill->scratch, drill->bytes_max, err))
         return false;
     job.progress = cx_progress_start(drill->option->progress, "restoring", 0, cx_now_ms());
     if (!restore_make_stages(&job, err) || !restore_fill_stages(&job, err) ||
-        !restore_check_whole(backup, err) || !restore_swap(&job, err)) {
+        !drill_read_left_dumps(&job, err) || !restore_check_whole(backup, err) ||
+        !restore_swap(&job, err)) {
         if (job.bad_database != NULL)
             drill->summary = cx_format("what was restored: database %s", job.bad_database);
         return false;
     }
     cx_progress_end(&job.progress, cx_now_ms());
-    return true;
+    drill->share = drill_describe_share(&job);
+    return cx_make_folders(drill->data, 0700, NULL, err); /* if nothing had room */
 }
 
 /* This host's description of the service that the backup is of. *service stays NULL for the node's own backup, for one of
@@ -332,6 +346,21 @@ static void load_dumps(struct drill *drill, const cx_run *run, const restore_bac
             break;
         }
     }
+}
+
+static bool has_everything(const struct drill *drill, const restore_backup *backup)
+{
+    for (size_t i = 0; i < backup->index.count; i++) {
+        const cx_content_entry *entry = &backup->index.entries[i];
+        CX_AUTO(cx_free)
+        char *dump = strcmp(entry->component, cx_manifest_streams) == 0
+                         ? cx_path_join(drill->data, entry->path)
+                         : NULL;
+
+        if (dump != NULL && !cx_exists(dump))
+            return false;
+    }
+    return json_is_true(json_object_get(drill->share, "whole"));
 }
 
 static bool make_home(struct drill *drill, const cx_manifest *manifest, cx_err *err)
@@ -424,6 +453,9 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
     cx_err failure = {0};
 
     source.is_first_only = true;
+    drill.bytes_max = option->keep ? 0 : FILES_BYTES_MAX;
+    if (option->max_files != NULL && !cx_size_parse(option->max_files, &drill.bytes_max, err))
+        return cx_fail(err, CX_USAGE, "--max-files: %s", err->message);
     if (!restore_config(run, &config, err) ||
         !restore_open(run, config, &source, true, &backup, err))
         return false;
@@ -441,7 +473,10 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
                       drill_check_named_files(run, config, &backup, service, drill.data, &failure),
                   &failure))
         load_dumps(&drill, run, &backup, service);
-    if (drill.ok && verifies)
+    if (drill.ok && verifies && !has_everything(&drill, &backup))
+        cx_remark(run, "backup.verify has not run, since it needs all files: --max-files 0 and "
+                       "--scratch DIR let a drill restore more");
+    else if (drill.ok && verifies)
         note_step(&drill, "verify",
                   drill_verify(config, &backup, service, drill.scratch, drill.data,
                                restore_step_ms(run, VERIFY_TIMEOUT_MS), &drill.summary, &failure),
@@ -461,6 +496,7 @@ static bool drill_run(cx_run *run, const void *parsed, cx_err *err)
         "files", (json_int_t)backup.manifest->files, "bytes", (json_int_t)backup.manifest->bytes);
     json_object_set(document, "loaded", drill.loaded);
     json_object_set(document, "not_loaded", drill.not_loaded);
+    json_object_set(document, "share", drill.share);
     add_figures(document, answer);
     restore_tell_lost(run, &backup, document);
     drill_note_damage(run, config, &backup);
@@ -478,7 +514,8 @@ const cx_command restore_drill = {
     .ids = {.kind = "backup"},
     .summary = "restore into a scratch directory and start a node on it, to see that it works",
     .description =
-        "It reads only the first destination. The node's own data is not touched. The scratch node "
+        "It reads only the first destination. Of many files it restores a share, another one each "
+        "week; `share` says how much. The node's own data is not touched. The scratch node "
         "listens on the loopback "
         "interface alone, has no gossip, and its agents stay suspended, so that no "
         "message is done twice. rpo_seconds is the age of the backup, rto_seconds the "

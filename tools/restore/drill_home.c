@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/io.h"
@@ -14,10 +13,7 @@
 #include "pki/key.h"
 #include "pki/san.h"
 
-enum {
-    VALIDITY_MS = 24 * 60 * 60 * 1000,
-    RESERVE_MAX = 1024 * 1024 * 1024, /* bytes that stay free for the host */
-};
+enum { VALIDITY_MS = 24 * 60 * 60 * 1000 };
 
 static bool give_to(const char *path, const cx_user *user, cx_err *err)
 {
@@ -86,26 +82,6 @@ static bool make_certificates(const char *folder, const cx_manifest *manifest, c
            write_pem(folder, "ca.crt", &ca_pem, user, err) &&
            write_pem(folder, "node.crt", &cert_pem, user, err) &&
            write_pem(folder, "node.key", &key_pem, user, err);
-}
-
-bool drill_check_room(const char *scratch, const cx_content_index *index, cx_err *err)
-{
-    struct statvfs disk;
-    double needed = 0, reserve, available;
-
-    if (statvfs(scratch, &disk) < 0 || disk.f_blocks == 0)
-        return true;
-    for (size_t i = 0; i < index->count; i++)
-        needed += (double)disk.f_frsize +
-                  (index->entries[i].is_sparse ? 0 : (double)index->entries[i].size);
-    reserve = (double)disk.f_blocks * (double)disk.f_frsize / 20;
-    needed += reserve < RESERVE_MAX ? reserve : RESERVE_MAX;
-    available = (double)disk.f_bavail * (double)disk.f_frsize;
-    return needed <= available ||
-           cx_fail(err, CX_TOO_LARGE,
-                   "too little scratch space in %s: the drill needs %.0f MB, and %.0f MB are free; "
-                   "choose another place with --scratch, or with TMPDIR in /etc/default/cx",
-                   scratch, needed / 1e6, available / 1e6);
 }
 
 bool drill_can_run_as(const char *name)

@@ -152,7 +152,7 @@ static bool open_dump(const drill_dump *dump, const cx_user *user, int *fd, cx_e
 static bool watch_room(void *folder, cx_bytes output, cx_err *err)
 {
     (void)output;
-    return drill_check_room(folder, &(cx_content_index){0}, err);
+    return drill_check_room(folder, 0, err);
 }
 
 static drill_outcome run_command(const cx_proc_spec *spec, const char *name, char **summary,
@@ -160,8 +160,8 @@ static drill_outcome run_command(const cx_proc_spec *spec, const char *name, cha
 {
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
 
-    if (!cx_proc_run(spec, &result, err))
-        return DRILL_FAILED;
+    if (!cx_proc_run(spec, &result, err)) /* a lack of room is no fault of the dump */
+        return err->code == CX_TOO_LARGE ? DRILL_NOT_TRIED : DRILL_FAILED;
     if (result.timed_out) {
         cx_fail(err, CX_TIMEOUT, "timed out after %lld s", (long long)spec->timeout_ms / 1000);
         return DRILL_FAILED;
@@ -222,12 +222,21 @@ drill_outcome drill_load(const drill_dump *dump, char **summary, cx_err *err)
     CX_AUTO(cx_json_free) json_t *words = find_command(stream);
     CX_AUTO(cx_user_free) cx_user user = {0};
 
+    CX_AUTO(cx_free) char *path = cx_path_join(dump->data, dump->name);
+
     if (words == NULL) {
         cx_fail(err, CX_NOT_FOUND, "this host's description has no command `drill` for it");
         return DRILL_NOT_TRIED;
     }
     if (!drill_can_run_as(restore_stream_user(dump->service, stream))) {
         cx_fail(err, CX_PERMISSION, "its `drill` runs as another user: drill with sudo");
+        return DRILL_NOT_TRIED;
+    }
+    if (!cx_exists(path)) {
+        cx_fail(err, CX_TOO_LARGE,
+                "it is intact, but does not fit into %s; choose another place with --scratch, or "
+                "with TMPDIR in /etc/default/cx",
+                dump->scratch);
         return DRILL_NOT_TRIED;
     }
     if (!choose_user(dump->service, stream, is_sandboxed, &user, err))
