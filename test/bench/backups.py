@@ -1,13 +1,16 @@
 """What the benchmarks of backups share: cx and restic behind the same calls, data, and what a command costs."""
+import argparse
 import collections
 import functools
 import json
 import os
 import pathlib
+import random
 import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -37,6 +40,26 @@ def measure(environment, *command):
     return Cost(seconds, processor_seconds, peak_bytes / MEGABYTE)
 
 
+def print_row(work, unit, ours, theirs=None, goal=None, met=None, command=""):
+    print(json.dumps({"work": work, "peer": "" if theirs is None else f"restic {find_restic()[0]}{command}",
+                      "unit": unit, "ours": round(ours, 4), "theirs": theirs and round(theirs, 4),
+                      "ratio": round(ours / theirs, 3) if theirs else None, "goal": goal, "met": met}), flush=True)
+
+
+def run_parts(usage, parts):
+    """Calls part(scratch, options, words) for those that the command line names."""
+    parser = argparse.ArgumentParser(usage=usage.replace("%", "%%"))
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--scale", type=float, default=1)
+    parser.add_argument("parts", nargs="*", default=list(parts))
+    options = parser.parse_args()
+    if set(options.parts) - set(parts):
+        parser.error(f"the parts are {', '.join(parts)}")
+    for part in options.parts:
+        with tempfile.TemporaryDirectory(prefix="cx-bench-") as folder:
+            parts[part](pathlib.Path(folder).resolve(), options, Words(random.Random(1)))
+
+
 def stored_megabytes(folder):
     """As a bucket counts them."""
     return sum(file.stat().st_size for file in folder.rglob("*") if file.is_file()) / MEGABYTE
@@ -62,15 +85,20 @@ def read_megabytes(side, *command):
     return total / MEGABYTE
 
 
+def install(package):
+    """Gets a package of conda-forge where micromamba is. Returns the directory of its programs."""
+    own = ROOT / "build" / package
+    if shutil.which("micromamba") and not (own / "bin").exists():
+        shutil.rmtree(own, ignore_errors=True)
+        subprocess.run(["micromamba", "create", "-y", "-q", "-p", own, "-c", "conda-forge", "--no-deps", package],
+                       stdout=sys.stderr, check=False)
+    return own / "bin"
+
+
 @functools.cache
 def find_restic():
     """Returns the version and the path of the newest restic. Debian's is old, so conda-forge's is among them."""
-    own = ROOT / "build/restic"
-    if shutil.which("micromamba") and not (own / "bin/restic").exists():
-        shutil.rmtree(own, ignore_errors=True)
-        subprocess.run(["micromamba", "create", "-y", "-q", "-p", own, "-c", "conda-forge", "--no-deps", "restic"],
-                       stdout=sys.stderr, check=False)
-    paths = {shutil.which("restic", path=folder) for folder in [*os.get_exec_path(), own / "bin"]} - {None}
+    paths = {shutil.which("restic", path=folder) for folder in [*os.get_exec_path(), install("restic")]} - {None}
     if not paths:
         sys.exit("restic is not installed: scripts/setup bench")
     found = [(subprocess.check_output([path, "version"], text=True).split()[1], path) for path in paths]
@@ -87,6 +115,15 @@ class Words:
 
     def text(self, size):
         return b" ".join(self.source.choices(self.words, k=size // 13))
+
+
+def make_photos(folder, count, words):
+    """Files of 2 to 6 MB that don't compress."""
+    photos = [folder / f"{number // 50:02}/{number:04}.jpg" for number in range(count)]
+    for number, photo in enumerate(photos):
+        photo.parent.mkdir(parents=True, exist_ok=True)
+        photo.write_bytes(words.source.randbytes((2 + number % 5) * MEGABYTE))
+    return photos
 
 
 def make_many_files(data, count, words):
@@ -145,19 +182,23 @@ class Timers(Ours):
 
     def __init__(self, scratch, is_node=True):
         super().__init__(scratch, is_node)
-        policy = scratch / "backup.yaml"
-        policy.write_text(json.dumps({"backup": {
-            "schedule": {"full_backup": {"frequency": "daily", "time": "02:00", "retention": "30d"},
-                         "incremental_backup": {"frequency": "hourly", "retention": "7d"}},
-            "destinations": [{"type": "local", "path": str(self.repo)}], "components": ["agent_state", "message_queues"]}}))
+        (scratch / "policies").mkdir()
+        (scratch / "backup").symlink_to("keys")
+        self.set_destination({"type": "local", "path": str(self.repo)})
         if not is_node:
             (scratch / "services").mkdir()
             (scratch / "services/data.yaml").write_text(f"backup: {{paths: [{self.data}]}}\n")
-        self.command = ["cx-backup", "run", "--no-services" if is_node else "--services", "--policy", policy, *self.keys]
+        self.command = ["cx-backup", "run", "--no-services" if is_node else "--services"]
         self.printed, self.ahead_seconds = {}, 0
         self.plain_environment = self.environment
         library = subprocess.check_output([ROOT / "test/bin/faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"], text=True)
         self.environment = dict(self.environment, LD_PRELOAD=library.strip(), NO_FAKE_STAT="1", FAKETIME_DONT_FAKE_MONOTONIC="1")
+
+    def set_destination(self, destination):
+        (self.scratch / "policies/backup.yaml").write_text(json.dumps({"backup": {
+            "schedule": {"full_backup": {"frequency": "daily", "time": "02:00", "retention": "30d"},
+                         "incremental_backup": {"frequency": "hourly", "retention": "7d"}},
+            "destinations": [destination], "components": ["agent_state", "message_queues"]}}))
 
     def strike(self, hour):
         """Makes a timer due: the clock goes a minute ahead, in a time zone in which this hour has just begun. After a
@@ -177,17 +218,18 @@ class Timers(Ours):
         return cost
 
     def restore(self, path=None):
-        return measure(self.plain_environment, "cx-restore", "run", "--latest", "--repo", self.repo,
-                       *([] if self.is_node else ["--name", "data"]), *(["--path", path] if path else []),
-                       "--identity", self.scratch / "keys/identity.txt",
-                       "--trusted-key", self.scratch / "keys/sign.pub", "--target", self.scratch / "restored")
+        return measure(self.plain_environment, "cx-restore", "run", "--latest", *([] if self.is_node else ["--name", "data"]),
+                       *(["--path", path] if path else []), "--target", self.scratch / "restored")
+
+    def restore_in_place(self):
+        return measure(self.plain_environment, "cx-restore", "run", "--service", "data", "--discard-old")
 
 
 class Restic:
     """The same as Ours."""
 
     def __init__(self, scratch, restore_options=()):
-        self.restore_options = restore_options
+        self.restore_options, self.options = restore_options, []
         self.scratch, self.repo, self.data = scratch, scratch / "restic", scratch / "data"
         self.program = find_restic()[1]
         self.backup_command = [self.program, "backup", "--quiet", "--exclude", ".cx-backup", self.data]
@@ -201,11 +243,16 @@ class Restic:
         shutil.rmtree(self.scratch / "restic-cache", ignore_errors=True)
         shutil.copytree(self.scratch / "restic-empty", self.repo)
 
+    def run(self, *words):
+        return measure(self.environment, self.program, *self.options, *words)
+
     def first(self):
-        return measure(self.environment, *self.backup_command)
+        return self.run(*self.backup_command[1:])
 
     unchanged = changed = daily = first
 
     def restore(self):
-        return measure(self.environment, self.program, "restore", "latest", "--quiet", *self.restore_options, "--target",
-                       self.scratch / "restored")
+        return self.run("restore", "latest", "--quiet", *self.restore_options, "--target", self.scratch / "restored")
+
+    def restore_in_place(self):
+        return self.run("restore", f"latest:{self.data}", "--quiet", "--delete", *self.restore_options, "--target", self.data)
