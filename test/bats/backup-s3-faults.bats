@@ -4,18 +4,11 @@
 
 load common
 load backup-host
+load s3-mock
 
 setup() {
     make_host
-    mkdir s3
-    endpoint=http://$(free_loopback):$(free_port)
-    local address=${endpoint#http://}
-    start_daemon s3 /usr/bin/python3 "$CX_ROOT/test/s3-mock.py" "${address%:*}" "${address#*:}" "$PWD/s3"
-    unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_PROFILE
-    printf '%s\n' '[default]' 'aws_access_key_id = test' 'aws_secret_access_key = test' >s3/credentials
-    export AWS_SHARED_CREDENTIALS_FILE=$PWD/s3/credentials
-    repo="s3://backups?endpoint=$endpoint"
-    wait_until 10 test -e s3/requests
+    start_s3_mock
 }
 
 # fault METHOD MATCH STATUS BODY [MORE]: MORE is JSON, like {times: 1}. A body of one word is the code of an error.

@@ -208,6 +208,31 @@ readable_by() {
     assert_output --partial "too little scratch space"
 }
 
+@test "of many files a drill restores a share, another one each week, and less where room is short; it loads the dump in any case" {
+    local number first
+    need_mounts
+    mkdir "$dir/photos"
+    for number in {1..40}; do head -c 100000 /dev/urandom >"$dir/photos/$number.jpg"; done
+    jq -n --arg user "$user" --arg path "$dir/photos" '{user: $user, backup: {paths: [$path],
+        streams: {dump: {save: ["echo", "rows"], drill: ["grep", "-x", "rows"]}}}}' >"$etc/services/shop.yaml"
+    back_up
+
+    run -0 --separate-stderr dr-drill --max-files 1M --no-start
+    assert_json '.facts.services[0] | [.ok, .loaded, .share.whole, (.share.bytes | . > 8e5 and . <= 1048576), .share.of_files]' '[true,["dump"],false,true,40]'
+    assert_json '.summary | test("a share, [0-9]+ of [0-9]+")' true
+
+    share_in() {
+        faketime -f "$1" cx-restore drill --quiet --name shop --max-files 500K --keep --scratch "$BATS_TEST_TMPDIR" >/dev/null
+        find "$BATS_TEST_TMPDIR" -name '*.jpg' -printf '%f\n' -delete | sort
+    }
+    first=$(share_in +0)
+    assert_equal "$(share_in +7d | sort - <(echo "$first") | uniq -u | wc -l)" 10
+
+    run -0 --separate-stderr with_mounts sh -c 'mount -t tmpfs -o size=2M small "$1" && cx-restore drill --name shop --scratch "$1"' - "$BATS_TEST_TMPDIR"
+    validate_schema cx-restore-drill
+    assert_json '[.loaded, (.share.files | . > 5 and . < 20)]' '[["dump"],true]'
+}
+
 # bats test_tags=long
 @test "a service without a backup is a warning while it is new or its primary is elsewhere, and else a failure" {
     local saved=$data-services/cache.backup.json

@@ -94,6 +94,7 @@ assert_rest_is_back() {
     assert_json '.problems | map(.path | split("/")[-1])' '["large2"]'
 
     for n in 1 30 60 90 120 150; do damage_object_of "src/many/$n" || true; done
+    rm src/many/??* # what is right in its place is not lost
     echo newer | tee src/large1 src/large2 src/many/1 >/dev/null
     run -65 --separate-stderr restore --path "$PWD/src" --discard-old
     assert_json '[.lost_count == (.lost | length), .lost_count > 12, .discarded]' '[true,true,0]'

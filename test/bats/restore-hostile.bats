@@ -97,12 +97,13 @@ is_refused() {
 
 @test "hostile backups: a pack that unpacks to more than it may, a wrong size and a folder in itself cost no memory or disk" {
     local entry
-    for entry in 'text: "x", zeros: 40000000' 'text: "x", size: 9000000000000' 'text: "longer", size: 1'; do
+    for entry in 'text: "x", zeros: 40000000' 'text: "x", size: 900000000' 'text: "longer", size: 1'; do
         restore_of 2 "[{name: \"bomb\", $entry}, {name: \"good\", text: \"good\"}]"
         assert_failure
         assert_json '[.lost[].path]' '["bomb"]'
         assert_equal "$(ls out)" good
     done
+    is_refused 2 '[{name: "bomb", text: "x", size: 15000000000000}]'
     is_refused 2 '[{name: "a", type: "folder", entries: [{name: "b", type: "folder", pieces: ["0" * 32]}]}]'
 }
 

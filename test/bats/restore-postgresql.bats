@@ -2,6 +2,7 @@
 # share/services/load-postgresql with a real server, which has changed since the dump. $CX_POSTGRES_BIN chooses the version.
 
 load common
+load backup-host
 
 as_owner() {
     if ((EUID == 0)); then setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; else "$@"; fi
@@ -111,6 +112,31 @@ server_state() {
 
     assert_equal "$(sql shop -c 'SELECT count(*) FROM notes')" 8
     assert_equal "$(sql postgres -c 'SELECT count(*) FROM pg_database')" 5
+}
+
+@test "cx-restore --database: one database comes back alone, or under another name; rows, roles and all others stay" {
+    local odd="it's a \"DATABASE\" \\ too" shop
+    make_host
+    jq -n --arg user "$(id -un)" --arg dump "$DUMP" --arg load "$CX_ROOT/share/services/load-postgresql" --arg host "$PGHOST" '{user: $user,
+        backup: {streams: {"all.sql": {save: ["cat", $dump], load: ["env", "PGHOST=\($host)", "PGUSER=postgres", $load], unit: []}}}}' >etc/services/store.yaml
+    cx-backup create --quiet --service store --repo "$repo" >/dev/null
+    shop=$(dump_of <(pg_dump shop))
+    sql shop -c 'DROP TABLE notes'
+    sql "$odd" -c 'CREATE TABLE newer AS SELECT 1'
+    sql postgres -c "ALTER ROLE app CONNECTION LIMIT 3"
+
+    run -66 cx-restore run --repo "$repo" --database shops
+    assert_output --partial shop
+    run -0 --separate-stderr cx-restore run --repo "$repo" --database shop --as 'shop "then"'
+    validate_schema cx-restore-run
+    assert_equal "$(dump_of <(pg_dump 'shop "then"'))" "$shop"
+    run ! sql shop -c 'TABLE notes'
+    cx-restore run --repo "$repo" --database shop --discard-old
+
+    assert_equal "$(dump_of <(pg_dump shop))" "$shop"
+    assert_equal "$(sql shop -c 'SHOW work_mem')" 9MB
+    assert_equal "$(sql "$odd" -c 'TABLE newer' -c 'DROP TABLE newer')" 1
+    assert_equal "$(sql postgres -c "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'app'" -c 'DROP DATABASE "shop ""then"""')" 3
 }
 
 # drill_dump: as the server's user, who can't enter the checkout.

@@ -147,6 +147,13 @@ remove_small() {
     assert_equal "$(on node-1 docker exec blog-cache-1 redis-cli get visits)" 7
     run ! was_paged blog
 
+    blog_sql node-1 db 'DROP TABLE posts'
+    blog_sql node-1 comments "CREATE TABLE newer AS SELECT 'stays' AS title"
+    run -64 as_user node-1 'sudo caxton restore --service blog --database blog'
+    assert_output --partial --stream
+    as_user node-1 'sudo caxton restore --service blog --database blog --stream db.sql'
+    assert_equal "$(blog_sql node-1 db 'SELECT * FROM posts' -u ada) $(blog_sql node-1 comments 'SELECT * FROM newer')" "db stays"
+
     replace_host web postgresql mariadb redis
 
     assert_equal "$(blog_sql node-3 db 'SELECT * FROM posts' -u ada) $(blog_sql node-3 comments 'SELECT * FROM posts')" "db comments"

@@ -10,6 +10,23 @@ setup_file() {
     begin_shop
 }
 
+@test "compose: one database comes back alone, also under another name" {
+    shop_sql node-1 'CREATE DATABASE wiki'
+    run_timer cx-backup cx-backup-services
+    back_up shop
+    shop_sql node-1 'DROP TABLE uploads'
+    shop_sql node-1 'DROP DATABASE wiki'
+
+    as_user node-1 'sudo caxton restore --database shop --as shop_then'
+    run ! shop_sql node-1 'TABLE uploads'
+    as_user node-1 'sudo caxton restore --database shop --discard-old'
+
+    assert_equal "$(shop_sql node-1 'TABLE uploads')" 1
+    assert_equal "$(shop_sql node-1 "SELECT string_agg(datname, ' ' ORDER BY datname) FROM pg_database WHERE datname !~ '^template'")" 'postgres shop shop_then'
+    shop_sql node-1 'DROP DATABASE shop_then'
+    list_starts >"$BATS_FILE_TMPDIR/starts"
+}
+
 @test "compose: a project that is written to during its backup comes back on a fresh host, and every row has its file" {
     local names rows
     # An upload is a file, and then its row.

@@ -70,6 +70,23 @@ END
     assert_json '[.ok, [.backups[].name], [.backups[].not_loaded[]?]]' '[true,[null,"mariadb","postgresql"],[]]'
 }
 
+@test "databases: one database comes back alone, also under another name" {
+    sql node-1 5432 postgres 'CREATE DATABASE wiki'
+    sql node-1 5432 shop 'DROP TABLE orders'
+    on node-1 mariadb -e 'DROP TABLE blog.posts; CREATE DATABASE forum'
+
+    run -64 as_user node-1 'sudo caxton restore --database shop'
+    assert_output --regexp 'mariadb, postgresql'
+    as_user node-1 'sudo caxton restore --service postgresql --database library --as library_then'
+    as_user node-1 'sudo caxton restore --service postgresql --database shop --discard-old && sudo caxton restore --service mariadb --database blog'
+
+    assert_equal "$(sql node-1 5432 shop 'SELECT count(*) FROM orders') $(sql node-1 5433 library_then 'SELECT count(*) FROM books')" '1000 500'
+    assert_equal "$(on node-1 mariadb -N -u blog -psecret blog -e 'SELECT count_posts()')" 300
+    sql node-1 5432 postgres 'DROP DATABASE wiki'
+    sql node-1 5433 postgres 'DROP DATABASE library_then'
+    on node-1 mariadb -e 'DROP DATABASE forum'
+}
+
 @test "databases: a host of Debian 12 comes back on Debian 13, with every server and its settings" {
     BASE_DISK=$("$CX_ROOT/test/journeys/base-disk" trixie) new_machines node-2
     on node-1 tar -c srv/backups home/ops/{recovery-kit.age,passphrase} | on node-2 tar -x

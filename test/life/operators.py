@@ -174,6 +174,20 @@ def back_up_stopped(cluster, host, seconds, how):
     machines.wait_until(60, lambda: not host.is_wiki_paused(), "the wiki to work again", 2)
 
 
+@operator(costs=25, owns="the album", cut=[0, 1])
+def restore_album(cluster, host, cut):
+    """Some photos are spoiled or lost, and come back. With `cut`, the first try is killed."""
+    if "--database" not in host.machine.as_user("cx-restore run --help").check().out:
+        raise Skipped("the running release fetches every file")
+    add_local_service(cluster, host, "album", "backup: {paths: [/srv/album]}\n",
+                      "cd /srv/album && for n in 1 2 3 4 5 6; do head -c 1M /dev/urandom >$n.jpg; done && sha256sum * >/srv/album.sums")
+    host.machine.as_root("cd /srv/album && rm 1.jpg 2.jpg 3.jpg && echo spoiled >4.jpg").check()
+    restore = "cx-restore run --service album --discard-old"
+    if cut:
+        cluster.type(f"sudo timeout --signal KILL 3 {restore} --limit-download 1MiB", host)
+    cluster.run(f"sudo {restore} && cd /srv/album && sudo sha256sum --check /srv/album.sums", host)
+
+
 @operator(costs=10)
 def prune(cluster, host):
     cluster.run("sudo cx-backup prune --all-names --keep-last 2 --grace 0s", host)

@@ -88,6 +88,23 @@ shop_state() {
     sql -u other -e 'DO 1'
 }
 
+@test "mariadb: one database of the whole dump comes back alone, or as a copy that leaves the original in peace" {
+    local before
+    before=$(shop_state)
+    sql -e 'DROP TABLE my_shop.notes; INSERT INTO `it'"'"'s ``ödd```.plain VALUES (2); ALTER USER app@localhost IDENTIFIED BY "third"'
+    run -66 pick-database shop <"$DUMP"
+    assert_output --partial my_shop
+
+    pick-database my_shop copy <"$DUMP" | load-mariadb
+    assert_equal "$(sql copy -e 'SELECT left(line, 1) FROM notes; SELECT status FROM information_schema.events WHERE event_schema = "copy"' | xargs)" '🙂 DISABLED'
+    run ! sql -e 'SELECT * FROM my_shop.notes'
+    pick-database my_shop <"$DUMP" | load-mariadb
+
+    assert_equal "$(shop_state)" "$before"
+    assert_equal "$(sql -e 'SELECT count(*) FROM `it'"'"'s ``ödd```.plain; DROP DATABASE copy')" 2
+    sql -u app -pthird my_shop -e 'SELECT * FROM total'
+}
+
 # bats test_tags=long
 @test "mariadb: a load that fails only on the real server is undone; CX_DISCARD_OLD removes what was kept" {
     local before
