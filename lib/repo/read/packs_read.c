@@ -12,7 +12,7 @@
 #include "base/interrupt.h"
 #include "base/map.h"
 #include "repo/read/excerpt.h"
-#include "repo/read/fetch_plan.h"
+#include "repo/read/held_packs.h"
 #include "repo/read/pieces.h"
 
 enum { HEAD_BLOCK = 1024 * 1024 };
@@ -28,14 +28,9 @@ struct reading {
     cx_catalog *excerpt; /* NULL: none */
     cx_pieces *pieces;
     cx_buffer files, hard_links; /* of struct step; of numbers in the index */
-    cx_buffer packs;             /* to fetch, in their order, */
-    cx_buffer fetches;           /* a cx_fetch_step for each piece of the files */
-    size_t piece;                /* the next of these */
-    cx_fetched **held;           /* by the number of the pack */
-    uint32_t held_end, spent;    /* spent: the pack that goes when another is needed; 0: none */
-    cx_fetcher *fetcher;
-    cx_map *lost;  /* files, by path */
-    cx_map *known; /* all files; only where there are gaps */
+    cx_held_packs *packs;        /* of the pieces of the files */
+    cx_map *lost;                /* files, by path */
+    cx_map *known;               /* all files; only where there are gaps */
     EVP_MD *sha256;
     EVP_MD_CTX *digest;
     cx_buffer trail; /* of the file under way */
@@ -52,16 +47,11 @@ struct attempt {     /* to read a file */
 
 static void free_reading(struct reading *reading)
 {
-    cx_fetcher_close(&reading->fetcher);
     cx_pieces_close(&reading->pieces);
-    for (uint32_t i = 0; i < reading->held_end; i++)
-        cx_fetched_free(&reading->held[i]);
-    cx_free(&reading->held);
+    cx_held_packs_close(&reading->packs);
     cx_catalog_close(&reading->excerpt);
     cx_buffer_free(&reading->files);
     cx_buffer_free(&reading->hard_links);
-    cx_buffer_free(&reading->packs);
-    cx_buffer_free(&reading->fetches);
     cx_buffer_free(&reading->trail);
     cx_map_close(&reading->lost);
     cx_map_close(&reading->known);
@@ -117,8 +107,9 @@ static size_t count_head(const struct reading *reading, const cx_content_entry *
                : 0;
 }
 
-static void plan_fetches(struct reading *reading)
+static bool plan_fetches(struct reading *reading, cx_err *err)
 {
+    CX_AUTO(cx_buffer_free) cx_buffer row = {0};
     struct step *steps = (void *)reading->files.data;
     const size_t count = reading->files.size / sizeof *steps;
 
@@ -128,15 +119,10 @@ static void plan_fetches(struct reading *reading)
         const cx_content_entry *file = &reading->spec->index->entries[steps[i].entry];
 
         for (size_t j = count_head(reading, file); j < file->piece_count; j++)
-            cx_buffer_add(
-                &reading->fetches,
-                &(cx_fetch_step){.pack = find_pack(reading, &file->pieces[j]) & 0x3fffffff},
-                sizeof(cx_fetch_step));
+            cx_numbers_add(&row, find_pack(reading, &file->pieces[j]));
     }
-    cx_fetch_plan(reading->catalog, (void *)reading->fetches.data,
-                  reading->fetches.size / sizeof(cx_fetch_step), &reading->packs);
-    reading->held_end = reading->catalog->object_end;
-    reading->held = cx_alloc(reading->held_end, sizeof(cx_fetched *));
+    return cx_held_packs_open(&(cx_fetch_spec){reading->catalog, reading->spec->identities, false},
+                              &row, &reading->packs, err);
 }
 
 /* The files of a pack come when the first of them is due. Returns the entries without content, which come before all. */
@@ -162,32 +148,25 @@ static void plan_entries(struct reading *reading, cx_buffer *first)
             ranks[pack] = (uint32_t)((i + index->count - reading->spec->first) % index->count) + 1;
         cx_buffer_add(&reading->files, &(struct step){ranks[pack], i}, sizeof(struct step));
     }
-    plan_fetches(reading);
 }
 
 /* ---- entries */
 
-/* Offers the pack of the next piece, and takes it from the threads when the plan says so. */
+/* Offers the pack of the next piece. */
 static bool pass_piece(struct reading *reading, cx_err *err)
 {
     const cx_content_spec *spec = reading->spec;
-    const cx_fetch_step step = ((const cx_fetch_step *)reading->fetches.data)[reading->piece++];
-    cx_fetched **pack = &reading->held[step.pack];
+    const cx_fetched *pack;
+    int64_t read_bytes;
 
     if (cx_pieces_is_down(reading->pieces))
-        cx_fetcher_close(&reading->fetcher);
-    if (step.pack == 0)
-        return true;
+        cx_held_packs_stop(reading->packs);
     cx_pieces_offer(reading->pieces, NULL);
-    cx_fetched_free(&reading->held[reading->spent]);
-    reading->spent = step.is_dropped ? step.pack : 0;
-    if (step.is_fetched && reading->fetcher != NULL) {
-        if (!cx_fetcher_next(reading->fetcher, pack, err))
-            return false;
-        if (spec->passed != NULL)
-            spec->passed(spec->passed_arg, (*pack)->read_bytes);
-    }
-    cx_pieces_offer(reading->pieces, *pack);
+    if (!cx_held_packs_next(reading->packs, &pack, &read_bytes, err))
+        return false;
+    if (spec->passed != NULL && read_bytes > 0)
+        spec->passed(spec->passed_arg, read_bytes);
+    cx_pieces_offer(reading->pieces, pack);
     return true;
 }
 
@@ -405,10 +384,7 @@ bool cx_packs_read(const cx_content_spec *spec, const cx_manifest_component *com
     if (!open_pieces(&reading, err) || !report_gaps(&reading, err))
         return false;
     plan_entries(&reading, &first);
-    if (!cx_fetcher_open(&(cx_fetch_spec){reading.catalog, spec->identities, false},
-                         cx_numbers_items(&reading.packs), cx_numbers_count(&reading.packs),
-                         &reading.fetcher, err) ||
-        !read_entries(&reading, &first, err))
+    if (!plan_fetches(&reading, err) || !read_entries(&reading, &first, err))
         return false;
     for (size_t at = 0; at < reading.files.size; at += sizeof(struct step))
         if (!read_entry(&reading, ((const struct step *)(reading.files.data + at))->entry, err))
