@@ -4,7 +4,7 @@
 #
 # Each database is loaded under a temporary name. When all are complete, one transaction gives them their names, and gives roles
 # the passwords and settings of the dump. A database that is replaced stays as NAME.old-TIME and takes no connections; with
-# CX_DISCARD_OLD=1 all such databases are dropped. Databases and roles that the dump does not have stay as they are.
+# CX_DISCARD_OLD=1 all such databases are dropped, with `own` those of this load. Databases and roles that the dump does not have stay as they are.
 set -eu
 
 here=$(dirname "$(readlink -f "$0")")
@@ -94,6 +94,10 @@ SELECT oid, datname, datallowconn, left(datname, CASE WHEN octet_length(left(dat
 FROM pg_database JOIN public.loaded ON datname = name;
 SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS true;', datname) FROM public.replaced WHERE datallowconn;
 SQL
+    if [ -n "${CX_ONLY_NEW-}" ] && [ -n "$(sql "$work" --command 'TABLE public.replaced' </dev/null)" ]; then
+        echo "there is a database of that name already: choose another name, or drop it first" >&2
+        return 73
+    fi
     cat - "$scratch/late.sql" >"$scratch/switch.sql" <<'SQL'
 UPDATE public.replaced SET old = :'prefix' || 'unused_' || datname WHERE datname = ANY (string_to_array(:'unused', ' '));
 SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS false', datname) FROM public.replaced \gexec
@@ -115,7 +119,11 @@ drop_databases '^cx_load_[0-9a-f]{8}_' # of a load that was killed
 load_databases
 switch_databases
 is_loaded=true
-if [ -n "${CX_DISCARD_OLD-}" ]; then
+if [ "${CX_DISCARD_OLD-}" = own ]; then
+    sql "$work" <<'SQL'
+SELECT format('ALTER DATABASE %I IS_TEMPLATE false', old), format('DROP DATABASE %I WITH (FORCE)', old) FROM public.replaced \gexec
+SQL
+elif [ -n "${CX_DISCARD_OLD-}" ]; then
     drop_databases '\.old-[0-9]{8}T[0-9]{6}Z-[0-9a-f]{4}$'
 else
     cat "$scratch/notes" >&2

@@ -1,7 +1,6 @@
 # The filter of pick-database for a dump of MariaDB or MySQL. With scans=1 it prints "DATABASE name" for each database. Else it
 # prints the wanted one. Such a dump has no line ends in its rows, and its programs stand between two lines DELIMITER.
-#
-# Accounts stay as they are. Only a scratch server needs them, for the definers of views, so they become comments for drill-mariadb.
+# The dump's accounts are left out.
 
 BEGIN {
     wanted = ENVIRON["WANTED"]
@@ -46,10 +45,6 @@ function rename(text) {
     return in_head ? rename_trigger(text) : text
 }
 
-NR == 1 {
-    is_of_cx = /^-- cx dump of MariaDB/
-}
-
 /^DELIMITER ;;?$/ {
     in_program = /;;/
 }
@@ -76,15 +71,22 @@ scans {
     next
 }
 
+# A view that calls a stored function is refused in a copy, where its definer has no rights. Its last line tells.
+is_wanted && is_copy && !in_program && /^\/\*!500(01 CREATE ALGORITHM|13 DEFINER|01 VIEW )/ {
+    view = view $0 "\n"
+    if (/^\/\*!50001 VIEW / && !/`\(/)
+        printf "%s", view
+    if (/^\/\*!50001 VIEW /)
+        view = ""
+    next
+}
+
 is_wanted {
     print is_copy ? rename($0) : $0
 }
 
-!has_begun {
-    if (/^(\/\*M?![0-9]+(\\-| +SET )|SET NAMES |INSTALL PLUGIN )/)
-        print
-    else if (is_of_cx && !/^(--|$)/)
-        print "-- scratch: " $0
+!has_begun && /^(\/\*M?![0-9]+(\\-| +SET )|SET NAMES |INSTALL PLUGIN )/ {
+    print
 }
 
 END {

@@ -131,7 +131,12 @@ server_state() {
     validate_schema cx-restore-run
     assert_equal "$(dump_of <(pg_dump 'shop "then"'))" "$shop"
     run ! sql shop -c 'TABLE notes'
+    run ! cx-restore run --repo "$repo" --database shop --as "$odd"
+    assert_output --partial 'already'
+    sql postgres -c 'CREATE DATABASE "wiki.old-20270101T000000Z-0001"'
     cx-restore run --repo "$repo" --database shop --discard-old
+    assert_equal "$(sql postgres -c "SELECT datname FROM pg_database WHERE datname ~ 'old-'")" wiki.old-20270101T000000Z-0001
+    sql postgres -c 'DROP DATABASE "wiki.old-20270101T000000Z-0001"'
 
     assert_equal "$(dump_of <(pg_dump shop))" "$shop"
     assert_equal "$(sql shop -c 'SHOW work_mem')" 9MB

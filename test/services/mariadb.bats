@@ -98,6 +98,8 @@ shop_state() {
     pick-database my_shop copy <"$DUMP" | load-mariadb
     assert_equal "$(sql copy -e 'SELECT left(line, 1) FROM notes; SELECT status FROM information_schema.events WHERE event_schema = "copy"' | xargs)" '🙂 DISABLED'
     run ! sql -e 'SELECT * FROM my_shop.notes'
+    CX_ONLY_NEW=1 run -73 load-mariadb < <(pick-database my_shop staging <"$DUMP")
+    sql -e 'CREATE TABLE my_shop.gone (id int); CREATE VIEW my_shop.broken AS SELECT * FROM my_shop.gone; DROP TABLE my_shop.gone'
     pick-database my_shop <"$DUMP" | load-mariadb
 
     assert_equal "$(shop_state)" "$before"

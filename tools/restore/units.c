@@ -316,8 +316,11 @@ static bool run_load(struct load *load, cx_err *err)
     load->began_ms = cx_now_ms();
     cx_list_take(&env, cx_format("CX_STREAM=%s", load->name));
     cx_list_add(&env, load->starts_database ? "CX_STARTS_UNITS=1" : "CX_STARTS_UNITS");
-    cx_list_add(&env, job->discards_old && job->backup->lost == NULL ? "CX_DISCARD_OLD=1"
-                                                                     : "CX_DISCARD_OLD");
+    cx_list_add(&env, job->database_as != NULL ? "CX_ONLY_NEW=1" : "CX_ONLY_NEW");
+    /* `own`: what earlier restores have kept of other databases stays. */
+    cx_list_add(&env, !job->discards_old || job->backup->lost != NULL ? "CX_DISCARD_OLD"
+                      : job->database != NULL                         ? "CX_DISCARD_OLD=own"
+                                                                      : "CX_DISCARD_OLD=1");
     return cx_service_stream_command(job->service, load->stream, "load", job->config->node_id,
                                      &argv, &env, err) &&
            run_command(load->order->run,

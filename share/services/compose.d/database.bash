@@ -158,17 +158,19 @@ load_one_mariadb() {
     names=$(inside sql <<<'SHOW DATABASES')
     if ! grep -qxF -- "$1" <<<"$names"; then
         old=""
+    elif [[ -n ${CX_ONLY_NEW-} ]]; then
+        fail "there is a database $1 already: choose another name, or drop it first" 73
     elif ! (umask 077 && limit=24h inside save "$1" </dev/null >"$old" && sync "$old"); then
         rm -f "$old"
         fail "no database was replaced: the present $1 can't be saved first" 74
     fi
-    if ! end=$({ LC_ALL=C sed -e '/^-- scratch: /d' -e '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed' ]]; then
+    if ! end=$({ LC_ALL=C sed '$w /dev/fd/3' | limit=24h inside sql >/dev/null; } 3>&1) || [[ $end != '-- Dump completed' ]]; then
         { echo "DROP DATABASE IF EXISTS \`${1//\`/\`\`}\`;" && cat "${old:-/dev/null}"; } | limit=24h inside sql >/dev/null ||
             fail "the dump is loaded only in part${old:+; the old database is in $old}" 74
         fail "the dump does not load${old:+; the old database was put back from $old}" 65
     fi
     if [[ -n ${CX_DISCARD_OLD-} ]]; then
-        rm -f "/var/backups/$project-$service".old-????????T??????Z.sql
+        rm -f "$old"
     elif [[ -n $old ]]; then
         echo "note: the database $1 was replaced; the old one is kept as $old until --discard-old" >&2
     fi

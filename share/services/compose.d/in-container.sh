@@ -3,7 +3,7 @@
 #   owner    prints the server's UID:GID
 #   server   prints the server's pid, if it answers and can be dumped. The temporary server of a first start does not count
 #   dump     prints all databases and their users
-#   save     prints the databases of MariaDB that follow
+#   save     prints the databases of MariaDB that follow, without broken views
 #   sql      runs stdin; the arguments go to the client
 #   configure   adds stdin to the settings of PostgreSQL
 # shellcheck shell=sh
@@ -125,11 +125,24 @@ for_accounts() {
     printf '%s\n' "$statements" | sed 's/..*/&;/'
 }
 
-mariadb_save() {
+dump_databases() {
     gtid=--set-gtid-purged=OFF
     case $("$dumper" --version) in *MariaDB*) gtid="" ;; esac
     "$dumper" --user="$user" --host=localhost "$socket" --default-character-set=utf8mb4 --max-allowed-packet=1G ${gtid:+"$gtid"} \
-        --single-transaction --routines --events --hex-blob --no-tablespaces --add-drop-database --databases -- "$@"
+        --single-transaction --routines --events --hex-blob --no-tablespaces --add-drop-database --databases "$@"
+}
+
+# After a table was dropped, a view of it can't be dumped.
+mariadb_save() {
+    names=$(mariadb_sql -e "SELECT CONCAT('--ignore-table=', table_schema, '.', table_name) FROM information_schema.tables
+        WHERE table_type = 'VIEW' AND table_comment <> 'VIEW'")
+    set -- -- "$@"
+    while IFS= read -r name; do
+        [ -z "$name" ] || set -- "$name" "$@"
+    done <<END
+$names
+END
+    dump_databases "$@"
 }
 
 mariadb_dump() {
@@ -143,7 +156,7 @@ END
     echo 'SET NAMES utf8mb4;'
     for_accounts "IF(host = '', CONCAT('SELECT ', QUOTE(CONCAT('CREATE ROLE IF NOT EXISTS ', account))),
         CONCAT('SELECT ', QUOTE(CONCAT('DROP USER IF EXISTS ', account)), '; SHOW CREATE USER ', account))"
-    [ $# = 0 ] || mariadb_save "$@"
+    [ $# = 0 ] || dump_databases -- "$@"
     for_accounts "'SHOW GRANTS FOR ', account"
     echo '-- MariaDB database cluster dump complete'
 }
