@@ -5,6 +5,7 @@
 load common
 load backup
 load backup-host
+load s3-mock
 
 setup() {
     make_host
@@ -20,12 +21,23 @@ add_photos() {
     for number in $(seq "$1"); do head -c 1M /dev/urandom >"src/$number.jpg"; done
 }
 
-# cut_restore OPTION…: interrupts a slow restore when 7 MB are in its stage.
+# begin_restore FILE KILOBYTES OPTION…: starts a restore from the mock, which holds the end of FILE back. Waits until its stage has so much.
+begin_restore() {
+    has_fetched() { find . -path '*.new-*' -type f -printf '%k\n' | jq -se "add > $1"; }
+    cx-backup ls --repo "$repo" --path "$PWD/$1" | jq -c '{method: "GET", match: .segments[-1], status: 503}' >s3/faults
+    start_daemon restore cx-restore run --repo "$repo" --progress none "${@:3}"
+    wait_until 5 has_fetched "$2"
+}
+
+# cut_restore SIGNAL: the requests are counted from here.
 cut_restore() {
-    has_fetched() { find . -path '*.new-*' -type f -printf '%k\n' | jq -se 'add > 7000'; }
-    start_daemon restore cx-restore run --repo "$repo" --progress none --limit-download 4MiB "$@"
-    wait_until 5 has_fetched
-    stop_daemon restore "${signal:-TERM}" 30
+    stop_daemon restore "$1"
+    : >s3/faults
+    : >s3/requests
+}
+
+served_megabytes() {
+    jq -s 'map(.served) | add / 1048576 | floor' s3/requests
 }
 
 # bats test_tags=default
@@ -56,12 +68,14 @@ cut_restore() {
     echo other >src/b
     ln src/b src/b-too
     echo third >src/c
-    cx-backup create --quiet --service shop >/dev/null --repo "$repo"
+    cx-backup create --quiet --service shop --repo "$repo" >/dev/null
     cp -a src saved
     inode=$(stat -c %i src/a src/b)
     chmod 777 src/a && touch src/a
     echo THIRD >src/c && touch -r saved/c src/c
     echo new >src/d
+    run -1 cx-restore verify --repo "$repo" --service shop --identity etc/backup/identity.txt
+    assert_output --partial src/c
 
     run -0 --separate-stderr bring --service shop
 
@@ -72,49 +86,87 @@ cut_restore() {
     assert_equal "$(cat src.old-*/*)" $'THIRD\nnew'
 }
 
+@test "a file gets a new inode if it has a writer that loses its rights, or has become one with another" {
+    local writer
+    echo same | tee src/b >src/c
+    touch -r src/b src/c
+    save
+    chmod 666 src/a
+    exec {writer}>>src/a
+    ln -f src/b src/c
+
+    bring --path "$PWD/src"
+
+    echo later >&"$writer"
+    echo later >>src/b
+    assert_equal "$(cat src/a src/c)" $'first\nsame'
+}
+
 @test "a file that was right, and is written to before the service stops, comes back too" {
-    echo "{user: $(id -un), backup: {paths: [$PWD/src], streams: {dump: {save: [echo, rows], load: [cat], unit: []}}}}" >etc/services/shop.yaml
-    add_photos 4
+    start_s3_mock
+    add_photos 2
     cx-backup create --quiet --service shop --repo "$repo" >/dev/null
     rm src/*.jpg
-    start_daemon restore cx-restore run --repo "$repo" --progress none --limit-download 2MiB --service shop
-    has_begun() { find . -path '*new-*' -name '*.jpg' | grep .; }
-    wait_until 30 has_begun
+    begin_restore src/2.jpg 500 --service shop
     echo FIRST >src/a
-    wait_until 60 has_ended "$(pid_of restore)"
+    : >s3/faults
+    wait_until 10 has_ended "$(pid_of restore)"
     assert_equal "$(<src/a)" first
 }
 
 @test "a restore that was interrupted or killed leaves the old state, and goes on where it has stopped" {
     local signal
-    add_photos 12
+    start_s3_mock
+    add_photos 9
     cx-backup create --quiet --service shop --repo "$repo" >/dev/null
     cp -a src saved
     for signal in TERM KILL; do
         rm src/*.jpg
-        cut_restore --service shop
+        begin_restore src/9.jpg 7000 --service shop
+        cut_restore "$signal"
         assert_equal "$(ls src)" a
 
-        run -0 --separate-stderr bring --service shop --discard-old
-        assert_json '.fetched_bytes | . > 0 and . <= 8 * 1048576' true
+        bring --service shop --discard-old
+        (($(served_megabytes) <= 3))
         assert_equal "$(content src)" "$(content saved)"
         run ! compgen -G 'src.*'
     done
 }
 
+@test "a backup after the cut saves no stage, and is not taken in place of the one that was begun" {
+    local id
+    start_s3_mock
+    mkdir src/photos
+    head -c 9M /dev/urandom >src/photos/video
+    id=$(save)
+    rm src/photos/video
+    begin_restore src/photos/video 2000 --path "$PWD/src/photos"
+    cut_restore TERM
+    save
+    run -0 cx-backup ls --repo "$repo"
+    refute_output --partial video
+
+    run --separate-stderr bring --path "$PWD/src/photos"
+    assert_error usage
+    assert_regex "$stderr" "add $id"
+    bring --path "$PWD/src/photos" "$id"
+    [[ -s src/photos/video ]]
+}
+
 @test "a restore goes on in the middle of a large file, and fetches it anew if that part is wrong" {
     local harm
-    head -c 20M /dev/urandom >src/video
+    start_s3_mock
+    head -c 16M /dev/urandom >src/video
     save
     cp -a src saved
     for harm in none damage; do
         rm src/video
-        cut_restore --path "$PWD/src"
+        begin_restore src/video 10000 --path "$PWD/src"
+        cut_restore TERM
         [[ $harm == none ]] || printf damage | dd of="$(find . -path '*new-*' -name video)" conv=notrunc status=none
 
-        strace -f -qq -e trace=openat -o trace cx-restore run --quiet --repo "$repo" --path "$PWD/src" >/dev/null
+        bring --path "$PWD/src"
         cmp src/video saved/video
-        grep -o '[0-9a-f]*\.zst\.age' trace | sort -u | wc -l >"$harm"
+        [[ $harm == damage ]] || (($(served_megabytes) <= 12))
     done
-    (($(<none) < $(<damage)))
 }

@@ -216,10 +216,10 @@ static bool add_result(const struct judging *judging, cx_repo *repo, const char 
 
         json_object_set(result, "error", json_object_get(error, "error"));
     }
-    if (judging->is_of_host && name != NULL && is_own_repo(judging, repo)) {
+    if (name != NULL && is_own_repo(judging, repo)) {
         CX_AUTO(cx_json_free) json_t *note = cx_service_backup_read(judging->config, name);
 
-        good = good && json_object_get(note, "failure") == NULL;
+        good = good && !(judging->is_of_host && json_object_get(note, "failure") != NULL);
         json_object_set(result, "failure", json_object_get(note, "failure"));
     }
     json_object_set_new(result, "ok", json_boolean(good));
@@ -357,8 +357,7 @@ static bool show_status(cx_run *run, const void *parsed, cx_err *err)
     CX_AUTO(cx_json_free) json_t *document = NULL, *findings = NULL;
     CX_AUTO(cx_free) char *note = NULL;
     CX_AUTO(cx_free) char *cache_dir = NULL;
-    struct judging judging = {
-        .run = run, .max_age_ms = -1, .is_of_host = run->table || option->all_names};
+    struct judging judging = {.run = run, .max_age_ms = -1, .is_of_host = run->table};
     json_t *destinations = json_array();
     bool all_good;
 

@@ -40,7 +40,7 @@ bool drill_check_room(const char *scratch, double bytes, cx_err *err)
 
     return bytes + room.reserve <= room.free ||
            cx_fail(err, CX_TOO_LARGE,
-                   "too little scratch space in %s: the drill needs %.0f MB, and %.0f MB are free; "
+                   "too little scratch space in %s: the drill needs %.1f MB, and %.1f MB are free; "
                    "choose another place with --scratch, or with TMPDIR in /etc/default/cx",
                    scratch, (bytes + room.reserve) / 1e6, room.free / 1e6);
 }

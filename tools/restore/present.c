@@ -191,8 +191,11 @@ static bool judge_entry(struct search *search, size_t number, cx_err *err)
         return true;
     restore_choose_owner(search->job, &wanted);
     present->fit = cx_extract_compare(search->extracts[place], &wanted, fd, &info);
+    present->has_names = info.st_nlink > 1;
     /* Another name of a staged file may be in use already. */
     if (present->fit == CX_FIT_NONE ||
+        (search->finds == RESTORE_IN_PLACE && present->fit == CX_FIT_ADJUSTABLE &&
+         cx_extract_may_have_writers(fd)) ||
         (search->finds == RESTORE_IN_EARLIER && (entry->kind != CX_TAR_FILE || info.st_nlink > 1)))
         return true;
     if (entry->size == 0 || entry->kind == CX_TAR_LINK)
@@ -229,10 +232,20 @@ static bool run_search(struct search *search, restore_state among, cx_err *err)
 
 /* ---- what stays in place */
 
+/* Whether an earlier file of the backup is this very file here: then the two must part. */
+static bool is_seen(cx_map *inodes, restore_present *present)
+{
+    CX_AUTO(cx_free)
+    char *inode = present->has_names ? cx_format("%ju", (uintmax_t)present->inode) : NULL;
+
+    return inode != NULL && cx_map_put(inodes, inode, present) != NULL;
+}
+
 /* Fills job->unchanged. A file stays only together with all its names, since a hard link is made in the stage. */
 static void list_unchanged(restore_job *job)
 {
     const cx_content_index *index = &job->backup->index;
+    CX_AUTO(cx_map_close) cx_map *inodes = cx_map_open();
 
     cx_map_close(&job->unchanged);
     job->unchanged = cx_map_open();
@@ -241,7 +254,9 @@ static void list_unchanged(restore_job *job)
         restore_present *present = &job->present[i], *file;
         const char *below;
 
-        if (entry->target == NULL && present->state == RESTORE_IN_PLACE)
+        if (entry->target == NULL && present->state == RESTORE_IN_PLACE && is_seen(inodes, present))
+            present->state = RESTORE_TO_FETCH;
+        else if (entry->target == NULL && present->state == RESTORE_IN_PLACE)
             cx_map_put(job->unchanged, entry->path, present);
         else if (entry->target != NULL && restore_place_of(job, entry, &below) != NULL &&
                  (file = cx_map_get(job->unchanged, entry->target)) != NULL &&
@@ -279,7 +294,8 @@ bool restore_find_present(restore_job *job, cx_err *err)
     if (job->target == NULL && job->service == NULL)
         return true;
     job->present = cx_alloc(job->backup->index.count + 1, sizeof *job->present);
-    if (!restore_find_earlier(job, err) || !search_in_place(job, RESTORE_TO_FETCH, err))
+    if (!restore_find_earlier(job, err) || !restore_check_earlier(job, err) ||
+        !search_in_place(job, RESTORE_TO_FETCH, err))
         return false;
 
     CX_AUTO(close_search) struct search search = {.job = job, .finds = RESTORE_IN_EARLIER};
@@ -323,18 +339,27 @@ bool restore_adjust_present(restore_job *job, cx_err *err)
         CX_AUTO(cx_fd_close) int fd = open_entry(&search, entry, &place, &info);
 
         if (fd < 0 || info.st_ino != job->present[i].inode || info.st_nlink != 1 ||
-            change_time_ns(&info) != job->present[i].changed_ns)
+            change_time_ns(&info) != job->present[i].changed_ns || cx_extract_may_have_writers(fd))
             return cx_fail(err, CX_BUSY, "/%s has changed during the restore", entry->path) ||
                    cx_hint(err, "stop what writes to it, and run the restore again");
         restore_choose_owner(job, &wanted);
         if (!cx_extract_adjust(search.extracts[place], &wanted, fd, err))
             return false;
-        job->adjusted++;
     }
     for (size_t i = 0; i < job->place_count; i++)
         if (search.extracts[i] != NULL)
             restore_note_faults(job, search.extracts[i]);
     return true;
+}
+
+size_t restore_count_adjusted(const restore_job *job)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; job->unchanged != NULL && i < job->backup->index.count; i++)
+        count +=
+            job->present[i].state == RESTORE_IN_PLACE && job->present[i].fit == CX_FIT_ADJUSTABLE;
+    return count;
 }
 
 size_t restore_count_unchanged(const restore_job *job)

@@ -90,6 +90,7 @@ typedef struct restore_present {
     int64_t changed_ns;
     restore_state state;
     cx_fit fit;
+    bool has_names;  /* several */
     bool is_settled; /* any write from now on moves changed_ns */
 } restore_present;
 
@@ -128,7 +129,6 @@ typedef struct restore_job {
     size_t replaced; /* files of a merge that exist */
     restore_present *present; /* for each entry of the index; NULL: all are fetched */
     cx_map *unchanged;        /* those that stay in place, by their path in the backup */
-    size_t adjusted;          /* those of them that have got their owner, mode or time back */
     cx_content_head head;     /* what an earlier stage had of a large file */
     cx_content_head noted;    /* what this one has, by its note */
     int64_t fetched_bytes;    /* of the files that must be fetched */
@@ -140,8 +140,9 @@ typedef struct restore_job {
     int64_t bulk_files, bulk_bytes; /* that are restored */
     const char *database, *database_as,
         *database_stream; /* only this one is loaded, under this name, from this stream; NULL: not given */
-    bool keeps_stages; /* for the next restore */
-    cx_list texts;     /* what the places borrow */
+    bool takes_default; /* no backup was named, by an id, a time or --latest */
+    bool keeps_stages;  /* for the next restore */
+    cx_list texts;      /* what the places borrow */
     restore_place places[RESTORE_PLACES_MAX];
     size_t place_count;
     cx_progress progress;
@@ -241,9 +242,12 @@ CX_MUST_CHECK bool restore_recheck_present(restore_job *job, cx_err *err);
 /* Gives the files that stay the owner, mode and time of the backup. */
 CX_MUST_CHECK bool restore_adjust_present(restore_job *job, cx_err *err);
 size_t restore_count_unchanged(const restore_job *job);
+size_t restore_count_adjusted(const restore_job *job);
 /* IO unless all fits that is not in place; with `dumps` (it may have no path yet), the streams too. Sets job->fetched_bytes. */
 CX_MUST_CHECK bool restore_check_room(const cx_run *run, restore_job *job, const cx_scratch *dumps,
                                       cx_err *err);
+/* USAGE if an earlier stage is of another backup, and none was named. */
+CX_MUST_CHECK bool restore_check_earlier(const restore_job *job, cx_err *err);
 /* Moves what is right from the earlier stages into the extracts of the places, and removes the rest. */
 CX_MUST_CHECK bool restore_take_earlier(restore_job *job, cx_extract *const *extracts, cx_err *err);
 void restore_note_head(restore_job *job, const restore_place *place, const cx_content_head *head);

@@ -108,6 +108,8 @@ static void add_dumps(restore_job *job, const cx_scratch *scratch, struct disks 
     for (size_t i = 0; i < index->count; i++)
         if (strcmp(index->entries[i].component, cx_manifest_streams) == 0) {
             add_file(disk, &index->entries[i]);
+            if (job->database != NULL) /* its part may be nearly all */
+                add_file(disk, &index->entries[i]);
             job->fetched_bytes += index->entries[i].size;
         }
 }

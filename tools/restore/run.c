@@ -36,7 +36,7 @@ static const cx_option options[] = {
      "restore only this database of PostgreSQL or MariaDB from a service's dump; --service is "
      "needed only if several have dumps"},
     {"as", CX_TEXT(struct run_options, database_as), "NAME", NULL,
-     "with --database: load it under this name; nothing is stopped"},
+     "with --database: load it under this new name; nothing is stopped"},
     {"stream", CX_TEXT(struct run_options, database_stream), "NAME", NULL,
      "with --database: the dump to take it from, if several of the service have that name"},
     {"component", CX_LIST(struct run_options, components), "C", NULL,
@@ -195,8 +195,9 @@ static json_t *result_of(const cx_run *run, const restore_job *job, json_t *left
         "attributes_lost", (json_int_t)job->attributes_lost, "not_carried_over",
         (json_int_t)job->left.total, "withheld_count", (json_int_t)job->withheld.total, "withheld",
         withheld_to_json(job), "replaced_count", (json_int_t)count_replaced(job), "unchanged_count",
-        (json_int_t)restore_count_unchanged(job), "adjusted_count", (json_int_t)job->adjusted,
-        "fetched_bytes", (json_int_t)job->fetched_bytes, "left_out", left_out, "duration_seconds",
+        (json_int_t)restore_count_unchanged(job), "adjusted_count",
+        (json_int_t)restore_count_adjusted(job), "fetched_bytes", (json_int_t)job->fetched_bytes,
+        "left_out", left_out, "duration_seconds",
         cx_json_figure((double)(cx_now_ms() - run->started_ms) / 1000));
 }
 
@@ -347,10 +348,12 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         job->target = "/";
     job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
     job->discards_old = option->discard_old;
+    job->takes_default = run->arg_count == 0 && !option->source.latest && option->source.at == NULL;
     if (job->database != NULL &&
         cx_manifest_find(job->backup->manifest, cx_manifest_streams) == NULL)
         return cx_fail(err, CX_NOT_FOUND, "backup %s has no dump", job->backup->manifest->id) ||
-               cx_hint(err, "the host of the primary saves the dumps");
+               cx_hint(err, "leave --service out, or name the database's own; on several hosts, "
+                            "that of the primary has the dumps");
     if (!restore_lay_out(job, &option->components, err) ||
         (job->service != NULL && job->glob == NULL && job->database == NULL &&
          !restore_take_certificate(run, job, err)))
@@ -472,6 +475,8 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     remark_result(run, &job, left_out);
     document = result_of(run, &job, left_out, started, discarded);
     restore_tell_lost(run, &backup, document);
+    if (job.database != NULL && run->dry_run)
+        cx_remark(run, "only the restore itself finds out whether the dump has this database");
     if (job.database != NULL)
         json_object_update_new(document,
                                json_pack("{s:o, s:o}", "database", cx_json_text(job.database),

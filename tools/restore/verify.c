@@ -22,7 +22,8 @@ struct verify_options {
 static const cx_option options[] = {
     CX_SOURCE_OPTIONS(struct verify_options, source),
     {"target", CX_TEXT(struct verify_options, target), "DIR", NULL,
-     "the directory that was restored; default: data_dir"},
+     "the directory that was restored; default: data_dir, and for the files of a service their own "
+     "places"},
     {"discard-old", CX_FLAG(struct verify_options, discard_old), NULL, NULL,
      "if everything is intact, remove the old data that restores have replaced"},
     {0},
@@ -73,17 +74,26 @@ static bool check_databases(struct verifying *verifying, cx_err *err)
     return true;
 }
 
+/* Without a target, the node's data is in data_dir, and the files of a service are in their own places. */
+static bool is_compared(const char *component, bool is_target)
+{
+    return is_target || restore_is_data(component) || strcmp(component, cx_manifest_files) == 0;
+}
+
 /* Against the index: of a node that has run since, this names what it has changed. */
 static void check_files(struct verifying *verifying, const restore_backup *backup, bool is_target)
 {
     CX_AUTO(cx_fd_close)
-    int folder = open(verifying->folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int folder = open(!is_target && cx_manifest_find(backup->manifest, cx_manifest_files) != NULL
+                          ? "/"
+                          : verifying->folder,
+                      O_PATH | O_DIRECTORY | O_CLOEXEC);
 
     for (size_t i = 0; i < backup->index.count; i++) {
         cx_content_entry *entry = &backup->index.entries[i];
         cx_err failure;
 
-        if (entry->kind != CX_TAR_FILE || (!is_target && !restore_is_data(entry->component)))
+        if (entry->kind != CX_TAR_FILE || !is_compared(entry->component, is_target))
             continue;
         verifying->files++;
         if (!restore_compare_file(backup, entry, folder, &failure))
@@ -92,7 +102,7 @@ static void check_files(struct verifying *verifying, const restore_backup *backu
     for (size_t i = 0; i < backup->index.gap_count; i++) {
         const cx_content_gap *gap = &backup->index.gaps[i];
 
-        if (is_target || restore_is_data(gap->component))
+        if (is_compared(gap->component, is_target))
             add_problem(verifying, gap->path[0] != '\0' ? gap->path : ".", gap->reason.message);
     }
 }

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -72,8 +73,20 @@ bool cx_exclude_matches(const char *pattern, const char *path, bool is_folder)
     return size > 0 && matches(pattern, size, path, strlen(path), is_whole);
 }
 
+/* What a restore that was cut off keeps for the next one: NAME.new-20270102T030405Z-1a2b. */
+static bool is_stage(const char *path)
+{
+    const char *suffix = strrchr(path, '.');
+    int size = 0;
+
+    return suffix != NULL && sscanf(suffix, ".new-%*8[0-9]T%*6[0-9]Z-%*4[0-9a-f]%n", &size) == 0 &&
+           (size_t)size == strlen(".new-20270102T030405Z-1a2b") && suffix[size] == '\0';
+}
+
 bool cx_exclude_has(const cx_exclude *exclude, const char *path, bool is_folder)
 {
+    if (is_folder && is_stage(path))
+        return true;
     for (size_t i = exclude->patterns.count; i-- > 0;) {
         const char *pattern = exclude->patterns.items[i];
 

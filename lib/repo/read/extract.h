@@ -55,6 +55,8 @@ typedef enum cx_fit {
 /* Compares owner, mode, time and attributes of a file or link that exists (O_PATH will do) with those of the entry. */
 cx_fit cx_extract_compare(cx_extract *extract, const cx_tar_entry *entry, int fd,
                           const struct stat *info);
+/* Whoever has a file open for writing keeps that right under a new owner or mode. */
+bool cx_extract_may_have_writers(int fd);
 /* Gives such a file those that a restored one would get. */
 CX_MUST_CHECK bool cx_extract_adjust(cx_extract *extract, const cx_tar_entry *entry, int fd,
                                      cx_err *err);

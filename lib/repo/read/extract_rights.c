@@ -1,6 +1,8 @@
 /* Which owner, mode and attributes an entry gets: part of repo/read/extract.h. */
+#include <fcntl.h>
 #include <grp.h>
 #include <pwd.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -125,8 +127,17 @@ static bool has_attribute(const cx_attributes *attributes, const cx_attribute *w
     return false;
 }
 
-/* Somebody may hold the file open for writing, so it never gets rights beyond its owner's. And cx_attributes_apply removes only
- * ACLs. */
+/* The kernel grants a lease for reading only on a file that nobody can write to by a descriptor. Some file systems never do. */
+bool cx_extract_may_have_writers(int fd)
+{
+    CX_AUTO(cx_free) char *path = cx_beneath_path(fd, NULL);
+    CX_AUTO(cx_fd_close) int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    /* A writer that comes now raises a signal: SIGURG is ignored. */
+    return file < 0 || fcntl(file, F_SETSIG, SIGURG) < 0 || fcntl(file, F_SETLEASE, F_RDLCK) < 0;
+}
+
+/* Only a fresh file may get rights beyond its owner's. And cx_attributes_apply removes only ACLs. */
 static bool is_adjustable(const cx_extract *extract, const cx_tar_entry *entry,
                           const struct stat *info, const cx_attributes *present)
 {
