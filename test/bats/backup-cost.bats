@@ -39,13 +39,13 @@ save_rows() {
 # bats test_tags=long
 @test "a dump whose pieces lie by turns in more packs than the memory holds fetches each pack once" {
     start_s3_mock
-    openssl rand -base64 96000000 | tr -d '\n' | fold -w 200000 >rows
-    awk '{ print > sprintf("part-%02d", NR % 80) }' rows
+    openssl rand -base64 96000000 | tr -d '\n' | fold -w 200000 >all
+    awk '{ print > sprintf("part-%02d", NR % 80) }' all
     cat part-* | cx-backup create --quiet --stdin --name rows --repo "$repo" >/dev/null
-    cx-backup create --quiet --stdin --name rows --repo "$repo" <rows >/dev/null
+    cx-backup create --quiet --stdin --name rows --repo "$repo" <all >/dev/null
     : >s3/requests
 
-    cx-backup dump stdin --name rows --repo "$repo" | cmp - rows
+    cx-backup dump stdin --name rows --repo "$repo" | cmp - all
 
     assert_equal "$(jq -s 'map(select(.served > 500000).path) | group_by(.) | map(length) | max' s3/requests)" 1
 }

@@ -445,6 +445,7 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
 {
     struct run_options chosen = *(const struct run_options *)parsed;
     const struct run_options *option = &chosen;
+    const cx_scratch unopened = {0};
     CX_AUTO(cx_free) char *database_service = NULL;
     CX_AUTO(cx_list_free) cx_list streams = {0};
     CX_AUTO(cx_config_free) cx_config *config = NULL;
@@ -466,9 +467,9 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
         return false;
     left_out = restore_left_out(&job, option->components.count == 0);
     if (!compare_places(run, option, &job, err) ||
-        !(run->dry_run ? restore_check_room(run, &job,
-                                            has_dumps(option, &job) ? &(cx_scratch){0} : NULL, err)
-                       : restore_job_data(run, option, &job, loaded, &started, &discarded, err))) {
+        !(run->dry_run
+              ? restore_check_room(run, &job, has_dumps(option, &job) ? &unopened : NULL, err)
+              : restore_job_data(run, option, &job, loaded, &started, &discarded, err))) {
         restore_explain(&job, err);
         return false;
     }

@@ -135,7 +135,8 @@ dump_databases() {
 # After a table was dropped, a view of it can't be dumped.
 mariadb_save() {
     names=$(mariadb_sql -e "SELECT CONCAT('--ignore-table=', table_schema, '.', table_name) FROM information_schema.tables
-        WHERE table_type = 'VIEW' AND table_comment <> 'VIEW'")
+        WHERE table_type = 'VIEW' AND (table_comment <> 'VIEW'
+        OR (table_schema, table_name) NOT IN (SELECT table_schema, table_name FROM information_schema.columns))")
     set -- -- "$@"
     while IFS= read -r name; do
         [ -z "$name" ] || set -- "$name" "$@"
