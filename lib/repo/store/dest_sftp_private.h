@@ -9,7 +9,7 @@
 enum {
     BLOCK_SIZE = 32 * 1024, /* of a read or write: what every server must take */
     BLOCKS_MAX = 128,       /* in a batch */
-    FOLDERS_MAX = 32,       /* that are open at once */
+    FOLDERS_MAX = 64,       /* that are open at once */
     MORE_MAX = 2,           /* connections beside the first */
     SILENCE_MS = 60000,
 };

@@ -93,6 +93,8 @@ static bool add_login(const cx_sftp_place *place, int *key_fd, cx_list *argv, cx
     if (place->credentials_file != NULL) {
         cx_list_add(argv, "-Fnone");
         cx_list_add(argv, "-oIdentitiesOnly=yes");
+        cx_list_add(argv,
+                    "-oCiphers=^aes128-gcm@openssh.com"); /* the first choice costs more CPU */
         return cx_sftp_read_key(place->credentials_file, &key, err) &&
                make_memory_file(&key, key_fd, err);
     }
