@@ -332,7 +332,7 @@ static char *describe_success(const json_t *facts)
     size_t at;
 
     cx_buffer_add_text(&text, "the backups are recent and off this host, the kit opens them, and a "
-                              "drill has restored them");
+                              "drill has restored from them");
     json_array_foreach (json_object_get(json_object_get(facts, "drill"), "not_loaded"), at, service)
         cx_buffer_addf(&text, "%s %s", at == 0 ? "; it has not loaded a dump of" : ",",
                        json_string_value(service) ?: "");
