@@ -152,6 +152,7 @@ remove_small() {
     run -64 as_user node-1 'sudo caxton restore --service blog --database blog'
     assert_output --partial --stream
     as_user node-1 'sudo caxton restore --service blog --database blog --stream db.sql'
+    wait_until 30 blog_sql node-1 comments 'DO 1' # the whole project has been restarted
     assert_equal "$(blog_sql node-1 db 'SELECT * FROM posts' -u ada) $(blog_sql node-1 comments 'SELECT * FROM newer')" "db stays"
 
     replace_host web postgresql mariadb redis
