@@ -134,6 +134,7 @@ setup_file() {
 @test "guides: databases" {
     begin_guide databases
     typed node-1 "The database of one application"
+    leave_out "Get one database back" 1 "two services have dumps here; databases.bats and compose.bats run it"
     typed node-1 "Check it"
     sql node-1 'DROP TABLE orders'
     typed node-1 Restore
