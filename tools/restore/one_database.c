@@ -80,10 +80,10 @@ static bool pick_database(const restore_job *job, const json_t *stream, const ch
     CX_AUTO(cx_json_free) json_t *picking = json_copy((json_t *)(uintptr_t)stream);
     CX_AUTO(cx_list_free) cx_list argv = {0}, env = {0};
     CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
-    CX_AUTO(cx_fd_close) int whole = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), part = -1;
+    CX_AUTO(cx_fd_close) int dump_fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), part_fd = -1;
 
-    if (whole < 0 || unlink(path) < 0 ||
-        (part = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
+    if (dump_fd < 0 || unlink(path) < 0 ||
+        (part_fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)) < 0)
         return cx_fail_errno(err, "open %s", path);
     json_object_set_new(picking, "load", json_pack("[s]", program));
     if (!cx_service_stream_command(job->service, picking, "load", job->config->node_id, &argv, &env,
@@ -94,10 +94,10 @@ static bool pick_database(const restore_job *job, const json_t *stream, const ch
     if (!cx_proc_run(&(cx_proc_spec){.argv = (const char *const *)argv.items,
                                      .env = (const char *const *)env.items,
                                      .folder = "/",
-                                     .input_fd = whole,
+                                     .input_fd = dump_fd,
                                      .output_max = ERRORS_MAX,
                                      .take = write_part,
-                                     .arg = &part},
+                                     .arg = &part_fd},
                      &result, err))
         return false;
     if (result.status == 0)
