@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 # Placeholders of values that no command lists.
-NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|TIME|TEXT|GLOB|PATTERN|URL|SHA256|DIGEST|RECIPIENT|CMD|(-- )?COMMAND|PROGRAM|ADDR|SHARE"
+NO_IDS = re.compile(r"(FILE|DIR|PATH|DEST|DUR|RATE|SIZE|TIME|TEXT|GLOB|PATTERN|URL|SHA256|DIGEST|RECIPIENT|CMD|(-- )?COMMAND|PROGRAM|ADDR|SHARE"
                     r"|WORD|JSON|SPEC|HOST:PORT|https://|DNS:|K=V|OP,|EVENT,|PACKAGE|USER|RESTORED|[a-z]+\|"
                     r"|(C|K|N|T|KEY|KIND|CODE|TYPE|RECORD|HOST)\b)")
 # They look like ids, but name something new, or a part of the settings. `*` is any command.
@@ -27,6 +27,7 @@ TYPED = {
     "cx-runs jobs", "cx-runs pause", "cx-runs resume", "cx-runs stop", "cx-runs wait --service",
     "cx-runs journal begin", "cx-runs journal find", "cx-runs journal adopt",
     "cx-runs queue run", "cx-runs queue hold", "cx-join ports --also",
+    "cx-restore run --database", "cx-restore run --as", "cx-restore run --stream",
 }
 # Of each kind: its list, its id, the object that is tried, and the options that say where that is.
 KINDS = {
@@ -55,6 +56,7 @@ NEEDS = {
     "cx-backup find @": "@ {shop}/file", "cx-backup find": "{shop}/file",
     "cx-backup copy": "--to copy", "cx-backup dump @": "@ {shop}/file", "cx-backup dump": "--latest {shop}/file",
     "cx-backup show --node-id": "1", "cx-backup diff --node-id": "1 2", "cx-backup diff @": "@ {backup}",
+    "cx-backup show --service": "1",
     "cx-backup prune": "--keep-last 9", "cx-backup survey": "--kit-dir none --output survey",
     "cx-bundle collect": "--output bundle.tar.gz", "cx-ca verify": "--cert ann/operator.crt",
     "cx-ca token create": "--url https://127.0.0.1:8443", "cx-ca token create --service": "--san shop.test --url https://127.0.0.1:8443",

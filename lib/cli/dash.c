@@ -69,6 +69,7 @@ static bool find_dash(struct dash *dash, cx_err *err)
 {
     const cx_command *command = dash->run->command;
     bool has_command = command->arguments != NULL && strstr(command->arguments, "-- ") != NULL;
+    const cx_option *last = NULL;
     size_t readers = 0;
 
     for (size_t i = 0; i < dash->run->arg_count && !(has_command && i > 0); i++)
@@ -84,7 +85,10 @@ static bool find_dash(struct dash *dash, cx_err *err)
 
         if (!has_dash(dash->options, option))
             continue;
-        readers += kind != NULL || strcmp(option->value_name, "TEXT") != 0;
+        /* Two names of one option, such as --name and --service, are one reader. */
+        if (last == NULL || last->offset != option->offset)
+            readers += kind != NULL || strcmp(option->value_name, "TEXT") != 0;
+        last = option;
         if (kind == NULL)
             continue;
         dash->option = option;
