@@ -22,10 +22,21 @@ find_container() {
     [[ -n $container ]] || fail "the service $service of the Compose project $project has no container" 69
 }
 
-# inside ACTION [ARGUMENT…]: see in-container.sh.
-inside() {
-    timeout --foreground "$limit" docker exec --interactive ${owner:+"--user=$owner"} "$container" sh -c "$(<"$parts/in-container.sh")" sh "$kind" "$@"
-}
+# inside ACTION [ARGUMENT…]: see in-container.sh. Docker can lose an end of input that comes before the command runs, which then
+# waits for ever. So the input stays open until the command has printed an empty line.
+inside() (
+    exec {gate}<> <(:)
+    {
+        cat || true # the status of the command counts
+        read -ru "$gate"
+    } | timeout --foreground "$limit" docker exec --interactive ${owner:+"--user=$owner"} "$container" \
+        sh -c "echo; $(<"$parts/in-container.sh")" sh "$kind" "$@" | {
+        IFS= read -r first || true
+        echo >&"$gate"
+        [[ -z $first ]] || printf '%s\n' "$first" # Docker says there why it can't run the command
+        cat
+    }
+)
 
 # Sets answer to the server's pid, or to why it does not answer. PostgreSQL may let only its own user in.
 reach_server() {
