@@ -51,9 +51,9 @@ teardown() {
     local-cluster down --purge >/dev/null
 }
 
-# old ARGUMENT… &
+# old ARGUMENT… &: the hosts have today's scripts, and so today's programs.
 old() {
-    CX_BUILD=$OLD/build exec "$OLD/libexec/rolling-upgrade" "$@" 3>&-
+    CX_REMOTE="env CX_BUILD=$CX_BUILD $CX_REMOTE" CX_BUILD=$OLD/build exec "$OLD/libexec/rolling-upgrade" "$@" 3>&-
 }
 
 # leave_half_done: 0.3.0 has upgraded node-1, and is killed while node-2 is out of service.
