@@ -25,13 +25,13 @@ holds() {
     holds continued 1 1
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "longer histories restore identically" {
     holds history 20 2 3 4 5 6
     holds copies 4 2 3
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "any one object that is damaged or missing costs only the files that are named, and is repaired" {
     holds damage 1 1 2 3 4
 }

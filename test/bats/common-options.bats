@@ -60,6 +60,7 @@ assert_last() {
     done
 }
 
+# bats test_tags=night
 @test "every script and runbook ends with a record that has changed" {
     local path words
     # What a script needs besides --dry-run. A new script is run without more.

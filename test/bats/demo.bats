@@ -165,6 +165,7 @@ installed_cluster_runs() {
     installed_cluster_runs
 }
 
+# bats test_tags=night
 @test "cloned, compiled and installed by a user, the demo's cluster runs without the checkout" {
     clone_sources
     installed_cluster_runs

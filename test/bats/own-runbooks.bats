@@ -85,6 +85,7 @@ copy_ends_as() {
     assert_equal "$actual" "$expected"
 }
 
+# bats test_tags=night
 @test "on a cluster, each copy ends as its original does" {
     local path words
     while read -r path words; do

@@ -51,6 +51,7 @@ revoke_eve() {
     assert_equal "$(<srv/shop-1/rows)" changed
 }
 
+# bats test_tags=long
 @test "a host does no work until a service that lacks a package is given up, whose backups then stay" {
     local id
     make_cluster 1
@@ -519,7 +520,7 @@ kill_at() {
     wait_until 20 session_is_gone "$daemon_pid"
 }
 
-# bats test_tags=long
+# bats test_tags=night
 @test "killed at each step, the recovery goes on, and leaves no key behind" {
     local step steps
     make_cluster 1

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # `make release` of what is committed, read by the apt of each Debian. Runs in the stage package, as root, and
 # needs a Debian mirror. It compiles cx four times; $DEBIANS and $ARCHITECTURES choose fewer.
+# bats file_tags=night
 
 load ../bats/common
 

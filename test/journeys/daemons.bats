@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Alerting fails loudly: three hosts with one receiver. While a part of cx fails on node-2, services fail there and elsewhere.
 # They stay broken until the last test, so every earlier all-clear about a service is false.
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 

@@ -2,7 +2,7 @@
 # doc/deploy.md, typed by the sudo user: an application on node-1 to node-3, behind HAProxy on node-4. Its repository, tarballs
 # and images are served from outside, and its migration reports to the hook.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 load balancer

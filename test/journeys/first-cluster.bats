@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # doc/first-cluster.md, typed in a terminal of 80 columns with umask 077. node-9 is a plain SFTP server. Each test has new hosts.
 # shellcheck disable=SC2016 # scripts for the machines
+# bats file_tags=long
 
 load journey
 
@@ -176,7 +177,6 @@ bring_back() {
     bring_back "really lost? [y/N]"
 }
 
-# bats test_tags=long
 @test "first cluster: three hosts are recoverable after four commands; the loss of the first pages, and it comes back" {
     make_hosts node-2 node-3
     enter node-1 "$(block "$page" "Set it up")"
@@ -204,7 +204,6 @@ bring_back() {
     wait_until 240 are_recoverable node-4 3
 }
 
-# bats test_tags=long
 @test "first cluster: a script sets up all or nothing, a second run keeps the rest, and a later host becomes recoverable by itself" {
     local line mistake
     make_hosts

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/jobs.md, typed by the sudo user on the first host. What the jobs did is read from the hosts' disks.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 

@@ -2,7 +2,7 @@
 # doc/operators.md, "Replace the CA" of doc/certificates.md, and a node made by the operators' document.
 # The hosts share 10.0.0.0/24, and each has its default route on another network, which the others don't reach.
 # shellcheck disable=SC2016 # scripts for the machines
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 export USER_UMASK=077

@@ -3,7 +3,7 @@
 # the database's client are on node-4, which has no cx. No host runs sshd.
 # $CX_SEED repeats the moments of the kills.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 

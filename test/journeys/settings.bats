@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # doc/reference/settings.md, typed by the sudo user on the first host. No host runs sshd.
 # shellcheck disable=SC2016,SC2154 # scripts for the machines; bats sets stderr
-# bats file_tags=long
+# bats file_tags=night
 
 load journey
 export USER_UMASK=077
