@@ -34,6 +34,7 @@ setup_file() {
             echo $n >$0/$n && echo "INSERT INTO uploads VALUES ($n);" && sleep 0.1
         done | docker exec -i -e "PGPASSWORD=s3 cret" shop-db-1 psql -qU shop' "$uploads"
     wait_until 30 shop_sql node-1 "SELECT 1 / count(*) FROM uploads WHERE name = '2'"
+    : >"$HOOKED/received" # the restore of the first test has stopped the project, which may page
     run_timer cx-backup cx-backup-services
     back_up shop
     on node-1 systemctl stop uploads
@@ -42,7 +43,7 @@ setup_file() {
     as_user node-1 'sudo cx-backup records' >&2 # it changes its user before it connects
     wait_until 90 recoverable_says '.status == "ok"'
     assert_equal "$(list_starts)" "$(<"$BATS_FILE_TMPDIR/starts")"
-    run ! was_paged shop
+    run ! was_paged FIRING
 
     on node-1 bash -ec 'docker volume create invoices && echo 1 >/var/lib/docker/volumes/invoices/_data/first'
     as_user node-1 'sudo cx-backup unsaved' || true # looks now, not within a minute
