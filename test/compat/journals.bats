@@ -53,7 +53,7 @@ teardown() {
 
 # old ARGUMENT… &: the hosts have today's scripts, and so today's programs.
 old() {
-    CX_REMOTE="env CX_BUILD=$CX_BUILD $CX_REMOTE" CX_BUILD=$OLD/build exec "$OLD/libexec/rolling-upgrade" "$@" 3>&-
+    exec env CX_REMOTE="env CX_BUILD=$CX_BUILD $CX_REMOTE" CX_BUILD="$OLD/build" "$OLD/libexec/rolling-upgrade" "$@" 3>&-
 }
 
 # leave_half_done: 0.3.0 has upgraded node-1, and is killed while node-2 is out of service.
