@@ -85,7 +85,7 @@ END
     shows "Saved $service as .* files, " "backup create --service $service"
     id=$(caxton backup list --name "$service" | jq -r '.backups[-1].id')
     shows "$id" "backup list --name $service"
-    shows '^No backup was due.*caxton backup create' 'backup run'
+    shows '^No backup was due\. To make one anyway: sudo caxton backup create *$' 'backup run'
     shows "up to date.* ok $service: 2 backups" 'backup status --all-names'
     shows 'recovery kit of this' 'backup kit --output kit.age --passphrase-file passphrase'
     shows 'is intact' 'backup verify'

@@ -150,7 +150,7 @@ AGENT
     # The scratch node and each `verify` work in the sandbox of the drill's unit.
     run_timer cx-backup-drill
     run on node-1 cat /var/lib/caxton/drill.json
-    assert_json '[.ok, .reason, ([.backups[].name] | sort)]' '[true,null,[null,"nginx","postgresql","redis"]]'
+    assert_json '[.ok, .reason, [.backups[].name]]' '[true,null,[null,"redis","postgresql","nginx"]]'
     assert_json '[.backups[].not_loaded[]]' '[]'
 }
 
