@@ -44,6 +44,9 @@ jq() {
     return "$status"
 }
 
+# A node that runs may hold the lock of its database at any moment, and sqlite3 would fail at once.
+sqlite3() { command sqlite3 -cmd ".timeout 30000" "$@"; }
+
 # share_programs FOLDER: for tests that act as another user. If others can't enter the checkout, the programs are copied to
 # FOLDER, once, and run from there.
 share_programs() {

@@ -106,7 +106,7 @@ check_is() {
     assert_equal "$(put node-2 '.started_at = "2099-01-01T00:00:00Z"')" "400 400 400"
     put node-2 '.id = "old" | .status = "failed"'
     for node in node-1 node-2 node-3; do
-        sqlite3 -cmd '.timeout 5000' "$CX_CLUSTER_DIR/$node/data/runs.db" "UPDATE run SET id = '$id', order_ms = 4070908800000,
+        sqlite3 "$CX_CLUSTER_DIR/$node/data/runs.db" "UPDATE run SET id = '$id', order_ms = 4070908800000,
             fields = json_set(fields, '$.id', '$id', '$.started_at', '2099-01-01T00:00:00Z') WHERE id = 'old'"
     done
 
@@ -191,7 +191,7 @@ check_is() {
     run -0 --separate-stderr cx-runs list --kind patch
     assert_json '.runs[0] | [.id, .status, .ignored]' '["unbootable","lost",null]'
     # A host that is new has it only from the others.
-    sqlite3 -cmd '.timeout 5000' "$CX_CLUSTER_DIR/node-1/data/runs.db" "DELETE FROM run WHERE id = 'unbootable'"
+    sqlite3 "$CX_CLUSTER_DIR/node-1/data/runs.db" "DELETE FROM run WHERE id = 'unbootable'"
     run -0 --separate-stderr cx-runs list --kind patch
     assert_json '.runs[0] | [.id, .proof, .ignored]' '["unbootable","hearsay",null]'
 

@@ -118,7 +118,7 @@ write_journal() {
     [[ $status == 1 && ! -e second ]]
     as otto cx-runs fetch "$id" second --allow-untrusted | jq -e '.changed and (.trusted | not)'
     for node in node-1 node-2 node-3; do
-        sqlite3 -cmd '.timeout 5000' "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'reboot', 'halt') WHERE id = '$id'"
+        sqlite3 "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'reboot', 'halt') WHERE id = '$id'"
     done
     run as olga cx-runs fetch "$id" third
     [[ $status == 65 && $output == *"not the one that was signed"* && ! -e third ]]
@@ -141,7 +141,7 @@ save_failed_run() {
     save_failed_run otto 0001
     save_failed_run otto 0002
     for node in node-1 node-2 node-3; do
-        sqlite3 -cmd '.timeout 5000' "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'touch', 'mkdir') WHERE id = '$id'"
+        sqlite3 "$dir/$node/data/runs.db" "UPDATE run SET details = replace(details, 'touch', 'mkdir') WHERE id = '$id'"
     done
 
     run -77 rolling-run --resume </dev/null

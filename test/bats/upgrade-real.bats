@@ -257,7 +257,7 @@ everything() {
     releases new
     rolling-upgrade --to "$NEW" "${quick[@]}" >/dev/null
     for path in "$dir"/node-*/data/queues.db; do
-        sqlite3 -cmd '.timeout 5000' "$path" 'PRAGMA user_version = 99'
+        sqlite3 "$path" 'PRAGMA user_version = 99'
     done
     run --separate-stderr rolling-upgrade --rollback --yes
     assert_failure 1

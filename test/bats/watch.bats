@@ -235,10 +235,10 @@ has_beats() {
     start_watch
     wait_until 10 grep -q not_sent "$BATS_TEST_TMPDIR/watch.log"
     # Only the query that drops old alerts before a retry reads this column.
-    sqlite3 -cmd '.timeout 5000' "$db" 'ALTER TABLE outbox RENAME created_ms TO hidden'
+    sqlite3 "$db" 'ALTER TABLE outbox RENAME created_ms TO hidden'
     wait_until 15 grep -q 'outbox_failed.*began.created_ms' "$BATS_TEST_TMPDIR/watch.log"
 
-    sqlite3 -cmd '.timeout 5000' "$db" 'ALTER TABLE outbox RENAME hidden TO created_ms'
+    sqlite3 "$db" 'ALTER TABLE outbox RENAME hidden TO created_ms'
     start_receiver
     wait_until 30 paged 'firing disk node-1'
 }
@@ -251,7 +251,7 @@ has_beats() {
     waits() { [[ $(cx-health alerts | jq .outbox.page) == 2 ]]; }
     wait_until 10 waits
     fresh=$(sqlite3 "$db" "SELECT json_extract(document, '$.name') FROM outbox ORDER BY id DESC LIMIT 1")
-    sqlite3 -cmd '.timeout 5000' "$db" "UPDATE outbox SET document = json_set(document, '$.at', '2020-01-01T00:00:00Z') WHERE id = (SELECT min(id) FROM outbox)"
+    sqlite3 "$db" "UPDATE outbox SET document = json_set(document, '$.at', '2020-01-01T00:00:00Z') WHERE id = (SELECT min(id) FROM outbox)"
     wait_until 20 grep -q '"event":"gave_up"' "$BATS_TEST_TMPDIR/watch.log"
     assert_equal "$(jq -c 'select(.event == "gave_up") | .notices | length' "$BATS_TEST_TMPDIR/watch.log")" 1
 
