@@ -309,6 +309,11 @@ void cx_service_check_conf(const cx_conf *conf, cx_conf_errors *errors)
     json_t *ignored = cx_service_read(&(cx_rules){.conf = conf, .errors = errors});
 }
 
+bool cx_service_is_rest(const json_t *service)
+{
+    return json_is_true(json_object_get(json_object_get(service, "backup"), "rest_of_host"));
+}
+
 bool cx_service_is_path(const char *path)
 {
     const char *slash = strrchr(path, '/');

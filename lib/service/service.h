@@ -10,6 +10,9 @@ enum {
     CX_SERVICE_JOBS_MAX = 50,   /* of a service */
 };
 
+/* The name of the description that has `backup.rest_of_host`. Its `paths` are ["/"]. */
+#define CX_SERVICE_REST "rest-of-host"
+
 /* Reads one description. It is complete, with defaults and with durations also as `_seconds`:
  * {"service","source","unit":[…],"user","ready_within","checks":{NAME:{"kind","interval","timeout",…}},
  *  "jobs":{NAME:{"schedule","run","timeout","retries","overlap","enabled", maybe "timezone","user","directory","env"}} (cron.h),
@@ -53,5 +56,7 @@ CX_MUST_CHECK bool cx_service_program(const char *word, char **path, cx_err *err
 CX_MUST_CHECK bool cx_service_check_safe(const char *path, cx_err *err);
 /* Every finding of a document that was read, for `cx-config check`. */
 void cx_service_check_conf(const cx_conf *conf, cx_conf_errors *errors);
+/* Whether it is the description of the rest of the host; NULL is not. */
+bool cx_service_is_rest(const json_t *service);
 /* Whether the file stands in a folder `services`: then it describes one. */
 bool cx_service_is_path(const char *path);

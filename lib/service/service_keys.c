@@ -296,6 +296,23 @@ static void read_drill(cx_field *drill)
         cx_field_read(drill);
 }
 
+/* With the root directory among its paths, whatever asks for a service's files needs to know no more. */
+static void read_rest(cx_field *rest)
+{
+    static const char *const others[] = {"paths", "streams", "stop", "one_file_system", "verify"};
+
+    read_if_given(rest);
+    if (!json_is_true(rest->value))
+        return;
+    if (strcmp(rest->state, CX_SERVICE_REST) != 0)
+        cx_field_blame(rest, "rename the file", "only " CX_SERVICE_REST ".yaml may have this key");
+    for (size_t i = 0; i < CX_COUNT(others); i++)
+        if (cx_field_has(rest->parent, others[i]))
+            cx_field_blame(rest, "give that its own description", "does not go with `%s`",
+                           others[i]);
+    json_object_set_new(rest->parent->value, "paths", json_pack("[s]", "/"));
+}
+
 static const cx_rule stream_keys[] = {
     {"save", CX_TYPE_COMMAND, CX_REQUIRED, .doc = "Prints the data."},
     {"load", CX_TYPE_COMMAND, .doc = "Reads the data from stdin at a restore."},
@@ -318,6 +335,10 @@ static const cx_rule stream_keys[] = {
 static const cx_rule backup_keys[] = {
     {"paths", CX_TYPE_TEXTS, .is_valid = is_absolute, .noun = "absolute path",
      .kind = "absolute path or list", .doc = "The directories and files that are saved."},
+    {"rest_of_host", CX_TYPE_FLAG, .read = read_rest, .derived = "`false`",
+     .doc =
+         "Only in `rest-of-host.yaml`: saves every file of the host that no package and no other "
+         "backup brings back. See [whole-host.md](whole-host.md)."},
     {"exclude", CX_TYPE_TEXTS, .doc = "Patterns of files that are left out."},
     {"exclude_file", CX_TYPE_PATH, .kind = "absolute path or files/NAME",
      .doc = "A file with such patterns, one a line."},

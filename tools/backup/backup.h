@@ -215,7 +215,7 @@ typedef struct backup_content {
     cx_err *command_failure;  /* of the service's last failed command, without its output */
 } backup_content;
 
-/* As cx_services_load, in the order for their backups: those with dumps first, and then who has waited longest. So one whose
+/* As cx_services_load, in the order for their backups: those with dumps first, the rest of the host last, and else who has waited longest. So one whose
  * backup was cut off comes last the next time. */
 CX_MUST_CHECK bool backup_load_services(const cx_config *config, json_t **services, cx_err *err);
 /* Whether the description names anything to save, or can't be read. */

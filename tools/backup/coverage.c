@@ -6,6 +6,8 @@
 
 #include "config/settings.h"
 #include "repo/files/exclude.h"
+#include "rest.h"
+#include "service/service.h"
 
 struct saved {
     cx_list paths; /* as written, and where they lead */
@@ -16,6 +18,8 @@ struct backup_coverage {
     struct saved *items; /* the node's, then those of the services */
     size_t count;
     cx_exclude of_host;
+    const struct saved *rest; /* the item of the rest of the host; NULL: none */
+    cx_list foreign;          /* the mounts that it does not have */
 };
 
 static bool is_at_or_below(const char *path, const char *directory)
@@ -102,8 +106,13 @@ backup_coverage *backup_coverage_open(const cx_config *config, const json_t *ser
     coverage->count = 1;
     for (size_t i = 0; i < CX_COUNT(of_node); i++)
         add_path(&coverage->items[0], of_node[i]);
-    for (size_t i = 0; i < json_array_size(services); i++)
+    for (size_t i = 0; i < json_array_size(services); i++) {
+        if (cx_service_is_rest(json_array_get(services, i))) {
+            coverage->rest = &coverage->items[coverage->count];
+            backup_rest_list_foreign(config, &coverage->foreign);
+        }
         add_service(coverage, json_object_get(json_array_get(services, i), "backup"));
+    }
     return coverage;
 }
 
@@ -116,6 +125,7 @@ void backup_coverage_close(backup_coverage **owner)
         cx_exclude_free(&(*owner)->items[i].exclude);
     }
     cx_exclude_free(&(*owner)->of_host);
+    cx_list_free(&(*owner)->foreign);
     cx_free(&(*owner)->items);
     cx_free(owner);
 }
@@ -131,7 +141,7 @@ bool backup_is_excluded(const backup_coverage *coverage, const char *path)
     return is_left_out(&coverage->of_host, path, 1);
 }
 
-char *backup_find_uncovered(const backup_coverage *coverage, const char *path)
+char *backup_find_uncovered(const backup_coverage *coverage, const char *path, bool needs_own)
 {
     CX_AUTO(cx_free) char *real = realpath(path, NULL);
     struct stat info;
@@ -140,8 +150,11 @@ char *backup_find_uncovered(const backup_coverage *coverage, const char *path)
         !(S_ISDIR(info.st_mode) || S_ISREG(info.st_mode)) ||
         is_of_system(real, S_ISDIR(info.st_mode)))
         return NULL;
+    for (size_t i = 0; i < coverage->foreign.count; i++)
+        needs_own |= is_at_or_below(real, coverage->foreign.items[i]);
     for (size_t i = 0; i < coverage->count; i++)
-        if (is_saved(&coverage->items[i], real, info.st_dev))
+        if (!(needs_own && &coverage->items[i] == coverage->rest) &&
+            is_saved(&coverage->items[i], real, info.st_dev))
             return NULL;
     return backup_is_excluded(coverage, path) || backup_is_excluded(coverage, real) ? NULL
                                                                                     : CX_TAKE(real);

@@ -11,5 +11,6 @@ void backup_coverage_close(backup_coverage **owner);
 /* Whether a description leaves this absolute path out. A pattern that begins with a slash counts for the whole host, any
  * other one below the paths of its description. */
 bool backup_is_excluded(const backup_coverage *coverage, const char *path);
-/* Where path leads, if that is a directory or file which is not dealt with; else NULL. Caller owns. */
-char *backup_find_uncovered(const backup_coverage *coverage, const char *path);
+/* Where path leads, if that is a directory or file which is not dealt with; else NULL. Caller owns.
+ * needs_own: it does not count that the rest of the host has the files. */
+char *backup_find_uncovered(const backup_coverage *coverage, const char *path, bool needs_own);

@@ -10,6 +10,7 @@
 #include "look.h"
 #include "pause.h"
 #include "repo/files/snapshot.h"
+#include "rest.h"
 #include "unsaved.h"
 
 enum { KEPT_MEMORY_BYTES = 16 * 1024 * 1024 };
@@ -17,29 +18,12 @@ enum { KEPT_MEMORY_BYTES = 16 * 1024 * 1024 };
 int main(int argc, char **argv)
 {
     static const cx_command *const commands[] = {
-        &backup_keygen,
-        &backup_kit,
-        &backup_kit_check,
-        &backup_kit_open,
-        &backup_create,
-        &backup_list,
-        &backup_show,
-        &backup_ls,
-        &backup_diff,
-        &backup_dump,
-        &backup_find,
-        &backup_verify,
-        &backup_copy,
-        &backup_prune,
-        &backup_run,
-        &backup_upkeep,
-        &backup_records,
-        &backup_survey,
-        &backup_status,
-        &backup_confirm,
-        &backup_resume,
-        &backup_unsaved,
-        NULL,
+        &backup_keygen,  &backup_kit,     &backup_kit_check, &backup_kit_open,
+        &backup_create,  &backup_list,    &backup_show,      &backup_ls,
+        &backup_diff,    &backup_dump,    &backup_find,      &backup_verify,
+        &backup_copy,    &backup_prune,   &backup_run,       &backup_upkeep,
+        &backup_records, &backup_survey,  &backup_status,    &backup_confirm,
+        &backup_resume,  &backup_unsaved, &backup_size,      NULL,
     };
     cx_err err;
 

@@ -16,7 +16,9 @@
 #include "pause.h"
 #include "repo/home.h"
 #include "repo/read/content.h"
+#include "rest.h"
 #include "service/notes.h"
+#include "service/service.h"
 #include "unsaved.h"
 
 enum { AUTO_FULL_MS = 24 * 60 * 60 * 1000, ROOTS_MAX = 6, REMARKS_MAX = 10, REMARK_PATH_MAX = 200 };
@@ -44,6 +46,7 @@ struct layout { /* components of a node and where they are */
     bool lacks_ca; /* it is root's, and we are not */
     cx_list paths; /* of what is not the node's, */
     cx_walk_root *files;
+    backup_rest rest; /* if the service is the rest of the host */
     cx_named_files named;
     cx_walk_root *named_roots;
     cx_user data_user, certs_user; /* whose rights root uses for these directories */
@@ -61,6 +64,7 @@ static void free_layout(struct layout *layout)
     }
     cx_list_free(&layout->paths);
     cx_free(&layout->files);
+    backup_rest_close(&layout->rest);
     cx_named_files_free(&layout->named);
     cx_free(&layout->named_roots);
     cx_user_free(&layout->data_user);
@@ -206,6 +210,10 @@ static void lay_out_files(const backup_content *content, struct layout *layout)
                                                                 .roots = layout->files,
                                                                 .root_count = layout->paths.count,
                                                                 .is_foreign = true};
+    if (layout->rest.note != NULL) {
+        layout->files[0] = layout->rest.root;
+        layout->components[layout->count - 1].lacks = &layout->rest.lacks;
+    }
 }
 
 /* The same folders, or the same --stdin-filename, have the same name, which tells nobody what they are. */
@@ -521,8 +529,10 @@ static void add_description(const cx_config *config, const json_t *service, stru
     cx_create_component *component = &layout->components[layout->count++];
     cx_walk_root *needs = layout->roots[layout->count - 1];
 
-    *needs =
-        (cx_walk_root){.path = layout->needs, .name = "cx-service/needs.json", .optional = true};
+    *needs = layout->rest.note != NULL
+                 ? (cx_walk_root){.path = layout->needs, .name = "cx-service/host.json"}
+                 : (cx_walk_root){
+                       .path = layout->needs, .name = "cx-service/needs.json", .optional = true};
     *component = (cx_create_component){.name = cx_manifest_description,
                                        .roots = needs,
                                        .root_count = layout->needs != NULL,
@@ -540,6 +550,22 @@ static json_t *left_out_to_json(const cx_config *config, const struct layout *la
     if (layout->lacks_ca)
         cx_named_files_leave_out(&all, config->ca_dir, false, "the CA is root's");
     return all.left_out;
+}
+
+/* Notes what a recovery must know beside the service's files. */
+static bool note_needs(const cx_run *run, const cx_config *config, const backup_job *job,
+                       struct layout *layout, cx_err *err)
+{
+    const json_t *service = job->content->service;
+    const backup_rest_spec spec = {config, json_object_get(service, "backup"), run->dry_run,
+                                   job->allow_missing && !run->dry_run};
+
+    if (!cx_service_is_rest(service)) {
+        layout->needs = run->dry_run ? NULL : backup_write_needs(run, config, service);
+        return true;
+    }
+    return backup_rest_open(&spec, &layout->rest, err) &&
+           (run->dry_run || backup_rest_write_note(config, &layout->rest, &layout->needs, err));
 }
 
 /* The node's components, or the job's content. */
@@ -589,7 +615,10 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
         .recipients = &keys->recipients,
         .sign_key = keys->sign_key,
         .naming = &keys->naming,
-        .see_link = job->content != NULL && job->content->service != NULL ? backup_see_link : NULL,
+        .see_link = job->content != NULL && job->content->service != NULL &&
+                            !cx_service_is_rest(job->content->service)
+                        ? backup_see_link
+                        : NULL,
         .see_link_arg = &links,
         .version = cx_version,
         .reason = job->reason,
@@ -602,9 +631,9 @@ bool backup_make(const cx_run *run, const cx_config *config, const backup_repos 
 
     if (!backup_pause_open(&pause, job, &spec, err))
         return false;
-    if (pause.service != NULL)
-        layout.needs = backup_write_needs(run, config, pause.service);
-    if (!choose_content(config, repos, keys, job, &layout, err))
+    if ((job->content != NULL && job->content->service != NULL &&
+         !note_needs(run, config, job, &layout, err)) ||
+        !choose_content(config, repos, keys, job, &layout, err))
         return false;
     name = repos->items[0]->name;
     if (layout.paths.count > 0)

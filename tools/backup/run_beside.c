@@ -50,7 +50,7 @@ bool backup_lock_name(const struct session *session, int64_t wait_ms, int *fd, c
 
 struct turn {
     json_t *service;
-    bool has_no_dump;
+    int rank;              /* dumps, files, the rest of the host */
     struct timespec tried; /* taking a lock writes to its file */
     size_t number;
 };
@@ -59,8 +59,8 @@ static int compare_turns(const void *a, const void *b)
 {
     const struct turn *left = a, *right = b;
 
-    if (left->has_no_dump != right->has_no_dump)
-        return left->has_no_dump - right->has_no_dump;
+    if (left->rank != right->rank)
+        return left->rank - right->rank;
     if (left->tried.tv_sec != right->tried.tv_sec)
         return left->tried.tv_sec < right->tried.tv_sec ? -1 : 1;
     if (left->tried.tv_nsec != right->tried.tv_nsec)
@@ -85,7 +85,9 @@ bool backup_load_services(const cx_config *config, json_t **services, cx_err *er
         struct stat lock = {0};
 
         (void)stat(path, &lock);
-        turns[at] = (struct turn){service, json_object_size(streams) == 0, lock.st_mtim, at};
+        turns[at] =
+            (struct turn){service, (json_object_size(streams) == 0) + cx_service_is_rest(service),
+                          lock.st_mtim, at};
     }
     qsort(turns, json_array_size(all), sizeof *turns, compare_turns);
     *services = json_array();

@@ -174,15 +174,21 @@ static json_t *list_uncovered(const cx_config *config, const json_t *services, c
         json_t *item = json_array_get(data, i);
         const char *path = cx_json_text_or_empty(item, "path");
         /* The files of a database that runs are no backup of it. */
+        const bool needs_dump = cx_json_has_text(item, "kind", "database");
+        const bool needs_own = json_is_true(json_object_get(item, "needs_own"));
         CX_AUTO(cx_free)
-        char *place = !cx_json_has_text(item, "kind", "database")
-                          ? backup_find_uncovered(coverage, path)
+        char *lacking = backup_find_uncovered(coverage, path, needs_own && !needs_dump);
+        CX_AUTO(cx_free)
+        char *place = !needs_dump                          ? cx_strdup(lacking)
                       : backup_is_excluded(coverage, path) ? NULL
                                                            : cx_strdup(path);
 
         if (place == NULL || cx_json_find(list, "path", place) != NULL)
             continue;
         json_object_set_new(item, "path", cx_json_text(place));
+        json_object_del(item, "needs_own");
+        if (needs_dump && lacking == NULL && cx_exists(path))
+            json_object_set_new(item, "has_live_files", json_true());
         json_array_append(list, item);
     }
     return list;
@@ -268,7 +274,7 @@ void backup_see_link(void *arg, const char *path)
         links->found = json_object();
     }
     if (json_object_size(links->found) == ITEMS_MAX ||
-        (target = backup_find_uncovered(links->coverage, path)) == NULL)
+        (target = backup_find_uncovered(links->coverage, path, false)) == NULL)
         return;
     key = cx_json_text(target);
     json_object_set_new(links->found, json_string_value(key), cx_json_text(path));
@@ -306,6 +312,14 @@ void backup_links_free(backup_links *links)
 {
     backup_coverage_close(&links->coverage);
     cx_json_free(&links->found);
+}
+
+json_t *backup_list_dumped(const cx_config *config, const json_t *services)
+{
+    CX_AUTO(cx_json_free)
+    json_t *report = owns_host(config) ? get_report(config, services, true, true) : NULL;
+
+    return copy_list(report, "dumped");
 }
 
 void backup_note_unsaved(const cx_run *run, const cx_config *config)

@@ -20,6 +20,9 @@ void backup_note_saved(const cx_run *run, const backup_links *links, const json_
                        json_t *left_out);
 void backup_links_free(backup_links *links);
 
+/* [{"path","service"}]: the directories of the databases that a description dumps. New reference. */
+json_t *backup_list_dumped(const cx_config *config, const json_t *services);
+
 /* Brings the note up to date. A failure leaves the old note, whose age the check judges. */
 void backup_note_unsaved(const cx_run *run, const cx_config *config);
 

@@ -363,6 +363,18 @@ static bool walk_entry(cx_walk *walk, struct place place, int folder, const cx_l
     return walk_folder(walk, place, fd, path, err);
 }
 
+static void sift_names(const cx_walk_root *root, int fd, const char *above, cx_list *names)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < names->count; i++)
+        if (root->leaves_out(root->leaves_out_arg, above, fd, names->items[i]))
+            cx_free(&names->items[i]);
+        else
+            names->items[kept++] = names->items[i];
+    names->count = kept;
+}
+
 static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *name, cx_err *err)
 {
     CX_AUTO(cx_list_free) cx_list names = {0};
@@ -380,6 +392,8 @@ static bool walk_folder(cx_walk *walk, struct place place, int fd, const char *n
     else if (!read_names(fd, name[0] == '\0' ? "." : name, except, &names, err) &&
              !leave_out(walk, place, name, err))
         return false;
+    if (place.root->leaves_out != NULL)
+        sift_names(place.root, fd, name, &names);
     cx_buffer_addf(&path, "%s%s", name, name[0] == '\0' ? "" : "/");
     folder_size = path.size;
     for (size_t i = 0; i < names.count; i++) {

@@ -56,9 +56,12 @@ typedef struct cx_walk_root {
     const char *const *except; /* names directly below it that are left out, NULL-terminated; a
                                   trailing * stands for anything; NULL: none */
     const cx_exclude *exclude; /* NULL: nothing */
-    bool optional;             /* it need not be there */
-    bool may_be_closed;        /* when it can't be read, a backup names it as missing and goes on */
-    bool raw; /* a database's -wal, -shm and -journal are files like any other: for a
+    /* Whether this name in the directory `above`, which is open as `folder`, is left out. It is asked before the name is looked at. NULL: none is. */
+    bool (*leaves_out)(void *arg, const char *above, int folder, const char *name);
+    void *leaves_out_arg;
+    bool optional;      /* it need not be there */
+    bool may_be_closed; /* when it can't be read, a backup names it as missing and goes on */
+    bool raw;           /* a database's -wal, -shm and -journal are files like any other: for a
                                   folder that nobody uses */
     /* Pipes and devices too, and hard links as what they are, not as copies of the file. */
     bool every_kind;

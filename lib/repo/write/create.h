@@ -33,6 +33,8 @@ typedef struct cx_create_component {
     /* The files belong to another program, not to the node. They must be restored byte for byte, so a
      * database is captured as a snapshot only while it is in use. Destinations among them are left out. */
     bool is_foreign;
+    /* What the caller knows to be missing; no emptied directories are looked for then. NULL: the caller does not know. */
+    const cx_faults *lacks;
     const cx_create_stream *streams; /* there is no backup when one of their commands fails */
     size_t stream_count;
 } cx_create_component;

@@ -300,5 +300,8 @@ bool cx_create_walk_part(struct create *create, struct part *part, cx_err *err)
     }
     create->created->skipped += part->walk.skipped;
     cx_faults_add_all(&create->created->missing, component->name, &part->walk.faults);
-    return check_lost_files(&walking, err);
+    if (component->lacks == NULL)
+        return check_lost_files(&walking, err);
+    cx_faults_add_all(&create->created->missing, component->name, component->lacks);
+    return true;
 }

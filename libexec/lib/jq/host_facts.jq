@@ -1,0 +1,94 @@
+# Makes host.json, version 1, of the records of host-facts. cx-backup adds to it. Nothing in it changes by itself from hour to hour.
+#
+#   release, hostname, architecture, accounts
+#   mounts       {path, source, uuid, type, kind, in_fstab}. kind: disk (it is saved), network, or other: memory, an image, a second view
+#   addresses    {address, interface, is_own}. is_own: of the machine, not of a VPN or of containers
+#   packages     {name, version, bytes}, with is_auto and is_held where they hold. sourceless: the names whose files are saved
+#   own_sources  {uri, suite, component}: Debian's. keys: {PATH: BASE64}, of the other sources
+#   enabled      units; running: those that are meant to last, a user's own as USER/UNIT; ports: theirs, as PORT/PROTOCOL
+#   firewall     whether it drops what no rule accepts
+#   logs         {path, user, group, mode} of the logs that a recovery makes anew, empty
+#   containers, networks, images: Docker's. by_number: where containers write
+#   left_out     swap, and Docker's own state
+#   problems     {name, reason}: what the backup will lack
+
+def is_below($top): . == $top or startswith($top | rtrimstr("/") + "/");
+
+def shows($other): .["maj:min"] == $other["maj:min"] and (.fsroot as $top | $other.fsroot | is_below($top));
+def place_of($other): (.target | rtrimstr("/")) + ($other.fsroot | rtrimstr("/"))[(.fsroot | rtrimstr("/") | length):];
+
+# Leaves out the parts of the root disk, and what is mounted onto itself: a walk meets those as plain directories.
+def mounts($disk_types; $fstab):
+    [to_entries[] | .value + {number: .key}] | first(reverse[] | select(.target == "/")) as $root
+    | map(select(.target | test("^/(proc|sys|dev|run|tmp|var/lib/(containerd/.*|docker/(?!volumes(/|$)).*))(/|$)") | not)) as $all
+    | ($all | map(select(.target == "/" or (shows($root) | not)))) as $views
+    | [$all[] | . as $mount | [$views[] | select(shows($mount) and (.fsroot != $mount.fsroot or .number < $mount.number))] as $others
+        | select(.target != "/" and all($others[]; place_of($mount) != $mount.target))
+        | {path: .target, source, uuid, type: .fstype, in_fstab: (.target | IN($fstab[])),
+           kind: (if .fstype | test("^(nfs|cifs|smb|ceph|9p|virtiofs|autofs|glusterfs|lustre|fuse(\\.|$))") then "network"
+                  elif .fstype | IN("squashfs", "iso9660", "udf", "erofs") or (IN($disk_types[], "zfs") | not) then "other"
+                  elif $others != [] or shows($root) then "other"
+                  elif .source == $root.source then "root"
+                  else "disk" end)}]
+    | reverse | unique_by(.path) | map(select(.kind != "root" and (.type != "overlay" or (.path | test("/(overlay2?|containers)/") | not))));
+
+# A service that a timer, a socket or a call has started will end again.
+def lasting_units($enabled; $active; $details):
+    [$active[] | select(IN($enabled[]))]
+    + [$details[] | select(.[2] == "running" and .[3] != "yes" and .[4] == "" and .[1] != "dbus")[0]] | unique;
+
+# So will a login's program, a job of cron, and a port that the kernel has chosen. WireGuard's usual one is among those.
+def lasting_ports($running; $passing):
+    map(select((.[1] | tonumber) as $port | $port < $passing[0] or $port > $passing[1] or ($port == 51820 and .[2] == ""))
+        | (.[2] / "/") as $groups
+        | select(.[2] == "" or $groups[-1] == "init.scope" or ($groups[-1] // "" | startswith("docker-"))
+            or any($groups[] | select(test("^(cron|cx-.*|caxton.*|networking|ifup@.*|dhcpcd|NetworkManager|systemd-.*)\\.service$") | not);
+                   IN($running[] | sub("^.*/"; "")) or IN("docker.service", "ssh.service")))
+        | "\(.[1])/\(.[0])") | unique;
+
+def container:
+    {name: .Name[1:], image: .Image, created: .Created, is_running: .State.Running, config: .Config, host_config: .HostConfig,
+     mounts: (.Mounts | sort_by(.Destination)), networks: (.NetworkSettings.Networks // {} | map_values({Aliases, IPAMConfig, Links}))};
+
+[inputs | if startswith("{") then fromjson else split("\u001f") end] as $lines
+| ([$lines[] | objects] | add) as $objects
+| ([$lines[] | arrays] | group_by(.[0]) | map({key: .[0][0], value: map(.[1:])}) | from_entries) as $records
+| def all_of($kind): $records[$kind] // [];
+  def words($kind): all_of($kind) | map(.[0]);
+
+(words("enabled") | unique) as $enabled
+| (lasting_units($enabled; words("active"); all_of("detail")) + (all_of("user_unit") | map(join("/")))) as $running
+| (words("auto") | map({key: ., value: true}) | from_entries) as $auto
+| words("architecture")[0] as $architecture
+| words("docker")[0] as $docker
+| [$objects.containers[]? | select((.HostConfig.AutoRemove | not) and .Config.Labels["com.docker.compose.oneoff"] != "True"
+    and .Config.Labels["com.docker.compose.project"] != "cx-drill") | container] as $containers
+| {
+    version: 1,
+    release: (all_of("release")[0] | {id: .[0], version: .[1], codename: .[2]}),
+    hostname: all_of("release")[0][3],
+    $architecture,
+    accounts: (all_of("account") | map({name: .[0], uid: (.[1] | tonumber? // null)})),
+    mounts: ([$objects.filesystems // [] | mounts(words("disk_type"); words("fstab"))] | add // []),
+    addresses: (all_of("address") | map({address: .[0], interface: .[1], is_own: (.[2] == "own")})),
+    packages: (all_of("package") | map((.[0] + if IN(.[1]; $architecture, "all") then "" else ":\(.[1])" end) as $name
+        | {$name, version: .[2], bytes: ((.[4] // "0" | tonumber) * 1024)}
+          + (if $auto[$name] then {is_auto: true} else {} end) + (if .[3] == "hold" then {is_held: true} else {} end))),
+    sourceless: words("sourceless"),
+    own_sources: (all_of("own_source") | map({uri: .[0], suite: .[1], component: .[2]})),
+    keys: (all_of("key") | map({key: .[0], value: .[1]}) | from_entries),
+    $enabled,
+    $running,
+    ports: (all_of("port") | lasting_ports($running; all_of("passing_ports")[0] | map(tonumber))),
+    firewall: ($records | has("firewall")),
+    logs: (all_of("log")[:1000] | map({path: .[4], user: .[1], group: .[2], mode: .[3]})),
+    containers: ($containers | sort_by(.created)),
+    networks: ([$objects.networks[]? | {Name, Driver, IPAM, Internal, Attachable, EnableIPv6, Options, Labels}] | sort_by(.Name)),
+    images: (all_of("image") | map({id: .[0], digest: .[1], file: .[2]})),
+    by_number: ([($docker | values + "/volumes"), ($containers[].mounts[] | select(.Type == "bind" and .RW).Source
+        | select(test("^/[^/]+/[^/]") and (test("^/(etc|usr|run|var/run|var/log|dev|proc|sys)/|^/(home/[^/]+|var/lib)$") | not)))] | unique),
+    left_out: (words("left_out") + [$docker | values | "/var/lib/containerd", . + "/" + ("buildkit", "btrfs", "containerd", "containers", "engine-id",
+        "fuse-overlayfs", "image", "network", "overlay2", "plugins", "rootfs", "runtimes", "tmp", "trust", "vfs", "zfs",
+        "volumes/metadata.db", "volumes/backingFsBlockDev")]),
+    problems: (all_of("problem") | map({name: .[0], reason: .[1]}))
+}

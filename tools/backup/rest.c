@@ -1,0 +1,323 @@
+#include "rest.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/io.h"
+#include "base/proc.h"
+#include "config/share.h"
+#include "policy/policy.h"
+#include "rest_packages.h"
+#include "service/notes.h"
+#include "service/service.h"
+#include "unsaved.h"
+
+enum {
+    FACTS_MS = 3 * 60 * 60 * 1000, /* it may save images */
+    FACTS_MAX = 32 * 1024 * 1024,
+    CACHE_DEPTH = 4, /* var/cache/PROGRAM/PART; the directories below come and go */
+};
+
+/* How much of a path is left out. */
+enum part { ALL = 1, CONTENT };
+
+static const char note_suffix[] = ".host.json";
+
+/* ---- what is left out */
+
+static enum part left_part(const backup_rest *rest, const char *path)
+{
+    return (enum part)(uintptr_t)cx_map_get(rest->left_out, path);
+}
+
+/* The path must be as a walk meets it. */
+static void leave_out_exactly(backup_rest *rest, const char *path, enum part part)
+{
+    if (path[0] == '/' && path[1] != '\0' && left_part(rest, path + 1) != ALL)
+        cx_map_put(rest->left_out, path + 1, (void *)(uintptr_t)part);
+}
+
+/* A link that leads there is saved. */
+static void leave_out(backup_rest *rest, const char *path, enum part part)
+{
+    CX_AUTO(cx_free) char *real = path != NULL ? realpath(path, NULL) : NULL;
+    struct stat info;
+
+    if (real == NULL || stat(real, &info) < 0)
+        return;
+    /* Docker can't use a volume without this directory, and makes a missing volume anew. */
+    if (part == ALL && cx_ends_with(real, "/_data"))
+        *strrchr(real, '/') = '\0';
+    leave_out_exactly(rest, real, S_ISDIR(info.st_mode) ? part : ALL);
+}
+
+static void leave_out_all(backup_rest *rest, const json_t *paths)
+{
+    for (size_t i = 0; i < json_array_size(paths); i++)
+        leave_out(rest, json_string_value(json_array_get(paths, i)), ALL);
+}
+
+static void leave_out_system(backup_rest *rest)
+{
+    static const char *const gone[] = {"/proc", "/sys", "/dev", "/run", "/lost+found"};
+    static const char *const emptied[] = {"/tmp",
+                                          "/var/tmp",
+                                          "/var/log/journal",
+                                          "/var/lib/apt/lists",
+                                          "/var/lib/systemd/coredump",
+                                          "/.snapshots"};
+    const json_t *mount;
+    size_t at;
+
+    for (size_t i = 0; i < CX_COUNT(gone); i++)
+        leave_out_exactly(rest, gone[i], ALL);
+    for (size_t i = 0; i < CX_COUNT(emptied); i++)
+        leave_out(rest, emptied[i], CONTENT);
+    leave_out_all(rest, json_object_get(rest->note, "left_out"));
+    /* Even a look at a mount of the network may hang. */
+    json_array_foreach (json_object_get(rest->note, "mounts"), at, mount)
+        if (!cx_json_has_text(mount, "kind", "disk"))
+            leave_out_exactly(rest, cx_json_text_or_empty(mount, "path"),
+                              cx_json_has_text(mount, "kind", "network") ? ALL : CONTENT);
+}
+
+/* The node's backup has what of this may be saved. No backup has the keys that open it. */
+static void leave_out_own(const cx_config *config, backup_rest *rest)
+{
+    static const char *const beside_data[] = {"-services", "-settings", "-reset-*", ".old-*"};
+    const char *const paths[] = {"/etc/caxton",    "/etc/caxton-senders",
+                                 config->data_dir, config->cert_dir,
+                                 config->ca_dir,   "/var/lib/caxton-rehearsal"};
+    CX_AUTO(cx_json_free) json_t *kit = cx_note_read(config, "kit", ".json"), *policy = NULL;
+    CX_AUTO(cx_list_free) cx_list dests = {0};
+    cx_err ignored; /* the backup itself leaves out the directories that it writes to */
+
+    for (size_t i = 0; i < CX_COUNT(paths); i++)
+        leave_out(rest, paths[i], ALL);
+    for (size_t i = 0; i < CX_COUNT(beside_data); i++)
+        cx_list_take(&rest->exclude.patterns, cx_format("%s%s", config->data_dir, beside_data[i]));
+    cx_exclude_add(&rest->exclude, ".config/caxton*");
+    cx_exclude_add(&rest->exclude, ".cache/caxton");
+    leave_out_all(rest, json_object_get(kit, "paths"));
+    (void)!cx_policy_destinations(config, &dests, &ignored);
+    for (size_t i = 0; i < dests.count; i++) {
+        cx_json_free(&policy);
+        policy = cx_policy_destination(config, dests.items[i]);
+        if (cx_json_has_text(policy, "type", "local"))
+            leave_out(rest, json_string_value(json_object_get(policy, "path")), ALL);
+    }
+}
+
+/* A recovery reads the accounts and packages in this backup, so it does not leave them to another one. Nor a path of which that one
+ * lacks the mounts. */
+static void leave_out_described(backup_rest *rest, const json_t *backup)
+{
+    CX_AUTO(cx_exclude_free) cx_exclude exclude = {0};
+    const json_t *each;
+    size_t at;
+    cx_err ignored; /* the backup of that service fails for it */
+
+    json_array_foreach (json_object_get(backup, "paths"), at, each)
+        if (!json_is_true(json_object_get(backup, "one_file_system")) &&
+            !cx_path_is_within("/etc", json_string_value(each)) &&
+            !cx_path_is_within("/var/lib/dpkg", json_string_value(each)))
+            leave_out(rest, json_string_value(each), CONTENT);
+    (void)!cx_exclude_describe(&exclude, backup, &ignored);
+    for (size_t i = 0; i < exclude.patterns.count; i++)
+        if (exclude.patterns.items[i][0] == '/')
+            cx_exclude_add(&rest->exclude, exclude.patterns.items[i]);
+}
+
+static bool leave_out_services(const cx_config *config, backup_rest *rest, cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *services = NULL;
+    const json_t *each;
+    size_t at;
+
+    if (!cx_services_load(config, &services, err))
+        return false;
+    json_array_foreach (services, at, each)
+        if (!cx_service_is_rest(each))
+            leave_out_described(rest, json_object_get(each, "backup"));
+    json_object_set_new(rest->note, "dumped", backup_list_dumped(config, services));
+    json_array_foreach (json_object_get(rest->note, "dumped"), at, each)
+        leave_out(rest, cx_json_text_or_empty(each, "path"), ALL);
+    return true;
+}
+
+/* ---- the walk */
+
+static size_t count_parts(const char *path)
+{
+    size_t count = 1;
+
+    for (; (path = strchr(path, '/')) != NULL; path++)
+        count++;
+    return count;
+}
+
+/* Programs need their directories there, with the right owners. BIND keeps zones and keys among the caches. */
+static bool is_log_or_cache(const char *path, int folder, const char *name)
+{
+    const bool is_cache =
+        cx_starts_with(path, "var/cache/") && !cx_starts_with(path, "var/cache/bind/");
+    struct stat info;
+
+    if (!is_cache && !cx_starts_with(path, "var/log/"))
+        return false;
+    return (is_cache && count_parts(path) > CACHE_DEPTH) ||
+           fstatat(folder, name, &info, AT_SYMLINK_NOFOLLOW) < 0 ||
+           !(S_ISDIR(info.st_mode) || (S_ISLNK(info.st_mode) && !is_cache));
+}
+
+static bool is_left_out(void *arg, const char *above, int folder, const char *name)
+{
+    const backup_rest *rest = arg;
+    CX_AUTO(cx_free) char *path = above[0] != '\0' ? cx_path_join(above, name) : cx_strdup(name);
+    const cx_packaged_file *file = cx_map_get(rest->packaged.files, path);
+
+    return (file != NULL && file->is_marked) || left_part(rest, above) == CONTENT ||
+           left_part(rest, path) == ALL || is_log_or_cache(path, folder, name);
+}
+
+/* ---- the note */
+
+static bool read_facts(const backup_rest_spec *spec, const char *cache, json_t **facts, cx_err *err)
+{
+    CX_AUTO(cx_free) char *program = cx_script_path("lib/host-facts");
+    const char *const argv[] = {program, spec->only_looks ? "look" : "save", cache, NULL};
+    CX_AUTO(cx_proc_result_free) cx_proc_result result = {0};
+
+    if (!cx_proc_run(&(cx_proc_spec){.argv = argv, .timeout_ms = FACTS_MS, .output_max = FACTS_MAX},
+                     &result, err))
+        return false;
+    if (result.status != 0)
+        return cx_fail(err, CX_UNAVAILABLE, "%s %s: %.300s", program,
+                       result.timed_out ? "took too long" : "failed",
+                       result.errors.size > 0 ? (const char *)result.errors.data : "");
+    return cx_json_parse(cx_buffer_bytes(&result.output), FACTS_MAX, program, facts, err);
+}
+
+/* Whether the path or a directory above it is left out. */
+static bool is_unwanted(const backup_rest *rest, const char *path)
+{
+    CX_AUTO(cx_free) char *part = cx_strdup(path);
+
+    for (; part[0] == '/'; *strrchr(part, '/') = '\0')
+        if (cx_exclude_has(&rest->exclude, part + 1, true))
+            return true;
+    return false;
+}
+
+/* A disk that has gone stays in the note, so that every backup reports it. */
+static void compare_disks(const backup_rest_spec *spec, backup_rest *rest)
+{
+    CX_AUTO(cx_json_free)
+    json_t *earlier = cx_note_read(spec->config, CX_SERVICE_REST, note_suffix);
+    json_t *mounts = json_object_get(rest->note, "mounts"), *mount;
+    size_t at;
+    cx_err why;
+
+    for (at = json_array_size(mounts); at-- > 0;)
+        if (is_unwanted(rest, cx_json_text_or_empty(json_array_get(mounts, at), "path")))
+            json_array_remove(mounts, at);
+    json_array_foreach (json_object_get(earlier, "mounts"), at, mount) {
+        const char *path = cx_json_text_or_empty(mount, "path");
+
+        if (spec->forgets_disks || !cx_json_has_text(mount, "kind", "disk") || path[0] != '/' ||
+            cx_json_find(mounts, "path", path) != NULL || is_unwanted(rest, path))
+            continue;
+        json_object_set_new(mount, "is_gone", json_true());
+        json_array_append(mounts, mount);
+        cx_fail(
+            &why, CX_NOT_FOUND,
+            "the disk at %s is not mounted any more. If it is gone for good: sudo caxton backup "
+            "create --service " CX_SERVICE_REST " --allow-missing",
+            path);
+        cx_faults_add(&rest->lacks, NULL, path + 1, &why);
+    }
+}
+
+static void complete_note(backup_rest *rest)
+{
+    CX_AUTO(cx_list_free) cx_list paths = {0};
+    const json_t *problem;
+    const char *path;
+    void *part;
+    size_t at;
+    cx_err why;
+
+    cx_list_add(&paths, "/var/cache");
+    cx_list_add(&paths, "/var/log");
+    for (size_t cursor = 0; cx_map_next(rest->left_out, &cursor, &path, &part);)
+        cx_list_take(&paths, cx_format("/%s", path));
+    cx_list_sort(&paths);
+    json_object_set_new(rest->note, "left_out", cx_json_texts(&paths));
+    json_object_set_new(rest->note, "exclude", cx_json_texts(&rest->exclude.patterns));
+    json_array_foreach (json_object_get(rest->note, "problems"), at, problem) {
+        cx_fail(&why, CX_UNAVAILABLE, "%s", cx_json_text_or_empty(problem, "reason"));
+        cx_faults_add(&rest->lacks, NULL, cx_json_text_or_empty(problem, "name"), &why);
+    }
+}
+
+/* ---- public */
+
+bool backup_rest_open(const backup_rest_spec *spec, backup_rest *rest, cx_err *err)
+{
+    CX_AUTO(cx_free) char *cache = cx_note_path(spec->config, CX_SERVICE_REST, ".cache");
+    CX_AUTO(cx_free) char *proofs = cx_path_join(cache, "proofs-1");
+
+    rest->left_out = cx_map_open();
+    rest->root = (cx_walk_root){.path = "/",
+                                .name = "",
+                                .exclude = &rest->exclude,
+                                .leaves_out = is_left_out,
+                                .leaves_out_arg = rest,
+                                .every_kind = true};
+    if (!read_facts(spec, cache, &rest->note, err) ||
+        !cx_exclude_describe(&rest->exclude, spec->backup, err) ||
+        !leave_out_services(spec->config, rest, err))
+        return false;
+    leave_out_system(rest);
+    leave_out_own(spec->config, rest);
+    compare_disks(spec, rest);
+    complete_note(rest);
+    rest->packaged = cx_packaged_read("/var/lib/dpkg");
+    json_object_set_new(
+        rest->note, "changed",
+        backup_mark_packaged(&rest->packaged, json_object_get(rest->note, "sourceless"), proofs));
+    return true;
+}
+
+void backup_rest_close(backup_rest *rest)
+{
+    cx_json_free(&rest->note);
+    cx_exclude_free(&rest->exclude);
+    cx_map_close(&rest->left_out);
+    cx_packaged_free(&rest->packaged);
+    cx_faults_free(&rest->lacks);
+}
+
+bool backup_rest_write_note(const cx_config *config, const backup_rest *rest, char **path,
+                            cx_err *err)
+{
+    CX_AUTO(cx_json_free) json_t *earlier = cx_note_read(config, CX_SERVICE_REST, note_suffix);
+
+    *path = cx_note_path(config, CX_SERVICE_REST, note_suffix);
+    /* A file that stays as it is costs the storage nothing. */
+    return json_equal(rest->note, earlier) ||
+           cx_note_write(config, CX_SERVICE_REST, note_suffix, rest->note, false, err);
+}
+
+void backup_rest_list_foreign(const cx_config *config, cx_list *paths)
+{
+    CX_AUTO(cx_json_free) json_t *note = cx_note_read(config, CX_SERVICE_REST, note_suffix);
+    const json_t *mount;
+    size_t at;
+
+    json_array_foreach (json_object_get(note, "mounts"), at, mount)
+        if (cx_json_has_text(mount, "kind", "network"))
+            cx_list_add(paths, cx_json_text_or_empty(mount, "path"));
+}
