@@ -41,6 +41,17 @@ bool restore_is_named(const char *glob, const char *path)
     return cx_scope_names(glob, path) || cx_snapshot_is_companion(path, glob);
 }
 
+bool restore_wants(const restore_job *job, const char *path)
+{
+    return restore_is_named(job->glob, path) &&
+           (job->listed == NULL || (cx_map_get(job->listed, path) != NULL) == job->takes_listed);
+}
+
+bool restore_is_partial(const restore_job *job)
+{
+    return job->glob != NULL || job->listed != NULL;
+}
+
 static bool is_in_place(const restore_job *job)
 {
     return job->target != NULL && strcmp(job->target, "/") == 0;
@@ -106,16 +117,15 @@ static bool check_places(const restore_job *job, cx_err *err)
             const restore_place *place = &job->places[i];
             const char *path = place->merged_into != NULL ? place->merged_into : place->path;
 
-            if (place->is_file || (place->merged_into != NULL && job->glob != NULL) ||
+            if (place->is_file || (place->merged_into != NULL && restore_is_partial(job)) ||
                 !cx_exists(needed->items[j]) || !cx_exists(path) ||
                 (!cx_path_is_within(needed->items[j], path) &&
                  !cx_path_is_within(path, needed->items[j])))
                 continue;
             cx_fail(err, CX_INVALID, "replacing %s would remove %s, which the next restore needs",
                     path, needed->items[j]);
-            return cx_hint(
-                err,
-                "move it to another place first, or restore into a new directory with --target");
+            return cx_hint(err,
+                           "restore a part with --path, or into a new directory with --target");
         }
     return true;
 }
@@ -235,7 +245,7 @@ void restore_choose_owner(const restore_job *job, cx_tar_entry *entry)
 {
     const cx_tar_entry *project = job->project != NULL ? job->project->listed : NULL;
 
-    if (!job->has_containers)
+    if (!job->has_containers && !restore_keeps_numbers(job, entry->path))
         return;
     if (project != NULL && project->uid == entry->uid && !cx_ends_with(project->path, "/_data") &&
         restore_below(entry->path, project->path) != NULL)
@@ -264,11 +274,13 @@ static bool lay_out_service(restore_job *job, cx_err *err)
         for (size_t i = 0; i < at && !is_within; i++)
             is_within = restore_below(path, paths->items[i]) != NULL &&
                         !cx_list_has(&job->absent, paths->items[i]);
-        if (is_within)
+        if (is_within || (job->listed != NULL && !restore_wants(job, path + 1)))
             continue;
         if (job->place_count == RESTORE_PLACES_MAX)
             return cx_fail(err, CX_TOO_LARGE, "more than %d directories", RESTORE_PLACES_MAX);
-        if (entry == NULL) {
+        if (path[1] == '\0' && job->listed != NULL) {
+            return restore_plan_merge(job, path, "", err);
+        } else if (entry == NULL) {
             if (!restore_is_lost(job, path + 1))
                 cx_list_add(&job->absent, path);
         } else if (!check_kind(job, entry, err) || !restore_check_way(job, path, err)) {
@@ -353,6 +365,8 @@ bool restore_lay_out(restore_job *job, const cx_list *names, cx_err *err)
     restore_add_gaps(job);
     if (!check_glob(job, err))
         return false;
+    if (job->listed != NULL && !job->has_chosen)
+        return true;
     if (job->target != NULL)
         return lay_out_target(job, err);
     if (job->service != NULL)

@@ -234,7 +234,7 @@ static bool is_left_alone(const struct level *level, const char *name, const str
     CX_AUTO(cx_free) char *path = path_of(level, name);
 
     if (cx_exclude_has(exclude, path, S_ISDIR(info->stx_mode)) ||
-        cx_exclude_is_cache(exclude, level->live))
+        cx_exclude_is_cache(exclude, level->live) || restore_is_spared(level->job, path))
         return true;
     return (level->place->is_data && !restore_covers_data(level->job, path)) ||
            (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || strcmp(name, "lost+found") == 0 ||

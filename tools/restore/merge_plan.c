@@ -196,7 +196,7 @@ bool restore_plan_merge(restore_job *job, const char *folder, const char *prefix
         const char *below = restore_below(entry->path, prefix);
 
         if (below != NULL && cx_list_has(&job->components, entry->component) &&
-            restore_is_named(job->glob, entry->path) && !restore_is_settings(job, folder, below) &&
+            restore_wants(job, entry->path) && !restore_is_settings(job, folder, below) &&
             !plan_entry(&plan, below, entry->kind == CX_TAR_FOLDER, err))
             return false;
     }

@@ -74,6 +74,10 @@ void restore_job_close(restore_job *job)
     cx_list_free(&job->paths);
     cx_list_free(&job->absent);
     cx_exclude_free(&job->exclude);
+    cx_map_close(&job->listed);
+    cx_list_free(&job->spared);
+    cx_json_free(&job->by_number);
+    cx_json_free(&job->fates);
     cx_map_close(&job->stand_ins);
     cx_map_close(&job->folders);
     cx_map_close(&job->unchanged);

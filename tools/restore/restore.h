@@ -108,8 +108,15 @@ bool restore_is_named(const char *glob, const char *path);
 typedef struct restore_job {
     const cx_config *config;
     restore_backup *backup;
-    cx_list components;    /* that are restored */
-    const char *glob;      /* only these paths; NULL: all */
+    cx_list components; /* that are restored */
+    const char *glob;   /* only these paths; NULL: all */
+    /* Of a recovery (recovery.c), which takes only some paths: */
+    cx_map *listed; /* those that it takes, or those that it does not; NULL: it is no recovery */
+    bool takes_listed, has_chosen;
+    cx_list spared;    /* directories in which no file is moved away for being newer */
+    json_t *by_number; /* directories whose owners keep their numbers */
+    json_t *fates;     /* for the result */
+
     const char *target;    /* NULL: where the node has them, or the service */
     bool is_plan;          /* it may have no place yet */
     const json_t *service; /* its description: its folders are restored; NULL: the node's */
@@ -158,6 +165,9 @@ typedef struct restore_job {
     int node_lock_fd; /* data_dir/node.lock: the node can't start meanwhile */
 } restore_job;
 
+/* Whether the job asks for an entry, by its glob and its fate; and whether it may ask for fewer than all. */
+bool restore_wants(const restore_job *job, const char *path);
+bool restore_is_partial(const restore_job *job);
 /* Components (empty: the default ones) and places; fails on one that the backup has not, on a target that
  * has no name (USAGE), and on a place that holds what the next restore needs, or is in it (INVALID). */
 CX_MUST_CHECK bool restore_lay_out(restore_job *job, const cx_list *wanted, cx_err *err);
@@ -356,6 +366,16 @@ CX_MUST_CHECK bool restore_check_database_name(const char *option, const char *n
 CX_MUST_CHECK bool restore_find_database_service(const cx_config *config, char **name, cx_err *err);
 /* Leaves of the fetched streams only job->database. */
 CX_MUST_CHECK bool restore_pick_database(const restore_job *job, const char *scratch, cx_err *err);
+
+/* ---- recovery.c */
+
+/* Before the job is laid out. In place, this already removes what the new host must give up, and gives packages' files their rights. */
+CX_MUST_CHECK bool restore_choose_by_fate(const cx_run *run, restore_job *job, const char *plan,
+                                          cx_err *err);
+/* Whether a file of the new host stays, although the service's backup does not have it or bring it. */
+bool restore_is_spared(const restore_job *job, const char *path);
+/* Whether a container writes there, which knows owners only by their numbers. */
+bool restore_keeps_numbers(const restore_job *job, const char *path);
 
 /* ---- writers.c */
 

@@ -21,6 +21,7 @@ struct run_options {
     bool partial;
     const char *service;
     const char *database, *database_as, *database_stream;
+    const char *recovery;
 };
 
 static const cx_option options[] = {
@@ -55,6 +56,8 @@ static const cx_option options[] = {
      "for directories that are not the node's: also bring back set-uid programs, capabilities, "
      "devices, and root's files in directories of others. Use it only if nobody but root could "
      "make the backup; it is the default where only root can read sign.key"},
+    {"recovery", CX_TEXT(struct run_options, recovery), "FILE", NULL,
+     "for caxton recover: its plan, by which a new host keeps its own disks, network and login"},
     {"progress", CX_CHOICE(struct run_options, progress), "auto|json|none", "auto",
      "auto: a bar when stderr is a terminal"},
     {0},
@@ -228,7 +231,7 @@ static bool stage_folders(cx_run *run, const struct run_options *option, restore
                           cx_err *err)
 {
     const cx_manifest *manifest = job->backup->manifest;
-    const bool fetches_all = job->glob == NULL && job->progress.done == 0;
+    const bool fetches_all = !restore_is_partial(job) && job->progress.done == 0;
 
     job->progress = cx_progress_start(run->quiet ? "none" : option->progress, "restoring",
                                       fetches_all ? stored_bytes(job) : 0, cx_now_ms());
@@ -344,6 +347,15 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
     job->glob = job->backup->source.glob;
     has_files = cx_manifest_find(job->backup->manifest, cx_manifest_files) != NULL;
     job->service = *service;
+    if (cx_service_is_rest(job->service)) {
+        if (job->glob == NULL)
+            return cx_fail(err, CX_USAGE,
+                           "the rest of a host is not restored over a running one") ||
+                   cx_hint(err,
+                           "restore a part with --path, or all into a directory with --target; "
+                           "sudo caxton recover brings it back on a new host");
+        job->service = NULL;
+    }
     if (job->target == NULL && job->service == NULL && job->glob != NULL && has_files)
         job->target = "/";
     job->gives_rights = has_files && (option->with_rights || job->backup->is_roots);
@@ -354,11 +366,12 @@ static bool plan_job(const cx_run *run, const struct run_options *option, restor
         return cx_fail(err, CX_NOT_FOUND, "backup %s has no dump", job->backup->manifest->id) ||
                cx_hint(err, "leave --service out, or name the database's own; on several hosts, "
                             "that of the primary has the dumps");
-    if (!restore_lay_out(job, &option->components, err) ||
+    if ((option->recovery != NULL && !restore_choose_by_fate(run, job, option->recovery, err)) ||
+        !restore_lay_out(job, &option->components, err) ||
         (job->service != NULL && job->glob == NULL && job->database == NULL &&
          !restore_take_certificate(run, job, err)))
         return false;
-    return job->place_count > 0 || job->backup->lost != NULL ||
+    return job->place_count > 0 || job->backup->lost != NULL || job->listed != NULL ||
            (job->service != NULL && job->glob == NULL) ||
            cx_fail(err, CX_NOT_FOUND,
                    "what is asked for of backup %s has no place on this host: give --target DIR",
@@ -476,6 +489,8 @@ static bool restore_backup_data(cx_run *run, const void *parsed, cx_err *err)
     remark_result(run, &job, left_out);
     document = result_of(run, &job, left_out, started, discarded);
     restore_tell_lost(run, &backup, document);
+    if (job.fates != NULL)
+        json_object_set(document, "recovery", job.fates);
     if (job.database != NULL && run->dry_run)
         cx_remark(run, "only the restore itself finds out whether the dump has this database");
     if (job.database != NULL)

@@ -138,7 +138,7 @@ static bool begin_entry(void *arg, const cx_tar_entry *entry, cx_err *err)
     if (entry->attributes != NULL && entry->attributes->left_out > 0)
         restoring->job->attributes_lost++; /* a directory that is there keeps its own */
     else if (place->merged_into != NULL && entry->kind == CX_TAR_FOLDER &&
-             restore_is_named(restoring->job->glob, entry->path))
+             restore_wants(restoring->job, entry->path))
         cx_map_put(restoring->job->folders, entry->path, place);
     if (entry->has_changed)
         restore_add_changed(restoring->job->backup, name_here(restoring->job, entry->path));
@@ -206,7 +206,7 @@ static void note_lost(void *arg, const char *component, const char *path, const 
     const char *below;
     size_t at;
 
-    if (!restore_is_named(restoring->job->glob, path) ||
+    if (!restore_wants(restoring->job, path) ||
         find_place(restoring->job, component, path, &below, &at) == NULL)
         return;
     restore_add_lost(restoring->job->backup, component, path, reason);
@@ -276,13 +276,13 @@ static void choose_entries(struct restoring *restoring)
     cx_map_close(&job->stand_ins);
     job->stand_ins = cx_map_open();
     restoring->ways = cx_map_open();
-    for (size_t i = 0; job->glob != NULL && i < index->count; i++) {
+    for (size_t i = 0; restore_is_partial(job) && i < index->count; i++) {
         const cx_content_entry *entry = &index->entries[i];
         CX_AUTO(cx_free) char *way = NULL;
 
-        if (!restore_is_named(job->glob, entry->path))
+        if (!restore_wants(job, entry->path))
             continue;
-        if (entry->target != NULL && !restore_is_named(job->glob, entry->target) &&
+        if (entry->target != NULL && !restore_wants(job, entry->target) &&
             cx_map_get(job->stand_ins, entry->target) == NULL)
             cx_map_put(job->stand_ins, entry->target, entry->path);
         way = cx_strdup(entry->path);
@@ -302,7 +302,7 @@ static bool is_wanted(const cx_content_entry *entry, void *arg)
     if (job->present != NULL &&
         job->present[entry - job->backup->index.entries].state != RESTORE_TO_FETCH)
         return false;
-    return restore_is_named(restoring->job->glob, entry->path) ||
+    return restore_wants(restoring->job, entry->path) ||
            cx_map_get(restoring->job->stand_ins, entry->path) != NULL ||
            (entry->kind == CX_TAR_FOLDER && cx_map_get(restoring->ways, entry->path) != NULL);
 }
@@ -387,8 +387,7 @@ restore_place *restore_place_of(restore_job *job, const cx_content_entry *entry,
 {
     size_t at;
 
-    if (!cx_list_has(&job->components, entry->component) ||
-        !restore_is_named(job->glob, entry->path))
+    if (!cx_list_has(&job->components, entry->component) || !restore_wants(job, entry->path))
         return NULL;
     return find_place(job, entry->component, entry->path, below, &at);
 }
@@ -460,7 +459,7 @@ bool restore_fill_stages(restore_job *job, cx_err *err)
         .manifest = job->backup->manifest,
         .index = &job->backup->index,
         .identities = job->backup->identities,
-        .filter = job->glob != NULL || job->present != NULL ? is_wanted : NULL,
+        .filter = restore_is_partial(job) || job->present != NULL ? is_wanted : NULL,
         .filter_arg = &restoring,
         .first = job->first,
         .sink = &sink,

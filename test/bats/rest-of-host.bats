@@ -1,0 +1,154 @@
+#!/usr/bin/env bats
+# The backup of the rest of a host, and a restore by the plan of a recovery. Each host is a small root directory that borrows this
+# one's /usr. test/journeys/server-*.bats have real ones.
+# shellcheck disable=SC2016 # scripts for those hosts
+# bats file_tags=default
+
+load common
+load backup-host
+
+# inside ROOT COMMANDS
+inside() {
+    unshare --mount bash -ec 'mount --bind "$1" "$1"
+        for path in /usr /proc /dev "$CX_ROOT" "$PWD"/{etc,data,data-services,cache,repo,packages}; do
+            mkdir -p "$path" "$1$path" && mount --rbind "$path" "$1$path"
+        done
+        [[ ! -e $1.disk ]] || mount -o loop "$1.disk" "$1/mnt/disk"
+        exec chroot "$1" bash -ec "$2"' - "$PWD/$1" "$2"
+}
+
+make_root() { # NAME
+    mkdir -p "$1"/{etc/apt/{preferences,apt.conf}.d,tmp,run,mnt/disk,var/{log,cache/apt/archives/partial,lib/{dpkg,apt/lists/partial}}}
+    cp -a /{bin,sbin,lib,lib64} "$1" 2>/dev/null || true # some CPUs have no lib64
+    cp -a /etc/{passwd,group,alternatives} "$1/etc"
+    cp -L /etc/os-release "$1/etc"
+}
+
+# make_package NAME VERSION
+make_package() {
+    local file
+    for file in "opt/$1/"{same,edited,closed} "etc/$1/"{same,edited,removed}; do
+        install -D -m 644 /dev/stdin "tree-$1/$file" <<<"$2"
+    done
+    ln -sf same "tree-$1/opt/$1/link"
+    touch -h -d yesterday "tree-$1/opt/$1/link"
+    mkdir -p "tree-$1/DEBIAN" packages
+    printf "/etc/$1/%s\n" same edited removed >"tree-$1/DEBIAN/conffiles"
+    printf '%s\n' "Package: $1" "Version: $2" "Architecture: all" "Maintainer: A <a@example.org>" "Description: a" >"tree-$1/DEBIAN/control"
+    dpkg-deb --build "tree-$1" "packages/$1.deb" >&2
+}
+
+setup() {
+    need_right mount
+    need dpkg-deb apt-get
+    make_host
+    set_policy
+    echo "backup: {rest_of_host: true, exclude: [/usr, '$CX_ROOT', /srv/unwanted]}" >etc/services/rest-of-host.yaml
+    make_root old
+    make_package tool 1
+    make_package own 1
+    { dpkg-deb --field packages/tool.deb && echo "Filename: ./tool.deb"; } >packages/Packages
+    echo "deb [trusted=yes] file:$PWD/packages ./" >old/etc/apt/sources.list
+    inside old "apt-get update -qq; dpkg --install $PWD/packages/{tool,own}.deb" >&2
+    inside old 'echo ours | tee /{opt,etc}/tool/edited; rm /etc/tool/removed'
+    wait_until 5 bash -c 'chmod 700 old/opt/tool/closed; [[ $(find old/opt/tool/closed -newercc old/var/lib/dpkg/info/tool.list) ]]'
+}
+
+put() { # PATH…
+    local path
+    for path; do install -D -m 644 /dev/stdin "$path" <<<"$path"; done
+}
+
+back_up() {
+    inside old "cx-backup create --service rest-of-host $*"
+}
+
+@test "rest: it has all files but those of packages, other backups, logs, caches and the team's patterns" {
+    put old/{srv/{db/000003.log,unwanted/a,shop/a},var/{log/shop/a.log,cache/{shop/a,bind/zone},tmp/a},home/ada/.config/caxton/operator.key}
+    echo "backup: {paths: [/srv/shop]}" >etc/services/shop.yaml
+    run -0 --separate-stderr inside old 'cx-backup size'
+    validate_schema cx-backup-size
+    back_up
+
+    run -0 --separate-stderr cx-backup ls --name rest-of-host --component files
+    assert_equal "$(jq -r 'select(.type != "folder").path' <<<"$output" | grep -E '^(opt|srv|home|etc/tool|var/(log|cache|tmp))' | xargs)" \
+        "$(xargs <<<'etc/tool/edited etc/tool/same opt/own/closed opt/own/edited opt/own/link opt/own/same opt/tool/closed opt/tool/edited
+            srv/db/000003.log var/cache/bind/zone')"
+    assert_output --partial '"var/log/shop"'
+    run -0 cx-backup dump --name rest-of-host --component description cx-service/host.json
+    assert_json '[.changed, .sourceless, [.packages[].name]]' '[["/etc/tool/edited","/opt/tool/edited"],["own"],["own","tool"]]'
+
+    echo later >old/opt/tool/same
+    rm -r old/srv/db
+    run -0 --separate-stderr back_up
+    assert_json '[.missing, .emptied]' '[[],[]]'
+    assert_equal "$(cx-backup dump --name rest-of-host /opt/tool/same)" later
+    run -64 inside old 'cx-restore run --service rest-of-host'
+    inside old 'cx-restore run --service rest-of-host --path /srv/db/000003.log'
+    [[ -s old/srv/db/000003.log ]]
+}
+
+@test "rest: a disk that is not mounted any more fails every backup, until somebody confirms that" {
+    need mkfs.ext4
+    mkfs.ext4 -q old.disk 2M
+    inside old 'echo precious >/mnt/disk/a' || skip "needs loop devices"
+    back_up
+    assert_equal "$(cx-backup dump --name rest-of-host /mnt/disk/a)" precious
+    rm old.disk
+    for _ in 1 2; do
+        run -1 --separate-stderr back_up
+        assert_json '[.missing[].path]' '["mnt/disk"]'
+    done
+    back_up --allow-missing
+    back_up
+}
+
+@test "rest: on a new host, the team's files come back, the machine's are put aside, and a newer package stays" {
+    local began
+    put old/{etc/{fstab,ssh/sshd_config},srv/{a,attached/a}} new/{etc/fstab,srv/{attached/a,own},var/www/a}
+    mkdir old/srv/www
+    ln -s /srv/www old/var/www
+    ln old/srv/a old/srv/b
+    back_up
+    make_root new
+    make_package tool 2
+    began=$(date -d '1 second ago' +%s)
+    touch new/srv/own
+    inside new "dpkg --install $PWD/packages/tool.deb" >&2
+    cp -a old/var/lib/dpkg new/old-dpkg
+    cx-backup dump --name rest-of-host --component description cx-service/host.json >new/host.json
+    jq -n --argjson began "$began" '{paths: ["/"], untouched: ["/srv/attached"], aside: ["/srv/own"], old_dpkg: "/old-dpkg", host: "/host.json",
+        installed: [$began, now], removed_to: "/removed"}' >new/plan.json
+
+    run -0 --separate-stderr inside new 'cx-restore run --name rest-of-host --latest --component files --recovery /plan.json --target /aside'
+    validate_schema cx-restore-run
+    assert_json '.recovery | [.unfit, .tried]' '[["/opt/tool/edited"],["/etc/ssh/sshd_config"]]'
+    inside new 'cx-restore run --name rest-of-host --latest --recovery /plan.json --target / --with-rights'
+
+    cd new
+    assert_equal "$(cat etc/fstab aside/etc/fstab srv/{a,attached/a,own} {etc,opt}/tool/{same,edited} removed/var/www/a | xargs)" \
+        "new/etc/fstab old/etc/fstab old/srv/a new/srv/attached/a new/srv/own 2 ours 2 2 new/var/www/a"
+    assert_equal "$(stat -c %a opt/tool/closed) $(readlink var/www)" "700 /srv/www"
+    [[ srv/a -ef srv/b && ! -e etc/tool/removed && ! -e etc/ssh/sshd_config ]]
+}
+
+@test "rest: only its own description may ask for it, and with no other content" {
+    echo "backup: {rest_of_host: true}" >etc/services/other.yaml
+    run ! cx-config check etc/services/other.yaml
+    assert_output --partial "only rest-of-host.yaml"
+    echo "backup: {rest_of_host: true, paths: [/srv]}" >etc/services/rest-of-host.yaml
+    run ! cx-config check etc/services/rest-of-host.yaml
+    assert_output --partial paths
+}
+
+@test "rest: a new host gets the old sources of apt in its own release, but not Debian's" {
+    local own='http://mirror.example.org/debian/ http://security.debian.org/debian-security/ mirror+file:/etc/apt/mirrors/debian.list/'
+    printf '%s\n' 'deb http://mirror.example.org/debian bookworm main contrib' 'deb http://security.debian.org/debian-security bookworm-security main' \
+        'deb https://example.org/debian bookworm-tools main' 'deb [signed-by=/a.gpg] https://example.org/debian bookworm main # theirs' >a.list
+    printf '%s\n' 'Types: deb' 'URIs: mirror+file:///etc/apt/mirrors/debian.list' 'Suites: bookworm bookworm-updates' 'Components: main' '' \
+        'Types: deb' 'URIs: https://example.org/linux/debian' 'Suites: bookworm' 'Components: stable' >a.sources
+    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/foreign-sources.awk" a.list
+    assert_output "$(tail -n 2 a.list | sed s/bookworm/trixie/)"
+    run -0 awk -v old=bookworm -v new=trixie -v own="$own" -f "$CX_ROOT/libexec/lib/foreign-sources.awk" a.sources
+    assert_output "$(tail -n 4 a.sources | sed s/bookworm/trixie/)"
+}

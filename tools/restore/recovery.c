@@ -1,0 +1,431 @@
+/* A restore as a part of `caxton recover`: asks fate.c about each path, and takes only those whose fate is this restore's. One in
+ * place takes what comes back; one into a target takes what is put aside.
+ *
+ * The plan is a JSON object that libexec/lib/recover-restore.bash writes. All paths in it are absolute, and each key may be left out:
+ *
+ *   paths              what the backup is of
+ *   below, only        no other paths than those in these directories, or than exactly these
+ *   untouched          directories that get nothing, and lose nothing
+ *   aside, all_aside   these files are not put in their place; true: none is
+ *   old_dpkg, host     the lost host's /var/lib/dpkg, and the file host.json of its backup
+ *   is_other_release   of Debian
+ *   installed          [FROM, TO], in seconds: when the recovery has installed packages
+ *   removed_to         the directory for what the new host has to give up */
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "fate.h"
+#include "repo/files/walk.h"
+#include "restore.h"
+#include "service/packaged.h"
+
+enum { PLAN_MAX = 32 * 1024 * 1024, LISTED_MAX = 1000 };
+
+struct recovery {
+    restore_job *job;
+    bool is_dry_run, is_in_place;
+    json_t *plan, *host;
+    cx_packaged old, new;
+    cx_map *only, *changed;
+    cx_exclude exclude;
+    cx_list shared;  /* of the plan's paths, without their first slash */
+    cx_map *folders; /* of the backup, that are here too */
+    cx_map *known;   /* the backup's entries in those */
+    int64_t files, bytes, aside_files, aside_bytes;
+    json_t *unfit, *tried, *removed;
+};
+
+static void free_recovery(struct recovery *recovery)
+{
+    cx_json_free(&recovery->plan);
+    cx_json_free(&recovery->host);
+    cx_packaged_free(&recovery->old);
+    cx_packaged_free(&recovery->new);
+    cx_map_close(&recovery->only);
+    cx_map_close(&recovery->changed);
+    cx_exclude_free(&recovery->exclude);
+    cx_list_free(&recovery->shared);
+    cx_map_close(&recovery->folders);
+    cx_map_close(&recovery->known);
+    cx_json_free(&recovery->unfit);
+    cx_json_free(&recovery->tried);
+    cx_json_free(&recovery->removed);
+}
+
+/* ---- the plan */
+
+static const char *path_at(const json_t *paths, size_t at)
+{
+    const char *path = json_string_value(json_array_get(paths, at)) ?: "";
+
+    return path + (path[0] == '/');
+}
+
+static cx_map *map_paths(const json_t *paths)
+{
+    cx_map *map = cx_map_open();
+
+    for (size_t i = 0; i < json_array_size(paths); i++) {
+        CX_AUTO(cx_free) char *path = cx_packaged_path(path_at(paths, i));
+
+        cx_map_put(map, path, map);
+    }
+    return map;
+}
+
+static bool is_below_any(const json_t *folders, const char *path)
+{
+    for (size_t i = 0; i < json_array_size(folders); i++)
+        if (restore_below(path, path_at(folders, i)) != NULL)
+            return true;
+    return false;
+}
+
+/* A directory that has the storage or the keys in it is in use here, too. */
+static bool is_shared(const restore_job *job, const char *name)
+{
+    CX_AUTO(cx_free) char *path = cx_format("/%s", name);
+
+    for (size_t i = 0; i < job->backup->needed.count; i++)
+        if (cx_exists(path) && cx_path_is_within(job->backup->needed.items[i], path))
+            return true;
+    return restore_is_shared(name);
+}
+
+static bool read_plan(struct recovery *recovery, const char *file, cx_err *err)
+{
+    const json_t *paths, *pattern;
+    const char *host, *dpkg;
+    size_t at;
+
+    if (!cx_json_read_file(file, PLAN_MAX, &recovery->plan, err))
+        return false;
+    host = json_string_value(json_object_get(recovery->plan, "host"));
+    dpkg = json_string_value(json_object_get(recovery->plan, "old_dpkg"));
+    if (host != NULL && !cx_json_read_file(host, PLAN_MAX, &recovery->host, err))
+        return false;
+    recovery->old = dpkg != NULL ? cx_packaged_read(dpkg) : (cx_packaged){.files = cx_map_open()};
+    recovery->new =
+        dpkg != NULL ? cx_packaged_read("/var/lib/dpkg") : (cx_packaged){.files = cx_map_open()};
+    recovery->changed = map_paths(json_object_get(recovery->host, "changed"));
+    if (json_object_get(recovery->plan, "only") != NULL)
+        recovery->only = map_paths(json_object_get(recovery->plan, "only"));
+    json_array_foreach (json_object_get(recovery->host, "exclude"), at, pattern)
+        cx_list_add(&recovery->exclude.patterns, json_string_value(pattern) ?: "");
+    paths = json_object_get(recovery->plan, "paths");
+    for (size_t i = 0; i < json_array_size(paths); i++)
+        if (is_shared(recovery->job, path_at(paths, i))) {
+            cx_list_add(&recovery->shared, path_at(paths, i));
+            cx_list_add(&recovery->job->spared, path_at(paths, i));
+        }
+    paths = json_object_get(recovery->plan, "untouched");
+    for (size_t i = 0; i < json_array_size(paths); i++)
+        cx_list_add(&recovery->job->spared, path_at(paths, i));
+    return true;
+}
+
+/* ---- the facts */
+
+static restore_kind kind_of(mode_t mode)
+{
+    return S_ISDIR(mode)   ? RESTORE_KIND_FOLDER
+           : S_ISLNK(mode) ? RESTORE_KIND_LINK
+                           : RESTORE_KIND_FILE;
+}
+
+/* Where a link at `path` leads, by its text alone. Caller owns. */
+static char *resolve_link(const char *path, const char *target)
+{
+    CX_AUTO(cx_free)
+    char *joined = target[0] == '/' ? cx_strdup(target) : cx_format("%s/../%s", path, target);
+    CX_AUTO(cx_buffer_free) cx_buffer plain = {0};
+
+    cx_buffer_add_text(&plain, "");
+    for (char *rest = joined, *part; (part = strsep(&rest, "/")) != NULL;)
+        if (strcmp(part, "..") == 0)
+            while (plain.size > 0 && plain.data[--plain.size] != '/') {
+            }
+        else if (part[0] != '\0' && strcmp(part, ".") != 0)
+            cx_buffer_addf(&plain, "/%s", part);
+
+    CX_AUTO(cx_free)
+    char *text = cx_strndup(plain.size > 0 ? (const char *)plain.data : "", plain.size);
+
+    return cx_packaged_path(text);
+}
+
+/* What does not depend on whether the backup has the path. Sets *info if the path is here. */
+static restore_facts gather_facts(const struct recovery *recovery, const char *path,
+                                  struct statx *info)
+{
+    const json_t *plan = recovery->plan, *below = json_object_get(plan, "below");
+    const cx_packaged_file *old = cx_map_get(recovery->old.files, path);
+    const cx_packaged_file *new = cx_map_get(recovery->new.files, path);
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+    restore_facts facts = {
+        .path = path,
+        .is_untouched = is_below_any(json_object_get(plan, "untouched"), path) ||
+                        (below != NULL && !is_below_any(below, path)) ||
+                        (recovery->only != NULL && cx_map_get(recovery->only, path) == NULL),
+        .is_set_aside = json_is_true(json_object_get(plan, "all_aside")) ||
+                        is_below_any(json_object_get(plan, "aside"), path),
+        .is_other_release = json_is_true(json_object_get(plan, "is_other_release")),
+        .was_packaged = old != NULL,
+        .was_changed = cx_map_get(recovery->changed, path) != NULL,
+        .is_packaged = new != NULL,
+        .is_same_in_package =
+            old != NULL &&new != NULL &&memcmp(old->md5, new->md5, sizeof old->md5) == 0,
+    };
+
+    for (size_t i = 0; i < recovery->shared.count; i++)
+        facts.is_in_shared |= restore_below(path, recovery->shared.items[i]) != NULL;
+    if (statx(AT_FDCWD, live, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, info) ==
+        0) {
+        facts.here = kind_of(info->stx_mode);
+        facts.is_mounted = (info->stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    }
+    return facts;
+}
+
+static bool leads_nowhere(const struct recovery *recovery, const cx_content_entry *link)
+{
+    CX_AUTO(cx_free) char *target = resolve_link(link->path, link->listed->target);
+    CX_AUTO(cx_free) char *live = cx_format("/%s", target);
+    const cx_packaged_file *file = cx_map_get(recovery->old.files, target);
+
+    return file != NULL && file->has_md5 && !cx_exists(live);
+}
+
+static bool leads_to_known(const struct recovery *recovery, const char *path)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path), *target = NULL;
+    char text[PATH_MAX] = "";
+
+    if (readlink(live, text, sizeof text - 1) < 0)
+        return false;
+    target = resolve_link(path, text);
+    return cx_map_get(recovery->known, target) != NULL ||
+           cx_map_get(recovery->old.files, target) != NULL;
+}
+
+/* ---- what the merge does not do */
+
+/* What is on another disk than the directory for it has come from a package a moment ago. */
+static bool remove_path(struct recovery *recovery, const char *path, cx_err *err)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", path);
+    CX_AUTO(cx_free)
+    char *kept = cx_format("%s/%s", cx_json_text_or_empty(recovery->plan, "removed_to"), path);
+    CX_AUTO(cx_free) char *above = restore_parent(kept);
+
+    if (json_array_size(recovery->removed) < LISTED_MAX)
+        json_array_append_new(recovery->removed, cx_json_text(live));
+    if (recovery->is_dry_run)
+        return true;
+    if (strcmp(kept, live) == 0)
+        return cx_fail(err, CX_EXISTS, "%s is in the way", live);
+    if (!cx_make_folders(above, 0700, NULL, err))
+        return false;
+    if (rename(live, kept) == 0 || (errno == EXDEV && remove(live) == 0))
+        return true;
+    cx_free(&kept);
+    kept = cx_format("%s.new-host", live);
+    return rename(live, kept) == 0 || cx_fail_errno(err, "move %s out of the way", live);
+}
+
+static bool give_rights(const struct recovery *recovery, const cx_tar_entry *entry,
+                        const struct statx *info, cx_err *err)
+{
+    const struct passwd *user = entry->user != NULL ? getpwnam(entry->user) : NULL;
+    const uid_t uid = user != NULL ? user->pw_uid : (uid_t)entry->uid;
+    const struct group *group = entry->group != NULL ? getgrnam(entry->group) : NULL;
+    const gid_t gid = group != NULL ? group->gr_gid : (gid_t)entry->gid;
+    const bool has_owner = info->stx_uid == uid && info->stx_gid == gid;
+    const bool has_attributes = entry->attributes != NULL && entry->attributes->count > 0;
+    CX_AUTO(cx_free) char *live = cx_format("/%s", entry->path);
+    CX_AUTO(cx_fd_close) int fd = -1;
+
+    if (recovery->is_dry_run || !recovery->job->gives_rights ||
+        (has_owner && (info->stx_mode & 07777) == entry->mode && !has_attributes))
+        return true;
+    fd = open(live, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || (!has_owner && fchown(fd, uid, gid) < 0) || fchmod(fd, entry->mode) < 0)
+        return cx_fail_errno(err, "restore the owner and mode of %s", live);
+    if (has_attributes)
+        recovery->job->attributes_lost += cx_attributes_apply(entry->attributes, fd);
+    return true;
+}
+
+/* ---- the backup's entries */
+
+static void count_entry(struct recovery *recovery, const cx_content_entry *entry, restore_fate fate)
+{
+    json_t *list = fate == RESTORE_FATE_UNFIT   ? recovery->unfit
+                   : fate == RESTORE_FATE_TRIED ? recovery->tried
+                                                : NULL;
+    const int64_t bytes = entry->is_sparse ? 0 : entry->size;
+
+    if (entry->kind == CX_TAR_FOLDER || fate == RESTORE_FATE_NONE || fate == RESTORE_FATE_RIGHTS)
+        return;
+    *(fate == RESTORE_FATE_BACK ? &recovery->files : &recovery->aside_files) += 1;
+    *(fate == RESTORE_FATE_BACK ? &recovery->bytes : &recovery->aside_bytes) += bytes;
+    if (list != NULL && json_array_size(list) < LISTED_MAX) {
+        CX_AUTO(cx_free) char *path = cx_format("/%s", entry->path);
+
+        json_array_append_new(list, cx_json_text(path));
+    }
+}
+
+/* A link to a directory is followed. */
+static bool is_in_the_way(const restore_facts *facts)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", facts->path);
+    struct stat info;
+
+    if (facts->saved != RESTORE_KIND_FOLDER)
+        return facts->here == RESTORE_KIND_FOLDER;
+    return facts->here != RESTORE_KIND_NONE && (stat(live, &info) < 0 || !S_ISDIR(info.st_mode));
+}
+
+/* Sets *is_taken. */
+static bool judge_entry(struct recovery *recovery, const cx_content_entry *entry, bool *is_taken,
+                        cx_err *err)
+{
+    const char *slash = strrchr(entry->path, '/');
+    CX_AUTO(cx_free)
+    char *above = cx_strndup(entry->path, slash != NULL ? (size_t)(slash - entry->path) : 0);
+    struct statx info;
+    restore_facts facts = gather_facts(recovery, entry->path, &info);
+    restore_fate fate;
+
+    facts.saved = kind_of(cx_walk_type(entry->kind));
+    facts.leads_nowhere =
+        entry->kind == CX_TAR_LINK && entry->listed != NULL && leads_nowhere(recovery, entry);
+    fate = restore_decide_fate(&facts);
+    count_entry(recovery, entry, fate);
+    if (cx_map_get(recovery->folders, above) != NULL)
+        cx_map_put(recovery->known, entry->path, recovery);
+    if (facts.saved == RESTORE_KIND_FOLDER && facts.here == RESTORE_KIND_FOLDER)
+        cx_map_put(recovery->folders, entry->path, recovery);
+    *is_taken = recovery->is_in_place ? fate == RESTORE_FATE_BACK
+                                      : fate == RESTORE_FATE_ASIDE || fate == RESTORE_FATE_UNFIT ||
+                                            fate == RESTORE_FATE_TRIED;
+    if (!recovery->is_in_place)
+        return true;
+    if (fate == RESTORE_FATE_RIGHTS && entry->listed != NULL)
+        return give_rights(recovery, entry->listed, &info, err);
+    return !*is_taken || !facts.is_in_shared || !is_in_the_way(&facts) ||
+           remove_path(recovery, entry->path, err);
+}
+
+/* ---- what only the new host has */
+
+static bool judge_new_path(struct recovery *recovery, const char *path, cx_err *err)
+{
+    const json_t *installed = json_object_get(recovery->plan, "installed");
+    struct statx info = {0};
+    restore_facts facts = gather_facts(recovery, path, &info);
+    const double changed = (double)info.stx_ctime.tv_sec + info.stx_ctime.tv_nsec / 1e9;
+    CX_AUTO(cx_free) char *part = cx_format("/%s", path);
+
+    facts.is_installed = changed >= json_number_value(json_array_get(installed, 0)) &&
+                         changed <= json_number_value(json_array_get(installed, 1));
+    facts.leads_to_known = leads_to_known(recovery, path);
+    facts.is_left_out = is_below_any(json_object_get(recovery->host, "left_out"), path) ||
+                        restore_is_lost(recovery->job, path);
+    for (bool is_folder = false; part[0] == '/'; *strrchr(part, '/') = '\0', is_folder = true)
+        facts.is_left_out |= cx_exclude_has(&recovery->exclude, part + 1, is_folder);
+    return facts.here == RESTORE_KIND_NONE || restore_decide_fate(&facts) != RESTORE_FATE_REMOVED ||
+           remove_path(recovery, path, err);
+}
+
+static bool judge_new_paths(struct recovery *recovery, const char *folder, cx_err *err)
+{
+    CX_AUTO(cx_free) char *live = cx_format("/%s", folder);
+    CX_AUTO(cx_close_directory) DIR *directory = opendir(live);
+
+    for (const struct dirent *entry; directory != NULL && (entry = readdir(directory)) != NULL;) {
+        CX_AUTO(cx_free) char *path = cx_path_join(folder, entry->d_name);
+
+        if (entry->d_type != DT_DIR && cx_map_get(recovery->known, path) == NULL &&
+            !judge_new_path(recovery, path, err))
+            return false;
+    }
+    return true;
+}
+
+/* Only the backup of a whole host says what that host did not have, and only if all of it can be listed. */
+static bool remove_new_paths(struct recovery *recovery, cx_err *err)
+{
+    const char *folder;
+    void *value;
+
+    if (!recovery->is_in_place || recovery->job->service != NULL || recovery->host == NULL ||
+        recovery->job->backup->index.gap_count > 0)
+        return true;
+    for (size_t cursor = 0; cx_map_next(recovery->folders, &cursor, &folder, &value);)
+        if (!judge_new_paths(recovery, folder, err))
+            return false;
+    return true;
+}
+
+/* ---- public */
+
+bool restore_choose_by_fate(const cx_run *run, restore_job *job, const char *plan, cx_err *err)
+{
+    const cx_content_index *index = &job->backup->index;
+    CX_AUTO(free_recovery)
+    struct recovery recovery = {.job = job,
+                                .is_dry_run = run->dry_run,
+                                .is_in_place = job->target == NULL || strcmp(job->target, "/") == 0,
+                                .folders = cx_map_open(),
+                                .known = cx_map_open(),
+                                .unfit = json_array(),
+                                .tried = json_array(),
+                                .removed = json_array()};
+
+    if (!read_plan(&recovery, plan, err))
+        return cx_wrap(err, "--recovery");
+    job->listed = cx_map_open();
+    job->takes_listed = !recovery.is_in_place; /* the fewer of the two */
+    for (size_t i = 0; i < index->count; i++) {
+        const cx_content_entry *entry = &index->entries[i];
+        bool is_taken;
+
+        if (strcmp(entry->component, cx_manifest_files) != 0)
+            continue;
+        if (!judge_entry(&recovery, entry, &is_taken, err))
+            return false;
+        job->has_chosen |= is_taken;
+        if (is_taken == job->takes_listed)
+            cx_map_put(job->listed, entry->path, job);
+    }
+    job->by_number = json_incref(json_object_get(recovery.host, "by_number"));
+    job->fates =
+        json_pack("{s:I, s:I, s:I, s:I, s:O, s:O, s:O}", "files", (json_int_t)recovery.files,
+                  "bytes", (json_int_t)recovery.bytes, "aside_files",
+                  (json_int_t)recovery.aside_files, "aside_bytes", (json_int_t)recovery.aside_bytes,
+                  "unfit", recovery.unfit, "tried", recovery.tried, "removed", recovery.removed);
+    return remove_new_paths(&recovery, err);
+}
+
+bool restore_is_spared(const restore_job *job, const char *path)
+{
+    for (size_t i = 0; i < job->spared.count; i++)
+        if (restore_below(path, job->spared.items[i]) != NULL)
+            return true;
+    return job->listed != NULL && !restore_wants(job, path);
+}
+
+bool restore_keeps_numbers(const restore_job *job, const char *path)
+{
+    return is_below_any(job->by_number, path);
+}
