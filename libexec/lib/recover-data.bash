@@ -37,17 +37,19 @@ source "${BASH_SOURCE[0]%/*}/recover-files.bash"
 source "${BASH_SOURCE[0]%/*}/recover-needs.bash"
 # shellcheck source=recover-services.bash
 source "${BASH_SOURCE[0]%/*}/recover-services.bash"
+# shellcheck source=/dev/null # shellcheck reads it by itself
+source "${BASH_SOURCE[0]%/*}/recover-host.bash"
 
 # ---- progress and results
 
-# is_listed pending|done NAME
+# is_listed pending|done|told NAME
 is_listed() {
     jq -e --arg list "$1" --arg name "$2" 'any(.[$list][]?; . == $name)' "$recovering" >/dev/null
 }
 
-# list_awaited: prints the data that this host waits for.
+# list_awaited: prints the data that this host waits for. While nobody has agreed to the rest of the host, it does without.
 list_awaited() {
-    jq -r '.pending[] | select(test("^(node$|service |data of )"))' "$recovering"
+    jq -r --arg rest "service $rest" '.pending - [select(.lacks_consent) | $rest] | .[] | select(test("^(node$|service |data of )"))' "$recovering"
 }
 
 # note_progress FILTER NAME: changes $recovering by a jq filter, in which NAME is $name.

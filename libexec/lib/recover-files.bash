@@ -199,7 +199,7 @@ restore_described_files() {
     for name in "${names[@]}"; do
         is_for_services "$name" || continue
         path=$(place_of "$name")
-        if jq -e --arg path "$path" --slurpfile state "$recovering" 'any(.services[] | select(.name | IN($state[0].backups[].name))
+        if jq -e --arg path "$path" --slurpfile state "$recovering" 'any(.services[] | select(.name | IN($state[0].backups[].name)) | select(.backup.rest_of_host | not)
             | .backup.paths[]? | rtrimstr("/"); . as $top | $path + "/" | startswith($top + "/"))' "$scratch/services.json" >/dev/null; then
             continue
         elif jq -e --arg path "$path" 'any(.services[].certificate // {} | .certificate, .key, .ca, .crl; . == $path)' "$scratch/services.json" >/dev/null; then

@@ -26,8 +26,8 @@ mark_given_up() {
     local name names=()
     IFS=, read -ra names <<<"${option[give_up]}"
     for name in "${names[@]}"; do
-        jq -ce --arg name "$name" '["service \($name)", "data of \($name)", "certificate \($name)"] as $parts
-            | select(any(.pending[]; IN($parts[])) or any(.given_up[]?; . == $name))
+        jq -ce --arg name "$name" --arg rest "$rest" '["service \($name)", "data of \($name)", "certificate \($name)"] as $parts
+            | select(any(.pending[]; IN($parts[])) or any(.given_up[]?; . == $name) or ($name == $rest and any(.done[]; . == "consent")))
             | .pending -= $parts | .done = (.done + $parts | unique) | .given_up = (.given_up + [$name] | unique)' \
             "$scratch/recovering" >"$scratch/marked" ||
             give_up not_found "--give-up: this recovery does not wait for a service $name" "it waits for: $(list_awaited | paste -sd, | grep . || echo none)"
@@ -64,16 +64,21 @@ give_up_without_kit() {
     [[ -e $file ]] || give_up not_found "this host is not being recovered" "to begin without that service, add --kit"
     option[log_dir]=$(own_value log_dir) option[cluster]=$(own_value cluster)
     lock_host
-    recovering=$scratch/recovering old_host=$scratch/old
+    recovering=$scratch/recovering old_host=$scratch/old kept=$(jq -r .kept "$file") facts=$kept/host.json
     cp "$file" "$recovering"
     mark_given_up
+    touch "$scratch"/{restored,missing}
+    if [[ $file == *.recovering ]] && is_listed "done" consent; then
+        has_rest=true rebuilds=true
+        read_descriptions
+        start_host_units
+    fi
     release_work
-    touch "$scratch/restored"
     echo '[]' >"$scratch/backups.json"
     jq '{lost, node_id, others: []}' "$recovering" >"$scratch/recovery.json"
     jq -c '.pending[], (select(any(.done[]; . == "backups") | not) | "the last steps")
-        | {what: ., reason: "the recovery has not finished that", command: "sudo caxton recover --kit FILE"}' "$recovering" >"$scratch/missing"
-    ((${#dry[@]} == 0)) && ! jq -es '.[0].pending == .[1].pending' "$file" "$recovering" >/dev/null || return 0
+        | {what: ., reason: "the recovery has not finished that", command: "sudo caxton recover --kit FILE"}' "$recovering" >>"$scratch/missing"
+    ((${#dry[@]} == 0)) && ! jq -es 'map([.pending, .given_up]) | .[0] == .[1]' "$file" "$recovering" >/dev/null || return 0
     changed=true
     keep_given_up
     write_public "$file" <"$recovering"

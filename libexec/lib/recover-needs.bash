@@ -19,7 +19,8 @@ read_needs() {
     jq -c 'select(.version == 1).needs[]' "$scratch/noted" >"$scratch/needs-$1" || say "it is not known what $1 needs: its note is damaged"
     ! is_listed "done" "files of $1" && ! grep -q '"kind":"image"' "$scratch/needs-$1" || return 0
     cx-backup ls "${backup_options[@]}" --component files --config /dev/null 2>/dev/null |
-        jq -c '{kind: "user", name: .user}, {kind: "group", name: .group}' | awk '!seen[$0]++' >>"$scratch/needs-$1" || true
+        jq -c '{kind: "user", name: .user} + (select(.uid >= 1000 and .uid < 60000) // {uid: null} | {uid, group: ""}),
+            {kind: "group", name: .group}' | awk '!seen[$0]++' >>"$scratch/needs-$1" || true
 }
 
 # ---- Each judge_KIND NAME DETAIL sets `command` if this host lacks it, and may change `reason`.
@@ -68,8 +69,8 @@ judge_user() {
         getent passwd -- "$1" >/dev/null || command="getent passwd $1 || sudo adduser --system --group $1"
     elif ! getent passwd -- "$1" >/dev/null; then
         ! getent passwd -- "$uid" >/dev/null || uid=""
-        command="sudo useradd --create-home --shell /bin/bash ${uid:+--uid $uid }--groups $group $1"
-    elif [[ " $(id -nG -- "$1") " != *" $group "* ]] && ! timeout 10 sudo -n -l -U "$1" /bin/sh &>/dev/null; then
+        command="sudo useradd --create-home --shell /bin/bash ${uid:+--uid $uid }${group:+--groups $group }$1"
+    elif [[ -n $group && " $(id -nG -- "$1") " != *" $group "* ]] && ! timeout 10 sudo -n -l -U "$1" /bin/sh &>/dev/null; then
         reason+=" in the group $group" command="sudo usermod --append --groups $group $1"
     fi
 }
@@ -94,6 +95,7 @@ judge_image() {
     if id=$(timeout 20 docker image inspect --format '{{.Id}}' -- "${2:-$1}" 2>/dev/null); then
         [[ $1 == *@* || $id == "$(timeout 20 docker image inspect --format '{{.Id}}' -- "$1" 2>/dev/null)" ]] || command="sudo docker tag $2 $1"
     elif [[ $2 == *@* ]]; then
+        ! $is_planning || ${option[rehearse]:-false} || return 0 # the recovery pulls it
         reason+=" ($2)" command="sudo docker pull $2"
         [[ $1 == *@* ]] || command+=" && sudo docker tag $2 $1"
     else
@@ -129,6 +131,7 @@ judge_needs() {
         "judge_$kind" "$name" "$detail" </dev/null
         [[ -n $command ]] || continue
         is_listed pending "service $1" || needs_certificate "$1" || optional=true
+        [[ $kind != mount ]] || ! $has_rest || continue # see waits_for_disk
         [[ $kind == @(user|group|unit) ]] || ! ${option[force]:-false} || optional=true
         jq -nc --arg service "$1" --arg kind "$kind" --arg name "$name" --argjson optional "$optional" --arg reason "$reason" \
             --arg command "$command" '{$service, $kind, $name, $optional, $reason, $command}'
@@ -139,7 +142,8 @@ judge_needs() {
 report_lacks() {
     [[ -s $scratch/lacks-$1 ]] && jq -cse --arg line "$recover_line" 'select(all(.optional) | not)
         | {what: "service \(.[0].service)", reason: "this host lacks \(map(.reason) | join(", "))",
-           command: ([(.[] | select(.kind == "package").command), $line] | join(" && "))}' "$scratch/lacks-$1" >>"$scratch/missing"
+           command: ([(map(select(.kind == "package").command | ltrimstr("sudo apt install ")) | select(length > 0)
+                      | "sudo apt install \(join(" "))"), $line] | join(" && "))}' "$scratch/lacks-$1" >>"$scratch/missing"
 }
 
 # list_lacks: prints those of all services as one list, the packages first.
@@ -161,11 +165,21 @@ read_planned_descriptions() {
     CX_CONFIG=$planned/config.yaml read_descriptions
 }
 
+# is_of_paths NAME: `cx-backup create --path` has made up that name, so no description has it.
+is_of_paths() {
+    [[ $1 =~ ^files-[0-9a-f]{6}$ && -z $(described "$1" .name) ]]
+}
+
+# is_rest NAME: recover-host.bash deals with it.
+is_rest() {
+    $has_rest && [[ $1 == "$rest" ]]
+}
+
 # find_lacks: judges all services, before anything is changed.
 find_lacks() {
     local name is_planning=true
-    read_planned_descriptions
+    ! $rebuilds || return 0 # the rest of the host has all that they need
     while IFS= read -r name; do
-        [[ $name == files-* ]] || is_listed "done" "service $name" || judge_needs "$name"
+        is_of_paths "$name" || is_rest "$name" || is_listed "done" "service $name" || judge_needs "$name"
     done < <(jq -rs '[.[0].backups[].name, .[1].services[].name | strings] | unique[]' "$recovering" "$scratch/services.json" | ids_only)
 }

@@ -4,6 +4,7 @@
 # shellcheck source=variables.bash
 source "${BASH_SOURCE[0]%/*}/variables.bash"
 
+export -n kept
 declare kit_dir lost ca_node recovering recover_line timeout own_folder has_majority serve_hint
 declare -a lost_nodes known_packages
 
@@ -50,9 +51,10 @@ living_names() {
 draft_progress() {
     recovering=$scratch/recovering
     { cat "$CX_CONFIG.recovering" 2>/dev/null || jq -n '{held_since: (now | todate)}'; } | jq -c --slurpfile plan "$scratch/recovery.json" --slurpfile backups "$scratch/backups.json" \
-        --arg scratch "$scratch" --arg at "${option[at]}" --argjson force "${option[force]}" '
-        {format: 1, $at, pending: ["node", "service \($backups[0][].name | strings)"], done: []} + .
+        --arg scratch "$scratch" --arg at "${option[at]}" --argjson force "${option[force]}" --argjson data_only "${option[data_only]}" '
+        {format: 1, $at, kept: "/var/lib/lost-host/\(now | strftime("%Y%m%dT%H%M%SZ"))", pending: ["node", "service \($backups[0][].name | strings)"], done: []} + .
         + ($plan[0] | {node_id, lost}) + {scratch: $scratch, backups: [$backups[0][] | select(.opens)]}
+        | .data_only = (.data_only or $data_only)
         | .pending -= [$backups[0][] | select($force and .name and (.opens | not)) | "service \(.name)"]' >"$scratch/recovering"
     mark_given_up
 }
@@ -60,7 +62,7 @@ draft_progress() {
 pin_backups() {
     local key keys
     draft_progress # again: another run may have gone on before this one had the lock
-    detail=$(jq -c '{lost, pending}' "$scratch/recovering")
+    detail=$(jq -c '{lost, pending}' "$scratch/recovering") kept=$(jq -r .kept "$scratch/recovering")
     while IFS= read -r key; do
         add_missing "backup ${key%%$'\t'*}" "${key#*$'\t'}" \
             "with the lost host's keys: $recover_line --identity FILE --trusted-key FILE; --force does without that backup"

@@ -90,7 +90,8 @@ enter_rehearsal() {
     start_copy
     hand_in_files
     # Bash handles a signal at once only in `wait`.
-    in_copy env --chdir "$PWD" --default-signal=INT,QUIT --unset={TMPDIR,SUDO_USER} "$BASH" "$script" "${script_arguments[@]}" <&0 &
+    in_copy env --chdir "$PWD" --default-signal=INT,QUIT --unset={TMPDIR,SUDO_USER} "CX_REHEARSED_BY=${SUDO_USER-}" \
+        "SSH_CONNECTION=$(find_connection)" "$BASH" "$script" "${script_arguments[@]}" <&0 &
     wait $!
     exit
 }

@@ -111,12 +111,16 @@ has_component() {
     jq -e --arg part "$1" 'any(.components[]; .name == $part)' "$scratch/plan.json" >/dev/null
 }
 
-# restore_part NAME files|streams [OPTION…]: restores one component, if the backup has it. Sets is_failed. With the streams
+restore_service_streams() {
+    release_service "$1" && restore_chosen --service "$1" --component streams
+}
+
+# restore_part NAME files|streams: restores one component, if the backup has it. Sets is_failed. With the streams
 # cx-restore starts the database, then the rest, and runs `after_restore`.
 restore_part() {
     ! is_listed "done" "$2 of $1" || return 0
     if has_component "$2" || [[ $2 == streams && -n $(described "$1" '.backup.after_restore // empty') ]]; then
-        if ! { [[ $2 != files ]] || switch_units stop "$1"; } || ! restore_chosen --service "$1" --component "$2" "${@:3}"; then
+        if ! { [[ $2 != files ]] || switch_units stop "$1"; } || ! "restore_service_$2" "$1"; then
             is_failed=true
             return
         fi
@@ -133,10 +137,10 @@ restore_service() {
     local is_failed=false reason
     choose_backup "$1"
     tool cx-restore plan "${backup_options[@]}" --target "$scratch/unused" >"$scratch/plan.json" 2>/dev/null || is_failed=true
-    $is_failed || restore_part "$1" files --no-services
+    $is_failed || restore_part "$1" files
     if ! $is_failed; then
         ! needs_certificate "$1" || replace_certificate "$1"
-        restore_part "$1" streams
+        has_live_database "$1" || restore_part "$1" streams
     fi
     if $is_failed; then
         reason=$(<"$scratch/reason")
@@ -175,7 +179,12 @@ recover_described() {
         ! is_listed pending "service $1" || report_lacks "$1" || lack_service "$1" "its description can't be used: $error"
         return
     fi
-    judge_needs "$1"
+    if is_listed pending "service $1" && ! is_dry_run; then
+        ! waits_for_disk "$1" || return 0
+        read_needs "$1"
+        pull_images_of "$1"
+    fi
+    { $rebuilds && is_dry_run; } || judge_needs "$1"
     if report_lacks "$1"; then
         return
     elif ((${#dry[@]})); then
@@ -228,6 +237,26 @@ start_other_services() {
     done
 }
 
+# report_undeployed: only the rest of the host has the program of an application that is deployed by its description.
+report_undeployed() {
+    local name unit program
+    [[ -d /run/systemd/system && -z $(list_awaited) ]] && ! $rebuilds && ! is_dry_run || return 0
+    while read -r name unit; do
+        program=$(systemctl show --property ExecStart --value -- "$unit" | grep -oP -m 1 'path=\K/\S+') || continue
+        [[ ! -x $program ]] || ! systemctl is-active --quiet -- "$unit" || continue
+        is_given_up "$name" || add_missing "program of $name" "$unit does not run: no backup has what was deployed" \
+            "sudo caxton service upgrade $name --to VERSION && $recover_line"
+    done < <(jq -r '.services[] | select(.upgrade) | "\(.name) \(.units[0] | values)"' "$scratch/services.json")
+}
+
+# make_described_accounts: a service that saves all of /etc has the owners of its files, and of those of the others.
+make_described_accounts() {
+    local name
+    owns_host && ! is_dry_run && ! ${option[data_only]} || return 0
+    name=$(jq -r 'first(.services[] | select(.backup.rest_of_host | not) | select(any(.backup.paths[]?; test("^/(etc/?)?$"))).name) // ""' "$scratch/services.json")
+    if [[ -n $name ]]; then make_accounts_of "$name"; fi
+}
+
 restore_services() {
     local name names=() filled=()
     # Whoever runs the command again has seen which data no backup has.
@@ -235,9 +264,10 @@ restore_services() {
     touch "$scratch"/{restored,missing}
     restore_described_files
     read_descriptions
+    make_described_accounts
     mapfile -t names < <(list_in_order)
     for name in "${names[@]}"; do
-        recover_described "$name"
+        is_rest "$name" || recover_described "$name"
     done
     for name in "${filled[@]}"; do
         finish_service "$name"
@@ -245,7 +275,8 @@ restore_services() {
     mapfile -t names < <(jq -r --slurpfile host "$scratch/services.json" \
         '([.backups[].name | strings] - [$host[0].services[].name] - [.done[]? | ltrimstr("service ")])[]' "$recovering" | ids_only)
     for name in "${names[@]}"; do
-        if ((${#dry[@]})) && [[ $name != files-* ]]; then # the settings come only when the host has joined
+        ! is_rest "$name" || continue
+        if ((${#dry[@]})) && ! is_of_paths "$name"; then # the settings come only when the host has joined
             choose_backup "$name"
             report_lacks "$name" || add_restored "service $name"
         else
@@ -253,4 +284,5 @@ restore_services() {
         fi
     done
     start_other_services
+    report_undeployed
 }

@@ -5,5 +5,5 @@ def is_path: type == "string" and test("\\A/[^[:cntrl:]]*\\z");
 
 map(objects | select(if .kind | IN("directory", "file", "mount") then .name | is_path else (.kind | is_word) and (.name | is_word) end)
     | select(.built != true) | .optional = (.optional == true or .kind == "image"))
-| group_by([(.kind != "package"), .kind, .name])[]
+| group_by([(.kind != "package"), .kind == "group", .kind, .name])[] | sort_by(.group == "")
 | [.[0].kind, .[0].name, (all(.optional) | tostring), first((.[] | .version, .digest, .owner, "\(.uid | numbers):\(.group | strings)" | select(is_word)), "")] | join("\t")

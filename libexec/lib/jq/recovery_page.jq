@@ -8,6 +8,11 @@ def sizes:
     ((.earlier // [] | max_by(.bytes)) as $largest | select(.bytes and $largest.bytes > 2 * .bytes)
      | "    It has shrunk. To go back: sudo caxton restore \($largest.id | plain) --\(.what | plain) --kit FILE --passphrase-file FILE");
 
+# One line installs all packages. The accounts come after it, since packages bring some.
+def commands:
+    (map(select(.kind == "package").command | ltrimstr("sudo apt install ")) | unique | select(length > 0) | "sudo apt install \(join(" "))"),
+    (map(select(.kind != "package").command) | reduce .[] as $line ([]; . - [$line] + [$line]))[];
+
 "",
 ({host: "", ca: ", with the CA", cluster: ", with the CA and the settings"}[.lost] as $with
  | if .rehearsal and $dry then "This host would rehearse the recovery of \(.node_id)."
@@ -21,7 +26,8 @@ def sizes:
 (.notes[]? | plain),
 (.given_up[]? | "Given up: \(plain). Its backups stay; its checks and jobs run while its description names this host."),
 (.lacks | select(length > 0) | "This host lacks:",
-    (.[] | "  \(.reason | plain), \(if .optional then "perhaps " else "" end)for \(.service)", "    \(.command | plain)")),
+    (.[] | "  \(.reason | plain), \(if .optional then "perhaps " else "" end)for \(.service)"),
+    "To get all of it:", (commands | "    \(plain)")),
 (select(.checks | length > 0) | "Checks:"),
 (.checks[]? | "  \(.service) \(.name): \(.status)" | plain),
 (.owner_certificate | strings | "An owner's certificate \(if $dry then "would be" else "is" end) in \(.): that is root on all hosts. It ends when this host is lost and recovered."),

@@ -1,0 +1,124 @@
+# recover-accounts.bash: makes the users and groups of a lost host, with the system's own programs; sourced by recover-host.bash.
+# Each keeps its number if that is free. A restore finds the owners of files by their names.
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # recover-data.bash and recover-host.bash declare the variables
+
+# read_old FILE: prints the lines of the old /etc/FILE, without those of cx and of directory services.
+read_old() {
+    grep -svE '^([-+#]|$|caxton(-[a-z]+)?:)' "$kept/work/etc/$1" || true
+}
+
+# number_options DATABASE OPTION NUMBER ROUND: prints how the account gets its number. Those whose number is taken wait for the
+# second round, or they would take that of another one.
+number_options() {
+    if ! getent "$1" "$3" >/dev/null; then
+        echo "$2=$3"
+    elif [[ $4 == first ]]; then
+        return 1
+    elif [[ ${#3} -lt 4 ]]; then
+        echo --system
+    fi
+}
+
+make_groups() {
+    local round name gid number
+    for round in first second; do
+        while IFS=: read -r name _ gid _; do
+            ! getent group -- "$name" >/dev/null || continue
+            number=$(number_options group --gid "$gid" "$round") || continue
+            tool groupadd ${number:+"$number"} -- "$name" 2>/dev/null || lack_account "group $name"
+        done < <(read_old group)
+    done
+}
+
+make_users() {
+    local round name uid gid comment home shell number group
+    for round in first second; do
+        while IFS=: read -r name _ uid gid comment home shell; do
+            ! getent passwd -- "$name" >/dev/null || continue
+            number=$(number_options passwd --uid "$uid" "$round") || continue
+            group=$(read_old group | awk -F : -v gid="$gid" '$3 == gid {print $1; exit}')
+            tool useradd ${number:+"$number"} --gid "${group:-nogroup}" --comment "$comment" --home-dir "$home" --shell "$shell" \
+                --no-create-home --no-user-group --no-log-init -K SUB_UID_COUNT=0 -K SUB_GID_COUNT=0 -- "$name" 2>/dev/null || lack_account "user $name"
+        done < <(read_old passwd)
+    done
+}
+
+lack_account() {
+    add_missing "$1" "$(<"$scratch/reason")" "make it by hand, as in $kept/work/etc; then: $recover_line"
+    touch "$scratch/lacks-account"
+}
+
+# is_in_charge NAME: whoever runs the recovery, and root, keep the way in that this host has given them.
+is_in_charge() {
+    [[ $1 == root || $1 == "$caller" ]]
+}
+
+# adapt_users: an account that this host had already, such as www-data, may have had another shell or home. One that has a
+# process is the system's, and usermod refuses it.
+adapt_users() {
+    local name home shell entry
+    while IFS=: read -r name _ _ _ _ home shell; do
+        entry=$(getent passwd -- "$name") || continue
+        ! is_in_charge "$name" || continue
+        [[ $entry != *":$home:$shell" ]] || continue
+        tool usermod --home "$home" --shell "$shell" -- "$name" &>/dev/null || (($? == 8)) || lack_account "user $name"
+    done < <(read_old passwd)
+}
+
+set_passwords() {
+    local name hash changed least most warning inactive end present
+    while IFS=: read -r name hash changed least most warning inactive end _; do
+        present=$(getent shadow -- "$name" | cut -d : -f 2) || continue
+        [[ $present != "$hash" && -n $hash ]] || continue
+        # A locked account gets the old password. One that has a password never gets locked.
+        [[ $present == [*!]* ]] || { ! is_in_charge "$name" && [[ $hash != [*!]* ]]; } || continue
+        [[ $present != [*!]* || $hash == *\$* || $present == "!" ]] || continue
+        chpasswd --encrypted <<<"$name:$hash"
+        if ! is_in_charge "$name" && [[ -n $end$inactive || $most != @(|99999) ]]; then
+            chage -d "${changed:--1}" -m "${least:--1}" -M "${most:--1}" -W "${warning:--1}" -I "${inactive:--1}" -E "${end:--1}" -- "$name"
+        fi
+    done < <(read_old shadow)
+}
+
+join_groups() {
+    local group members name
+    while IFS=: read -r group _ _ members; do
+        for name in ${members//,/ }; do
+            getent passwd -- "$name" >/dev/null || continue
+            [[ " $(id -nG -- "$name") " != *" $group "* ]] || continue
+            tool usermod --append --groups "$group" -- "$name" &>/dev/null || lack_account "user $name"
+        done
+    done < <(grep -sE '^[^-+#:][^:]*:[^:]*:[0-9]+:.' "$kept/work/etc/group" | grep -v ':caxton[^:]*$' || true)
+}
+
+# give_ranges: the files of a user's containers have these numbers.
+give_ranges() {
+    local kind name first count
+    for kind in uid gid; do
+        while IFS=: read -r name first count; do
+            first=$(integer -1 <<<"$first") count=$(integer 0 <<<"$count")
+            ((first > 0 && count > 0)) || continue
+            getent passwd -- "$name" >/dev/null || continue
+            usermod "--add-sub${kind}s" "$first-$((first + count - 1))" -- "$name"
+        done < <(read_old "sub$kind" | grep -svFx -f "/etc/sub$kind" || true)
+    done
+}
+
+# make_accounts_of NAME: of the backup that has the old /etc.
+make_accounts_of() {
+    ! is_listed "done" accounts && choose_backup "$1" || return 0
+    make_kept
+    fetch_files "$kept/work" '{below: ["/etc", "/var/lib/dpkg"]}' || fail_step "$(<"$scratch/reason")"
+    make_groups
+    make_users
+    adapt_users
+    set_passwords
+    join_groups
+    give_ranges
+    [[ -e $scratch/lacks-account ]] || note_done accounts
+}
+
+make_accounts() {
+    was_done accounts || make_accounts_of "$rest"
+}

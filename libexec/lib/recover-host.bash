@@ -1,0 +1,234 @@
+# recover-host.bash: brings the rest of a lost host back (doc/reference/whole-host.md); sourced by recover-data.bash. It has the order of
+# that work, and its one question. The parts are in the files that it sources.
+#
+# All that is not put in its place stays in $kept, which only root can read:
+#
+#   old/        files of the lost host: of its machine, of its programs, and what did not fit
+#   new/        what this host had in the place of a restored file
+#   host.json   what the backup has noted of the lost host (jq/host_facts.jq)
+#   work/       the lost host's /etc and dpkg, until the recovery has ended
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2034,SC2016 # recover-data.bash and journal.bash declare the variables; jq has its own
+
+rest="rest-of-host"
+caller=${SUDO_USER:-${CX_REHEARSED_BY:-root}} # who must keep the login
+
+export -n has_rest=false   # the storage has that backup, and the host is to get it
+export -n rebuilds=false   # it goes back in its place: somebody has agreed, and it is not --data-only
+export -n kept="" facts="" # facts: host.json, or its draft
+
+for file in places accounts packages login units containers; do
+    # shellcheck source=/dev/null # shellcheck reads each of them by itself
+    source "${BASH_SOURCE[0]%/*}/recover-$file.bash"
+done
+
+# old_value FILTER [OPTION…]: prints a part of host.json.
+old_value() {
+    jq -r "${@:2}" "$1" "$facts"
+}
+
+# owns_host: the node of a local cluster is a guest, and leaves the system alone.
+owns_host() {
+    [[ $EUID == 0 && $host_config == /etc/caxton/config.yaml ]]
+}
+
+is_other_release() {
+    # shellcheck source=/dev/null
+    [[ $(source /etc/os-release && echo "${ID-} ${VERSION_ID-}") != "$(old_value '.release | "\(.id) \(.version)"')" ]]
+}
+
+# on_network COMMAND…: a rehearsal has no network, except for what it must download.
+on_network() {
+    ${CX_REHEARSAL_NETWORK:+nsenter "--net=$CX_REHEARSAL_NETWORK"} "$@"
+}
+
+is_given_up() {
+    jq -e --arg name "$1" 'any(.given_up[]?; . == $name)' "$recovering" >/dev/null
+}
+
+add_note() {
+    note_progress '.notes = ((.notes // []) - [$name] + [$name])' "$1"
+}
+
+# name_some: prints the first lines of stdin as a list, and how many more there are.
+name_some() {
+    jq -Rrn '[inputs] | (.[:12] | join(", ")) + (if length > 12 then " and \(length - 12) more" else "" end)'
+}
+
+# ---- before anything is changed
+
+# look_at_rest: a backup that the team has turned off is out of date, so it is only named.
+look_at_rest() {
+    kept=$(jq -r .kept "$recovering") facts=$scratch/old-host.json
+    ! jq -e .data_only "$recovering" >/dev/null || option[data_only]=true
+    owns_host && choose_backup "$rest" || return 0
+    ! is_given_up "$rest" || is_listed "done" consent || return 0
+    [[ ! -d $old_host/config || -n $(described "$rest" '.backup.rest_of_host // empty') ]] || return 0
+    if ! tool cx-backup dump "$backup_id" cx-service/host.json "${backup_options[@]:1}" --component description --config /dev/null \
+        >"$facts" 2>/dev/null; then
+        give_up invalid "backup $backup_id does not say what the lost host had: $(<"$scratch/reason")" "--at TIME takes an earlier backup"
+    fi
+    [[ $(old_value .version) == 1 ]] || give_up invalid "backup $backup_id was made by a newer cx" "install that release on this host"
+    has_rest=true
+    if ${option[data_only]}; then
+        ! is_listed "done" consent || give_up exists "--data-only: this recovery has begun to put all files back" "begin again on an empty host"
+    elif is_listed "done" consent || ${option[yes]} || is_dry_run || can_ask; then
+        rebuilds=true
+    fi
+}
+
+# measure_needs: prints the bytes that all backups and packages will take on the root disk. A dump is stored, and then loaded.
+measure_needs() {
+    local name
+    while IFS= read -r name; do
+        choose_backup "$name"
+        cx-restore plan "${backup_options[@]}" --target "$kept/old" --config /dev/null 2>/dev/null |
+            jq '.components[] | select(.name != "files") | if .name == "streams" then 2 * .bytes else .bytes end' || true
+        [[ -n $name ]] || continue
+        write_plan '{untouched: $disks}'
+        count_files | jq '.bytes + .aside_bytes'
+    done < <(jq -r '.backups[] | .name // ""' "$recovering")
+    if $rebuilds; then
+        old_value '1.3 * (.packages[] | select(.name | IN(($absent / "\n")[])).bytes)' --arg absent "$(list_absent_packages)"
+    fi
+}
+
+# check_room: sets needed_bytes.
+check_room() {
+    local free reason=""
+    needed_bytes=$(measure_needs | jq -s 'add // 0 | ceil' | integer)
+    free=$(df --output=source,avail --block-size 1 / /var/lib /srv /home /opt /usr 2>/dev/null | sort -u | awk '{sum += $2} END {printf "%.0f\n", sum}' | integer)
+    ((needed_bytes <= free)) || reason="it needs about $(numfmt --to si "$needed_bytes")B, and $(numfmt --to si "$free")B are free"
+    unless_forced cant_create "this host has too little room for ${option[node_id]}" "take a host with a larger disk; or --force tries anyway"
+}
+
+# confirm_rest QUESTION: the one question. It covers all that root will run.
+confirm_rest() {
+    local needed_bytes
+    if is_listed "done" consent; then
+        option[yes]=true
+    elif $has_rest && [[ ! -e $host_config.recovering ]]; then
+        check_room
+    fi
+    if $rebuilds && ! is_listed "done" consent; then
+        say "this host gets the accounts, $(list_absent_packages | wc -l) packages and all files of ${option[node_id]}${needed_bytes:+, about $(numfmt --to si "$needed_bytes")B}." \
+            "Root will run what is among them, also what an intruder has left; after a break-in, use --data-only"
+        confirm "Make this host ${option[node_id]}?${1:+ $1}"
+        option[yes]=true
+    elif [[ -n $1 ]]; then
+        confirm "$1"
+    fi
+}
+
+# ---- the work
+
+# prepare_host: before the node's files come back, which have owners, too.
+prepare_host() {
+    $has_rest || return 0
+    run_step host keep_facts
+    if $rebuilds; then run_step host make_accounts; fi
+}
+
+# rebuild_host: before the services get their data. The units stay off until finish_host.
+rebuild_host() {
+    local name
+    if $rebuilds && is_given_up "$rest"; then
+        return 0
+    elif $rebuilds; then
+        for name in hold_units install_packages put_files_back restore_login set_up_firewall fetch_images; do
+            run_step host "$name"
+        done
+    elif $has_rest && ${option[data_only]}; then
+        run_step host install_needed_packages
+        run_step host put_rest_aside
+    elif $has_rest && is_listed pending "service $rest"; then
+        note_progress '.lacks_consent = true' ""
+        add_missing "service $rest" "root would run what is in it, and nobody has confirmed that" "$recover_line --yes"
+    fi
+}
+
+# finish_host: after the services.
+finish_host() {
+    if $rebuilds; then
+        run_step host start_host_units
+        run_step host compare_with_lost_host
+    fi
+    if [[ -s $kept/tried ]]; then restore_login; fi # a service's directories may have such files
+    report_refusals
+}
+
+keep_facts() {
+    ! is_planned || return 0
+    make_kept
+    install -m 0600 "$facts" "$kept/host.json"
+    facts=$kept/host.json
+    if $rebuilds; then note_progress '.done = (.done - ["consent"] + ["consent"]) | del(.lacks_consent)' ""; fi
+    note_disks
+}
+
+# put_files_back: each disk is a part of its own, since it may be mounted only later.
+put_files_back() {
+    local disk
+    choose_backup "$rest"
+    if is_dry_run; then add_restored "service $rest"; fi
+    while IFS= read -r disk; do
+        add_missing "disk $disk" "it was not mounted when the backup was made" "sudo caxton restore --path ${disk@Q} --at TIME --kit FILE"
+    done < <(old_value '.mounts[] | select(.is_gone).path')
+    while IFS= read -r disk; do
+        ! is_listed "done" "files below $disk" || continue
+        case $(state_of_disk "$disk") in
+            ready) is_dry_run || restore_disk "$disk" ;;
+            absent)
+                write_plan '{below: [$disk]}' --arg disk "$disk"
+                [[ $(count_files | jq .files) == 0 ]] || await_disk "$disk"
+                ;;
+        esac
+    done < <(echo / && list_disks)
+    ! is_planned || return 0
+    if [[ ! -e $scratch/awaits-disk ]]; then note_done "files of $rest"; fi
+    if is_listed pending "service $rest"; then apply_settings; fi
+    finish_packages
+}
+
+# put_rest_aside: for --data-only.
+put_rest_aside() {
+    choose_backup "$rest"
+    is_listed pending "service $rest" || return 0
+    add_restored "service $rest"
+    ! is_planned || return 0
+    write_plan '{all_aside: true}'
+    restore_chosen --component files --recovery "$scratch/fates.json" --target "$kept/old" || fail_step "$(<"$scratch/reason")"
+    report_losses "service $rest"
+    add_note "All other files of the lost host are in $kept/old, and none is in use. cx can't tell whether they, the dumps or the restored directories are clean."
+    note_done "service $rest"
+}
+
+# list_old_address: prints the files that have an address of the lost machine. A search of large data would take hours.
+list_old_address() {
+    local addresses=()
+    mapfile -t addresses < <(list_lost_addresses | sed 's/^/-e\n/')
+    ((${#addresses[@]})) || return 0
+    timeout 60 find /etc /usr/local /var/spool/cron /opt /root /home /srv /var/www /var/cache/bind /var/lib -xdev \
+        \( -path '/var/lib/caxton*' -o -path /etc/caxton -o -path "${kept%/*}" -o -path /var/lib/dpkg -o -path '*/.local/state/cx' \
+        -o -name .git \) -prune \
+        -o -type f -size -1024k -exec grep -lIwF "${addresses[@]}" {} + 2>/dev/null || true
+}
+
+list_renumbered() {
+    old_value '.accounts[] | "\(.name):x:\(.uid):"' | awk -F : 'FILENAME == "/etc/passwd" {uid[$1] = $3; next} $1 in uid && uid[$1] != $3 {print $1}' /etc/passwd -
+}
+
+# note_old_files: says what a person may have to look at.
+note_old_files() {
+    add_note "Files of the old machine, such as those of its disks and network, are in $kept/old. What they replaced here is in $kept/new."
+    if [[ -s $kept/unfit ]]; then
+        add_note "These did not fit this host's packages, and are in $kept/old, too (all: $kept/unfit): $(sort -u "$kept/unfit" | name_some)"
+    fi
+    if [[ $(jq 'any(.disks[]?; . == "attached")' "$recovering") == true && -n $(list_renumbered) ]]; then
+        add_note "These users have other numbers now, so check the owners on the disks that had data: $(list_renumbered | name_some)"
+    fi
+    list_old_address >"$kept/old-address"
+    if [[ -s $kept/old-address ]]; then
+        add_note "These files have the old address $(list_lost_addresses | paste -sd ' ') (all: $kept/old-address): $(name_some <"$kept/old-address")"
+    fi
+}

@@ -1,0 +1,188 @@
+# recover-login.bash: the old settings of sshd, PAM, sudo, sysctl and the firewall; sourced by recover-host.bash. cx-restore has put them
+# aside, and listed them in $kept/tried. Each comes back if the caller could still do all that the caller can do now: login-trial
+# tries that. The others are listed in `refused` of the progress.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2016 # recover-data.bash and recover-host.bash declare the variables; jq has its own
+
+firewall_units=(nftables netfilter-persistent ufw)
+login=() # the arguments of login-trial
+is_by_ssh=false
+
+# ---- the caller's login
+
+# find_connection: prints SSH_CONNECTION of the nearest process above this one that has it. sudo drops it.
+find_connection() {
+    local pid=$$
+    while [[ $pid != [01] ]]; do
+        grep -zoP '^SSH_CONNECTION=\K.*' "/proc/$pid/environ" 2>/dev/null | tr '\0' '\n' && return
+        pid=$(awk '$1 == "PPid:" {print $2}' "/proc/$pid/status")
+    done
+}
+
+# describe_login: sets login. Without ssh, it is a login from the gateway, which the caller will want one day.
+describe_login() {
+    local user=$caller method=password client="" client_port address port interface
+    read -r client client_port address port < <(find_connection) || true
+    if [[ -s $(getent passwd -- "$user" | cut -d : -f 6)/.ssh/authorized_keys ]]; then method=key; fi
+    if [[ -n $client ]]; then
+        is_by_ssh=true
+        if journalctl -q -o cat -b -t sshd -t sshd-session 2>/dev/null |
+            grep -E "^Accepted (password|keyboard-interactive/pam) for " | grep -qF " $user from $client port $client_port "; then
+            method=password
+        fi
+    else
+        client=$(on_network ip -j route show default | jq -r 'first(.[].gateway | strings) // "127.0.0.1"')
+        port=$(sshd -T 2>/dev/null | awk '$1 == "port" {print $2; exit}') || true
+        address=$(on_network ip -j route get "$client" | jq -r '.[0].prefsrc')
+    fi
+    interface=$(on_network ip -j route get "${client%\%*}" | jq -r '.[0].dev')
+    login=("$user" "$method" "$interface" "${address%\%*}" "${port:-22}" "${client%\%*}" "$kept/old")
+}
+
+# try_login FILE…: prints what works with these files.
+try_login() {
+    "$lib/login-trial" "${login[@]}" "$@" </dev/null 2>>"$kept/login.log" 7>&- 8>&- 9>&- | sort || true
+}
+
+# find_loss FILE…: prints why they can't come back, if they can't. $scratch/works has what works now.
+find_loss() {
+    case $(try_login "$@" | comm -13 - "$scratch/works" | xargs) in
+        "") ;;
+        *tried*) echo "it could not be tried" ;;
+        *firewall*) echo "the firewall does not load with it" ;;
+        *sshd*) echo "sshd does not start with it" ;;
+        *ssh*) echo "with it, ${login[0]} could not log in by ${login[1]} from ${login[5]} to port ${login[4]}" ;;
+        *) echo "with it, ${login[0]} could not use sudo as now" ;;
+    esac
+}
+
+# find_stranger FILE: prints an address or a network card that it names, and that only the old machine had.
+find_stranger() {
+    local text name
+    [[ $1 != /etc/sysctl* ]] || return 0 # a key of an absent interface is ignored
+    text=$(sed 's/#.*//' "$kept/old$1" 2>/dev/null) || return 0
+    for name in $(grep -oP '(?<![-\w])(eth\d+|en[ops]\d\w*|enx[0-9a-f]{12})(?![-\w*+])' <<<"$text") \
+        $(! $has_rest || old_value '.addresses[] | select(.is_own).interface' | grep -owFf - <(echo "$text")); do
+        on_network ip link show dev "$name" &>/dev/null || { echo "the interface $name" && return; }
+    done
+    for name in $(list_lost_addresses | grep -owFf - <(echo "$text")) $(grep -oiP '^\s*ListenAddress\s+\K[\d.]+(?=:|\s*$)' <<<"$text"); do
+        [[ $name == @(0.0.0.0|127.*) ]] || on_network ip -o address | grep -qwF -- "$name" ||
+            { $has_rest && [[ $(old_value 'any(.addresses[]; .address == $name and (.is_own | not))' --arg name "$name") == true ]]; } ||
+            { echo "the address $name" && return; }
+    done
+}
+
+# ---- the files
+
+# adopt_files FILE…: a kill leaves a part of them in place, so those that need each other are renamed last, one right after the other.
+adopt_files() {
+    local path
+    for path; do
+        mkdir -p "$kept/new${path%/*}" && (umask 022 && mkdir -p "${path%/*}") || return
+        [[ ! -e $path || -e $kept/new$path ]] || cp -a "$path" "$kept/new$path" || return
+        cp -a --remove-destination -T "$kept/old$path" "${path%/*}/.${path##*/}~" || return
+    done
+    sync -f /etc || return
+    for path; do mv -T "${path%/*}/.${path##*/}~" "$path" || return; done
+    sync -f /etc || return
+    for path; do rm "$kept/old$path" || return; done
+}
+
+# refuse_files REASON FILE…
+refuse_files() {
+    local path
+    for path in "${@:2}"; do
+        note_progress '.refused += ($name | fromjson)' "$(jq -nc --arg path "$path" --arg reason "$1" '{($path): $reason}')"
+    done
+}
+
+# keep_own_sudoers FILE…: each provider's image has a file of the same name there, for its own first user.
+keep_own_sudoers() {
+    local path
+    for path; do
+        if [[ $path == /etc/sudoers.d/* && -f $path && ! -e $path-new-host ]] && grep -qwF -- "${login[0]}" "$path" &&
+            ! grep -qwF -- "${login[0]}" "$kept/old$path"; then
+            cp -a "$path" "$path-new-host"
+        fi
+    done
+}
+
+# adopt_together FILE…: all or none. Sets reason.
+adopt_together() {
+    local path
+    for path; do
+        reason=$(find_stranger "$path")
+        [[ -n $reason ]] || continue
+        reason="${path##*/} names $reason, which this host lacks"
+        return 1
+    done
+    reason=$(find_loss "$@")
+    [[ -z $reason ]] || return 1
+    adopt_files "$@" || fail_step "the settings of the login can't be written"
+}
+
+# adopt_each FILE…: as many as possible.
+adopt_each() {
+    local path reason
+    (($#)) && ! adopt_together "$@" || return 0
+    for path; do
+        { (($# > 1)) && adopt_together "$path"; } || refuse_files "$reason" "$path"
+    done
+}
+
+list_untried() {
+    local path
+    while IFS= read -r path; do
+        if [[ -f $kept/old$path && ! -L $kept/old$path ]] && cmp -s "$kept/old$path" "$path"; then
+            chown --reference "$kept/old$path" "$path" && chmod --reference "$kept/old$path" "$path" && rm "$kept/old$path"
+        elif [[ -e $kept/old$path || -L $kept/old$path ]]; then
+            echo "$path"
+        fi
+    done < <(sort -u "$kept/tried" | grep -vFx -f <(jq -r '.refused // {} | keys[]' "$recovering"))
+}
+
+# restore_login: a step. A part of a firewall's rules may be worse than none.
+restore_login() {
+    local path reason="" settings=() rules=()
+    ! is_planned && [[ -s $kept/tried ]] || return 0
+    while IFS= read -r path; do
+        if [[ $path == /etc/@(nftables*|iptables/*|ufw/*|default/ufw) ]]; then rules+=("$path"); else settings+=("$path"); fi
+    done < <(list_untried)
+    ((${#settings[@]} + ${#rules[@]})) || return 0
+    describe_login
+    keep_own_sudoers "${settings[@]}"
+    try_login >"$scratch/works"
+    if ! grep -qx tried "$scratch/works" || { $is_by_ssh && ! grep -qx ssh "$scratch/works"; }; then
+        refuse_files "your login can't be tried on this host (see $kept/login.log)" "${settings[@]}" "${rules[@]}"
+        return
+    fi
+    adopt_each "${settings[@]}"
+    ((${#rules[@]} == 0)) || adopt_together "${rules[@]}" || refuse_files "$reason; the old firewall is NOT in force" "${rules[@]}"
+    if [[ -d /run/systemd/system ]]; then systemctl try-restart ssh.service 2>/dev/null || true; fi # there may be none
+}
+
+# set_up_firewall: a step. It comes before Docker, whose rules nftables.conf would flush.
+set_up_firewall() {
+    local unit
+    ! was_done firewall || return 0
+    systemctl restart systemd-{modules-load,sysctl}.service 2>/dev/null || true # a container has neither
+    for unit in "${firewall_units[@]}"; do
+        [[ -d /run/systemd/system ]] || continue
+        systemctl is-enabled --quiet "$unit" 2>/dev/null || continue
+        systemctl restart "$unit" || true # the comparison names it
+    done
+    note_done firewall
+}
+
+# report_refusals: they are missing until a result has shown them. Then they are the operator's.
+report_refusals() {
+    local path reason advice
+    while IFS=$'\t' read -r path reason; do
+        advice="compare it with ${kept}/old$path, and take over what you need"
+        if is_listed told "$path"; then add_note "$path was not restored: $reason; $advice."; else add_missing "file $path" "$reason" "$advice"; fi
+    done < <(jq -r '.refused // {} | to_entries[] | [.key, .value] | @tsv' "$recovering")
+}
+
+note_refusals_told() {
+    if [[ -e $recovering ]] && jq -e .refused "$recovering" >/dev/null; then note_progress '.told = (.refused | keys)' ""; fi
+}

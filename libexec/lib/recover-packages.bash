@@ -1,0 +1,312 @@
+# recover-packages.bash: installs the packages of a lost host, with apt and dpkg, and starts none; sourced by recover-host.bash.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2016 # recover-data.bash and recover-host.bash declare the variables; jq and dpkg have their own
+
+# They belong to a machine: its boot loader and kernel, its network, and its provider's agent.
+of_machine='^(linux-(image|headers|kbuild|modules)-.*|grub.*|shim-.*|systemd-boot.*|firmware-.*|.*-microcode|(initramfs-tools|dracut).*|os-prober'
+of_machine+='|ifupdown.*|netplan.*|network-manager.*|systemd-resolved|resolvconf|openresolv|isc-dhcp-client|dhcpcd.*'
+of_machine+='|cloud-(init.*|guest-utils|utils|image-utils)|.*-guest-agent|open-vm-tools|hyperv-daemons|waagent|droplet-agent|hc-utils'
+of_machine+='|amazon-(ssm-agent|ec2-.*)|google-(compute-engine.*|osconfig-agent)|cx)(:.*)?$'
+
+list_installed() {
+    dpkg-query --show --showformat '${db:Status-Status} ${Package} ${Package}:${Architecture}\n' |
+        awk '$1 != "not-installed" && $1 != "config-files" && $1 != "half-installed" {print $2; print $3}'
+}
+
+# list_absent_packages: prints the names of the old packages that this host is to get, the chosen ones first.
+list_absent_packages() {
+    old_value '.packages | sort_by(.is_auto)[].name' | grep -E '^[a-z0-9][-a-z0-9+.:]*$' | grep -vE "$of_machine" |
+        grep -vFx -f <(list_installed) || true
+}
+
+# ---- apt
+
+# forbid_starts: the file does nothing outside of a recovery, so a killed one leaves no harm behind.
+forbid_starts() {
+    [[ ! -e /usr/sbin/policy-rc.d ]] || return 0
+    printf '%s\n' '#!/bin/sh' '# Of caxton recover.' '[ -z "$CX_RECOVERING" ] || exit 101' | install /dev/stdin /usr/sbin/policy-rc.d
+}
+
+allow_starts() {
+    if grep -qs CX_RECOVERING /usr/sbin/policy-rc.d; then rm /usr/sbin/policy-rc.d; fi
+}
+
+# quietly COMMAND…: runs apt or dpkg, which ask nothing and start nothing. Their output goes to a log.
+quietly() {
+    (
+        umask 022
+        export DEBIAN_FRONTEND=noninteractive CX_RECOVERING=1 SYSTEMD_OFFLINE=1 NEEDRESTART_SUSPEND=1 APT_LISTCHANGES_FRONTEND=none
+        "$@"
+    ) </dev/null >>"$kept/packages.log" 2>&1 7>&- 8>&- 9>&-
+}
+
+apt_install=(apt-get install --yes --no-install-recommends --allow-downgrades --allow-change-held-packages -o DPkg::Lock::Timeout=600
+    --option=Dpkg::Options::=--force-conf{def,old})
+
+# try_install WORD…: true if dpkg has them all afterwards. A package that can't be configured yet makes every later call of apt fail.
+try_install() {
+    local plan
+    plan=$(LC_ALL=C "${apt_install[@]}" --simulate -- "$@" 2>>"$kept/packages.log") || return
+    awk '$1 == "Remv" || ($1 == "Inst" && $3 !~ /^\[/) {print $2}' <<<"$plan" | grep -qE "$of_machine" && return 1
+    grep -qE '^Remv (openssh-server|sudo|systemd|systemd-sysv) ' <<<"$plan" && return 1
+    [[ -z ${CX_REHEARSAL_NETWORK-} ]] || quietly on_network "${apt_install[@]}" --download-only -- "$@" || return
+    quietly "${apt_install[@]}" -- "$@" || ! awk '$1 == "Inst" {print $2}' <<<"$plan" | grep -qvFx -f <(list_installed)
+}
+
+# install_some WORD…: as many as possible. One that fails is found by halving, and then tried in any version.
+install_some() {
+    (($#)) && ! try_install "$@" || return 0
+    if (($# > 1)); then
+        install_some "${@:1:$#/2}"
+        install_some "${@:$#/2+1}"
+    elif [[ $1 == *=* ]]; then
+        try_install "${1%=*}" || true
+    fi
+}
+
+# update_lists: also finishes what a killed run has left. A source that is gone stops no other one.
+update_lists() {
+    forbid_starts
+    quietly dpkg --configure --pending --force-conf{def,old} || true
+    quietly on_network timeout 15m apt-get update || true
+    quietly "${apt_install[@]}" --fix-broken --no-remove || true
+}
+
+# ---- sources
+
+own_codename() {
+    # shellcheck source=/dev/null
+    (source /etc/os-release && echo "${VERSION_CODENAME-}")
+}
+
+# put_source PATH MODE: writes stdin there, unless apt would then refuse all its sources, as it does for two keys of one source.
+put_source() {
+    install -D -m "$2" /dev/stdin "$1"
+    if ! apt-get indextargets --no-release-info &>/dev/null; then
+        rm "$1"
+        return 1
+    fi
+}
+
+# add_source FILE: gives this host the sources of an old file, other than Debian's own. An upgrade changes their release.
+add_source() {
+    local old=$kept/work$1 path=$1
+    awk -v old="$(old_value .release.codename)" -v new="$(own_codename)" -v own="$(old_value '[.own_sources[].uri] | unique | join(" ")')" \
+        -f "$lib/foreign-sources.awk" "$old" >"$scratch/source"
+    if ! cmp -s "$old" "$scratch/source" || [[ $1 == /etc/apt/sources.list ]] || { [[ -e $1 ]] && ! cmp -s "$old" "$1"; }; then
+        path=/etc/apt/sources.list.d/recovered-${1##*/}
+    fi
+    if grep -q '^[^#]' "$scratch/source" && ! cmp -s "$scratch/source" "$path" && ! put_source "$path" "$(stat -c %a "$old")" <"$scratch/source"; then
+        add_note "apt refuses the sources of $kept/old$1 beside this host's own."
+        path=""
+    fi
+    [[ $path == "$1" ]] || note_progress '.sources_aside = (.sources_aside + [$name] | unique)' "$1"
+}
+
+# widen_own_sources: adds the parts of Debian that the old host used and this one lacks, such as contrib, at this host's mirror.
+widen_own_sources() {
+    local codename targets suite component uri key
+    codename=$(own_codename)
+    targets=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' 'Identifier: Packages')
+    while read -r suite component; do
+        ! grep -q "^$suite $component " <<<"$targets" || continue
+        uri=$(awk -v suite="${suite%-backports}" '$1 == suite && $2 == "main" {print $3; exit}' <<<"$targets")
+        for key in "" /usr/share/keyrings/debian-archive-keyring.{gpg,pgp}; do
+            [[ -n $uri ]] || break
+            ! put_source "/etc/apt/sources.list.d/recovered-$suite-$component.list" 0644 <<<"deb ${key:+[signed-by=$key] }$uri $suite $component" || break
+        done
+    done < <(old_value '.release.codename as $old | [.own_sources[] | "\(.suite | sub("^(\($old)|(old)*stable)"; $new)) \(.component)"]
+        | unique[] | select(test("^[-a-z]+ [-a-z]+$"))' --arg new "$codename")
+}
+
+add_sources() {
+    local path name
+    for path in /etc/apt/{keyrings,trusted.gpg,trusted.gpg.d,auth.conf,auth.conf.d,preferences,preferences.d}; do
+        if [[ -e $kept/work$path ]]; then cp -an "$kept/work$path" /etc/apt || true; fi # some versions of cp fail for what is there
+    done
+    while IFS= read -r path; do
+        [[ $path == /* && ! -e $path ]] || continue
+        if [[ -f $kept/work$path ]]; then cat "$kept/work$path"; else old_value '.keys[$path] // ""' --arg path "$path" | base64 -d; fi |
+            (umask 022 && install -D -m 0644 /dev/stdin "$path")
+    done < <(cat "$kept"/work/etc/apt/sources.list{,.d/*} 2>/dev/null | grep -oiP '^[^#]*signed-by[=:] *\K/[^] ,]+' | grep -v /debian-archive-)
+    [[ -e $kept/work/has-sources ]] || widen_own_sources
+    touch "$kept/work/has-sources"
+    for path in "$kept"/work/etc/apt/sources.list{,.d/*.list,.d/*.sources}; do
+        if [[ -f $path ]]; then add_source "${path#"$kept/work"}"; fi
+    done
+    for name in $(old_value '[.packages[].name | capture(":(?<name>[a-z0-9]+)$").name] | unique[]'); do
+        dpkg --add-architecture "$name"
+    done
+}
+
+# ---- which packages
+
+ask_old_dpkg() {
+    dpkg-query --admindir "$kept/work/var/lib/dpkg" "$@"
+}
+
+# rebuild_package NAME: makes a package of the saved files of one that no source has, and prints its path.
+rebuild_package() {
+    local tree=$kept/work/package file=$kept/work/${1%:*}.deb part
+    rm -rf "$tree"
+    choose_backup "$rest"
+    ask_old_dpkg --listfiles "$1" | jq -Rn '[inputs | select(startswith("/"))]' >"$scratch/files.json" &&
+        fetch_files "$tree" '{only: $files[0]}' --slurpfile files "$scratch/files.json" || return
+    install -d -m 0755 "$tree" "$tree/DEBIAN"
+    rm -f "$tree"/.cx-restore*
+    for part in $(ask_old_dpkg --control-list "$1"); do
+        install -m "$([[ $part == @(*inst|*rm|config) ]] && echo 0755 || echo 0644)" <(ask_old_dpkg --control-show "$1" "$part") "$tree/DEBIAN/$part"
+    done
+    ask_old_dpkg --show --showformat '${Conffiles}\n' "$1" | while read -r part _; do
+        if [[ -f $tree$part ]]; then echo "$part"; fi
+    done >"$tree/DEBIAN/conffiles"
+    ask_old_dpkg --status "$1" | awk '/^[^ ]/ {is_state = /^(Status|Conffiles|Config-Version|Triggers-)/} !is_state' >"$tree/DEBIAN/control"
+    quietly dpkg-deb --build -Znone "$tree" "$file" && echo "$file"
+    rm -rf "$tree"
+}
+
+# choose_package NAME VERSION auto|chosen|held IS_SAVED: prints the word for apt, if there is one. A package that the team has chosen
+# comes in the version that has written its data, where a source has that.
+choose_package() {
+    local newest=${candidates[$1]-}
+    if [[ $3 != auto && " ${versions[$1]-} " == *" $2 "* ]]; then
+        echo "$1=$2"
+    elif $4 && { [[ -z $newest || $3 == held ]] || dpkg --compare-versions "$newest" lt "$2"; } && ! { $is_other && [[ $3 == auto ]]; }; then
+        rebuild_package "$1" </dev/null || true
+    elif [[ -n $newest ]]; then
+        echo "$1"
+        if [[ $3 != auto ]] && dpkg --compare-versions "$newest" lt "$2"; then add_note "$1 is older than on the lost host: $newest, not $2."; fi
+    elif $is_other && [[ $3 != auto ]]; then
+        apt-cache pkgnames -- "${1%%[0-9]*}" | find_successor "$1"
+    fi
+}
+
+# choose_packages NAME…: prints the words for apt.
+choose_packages() {
+    local name version how is_saved is_other=false
+    local -A versions=() candidates=()
+    if is_other_release; then is_other=true; fi
+    while read -r name how version; do
+        if [[ $how == candidate ]]; then candidates[$name]=$version; else versions[$name]+=" $version"; fi
+    done < <(LC_ALL=C apt-cache policy -- "$@" 2>/dev/null | awk '/^[^ ]/ {name = substr($1, 1, length($1) - 1)}
+        $1 == "Candidate:" && $2 != "(none)" {print name, "candidate", $2} /^     [^ ]+ -?[0-9]+$/ {print name, "version", $1}')
+    while read -r name version how is_saved; do
+        choose_package "$name" "$version" "$how" "$is_saved"
+    done < <(jq -r '.sourceless as $saved | .packages | sort_by(.is_auto)[] | select(.name | IN($ARGS.positional[]))
+        | "\(.name) \(.version) \(if .is_held then "held" elif .is_auto then "auto" else "chosen" end) \(.name | sub(":.*"; "") | IN($saved[]))"' \
+        --args "$@" <"$facts")
+}
+
+# list_wanted_packages: the absent ones, and those that were held in another version than this host has.
+list_wanted_packages() {
+    local name version
+    list_absent_packages
+    while read -r name version; do
+        [[ $name =~ $of_machine || $(dpkg-query --show --showformat '${Version}' -- "$name" 2>/dev/null) == @(|"$version") ]] || echo "$name"
+    done < <(is_other_release || old_value '.packages[] | select(.is_held) | "\(.name) \(.version)"')
+}
+
+install_wanted() {
+    local names=() words=()
+    mapfile -t names < <(list_wanted_packages)
+    ((${#names[@]})) || return 0
+    say "packages to install: ${#names[@]}; apt writes to $kept/packages.log"
+    update_lists
+    mapfile -t words < <(choose_packages "${names[@]}")
+    install_some "${words[@]}"
+    rm -f "$kept"/work/*.deb
+}
+
+# mark_packages: what this host had by itself stays, also if the old one had it only for another package.
+mark_packages() {
+    local mark filter
+    list_installed >"$scratch/installed"
+    for mark in auto:.is_auto 'manual:.is_auto | not' hold:.is_held; do
+        filter=${mark#*:} mark=${mark%%:*}
+        old_value ".packages[] | select($filter).name" | grep -vE "$of_machine" | grep -Fx -f "$scratch/installed" |
+            if [[ $mark == auto ]]; then grep -vFx -f "$kept/work/own-packages"; else cat; fi | xargs -r apt-mark "$mark" >/dev/null || true
+    done
+}
+
+# ---- what dpkg knows of the administrator's choices
+
+add_overrides() {
+    local user group mode path
+    while read -r user group mode path; do
+        [[ -e $path ]] || continue
+        ! is_other_release || continue
+        quietly dpkg-statoverride --force-statoverride-add --add "$user" "$group" "$mode" "$path" || true
+    done < <(grep -svFx -f /var/lib/dpkg/statoverride "$kept/work/var/lib/dpkg/statoverride")
+}
+
+# choose_alternatives: those that were chosen by hand, or that no package has registered.
+choose_alternatives() {
+    local file name mode link target
+    for file in "$kept"/work/var/lib/dpkg/alternatives/*; do
+        name=${file##*/}
+        { read -r mode && read -r link; } <"$file" || continue
+        target=$(readlink "$kept/work/etc/alternatives/$name") || continue
+        [[ -e $target ]] || continue
+        [[ $mode == manual || ! -e /var/lib/dpkg/alternatives/$name ]] || continue
+        if ! update-alternatives --list "$name" 2>/dev/null | grep -qFx -- "$target"; then
+            quietly update-alternatives --install "$link" "$name" "$target" 1 || continue
+        fi
+        [[ $mode != manual ]] || quietly update-alternatives --set "$name" "$target" || true
+    done
+}
+
+# ---- steps
+
+install_packages() {
+    ! was_done packages || return 0
+    [[ -e $kept/work/own-packages ]] || list_installed >"$kept/work/own-packages"
+    add_sources
+    note_progress '.installed[0] //= now' ""
+    install_wanted
+    note_progress '.installed[1] = now' ""
+    hold_units
+    note_done packages
+}
+
+# finish_packages: after the files. Some packages can be installed or configured only with those.
+finish_packages() {
+    local names
+    ! is_listed "done" "all packages" || return 0
+    forbid_starts
+    if [[ -n $(list_lacking_packages) ]]; then install_wanted; fi
+    quietly dpkg --configure --pending --force-conf{def,old} || true
+    allow_starts
+    mark_packages
+    add_overrides
+    choose_alternatives
+    names=$(list_lacking_packages)
+    if [[ -z $names ]]; then
+        note_done "all packages"
+    elif is_other_release; then
+        add_note "This release of Debian lacks these packages, or has them under other names: $(paste -sd ' ' <<<"$names")"
+        note_done "all packages"
+    elif ! is_given_up "$rest"; then
+        add_missing packages "these can't be installed (see $kept/packages.log): $(paste -sd ' ' <<<"$names")" \
+            "give apt a source that has them, and run this again; or do without: sudo caxton recover --give-up $rest"
+    fi
+}
+
+# list_lacking_packages: prints the chosen packages that are absent, and all that are not configured.
+list_lacking_packages() {
+    list_absent_packages | grep -Fx -f <(old_value '.packages[] | select(.is_auto | not).name') || true
+    dpkg-query --show --showformat '${db:Status-Status} ${Package}\n' | awk '$1 == "unpacked" || $1 == "half-configured" {print $2}'
+}
+
+# install_needed_packages: for --data-only. Only what the described services need, and only from this host's own sources.
+install_needed_packages() {
+    local names=()
+    ! was_done packages || return 0
+    update_lists
+    rm -f "$scratch/packages"
+    find_lacks
+    mapfile -t names < <(list_lacks | jq -r '.[] | select(.kind == "package").command | ltrimstr("sudo apt install ")' | sort -u)
+    install_some "${names[@]}"
+    allow_starts
+    rm -f "$scratch/packages"
+    note_done packages
+}

@@ -1,0 +1,201 @@
+# recover-places.bash: where the files of a lost host go; sourced by recover-host.bash. cx-restore decides about each path
+# (tools/restore/fate.c). This file tells it what it can't know, and above all which disks are there.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2016 # recover-data.bash and recover-host.bash declare the variables; jq has its own
+
+make_kept() {
+    install -d -m 0700 "${kept%/*}" "$kept" "$kept"/{old,new,work}
+}
+
+# ---- disks
+
+# list_disks: prints where the lost host had further disks. The new host has its own layout for the system.
+list_disks() {
+    $has_rest || return 0
+    old_value '.mounts[] | select(.kind == "disk" and (.is_gone | not)).path
+        | select(test("^/(boot|efi|etc|root|usr|var|var/lib|var/log|var/tmp|var/cache)$|^/(boot|var/log)/|[[:cntrl:]]") | not)'
+}
+
+# judge_disk PATH: prints absent, ready, or attached for one that has data already. A new host's own /home is not empty.
+judge_disk() {
+    local uuid
+    uuid=$(old_value '.mounts[] | select(.path == $path).uuid // ""' --arg path "$1")
+    if ! mountpoint -q -- "$1"; then
+        if ${option[rehearse]} || [[ ,${option[without_disk]}, == *,"$1"?(/),* ]]; then echo ready; else echo absent; fi
+    elif [[ $1 == /home && -n $uuid && $uuid != "$(findmnt --noheadings --first-only --output UUID --mountpoint "$1")" ]]; then
+        echo ready
+    elif [[ -n $(find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit) ]]; then
+        echo attached
+    else
+        echo ready
+    fi
+}
+
+# state_of_disk PATH: as it was when the recovery first saw it, since that fills it.
+state_of_disk() {
+    if [[ $1 == / ]]; then echo ready; else jq -er --arg path "$1" '.disks[$path] | values' "$recovering" || judge_disk "$1"; fi
+}
+
+# uncover_databases DISK: it was mounted over the empty databases that the packages have made. A dump needs those.
+uncover_databases() {
+    mountpoint -q -- "$1" && [[ $(old_value 'any(.dumped[].path + "/"; startswith($disk + "/"))' --arg disk "$1") == true ]] || return 0
+    unshare --mount sh -c 'umount "$1" && cd "$1" && tar -c --numeric-owner .' - "$1" | tar -x --numeric-owner -C "$1"
+}
+
+note_disks() {
+    local disk state
+    while IFS= read -r disk; do
+        state=$(state_of_disk "$disk")
+        [[ $state != absent ]] || continue
+        if [[ $state == ready ]] && is_listed "done" packages && ! jq -e --arg path "$disk" '.disks[$path]' "$recovering" >/dev/null; then
+            uncover_databases "$disk"
+        fi
+        note_progress ".disks[\$name] = \"$state\"" "$disk"
+        if [[ $state == attached ]]; then add_note "$disk has data already, so nothing was restored there."; fi
+    done < <(list_disks)
+}
+
+# await_disk PATH
+await_disk() {
+    [[ ! -e $scratch/awaits-disk ]] || ! grep -qFx -- "$1" "$scratch/awaits-disk" || return 0
+    echo "$1" >>"$scratch/awaits-disk"
+    add_missing "disk $1" "the lost host had a disk there, and its data waits for one" \
+        "mount a disk at ${1@Q}, add it to /etc/fstab, and run this again; or, for the root disk: $recover_line --without-disk ${1@Q}"
+}
+
+# find_disk_of SERVICE STATE FILTER: prints a disk in that state that has one of the service's paths, or is in one. FILTER gives them.
+find_disk_of() {
+    local disk path
+    while IFS= read -r disk; do
+        while IFS= read -r path; do
+            path=$(realpath -m -- "$path")
+            [[ $path/ == "$disk"/* || $disk/ == "${path%/}"/* ]] || continue
+            [[ $(state_of_disk "$disk") == "$2" ]] || continue
+            echo "$disk"
+            return
+        done < <(old_value "$3" --arg service "$1" --argjson paths "$(described "$1" '.backup.paths // [] | tojson')")
+    done < <(list_disks)
+}
+
+# waits_for_disk SERVICE
+waits_for_disk() {
+    local disk
+    disk=$(find_disk_of "$1" absent '$paths[], (.dumped[] | select(.service == $service).path)')
+    [[ -n $disk ]] || return 1
+    await_disk "$disk"
+    lack_service "$1" "its data waits for the disk at $disk"
+}
+
+# has_live_database SERVICE: it is on a disk that was attached again, and so is newer than any dump.
+has_live_database() {
+    [[ -n $(find_disk_of "$1" attached '.dumped[] | select(.service == $service).path') ]] || return 1
+    add_note "$1: its database is on a disk that has data already, so no dump was loaded."
+}
+
+# ---- plans for cx-restore: see tools/restore/recovery.c
+
+# write_plan FILTER [OPTION…]: writes $scratch/fates.json. FILTER makes its own part; it has $disks, and those that are $unready.
+write_plan() {
+    local disk unready=() is_other=false
+    while IFS= read -r disk; do
+        [[ $(state_of_disk "$disk") == ready ]] || unready+=("$disk")
+    done < <(list_disks)
+    if $rebuilds && is_other_release; then is_other=true; fi
+    jq -c --arg kept "$kept" --argjson rebuilds "$rebuilds" --argjson is_other "$is_other" --arg facts "$facts" \
+        --argjson disks "$(list_disks | jq -Rcn '[inputs]')" --argjson unready "$(jq -nc '$ARGS.positional' --args "${unready[@]}")" "${@:2}" '
+        {paths: ["/"], removed_to: "\($kept)/new", aside: .sources_aside}
+        + (if $rebuilds then {old_dpkg: "\($kept)/work/var/lib/dpkg", host: $facts, is_other_release: $is_other, installed} else {} end)
+        + ('"$1"')' "$recovering" >"$scratch/fates.json"
+}
+
+# count_files: prints what the plan would do with the files of the chosen backup. In doubt there are some.
+count_files() {
+    cx-restore run "${backup_options[@]}" --component files --recovery "$scratch/fates.json" --target "$kept/none" --dry-run --quiet \
+        --config /dev/null 2>/dev/null | jq -c .recovery | grep . || echo '{"files": 1, "aside_files": 1, "bytes": 0, "aside_bytes": 0}'
+}
+
+# fetch_files DIRECTORY FILTER [OPTION…]: puts some files of the chosen backup there, whatever their fate.
+fetch_files() {
+    write_plan "{all_aside: true} + ($2)" "${@:3}"
+    restore_chosen --component files --recovery "$scratch/fates.json" --target "$1" --with-rights --discard-old
+}
+
+# put_aside [OPTION…]: the first half of a restore by $scratch/fates.json. It comes first, because a fate depends on what is here.
+put_aside() {
+    make_kept
+    restore_chosen --component files --recovery "$scratch/fates.json" --target "$kept/old" --discard-old "$@" || return
+    jq -r '.recovery.unfit[]' "$scratch/restore.json" >>"$kept/unfit"
+    jq -r '.recovery.tried[]' "$scratch/restore.json" >>"$kept/tried"
+    sync "$kept"/{unfit,tried}
+}
+
+# keep_replaced: gathers what the last restore has replaced. What is on another disk stays there, and the result names it.
+keep_replaced() {
+    local path
+    while IFS= read -r path; do
+        if [[ $(stat -c %d "$path") == "$(stat -c %d "$kept")" ]]; then
+            mkdir -p "$kept/new${path%/*}"
+            cp -al --remove-destination -T "$path" "$kept/new${path%/*}"
+            rm -rf "$path"
+        else
+            note_progress '.previous += [$name]' "$path"
+        fi
+    done < <(jq -r '.places[].previous | strings' "$scratch/restore.json")
+}
+
+# restore_disk PATH: the rest's files on that disk.
+restore_disk() {
+    write_plan '{below: [$disk], untouched: [$disks[] | select(startswith($disk | rtrimstr("/") + "/"))]}' --arg disk "$1"
+    put_aside --with-rights || fail_step "$(<"$scratch/reason")"
+    restore_chosen --component files --recovery "$scratch/fates.json" --target / --with-rights || fail_step "$(<"$scratch/reason")"
+    keep_replaced
+    report_losses "service $rest"
+    merge_old_files
+    note_done "files below $1"
+}
+
+# restore_service_files NAME: in its place, but never over what makes this machine itself.
+restore_service_files() {
+    if ! owns_host; then
+        restore_chosen --service "$1" --component files --no-services
+        return
+    fi
+    write_plan '{$paths, untouched: $unready}' --argjson paths "$(described "$1" '.backup.paths | map(rtrimstr("/")) | tojson')" || return
+    if [[ $(count_files | jq .aside_files) != 0 ]]; then
+        put_aside || return
+        add_note "Files of the old machine, such as those of its disks and network, are in $kept/old."
+    fi
+    restore_chosen --service "$1" --component files --no-services --recovery "$scratch/fates.json" && merge_old_files
+}
+
+# ---- files that both hosts have a part of
+
+# add_lines FILE: appends those of stdin that it lacks, with the rights of its owner.
+add_lines() {
+    as_owner "${1%/*}" bash -c 'lines=$(grep -vFx -f "$1") || exit 0
+        [[ -z $(tail -c 1 "$1") ]] || echo >>"$1"
+        printf "%s\n" "$lines" >>"$1"' add_lines "$1"
+}
+
+# list_old_hosts: prints the lines of the old /etc/hosts that give a name which this host does not know, and are not about the old machine.
+list_old_hosts() {
+    awk -v lost=" $(list_lost_addresses | xargs) " '{line = $0; sub(/#.*/, "")}
+        FILENAME == "/etc/hosts" {for (i = 2; i <= NF; i++) known[$i]; next}
+        NF > 1 && $1 !~ /^(127\.0\.1\.1|f[ef]0.*)$/ && !index(lost, " " $1 " ") {
+            for (i = 2; i <= NF; i++) if (!($i in known) && $i !~ /^(localhost|ip6-)/) {print line; break}}' /etc/hosts "$kept/old/etc/hosts"
+}
+
+merge_old_files() {
+    local path
+    [[ -d $kept/old ]] && ! ${option[data_only]} || return 0 # an intruder's key may be among them
+    while IFS= read -rd '' path; do
+        if [[ -f /$path ]]; then add_lines "/$path" <"$kept/old/$path"; fi
+    done < <(find "$kept/old" -type f -path '*/.ssh/authorized_keys' -printf '%P\0')
+    if [[ -f $kept/old/etc/hosts && -f /etc/hosts ]]; then list_old_hosts | add_lines /etc/hosts; fi
+}
+
+# list_lost_addresses: prints the addresses of the old machine that this one does not have.
+list_lost_addresses() {
+    $has_rest || return 0
+    old_value '[.addresses[] | select(.is_own).address] - [$here[].addr_info[].local] | .[]' --argjson here "$(on_network ip -j address)"
+}

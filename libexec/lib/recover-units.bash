@@ -1,0 +1,217 @@
+# recover-units.bash: keeps the units of a lost host off until all data is back, starts them, and compares what runs then with what
+# ran there; sourced by recover-host.bash.
+#
+# A unit is held by a drop-in with a condition that is never met. So it also stays off after a reboot, and an attempt to start it
+# is no failure.
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2034,SC2016 # recover-data.bash and recover-host.bash declare the variables; jq has its own
+
+holds=/etc/systemd/system.control
+
+# The new machine has its own, or they have a step of their own.
+own_units='^(systemd-.*|dbus.*|(serial-|console-|container-)?getty.*|user(-runtime-dir)?@.*|sshd?(@.*|-keygen)?|cx-.*|caxton.*'
+own_units+='|networking|ifup.*|NetworkManager.*|networkd-dispatcher|dhcpcd.*|resolvconf.*|wpa_supplicant|netplan.*'
+own_units+='|grub-.*|console-setup|keyboard-setup|open-iscsi|iscsid|multipathd|lvm2-.*|blk-availability|dm-event|md(monitor|check).*|zfs-.*'
+own_units+='|cloud-(init.*|config|final)|.*-guest-agent|open-vm-tools|vgauth|hv-.*|walinuxagent|droplet-agent|hc-net.*|amazon-ssm.*'
+own_units+='|google-(osconfig|oslogin|startup|shutdown).*|nftables|netfilter-persistent|ufw)\.[a-z]+$'
+
+# only_restored: of the units on stdin, those that the recovery looks after.
+only_restored() {
+    grep -E '^[A-Za-z0-9][-A-Za-z0-9_.:@\\]*\.(service|socket|timer|path)$' | grep -vE "$own_units" | sort -u || true
+}
+
+read_running() {
+    "$lib/host-facts" running
+}
+
+# list_restored_units: prints what was enabled or ran on the lost host, and what its packages have enabled here. On another release,
+# the units that nobody has enabled may have other names.
+list_restored_units() {
+    {
+        old_value '.enabled[]'
+        is_other_release || old_value '.running[]'
+        read_running | jq -r '.enabled[]' | grep -vFx -f "$kept/work/own-units" || true
+    } | only_restored
+}
+
+# list_lingering: prints the users whose own units ran.
+list_lingering() {
+    old_value '[.running[] | select(contains("/")) | sub("/.*"; "")] | unique[]'
+}
+
+# hold_units: a step, and again when packages have brought more. The caller may be here by a VPN, so one that runs stays.
+hold_units() {
+    local unit name units=()
+    ! is_planned && [[ -d /run/systemd/system ]] && ! is_listed "done" "files below /" || return 0
+    [[ -e $kept/work/own-units ]] || read_running | jq -r '.enabled[]' >"$kept/work/own-units"
+    while IFS= read -r unit; do
+        [[ $unit == @(wg-quick@*|tailscaled.*|openvpn*|zerotier*) ]] && systemctl is-active --quiet -- "$unit" && continue
+        units+=("$unit")
+    done < <(
+        list_restored_units
+        printf '%s\n' {cron,anacron,atd}.service anacron.timer
+        for name in $(list_lingering); do is_in_charge "$name" || echo "user@$(id -u -- "$name").service"; done
+    )
+    (
+        umask 022
+        for unit in "${units[@]}"; do
+            mkdir -p "$holds/$unit.d"
+            printf '%s\n' '# Until caxton recover has restored all data.' '[Unit]' 'ConditionPathExists=!/' >"$holds/$unit.d/caxton-recovery.conf"
+        done
+    )
+    sync -f "$holds"
+    systemctl daemon-reload
+    systemctl stop -- "${units[@]}" 2>/dev/null || true # most are not installed yet
+}
+
+# release_units [UNIT…]: without a UNIT, all of them.
+release_units() {
+    local unit files=("$holds"/*.d/caxton-recovery.conf)
+    ((${#files[@]})) || return 0
+    if (($#)); then
+        files=()
+        for unit; do files+=("$holds/$unit.d/caxton-recovery.conf"); done
+    fi
+    rm -f "${files[@]}"
+    rmdir --ignore-fail-on-non-empty "${files[@]%/*}" "$holds" 2>/dev/null || true # some were never held
+    systemctl daemon-reload
+}
+
+# release_service NAME: its database must run to load a dump.
+release_service() {
+    local units=()
+    mapfile -t units < <(described "$1" '.units[], .backup.streams[]?.unit[]?')
+    ((${#units[@]})) && compgen -G "$holds/*.d/caxton-recovery.conf" >/dev/null || return 0
+    systemctl daemon-reload # restored files may make units
+    mapfile -t -O "${#units[@]}" units < <(systemctl show --property Wants,Requires --value -- "${units[@]}" | tr ' ' '\n' | only_restored)
+    release_units "${units[@]}"
+}
+
+# apply_settings: does what a boot or an install script would do with the restored files.
+apply_settings() {
+    local path user group mode
+    while IFS=$'\t' read -r path user group mode; do
+        [[ $path == /var/log/* && -d ${path%/*} && ! -e $path ]] || continue
+        install -o "$user" -g "$group" -m "$mode" /dev/null "$path" 2>/dev/null || true # the account may be a directory service's
+    done < <(old_value '.logs[] | [.path, .user, .group, .mode] | @tsv')
+    quietly ldconfig || true
+    if [[ -s /etc/locale.gen ]]; then quietly locale-gen --keep-existing || true; fi
+    if [[ -n $(ls -A /usr/local/share/ca-certificates 2>/dev/null) ]]; then quietly update-ca-certificates || true; fi
+    [[ -d /run/systemd/system ]] || return 0
+    systemctl daemon-reload
+    quietly systemd-tmpfiles --create || true
+    systemctl try-reload-or-restart apparmor.service dbus.service 2>/dev/null || true
+    systemctl try-restart ssh.service 2>/dev/null || true # for the old host keys; sessions go on
+}
+
+# ---- the start
+
+# start_user_units NAME: the user's manager may have run since before its units were back.
+start_user_units() {
+    local uid
+    uid=$(id -u -- "$1") && systemctl start "user@$uid.service" || return 0
+    setpriv --reuid "$uid" --regid "$(id -g -- "$1")" --init-groups env "XDG_RUNTIME_DIR=/run/user/$uid" \
+        timeout 10m bash -c 'systemctl --user daemon-reload; systemctl --user reset-failed; systemctl --user start {sockets,timers,paths}.target default.target' || true
+}
+
+start_restored_units() {
+    local name units=()
+    mapfile -t units < <(list_restored_units)
+    if [[ -x /etc/rc.local ]]; then units+=(rc-local.service); fi
+    if [[ $(old_value 'any(.enabled[]; . == "ssh.service")') == true ]] && ! systemctl is-active --quiet ssh.socket; then units+=(ssh.service); fi
+    release_units
+    if ! is_listed "done" "service $rest"; then rm -f /run/crond.reboot; fi # cron then runs its lines of @reboot
+    systemctl reset-failed -- "${units[@]}" 2>/dev/null || true
+    timeout 15m systemctl start -- "${units[@]}" 2>/dev/null || true # the comparison names what has failed
+    for name in $(list_lingering); do start_user_units "$name"; done
+}
+
+# start_host_units: a step. The rest of the host is the last to be done, so its backup never has a host that is half back.
+start_host_units() {
+    ! is_planned || return 0
+    if [[ $(list_awaited) != ?("service $rest") ]] || ! { is_listed "done" "files of $rest" || is_given_up "$rest"; }; then
+        outcome=skipped detail="cron and the restored units wait for all data"
+        return
+    fi
+    allow_starts
+    if ! is_listed "done" "files below /"; then
+        release_units
+    elif [[ -d /run/systemd/system ]]; then
+        start_restored_units
+        start_containers
+    else
+        say "this host has no systemd: start its services yourself"
+    fi
+    if is_listed pending "service $rest"; then
+        note_old_files
+        ! choose_backup "$rest" || add_restored "service $rest"
+        note_done "service $rest"
+    fi
+    start_other_services
+}
+
+# ---- the evidence
+
+# is_about_files UNIT: a unit that this hardware has no use for is no lack, but one that misses a file is.
+is_about_files() {
+    systemctl cat -- "$1" | grep -E '^Condition(Path|File|Directory)[A-Za-z]*=[|!]*/(etc|opt|srv|var|home|usr)' >/dev/null
+}
+
+# list_lacking: prints "unit NAME", "container NAME", "port NUMBER/PROTOCOL" and "firewall" for what the lost host had, and this one has not.
+list_lacking() {
+    local unit
+    read_running >"$scratch/running.json"
+    while IFS= read -r unit; do
+        [[ $unit == */* || -n $(only_restored <<<"$unit") || $unit == @(nftables|netfilter-persistent|ufw).service ]] || continue
+        [[ $unit == */* ]] || ! systemctl is-active --quiet -- "$unit" || continue
+        [[ $unit == */* || $(systemctl show --property ConditionResult,ConditionTimestampMonotonic --value -- "$unit" | xargs) != "no "[1-9]* ]] ||
+            is_about_files "$unit" || continue
+        if is_other_release; then
+            [[ -z $(jq -r '.running[]' "$scratch/running.json" | find_successor "$unit") ]] || continue
+            [[ $unit == */* || $(old_value 'any(.enabled[]; . == $unit)' --arg unit "$unit") == true ]] || continue
+        fi
+        echo "unit $unit"
+    done < <(old_value '(.running - $now[0].running)[]' --slurpfile now "$scratch/running.json")
+    old_value '.containers[] | select(.is_running and .host_config.RestartPolicy.Name != "no").name' >"$scratch/containers"
+    if [[ -s $scratch/containers ]]; then
+        grep -vFx -f <(timeout 60 docker ps --filter status=running --format '{{.Names}}' 2>/dev/null) "$scratch/containers" | sed 's/^/container /' || true
+    fi
+    ss --no-header --listening --tcp --udp --numeric | awk '{sub(/.*:/, "", $5); print $5 "/" $1}' | jq -Rr -n --slurpfile old "$facts" \
+        --slurpfile now "$scratch/running.json" '"port " + ($old[0].ports - [inputs])[], (select($old[0].firewall and ($now[0].firewall | not)) | "firewall")'
+}
+
+# await_evidence: writes $scratch/lacking. A unit that crashes is active for a moment, so all must be well twice. A port may take
+# its time, while no unit has failed.
+await_evidence() {
+    local deadline=$((SECONDS + timeout)) before=unknown
+    while true; do
+        list_lacking >"$scratch/lacking"
+        [[ $before != "$(<"$scratch/lacking")" ]] || { grep -q ^port "$scratch/lacking" && ! grep -q ^unit "$scratch/lacking"; } || return 0
+        ((SECONDS < deadline)) || return 0
+        before=$(<"$scratch/lacking")
+        nap 5
+    done
+}
+
+# compare_with_lost_host: a step.
+compare_with_lost_host() {
+    local kind name source advice="then: $recover_line; or do without: sudo caxton recover --give-up $rest"
+    ! is_planned || return 0
+    if is_listed pending "service $rest" || is_given_up "$rest" || [[ ! -d /run/systemd/system ]]; then
+        outcome=skipped
+        return
+    fi
+    await_evidence
+    while read -r kind name; do
+        case $kind in
+            unit) add_missing "unit $name" "it ran on the lost host, and does not run here. $([[ $name == */* ]] || quote_units "$name")" "see why, and fix it; $advice" ;;
+            container) add_missing "container $name" "it ran on the lost host, and does not run here" "sudo docker logs ${name@Q}; $advice" ;;
+            port) add_missing "port $name" "the lost host listened there, and nothing does here" "start what listened there; $advice" ;;
+            firewall) add_missing firewall "the lost host dropped what no rule allowed, and this one does not" "load its rules; $advice" ;;
+        esac
+    done <"$scratch/lacking"
+    while IFS=$'\t' read -r name source; do
+        ${option[rehearse]} || mountpoint -q -- "$name" ||
+            add_missing "mount $name" "the lost host had $source there" "take its line from $kept/old/etc/fstab, and mount it; $advice"
+    done < <(old_value '.mounts[] | select(.kind != "disk" and .in_fstab and .type != "tmpfs") | [.path, .source] | @tsv')
+}
