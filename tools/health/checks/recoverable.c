@@ -4,6 +4,7 @@
 
 #include "base/time.h"
 #include "judge.h"
+#include "service/service.h"
 #include "unsaved_data.h"
 
 enum {
@@ -325,6 +326,20 @@ static void find_reasons(struct inquiry *inquiry, const json_t *node)
     judge_unsaved(inquiry);
 }
 
+/* null: that is not known, or the host makes no backups at all. */
+static json_t *saves_rest(const struct inquiry *inquiry, const json_t *node)
+{
+    const json_t *services = json_object_get(json_object_get(node, "services"), "services");
+    const json_t *outline =
+        json_object_get(cx_json_find(services, "service", CX_SERVICE_REST), "outline");
+
+    if (json_object_get(inquiry->backup, "expected_since") == NULL ||
+        json_object_get(inquiry->reasons, "services_unknown") != NULL)
+        return json_null();
+    return json_boolean(
+        cx_json_list_has(json_object_get(json_object_get(outline, "backup"), "paths"), "/"));
+}
+
 static char *describe_success(const json_t *facts)
 {
     cx_buffer text = {0};
@@ -379,6 +394,8 @@ void cx_health_check_recoverable(const cx_health_policy *policy, const cx_health
     cx_judge_parts(policy, subject, json_integer(alerting), "",
                    message.size > 0 ? CX_HEALTH_WARNING : CX_HEALTH_OK,
                    message.size > 0 ? (const char *)message.data : good_news, parts, checks);
+    json_object_set_new(json_array_get(checks, at), "rest_of_host",
+                        saves_rest(&inquiry, node->node));
     if (message.size > 0)
         json_object_set(json_array_get(checks, at), "reasons", texts);
     if (json_object_get(reasons, "records") != NULL &&

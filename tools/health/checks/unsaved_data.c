@@ -38,7 +38,9 @@ char *cx_health_describe_unsaved(const json_t *note)
         add_name(&text, at == 0 ? "no backup has " : ", ", cx_json_text_or_empty(item, "path"));
         add_name(&text, " (", cx_json_text_or_empty(item, "kind"));
         add_name(&text, " ", cx_json_text_or_empty(item, "name"));
-        cx_buffer_add_text(&text, ")");
+        cx_buffer_add_text(&text, json_is_true(json_object_get(item, "has_live_files"))
+                                      ? "; a copy of its live files is not safe)"
+                                      : ")");
     }
     if (count > (int64_t)at)
         cx_buffer_addf(&text, " and %lld more", (long long)count - (long long)at);

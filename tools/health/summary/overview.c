@@ -153,7 +153,23 @@ static void describe_recovery(const summary_facts *facts, cx_buffer *text)
     }
 }
 
-/* The age is that of the host that has waited longest. */
+static int64_t find_oldest_service(const json_t *node, int64_t oldest_ms)
+{
+    const json_t *service;
+    size_t at;
+
+    json_array_foreach (json_object_get(json_object_get(node, "services"), "services"), at,
+                        service) {
+        int64_t made_ms =
+            cx_json_time_or_zero(json_object_get(service, "backup"), "last_success_at");
+
+        if (made_ms > 0 && made_ms < oldest_ms)
+            oldest_ms = made_ms;
+    }
+    return oldest_ms;
+}
+
+/* The age is that of the data that has waited longest. */
 static void describe_backups(const summary_facts *facts, cx_buffer *text)
 {
     CX_AUTO(cx_list_free) cx_list without = {0};
@@ -176,6 +192,7 @@ static void describe_backups(const summary_facts *facts, cx_buffer *text)
             cx_list_add(&without, node_id);
         else if (made_ms < oldest_ms)
             oldest_ms = made_ms;
+        oldest_ms = find_oldest_service(node, oldest_ms);
     }
     if (without.count == count) {
         cx_buffer_add_text(text, count == 0  ? "not known"

@@ -289,6 +289,30 @@ static void add_kit_reminder(const char *path, cx_buffer *out)
     layout_paragraph(out, "Note", text, MESSAGE_LINES_MAX);
 }
 
+/* The team may have chosen that, so this is only a note. */
+static void add_rest_note(const json_t *checks, cx_buffer *out)
+{
+    CX_AUTO(cx_buffer_free) cx_buffer text = {0};
+    const json_t *check, *first = NULL;
+    size_t at, count = 0;
+
+    json_array_foreach (checks, at, check)
+        if (json_is_false(json_object_get(check, "rest_of_host")) && count++ == 0)
+            first = check;
+    if (count == 0)
+        return;
+    cx_buffer_add_text(&text, "only what is described would come back of ");
+    if (count == 1)
+        cx_buffer_add_text(&text, cx_json_text_or_empty(first, "node_id"));
+    else
+        layout_count(&text, count, "host");
+    cx_buffer_add_text(
+        &text,
+        ": no other files, accounts or packages. To save all: `sudo caxton setup --rest-of-host`");
+    cx_buffer_add_text(out, "\n");
+    flush_paragraph(out, "Note", &text, MESSAGE_LINES_MAX);
+}
+
 /* A local file may be meant to drop a check, a job or a backup, so this is only a note. */
 static void add_dropped_note(const json_t *checks, cx_buffer *out)
 {
@@ -333,6 +357,7 @@ void summary_write(const summary_facts *facts, cx_buffer *out)
         add_note(&problems.items[i], facts->wall_ms, out);
     }
     add_dropped_note(facts->checks, out);
+    add_rest_note(facts->checks, out);
     if (facts->kit_path != NULL)
         add_kit_reminder(facts->kit_path, out);
 }
