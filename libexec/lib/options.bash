@@ -55,7 +55,7 @@ set_option() {
     if [[ $1 == "$repeating_option" ]]; then
         repeated_values+=("$2")
     elif [[ -n ${given[$1]-} && ${option[$1]} != "$2" ]]; then
-        if [[ ${id_kind_of[$1]-} == *list || $1 == @(allow|give_up|seed|seeds|tag) ]]; then
+        if [[ ${id_kind_of[$1]-} == *list || $1 == @(allow|give_up|leave_out|seed|seeds|tag|without_disk|without_stop) ]]; then
             [[ $2 != - && ${option[$1]} != - ]] || give_up usage "$twice, once as \`-\`" "put all into the list on stdin"
             value=${option[$1]}${option[$1]:+${2:+,}}$2
         elif [[ -n ${id_kind_of[$1]-} || $1 == @(from|host|task|to) ]]; then

@@ -3,7 +3,8 @@
 #   undescribed   servers and Compose projects that no description has
 #   data          {kind, name, path} of what no dump has; the caller compares the paths. Also, where they apply:
 #                 part_of, the name of something undescribed; service, the description that it belongs in;
-#                 needs_edit, if to save the path is not enough
+#                 needs_edit, if to save the path is not enough; needs_own, if the rest of the host is no backup of it
+#   dumped        {path, service} of the databases that a dump has whole
 #   problems      why the answer may be incomplete
 #   watch         directories that change when the answer does
 
@@ -28,6 +29,11 @@ def reaches($server; $is_alone):
     $server.kind != "postgresql" or (test("pg_dump|pg_basebackup|save-postgresql ") | not) or contains($server.name) or contains($server.server)
     or $is_alone or ($server.server == "5432" and (test(" -p|--port|--cluster|PGPORT|PGCLUSTER") | not));
 def is_of_some_databases: test("pg_dump\\b|save-(postgresql|mariadb)( --[a-z]+[ =]\\S+)* [^-]") or (test("mysqldump|mariadb-dump") and (test("--all-databases| -A\\b") | not));
+# Stricter than the rules for a warning, since the database's files are left out for it.
+def is_surely_whole:
+    test("(pg_dumpall|save-(postgresql|mariadb))\\b|(mysqldump|mariadb-dump) .*(--all-databases|-A\\b)") and (is_of_some_databases | not)
+    and (test(" (-[ghrstd]|--host|--[a-z]+-only|--no-data|--exclude|--ignore)|(docker|podman|ssh) ") | not);
+def has_rest: any(services; .backup.rest_of_host);
 def is_saved_while_stopped($server):
     any(services.backup; ({unit: .stop} | has_unit($server.kind))
         and any(.paths[]; (rtrimstr("/") + "/") as $saved | $server.path + "/" | startswith($saved)));
@@ -47,9 +53,11 @@ def description_of_project: .unit as $unit | first(services | select(any(.unit[]
 def data_of_project:
     .name as $project | description_of_project as $description | .data[]
     | select(.kind != "system" and $description.backup.streams[.stream // ""] == null)
-    | {kind: (if .stream and $description and ($description.backup.stop | not) then "database" else .kind end), path,
+    | .is_live = (.is_live and has_rest) # without it the team has chosen what is saved
+    | {needs_own: (.stream != null or .is_live == true or .kind == "remote" or (.kind == "anonymous" and $description != null)),
+       kind: (if (.stream or .is_live) and $description and ($description.backup.stop | not) then "database" else .kind end), path,
        name: (if .name == .path then $project else .name end)}
-      + if $description then {service: $description.service, needs_edit: (.stream != null or IN(.kind; "anonymous", "remote"))}
+      + if $description then {service: $description.service, needs_edit: (.stream != null or .is_live == true or IN(.kind; "anonymous", "remote"))}
         else {part_of: $project, needs_edit: true} end;
 
 # While a described project has no containers, nothing tells which of its volumes is dumped.
@@ -75,7 +83,14 @@ def is_of_resting_project($projects):
         ($projects[] | data_of_project),
         ($found[] | select(IN(.kind; "volume", "container")) | . as $mount
             | select(any($projects[].data[]; .path == $mount.path or [.kind, .name] == [$mount.kind, $mount.name]) or is_of_resting_project($projects) | not)
-            | {kind, name, path, needs_edit: (.server == "database")})],
+            | {kind, name, path} + ({needs_edit: (.server == "database")} | .needs_own = .needs_edit))],
+    dumped: [
+        ($found[] | select(IN(.kind; "standby", "postgresql", "mariadb") and .path != "") | . as $server
+            | (if .kind == "standby" then "postgresql" else .kind end) as $kind | place_in($kind).service as $service
+            | select(.kind == "standby" or [undumped($found)] == [])
+            | select(any(services | select(.service == $service).backup.streams[]?.save | join(" "); is_surely_whole)) | {path, $service}),
+        ($projects[] | description_of_project as $description | .data[]
+            | select($description.backup.streams[.stream // ""]) | {path, service: $description.service})],
     problems: [($found[] | select(.kind == "problem").name), ($projects[] | select(description_of_project).problem | values)],
     watch: [$found[] | select(.kind == "watch").path]
 }

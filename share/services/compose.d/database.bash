@@ -271,9 +271,9 @@ do_drill() {
         "--tmpfs=\(.HostConfig.Tmpfs // {} | to_entries[] | "\(.key):\(.value)")"')
     mapfile -d '' words < <(query '.[0] | .Config.Entrypoint + .Config.Cmd | .[] + "\u0000"' -j)
     add_scratch_mounts
-    # With a project's label, its volumes do not count as data that is in no backup.
+    # MariaDB's image drops root@HOSTNAME, so the name must not be localhost. With a project's label, its volumes do not count as data that is in no backup.
     timeout 10m docker create --name "$container" --label com.docker.compose.project=cx-drill \
-        --network none --hostname localhost --no-healthcheck "${options[@]}" \
+        --network none --hostname drill --add-host drill:127.0.0.1 --no-healthcheck "${options[@]}" \
         --env-file <(query '.[0].Config.Env[]? | select(contains("\n") | not)') --entrypoint "${words[0]}" "$(query '.[0].Image')" "${words[@]:1}" >/dev/null
     while IFS=$'\t' read -r source target; do
         [[ -n ${originals[$target]-} ]] || continue

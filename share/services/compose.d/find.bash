@@ -5,20 +5,24 @@
 # shellcheck disable=SC2154,SC2034,SC2016 # compose and database.bash share the variables; query takes jq
 
 # By the first 15 letters of their programs, or by their images where the program is java or an Erlang machine.
-other_databases='postgres|postmaster|mariadbd|mysqld|mongod|redis-server|valkey-server|keydb-server|dragonfly|influxd|influxdb3|etcd'
+other_databases='postgres|postmaster|mariadbd|mysqld|mongod|keydb-server|dragonfly|influxd|influxdb3|etcd'
 other_databases+='|clickhouse.*|cockroach|sqlservr|meilisearch|qdrant|typesense.*|rethinkdb|arangod|surreal|scylla|firebird'
-database_images='postgres|mariadb|mysql|mongo|mongodb|redis|valkey|influxdb|elasticsearch|opensearch|solr|couchdb|cassandra|neo4j|rabbitmq|kafka'
+database_images='postgres|mariadb|mysql|mongo|mongodb|influxdb|elasticsearch|opensearch|solr|couchdb|cassandra|neo4j|rabbitmq|kafka'
+# Most of these are only a cache, and they replace their snapshot in one step.
+caches='redis|valkey'
 
-# print_data KIND NAME PATH [STREAM]
+# print_data KIND NAME PATH [STREAM]: in a container with a database that can't be dumped, a directory has its live files.
 print_data() {
-    jq -nc '$ARGS.positional | {data: [{kind: .[0], name: .[1], path: .[2]} + if .[3] then {stream: .[3]} else {} end]}' --args "$@"
+    jq -nc --argjson is_live "${is_live:-false}" '$ARGS.positional
+        | {data: [{kind: .[0], name: .[1], path: .[2]} + if .[3] then {stream: .[3]} elif $is_live then {$is_live} else {} end]}' --args "$@"
 }
 
-# Sets kind to postgresql or mariadb with its data directory in data, to other for a database that can't be dumped, or to nothing.
+# Sets kind to postgresql or mariadb with its data directory in data, to other for a database that can't be dumped, to cache, or to nothing.
 recognize_database() {
     local processes pid answer top
     kind="" data=""
     processes=$(ask_docker top "$container" -o pid,comm 2>/dev/null) || true
+    if grep -qE " ($caches)-server\$" <<<"$processes" || [[ $(query '.[0].Config.Image') =~ (^|/)($caches)([:@]|$) ]]; then kind=cache; fi
     if grep -qE " ($other_databases)\$" <<<"$processes" || [[ $(query '.[0].Config.Image') =~ (^|/)($database_images)([:@]|$) ]]; then kind=other; fi
     # A database that shares its container with the application can't be started alone.
     ! grep -qE ' (supervisord|s6-svscan|runsvdir)$' <<<"$processes" || return 0
@@ -38,9 +42,9 @@ has_database_files() {
     return 1
 }
 
-# report_mount TYPE NAME SOURCE DESTINATION
+# report_mount TYPE NAME SOURCE DESTINATION IS_WRITTEN
 report_mount() {
-    local path sort=$1 name=$2 stream=()
+    local path sort=$1 name=$2 stream=() is_live=false
     path=$(locate_mount "$@")
     [[ $1 == volume ]] || name=$3
     [[ ! $name =~ ^[0-9a-f]{64}$ ]] || sort=anonymous name=$service:$4
@@ -51,8 +55,10 @@ report_mount() {
         sort=system
     elif [[ $4 == "$data" ]] || { [[ -z $data ]] && has_database_files "$path"; }; then # a stopped database is known by its files
         stream=("$service.sql")
-    elif [[ $sort == anonymous && -z $(find "$path" -type f -print -quit) ]]; then
+    elif [[ $sort == anonymous && ($kind == cache || -z $(find "$path" -type f -print -quit)) ]]; then
         return 0
+    elif [[ $kind == other && -d $path ]]; then
+        is_live=$5
     fi
     print_data "$sort" "$name" "$path" "${stream[@]}"
 }
@@ -63,12 +69,12 @@ report_container() {
     recognize_database
     case $kind in
         other) jq -nc --arg service "$service" '{other_databases: [$service]}' ;;
-        ?*) jq -nc --arg service "$service" --arg kind "$kind" --arg data "$data" --arg path "$(locate_data)" \
+        postgresql | mariadb) jq -nc --arg service "$service" --arg kind "$kind" --arg data "$data" --arg path "$(locate_data)" \
             '{databases: [{service: $service, kind: $kind, directory: $data, path: $path}]}' ;;
     esac
     while IFS=$'\t' read -ra mount; do
         report_mount "${mount[@]}"
-    done < <(query '.[0].Mounts[] | select(.Type | IN("bind", "volume")) | [.Type, .Name // "-", (.Source | sub("^$"; "/")), .Destination] | @tsv')
+    done < <(query '.[0].Mounts[] | select(.Type | IN("bind", "volume")) | [.Type, .Name // "-", (.Source | sub("^$"; "/")), .Destination, .RW] | @tsv')
 }
 
 # Compose does not note who has called it. But a path that root's model has in /root, and a container elsewhere, was written with ~.
@@ -141,7 +147,7 @@ report_project() {
          services: (all_of(.services) | unique), optional: (all_of(.optional) | unique), networks: all_of(.networks),
          databases: (all_of(.databases) | unique_by(.service)), other_databases: (all_of(.other_databases) | unique), data: all_of(.data)}
         | [.databases[].service + ".sql"] as $streams
-        | .data |= (group_by(.path) | map(max_by([IN(.stream; $streams[]), .stream, .kind == "directory"])))' "$scratch/$project.parts"
+        | .data |= (group_by(.path) | map(max_by([IN(.stream; $streams[]), .stream, .kind == "directory", .is_live])))' "$scratch/$project.parts"
 }
 
 # The projects are looked at side by side, because the caller has a deadline for all.

@@ -3,3 +3,5 @@
 cx_settings: ""
 # Where backups go, if that directory has no policies/backup.yaml: directories, or entries of `destinations` in that policy.
 cx_backup_destinations: []
+# true: every host also saves all files that no package and no other backup brings back.
+cx_backup_rest_of_host: false

@@ -13,7 +13,14 @@
 
     - name: Apply the settings
       cx_command:
-        argv: [bash, -c, "{{ lookup('file', 'apply-settings') }}", apply-settings, "{{ cx_settings }}", "{{ cx_settings_destinations | to_json }}"]
+        argv:
+          - bash
+          - -c
+          - "{{ lookup('file', 'apply-settings') }}"
+          - apply-settings
+          - "{{ cx_settings }}"
+          - "{{ cx_settings_destinations | to_json }}"
+          - "{{ 'with-rest' if cx_backup_rest_of_host | bool else 'as-it-is' }}"
         config: "{{ cx_config }}"
         stdin: "{{ lookup('cx_archive', cx_settings_found | first) if cx_settings else omit }}"
       register: cx_settings_applied
