@@ -129,7 +129,7 @@ remove_small() {
 }
 
 @test "compose: MariaDB on a bind mount and on an anonymous volume, and Redis on an external one, come back on a fresh host" {
-    local name
+    local name started
     import_mariadb node-1
     import_redis node-1
     start_blog node-1
@@ -138,13 +138,14 @@ remove_small() {
     done
     blog_sql node-1 db "CREATE ROLE reading; GRANT SELECT ON blog.* TO reading;
         CREATE USER ada IDENTIFIED BY 'word'; GRANT reading TO ada; SET DEFAULT ROLE reading FOR ada" -u root '-pr00t word'
-    on node-1 docker exec blog-cache-1 redis-cli set visits 7 # only a stop writes it to disk
+    on node-1 docker exec blog-cache-1 sh -c 'redis-cli set visits 7 && redis-cli save'
+    started=$(on node-1 docker inspect --format '{{.State.StartedAt}}' blog-cache-1)
     add_projects blog
     run_timer cx-backup cx-backup-services
     back_up shop
     back_up blog
     as_user node-1 'sudo caxton backup drill'
-    assert_equal "$(on node-1 docker exec blog-cache-1 redis-cli get visits)" 7
+    assert_equal "$(on node-1 docker inspect --format '{{.State.StartedAt}}' blog-cache-1)" "$started"
     run ! was_paged blog
 
     blog_sql node-1 db 'DROP TABLE posts'

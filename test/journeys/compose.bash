@@ -56,7 +56,8 @@ if [ ! -d /var/lib/mysql/mysql ]; then
     until mariadb -u root -e 'SELECT 1'; do sleep 1; done
     password=${MARIADB_ROOT_PASSWORD:-$RANDOM$RANDOM}
     mariadb -u root -e "CREATE DATABASE $MYSQL_DATABASE; CREATE USER $MYSQL_USER IDENTIFIED BY '$MYSQL_PASSWORD';
-        GRANT ALL ON $MYSQL_DATABASE.* TO $MYSQL_USER; SET PASSWORD = PASSWORD('$password')"
+        GRANT ALL ON $MYSQL_DATABASE.* TO $MYSQL_USER; DROP USER IF EXISTS root@'127.0.0.1', root@'::1', root@'$(hostname)';
+        SET PASSWORD FOR root@localhost = PASSWORD('$password')"
     kill $!
     wait
 fi

@@ -4,6 +4,7 @@
 # bats file_tags=long
 
 load journey
+load terminal
 
 page=doc/first-cluster.md
 export USER_UMASK=077
@@ -17,50 +18,13 @@ setup_file() {
     start_hook
 }
 
-# ---- the terminal
-
-# enter NAME COMMAND: ops types it there. $screen gets all that the terminal shows.
-enter() {
-    screen=$BATS_TEST_TMPDIR/screen seen_bytes=0
-    rm -f "$screen.keys" && mkfifo "$screen.keys" && : >"$screen"
-    as_user "$1" "timeout 600 env --default-signal script -qec $(printf %q "stty cols 80 rows 24; $2") /dev/null" <"$screen.keys" >"$screen" 2>&1 3>&- &
-    terminal=$!
-    exec {keyboard}>"$screen.keys"
-}
-
-is_asked_or_ended() {
-    [[ $(tail -c "+$((seen_bytes + 1))" "$screen") == *"$1 " ]] || ! kill -0 "$terminal"
-}
-
-await_question() {
-    wait_until 180 is_asked_or_ended "$1" || fail "no question \"$1\": $(<"$screen")"
-    kill -0 "$terminal" || fail "the end came before the question \"$1\": $(<"$screen")"
-}
-
-# reply QUESTION [ANSWER]
-reply() {
-    await_question "$1"
-    seen_bytes=$(wc -c <"$screen")
-    echo "${2-}" >&"$keyboard"
-}
+# ---- the tutorial
 
 # reply_as_told QUESTION [ANSWER]: the tutorial names that question.
 reply_as_told() {
     grep -qF "| \`$1\` |" "$CX_ROOT/$page" || fail "the tutorial lacks the question $1"
     reply "$@"
 }
-
-# await_end [STATUS]: sets output to the screen.
-await_end() {
-    local status=0
-    wait "$terminal" || status=$?
-    exec {keyboard}>&-
-    output=$(tr -d '\r' <"$screen")
-    echo "$output"
-    assert_equal "$status" "${1:-0}"
-}
-
-# ---- the tutorial
 
 allow_key() {
     on node-9 install -D -m 644 /dev/stdin /home/backups/.ssh/authorized_keys
@@ -108,6 +72,7 @@ finish_setup() {
     allow_key <<<"$made_key"
     reply_as_told "Press Enter when it is there:"
     reply_as_told "Look after postgresql on node-1? [Y/n]"
+    reply_as_told "Save the rest of each host? [Y/n]" n # servers.bash says yes
     reply_as_told "Directory [no more]:" /srv/files
     reply_as_told "Directory [no more]:"
     reply_as_told "Kit [recovery-kit.age]:"
@@ -118,6 +83,7 @@ finish_setup() {
     await_end
     on node-1 test ! -e /etc/caxton/setup-ssh-key
     assert_output --partial /home/ops/recovery-kit.age
+    assert_output --partial 'only what is described'
     refute_output --regexp 'correct horse|\{"|not recoverable'
     (($(LC_ALL=C.UTF-8 wc -L <<<"$output") <= 80))
 }
@@ -217,6 +183,7 @@ bring_back() {
         assert_output --regexp '"--(storage|passphrase-file): '
         on node-1 test ! -e /var/lib/caxton-settings/current -a ! -e /home/ops/recovery-kit.age
     done
+    line=${line/--yes/--yes --no-rest-of-host --path /srv/files}
     as_user node-1 "ssh-keyscan 10.0.0.9 &>scanned; $line --host-key scanned --dry-run"
     run -0 --separate-stderr as_user node-1 "sudo mkdir '/srv/a, b'; $line --path '/srv/a, b'"
     validate_schema setup-cluster

@@ -31,7 +31,7 @@ setup_file() {
     make_cluster 3
     as_user node-1 "umask 077; echo $HOOK/page >notify.url; echo $HOOK/beat >heartbeat.url; echo 'correct horse' >passphrase
         ssh-keygen -q -t ed25519 -N '' -f first-key; cat first-key.pub" | allow_key
-    follow node-1 doc/first-cluster.md "In a script" 1 "$STORAGE; s/backup-key/first-key/" >&2
+    follow node-1 doc/first-cluster.md "In a script" 1 "$STORAGE; s/backup-key/first-key/; s|--kit|--no-rest-of-host --path /srv/files &|" >&2
 }
 
 # ---- the guides
@@ -90,6 +90,17 @@ setup_file() {
     typed node-1 "From a phone" 2 's/passwd -6/& sesame/'
     typed node-1 "From a phone" 3
     typed node-1 "From a phone" 4
+    end_guide
+}
+
+@test "guides: whole-host" {
+    local small='s|$| --leave-out /usr,/srv/debs|' # these machines have no sources, so all their packages would be saved
+    begin_guide whole-host
+    typed node-1 "Turn it on" 1 "/setup/$small"
+    on node-1 mkdir /srv/downloads
+    typed node-1 "Leave something out"
+    typed node-1 "Check it"
+    as_user node-1 'sudo caxton setup --yes --no-rest-of-host' # servers.bash has its recovery
     end_guide
 }
 

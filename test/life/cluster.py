@@ -120,19 +120,25 @@ class Cluster:
 
     # ---- hosts
 
-    def new_machine(self, name):
-        """With cx, and with a shop that runs and is empty."""
+    def new_bare_machine(self):
+        """With cx, and with nothing of the shop."""
         machine = machines.Machine(next(self.machine_numbers), self.base_disk)
         if self.has_small_disks:
             machine.add_disk("/var/lib/caxton", "600M")
         machine.write("/root/cx.deb", self.package.read_bytes())
+        machine.write("/etc/apt/sources.list", f"deb [trusted=yes] {DOWNLOADS} ./\n")
+        machine.power_on()
+        machine.as_root("dpkg --install /root/cx.deb").check()
+        return machine
+
+    def new_machine(self, name):
+        """With cx, and with a shop that runs and is empty."""
+        machine = self.new_bare_machine()
         machine.write("/root/base.deb", self.outside.downloads["base-1.deb"])
         machine.write("/opt/shop/work", (machines.HERE / "shop/work").read_bytes(), 0o755)
         machine.write("/etc/systemd/system/shop.service", UNIT)
-        machine.write("/etc/apt/sources.list", f"deb [trusted=yes] {DOWNLOADS} ./\n")
         machine.write("/srv/data/host", name)
-        machine.power_on()
-        machine.as_root(f"""dpkg --install /root/cx.deb /root/base.deb
+        machine.as_root(f"""dpkg --install /root/base.deb
             mkdir -p /srv/shop/releases/{self.version} /srv/data/db /srv/data/uploads
             ln -s releases/{self.version} /srv/shop/current
             curl -fsS {DOWNLOADS}/shop-{self.version}.tar.gz | tar -xz -C /srv/shop/current/
@@ -205,6 +211,16 @@ class Cluster:
     def drill(self, host):
         self.type("sudo caxton backup drill", host).check()
 
+    def save_rest(self, host):
+        """Whether that host now has the backup of its rest. Its own packages have no source, but every machine has them."""
+        if host.machine.as_user("cx-backup size --help").status != 0:
+            return False
+        description = {"hosts": [host.name], "backup": {"rest_of_host": True, "exclude": ["/usr", "/srv/debs", "/var/lib/mysql", "/var/lib/postgresql"]}}
+        self.type("sudo caxton edit services/rest-of-host --from -", stdin=json.dumps(description)).check()
+        self.type("sudo cx-backup create --service rest-of-host --wait 2m", host).check()
+        self.drill(host)
+        return machines.poll(30, lambda: host.name in self.status()["recoverable"], 2)
+
     def run_with_kit(self, command, host):
         """The kit is on that host only meanwhile. Returns its files as the command has left them."""
         files = [host.machine.disk / "home/ops" / name for name in ["recovery-kit.age", "passphrase"]]
@@ -253,10 +269,10 @@ class Cluster:
         if "node" in host.lacks and host.has_clerk:
             self.deploy_agent(f"clerk-{host.name}", host.name, "pinned")
 
-    def recover(self, host):
+    def recover(self, host, is_bare=False):
         """On a new machine; a second try is on the same one."""
         if not host.machine.init_pid():
-            host.machine = self.new_machine(host.name)
+            host.machine = self.new_bare_machine() if is_bare else self.new_machine(host.name)
         record = {"began": time.time(), "host": host.name}
         try:
             self.run_recovery(host)

@@ -95,9 +95,10 @@ def lose_last_host(cluster, wanted):
     recoverable = cluster.status()["recoverable"]
     hosts = sorted((host for host in cluster.living() if host.name in recoverable), key=lambda host: host.name != wanted)
     if hosts:
+        has_rest = cluster.save_rest(hosts[0])
         cluster.destroy(hosts[0])
         with contextlib.suppress(machines.Failure):  # the history has it
-            cluster.recover(hosts[0])
+            cluster.recover(hosts[0], is_bare=has_rest)
 
 
 def keep_logs(cluster, folder):

@@ -1,0 +1,37 @@
+# terminal: lets the user of a machine type in a terminal of 80 columns.
+# shellcheck shell=bash
+
+# enter NAME COMMAND: ops types it there. $screen gets all that the terminal shows.
+enter() {
+    screen=${BATS_TEST_TMPDIR:-$BATS_FILE_TMPDIR}/screen seen_bytes=0
+    rm -f "$screen.keys" && mkfifo "$screen.keys" && : >"$screen"
+    as_user "$1" "timeout 600 env --default-signal script -qec $(printf %q "stty cols 80 rows 24; $2") /dev/null" <"$screen.keys" >"$screen" 2>&1 3>&- &
+    terminal=$!
+    exec {keyboard}>"$screen.keys"
+}
+
+is_asked_or_ended() {
+    [[ $(tail -c "+$((seen_bytes + 1))" "$screen") == *"$1 " ]] || ! kill -0 "$terminal"
+}
+
+await_question() {
+    wait_until 180 is_asked_or_ended "$1" || fail "no question \"$1\": $(<"$screen")"
+    kill -0 "$terminal" || fail "the end came before the question \"$1\": $(<"$screen")"
+}
+
+# reply QUESTION [ANSWER]
+reply() {
+    await_question "$1"
+    seen_bytes=$(wc -c <"$screen")
+    echo "${2-}" >&"$keyboard"
+}
+
+# await_end [STATUS]: sets output to the screen.
+await_end() {
+    local status=0
+    wait "$terminal" || status=$?
+    exec {keyboard}>&-
+    output=$(tr -d '\r' <"$screen")
+    echo "$output"
+    assert_equal "$status" "${1:-0}"
+}

@@ -1,0 +1,95 @@
+"""Compares the files of a lost machine with those of the one that has replaced it.
+
+    trees.py list ROOT            prints the tree as JSON
+    trees.py compare LISTING OLD_ROOT NEW_ROOT CHANGED STARTED
+                                  prints each difference that nothing excuses
+
+LISTING is from before the last backup: what differs from it in OLD_ROOT was in use. CHANGED has the packages' files that
+`dpkg --verify` has named. STARTED is when the recovery has started the units, which write to their files.
+"""
+
+import fnmatch
+import hashlib
+import json
+import os
+import stat
+import sys
+from pathlib import Path
+
+# As doc/reference/whole-host.md says.
+LEFT_OUT = """/proc /sys /dev /run /tmp /var/tmp /var/lib/apt/lists /var/log/journal /etc/caxton /var/lib/caxton* */.config/caxton
+    */.cache/caxton /etc/systemd/system/cx-* /etc/systemd/system/*/cx-* /home/ops/recovery-kit.age /var/lib/containerd
+    /var/lib/docker/[!v]* /var/lib/docker/vfs /var/lib/docker/volumes/metadata.db /var/lib/docker/volumes/backingFsBlockDev
+    /usr/lib/python3*/__pycache__ /var/lib/postgresql/*/main /var/lib/mysql /var/cache/*/*/*""".split()
+LEFT_OUT.append("/var/spool/postfix/etc/hosts")  # Postfix copies the machine's own at each start
+ONLY_DIRECTORIES = ("/var/log/", "/var/cache/")
+# The new machine has files of its own, but none here.
+OF_SERVERS = ("/srv/", "/var/www/", "/etc/nginx/", "/etc/apache2/", "/etc/postfix/", "/etc/dovecot/", "/etc/cron", "/etc/systemd/system/")
+
+
+def read_names(path):
+    return {int(line.split(":")[2]): line.split(":")[0] for line in path.read_text().splitlines()}
+
+
+def describe(root, path, users, groups):
+    info = os.lstat(root + path)
+    content = os.readlink(root + path) if stat.S_ISLNK(info.st_mode) else None
+    if stat.S_ISREG(info.st_mode):
+        data = Path(root + path).read_bytes()
+        # A database is saved as a snapshot, with other bytes. A visit reads it.
+        content = "SQLite" if data.startswith(b"SQLite format 3\0") else hashlib.md5(data).hexdigest()
+    if path.startswith("/var/lib/docker/volumes/"):  # containers know only numbers
+        users = groups = {}
+    return [stat.filemode(info.st_mode), users.get(info.st_uid, info.st_uid), groups.get(info.st_gid, info.st_gid), content]
+
+
+def list_tree(root, skipped=frozenset()):
+    users, groups = read_names(Path(root, "etc/passwd")), read_names(Path(root, "etc/group"))
+    tree, pending = {}, [""]
+    while pending:
+        directory = pending.pop()
+        for entry in os.scandir(root + directory + "/"):
+            path = f"{directory}/{entry.name}"
+            is_directory = entry.is_dir(follow_symlinks=False)
+            if not is_directory and (path in skipped or (path.startswith(ONLY_DIRECTORIES) and "/cache/bind/" not in path)):
+                continue
+            if any(fnmatch.fnmatchcase(path, pattern) for pattern in LEFT_OUT):
+                continue
+            try:
+                tree[path] = describe(root, path, users, groups)
+            except FileNotFoundError:
+                continue
+            if is_directory:
+                pending.append(path)
+    return {path: entry for path, entry in tree.items() if not entry[0].startswith("s")}
+
+
+def list_packaged(root):
+    lines = (line for file in Path(root, "var/lib/dpkg/info").glob("*.list") for line in file.read_text().splitlines())
+    return {"/usr" + line if line.startswith(("/bin/", "/sbin/", "/lib/", "/lib64/")) else line for line in lines}
+
+
+def compare(listing, old_root, new_root, changed, started):
+    before = json.loads(Path(listing).read_text())
+    unchanged = list_packaged(old_root) - set(Path(changed).read_text().splitlines())
+    skipped = {path for path in unchanged if not path.startswith("/etc/")}
+    old, new = list_tree(old_root, skipped), list_tree(new_root, skipped)
+    asides = [str(path) for path in Path(new_root, "var/lib/lost-host").glob("*/old")]
+    for path, entry in sorted(old.items()):
+        found = new.get(path)
+        if found == entry or before.get(path, entry) != entry or any(os.path.lexists(aside + path) for aside in asides):
+            continue
+        if path in unchanged and (found[:3] == entry[:3] if found else path.startswith("/usr/")):
+            continue
+        if found and found[:3] == entry[:3] and os.lstat(new_root + path).st_mtime > float(started):
+            continue
+        print(path, entry, found)
+    for path in sorted(new.keys() - old.keys()):
+        if path.startswith(OF_SERVERS) and os.lstat(new_root + path).st_ctime < float(started):
+            print(path, None, new[path])
+
+
+if sys.argv[1] == "list":
+    json.dump(list_tree(sys.argv[2], {path for path in list_packaged(sys.argv[2]) if not path.startswith("/etc/")}), sys.stdout)
+else:
+    compare(*sys.argv[2:])
