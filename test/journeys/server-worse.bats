@@ -95,8 +95,8 @@ has_begun() { # STEP
     begin_with hard
     mount_disk node-2 archive /srv/archive
     recover 1 --yes
-    assert_json '[.held, ([.missing[].what] | sort)]' '[true,["disk /srv/photos","file /etc/nftables.conf","file /etc/pam.d/sshd",
-        "file /etc/ssh/sshd_config.d/20-team.conf","file /etc/ssh/sshd_config.d/30-address.conf"]]'
+    assert_json '.held, ([.missing[].what] | sort[])' "$(printf '%s\n' true 'disk /srv/photos' \
+        'file /etc/'{nftables.conf,pam.d/sshd,ssh/sshd_config.d/{20-team,30-address}.conf})"
     run ! is_anything_running
     run ! on node-2 cx-backup create --service rest-of-host
 
