@@ -26,6 +26,9 @@ has_logged() {
     power_on node-1
     wait_until 60 fetch 1 uploads/1
     wait_until 60 shop_sql node-1 'TABLE uploads' # it has no restart policy
+    # An hourly backup would save the small projects of later tests, and the recovery would miss them.
+    put_off_timers node-1
+    on node-1 systemctl daemon-reload
 }
 
 @test "compose: a restore on the living host brings back rows, settings, files and containers, and keeps the old database" {
