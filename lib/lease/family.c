@@ -115,6 +115,28 @@ bool cx_family_has_children(pid_t pid, pid_t except)
     return family.count > 0;
 }
 
+char *cx_family_name_daemons(pid_t except)
+{
+    enum { NAMED_MAX = 5, NAME_SIZE = 32 };
+    CX_AUTO(cx_family_free) struct family family = {0};
+    CX_AUTO(cx_buffer_free) cx_buffer names = {0};
+
+    add_descendants(getpid(), except, &family);
+    for (size_t i = 0; i < family.count; i++)
+        if (getsid(family.items[i].pid) == getsid(0))
+            return NULL;
+    for (size_t i = 0; i < family.count && i < NAMED_MAX; i++) {
+        CX_AUTO(cx_free) char *path = cx_format("/proc/%ld/comm", (long)family.items[i].pid);
+        CX_AUTO(cx_buffer_free) cx_buffer name = {0};
+
+        cx_read_plain_file(path, NAME_SIZE, &name);
+        if (name.size > 1)
+            cx_buffer_addf(&names, "%s%.*s", names.size > 0 ? ", " : "", (int)name.size - 1,
+                           (const char *)name.data);
+    }
+    return names.size > 0 ? cx_buffer_take_text(&names) : NULL;
+}
+
 bool cx_family_is_ancestor(pid_t pid)
 {
     for (pid_t each = getppid(); each > 0; each = parent_of(each))

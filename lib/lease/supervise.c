@@ -162,6 +162,20 @@ static void end_leftovers(struct job *job)
     end_family(job, LIMIT_GRACE_MS);
 }
 
+/* A daemon such as ssh-agent would never end. It may detach itself only after the command has ended, so this is asked often. */
+static void end_daemons(struct job *job)
+{
+    CX_AUTO(cx_free) char *names = NULL, *text = NULL;
+
+    if (!job->ended || job->is_ending || !job->command->awaits_all ||
+        (names = cx_family_name_daemons(cx_guard_pid(job->guard))) == NULL)
+        return;
+    text =
+        cx_format("the command has ended; the daemons that it has left are ended, too: %s", names);
+    job->command->remark(text, job->command->arg);
+    end_family(job, LIMIT_GRACE_MS);
+}
+
 /* A terminal's signals reach the command by themselves: it is in our process group. */
 static void on_signals(evutil_socket_t fd, short what, void *arg)
 {
@@ -221,6 +235,7 @@ static void on_renew(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     cx_guard_set_until(job->guard, job->mark, cx_lease_end_at_ms(job->lease));
+    end_daemons(job);
     if (!job->is_ending && job->command->is_to_stop != NULL &&
         job->command->is_to_stop(job->command->arg)) {
         job->outcome->was_stopped = true;

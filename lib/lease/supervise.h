@@ -9,7 +9,8 @@ typedef struct cx_supervised {
     const char *name;        /* of the lease */
     int64_t ttl_ms;          /* of the lease */
     int64_t limit_ms; /* then all its processes get SIGTERM, and 10 s later SIGKILL; 0: none */
-    bool awaits_all;  /* the command lasts until all that it has started has ended */
+    bool
+        awaits_all; /* the command lasts until its background processes have ended; its daemons are ended then */
     /* Is asked about once a second. True: all its processes end, as at the limit. May be NULL. */
     bool (*is_to_stop)(void *arg);
     /* Runs in the command's process, before exec. False, with errno: it can't start. May be NULL. */

@@ -41,6 +41,7 @@ static bool launch_unit(const char *program, const char *name, cx_err *err)
         identifier,
         "--property=StandardOutput=null",
         "--property=StandardError=journal",
+        "--property=LogRateLimitIntervalSec=0", /* journald would drop the end, which has the error */
         "--property=KillMode=mixed",
         "--property=OOMPolicy=continue",
         "--property=After=cx-node.service cx-gossip.service network-online.target",
