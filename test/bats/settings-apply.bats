@@ -244,6 +244,19 @@ start_anew() {
     run -73 cx-config apply pulled
 }
 
+@test "fresh clones may change a line and take that back, but not undo an edit" {
+    local step
+    for step in 25 26 25; do
+        rm -rf clone && cp -r team clone
+        echo "$step" >clone/files/hours
+        cx-config apply clone
+    done
+    echo 27 | caxton edit files/hours --from -
+    cp -r clone later
+    run --separate-stderr cx-config apply later
+    assert_error exists
+}
+
 # bats test_tags=night
 @test "a directory may take back its own change, and passes once it has the lines of another's" {
     seq 5 >team/files/list

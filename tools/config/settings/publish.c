@@ -168,6 +168,8 @@ static bool sign_next(struct publication *publication, int64_t fence, cx_err *er
                                   .starts_epoch = publication->change->starts_epoch,
                                   .by = survey->person.name,
                                   .message = publication->change->message,
+                                  .is_whole = publication->change->directory != NULL &&
+                                              publication->change->parent == NULL,
                                   .at_ms = cx_wall_ms(),
                                   .recovery = publication->change->recovery,
                                   .cert = survey->credentials.cert,

@@ -84,6 +84,11 @@ static bool has_merged(const settings_file *base, const settings_file *newest,
 
 /* ---- the base */
 
+static bool is_whole(const json_t *manifest)
+{
+    return json_is_true(json_object_get(manifest, "whole"));
+}
+
 /* Fewer files differ; or the same files do, in fewer lines. */
 static bool is_nearer(const settings_files *candidate, const settings_files *best,
                       const settings_files *files)
@@ -96,32 +101,36 @@ static bool is_nearer(const settings_files *candidate, const settings_files *bes
             count_changed_lines(candidate, files) < count_changed_lines(best, files));
 }
 
-/* Of versions that are equally near, the newest wins: a fresh clone with one change must pass. */
+/* Only the edits since the last apply of a directory are in question: what came before them, git has, and may take back. Of
+ * versions that are equally near, the newest wins: a fresh clone with one change must pass. */
 static bool guess_base(settings_survey *survey, const json_t *history, const settings_files *files,
                        settings_version *base, cx_err *err)
 {
     CX_AUTO(cx_free) char *path = cx_share_path("starter");
     CX_AUTO(settings_files_free) settings_files starter = {0};
+    const json_t *manifest = json_array_get(history, 0);
     cx_err ignored;
 
     if (!settings_survey_fetch(survey, survey->newest.id, base, err))
         return false;
-    for (size_t i = 1; i < json_array_size(history); i++) {
+    for (size_t i = 1; !is_whole(manifest) && (manifest = json_array_get(history, i)) != NULL;
+         i++) {
         CX_AUTO(settings_version_free) settings_version earlier = {0};
 
-        if (settings_survey_fetch(survey, cx_json_text_or_empty(json_array_get(history, i), "id"),
-                                  &earlier, &ignored) &&
+        if (settings_survey_fetch(survey, cx_json_text_or_empty(manifest, "id"), &earlier,
+                                  &ignored) &&
             is_nearer(&earlier.files, &base->files, files)) {
             settings_version_free(base);
             *base = earlier;
             earlier = (settings_version){0};
         }
     }
-    if (is_nearer(&(settings_files){0}, &base->files, files) ||
-        (settings_directory_read(path, (settings_reading){0}, &starter, &ignored) &&
-         is_nearer(&starter, &base->files, files)))
-        settings_version_free(base);
-    return true;
+    if (!is_nearer(&(settings_files){0}, &base->files, files) &&
+        !(settings_directory_read(path, (settings_reading){0}, &starter, &ignored) &&
+          is_nearer(&starter, &base->files, files)))
+        return true;
+    settings_version_free(base);
+    return settings_survey_fetch(survey, cx_json_text_or_empty(manifest, "id"), base, err);
 }
 
 /* False: there is no note, or it is of another history. A base that the hosts no longer keep gives {0}. */

@@ -1,8 +1,8 @@
 /* Stale: whether a directory lacks changes that the cluster has, so that its apply would undo them.
  *
  * The base of a directory is the version that was last pulled into it or applied from it. That is noted in an extended
- * attribute of the directory, so git never carries it to a clone, where it would be wrong. Without such a note the base is
- * the kept version that is most like the directory; a copy of the starter has none. */
+ * attribute of the directory, so git never carries it to a clone, where it would be wrong. Without such a note the base is the last
+ * version that came from a directory, or one of the edits after it that is more like this directory. */
 #pragma once
 
 #include "survey.h"

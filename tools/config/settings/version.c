@@ -302,6 +302,8 @@ bool settings_version_make(const settings_draft *draft, settings_version *versio
 
     if (recovery != NULL)
         json_object_set(manifest, "recovery", recovery);
+    if (draft->is_whole)
+        json_object_set_new(manifest, "whole", json_true());
 
     CX_AUTO(cx_free) char *text = cx_json_line(manifest);
     CX_AUTO(cx_free_secret) char *salt_text = cx_hex((cx_bytes){salt, sizeof salt});

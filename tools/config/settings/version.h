@@ -79,6 +79,8 @@ typedef struct settings_draft {
     bool starts_epoch;   /* it outranks all versions of the parent's epoch */
     const char *by;
     const char *message; /* NULL: none */
+    bool
+        is_whole; /* a directory was applied as it is; else the version is a change to its parent */
     int64_t at_ms;
     json_t *recovery;       /* NULL: the parent's, so that no directory can drop a kit */
     const char *cert, *key; /* PEM files of the signer */
