@@ -4,7 +4,7 @@ user: mysql
 package: mariadb-server
 ready_within: 2m
 checks:
-  sql: {exec: [/usr/share/cx/services/check-mariadb]}   # answers a query
+  sql: {exec: [/usr/share/cx/services/check-mariadb]}   # answers, and has a free connection
 backup:
   paths: [/etc/mysql]
   exclude: [/etc/mysql/debian-start]                    # a script that fits only its own version of the package

@@ -4,7 +4,7 @@ user: postgres
 ready_within: 2m
 primary: [/usr/share/cx/services/is-primary, postgresql, --any]   # the copy that takes writes
 checks:
-  sql: {exec: [/usr/share/cx/services/check-postgresql]}   # each server answers a query
+  sql: {exec: [/usr/share/cx/services/check-postgresql]}   # each server answers, and has a free connection
 backup:
   paths: [/etc/postgresql]
   keep: ["/etc/postgresql/*/*/"]                           # a restore leaves servers alone that the backup lacks

@@ -5,7 +5,7 @@ package: redis-server
 primary: [/usr/share/cx/services/is-primary, redis]
 checks:
   port: {tcp: "127.0.0.1:6379"}
-  answer: {exec: [redis-cli, ping]}     # a server that hangs still takes connections
+  answer: {exec: [/usr/share/cx/services/check-redis]}   # it takes writes
 backup:
   before: [/usr/share/cx/services/save-redis]   # Redis writes its data to disk first
   paths: [/etc/redis, /var/lib/redis]

@@ -48,6 +48,7 @@ reads() {
 
     wait_until 10 figures_have 'any(.[3] == 500)'
     figures_have '. == []' '?node=node-2'
+    figures_have 'any(.[3] == 500) and all(.[0] % 600 == 0)' '?period=month'
     run -0 curl -sf "http://$listen/api/v1/figures?node=node-1"
     validate_schema watch-figures
     assert_json '.figures[0][1:]' '[null,null,9,77.5,40,50,0]'
@@ -66,6 +67,10 @@ reads() {
     reads queued-now 'not measured'
     browse '{do: "click", css: "#chart-now"}'
     reads queued-now 0
+    sqlite3 "$(cx-config get data_dir --raw)/health.db" "INSERT INTO month_figure (minute, node_id, queued) VALUES (${earlier#@} / 600 * 10 - 20 * 1440, 'node-1', 20000)"
+    browse '{do: "run", script: "const field = byId(`chart-range`); field.value = 2592000; field.dispatchEvent(new Event(`change`))"}'
+    browse --argjson seconds "$((${earlier#@} - 20 * 86400))" '{do: "run", script: "chooseTime(\($seconds))"}'
+    reads queued-now 20
     browse '{do: "seen"}'
     assert_equal "$(jq -c .console <<<"$answer")" '[]'
 }
